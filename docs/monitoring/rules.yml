@@ -18,9 +18,11 @@ groups:
         expr: histogram_quantile(0.99, sum by (job, instance, To, le) (rate(etcd_network_peer_round_trip_time_seconds_bucket[5m])))
       - record: job:coordd_request_seconds:p99_5m
         expr: histogram_quantile(0.99, sum by (job, type, le) (rate(etcd_server_request_duration_seconds_bucket[5m])))
+      # Clients repeat elsewhere what a slow member refuses.
       - record: job:coordd_failed_calls:ratio_5m
         expr: |
-          sum by (job) (rate(grpc_server_handled_total{grpc_code=~"Unknown|Internal|Unavailable|DataLoss"}[5m]))
+          sum by (job) (rate(grpc_server_handled_total{grpc_code=~"Unknown|Internal|Unavailable|DataLoss"}[5m])
+              unless on (job, instance) max_over_time(coordd_refuses_when_slow[5m]) == 1)
             / (sum by (job) (rate(grpc_server_handled_total[5m])) > 0)
             and on (job) instance:coordd_up
       - record: instance:coordd_space_used:ratio
@@ -265,7 +267,7 @@ groups:
 
       # The programs that use the cluster. Their findings are advice, so they need rules of their own.
       - alert: CoorddServiceFails
-        expr: max by (job, check) (coordd_findings{check=~"job-overdue|job-fails|shards-unowned"}) > 0
+        expr: max by (job, check) (coordd_findings{check=~"job-overdue|job-fails|shards-unowned|shards-fail"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -184,6 +184,15 @@ tests:
           - exp_labels: {severity: critical, job: coordd}
             exp_annotations: {summary: "coordd: 10% of the calls fail.", runbook_url: "docs/monitoring.md#coorddcallsfail"}
 
+  - name: the refusals of a slow member are no failures
+    interval: 1m
+    input_series:
+      - {series: 'grpc_server_handled_total{job="coordd", instance="a", grpc_code="Unavailable"}', values: '0+10x20'}
+      - {series: 'coordd_refuses_when_slow{job="coordd", instance="a"}', values: '1x20'}
+      - {series: 'up{job="coordd", instance="a"}', values: '1x20'}
+    alert_rule_test:
+      - {alertname: CoorddCallsFail, eval_time: 15m}
+
   - name: a job that has kept the name of etcd
     interval: 1m
     input_series:

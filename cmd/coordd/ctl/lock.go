@@ -251,10 +251,10 @@ func (f lockFlags) withinTimeout(ctx context.Context, use func(context.Context) 
 	ctx, cancel := context.WithTimeoutCause(ctx, f.runTimeout, timeout)
 	defer cancel()
 	err := use(ctx)
-	switch {
+	switch exit, ok := errors.AsType[*ExitError](err); {
 	case context.Cause(ctx) != timeout || errors.As(err, new(*loss)):
 		return err
-	case err == nil:
+	case err == nil || ok && exit.Err == nil:
 		return timeout
 	}
 	return fmt.Errorf("%w: %v", timeout, err) // without the exit code of err

@@ -16,7 +16,7 @@ type groupList []servicelist.Group
 // owned returns the shards of an instance as text.
 func owned(in servicelist.Instance) string {
 	text := fmt.Sprint("owns ", len(in.Shards))
-	if details := strings.TrimSpace(in.Shards.String() + " " + in.Note); details != "" {
+	if details := strings.Trim(in.Shards.String()+"; "+in.Note, "; "); details != "" {
 		text += " (" + details + ")"
 	}
 	return text

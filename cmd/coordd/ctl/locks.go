@@ -69,7 +69,8 @@ The exit code is 1 if a listed lock could not be read. --command-timeout limits 
 				if limit > 0 {
 					search.Until = time.Now().Add(searchTime)
 				}
-				if err = search.Prefix(ctx, prefix); err != nil {
+				err = search.Prefix(ctx, prefix)
+				if err = cmp.Or(err, search.Unread); err != nil {
 					err = fmt.Errorf("cannot list the periodic jobs and groups: %w", err)
 				}
 				l.jobs, l.groups, l.cut = search.Jobs, search.Groups, search.Cut
@@ -126,7 +127,8 @@ func (l *lockListing) show(p *printer) error {
 	if l.more > 0 && p.format == "table" {
 		fmt.Fprintln(p.errOut, l.omitted()) //nolint:errcheck // there is no other place to report it
 	}
-	if l.cut != "" && (p.format == "simple" || p.format == "table") {
+	// A script on a large store without jobs and groups would get this note each time.
+	if l.cut != "" && (len(l.jobs)+len(l.groups) > 0 || p.attended()) && (p.format == "simple" || p.format == "table") {
 		_, _ = fmt.Fprintf(p.errOut, "Not all keys were searched for periodic jobs: pass a longer prefix, or --limit 0.\n"+
 			"Groups can be missing, too. The reason: %s.\n", keytext.Printable(l.cut)) // only information
 	}

@@ -219,6 +219,8 @@ var Checks = []Check{
 		Meaning: "A run of a periodic job has failed or lost its lock, and none has succeeded since."},
 	{Name: ShardsUnowned, Severities: of(Advice), Searched: true, Section: "monitoring.md#jobs-and-groups", Alerts: "ServiceFails",
 		Meaning: "A shard of a group has no owner, and had none 10, 20 and 30 s ago."},
+	{Name: ShardsFail, Severities: of(Advice), Searched: true, Section: "monitoring.md#jobs-and-groups", Alerts: "ServiceFails",
+		Meaning: "Shards keep returning errors on an instance of a group, or instances crash and restart within the TTL of their sessions."},
 	{Name: ServicesUnchecked, Severities: of(Advice), Searched: true, Section: "monitoring.md#coorddservicesunchecked", Alerts: "ServicesUnchecked",
 		Meaning: "The search for jobs and groups has failed, or has reached a limit."},
 

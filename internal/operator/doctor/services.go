@@ -12,6 +12,7 @@ const (
 	JobOverdue        = "job-overdue"
 	JobFails          = "job-fails"
 	ShardsUnowned     = "shards-unowned"
+	ShardsFail        = "shards-fail"
 	ServicesUnchecked = "services-unchecked"
 )
 
@@ -77,8 +78,8 @@ func (s *Services) Findings(endpoints, flags []string) []Finding {
 func (e *exam) service(t service) {
 	seen, name := fmt.Sprintf("%.200s: %s", keytext.Key(t.name), t.Text), " -- "+keytext.Command(string(t.name))
 	show := e.command("locks") + name
-	if t.Check == ShardsUnowned {
-		e.add(t.Check, Advice, "Group "+seen, "Nobody does the work of these shards.",
+	if t.Check == ShardsUnowned || t.Check == ShardsFail {
+		e.add(t.Check, Advice, "Group "+seen, "The work of some shards may not be done.",
 			Step{"Read the logs of the instances, which may crash, hang or be unable to write. To list them:", show})
 		return
 	}

@@ -52,6 +52,7 @@ func TestOneVerdictOfServices(t *testing.T) {
 			must.Get(c.Put(ctx, state+".last-run", fmt.Sprintf(`{"state":%q,"period_ms":1000,"start":"1999-01-01T00:00:00Z"}`, state)))(t)
 		}
 		lease := must.Get(c.Grant(ctx, 3600))(t).ID
+		must.Get(c.Put(ctx, fmt.Sprintf("f.group/instances/lease-%x", lease), `{"failing":true,"record":0}`, client.WithLease(client.LeaseID(lease))))(t)
 		put := must.Get(c.Put(ctx, fmt.Sprintf("g.group/instances/lease-%x", lease), `{"shards":1,"record":0}`, client.WithLease(client.LeaseID(lease))))(t)
 		must.Get(c.Compact(ctx, put.Header.Revision))(t)
 		compare() // without a history

@@ -89,10 +89,15 @@ func (s *Search) addGroup(ctx context.Context, name string, revision int64) erro
 		}
 		g.Instances, s.bytes = append(g.Instances, item), s.bytes+itemBytes+len(item.Record)+8*len(item.Shards)
 	}
-	stuck, err := s.stuck(ctx, g)
-	if len(stuck) > 0 {
+	stuck, crashing, err := s.lookBack(ctx, name, state)
+	switch {
+	case len(stuck) > 0:
 		g.Problem = doctor.Problem{Check: doctor.ShardsUnowned, Text: fmt.Sprintf(
 			"For at least %s, nobody has owned %d of %d shards (%v).", doctor.Span(moveTime), len(stuck), g.Shards, stuck)}
+	case crashing:
+		g.Problem = doctor.Problem{Check: doctor.ShardsFail, Text: "Instances keep starting beside others that have crashed."}
+	case slices.ContainsFunc(state.Instances, func(in groupkeys.Instance) bool { return in.Failing || in.Yields != nil }):
+		g.Problem = doctor.Problem{Check: doctor.ShardsFail, Text: "Shards keep failing on at least one instance."}
 	}
 	s.Groups, s.bytes = append(s.Groups, g), s.bytes+8*len(g.Unowned)
 	return err
@@ -114,25 +119,36 @@ func (s *Search) readGroup(ctx context.Context, name string, revision int64) (*g
 	return prefix.Read(pairs), err
 }
 
-// stuck returns the shards without an owner that are not moving. A released claim leaves no key, so it reads the history.
-func (s *Search) stuck(ctx context.Context, g Group) (Shards, error) {
-	shards := slices.Clone(g.Unowned)
-	for ago := moveStep; ago <= moveTime && len(shards) > 0; ago += moveStep {
+// lookBack returns the shards without an owner that are not moving. A released claim leaves no key, so it reads the history.
+//
+// It also reports whether instances keep crashing. Only beside a dead instance does a new one wait for more than a moment.
+// So that is the case if one waits now, and another one has waited more than a step ago.
+func (s *Search) lookBack(ctx context.Context, name string, now *groupkeys.State) (stuck Shards, crashing bool, _ error) {
+	stuck = now.Unowned()
+	waiting := map[int64]bool{}
+	for _, in := range now.Instances {
+		if in.Waits > 0 {
+			waiting[in.Lease] = true
+		}
+	}
+	for ago := moveStep; ago <= moveTime && len(stuck)+len(waiting) > 0; ago += moveStep {
 		limited, cancel := context.WithTimeout(ctx, s.Timeout)
 		revision, err := s.Client.RevisionAt(limited, s.Now.Add(-ago))
 		cancel()
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
-		then, err := s.readGroup(ctx, string(g.Name), revision)
+		then, err := s.readGroup(ctx, name, revision)
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		unowned := then.Unowned()
-		shards = slices.DeleteFunc(shards, func(shard int) bool {
+		stuck = slices.DeleteFunc(stuck, func(shard int) bool {
 			_, found := slices.BinarySearch(unowned, shard)
 			return !found
 		})
+		another := func(in groupkeys.Instance) bool { return in.Waits > 0 && !waiting[in.Lease] }
+		crashing = crashing || len(waiting) > 0 && ago > moveStep && slices.ContainsFunc(then.Instances, another)
 	}
-	return shards, nil
+	return stuck, crashing, nil
 }

@@ -86,6 +86,10 @@ func (j *Job) problem(now time.Time) doctor.Problem {
 	switch j.State {
 	case period.Succeeded:
 		late = min(now.Sub(j.NextDue), age-j.Took()) // a run can take longer than the period
+	case running:
+		if !j.LastSuccess.IsZero() && now.Sub(j.LastSuccess) > j.Period()+2*allowed { // each run may have been stopped
+			late = now.Sub(j.LastSuccess) - j.Period()
+		}
 	case period.Stopped:
 		late = now.Sub(cmp.Or(j.LastSuccess, j.Start)) - j.Period()
 	}
@@ -121,8 +125,8 @@ func (s *Search) Forget(ctx context.Context, name string) error {
 	case job == nil:
 		return errors.New("no job has this name: see coordd locks")
 	case job.State == period.Succeeded && !job.Idle:
-		return fmt.Errorf("the job is not due yet, so a remaining caller would run it early: if none is left, run %s",
-			keytext.Command("coordd", "del", "--", key))
+		return fmt.Errorf("the job is not due yet, so a remaining caller would run it early: if none is left, run %s; %s",
+			keytext.Command("coordd", "del", "--", key), keytext.Command("coordd", "del", "--", name+period.RestSuffix))
 	case !job.Idle:
 		return errors.New("the job is running: stop its callers first")
 	}

@@ -49,6 +49,7 @@ type Search struct {
 	Jobs   []Job
 	Groups []Group
 	Cut    string // why the result is incomplete, or ""
+	Unread error  // of the first job that could not be read
 
 	bytes int
 }
@@ -66,7 +67,11 @@ func (s *Search) Range(ctx context.Context, from, end string) error {
 	seen := map[string]bool{}
 	err := s.each(ctx, from, end, func(kv *kvpb.KeyValue, revision int64) error {
 		if name, ok := bytes.CutSuffix(kv.Key, []byte(period.RecordSuffix)); ok && s.hasRoom(len(s.Jobs)) {
-			return s.passOver(name, s.addJob(ctx, string(name)))
+			err := s.addJob(ctx, string(name))
+			if !errors.Is(err, errLimit) {
+				s.Unread = cmp.Or(s.Unread, err)
+			}
+			return s.passOver(name, err)
 		}
 		if kv.Lease == 0 || !bytes.Contains(kv.Key, []byte(groupkeys.Suffix)) {
 			return nil

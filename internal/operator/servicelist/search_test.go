@@ -112,6 +112,8 @@ func TestJobs(t *testing.T) {
 			{period.Record{State: period.Started, Token: held, Failures: 1}, 1, doctor.JobFails, false},
 			{period.Record{State: period.Started, Token: held, LimitMs: 3 * hourMs}, 180, "", false},
 			{period.Record{State: period.Started, Token: held, LimitMs: 1000}, 2, doctor.JobOverdue, false},
+			{period.Record{State: period.Started, Token: held, LastSuccess: time.Now().Add(-3 * time.Hour)}, 80, "", false},
+			{period.Record{State: period.Started, Token: held, LastSuccess: time.Now().Add(-5 * time.Hour)}, 1, doctor.JobOverdue, false},
 			{period.Record{State: period.Stopped}, 1, "", true},
 			{period.Record{State: period.Stopped}, 91, doctor.JobOverdue, true},
 			{period.Record{State: period.Stopped, LastSuccess: time.Now().Add(-2 * time.Hour)}, 1, doctor.JobOverdue, true},
@@ -172,6 +174,41 @@ func TestUnownedShards(t *testing.T) {
 			t.Errorf("without a history: %+v", found)
 		}
 		want(32*time.Second, "0-1,3", "(0-1,3)")
+	})
+}
+
+func TestFailingGroups(t *testing.T) {
+	inStore(t, func(t *testing.T, s *store) {
+		want := func(field, check string) {
+			t.Helper()
+			id := must.Get(s.c.Grant(t.Context(), 10))(t).ID
+			s.put(groupkeys.Of("g").Entry(id), `{"record":1,`+field+"}", client.WithLease(client.LeaseID(id)))
+			if found := s.search(""); found.Groups[0].Problem.Check != check || found.Cut != "" {
+				t.Errorf("%s: found %+v", field, found)
+			}
+			time.Sleep(12 * time.Second)
+		}
+		want(`"failing":true`, doctor.ShardsFail)
+		want(`"yields":1`, doctor.ShardsFail)
+		want(`"waits":2`, "")
+		want(`"waits":2`, "")
+		want(`"waits":2`, doctor.ShardsFail)
+		want(`"answers":true`, "")
+	})
+}
+
+func TestUnreadJobHidesNoOther(t *testing.T) {
+	inStore(t, func(t *testing.T, s *store) {
+		s.fill(100, "j%d.last-run", hourly(period.Record{State: period.Failed}, 0))
+		s.before = func(r any) error {
+			if string(r.(*rpcpb.RangeRequest).Key) == "j1.last-run" {
+				return errs.ErrResponseTooLarge
+			}
+			return nil
+		}
+		if found := s.search(""); len(found.Jobs) != 99 || found.Unread == nil || found.Cut == "" {
+			t.Errorf("%d jobs, %v, %q", len(found.Jobs), found.Unread, found.Cut)
+		}
 	})
 }
 
