@@ -28,8 +28,8 @@ type obstacles struct {
 	tried    atomic.Int64 // number of the interval of the last search for TryLock
 }
 
-// searchObstacles reports obstacles while the session acquires a lock or an election, as kind says. The caller must pass
-// the result of the acquisition to done.
+// searchObstacles reports obstacles while the session acquires a lock or an election, as kind says. The caller must
+// pass the result of the acquisition to done.
 func (s *Session) searchObstacles(ctx context.Context, kind, prefix string) (done func(error)) {
 	if s.report == nil {
 		return func(error) {}

@@ -103,8 +103,8 @@ func (rs *runs) adjust(changed []int, owned groupkeys.Tokens, share int) {
 	}
 }
 
-// shrink stops runs until n are active. It stops the failing ones first, and then the youngest. So an instance that comes
-// and goes always moves the same shards.
+// shrink stops runs until n are active. It stops the failing ones first, and then the youngest. So an instance that
+// comes and goes always moves the same shards.
 func (rs *runs) shrink(n int) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

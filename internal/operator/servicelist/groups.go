@@ -119,10 +119,11 @@ func (s *Search) readGroup(ctx context.Context, name string, revision int64) (*g
 	return prefix.Read(pairs), err
 }
 
-// lookBack returns the shards without an owner that are not moving. A released claim leaves no key, so it reads the history.
+// lookBack returns the shards without an owner that are not moving. A released claim leaves no key, so it reads the
+// history.
 //
-// It also reports whether instances keep crashing. Only beside a dead instance does a new one wait for more than a moment.
-// So that is the case if one waits now, and another one has waited more than a step ago.
+// It also reports whether instances keep crashing. Only beside a dead instance does a new one wait for more than a
+// moment. So that is the case if one waits now, and another one has waited more than a step ago.
 func (s *Search) lookBack(ctx context.Context, name string, now *groupkeys.State) (stuck Shards, crashing bool, _ error) {
 	stuck = now.Unowned()
 	waiting := map[int64]bool{}

@@ -7,8 +7,8 @@ func periodMutations() []Mutation {
 	return []Mutation{
 		{"period-allow-no-early-caller", rule, "allowed := next.Sub(now), slack", "allowed := next.Sub(now), 0*slack"},
 		{"period-keep-a-rhythm-at-the-edge", rule, "if early > 0 && last.State", "if early > slack && last.State"},
-		{"period-make-up-missed-runs", rule, " || early < -late:", ":"},
-		{"period-believe-a-record-from-the-future", rule, "early > allowed && !fromFuture:", "early > allowed:"},
+		{"period-make-up-missed-runs", rule, "early < -late:", "late < 0:"},
+		{"period-believe-a-record-from-the-future", rule, "early > allowed && !fromFuture:", "early > allowed && (fromFuture || true):"},
 		{"period-shrink-for-frequent-callers", job, "last.Polled = true", "last.Polled = false"},
 		{"period-count-a-run-at-its-start", job, "if err := r.write(held); err != nil {", "if r.Succeed(); r.write(held) != nil {"},
 		{"period-count-a-failure", job, "r.Fail(failure)", "r.Succeed()"},
