@@ -43,8 +43,7 @@ func run(ctx context.Context, name string) error {
 		return err
 	}
 	c := node.Client()
-	config := typed.NewValue(c, "config", settings{Step: 1}).
-		WithDefaults().WithUnknownKept(func(err error) { log.Print(err) }).WithStrictUTF8()
+	config := typed.NewValue(c, "config", settings{Step: 1}).WithDefaults().WithUnknownKept(func(err error) { log.Print(err) })
 	job := func(ctx context.Context) error { return count(ctx, config, typed.NewValue(c, "total", 0)) }
 	go func() { // Lead fails while the store is full. The member must keep running, because the cure needs a majority.
 		for ; ctx.Err() == nil; time.Sleep(time.Second) {
