@@ -44,7 +44,8 @@ var (
 
 // Metrics returns the collector of the findings, and is the value for embed.Config.Checks.
 func Metrics(describe func(context.Context) (*coorddpb.DescribeResponse, error)) prometheus.Collector {
-	return &collector{describe: describe, life: context.Background(), ended: time.Now()}
+	// The search for jobs and groups leaves a member a minute to catch up, and to take its clients back.
+	return &collector{describe: describe, life: context.Background(), ended: time.Now(), nextSearch: time.Now().Add(interval)}
 }
 
 type collector struct {

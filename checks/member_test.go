@@ -40,7 +40,7 @@ func TestMember(t *testing.T) {
 			}
 			var found []string
 			for range 2 {
-				time.Sleep(20 * time.Second)
+				time.Sleep(interval)
 				for _, f := range must.Get(registry.Gather())(t) {
 					for _, m := range f.Metric {
 						if f.GetName() == "coordd_findings" && m.Gauge.GetValue() > 0 {

@@ -34,6 +34,7 @@ func TestOneVerdictOfServices(t *testing.T) {
 		}).Attach(ctx, c)
 		registry, all := prometheus.NewPedanticRegistry(), map[string]int{}
 		registry.MustRegister(collector)
+		time.Sleep(time.Minute) // until the first search
 		compare := func() {
 			var shown struct{ Findings []doctor.Finding }
 			w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "/console/api/services", strings.NewReader("{}"))
