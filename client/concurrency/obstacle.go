@@ -77,5 +77,5 @@ func (s *Session) reportObstacle(ctx context.Context, kind, prefix string) {
 	if quoted := strconv.Quote(key); strings.ContainsAny(quoted, `\ `) { // as the commands print keys
 		key = quoted
 	}
-	s.report(fmt.Errorf("the key %s is data, but blocks the %s: use a name that has no keys below it", key, kind))
+	s.report.send(fmt.Errorf("the key %s is data, but blocks the %s: use a name that has no keys below it", key, kind))
 }

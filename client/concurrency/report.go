@@ -16,22 +16,27 @@ import (
 // Without it, they are warnings for the logger of [client.WithLogger], if the client has one. Several goroutines may
 // call report at the same time, and it must return soon.
 func WithReport(report func(error)) SessionOption {
-	return func(c *sessionConfig) { c.report = report }
+	return func(c *sessionConfig) {
+		if report != nil {
+			c.report = &reporter{report}
+		}
+	}
 }
 
-// reporter receives the problems of [WithReport]. It is nil if nobody would see them.
-type reporter func(error)
+// reporter receives the problems of [WithReport]. It is nil if nobody would see them. A plain function would keep
+// sessionConfig from being comparable, which it is in earlier releases.
+type reporter struct{ f func(error) }
 
-func logReporter(log *zap.Logger) reporter {
+func logReporter(log *zap.Logger) *reporter {
 	if !log.Core().Enabled(zap.WarnLevel) {
 		return nil
 	}
-	return func(err error) { log.Warn("a lock, election or job has a problem", zap.String("problem", err.Error())) }
+	return &reporter{func(err error) { log.Warn("a lock, election or job has a problem", zap.String("problem", err.Error())) }}
 }
 
-func (r reporter) send(err error) {
+func (r *reporter) send(err error) {
 	if r != nil {
-		r(err)
+		r.f(err)
 	}
 }
 
