@@ -1,9 +1,11 @@
 package faults
 
 import (
+	"bytes"
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
@@ -20,7 +22,11 @@ func TestLookUp(t *testing.T) {
 	local, remote := c.LocalAddr().(*net.TCPAddr).Port, ln.Addr().(*net.TCPAddr).Port
 	inode, found := lookUp(local, remote)
 	if !found {
-		t.Skip("the kernel does not answer sock_diag")
+		// ss prints the round-trip time only if sock_diag answers, since /proc/net/tcp lacks it.
+		if out, _ := exec.Command("ss", "-tin", "src", c.LocalAddr().String()).Output(); bytes.Contains(out, []byte(" rtt:")) {
+			t.Fatalf("lookUp misses a socket that ss finds:\n%s", out)
+		}
+		t.Skip("the kernel does not answer sock_diag, or ss is not installed")
 	}
 	if !has(os.Getpid(), fmt.Sprintf("socket:[%d]", inode)) {
 		t.Errorf("this process has no socket with the inode %d", inode)
