@@ -26,7 +26,7 @@ var (
 
 const (
 	root        = "../.."
-	lastRelease = "1e9b829f"
+	lastRelease = "064a7dbe"
 	// patience is the time for one script. The processor is emulated.
 	patience = 15 * time.Minute
 	// prelude begins each script. retry repeats a command for up to five minutes.

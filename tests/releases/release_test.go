@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/tests/cluster"
@@ -62,7 +63,8 @@ var releases = []*release{
 	{number: "0.2.2", commit: "dea3340", level: "3", stored: true, users: true, clock: "short", tooOld: tooOld},
 	{number: "0.3", commit: "1d9e69f", level: "3", stored: true, users: true, clock: "short", tooOld: tooOld},
 	{number: "0.4.0", commit: "ff970483", level: "4", stored: true, users: true, archive: true, clock: "short", tooOld: tooOld},
-	{number: "0.5.0", commit: "1e9b829f", level: "5", users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
+	{number: "0.5.0", commit: "1e9b829f", level: "5", stored: true, users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
+	{number: "0.6.0", commit: "064a7dbe", level: "5", users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
 }
 
 // previous is the last release.
@@ -86,12 +88,12 @@ func eachBelow(t *testing.T, level member.Level, test func(*testing.T, *release)
 
 // The manual has the only table from which users learn the commit and the level of a release.
 func TestManualListsTheReleases(t *testing.T) {
-	var want []string
+	want := []string{fmt.Sprintf("| %s | `main` | %s |", embed.Version, newest)}
 	for _, r := range slices.Backward(releases) {
 		want = append(want, fmt.Sprintf("| %s | `%s` | %s |", r.number, r.commit, r.level))
 	}
 	page := must.Get(os.ReadFile(filepath.Join(root, "docs", "upgrade.md")))(t)
-	got := regexp.MustCompile("(?m)^\\| [0-9.]+ \\| `[0-9a-f]+` \\| [0-9]+ \\|").FindAllString(string(page), -1)
+	got := regexp.MustCompile("(?m)^\\| [0-9.]+ \\| `([0-9a-f]+|main)` \\| [0-9]+ \\|").FindAllString(string(page), -1)
 	wantSame(t, got, want)
 }
 
