@@ -13,17 +13,26 @@ func (c *Catalog) nextTurn() uint64 {
 	return c.claims[len(c.claims)-1].turn + 1
 }
 
-// NoteBeginning must be called before the first log of a cluster is written. parent is 0 unless it was restored.
+// Beginning describes a cluster that has not written to the archive yet.
+type Beginning struct {
+	Origin    uint64
+	Parent    uint64   // the origin with whose data it has begun, or 0
+	Addresses []string // as for [Succession.NoteAddresses]
+	Began     Moment   // when it had its first leader
+}
+
+// NoteBeginning must be called before the first log of a cluster is written.
 //
 // A restored cluster takes the place of its parent and of the lines that came after the parent: a restore to a wrong
-// time, or an empty start by mistake. Older lines remain rivals.
-func (a *Archive) NoteBeginning(ctx context.Context, origin, parent uint64) error {
+// time, or an empty start by mistake. Older lines remain rivals. If the archive lacks the parent, the cluster takes the
+// place of the earlier copies instead.
+func (a *Archive) NoteBeginning(ctx context.Context, b Beginning) error {
 	c, err := a.Load(ctx)
-	if err != nil || len(c.Clusters) == 0 || c.cluster(origin) != nil {
+	if err != nil || len(c.Clusters) == 0 || c.cluster(b.Origin) != nil {
 		return err
 	}
 	var passed []*Period
-	if from := c.cluster(parent); from != nil {
+	if from := c.cluster(b.Parent); from != nil {
 		var heirs []*Period
 		for p := from.last(); p != nil && !slices.Contains(heirs, p); p = c.next[p] {
 			heirs = append(heirs, p)
@@ -32,8 +41,10 @@ func (a *Archive) NoteBeginning(ctx context.Context, origin, parent uint64) erro
 			other := c.cluster(p.End().Origin)
 			return other != from && c.turn(other) <= c.turn(from) && !slices.Contains(heirs, p)
 		})
+	} else if b.Parent != 0 {
+		passed = c.earlierCopies(b)
 	}
-	return c.writeTurn(ctx, claim{kind: begins, at: Position{Origin: origin}}, passed)
+	return c.writeTurn(ctx, claim{kind: begins, at: Position{Origin: b.Origin}}, passed)
 }
 
 // Prefer makes the line with a position the one that a restore without options takes. It returns the end of that line,

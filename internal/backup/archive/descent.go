@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// clockSlack is the time by which a cluster may seem to end after a successor without claims has begun.
+// clockSlack is the time by which a cluster may seem to end after a successor without claims has begun. A [Moment] that
+// is older counts as late.
 const clockSlack = 10 * time.Second
 
 // order finds the period that follows each one. It reads a log only of a line that has grown since it was replaced, or

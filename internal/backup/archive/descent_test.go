@@ -22,7 +22,7 @@ type line struct {
 // begin returns a new cluster in the archive of s.
 func (s side) begin(origin, parent uint64, clock time.Duration) *line {
 	s.origin, s.parent, s.shift = origin, parent, clock
-	must.OK(s.t, s.a.NoteBeginning(s.t.Context(), origin, parent))
+	must.OK(s.t, s.a.NoteBeginning(s.t.Context(), Beginning{Origin: origin, Parent: parent}))
 	l := &line{s, 1, 1}
 	l.add(false).base(2)
 	return l

@@ -20,6 +20,18 @@ func kindAt(address string) noteKind {
 	return noteKind(fmt.Sprintf("%s%x", servesAt, sum[:8]))
 }
 
+// servesAtAny reports whether a note states that its cluster has had a voter at one of the addresses.
+func (n note) servesAtAny(addresses []string) bool {
+	return slices.ContainsFunc(addresses, func(at string) bool { return kindAt(at) == n.kind })
+}
+
+// servedOf returns the notes of the kinds servesAt, the latest generation first.
+func servedOf(notes []note) []note {
+	served := slices.DeleteFunc(slices.Clone(notes), func(n note) bool { return !strings.HasPrefix(string(n.kind), servesAt) })
+	slices.SortStableFunc(served, func(a, b note) int { return cmp.Compare(b.index, a.index) })
+	return served
+}
+
 // Successor is a restored cluster that has begun to write to the archive after another one.
 type Successor struct {
 	Origin   uint64
@@ -31,15 +43,13 @@ type Successor struct {
 type Succession struct {
 	archive *Archive
 	top
-	served []note // those of the kinds servesAt, the latest generation first
+	served []note // see servedOf
 }
 
 // Succession lists the top folder.
 func (a *Archive) Succession(ctx context.Context) (Succession, error) {
 	t, err := a.listTop(ctx)
-	served := slices.DeleteFunc(slices.Clone(t.notes), func(n note) bool { return !strings.HasPrefix(string(n.kind), servesAt) })
-	slices.SortStableFunc(served, func(a, b note) int { return cmp.Compare(b.index, a.index) })
-	return Succession{a, t, served}, err
+	return Succession{a, t, servedOf(t.notes)}, err
 }
 
 // noteOf returns one of the notes with the addresses of a cluster.
@@ -69,7 +79,7 @@ func (s Succession) Successors(origin uint64, addresses []string) (all []Success
 			outlived := s.outlives(origin, n.origin) && !chosenOver(s.notes, n.origin, origin)
 			i, all = len(all), append(all, Successor{Origin: n.origin, Outlived: outlived})
 		}
-		all[i].Here = all[i].Here || slices.ContainsFunc(addresses, func(at string) bool { return kindAt(at) == n.kind })
+		all[i].Here = all[i].Here || n.servesAtAny(addresses)
 	}
 	return all
 }

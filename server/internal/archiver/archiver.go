@@ -223,6 +223,11 @@ func (a *Archiver) attempt(ctx context.Context, j job, do func(context.Context) 
 	return err == nil
 }
 
+// moment returns a time of the wall clock with its age.
+func (a *Archiver) moment(t time.Time) archive.Moment {
+	return archive.Moment{Time: t, Ago: a.Member.Now().Sub(t)}
+}
+
 func (a *Archiver) locked(f func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -135,7 +135,7 @@ func (s *session) resume(ctx context.Context) error {
 		}
 	})
 	if len(periods) == 0 && len(bases) == 0 {
-		if err := s.Archive.NoteBeginning(ctx, s.origin, s.parent); err != nil {
+		if err := s.noteBeginning(ctx); err != nil {
 			return err
 		}
 	}
@@ -165,6 +165,32 @@ func (s *session) resume(ctx context.Context) error {
 		return err
 	}
 	return s.begin(ctx, s.Member.AppliedIndex())
+}
+
+// noteBeginning records which lines this cluster replaces.
+func (s *session) noteBeginning(ctx context.Context) error {
+	began, err := s.firstTime(ctx)
+	if err != nil {
+		return err
+	}
+	return s.Archive.NoteBeginning(ctx, archive.Beginning{
+		Origin: s.origin, Parent: s.parent, Addresses: s.Place.Addresses(), Began: s.moment(began),
+	})
+}
+
+// firstTime returns the time of the first dated entry of the cluster, or the present if there is none yet. It returns the
+// zero time if the first entries are gone.
+func (s *session) firstTime(ctx context.Context) (time.Time, error) {
+	entries, _, err := s.next(ctx, raftnode.FoundingIndex)
+	if errors.Is(err, raftnode.ErrGone) {
+		return time.Time{}, nil
+	}
+	for _, e := range entries {
+		if ms, ok := apply.StampOf(e); ok {
+			return time.UnixMilli(ms), nil
+		}
+	}
+	return s.Member.Now(), err
 }
 
 // recent lists the periods from the last base on that this member has reached. It also returns all bases.

@@ -2,7 +2,7 @@ package mutation
 
 // lineMutations returns bugs in the choice among the lines of an archive.
 func lineMutations() []Mutation {
-	const descent = "internal/backup/archive/descent.go"
+	const descent, refresh = "internal/backup/archive/descent.go", "internal/backup/archive/refresh.go"
 	return []Mutation{
 		{"lines-overlook-late-writes", descent,
 			"c.lastWrite(ctx, p).index > x.at.Index",
@@ -10,5 +10,14 @@ func lineMutations() []Mutation {
 		{"lines-keep-claims-against-a-choice", descent,
 			"won = x.turn",
 			"won = 0"},
+		{"lines-keep-the-earlier-copy-a-rival", "internal/backup/archive/claims.go",
+			"passed = c.earlierCopies(b)",
+			"passed = nil"},
+		{"lines-take-any-line-for-an-earlier-copy", refresh,
+			"!inPlace && c.source(origin) != b.Parent",
+			"!inPlace && origin == 0"},
+		{"lines-overlook-writes-before-a-late-note", refresh,
+			" || b.Began.precedes(p)",
+			""},
 	}
 }

@@ -1,0 +1,47 @@
+package archive
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// earlierCopies returns the lines that a refresh replaces. A refresh is a restore from a cluster that has no backups in
+// this archive, as when staging gets the data of production.
+//
+// An earlier copy was restored from the same cluster, or has served at one of the addresses of the new one. Any other
+// line may belong to a cluster whose URL the new one has by mistake.
+func (c *Catalog) earlierCopies(b Beginning) []*Period {
+	return slices.DeleteFunc(c.ends(), func(p *Period) bool {
+		origin := p.End().Origin
+		inPlace := slices.ContainsFunc(c.notes, func(n note) bool { return n.origin == origin && n.servesAtAny(b.Addresses) })
+		return !inPlace && c.source(origin) != b.Parent || b.Began.precedes(p)
+	})
+}
+
+// source follows the parents of a cluster, and returns the first one that the archive lacks. It returns 0 if the chain
+// begins with a cluster that was not restored.
+func (c *Catalog) source(origin uint64) uint64 {
+	for range c.Clusters { // a chain has no cycle
+		own := c.cluster(origin)
+		if own == nil {
+			break
+		}
+		noted, _ := Succession{served: servedOf(c.notes)}.noteOf(origin)
+		origin = cmp.Or(own.Parent, noted.other) // only a base names the parent
+	}
+	return origin
+}
+
+// Moment is when something has happened that a member records in the archive.
+type Moment struct {
+	Time time.Time
+	Ago  time.Duration // by the same clock as Time
+}
+
+// late reports whether so much time has passed that the archive may have changed since the moment.
+func (m Moment) late() bool { return m.Ago > clockSlack }
+
+// precedes reports whether a line has changed after the moment. It compares the clocks of different machines only if the
+// moment is recorded late. So a wrong clock can at most leave a rival.
+func (m Moment) precedes(p *Period) bool { return m.late() && p.LastChange().After(m.Time) }

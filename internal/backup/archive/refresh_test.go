@@ -1,0 +1,102 @@
+package archive
+
+import (
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/internal/test/must"
+)
+
+// These clusters have archives of their own.
+const production, restoredProduction, stranger = 100, 101, 200
+
+// refresh returns a restored cluster at an address. It has a log, but no base yet.
+func (s side) refresh(origin, parent uint64, address string, began Moment) *line {
+	s.origin, s.parent = origin, parent
+	ctx, at := s.t.Context(), []string{address}
+	must.OK(s.t, must.Get(s.a.Succession(ctx))(s.t).NoteAddresses(ctx, origin, parent, at))
+	must.OK(s.t, s.a.NoteBeginning(ctx, Beginning{origin, parent, at, began}))
+	return (&line{s, 1, 1}).add(false)
+}
+
+// copyOf is like refresh, for a cluster that reaches the archive at once, and writes its base.
+func (s side) copyOf(origin, parent uint64, address string) *line {
+	l := s.refresh(origin, parent, address, Moment{})
+	l.base(2)
+	return l.add(true)
+}
+
+func TestRefreshReplacesEarlierCopies(t *testing.T) {
+	s, _, survey := surveyed(t)
+	var all []*line
+	for i, night := range []struct {
+		parent  uint64
+		address string
+	}{
+		{production, "a"}, {production, "a"}, {production, "b"}, {restoredProduction, "b"},
+		{4, "c"}, // staging is restored from its own archive
+		{restoredProduction, "d"}, {production, "d"},
+	} {
+		s.shift -= time.Hour
+		l := s.copyOf(uint64(i+1), night.parent, night.address)
+		all = append(all, l)
+		wantNewest(t, l)
+		must.OK(t, survey.Check(t.Context(), l.position()).Problem)
+	}
+	s.refresh(8, production, "e", Moment{}) // it is killed before its first base
+	last := s.copyOf(9, production, "f")
+	for _, i := range []int{3, 0, 6} {
+		all[i].discard()
+		wantNewest(t, last)
+	}
+}
+
+func TestCopiesThatServeSideBySide(t *testing.T) {
+	s, _, survey := surveyed(t)
+	first, second := s.copyOf(1, production, "a"), s.copyOf(2, production, "b")
+	wantNewest(t, second)
+	if v := survey.Check(t.Context(), first.add(false).position()); v.Problem == nil || len(v.Unopposed) != 1 {
+		t.Errorf("the earlier copy has the verdict %+v", v)
+	}
+	wantNewest(t, first.add(true), second)
+
+	third := s.copyOf(3, production, "c")
+	wantNewest(t, third)
+	must.OK(t, s.a.NoteRival(t.Context(), second.origin, third.origin))
+	wantNewest(t, second, third)
+}
+
+func TestRefreshLeavesOtherClustersAlone(t *testing.T) {
+	for name, other := range map[string]func(side) *line{
+		"was never restored":         func(s side) *line { return s.begin(1, 0, 0) },
+		"restored from that archive": func(s side) *line { return s.begin(1, 0, 0).copyOf(2, 1, "a") },
+		"copy of a third cluster":    func(s side) *line { return s.copyOf(1, stranger, "a") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, _, _ := surveyed(t)
+			l := other(s)
+			wantNewest(t, l, s.copyOf(3, production, "b"))
+			l.prefer()
+			wantNewest(t, l, s.copyOf(4, production, "b"))
+		})
+	}
+	s, _, _ := surveyed(t)
+	wantNewest(t, s.copyOf(1, production, "a"), s.begin(2, 0, 0))
+}
+
+// The earlier copy has ended when the refresh reaches the archive, but both may have served until then.
+func TestRefreshThatReachesTheArchiveLate(t *testing.T) {
+	for _, x := range []struct {
+		afterLastWrite time.Duration
+		rivals         bool
+	}{{time.Second, false}, {-time.Second, true}} {
+		s, _, _ := surveyed(t)
+		first := s.copyOf(1, production, "a")
+		second := s.refresh(2, production, "b", Moment{first.time(first.end).Add(x.afterLastWrite), time.Hour})
+		if second.base(2); x.rivals {
+			wantNewest(t, first, second)
+		} else {
+			wantNewest(t, second)
+		}
+	}
+}

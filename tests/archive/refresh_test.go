@@ -1,0 +1,65 @@
+package archive
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// snapshotOf writes a value to a cluster, and returns the path of a snapshot with it.
+func snapshotOf(t *testing.T, c *cluster.Cluster, value string) string {
+	path, at := filepath.Join(t.TempDir(), "snapshot.db"), "--endpoints="+c.Members[0].ClientURL
+	run(t, nil, "put", "k", value, at)
+	run(t, nil, "snapshot", "save", path, at)
+	return path
+}
+
+// restoreAlone restores a snapshot as a cluster of one member, and starts it.
+func restoreAlone(t *testing.T, m *cluster.Member, snapshot string) *cluster.Cluster {
+	run(t, nil, "snapshot", "restore", snapshot, "--data-dir", m.Dir, "--name", m.Name, "--initial-advertise-peer-urls", m.PeerURL)
+	m.Restart(t)
+	return &cluster.Cluster{Members: []*cluster.Member{m}}
+}
+
+// Staging is killed before each refresh. Before the last one, production is restored.
+func TestRefreshOfStaging(t *testing.T) {
+	t.Parallel()
+	dir, production := t.TempDir(), cluster.New(t, 1)
+	first, second := snapshotOf(t, production, "first"), snapshotOf(t, production, "second")
+	wipe(t, production.Members...)
+	third := snapshotOf(t, restoreAlone(t, production.Members[0], second), "third")
+	production.Kill()
+
+	staging, join := joined(t, "--backup-url", dir), []string(nil)
+	for _, m := range staging.Members {
+		join = append(join, m.PeerURL)
+	}
+	for night, snapshot := range []string{first, second, third} {
+		wipe(t, staging.Members...)
+		for _, m := range staging.Members {
+			run(t, nil, "snapshot", "restore", snapshot, "--", "--data-dir", m.Dir, "--name", m.Name, "--listen-peer-urls", m.PeerURL,
+				"--initial-advertise-peer-urls", m.PeerURL, "--join", strings.Join(join, ","), "--expect", "3")
+		}
+		staging.Start(t)
+		run(t, nil, "put", "night", fmt.Sprint(night), "--endpoints", staging.Members[0].ClientURL)
+		leader := awaitArchived(t, staging)
+		run(t, nil, "backup", "verify", dir, "--latest")
+		awaitOutput(t, "is healthy", "status", "--endpoints", leader.ClientURL)
+	}
+}
+
+func TestCopiesSideBySide(t *testing.T) {
+	t.Parallel()
+	dir, production := t.TempDir(), cluster.New(t, 1)
+	snapshot := snapshotOf(t, production, "v")
+	production.Kill()
+	earlier := restoreAlone(t, cluster.NewMember(t, "m", "--backup-url", dir), snapshot)
+	awaitArchived(t, earlier)
+	awaitArchived(t, restoreAlone(t, cluster.NewMember(t, "m", "--backup-url", dir), snapshot))
+	run(t, nil, "put", "k", "late", "--endpoints", earlier.Members[0].ClientURL)
+	awaitArchived(t, earlier)
+	refused(t, "several clusters in the archive have a newest state", "backup", "verify", dir, "--latest")
+}
