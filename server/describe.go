@@ -15,10 +15,9 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/pkg/backoff"
-	"github.com/coordd/coordd/server/internal/boot"
 	"github.com/coordd/coordd/server/internal/catchup"
 	"github.com/coordd/coordd/server/internal/report"
 	"github.com/coordd/coordd/server/retention"
@@ -30,7 +29,7 @@ type reporting struct {
 	handshakes *report.Handshakes
 	catchUps   catchup.Tracker
 	lastBackup atomic.Pointer[backupAttempt]             // nil before the first
-	oldFiles   atomic.Value                              // []string, see followOldFiles
+	oldFiles   atomic.Pointer[oldfiles.Summary]          // see followOldFiles
 	leftBehind atomic.Pointer[[]*coorddpb.FormerReplica] // see followFormerReplicas
 
 	mu        sync.Mutex // guards additions
@@ -93,8 +92,9 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 			ForceNewCluster: n.cfg.ForceNewCluster,
 		},
 	}
-	oldFiles, _ := n.reporting.oldFiles.Load().([]string)
-	r.DamagedFiles = slices.Clone(oldFiles)
+	if old := n.reporting.oldFiles.Load(); old != nil && old.Files > 0 {
+		r.DamagedFiles, r.DamagedBytes, r.DamagedRemovable = slices.Clone(old.Patterns), old.Bytes, old.CaughtUp
+	}
 	if left := n.reporting.leftBehind.Load(); left != nil {
 		for _, m := range *left {
 			r.LeftBehind = append(r.LeftBehind, proto.CloneOf(m))
@@ -120,21 +120,6 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 	}
 	report.Clean(r)
 	return r
-}
-
-// followOldFiles lists the files that a return after damage has kept, until they are gone or ctx ends. A report must
-// not wait for the disk.
-func (n *Node) followOldFiles(ctx context.Context) error {
-	dir := n.cfg.dir()
-	for {
-		patterns, _ := boot.Kept(dir) // the WAL and the data file report a disk that fails
-		for i := range patterns {
-			patterns[i] = absolute(patterns[i])
-		}
-		if n.reporting.oldFiles.Store(patterns); len(patterns) == 0 || backoff.Sleep(ctx, 2*time.Second) != nil {
-			return nil
-		}
-	}
 }
 
 // detectClientsAhead looks for clients with revisions far ahead of the cluster, until ctx ends.

@@ -15,8 +15,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
 )
 
@@ -61,6 +63,19 @@ func (c *cluster) files(i int) map[string]uint32 {
 		}
 	}
 	return all
+}
+
+// oldFiles returns the directories in which member i keeps its old files.
+func (c *cluster) oldFiles(i int) oldfiles.Set { return oldfiles.Of(vfs.OS(), c.cfgs[i].dir()) }
+
+// admit lets the damaged member i get its new id and files, and stops it before it has caught up.
+func (c *cluster) admit(i int) {
+	c.listen(i)
+	cfg := c.cfgs[i].withDefaults().withNetwork()
+	cfg.UnsafeNoFsync = true
+	opened(c.t, cfg)
+	must.OK(c.t, cfg.network.relays[0].Close())
+	c.cfgs[i].PeerListeners = nil
 }
 
 // roles returns the members that member i knows, by their ids.

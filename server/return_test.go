@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -172,26 +174,50 @@ func TestSecondDamage(t *testing.T) {
 		c.harmWAL(2)
 		c.start(2)
 		c.returned(2, old, before)
-		patterns := c.nodes[2].report(false).DamagedFiles
+		time.Sleep(time.Second)
+		if r := c.nodes[2].report(false); len(r.DamagedFiles) != 3 || r.DamagedBytes < 64<<10 || !r.DamagedRemovable {
+			t.Errorf("the member reports %v with %d bytes, removable: %t", r.DamagedFiles, r.DamagedBytes, r.DamagedRemovable)
+		}
 		old, before = c.retire(2)
 		c.harmData(2)
-		if c.stays(2, "damaged before") {
+		if c.stays(2, "damaged before; replace the disk, or run `coordd remove-damaged --data-dir ") {
 			t.Error("the member waits")
 		}
-		removeOld := func() {
-			for _, pattern := range patterns {
-				for _, path := range must.Get(filepath.Glob(pattern))(t) {
-					must.OK(t, os.Remove(path))
-				}
-			}
-		}
+		removeOld := func() { must.Get(c.oldFiles(2).Remove())(t) }
 		removeOld()
 		c.start(2)
 		c.returned(2, old, before)
+		time.Sleep(time.Second)
 		removeOld()
 		time.Sleep(5 * time.Second)
 		if got := c.nodes[2].report(false).DamagedFiles; len(got) > 0 {
 			t.Errorf("the member still reports %v", got)
+		}
+	})
+}
+
+// The old files cannot be removed before the member has caught up, even if an earlier return has left its mark.
+func TestOldFilesStayUntilCaughtUp(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := written(t, 3)
+		old, before := c.retire(2)
+		c.harmWAL(2)
+		must.OK(t, c.oldFiles(2).Mark())
+		c.admit(2)
+		c.stop(0)
+		c.stop(1)
+		c.start(2)
+		time.Sleep(10 * time.Second)
+		if _, err := c.oldFiles(2).Remove(); !errors.Is(err, oldfiles.ErrNotCaughtUp) || c.nodes[2].report(false).DamagedRemovable {
+			t.Fatalf("the files of a member without data can be removed: %v", err)
+		}
+		c.start(0)
+		c.start(1)
+		c.returned(2, old, before)
+		time.Sleep(time.Second)
+		if removed := must.Get(c.oldFiles(2).Remove())(t); removed.Files == 0 {
+			t.Error("the old files were gone")
 		}
 	})
 }

@@ -589,6 +589,11 @@ type MemberReport struct {
 	// damaged_files contains patterns for the old files that it has kept when it returned with a new
 	// id, as long as they exist.
 	DamagedFiles []string `protobuf:"bytes,70,rep,name=damaged_files,json=damagedFiles,proto3" json:"damaged_files,omitempty"`
+	// damaged_bytes is the size of these files. Release 0.6.0 does not report it.
+	DamagedBytes int64 `protobuf:"varint,71,opt,name=damaged_bytes,json=damagedBytes,proto3" json:"damaged_bytes,omitempty"`
+	// damaged_removable is set if the member has caught up, so that coordd remove-damaged removes
+	// these files.
+	DamagedRemovable bool `protobuf:"varint,72,opt,name=damaged_removable,json=damagedRemovable,proto3" json:"damaged_removable,omitempty"`
 	// left_behind contains the replicas of the cluster from which its own was recovered or restored,
 	// as long as they have not joined it.
 	LeftBehind []*FormerReplica `protobuf:"bytes,80,rep,name=left_behind,json=leftBehind,proto3" json:"left_behind,omitempty"`
@@ -867,6 +872,20 @@ func (x *MemberReport) GetDamagedFiles() []string {
 		return x.DamagedFiles
 	}
 	return nil
+}
+
+func (x *MemberReport) GetDamagedBytes() int64 {
+	if x != nil {
+		return x.DamagedBytes
+	}
+	return 0
+}
+
+func (x *MemberReport) GetDamagedRemovable() bool {
+	if x != nil {
+		return x.DamagedRemovable
+	}
+	return false
 }
 
 func (x *MemberReport) GetLeftBehind() []*FormerReplica {
@@ -3252,7 +3271,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xa1\v\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xf3\v\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -3288,7 +3307,9 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\alagging\x18> \x01(\bR\alagging\x12\x17\n" +
 	"\acut_off\x18? \x01(\tR\x06cutOff\x120\n" +
 	"\afitness\x18@ \x01(\v2\x16.coordd.native.FitnessR\afitness\x12#\n" +
-	"\rdamaged_files\x18F \x03(\tR\fdamagedFiles\x12=\n" +
+	"\rdamaged_files\x18F \x03(\tR\fdamagedFiles\x12#\n" +
+	"\rdamaged_bytes\x18G \x01(\x03R\fdamagedBytes\x12+\n" +
+	"\x11damaged_removable\x18H \x01(\bR\x10damagedRemovable\x12=\n" +
 	"\vleft_behind\x18P \x03(\v2\x1c.coordd.native.FormerReplicaR\n" +
 	"leftBehind\x12\x18\n" +
 	"\acrashes\x18d \x01(\rR\acrashes\x123\n" +

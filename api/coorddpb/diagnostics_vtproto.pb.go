@@ -408,6 +408,25 @@ func (m *MemberReport) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 			dAtA[i] = 0x82
 		}
 	}
+	if m.DamagedRemovable {
+		i--
+		if m.DamagedRemovable {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x4
+		i--
+		dAtA[i] = 0xc0
+	}
+	if m.DamagedBytes != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.DamagedBytes))
+		i--
+		dAtA[i] = 0x4
+		i--
+		dAtA[i] = 0xb8
+	}
 	if len(m.DamagedFiles) > 0 {
 		for iNdEx := len(m.DamagedFiles) - 1; iNdEx >= 0; iNdEx-- {
 			i -= len(m.DamagedFiles[iNdEx])
@@ -2926,6 +2945,12 @@ func (m *MemberReport) SizeVT() (n int) {
 			l = len(s)
 			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
+	}
+	if m.DamagedBytes != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.DamagedBytes))
+	}
+	if m.DamagedRemovable {
+		n += 3
 	}
 	if len(m.LeftBehind) > 0 {
 		for _, e := range m.LeftBehind {
@@ -5561,6 +5586,45 @@ func (m *MemberReport) UnmarshalVT(dAtA []byte) error {
 			}
 			m.DamagedFiles = append(m.DamagedFiles, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
+		case 71:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DamagedBytes", wireType)
+			}
+			m.DamagedBytes = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.DamagedBytes |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 72:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DamagedRemovable", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.DamagedRemovable = bool(v != 0)
 		case 80:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field LeftBehind", wireType)
@@ -12748,6 +12812,45 @@ func (m *MemberReport) UnmarshalVTUnsafe(dAtA []byte) error {
 			}
 			m.DamagedFiles = append(m.DamagedFiles, stringValue)
 			iNdEx = postIndex
+		case 71:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DamagedBytes", wireType)
+			}
+			m.DamagedBytes = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.DamagedBytes |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 72:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DamagedRemovable", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.DamagedRemovable = bool(v != 0)
 		case 80:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field LeftBehind", wireType)

@@ -19,7 +19,7 @@ var tasks = []struct{ title, commands string }{
 	{"Inspect a cluster:", "status doctor top console endpoint bench check hashkv"},
 	{"Control access:", "secret credentials tenant user role auth quota"},
 	{"Maintain a cluster:", "member move-leader alarm compaction defrag downgrade"},
-	{"Back up and repair:", "snapshot backup dump load revert recover overrule"},
+	{"Back up and repair:", "snapshot backup dump load revert recover overrule remove-damaged"},
 	{"Move from etcd or another cluster:", "import abort-takeover migrate make-mirror"},
 	{"About this program:", "help manual version completion"},
 }

@@ -28,6 +28,7 @@ var layers = []layer{
 	{"internal/disk/pace", 1, "the limits of bulk work, which yields to the WAL"},
 	{"internal/secret", 1, "the certificates that follow from the secret of a cluster"},
 	{"internal/disk/statefile", 1, "small files with a checksum, which are replaced as a whole"},
+	{"internal/disk/oldfiles", 1, "the files that a member keeps when it returns after damage"},
 	{"internal/disk/fstab", 1, "whether the volume of a directory is mounted"},
 	{"internal/base/period", 1, "when a periodic job is due, and the record of its last run"},
 	{"api", 1, "messages, services and errors that all other packages share"},

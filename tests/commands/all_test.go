@@ -63,6 +63,7 @@ var testedElsewhere = map[string]string{
 	"quota list":       "TestQuotaCommands in cmd/coordd/ctl",
 	"quota set":        "TestQuotaCommands in cmd/coordd/ctl",
 	"recover":          "tests/recovery",
+	"remove-damaged":   "TestRemoveDamaged in cmd/coordd/ctl",
 	"snapshot convert": "tests/recovery",
 	"credentials":      "TestCredentials... in tests/clients",
 	"secret add":       "TestSecretCommands in cmd/coordd/ctl",

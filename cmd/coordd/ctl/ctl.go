@@ -76,6 +76,7 @@ func commands(s *settings) []*cobra.Command {
 	for _, c := range []*cobra.Command{
 		offline.NewBackup(files), secrets, offline.NewHashKV(files), offline.NewMigrate(files), newCheck(s),
 		offline.NewImport(files), offline.NewRecover(files), offline.NewOverrule(files), offline.NewAbortTakeover(files),
+		offline.NewRemoveDamaged(files),
 	} {
 		s.registerOutput(c.PersistentFlags())
 		prepare(s.offline(c))

@@ -45,7 +45,7 @@
 // copies the role. So a clone is refused, and a learner gets no vote.
 //
 // The old files stay in their directories, which may be mount points, with the suffix .damaged. While they exist, the
-// member does not return again.
+// member does not return again. Package internal/disk/oldfiles removes them when the member has caught up.
 //
 // # Goroutines and locks
 //

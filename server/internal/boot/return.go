@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/standing"
 	"github.com/coordd/coordd/member"
@@ -115,7 +116,7 @@ func (s *Storage) identify(f *standing.Former) {
 
 // mayReturn returns the reason why a damaged member must not ask to be replaced, or nil.
 func mayReturn(cfg Config, p Plan, f standing.Former) error {
-	kept, err := Kept(cfg.Dir)
+	kept, err := oldfiles.Of(cfg.Dir.FS, cfg.Dir).Summarize()
 	switch {
 	case cfg.KeepDamagedMember:
 		return errors.New("it has --keep-damaged-member")
@@ -125,18 +126,32 @@ func mayReturn(cfg Config, p Plan, f standing.Former) error {
 		return errors.New(f.Aside)
 	case f.Member == 0:
 		return errors.New("its files do not show its id any more")
-	case len(kept) > 0:
-		return fmt.Errorf("its files were damaged before; replace the disk, or delete %s to let it return once more", strings.Join(kept, " and "))
+	case kept.Files > 0 && kept.CaughtUp:
+		return fmt.Errorf("its files were damaged before; replace the disk, or run `%s` to let it return once more", removeCommand(cfg.Dir))
+	case kept.Files > 0:
+		return fmt.Errorf("its files were damaged before; replace the disk, or move %s away to let it return once more", strings.Join(kept.Patterns, " and "))
 	}
 	return err
 }
 
+// removeCommand returns the command that removes the old files of a return.
+func removeCommand(d datadir.Dir) string {
+	command := "coordd remove-damaged --data-dir " + quoted(d.Root)
+	if d.WAL != "" {
+		command += " --wal-dir " + quoted(d.WAL)
+	}
+	return command
+}
+
 // replaceFiles renames the old files, and creates those of the member that the cluster has admitted.
 func replaceFiles(cfg Config, c comeback) error {
-	d := cfg.Dir
+	d, old := cfg.Dir, oldfiles.Of(cfg.Dir.FS, cfg.Dir)
 	if !c.Renamed {
-		for _, s := range shelves(d) {
-			if err := s.keep(); err != nil {
+		if err := old.Unmark(); err != nil {
+			return err
+		}
+		for _, s := range []oldfiles.Shelf{old.WAL, old.Snap, old.Member} {
+			if err := s.Keep(); err != nil {
 				return err
 			}
 			if err := checkKeptWAL(d); err != nil { // the WAL is first, so nothing is renamed without it
@@ -163,16 +178,17 @@ func replaceFiles(cfg Config, c comeback) error {
 			return err
 		}
 	}
-	kept, _ := Kept(d) // only for the log
-	cfg.Logger.Warn("this member returns with a new id, because its files were damaged; check the disk, then delete the old files",
-		zap.Stringer("old-member-id", c.Old), zap.Stringer("local-member-id", c.New), zap.Strings("old-files", kept))
+	kept, _ := old.Summarize() // only for the log
+	cfg.Logger.Warn("this member returns with a new id, because its files were damaged; check the disk, and remove the old files when the member is ready",
+		zap.Stringer("old-member-id", c.Old), zap.Stringer("local-member-id", c.New), zap.Strings("old-files", kept.Patterns),
+		zap.String("command", removeCommand(d)))
 	return endReturn(d)
 }
 
 // checkKeptWAL returns an error unless the directory of the WAL has the old files. Its volume may be missing.
 func checkKeptWAL(d datadir.Dir) error {
-	found, err := shelves(d)[0].kept()
-	if err == nil && !found {
+	found, err := oldfiles.Of(d.FS, d).WAL.List()
+	if err == nil && len(found) == 0 {
 		err = fmt.Errorf("this member is returning after damage, but %s lacks its old WAL; check --wal-dir and its disk, or replace the member", d.WALDir())
 	}
 	return err

@@ -152,9 +152,11 @@ func (c *seeder) newest(ctx context.Context) (archive.Plan, error) {
 	return plan, nil
 }
 
+// quoted returns a word as a shell must get it.
+func quoted(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
+
 // byHand returns the advice to restore one of several positions with the command.
 func (c *seeder) byHand() string {
-	quoted := func(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
 	command := "coordd backup restore " + quoted(c.Restore.URL) + " --position POSITION"
 	for _, flag := range [][2]string{
 		{"data-dir", c.Dir.Root}, {"wal-dir", c.Dir.WAL}, {"identity-file", c.Restore.IdentityFile},

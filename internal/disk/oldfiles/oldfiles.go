@@ -1,0 +1,159 @@
+// Package oldfiles renames, finds and removes the files that a member keeps when it returns with a new id after damage.
+// Package server/internal/boot describes the return.
+//
+// The old files stay in their directories, with the suffix .damaged. They may be the last copy of some writes until the
+// member has caught up with its cluster. The member then creates a mark beside them, and [Set.Remove] needs that mark.
+// So a removal needs no connection, and works whether the member runs or not.
+//
+// The package has no locks. A running member never opens the old files.
+package oldfiles
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// suffix ends the names of old files.
+const suffix = ".damaged"
+
+// markName is an empty file in the member's directory, which shows that the member has caught up. It has the suffix, so
+// that an operator who deletes the old files by hand also deletes the mark.
+const markName = "caught-up" + suffix
+
+// ErrNotCaughtUp is the error of [Set.Remove] for files that may still be needed.
+var ErrNotCaughtUp = errors.New("the member has not caught up with its cluster since its files were damaged")
+
+// Layout names the directories of a member. datadir.Dir implements it.
+type Layout interface {
+	WALDir() string
+	Snap() string
+	Member() string
+}
+
+// Shelf is a directory with files of a member.
+type Shelf struct {
+	fs    vfs.FS
+	dir   string
+	names *regexp.Regexp // of the files that belong to one id of the member
+}
+
+var (
+	walFiles    = regexp.MustCompile(`^([0-9a-f]{16}\.(wal|held)|held\.index|founding|pair)$`)
+	snapFiles   = regexp.MustCompile(`^(db|db\.index|[0-9a-f]{16}\.snap\.(db|meta))$`)
+	memberFiles = regexp.MustCompile(`^(standing|pair)$`)
+)
+
+// Set is the directories in which a member may have old files.
+type Set struct{ WAL, Snap, Member Shelf }
+
+// Of returns the directories of a member. The data file is always on the file system of the operating system, and the
+// other files are on files.
+func Of(files vfs.FS, d Layout) Set {
+	return Set{Shelf{files, d.WALDir(), walFiles}, Shelf{vfs.OS(), d.Snap(), snapFiles}, Shelf{files, d.Member(), memberFiles}}
+}
+
+func (s Set) shelves() []Shelf { return []Shelf{s.WAL, s.Snap, s.Member} }
+
+// List returns the paths of the old files in the directory.
+func (s Shelf) List() (paths []string, err error) {
+	names, err := s.fs.List(s.dir)
+	for _, name := range names {
+		if was, ok := strings.CutSuffix(name, suffix); ok && s.names.MatchString(was) {
+			paths = append(paths, filepath.Join(s.dir, name))
+		}
+	}
+	return paths, err
+}
+
+// Keep renames the files of the member durably. It replaces older files with the same names. It can be repeated until a
+// new file is created.
+func (s Shelf) Keep() error {
+	names, err := s.fs.List(s.dir)
+	for _, name := range names {
+		if path := filepath.Join(s.dir, name); err == nil && s.names.MatchString(name) {
+			err = s.fs.Rename(path, path+suffix)
+		}
+	}
+	if err = errors.Join(err, s.fs.SyncDir(s.dir)); err != nil {
+		return fmt.Errorf("cannot rename the damaged files in %s: %w", s.dir, err)
+	}
+	return nil
+}
+
+// Summary describes the old files of a member.
+type Summary struct {
+	Patterns []string // a shell pattern for each directory that has some
+	Files    int
+	Bytes    int64
+	CaughtUp bool // the mark exists
+}
+
+// Summarize describes the old files. With an error, it returns what it has found in the other directories.
+func (s Set) Summarize() (sum Summary, err error) {
+	for _, shelf := range s.shelves() {
+		paths, failed := shelf.List()
+		if err = errors.Join(err, failed); len(paths) > 0 {
+			sum.Patterns = append(sum.Patterns, filepath.Join(shelf.dir, "*"+suffix))
+		}
+		for _, path := range paths {
+			info, _ := shelf.fs.Stat(path) // the file may just have been removed
+			sum.Files++
+			sum.Bytes += info.Size
+		}
+	}
+	_, missing := s.Member.fs.Stat(s.mark())
+	sum.CaughtUp = missing == nil
+	return sum, err
+}
+
+func (s Set) mark() string { return filepath.Join(s.Member.dir, markName) }
+
+// Mark records that the member has caught up. The mark has no content, so that it needs no block of a full disk.
+func (s Set) Mark() error {
+	f, err := s.Member.fs.Create(s.mark())
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Close(), s.Member.fs.SyncDir(s.Member.dir))
+}
+
+// Unmark durably removes the mark, if there is one. It must precede [Shelf.Keep].
+func (s Set) Unmark() error { return s.Member.remove(s.mark()) }
+
+// Remove removes the old files, and returns what it has found. If the member has not caught up, Remove returns
+// [ErrNotCaughtUp] and changes nothing. It removes the mark last, so it can be repeated after an interruption.
+func (s Set) Remove() (Summary, error) {
+	sum, err := s.Summarize()
+	switch {
+	case err != nil:
+		return sum, err
+	case sum.Files > 0 && !sum.CaughtUp:
+		return sum, ErrNotCaughtUp
+	}
+	for _, shelf := range s.shelves() {
+		paths, err := shelf.List()
+		if err == nil {
+			err = shelf.remove(paths...)
+		}
+		if err != nil {
+			return sum, err
+		}
+	}
+	return sum, s.Unmark()
+}
+
+// remove durably removes those of the files that exist.
+func (s Shelf) remove(paths ...string) error {
+	for _, path := range paths {
+		if err := s.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return s.fs.SyncDir(s.dir)
+}
