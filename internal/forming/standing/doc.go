@@ -11,8 +11,10 @@
 //   - Kin: a member with our cluster id and origin, whose committed entries agree with ours. A member and its
 //     kin are a side.
 //   - Fork: a side with our cluster id and origin that has committed other entries. See [History].
-//   - Rival: another side that claims our place. It is a fork, lists our address, is a related cluster at the
-//     address of one of our members, or is a successor to which our --join leads. Other clusters affect nobody.
+//   - Related: two clusters with the same cluster id, a descent, or a common predecessor.
+//   - Rival: another side that claims our place. It is a fork, lists our present address, is a related cluster at the
+//     present address of one of our members, or is a successor to which our --join leads. Our predecessor, and another
+//     successor in its place, are also rivals at the predecessor's addresses. Other clusters affect nobody.
 //   - Successor: a cluster that recover, restore or --force-new-cluster has made of the data of its predecessor.
 //     If they share an archive, the later clusters that it shows count, too.
 //   - Noted: a successor that has recorded one of our addresses in our archive. It is a rival without answering.
@@ -30,6 +32,8 @@
 //
 //   - A side that has a leader and has acknowledged writes since its start never yields, unless it is an intruder.
 //   - A side that can have a quorum and has writes never yields to an intruder.
+//   - A former address or a name alone makes no rival, because both are reused. An address is ours while our members
+//     or our settings list it.
 //   - A directory that has met its original is a copy until an operator overrules that. It sends and receives no
 //     messages of Raft, and its card counts for no decision of others.
 //   - A member stores a twin before it reports it, so it remembers each twin that an operator has seen.

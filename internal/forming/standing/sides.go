@@ -130,8 +130,7 @@ func samePredecessor(a, b *card) bool {
 
 // claims reports whether the settings or data of a list the address of b.
 func claims(a, b *card) bool {
-	lists := func(m *rpcpb.Member) bool { return overlap(m.GetPeerURLs(), b.PeerUrls) }
-	return overlap(a.Configured, b.PeerUrls) || slices.ContainsFunc(a.Members, lists)
+	return overlap(a.Configured, b.PeerUrls) || lists(a.Members, &rpcpb.Member{PeerURLs: b.PeerUrls})
 }
 
 // sideOf returns the side of another member, and whether that is our own.
@@ -151,25 +150,6 @@ func (f facts) evidence(a answer) bool {
 		return a.Known || a.Verified || a.Accepted || a.Card.Origin == f.self.Origin
 	}
 	return a.Known || a.Verified || intrudes(f.self, a.Card, sideID{})
-}
-
-// concerns reports whether a member of another side claims our place. An unrelated cluster may have got the address
-// of a lost member, or may list ours by mistake. Neither alone makes it a rival of a cluster with several members.
-func (f facts) concerns(a answer, id sideID) bool {
-	c := a.Card
-	related := c.ClusterId == f.self.ClusterId || succeeds(c, f.self) || succeeds(f.self, c) || samePredecessor(f.self, c)
-	replaces := func(m *rpcpb.Member) bool {
-		name := m.GetName()
-		return occupies(m, a) && (related || name != "" && name == find(c.Members, c.MemberId).GetName())
-	}
-	switch {
-	case c.Blank && !succeeds(c, f.self):
-		return false
-	case id.Fork != 0, intrudes(f.self, c, id), a.Joined && succeeds(c, f.self),
-		claims(c, f.self) && (a.Known || related || len(f.self.Members) == 1 || f.fresh && f.self.Unused):
-		return true
-	}
-	return slices.ContainsFunc(f.self.Members, replaces) || slices.ContainsFunc(f.self.Predecessor.GetMembers(), replaces)
 }
 
 // sides sorts the answers. own begins with this member.
