@@ -42,6 +42,11 @@ func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.F
 	if leader := s.n.members.Get(s.n.Leader()); leader != nil {
 		r.LeaderUrls = leader.PeerURLs
 	}
+	if card := s.n.place.Keeper.Card(); card.Leader != 0 {
+		for _, m := range card.Members {
+			r.ServedUrls = append(r.ServedUrls, m.PeerURLs...)
+		}
+	}
 	return r, nil
 }
 

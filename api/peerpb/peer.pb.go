@@ -1719,7 +1719,10 @@ type FoundResponse struct {
 	// cluster_level is the format level of its cluster. It is 0 for a release without replicas.
 	ClusterLevel uint32 `protobuf:"varint,13,opt,name=cluster_level,json=clusterLevel,proto3" json:"cluster_level,omitempty"`
 	// seed is what a seeded member would begin with. Release 0.4 does not set it.
-	Seed          *FoundingSeed `protobuf:"bytes,14,opt,name=seed,proto3" json:"seed,omitempty"`
+	Seed *FoundingSeed `protobuf:"bytes,14,opt,name=seed,proto3" json:"seed,omitempty"`
+	// served_urls contains the peer URLs of all members of its cluster if the member is connected to a
+	// leader. Releases before 0.7 do not set it.
+	ServedUrls    []string `protobuf:"bytes,15,rep,name=served_urls,json=servedUrls,proto3" json:"served_urls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1848,6 +1851,13 @@ func (x *FoundResponse) GetClusterLevel() uint32 {
 func (x *FoundResponse) GetSeed() *FoundingSeed {
 	if x != nil {
 		return x.Seed
+	}
+	return nil
+}
+
+func (x *FoundResponse) GetServedUrls() []string {
+	if x != nil {
+		return x.ServedUrls
 	}
 	return nil
 }
@@ -2407,7 +2417,7 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\aVerdict\x12\b\n" +
 	"\x04NONE\x10\x00\x12\t\n" +
 	"\x05VALID\x10\x01\x12\b\n" +
-	"\x04VOID\x10\x02\"\xc7\x03\n" +
+	"\x04VOID\x10\x02\"\xe8\x03\n" +
 	"\rFoundResponse\x123\n" +
 	"\x06member\x18\x01 \x01(\v2\x1b.coordd.peer.FoundingMemberR\x06member\x12\x16\n" +
 	"\x06expect\x18\x02 \x01(\x04R\x06expect\x12\x12\n" +
@@ -2425,7 +2435,9 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x04vote\x18\v \x01(\x0e2!.coordd.peer.FoundRequest.VerdictR\x04vote\x12\x16\n" +
 	"\x06seeded\x18\f \x01(\bR\x06seeded\x12#\n" +
 	"\rcluster_level\x18\r \x01(\rR\fclusterLevel\x12-\n" +
-	"\x04seed\x18\x0e \x01(\v2\x19.coordd.peer.FoundingSeedR\x04seed\"8\n" +
+	"\x04seed\x18\x0e \x01(\v2\x19.coordd.peer.FoundingSeedR\x04seed\x12\x1f\n" +
+	"\vserved_urls\x18\x0f \x03(\tR\n" +
+	"servedUrls\"8\n" +
 	"\fFoundingSeed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05doubt\x18\x02 \x01(\tR\x05doubt\"\x86\x01\n" +

@@ -1430,6 +1430,15 @@ func (m *FoundResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.ServedUrls) > 0 {
+		for iNdEx := len(m.ServedUrls) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.ServedUrls[iNdEx])
+			copy(dAtA[i:], m.ServedUrls[iNdEx])
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.ServedUrls[iNdEx])))
+			i--
+			dAtA[i] = 0x7a
+		}
+	}
 	if m.Seed != nil {
 		size, err := m.Seed.MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
@@ -2482,6 +2491,12 @@ func (m *FoundResponse) SizeVT() (n int) {
 	if m.Seed != nil {
 		l = m.Seed.SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if len(m.ServedUrls) > 0 {
+		for _, s := range m.ServedUrls {
+			l = len(s)
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
 	}
 	n += len(m.unknownFields)
 	return n
@@ -6187,6 +6202,41 @@ func (m *FoundResponse) UnmarshalVT(dAtA []byte) error {
 			if err := m.Seed.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
+			iNdEx = postIndex
+		case 15:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ServedUrls", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if !utf8.Valid(dAtA[iNdEx:postIndex]) {
+				return fmt.Errorf("proto: field ServedUrls contains invalid UTF-8")
+			}
+			m.ServedUrls = append(m.ServedUrls, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
@@ -10658,6 +10708,45 @@ func (m *FoundResponse) UnmarshalVTUnsafe(dAtA []byte) error {
 			if err := m.Seed.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
+			iNdEx = postIndex
+		case 15:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ServedUrls", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			var stringValue string
+			if intStringLen > 0 {
+				stringValue = unsafe.String(&dAtA[iNdEx], intStringLen)
+			}
+			if !utf8.Valid(dAtA[iNdEx:postIndex]) {
+				return fmt.Errorf("proto: field ServedUrls contains invalid UTF-8")
+			}
+			m.ServedUrls = append(m.ServedUrls, stringValue)
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex

@@ -72,17 +72,34 @@ func (f *founder) inviters() (all []sight) {
 	return all
 }
 
-// survivor returns the reason why callers keep this member from founding an empty cluster, or "".
-func (f *founder) survivor() string {
-	switch {
-	case f.seed.name != "":
+// survivor returns the reason why callers keep the founders from founding an empty cluster, or "".
+func (f *founder) survivor(founders []candidate) string {
+	if f.seed.name != "" {
 		return ""
-	case len(f.callers) > 0:
-		return fmt.Sprintf("the member at %s has called this one, and has data. If its voters are lost, stop it, run `coordd recover` on its "+
-			"directory, and start it: this member then joins it. If its cluster serves, name it in --join. "+
-			"To begin empty, stop it, and restart all waiting members", slices.Min(slices.Collect(maps.Keys(f.callers))))
-	case f.listening:
+	}
+	for _, url := range slices.Sorted(maps.Keys(f.callers)) {
+		if f.mayBelongTo(f.callers[url], founders) {
+			return fmt.Sprintf("the member at %s has called this one, and has data. If its voters are lost, stop it, run `coordd recover` on its "+
+				"directory, and start it: this member then joins it. If its cluster serves and this member belongs to it, name it in --join. "+
+				"If this member has only got the address of a lost member, run `coordd member remove` for that member in the other cluster. "+
+				"To give up the caller's data and begin empty, stop it, and restart all waiting members", url)
+		}
+	}
+	if f.listening {
 		return "it listens for members with data"
 	}
 	return ""
+}
+
+// mayBelongTo reports whether the founders may be members of the caller's cluster that have lost their disks. They are
+// not if that cluster serves without them, and lists only a minority of them.
+func (f *founder) mayBelongTo(c caller, founders []candidate) bool {
+	listed := 0
+	for _, m := range founders {
+		// The caller has reached this member, perhaps by another name for its address.
+		if m.ID == f.state.ID || slices.ContainsFunc(m.PeerURLs, func(url string) bool { return slices.Contains(c.had.Served, url) }) {
+			listed++
+		}
+	}
+	return c.invites || len(c.had.Served) == 0 || 2*listed >= len(founders)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -79,6 +81,32 @@ func TestCallerIsRemembered(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestWhichCallersHoldFoundersBack(t *testing.T) {
+	for name, c := range map[string]struct {
+		founders []string
+		served   []string
+		invites  bool
+		holds    bool
+	}{
+		"one reused address":         {founders: []string{"c", "d", "e"}, served: []string{"a", "b", "c"}},
+		"the caller has no leader":   {founders: []string{"c", "d", "e"}, holds: true},
+		"most founders are listed":   {founders: []string{"c", "d", "e"}, served: []string{"a", "b", "c", "d", "f"}, holds: true},
+		"half of them are listed":    {founders: []string{"c", "d"}, served: []string{"a", "b", "c"}, holds: true},
+		"lone founder":               {founders: []string{"c"}, served: []string{"a", "b", "c"}, holds: true},
+		"the same by another name":   {founders: []string{"c"}, served: []string{"a", "b", "c.example"}, holds: true},
+		"a recovered member invites": {founders: []string{"c", "d", "e"}, served: []string{"a"}, invites: true, holds: true},
+	} {
+		var founders []candidate
+		for i, url := range c.founders {
+			founders = append(founders, candidate{ID: member.ID(1 + i), PeerURLs: []string{url}})
+		}
+		f := &founder{state: state{ID: 1}, callers: map[string]caller{"a": {invites: c.invites, had: answer{Cluster: 7, Served: c.served}}}}
+		if why := f.survivor(founders); strings.Contains(why, "coordd member remove") != c.holds {
+			t.Errorf("%s: got %q, want to wait: %t", name, why, c.holds)
+		}
 	}
 }
 

@@ -42,6 +42,9 @@
 // a member without data then asks it in each round. No empty cluster is founded until that caller answers that it has
 // no data. Its silence ends nothing, since a recovery needs it stopped. Only a restart forgets it.
 //
+// A caller holds nobody back if its cluster has a leader, and lists only a minority of the founders. That cluster has
+// its data, and the founders have merely got the address of a member that it has lost.
+//
 // After a recovery, the caller sends invitations. A member joins an inviter if none of its own addresses has a cluster.
 //
 // # Giving up

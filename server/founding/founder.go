@@ -38,6 +38,7 @@ type answer struct {
 	Cluster member.ID    // the cluster of the member, or 0
 	Leader  []string     // peer URLs of the leader of Cluster, if the member knows one
 	Level   member.Level // of Cluster, or 0 for a release without replicas
+	Served  []string     // peer URLs of all members of Cluster, if the member is connected to a leader
 
 	// The fields below are about the record of the question.
 
@@ -223,7 +224,7 @@ func (f *founder) refusal(r *record) string {
 	case f.differs(seed{name: r.Seed}):
 		return "it does not see the same in the archive"
 	}
-	return cmp.Or(f.obstacle(r.Members), f.survivor())
+	return cmp.Or(f.obstacle(r.Members), f.survivor(r.Members))
 }
 
 // begin begins a round and returns its questions. addresses are the URLs of all members that are

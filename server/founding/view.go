@@ -132,8 +132,8 @@ func (f *founder) propose() error {
 	case busy != "":
 		f.problem = busy + " waits for the outcome of an earlier record, or may only join a running cluster"
 		return nil
-	case f.survivor() != "":
-		f.problem = f.survivor()
+	case f.survivor(members) != "":
+		f.problem = f.survivor(members)
 		return nil
 	case members[0].ID != f.state.ID:
 		f.problem = "it waits for a record of the member at " + urlsOf(members[:1])

@@ -65,7 +65,7 @@ func (a answer) toWire() *peerpb.FoundResponse {
 	return &peerpb.FoundResponse{
 		Member: a.Member.toWire(), Expect: uint64(a.Expect), Busy: a.Busy, Seeded: a.Seeded, ClusterId: uint64(a.Cluster), LeaderUrls: a.Leader,
 		Void: a.Void, Holds: a.Holds, Reason: a.Reason, Promised: a.Promised, Voted: a.Voted, Vote: peerpb.FoundRequest_Verdict(a.Vote),
-		ClusterLevel: uint32(a.Level), Seed: a.Seed.toWire(),
+		ClusterLevel: uint32(a.Level), Seed: a.Seed.toWire(), ServedUrls: a.Served,
 	}
 }
 
@@ -74,7 +74,7 @@ func answerFrom(r *peerpb.FoundResponse) (answer, error) {
 	return answer{
 		Member: m, Expect: int(r.Expect), Busy: r.Busy, Seeded: r.Seeded, Cluster: member.ID(r.ClusterId), Leader: r.LeaderUrls,
 		Void: r.Void, Holds: r.Holds, Reason: r.Reason, Promised: r.Promised, Voted: r.Voted, Vote: verdict(r.Vote),
-		Level: member.Level(r.ClusterLevel), Seed: seedFrom(r.Seed),
+		Level: member.Level(r.ClusterLevel), Seed: seedFrom(r.Seed), Served: r.ServedUrls,
 	}, err
 }
 
