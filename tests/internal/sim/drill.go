@@ -185,9 +185,14 @@ func (d *drill) add(url string, learner bool) (id uint64) {
 
 // insist calls f with a leader until it succeeds.
 func (d *drill) insist(what string, f func(context.Context, *server.Node) error) {
+	d.insistAt(d.all(), what, f)
+}
+
+// insistAt is like insist, with a leader among the given members.
+func (d *drill) insistAt(group []*member, what string, f func(context.Context, *server.Node) error) {
 	var err error
 	if !d.await(recovery, func() bool {
-		return slices.ContainsFunc(d.all(), func(m *member) bool {
+		return slices.ContainsFunc(group, func(m *member) bool {
 			n, life := m.serving()
 			if n == nil || n.Leader() != n.ID() {
 				return false

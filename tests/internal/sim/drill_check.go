@@ -80,11 +80,7 @@ func (d *drill) writes() []acked {
 func (d *drill) awaitServing(members ...*member) bool {
 	for _, m := range members {
 		if !d.await(recovery, func() bool { _, ok := d.put(m); return ok }) {
-			state := "it does not run"
-			if n := m.running(); n != nil {
-				state = fmt.Sprintf("%+v", n.Health())
-			}
-			d.violate("%s belongs to a healthy majority, but does not serve: %s", m.name, state)
+			d.violate("%s belongs to a healthy majority, but does not serve: %s", m.name, m.state())
 			return false
 		}
 	}

@@ -102,11 +102,7 @@ func (m *member) reads(got *stage) bool {
 func (u *latecomers) awaitReading(members ...*member) bool {
 	for _, m := range members {
 		if !u.await(recovery, func() bool { return m.reads(&stage{}) }) && !u.failed() {
-			state := "it does not run"
-			if n := m.running(); n != nil {
-				state = fmt.Sprintf("%+v", n.Health())
-			}
-			u.violate("%s must serve, but does not: %s", m.name, state)
+			u.violate("%s must serve, but does not: %s", m.name, m.state())
 		}
 	}
 	return !u.failed()

@@ -21,6 +21,7 @@ type series struct {
 	count   int           // largest number of seeds
 	budget  time.Duration // time after which no further seed starts; 0 means no limit
 	goOn    bool          // continue after a failure instead of stopping all processes
+	partial bool          // the seeds run only some drills, so they cannot reach all rare combinations
 	atOnce  int
 	limit   time.Duration // a process ends itself after this time, or is killed a little later
 	process func(seed uint64, dir string) *exec.Cmd
@@ -186,7 +187,7 @@ func (s *series) end(ctx context.Context) (passed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	fmt.Fprintf(s.out, "counts: %+v\n", s.sum)
-	covered := s.done < coveringSeeds || len(s.sum.Rare.Missing()) == 0
+	covered := s.partial || s.done < coveringSeeds || len(s.sum.Rare.Missing()) == 0
 	if !covered {
 		fmt.Fprintf(s.out, "no seed has reached: %q\n", s.sum.Rare.Missing())
 	}

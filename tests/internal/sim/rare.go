@@ -44,6 +44,10 @@ const (
 	successorNoted
 	successorBehindNames
 	startWithoutArchive
+	neighbourAtFreedAddress
+	drillAtAddressOfSnapshot
+	stagingRefreshed
+	automaticRestore
 	quotaReached
 	replicaInstalls
 	leaderPreferred
@@ -108,6 +112,11 @@ var combinationNames = [combinations]string{
 	successorNoted:       "old disk stands aside for a successor that is down",
 	successorBehindNames: "old disk stands aside for a successor behind its names",
 	startWithoutArchive:  "start while the archive hangs",
+
+	neighbourAtFreedAddress:  "unrelated cluster takes a freed address",
+	drillAtAddressOfSnapshot: "drill at a freed address that its snapshot lists",
+	stagingRefreshed:         "staging is refreshed",
+	automaticRestore:         "automatic restore beside other clusters",
 }
 
 // Rare counts how often each rare combination was reached.

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"syscall"
@@ -29,6 +30,7 @@ var (
 	atOnce    = flag.Int("sim.parallel", runtime.GOMAXPROCS(0), "number of seeds that run at once, each in a process of its own")
 	limit     = flag.Duration("sim.limit", 5*time.Minute, "real time limit for one seed, including the work after a failure")
 	drillOnly = flag.Bool("sim.drill", false, "run only the drills of each seed")
+	onlyDrill = flag.String("sim.only", "", "pattern for the names of the drills to run, such as innocent|careless; implies -sim.drill")
 	inFolder  = flag.String("sim.in", "", "directory for files; runs only the first seed, in this process, and writes its result to the directory")
 	spoil     = flag.String("sim.spoil", "", "misbehaviour for the tests of series, with -sim.in: break, die or hang")
 )
@@ -62,6 +64,7 @@ func TestSeeds(t *testing.T) {
 	ctx, release := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
 	defer release()
 	s := &series{first: *firstSeed, count: *seeds, budget: *budget, goOn: *goOn, atOnce: *atOnce, limit: *limit, process: process, out: t.Output()}
+	s.partial = *onlyDrill != ""
 	if s.first == 0 {
 		s.first = uint64(time.Now().UnixMilli())
 	}
@@ -77,7 +80,7 @@ func process(seed uint64, dir string) *exec.Cmd {
 	arg := func(name string, value any) string { return fmt.Sprintf("-%s=%v", name, value) }
 	cmd := exec.Command(os.Args[0], arg("test.run", "^TestSeeds$"), arg("test.v", true), arg("test.timeout", *limit),
 		arg("sim.seed", seed), arg("sim.length", *length), arg("sim.members", *size), arg("sim.shrink", *shrinks),
-		arg("sim.limit", *limit), arg("sim.drill", *drillOnly), arg("sim.in", dir))
+		arg("sim.limit", *limit), arg("sim.drill", *drillOnly), arg("sim.only", *onlyDrill), arg("sim.in", dir))
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
 	return cmd
 }
@@ -90,7 +93,7 @@ func runAlone(t *testing.T, seed uint64, dir string) {
 	begin := time.Now()
 	drilled := runDrills(t, seed, dir)
 	r := drilled
-	if len(r.Violations) == 0 && !*drillOnly {
+	if len(r.Violations) == 0 && !*drillOnly && *onlyDrill == "" {
 		r = runSeed(t, dir, Options{Seed: seed, Length: *length, Members: *size, Changes: seed%2 == 0})
 		r.Stats.Add(drilled.Stats)
 	}
@@ -116,9 +119,18 @@ func runDrills(t *testing.T, seed uint64, dir string) *Result {
 	if *spoil != "" { // a short time limit must end runSeed, also on a busy machine
 		return r
 	}
-	for i, drill := range []func(uint64, string) *Result{Sickness, Drill, Failover, CatchUp, Archiving, Careless, Latecomers} {
+	for _, drill := range []struct {
+		name string
+		run  func(uint64, string) *Result
+	}{
+		{"sickness", Sickness}, {"mistakes", Drill}, {"failover", Failover}, {"catchup", CatchUp}, {"archiving", Archiving},
+		{"careless", Careless}, {"latecomers", Latecomers}, {"innocent", Innocent},
+	} {
+		if !regexp.MustCompile(*onlyDrill).MatchString(drill.name) {
+			continue
+		}
 		before := r.Stats
-		synctest.Test(t, func(*testing.T) { r = drill(seed, filepath.Join(dir, fmt.Sprint("drill", i))) })
+		synctest.Test(t, func(*testing.T) { r = drill.run(seed, filepath.Join(dir, drill.name)) })
 		if r.Stats.Add(before); len(r.Violations) > 0 {
 			break
 		}

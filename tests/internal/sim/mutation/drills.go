@@ -67,5 +67,5 @@ func drillMutations() []Mutation {
 		{"drill-failover-campaign-once", "server/internal/admission/failover.go",
 			"				turn.Reset(gap * time.Duration(len(voters)))\n",
 			""},
-	}, slices.Concat(holdMutations(), archiveMutations(), latecomerMutations(), sickMutations())...)
+	}, slices.Concat(holdMutations(), archiveMutations(), latecomerMutations(), innocentMutations(), sickMutations())...)
 }

@@ -1,0 +1,339 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/server"
+	"github.com/coordd/coordd/snapshot"
+)
+
+// This file has the operations of the innocent operator. Each follows a procedure of the manual.
+
+const (
+	drillRole = "a drill"
+	// maxRunning limits the installations that run at the same time, and so the cost of a seed.
+	maxRunning = 4
+)
+
+// announce adds an operation to the timeline.
+func (u *innocent) announce(x *installation, format string, args ...any) {
+	u.timeline.add("fault", "%s (%s): %s", x.role, x.initialCluster(), fmt.Sprintf(format, args...))
+}
+
+// launch starts the first members of a generation.
+func (u *innocent) launch(x *installation) {
+	if !slices.Contains(u.running, x) {
+		u.running = append(u.running, x)
+	}
+	u.configure(x, true, x.hosts...)
+	u.boot(x.members()...)
+}
+
+// halt stops the hosts in an orderly way, or crashes them.
+func (u *innocent) halt(hosts ...*host) {
+	orderly := u.rng.IntN(2) == 0
+	for _, h := range hosts {
+		if orderly {
+			h.stop()
+		} else {
+			u.crash(h.member)
+		}
+	}
+}
+
+// retire ends an installation, which frees its addresses.
+func (u *innocent) retire(x *installation) {
+	u.announce(x, "ends")
+	u.halt(x.hosts...)
+	u.running = slices.DeleteFunc(u.running, func(o *installation) bool { return o == x })
+}
+
+// makeRoom retires a drill or a neighbour if too many run.
+func (u *innocent) makeRoom() {
+	if len(u.running) >= maxRunning {
+		u.retire(u.running[slices.IndexFunc(u.running, func(x *installation) bool { return x != u.production && x != u.staging })])
+	}
+}
+
+// bootstrap starts an empty cluster.
+func (u *innocent) bootstrap(x *installation, size int) {
+	x.hosts = u.newHosts(u.take(size, nil))
+	u.announce(x, "begins empty; --join %t, archive %t", x.join, x.archive != nil)
+	u.launch(x)
+}
+
+func (u *innocent) startNeighbour() {
+	u.makeRoom()
+	size := 1
+	if len(u.freed()) >= 3 {
+		size = 3
+	}
+	u.reached(neighbourAtFreedAddress)
+	u.bootstrap(u.newInstallation("a neighbour"), size)
+}
+
+// call calls f with the leader of an installation until it succeeds.
+func (u *innocent) call(x *installation, what string, f func(context.Context, *server.Node) error) {
+	u.insistAt(x.members(), fmt.Sprintf("%s in %s", what, x.role), f)
+}
+
+func (u *innocent) save(x *installation) {
+	u.saved++
+	b := backup{path: filepath.Join(u.dir, fmt.Sprint("snapshot", u.saved)), addresses: x.urls()}
+	u.call(x, "save a snapshot", func(ctx context.Context, n *server.Node) error {
+		b.origin = n.Origin()
+		return save(ctx, n, b.path)
+	})
+	x.snapshots = append(x.snapshots, b)
+}
+
+// anySnapshot returns a new snapshot of production, its last one, or one of any generation.
+func (u *innocent) anySnapshot() backup {
+	p := u.production
+	switch u.rng.IntN(3) {
+	case 0:
+		u.save(p)
+	case 1:
+		return p.snapshots[u.rng.IntN(len(p.snapshots))]
+	}
+	return p.snapshots[len(p.snapshots)-1]
+}
+
+// replacedAt returns the origin of a snapshot if it has one of the addresses, and otherwise 0.
+func (b backup) replacedAt(urls []string) uint64 {
+	if slices.ContainsFunc(urls, func(url string) bool { return slices.Contains(b.addresses, url) }) {
+		return b.origin
+	}
+	return 0
+}
+
+// inPlaceOf returns the installation that has begun in the place of the cluster with an origin, or nil. A second one
+// would look like a restore that was run twice.
+func (u *innocent) inPlaceOf(origin uint64) *installation {
+	if i := slices.IndexFunc(u.running, func(x *installation) bool { return origin != 0 && x.replaces == origin }); i >= 0 {
+		return u.running[i]
+	}
+	return nil
+}
+
+// succeed records in whose place the next generation of x begins, and ends a drill that has done the same.
+func (u *innocent) succeed(x *installation, origin uint64) {
+	if other := u.inPlaceOf(origin); other != nil && other != x {
+		u.retire(other)
+	}
+	x.replaces = origin
+}
+
+// restoreAt starts the next generation of x from a snapshot, on new disks.
+func (u *innocent) restoreAt(x *installation, b backup, urls []string) {
+	u.succeed(x, b.replacedAt(urls))
+	x.hosts = u.newHosts(urls)
+	u.announce(x, "is restored from %s, of origin %x at %v; --join %t, archive %t", filepath.Base(b.path), b.origin, b.addresses, x.join, x.archive != nil)
+	join := x.join && u.rng.IntN(2) == 0
+	for _, h := range x.hosts {
+		_, err := snapshot.Restore(snapshot.Restoring{
+			Path: b.path, Dir: datadir.Dir{Root: h.dataDir(h.lives), WAL: h.walDir()},
+			Name: h.title, PeerURLs: []string{h.url}, Cluster: x.initialCluster(), Token: "sim", Join: join,
+		})
+		u.must(errors.Join(err, h.moveDisk(vfs.OS(), h.mem)))
+	}
+	u.launch(x)
+}
+
+// nextAddresses returns the addresses of the next generation: mostly the present ones, sometimes with a few others.
+func (u *innocent) nextAddresses(x *installation) []string {
+	kept := x.urls()
+	if u.rng.IntN(3) == 0 {
+		kept = kept[:u.rng.IntN(len(kept))]
+	}
+	return append(kept, u.take(len(x.hosts)-len(kept), nil)...)
+}
+
+func (u *innocent) restoreSnapshot(x *installation) {
+	b, urls := u.anySnapshot(), u.nextAddresses(x)
+	u.halt(x.hosts...)
+	u.restoreAt(x, b, urls)
+}
+
+// restoreAutomatically loses all disks of a cluster with --backup-restore. Other clusters are restored by hand.
+func (u *innocent) restoreAutomatically(x *installation) {
+	if !x.join || x.archive == nil || !u.restorable(x) {
+		u.restoreSnapshot(x)
+		return
+	}
+	last, urls := backup{origin: x.hosts[0].running().Origin(), addresses: x.urls()}, u.nextAddresses(x)
+	u.halt(x.hosts...)
+	u.succeed(x, last.replacedAt(urls))
+	x.hosts = u.newHosts(urls)
+	u.announce(x, "restores itself from its archive")
+	u.reached(automaticRestore)
+	u.launch(x)
+}
+
+// recoverOne makes a new cluster of one member, and adds the others with empty disks.
+func (u *innocent) recoverOne(x *installation) {
+	survivor, urls := x.hosts[u.rng.IntN(len(x.hosts))], x.urls()
+	u.announce(x, "is recovered from %s", survivor.title)
+	origin, lost := survivor.running().Origin(), slices.DeleteFunc(slices.Clone(x.hosts), func(h *host) bool { return h == survivor })
+	u.halt(x.hosts...)
+	u.succeed(x, origin)
+	u.byRecover(survivor.member)
+	x.hosts = []*host{survivor} // it keeps its settings
+	u.boot(survivor.member)
+	for _, old := range lost {
+		if u.check() {
+			u.addMember(x, u.newHost(old.title, old.url))
+		}
+	}
+	for _, h := range x.hosts { // the settings of the survivor may be older than the members
+		h.lists = append(slices.Clone(h.lists), urls...)
+	}
+}
+
+// addMember starts a further member, and waits until it has a vote.
+func (u *innocent) addMember(x *installation, h *host) {
+	if !x.join {
+		u.call(x, "add a member", func(ctx context.Context, n *server.Node) error {
+			if _, _, err := n.MemberAdd(ctx, []string{h.url}, false); !errors.Is(err, errs.ErrPeerURLExist) {
+				return err
+			}
+			return nil // added by an earlier call
+		})
+	}
+	x.hosts = append(x.hosts, h)
+	u.configure(x, false, h)
+	u.boot(h.member)
+	u.awaitStored(x)
+}
+
+// replaceMember adds a member at another address and removes an old one, in either order.
+func (u *innocent) replaceMember(x *installation) {
+	old := x.hosts[u.rng.IntN(len(x.hosts))]
+	next, lost := u.newHost(old.title, u.take(1, nil)[0]), len(x.hosts) > 2 && u.rng.IntN(2) == 0
+	u.announce(x, "replaces %s by a machine at %s; lost %t", old.title, next.url, lost)
+	id := old.running().ID()
+	if old.is(leaving); lost {
+		u.halt(old)
+	} else {
+		next.title = fmt.Sprint("node", next.id)
+		u.addMember(x, next)
+	}
+	u.call(x, "remove a member", func(ctx context.Context, n *server.Node) error {
+		if _, err := n.MemberRemove(ctx, id); !errors.Is(err, errs.ErrMemberNotFound) {
+			return err
+		}
+		return nil // removed by an earlier call
+	})
+	x.hosts = slices.DeleteFunc(x.hosts, func(h *host) bool { return h == old })
+	if u.awaitStored(x); lost {
+		u.addMember(x, next)
+	}
+	if !u.await(recovery, func() bool { return old.running() == nil }) && !u.failed() {
+		u.violate("%s of %s was removed, but still runs", old.name, x.role)
+	}
+	time.Sleep(time.Second) // a power cut before the removal is in the data file could make the old vote necessary again
+	u.updateSettings(x)
+}
+
+// moveMembers starts members with their data at other addresses.
+func (u *innocent) moveMembers(x *installation, moved []*host) {
+	urls := u.take(len(moved), nil)
+	u.announce(x, "moves %d members, from %s on, to %v", len(moved), moved[0].title, urls)
+	u.halt(moved...)
+	for i, h := range moved {
+		h.set(func() { h.url = urls[i] })
+	}
+	u.configure(x, false, moved...)
+	for _, h := range moved {
+		u.boot(h.member)
+	}
+	u.awaitStored(x)
+	u.updateSettings(x)
+}
+
+// awaitStored waits until each member of x has exactly the present hosts as its voters.
+func (u *innocent) awaitStored(x *installation) {
+	want := slices.Sorted(slices.Values(x.urls()))
+	for _, h := range x.hosts {
+		var list []*rpcpb.Member
+		if !u.await(2*recovery, func() bool {
+			var urls []string
+			if n, life := h.serving(); n != nil {
+				list, _ = n.MemberList(life, false) // cannot fail
+			}
+			for _, m := range list {
+				urls = append(urls, m.PeerURLs...)
+			}
+			return slices.Equal(slices.Sorted(slices.Values(urls)), want) && !slices.ContainsFunc(list, (*rpcpb.Member).GetIsLearner)
+		}) && !u.failed() {
+			u.violate("%s of %s has the members %v instead of %v: %s", h.name, x.role, list, want, h.state())
+		}
+	}
+}
+
+// updateSettings usually restarts the members whose settings have former addresses. Otherwise that is left to the next
+// restart of all.
+func (u *innocent) updateSettings(x *installation) {
+	if u.rng.IntN(4) == 0 {
+		return
+	}
+	for _, h := range x.hosts {
+		if !slices.Equal(h.lists, x.urls()) && !u.failed() {
+			u.halt(h)
+			u.configure(x, false, h)
+			u.boot(h.member)
+			u.awaitServing(h.member)
+		}
+	}
+}
+
+func (u *innocent) restartAll(x *installation) {
+	u.announce(x, "restarts all members")
+	u.halt(x.hosts...)
+	u.configure(x, false, x.hosts...)
+	u.boot(x.members()...)
+}
+
+// startDrill restores a snapshot of production on a freed machine.
+func (u *innocent) startDrill() {
+	u.makeRoom()
+	b := u.anySnapshot()
+	var avoid []string
+	if u.inPlaceOf(b.origin) != nil {
+		avoid = b.addresses
+	}
+	urls := u.take(1, avoid)
+	if b.replacedAt(urls) != 0 {
+		u.reached(drillAtAddressOfSnapshot)
+	}
+	u.restoreAt(u.newInstallation(drillRole), b, urls)
+}
+
+// refreshStaging replaces the data of staging by a snapshot of production. Staging keeps its addresses and its archive.
+func (u *innocent) refreshStaging() {
+	b := u.anySnapshot()
+	if u.staging == nil {
+		u.makeRoom()
+		u.staging = u.newInstallation("staging")
+		u.restoreAt(u.staging, b, u.take(1, b.addresses))
+		return
+	}
+	urls := u.staging.urls()
+	if b.replacedAt(urls) != 0 {
+		u.save(u.production)
+		b = u.production.snapshots[len(u.production.snapshots)-1]
+	}
+	u.halt(u.staging.hosts...)
+	time.Sleep(time.Second)
+	u.reached(stagingRefreshed)
+	u.restoreAt(u.staging, b, urls)
+}
