@@ -34,6 +34,7 @@ type host struct {
 	*member
 	title string   // its --name, which other installations use, too
 	lists []string // the addresses in its settings
+	reads bool     // it is a read replica
 }
 
 // backup is a snapshot file.
@@ -87,7 +88,9 @@ func (u *innocent) play() {
 	for _, x := range u.running {
 		if !u.failed() {
 			u.restartAll(x)
-			u.check()
+			if u.check() && x.archive != nil {
+				u.restorable(x)
+			}
 		}
 	}
 }
@@ -98,7 +101,7 @@ func (u *innocent) operate() {
 	if other := u.running[u.rng.IntN(len(u.running))]; other.role != drillRole && u.rng.IntN(3) == 0 {
 		x = other
 	}
-	switch n := u.rng.IntN(12); {
+	switch n := u.rng.IntN(13); {
 	case n < 2:
 		u.replaceMember(x)
 	case n < 3:
@@ -113,8 +116,10 @@ func (u *innocent) operate() {
 		u.startDrill()
 	case n < 9:
 		u.startNeighbour()
-	default:
+	case n < 12:
 		u.refreshStaging()
+	case len(x.voters()) == len(x.hosts):
+		u.addReplica(x)
 	}
 }
 
@@ -143,13 +148,16 @@ func (u *innocent) newHosts(urls []string) (all []*host) {
 // configure gives hosts the settings for the present members of an installation. They count from the next start.
 func (u *innocent) configure(x *installation, founds bool, hosts ...*host) {
 	for _, h := range hosts {
-		h.lists = x.urls()
-		urls, named := h.lists, x.initialCluster()
+		urls, named, replica := urlsOf(x.voters()), x.initialCluster(), h.reads
+		h.lists = x.settings()
 		flags := func(cfg *server.Config) {
 			cfg.Name, cfg.InitialCluster, cfg.NewCluster, cfg.Archive.Restore = h.title, named, founds, false
 			if x.join {
 				cfg.InitialCluster, cfg.NewCluster, cfg.ClusterToken, cfg.Archive.Restore = "", false, "", x.archive != nil
 				cfg.Join, cfg.Expect, cfg.FormingNetwork = urls, len(urls), &forming{m: h.member, life: h.lives}
+			}
+			if x.join && replica {
+				cfg.Replica, cfg.Expect, cfg.Archive.Restore = true, 0, false
 			}
 		}
 		if x.archive != nil {
@@ -160,11 +168,25 @@ func (u *innocent) configure(x *installation, founds bool, hosts ...*host) {
 	}
 }
 
-func (x *installation) urls() (all []string) {
-	for _, h := range x.hosts {
+func urlsOf(hosts []*host) (all []string) {
+	for _, h := range hosts {
 		all = append(all, h.url)
 	}
 	return all
+}
+
+func (x *installation) urls() []string { return urlsOf(x.hosts) }
+
+func (x *installation) voters() []*host {
+	return slices.DeleteFunc(slices.Clone(x.hosts), func(h *host) bool { return h.reads })
+}
+
+// settings returns the addresses that belong into the settings of a member.
+func (x *installation) settings() []string {
+	if x.join {
+		return urlsOf(x.voters())
+	}
+	return x.urls()
 }
 
 func (x *installation) initialCluster() (list string) {

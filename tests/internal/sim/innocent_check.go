@@ -41,7 +41,7 @@ func (m *member) state() string {
 	return "it does not run"
 }
 
-// restorable waits for a good verdict on the archive of an installation, which has that archive for itself.
+// restorable waits until the archive of an installation can be restored without a choice by the operator.
 func (u *innocent) restorable(x *installation) bool {
 	verdict := &doctor.Archive{}
 	time.Sleep(2 * time.Second) // the archive gets the last changes

@@ -151,11 +151,12 @@ func (u *innocent) restoreAt(x *installation, b backup, urls []string) {
 
 // nextAddresses returns the addresses of the next generation: mostly the present ones, sometimes with a few others.
 func (u *innocent) nextAddresses(x *installation) []string {
-	kept := x.urls()
+	kept := urlsOf(x.voters())
+	size := len(kept)
 	if u.rng.IntN(3) == 0 {
 		kept = kept[:u.rng.IntN(len(kept))]
 	}
-	return append(kept, u.take(len(x.hosts)-len(kept), nil)...)
+	return append(kept, u.take(size-len(kept), nil)...)
 }
 
 func (u *innocent) restoreSnapshot(x *installation) {
@@ -179,11 +180,15 @@ func (u *innocent) restoreAutomatically(x *installation) {
 	u.launch(x)
 }
 
-// recoverOne makes a new cluster of one member, and adds the others with empty disks.
+// recoverOne makes a new cluster of one member, and adds as many voters with empty disks as the cluster has lost.
 func (u *innocent) recoverOne(x *installation) {
-	survivor, urls := x.hosts[u.rng.IntN(len(x.hosts))], x.urls()
+	survivor := x.hosts[u.rng.IntN(len(x.hosts))]
 	u.announce(x, "is recovered from %s", survivor.title)
-	origin, lost := survivor.running().Origin(), slices.DeleteFunc(slices.Clone(x.hosts), func(h *host) bool { return h == survivor })
+	origin, lost := survivor.running().Origin(), slices.DeleteFunc(x.voters(), func(h *host) bool { return h == survivor })
+	if survivor.reads {
+		u.reached(recoveredFromReplica)
+		survivor.reads, lost = false, lost[1:]
+	}
 	u.halt(x.hosts...)
 	u.succeed(x, origin)
 	u.byRecover(survivor.member)
@@ -194,16 +199,27 @@ func (u *innocent) recoverOne(x *installation) {
 			u.addMember(x, u.newHost(old.title, old.url))
 		}
 	}
-	for _, h := range x.hosts { // the settings of the survivor may be older than the members
-		h.lists = append(slices.Clone(h.lists), urls...)
-	}
+	u.updateSettings(x)
 }
 
-// addMember starts a further member, and waits until it has a vote.
+func (u *innocent) addReplica(x *installation) {
+	h := u.newHost("", u.take(1, nil)[0])
+	h.title, h.reads = fmt.Sprint("replica", h.id), true
+	u.announce(x, "adds a read replica at %s", h.url)
+	u.addMember(x, h)
+}
+
+// addMember starts a further member, and waits until it has its role.
 func (u *innocent) addMember(x *installation, h *host) {
 	if !x.join {
 		u.call(x, "add a member", func(ctx context.Context, n *server.Node) error {
-			if _, _, err := n.MemberAdd(ctx, []string{h.url}, false); !errors.Is(err, errs.ErrPeerURLExist) {
+			var err error
+			if h.reads {
+				_, _, err = n.MemberAddReplica(ctx, []string{h.url})
+			} else {
+				_, _, err = n.MemberAdd(ctx, []string{h.url}, false)
+			}
+			if !errors.Is(err, errs.ErrPeerURLExist) {
 				return err
 			}
 			return nil // added by an earlier call
@@ -218,7 +234,8 @@ func (u *innocent) addMember(x *installation, h *host) {
 // replaceMember adds a member at another address and removes an old one, in either order.
 func (u *innocent) replaceMember(x *installation) {
 	old := x.hosts[u.rng.IntN(len(x.hosts))]
-	next, lost := u.newHost(old.title, u.take(1, nil)[0]), len(x.hosts) > 2 && u.rng.IntN(2) == 0
+	next, lost := u.newHost(old.title, u.take(1, nil)[0]), len(x.voters()) > 2 && u.rng.IntN(2) == 0
+	next.reads = old.reads
 	u.announce(x, "replaces %s by a machine at %s; lost %t", old.title, next.url, lost)
 	id := old.running().ID()
 	if old.is(leaving); lost {
@@ -260,7 +277,7 @@ func (u *innocent) moveMembers(x *installation, moved []*host) {
 	u.updateSettings(x)
 }
 
-// awaitStored waits until each member of x has exactly the present hosts as its voters.
+// awaitStored waits until each member of x has exactly the present hosts as its members, and none still waits for a vote.
 func (u *innocent) awaitStored(x *installation) {
 	want := slices.Sorted(slices.Values(x.urls()))
 	for _, h := range x.hosts {
@@ -273,7 +290,8 @@ func (u *innocent) awaitStored(x *installation) {
 			for _, m := range list {
 				urls = append(urls, m.PeerURLs...)
 			}
-			return slices.Equal(slices.Sorted(slices.Values(urls)), want) && !slices.ContainsFunc(list, (*rpcpb.Member).GetIsLearner)
+			return slices.Equal(slices.Sorted(slices.Values(urls)), want) &&
+				!slices.ContainsFunc(list, func(m *rpcpb.Member) bool { return m.IsLearner && !m.IsReplica })
 		}) && !u.failed() {
 			u.violate("%s of %s has the members %v instead of %v: %s", h.name, x.role, list, want, h.state())
 		}
@@ -287,7 +305,7 @@ func (u *innocent) updateSettings(x *installation) {
 		return
 	}
 	for _, h := range x.hosts {
-		if !slices.Equal(h.lists, x.urls()) && !u.failed() {
+		if !slices.Equal(h.lists, x.settings()) && !u.failed() {
 			u.halt(h)
 			u.configure(x, false, h)
 			u.boot(h.member)
@@ -324,10 +342,10 @@ func (u *innocent) refreshStaging() {
 	if u.staging == nil {
 		u.makeRoom()
 		u.staging = u.newInstallation("staging")
-		u.restoreAt(u.staging, b, u.take(1, b.addresses))
+		u.restoreAt(u.staging, b, u.take([]int{1, 1, 3}[u.rng.IntN(3)], b.addresses))
 		return
 	}
-	urls := u.staging.urls()
+	urls := urlsOf(u.staging.voters())
 	if b.replacedAt(urls) != 0 {
 		u.save(u.production)
 		b = u.production.snapshots[len(u.production.snapshots)-1]

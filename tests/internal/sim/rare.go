@@ -48,6 +48,7 @@ const (
 	drillAtAddressOfSnapshot
 	stagingRefreshed
 	automaticRestore
+	recoveredFromReplica
 	quotaReached
 	replicaInstalls
 	leaderPreferred
@@ -117,6 +118,7 @@ var combinationNames = [combinations]string{
 	drillAtAddressOfSnapshot: "drill at a freed address that its snapshot lists",
 	stagingRefreshed:         "staging is refreshed",
 	automaticRestore:         "automatic restore beside other clusters",
+	recoveredFromReplica:     "recovery from a read replica",
 }
 
 // Rare counts how often each rare combination was reached.
