@@ -63,10 +63,13 @@ func TestPowerCutDuringReturn(t *testing.T) {
 	})
 }
 
-// A return continues under another leader, after the first one has made only some of its changes.
+// A return continues under another leader, after the first one has made only some of its changes. It also continues if the
+// files are intact again, since the cluster may have removed the old id.
 func TestReturnUnderAnotherLeader(t *testing.T) {
 	t.Parallel()
-	for name, members := range map[string]int{"new member added": 4, "old member removed": 3} {
+	for name, members := range map[string]int{
+		"new member added": 4, "old member removed": 3, "new member added, files intact": 4, "old member removed, files intact": 3,
+	} {
 		virtually(t, name, func(t *testing.T) {
 			c := written(t, 3)
 			old, before := c.retire(2)
@@ -89,6 +92,9 @@ func TestReturnUnderAnotherLeader(t *testing.T) {
 				t.Fatalf("the return was not interrupted: %v, %v", err, c.roles(first))
 			}
 			must.OK(t, c.nodes[first].MoveLeader(t.Context(), c.nodes[1-first].ID()))
+			if strings.HasSuffix(name, "intact") {
+				c.harmWAL(2) // changes the bit back
+			}
 			c.cfgs[2].PeerListeners = nil
 			c.start(2)
 			c.returned(2, old, before)

@@ -119,8 +119,23 @@ func (a *applicant) addresses(ctx context.Context) []ask.Address {
 	return slices.Collect(maps.Values(all))
 }
 
-// round looks for a member of the cluster whose leader is confirmed by a quorum, and applies to that leader.
+// added reports whether the cluster confirms that it lists the new id. It asks only once.
+func (a *applicant) added(ctx context.Context) bool {
+	card, err := a.confirmed(ctx, a.addresses(ctx))
+	return err == nil && listed(card, a.state.New) != nil
+}
+
+// round applies to the leader of the cluster, if a quorum confirms one.
 func (a *applicant) round(ctx context.Context, others []ask.Address) error {
+	card, err := a.confirmed(ctx, others)
+	if err != nil {
+		return err
+	}
+	return a.apply(ctx, card)
+}
+
+// confirmed returns the card of a member of the cluster whose leader is confirmed by a quorum.
+func (a *applicant) confirmed(ctx context.Context, others []ask.Address) (*peerpb.InfoResponse, error) {
 	var reasons []string
 	limit := max(2*a.ElectionTimeout, time.Second)
 	for _, got := range ask.All(ctx, limit, others, func(ctx context.Context, to ask.Address) (*peerpb.InfoResponse, error) {
@@ -131,12 +146,12 @@ func (a *applicant) round(ctx context.Context, others []ask.Address) error {
 			err = a.former.Kin(got.Value)
 		}
 		if err == nil {
-			return a.apply(ctx, got.Value)
+			return got.Value, nil
 		}
 		reasons = append(reasons, got.To.URL+": "+status.Convert(err).Message())
 	}
 	slices.Sort(reasons)
-	return fmt.Errorf("no member of its cluster has a quorum (%s); start the other members, and keep the files of this one, which may be the last copy",
+	return nil, fmt.Errorf("no member of its cluster has a quorum (%s); start the other members, and keep the files of this one, which may be the last copy",
 		strings.Join(reasons, "; "))
 }
 
@@ -168,6 +183,7 @@ func (a *applicant) apply(ctx context.Context, card *peerpb.InfoResponse) error 
 	if err != nil {
 		return fmt.Errorf("the leader %s does not admit it: %s", leader.Name, status.Convert(err).Message())
 	}
+	a.state.Origin = card.Origin
 	for _, m := range resp.Members {
 		a.state.Members = append(a.state.Members, member.Member{ID: member.ID(m.ID), PeerURLs: m.PeerURLs, IsLearner: m.IsLearner, Name: m.Name, ClientURLs: m.ClientURLs})
 	}

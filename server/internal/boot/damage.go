@@ -14,7 +14,8 @@ import (
 // lostWrites is the error for files that are sound by themselves, but lack what the member has written.
 type lostWrites struct{ error }
 
-// damaged reports whether an error of reopen shows that the disk has changed or lost the contents of a file.
+// damaged reports whether an error of reopen shows that the disk has changed or lost the contents of a file, or that
+// the files belong to a replaced id.
 func damaged(err error) bool {
 	var failed *fs.PathError
 	switch {
@@ -24,5 +25,6 @@ func damaged(err error) bool {
 		return true
 	}
 	return errors.Is(err, wal.ErrCorrupt) || errors.Is(err, snap.ErrDamaged) ||
-		errors.As(err, new(*backend.DamagedError)) || errors.As(err, new(statefile.Damage)) || errors.As(err, new(lostWrites))
+		errors.As(err, new(*backend.DamagedError)) || errors.As(err, new(statefile.Damage)) || errors.As(err, new(lostWrites)) ||
+		errors.As(err, new(replacedFiles))
 }

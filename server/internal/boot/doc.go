@@ -37,7 +37,8 @@
 //  2. It waits until a member of its own side has a confirmed leader, and lists the old id.
 //  3. It stores a new id in the file returning, and asks the leader for membership.Changes.Readmit.
 //  4. It stores that it is admitted, renames its files, stores that, and creates those of a member that joins.
-//  5. It removes the file returning. Only then does Raft run with the new id.
+//  5. It stores the file returned in both directories, and removes the file returning. Only then does Raft run with
+//     the new id.
 //
 // The files are renamed after the admission, and not before. So a member that waits is unchanged, and every tool can
 // still read what may be the last copy. Steps 4 and 5 need no other member, and the file returning overrides all flags
@@ -46,6 +47,19 @@
 //
 // The old files stay in their directories, which may be mount points, with the suffix .damaged. While they exist, the
 // member does not return again. Package internal/disk/oldfiles removes them when the member has caught up.
+//
+// # A missing volume
+//
+// A WAL that ends before the data file may also be an old copy that a volume usually hides. So may an outdated data file
+// beside a separate WAL. The files cannot show the difference. If /etc/fstab lists that volume, the member exits, and
+// keeps its id. Otherwise it returns, and creates its new files below the mount point.
+//
+// With the volume back, one directory belongs to the old id and the other one to the new id. The file returned proves
+// that. Neither id can run, since the cluster has removed the first, and half of the files of the second are hidden. So the
+// member returns once more, although it has old files, and replaces these. Each such change of the mounts costs one id.
+//
+// If the volume appears between steps 3 and 4, the files are intact. The member then asks its cluster once, and continues
+// the return if the new id is listed.
 //
 // # Goroutines and locks
 //

@@ -12,10 +12,12 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/standing"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/wal"
 )
 
 // returnFile is a file in the member's directory, with a [comeback].
@@ -29,6 +31,7 @@ type comeback struct {
 	PeerURLs []string  `json:"peerURLs"` // as the cluster has stored them for Old
 	Replica  bool      `json:"replica,omitempty"`
 
+	Origin  uint64          `json:"origin,omitempty"`  // of the cluster that admits New
 	Members []member.Member `json:"members,omitempty"` // set when the cluster has replaced Old by New
 	Renamed bool            `json:"renamed,omitempty"` // all old files have their new names
 }
@@ -58,13 +61,20 @@ func (s *Storage) reopenOrReturn(ctx context.Context, cfg Config, p Plan) error 
 	}
 	if c.Members == nil {
 		former, damage := s.examine(cfg)
-		switch {
-		case damage == nil && begun: // somebody has repaired the files
-			return endReturn(cfg.Dir)
-		case !damaged(damage):
+		if damage == nil && begun { // somebody has repaired the files, or has mounted their volume
+			s.identify(&former)
+			damage = replacedFiles{fmt.Errorf("the files of member %v are intact again, but its cluster has begun to replace it", c.Old)}
+			if mayReturn(cfg, p, former, damage) != nil || !newApplicant(cfg, former, c, damage).added(ctx) {
+				return endReturn(cfg.Dir)
+			}
+			if err := s.closeFiles(); err != nil {
+				return err
+			}
+		}
+		if !damaged(damage) {
 			return damage
 		}
-		err := mayReturn(cfg, p, former)
+		err := mayReturn(cfg, p, former, damage)
 		if err == nil {
 			c, err = newApplicant(cfg, former, c, damage).run(ctx)
 		}
@@ -87,7 +97,11 @@ func (s *Storage) examine(cfg Config) (former standing.Former, err error) {
 		}
 		var recalled error
 		former, recalled = standing.Recall(cfg.Dir.FS, s.Dir)
-		if err = cmp.Or(s.reopen(cfg), recalled); !damaged(err) && !errors.Is(err, syscall.EIO) {
+		err = cmp.Or(s.reopen(cfg), recalled)
+		if replaced := checkReturned(cfg.Dir, s.Meta, &former); replaced != nil {
+			return former, errors.Join(replaced, s.closeFiles())
+		}
+		if !damaged(err) && !errors.Is(err, syscall.EIO) {
 			return former, err
 		}
 		s.identify(&former)
@@ -115,8 +129,9 @@ func (s *Storage) identify(f *standing.Former) {
 }
 
 // mayReturn returns the reason why a damaged member must not ask to be replaced, or nil.
-func mayReturn(cfg Config, p Plan, f standing.Former) error {
+func mayReturn(cfg Config, p Plan, f standing.Former, damage error) error {
 	kept, err := oldfiles.Of(cfg.Dir.FS, cfg.Dir).Summarize()
+	unmounted := cmp.Or(fstab.Unmounted(cfg.Dir.WALDir()), fstab.Unmounted(cfg.Dir.Snap()))
 	switch {
 	case cfg.KeepDamagedMember:
 		return errors.New("it has --keep-damaged-member")
@@ -126,6 +141,10 @@ func mayReturn(cfg Config, p Plan, f standing.Former) error {
 		return errors.New(f.Aside)
 	case f.Member == 0:
 		return errors.New("its files do not show its id any more")
+	case unmounted != "":
+		return fmt.Errorf("its files may be an old copy below %s, which /etc/fstab lists, but which is not mounted: mount the disk; "+
+			"if it is not needed any more, delete its line from /etc/fstab, or add the option noauto", unmounted)
+	case errors.As(damage, new(replacedFiles)): // no disk has failed, so earlier old files are no warning
 	case kept.Files > 0 && kept.CaughtUp:
 		return fmt.Errorf("its files were damaged before; replace the disk, or run `%s` to let it return once more", removeCommand(cfg.Dir))
 	case kept.Files > 0:
@@ -163,7 +182,7 @@ func replaceFiles(cfg Config, c comeback) error {
 			return err
 		}
 	}
-	if created, err := d.HasWAL(); err != nil {
+	if created, err := c.hasNewWAL(d); err != nil {
 		return err
 	} else if !created {
 		if err := checkKeptWAL(d); err != nil {
@@ -178,11 +197,33 @@ func replaceFiles(cfg Config, c comeback) error {
 			return err
 		}
 	}
+	if err := c.storeReturned(d); err != nil {
+		return err
+	}
 	kept, _ := old.Summarize() // only for the log
 	cfg.Logger.Warn("this member returns with a new id, because its files were damaged; check the disk, and remove the old files when the member is ready",
 		zap.Stringer("old-member-id", c.Old), zap.Stringer("local-member-id", c.New), zap.Strings("old-files", kept.Patterns),
 		zap.String("command", removeCommand(d)))
 	return endReturn(d)
+}
+
+// hasNewWAL reports whether an interrupted start has created the WAL of the new member. If a volume with the WAL of the
+// old member has appeared since the files were renamed, hasNewWAL renames that WAL, too.
+func (c comeback) hasNewWAL(d datadir.Dir) (bool, error) {
+	if found, err := d.HasWAL(); !found {
+		return false, err
+	}
+	log, err := wal.Read(d.FS, d.WALDir())
+	switch {
+	case err != nil:
+		return true, nil // reopen reports it
+	case log.Meta == wal.Metadata{MemberID: uint64(c.Old), ClusterID: uint64(c.Cluster)}:
+		return false, oldfiles.Of(d.FS, d).WAL.Keep()
+	case log.Meta.MemberID != uint64(c.New):
+		return false, fmt.Errorf("this member is returning after damage, but %s has the WAL of member %v; check --wal-dir and its disk, or replace the member",
+			d.WALDir(), member.ID(log.Meta.MemberID))
+	}
+	return true, nil
 }
 
 // checkKeptWAL returns an error unless the directory of the WAL has the old files. Its volume may be missing.

@@ -110,8 +110,8 @@ func checkEnd(d datadir.Dir, rec *wal.Recovered, data backend.Position) error {
 	if committed <= last && (data.Index == rec.Start.Index || rec.Entries[data.Index-rec.Start.Index-1].GetTerm() == data.Term) {
 		return nil
 	}
-	return lostWrites{fmt.Errorf("the WAL in %s lacks the committed entry %d: the log has lost entries; check the disk, "+
-		"then remove this member and add it again with an empty data directory, or restore data file %s", d.WALDir(), committed, d.Data())}
+	return lostWrites{fmt.Errorf("the WAL in %s lacks the committed entry %d: the log has lost entries, or it is an old copy below a volume "+
+		"that is not mounted; check the mounts and the disk, then remove this member and add it again with an empty data directory, or restore data file %s", d.WALDir(), committed, d.Data())}
 }
 
 // repairable reports whether a member with damaged rows can run until it is repaired. It ends when it has kept too many

@@ -1,0 +1,30 @@
+package boot
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testmount"
+)
+
+// A member keeps its id while /etc/fstab shows that the volume of its WAL is missing.
+func TestNoReturnBelowMissingVolume(t *testing.T) {
+	if !testmount.Inside(t) {
+		return
+	}
+	cfg, etc := founder(t), t.TempDir()
+	must.OK(t, cfg.Dir.Make())
+	must.OK(t, os.WriteFile(filepath.Join(etc, "fstab"), []byte("UUID=1 "+cfg.Dir.WALDir()+" ext4 defaults,nofail 0 2\n"), 0o600))
+	testmount.Bind(t, etc, "/etc", false)
+	former, damage := standing.Former{Identity: standing.Identity{Member: 1}}, lostWrites{errors.New("entries are missing")}
+	if err := mayReturn(cfg, Plan{}, former, damage); err == nil || !strings.Contains(err.Error(), "not mounted") {
+		t.Errorf("without the volume: %v", err)
+	}
+	testmount.Bind(t, t.TempDir(), cfg.Dir.WALDir(), false)
+	must.OK(t, mayReturn(cfg, Plan{}, former, damage))
+}

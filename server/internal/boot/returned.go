@@ -1,0 +1,69 @@
+package boot
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/wal"
+)
+
+// returnedFile is a file with the [comeback] of the last return. It is in the directories of the member and of its WAL,
+// because a volume may later hide either of them. It stays when the old files are removed.
+const returnedFile = "returned"
+
+// replacedFiles is the error for intact files that belong to an id which the cluster has replaced, or is replacing.
+type replacedFiles struct{ error }
+
+// storeReturned records a return whose new files are complete.
+func (c comeback) storeReturned(d datadir.Dir) error {
+	for _, dir := range []string{d.WALDir(), d.Member()} {
+		if err := statefile.Write(d.FS, filepath.Join(dir, returnedFile), c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkReturned returns [replacedFiles] if one of the two directories is from before the last return, and the other one
+// from after it. That return has then happened while a volume was missing. checkReturned changes f to the identity that
+// the cluster lists. meta is that of the WAL, or zero if the WAL was not opened.
+func checkReturned(d datadir.Dir, meta wal.Metadata, f *standing.Former) error {
+	// A record that cannot be read proves nothing. The files named pair still keep the directories apart.
+	own, _, _ := statefile.Read[comeback](d.FS, filepath.Join(d.Member(), returnedFile))
+	other, _, _ := statefile.Read[comeback](d.FS, filepath.Join(d.WALDir(), returnedFile))
+	if own.New == other.New {
+		return nil
+	}
+	if meta.MemberID == 0 {
+		log, err := wal.Read(d.FS, d.WALDir())
+		if err != nil {
+			return nil // the caller has the error of reopen
+		}
+		meta = log.Meta
+	}
+	last, outdated := own, "the WAL in "+d.WALDir()
+	switch id := member.ID(meta.MemberID); {
+	case id == own.Old:
+	case id == other.New && other.Old == cmp.Or(member.ID(f.Member), own.New):
+		last, outdated = other, "data directory "+d.Root
+	default:
+		return nil
+	}
+	if member.ID(meta.ClusterID) != last.Cluster {
+		return nil
+	}
+	f.Member, f.Cluster, f.Origin = uint64(last.New), uint64(last.Cluster), cmp.Or(f.Origin, last.Origin)
+	for _, m := range last.Members {
+		if m.ID != last.New {
+			f.Others = slices.Concat(f.Others, m.PeerURLs)
+		}
+	}
+	return replacedFiles{fmt.Errorf("%s has the files of member %v, which member %v has replaced: a volume was missing at that time, or is missing now",
+		outdated, last.Old, last.New)}
+}
