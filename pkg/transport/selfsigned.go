@@ -9,54 +9,92 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"math/big"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// The files of a self-signed certificate, and the type of the PEM block of its key.
+const (
+	certName = "cert.pem"
+	keyName  = "key.pem"
+	keyKind  = "EC PRIVATE KEY"
 )
 
 // SelfSigned returns options with a self-signed certificate. The certificate and its key are in the
 // directory dir, as cert.pem and key.pem, and are created if missing. hosts are the names and
 // addresses that the certificate is valid for. The certificate is replaced when it has expired, or
-// does not fit the hosts or the key. The key is kept.
+// does not fit the hosts or the key. The key is kept, unless a power cut has left it empty or
+// incomplete. New files are durable when SelfSigned returns.
 //
 // Such a certificate protects from eavesdropping only. Clients with these options accept any
 // server.
 func SelfSigned(dir string, hosts []string, validity time.Duration, now time.Time) (TLSOptions, error) {
-	t := TLSOptions{CertFile: filepath.Join(dir, "cert.pem"), KeyFile: filepath.Join(dir, "key.pem"), InsecureSkipVerify: true}
+	t := TLSOptions{CertFile: filepath.Join(dir, certName), KeyFile: filepath.Join(dir, keyName), InsecureSkipVerify: true}
 	if len(hosts) == 0 || validity <= 0 {
 		return TLSOptions{}, fmt.Errorf("transport: a self-signed certificate needs a host and a validity above 0, got %d hosts and %s", len(hosts), validity)
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return TLSOptions{}, fmt.Errorf("transport: cannot make the folder of the self-signed certificate: %w", err)
-	}
-	key, err := ownKey(t.KeyFile)
+	renewed, err := ensurePair(vfs.OS(), dir, hosts, validity, now)
 	if err != nil {
 		return TLSOptions{}, err
 	}
-	if usable(t.CertFile, key, hosts, now) {
-		return t, nil
+	if renewed {
+		_ = os.Chmod(t.CertFile, 0o644) // only helps other users who want to trust it
+	}
+	return t, nil
+}
+
+// ensurePair does the work of [SelfSigned], and reports whether it has written a certificate.
+func ensurePair(files vfs.FS, dir string, hosts []string, validity time.Duration, now time.Time) (renewed bool, err error) {
+	if err := makeFolder(files, dir); err != nil {
+		return false, fmt.Errorf("transport: cannot make the folder %s of the self-signed certificate: %w", dir, err)
+	}
+	key, err := ownKey(files, filepath.Join(dir, keyName))
+	file := filepath.Join(dir, certName)
+	if err != nil || usable(files, file, key, hosts, now) {
+		return false, err
 	}
 	der, err := selfSign(key, hosts, now, now.Add(validity))
 	if err != nil {
-		return TLSOptions{}, fmt.Errorf("transport: cannot make a self-signed certificate: %w", err)
+		return false, fmt.Errorf("transport: cannot make a self-signed certificate: %w", err)
 	}
-	return t, writePEM(t.CertFile, 0o644, "CERTIFICATE", der)
+	return true, writePEM(files, file, "CERTIFICATE", der)
 }
 
-// ownKey returns the private key in file, and creates it if it is missing.
-func ownKey(file string) (*ecdsa.PrivateKey, error) {
-	content, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return newKey(file)
+// makeFolder creates a directory with its missing parents, and makes their names durable.
+func makeFolder(files vfs.FS, dir string) error {
+	parent := filepath.Dir(filepath.Clean(dir))
+	if _, err := files.Stat(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
+		return files.MkdirAll(dir) // fails unless dir is a directory
 	}
-	if err != nil {
+	if err := makeFolder(files, parent); err != nil {
+		return err
+	}
+	if err := files.MkdirAll(dir); err != nil {
+		return err
+	}
+	return files.SyncDir(parent)
+}
+
+// ownKey returns the private key in file, and creates it if it is missing or torn.
+func ownKey(files vfs.FS, file string) (*ecdsa.PrivateKey, error) {
+	content, err := readPEM(files, file)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("transport: cannot read the key of the self-signed certificate: %w", err)
 	}
-	if block, _ := pem.Decode(content); block != nil {
+	block, _ := pem.Decode(content)
+	if block == nil && torn(content) {
+		return newKey(files, file)
+	}
+	if block != nil {
 		if key, err := x509.ParseECPrivateKey(block.Bytes); err == nil {
 			return key, nil
 		}
@@ -64,7 +102,15 @@ func ownKey(file string) (*ecdsa.PrivateKey, error) {
 	return nil, fmt.Errorf("transport: %s is not an EC private key in PEM form: remove it to have a new one made", file)
 }
 
-func newKey(file string) (*ecdsa.PrivateKey, error) {
+// torn reports whether a file without a PEM block may be what a power cut has left of a key: nothing, zeros, or its
+// beginning. Release 0.6.0 and earlier ones did not sync the key. Other content may be a file of the operator.
+func torn(content []byte) bool {
+	const header = "-----BEGIN " + keyKind + "-----\n"
+	rest := strings.TrimRight(string(content), "\x00")
+	return strings.HasPrefix(header, rest) || strings.HasPrefix(rest, header)
+}
+
+func newKey(files vfs.FS, file string) (*ecdsa.PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, fmt.Errorf("transport: cannot make a private key: %w", err)
@@ -73,13 +119,13 @@ func newKey(file string) (*ecdsa.PrivateKey, error) {
 	if err != nil {
 		return nil, fmt.Errorf("transport: cannot make a private key: %w", err)
 	}
-	return key, writePEM(file, 0o600, "EC PRIVATE KEY", der)
+	return key, writePEM(files, file, keyKind, der)
 }
 
 // usable reports whether the file holds a certificate that fits the key and is valid now and for
 // all hosts.
-func usable(file string, key *ecdsa.PrivateKey, hosts []string, now time.Time) bool {
-	content, err := os.ReadFile(file)
+func usable(files vfs.FS, file string, key *ecdsa.PrivateKey, hosts []string, now time.Time) bool {
+	content, err := readPEM(files, file)
 	if err != nil {
 		return false
 	}
@@ -121,12 +167,29 @@ func selfSign(key *ecdsa.PrivateKey, hosts []string, from, to time.Time) ([]byte
 	return x509.CreateCertificate(rand.Reader, c, c, &key.PublicKey, key)
 }
 
-// writePEM writes a file atomically.
-func writePEM(file string, mode os.FileMode, kind string, der []byte) error {
+// readPEM returns the content of a file with a key or a certificate.
+func readPEM(files vfs.FS, file string) ([]byte, error) {
+	f, err := files.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.NewSectionReader(f, 0, 1<<20))
+}
+
+// writePEM replaces a file atomically and durably. Only its owner can read the new file.
+func writePEM(files vfs.FS, file, kind string, der []byte) error {
 	part := file + ".part"
-	err := os.WriteFile(part, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), mode)
+	f, err := files.Create(part)
 	if err == nil {
-		err = os.Rename(part, file)
+		_, err = f.WriteSync(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0)
+		err = errors.Join(err, f.Close())
+	}
+	if err == nil {
+		err = files.Rename(part, file)
+	}
+	if err == nil {
+		err = files.SyncDir(filepath.Dir(file))
 	}
 	if err != nil {
 		return fmt.Errorf("transport: cannot write the self-signed certificate: %w", err)

@@ -10,10 +10,13 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 func read(t *testing.T, file string) string {
@@ -74,6 +77,37 @@ func TestSelfSigned(t *testing.T) {
 		t.Fatal(err)
 	}
 	again(hosts, now)
+}
+
+// The power fails at each change of a file. The next start has a pair, and keeps one that was complete.
+func TestSelfSignedSurvivesPowerCut(t *testing.T) {
+	const dir, changes = "/data/fixtures/peer", vfs.OpCreate | vfs.OpWrite | vfs.OpSync | vfs.OpSyncDir | vfs.OpRename
+	hosts, now := []string{"localhost"}, time.Now()
+	for step, cut := 0, true; cut; step++ {
+		disk, plan := vfs.NewMem(), new(vfs.Plan)
+		plan.Add(vfs.Fault{Op: changes, After: step, Err: syscall.EROFS})
+		_, err := ensurePair(vfs.WithFaults(disk, plan), dir, hosts, time.Hour, now)
+		cut, disk = err != nil, disk.Crash(nil)
+		if key, err := readPEM(disk, dir+"/key.pem"); err == nil && !strings.Contains(string(key), "-----END") {
+			t.Errorf("after step %d, the key is %q", step, key)
+		}
+		if renewed, err := ensurePair(disk, dir, hosts, time.Hour, now); err != nil || renewed && !cut {
+			t.Errorf("after step %d: renewed %t, %v", step, renewed, err)
+		}
+	}
+}
+
+// A key that an earlier release has left incomplete is replaced, together with its certificate.
+func TestSelfSignedReplacesTornKey(t *testing.T) {
+	dir := t.TempDir()
+	o := must.Get(SelfSigned(dir, []string{"localhost"}, time.Hour, time.Now()))(t)
+	key := read(t, o.KeyFile)
+	zeros := strings.Repeat("\x00", len(key))
+	for _, content := range []string{"", zeros, key[:10], key[:100], key[:100] + zeros[100:], key[:len(key)-5]} {
+		must.OK(t, os.WriteFile(o.KeyFile, []byte(content), 0o600))
+		must.Get(SelfSigned(dir, []string{"localhost"}, time.Hour, time.Now()))(t)
+		must.Get(o.Server())(t)
+	}
 }
 
 func TestSelfSignedRefuses(t *testing.T) {
