@@ -77,7 +77,8 @@ func (c *seeder) survives(ctx context.Context, url string) (string, error) {
 	case err == nil:
 		return hasData(url, card.ClusterId), nil
 	case refusedByTLS.MatchString(err.Error()), errtext.LacksTLS(err.Error()):
-		return fmt.Sprintf("the archive names the member at %s, which runs, but cannot be asked for its data (%v)", url, err), nil
+		return fmt.Sprintf("the archive names the member at %s, which runs, but cannot be asked for its data (%v). "+
+			"If an unrelated server has that address now, restore by hand with `coordd backup restore`", url, err), nil
 	}
 	founder, err := c.Network.Found(ctx, ask.Address{URL: url}, &peerpb.FoundRequest{}) // a member without data answers only that
 	if founder.GetClusterId() != 0 {
