@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/errs"
@@ -31,6 +32,13 @@ func WaitsForFounders(reason string) bool { return strings.HasPrefix(reason, Res
 
 // WaitsForArchive reports whether err is that with which a lone founder without data refuses the call Found.
 func WaitsForArchive(err error) bool { return status.Convert(err).Message() == ReadsArchive }
+
+// CannotReadmit reports whether err is the answer of a leader before release 0.6.0 to a member that asks to be replaced
+// after damage. Such a leader takes the caller for a new member, or lacks the call Join.
+func CannotReadmit(err error) bool {
+	s := status.Convert(err)
+	return s.Code() == codes.Unimplemented || strings.HasPrefix(s.Message(), "the members of this cluster were started without --join")
+}
 
 // FromPeer reports whether the message of a failed call comes from the peer port of a member, and not from gRPC.
 func FromPeer(message string) bool { return strings.HasPrefix(message, Peer) }

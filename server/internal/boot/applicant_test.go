@@ -1,0 +1,78 @@
+package boot
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/test/must"
+)
+
+// refusingCluster has the members 1 and 2. It elects member 1 at the time elected, and that leader refuses each Join.
+type refusingCluster struct {
+	ask.Network
+	elected time.Time
+	refusal error
+}
+
+func (c refusingCluster) Info(context.Context, ask.Address, *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
+	if time.Now().Before(c.elected) {
+		return nil, errors.New("no leader")
+	}
+	return &peerpb.InfoResponse{ClusterId: 7, Leader: 1, Members: []*rpcpb.Member{
+		{ID: 1, Name: "m1", PeerURLs: []string{"http://m1:2380"}}, {ID: 2, Name: "m2", PeerURLs: []string{"http://m2:2380"}},
+	}}, nil
+}
+
+func (c refusingCluster) Join(context.Context, string, *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
+	return nil, c.refusal
+}
+
+func (refusingCluster) Answer(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) func() error {
+	return func() error { return nil }
+}
+
+func (refusingCluster) LastCaller() ([]string, time.Time) { return nil, time.Time{} }
+
+// A member names the release of the leader if that is the obstacle, even if it has just logged another reason.
+func TestReturnNamesOldRelease(t *testing.T) {
+	t.Parallel()
+	for refusal, old := range map[error]bool{
+		status.Error(codes.FailedPrecondition, // as release 0.5.0 answers
+			`the members of this cluster were started without --join; add the new member with "coordd member add", or restart them with --join`): true,
+		status.Error(codes.Unimplemented, "unknown method Join"):                        true,
+		status.Error(codes.FailedPrecondition, "member 2 at http://m2:2380 still runs"): false,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := founder(t)
+			must.OK(t, cfg.Dir.Make())
+			core, logs := observer.New(zap.ErrorLevel)
+			var waits string
+			cfg.Logger, cfg.OnWait, cfg.ElectionTimeout = zap.New(core), func(reason string) { waits = reason }, time.Second
+			cfg.Network = refusingCluster{elected: time.Now().Add(time.Second), refusal: refusal}
+			former := standing.Former{Identity: standing.Identity{Member: 2, Cluster: 7, Others: []string{"http://m1:2380"}}}
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			if _, err := newApplicant(cfg, former, comeback{}, errors.New("damage")).run(ctx); !errors.Is(err, context.DeadlineExceeded) {
+				t.Fatalf("the member has not waited: %v", err)
+			}
+			const text = "m1 runs a release before 0.6.0"
+			lines := logs.Filter(func(e observer.LoggedEntry) bool { return strings.Contains(e.ContextMap()["reason"].(string), text) })
+			if strings.Contains(waits, text) != old || (lines.Len() == 1) != old {
+				t.Errorf("after %v, the member waits because %s, and logs %v", refusal, waits, logs.All())
+			}
+		})
+	}
+}
