@@ -28,6 +28,9 @@ import (
 // can be reached, the error is that of errs.ErrUnreachable, and the call may be repeated. The context
 // of a stream must end after its last use, which releases the stream. A stream ends with the code Unavailable when
 // its endpoint is removed or does not respond. Streams of watches and renewals also end when it is slow.
+//
+// A member releases the lock of a Hold stream that this client ends for such a reason. A stream that only follows a
+// key releases nothing.
 func (c *Client) Conn() grpc.ClientConnInterface { return poolConn{c} }
 
 // poolConn is the connection that Conn returns.

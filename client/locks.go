@@ -30,7 +30,8 @@ func (c *Client) QueryLocks(ctx context.Context, r *coorddpb.ListLocksRequest) (
 // because a lease has at most one key in a queue. The next request uses that key. If the failed
 // member has deleted it, as it does during an orderly stop, the next request writes a new key at
 // the end of the queue. A lock with lease 0 lives as long as the connection, but only for its TTL if
-// the server answers less than a second before the deadline of ctx.
+// the server answers less than a second before the deadline of ctx. If the member closes the connection,
+// such a lock stays until its lease expires.
 //
 // If the request has a ConditionKey, Lock does not repeat it. After an error that is
 // ErrUnknownOutcome, change that key, so that the request cannot succeed any more.

@@ -25,7 +25,7 @@ import (
 // When the folder is renewed, the client replaces its connections within a minute. A connection stays
 // for as long as a call on it cannot move without harm, such as one that waits for a lock.
 // All stay once the client has called [Client.Lock] without a lease. Members close connections when
-// their credentials expire. Then the client reconnects and keeps its leases, but loses locks without one.
+// their credentials expire. Then the client reconnects and keeps its leases, but locks without one expire.
 func WithCredentialsDir(dir string) Option {
 	return func(o *options) error {
 		if dir == "" {

@@ -28,10 +28,13 @@ type request struct {
 	// waiting, if not nil, is called when the caller has to wait, and again when the number of keys
 	// ahead reaches a milestone.
 	waiting func(k *ownerKey, ahead int64) error
+	// stays, if not nil, is called after an error. It reports whether the owner key must stay in the queue.
+	stays func() bool
 }
 
 // acquire enqueues an owner key and waits until it is a holder. It returns the key and a lower
-// bound of the lease's remaining TTL. After an error, the caller is not in the queue.
+// bound of the lease's remaining TTL. After an error, the caller is not in the queue, unless
+// r.stays says so.
 func (s *Service) acquire(ctx context.Context, r *request) (*ownerKey, time.Duration, error) {
 	if s.stopped.Err() != nil {
 		return nil, 0, errs.ErrStopped
@@ -69,7 +72,11 @@ func (s *Service) enqueueAndWait(ctx context.Context, r *request, k *ownerKey) (
 		if errors.Is(err, errs.ErrSessionExpired) && s.isDeleted(k) {
 			k.created = false // nothing to clean up, and this member may have no leader for it
 		}
-		if err != nil {
+		switch {
+		case err == nil:
+		case r.stays != nil && !errors.Is(err, errs.ErrSessionExpired) && r.stays():
+			s.leaveToLease(k, r.delay)
+		default:
 			s.abandon(k)
 		}
 	}()
@@ -98,9 +105,7 @@ func (s *Service) enqueueAndWait(ctx context.Context, r *request, k *ownerKey) (
 			return 0, err
 		}
 	}
-	if k.guard != nil {
-		s.runGuard(k, r.delay)
-	}
+	s.runGuard(k, r.delay)
 	if remaining, err = s.remainingTTL(ctx, k); err == nil && ctx.Err() != nil {
 		return 0, context.Cause(ctx) // the caller is gone, and would not learn that it holds the lock
 	}

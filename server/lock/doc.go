@@ -50,7 +50,8 @@
 // In a long queue, the key of a new waiter is written together with the next release (putter in
 // owner.go), so a hand-over costs one fsync on each member, not two.
 //
-// A call that fails deletes the key that it created, unless another call has written the key since.
+// A call that fails deletes the key that it created, unless another call has written the key since, or
+// the member has ended a stream that had named the key (see below).
 // Another call with the same lease writes the key once more, at whatever member, to mark it as its
 // own. A key that two calls have written stays when both fail, and so does a key from a write with
 // an unknown outcome, for example after the loss of a leader. The next call with that lease uses
@@ -68,17 +69,16 @@
 //
 // A session is a lease that the service creates for a call with lease 0. Each such call has its
 // own, since two calls with one lease share a key. A timer renews the session four times in its
-// TTL. The service revokes the lease, which deletes the key, when the connection of the caller
-// ends, when the lock is released, and when the call fails. After a release at another member, that
-// happens at the next renewal. The connection of a client that has vanished from the network ends
-// after some 20 s (transport.WithSilence).
+// TTL. The service revokes the lease, which deletes the key, when the caller closes its connection,
+// when the lock is released, and when the call fails. After a release at another member, that happens
+// at the next renewal. If the connection ends in another way, the lease expires.
 //
 // A connection can outlive the program that uses it, for example while that is suspended. So before
 // each renewal, the service asks the client for a sign of life (Connection.Ping). Without one, the
 // lease expires. A session is also not renewed if the client has not responded a second before the
 // deadline of its call, because the caller may have given up before the answer arrived. In both
 // cases the lock is free one TTL later at most. The service cannot see that a caller has canceled
-// a call that is answered already. The end of a Hold stream always ends its session.
+// a call that is answered already. The end of a Hold stream always ends the renewals of its session.
 //
 // A guard implements the lock delay: it keeps a lock from others for a while after its holder has
 // lost it. The guard is a second key in the queue with a lease of its own, written by the same
@@ -92,6 +92,23 @@
 // Unlock deletes a key only if it is an owner key, that is, if its name ends with the lease that it
 // is attached to. With a fencing token, the create revision must match, too. So a late or repeated
 // Unlock cannot release the lock of a later holder, and a wrong key cannot delete data.
+//
+// # Who ends a stream or a connection
+//
+// Each response promises a time, and the holder works until then unless it hears otherwise. News of an
+// end needs time to arrive, and the holder of a session may get none. So the end of a Hold stream or of
+// a connection releases a lock only if the client has caused it (package hangup). The service does not
+// list the other ends. Among them are a stop, a suspended hub (a repair, a hanging disk, standing
+// aside), lost permissions, a missing leader, and each connection that the member closes.
+//
+// After such an end, the key stays until its lease ends or its owner unlocks it, as after a crash of
+// the member. The holder can follow the key at another member, and renew the lease there. That also
+// applies to a waiter whose stream has named its key: it may become the holder elsewhere, so a late
+// cleanup here could release its lock. The price is that a key which nobody follows blocks the queue
+// for the rest of its TTL.
+//
+// A stream that cannot learn whether its lease lives reports a loss, and releases the lock. It does so
+// only when the longest time that it has promised is over.
 //
 // # Permissions
 //

@@ -37,8 +37,12 @@ func (s *Service) dropGuard(k *ownerKey) {
 }
 
 // runGuard starts a goroutine that ends the guard a delay after the owner key was deleted. Unlock
-// ends the guard earlier.
+// ends the guard earlier. runGuard does nothing without a guard, and when it is called again.
 func (s *Service) runGuard(k *ownerKey, delay time.Duration) {
+	if k.guard == nil || k.guarded {
+		return
+	}
+	k.guarded = true
 	g := k.guard // a call that fails later sets k.guard to nil
 	s.start(func() {
 		if s.waitDeleted(k, g) {

@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/base/hangup"
 )
 
 // holdStream is one Hold stream.
@@ -19,6 +20,7 @@ type holdStream struct {
 	send func(*coorddpb.HoldResponse) error
 	key  ownerKey
 	held bool
+	told bool // a message has named the owner key to a waiter
 	// expires is when the lease may have ended, as far as this member knows. Without an answer
 	// about the lease by then, the lock counts as lost.
 	expires time.Time
@@ -27,10 +29,15 @@ type holdStream struct {
 
 // Hold acquires a lock, or follows the owner key of an earlier response, and calls send with each
 // change of its state. The last message says that the lock is not held; Hold then returns nil. Hold
-// also returns when ctx ends or send fails. It releases a lock that it acquired. Its errors are
-// those of Lock, except that the loss of the lock is not an error. Headers contain only the
-// revision. A session ends with ctx, not with conn.
+// also returns when ctx ends or send fails. Its errors are those of Lock, except that the loss of
+// the lock is not an error. Headers contain only the revision.
+//
+// Hold releases a lock that it has acquired after it has reported a loss, or if the caller ends the stream:
+// ctx ends without a cause, and conn.Alive has not ended with one. After every other end, an owner key
+// that a message has named stays until its lease ends. A session is renewed only while Hold runs.
 func (s *Service) Hold(ctx context.Context, conn Connection, r *coorddpb.HoldRequest, send func(*coorddpb.HoldResponse) error) error {
+	caller := ctx
+	endedByCaller := func() bool { return s.stopped.Err() == nil && hangup.CallByClient(caller, conn.Alive) }
 	ctx, done := s.bind(ctx)
 	defer done()
 	h := &holdStream{s: s, send: send}
@@ -44,8 +51,10 @@ func (s *Service) Hold(ctx context.Context, conn Connection, r *coorddpb.HoldReq
 	if err != nil {
 		return err
 	}
-	req.conn = Connection{Alive: ctx, Ping: conn.Ping}
+	req.conn = Connection{Alive: context.Background(), Ping: conn.Ping} // each return below ends the session
+	req.stays = func() bool { return h.told && !endedByCaller() }
 	req.waiting = func(k *ownerKey, ahead int64) error {
+		h.told = true
 		return send(&coorddpb.HoldResponse{
 			Header: s.header(k.rev), State: coorddpb.HoldState_HOLD_WAITING, Key: k.key, Lease: k.lease, FencingToken: k.create, Ahead: ahead,
 		})
@@ -60,14 +69,20 @@ func (s *Service) Hold(ctx context.Context, conn Connection, r *coorddpb.HoldReq
 		return err
 	}
 	h.key, h.held = *k, true
-	defer func() {
-		if k.session == nil {
-			s.releaseAfterStream(ctx, k)
-		} else {
-			k.session.revoke(true)
-		}
-	}()
-	return h.run(ctx, remaining)
+	h.extend(remaining)
+	if err = h.sendState(ctx, 0); err == nil { // before anything else can fail, so that the caller knows its key
+		err = h.run(ctx)
+	}
+	lost := err == nil && ctx.Err() == nil // the open stream has reported a loss, so the caller has not moved
+	switch {
+	case !lost && !endedByCaller():
+		s.leaveToLease(k, req.delay)
+	case k.session == nil:
+		s.releaseAfterStream(ctx, k)
+	default:
+		k.session.revoke(true)
+	}
+	return err
 }
 
 // releaseAfterStream releases the lock of a stream that has ended. caller is the context of the stream.
@@ -115,11 +130,13 @@ func (h *holdStream) followKey(ctx context.Context, r *coorddpb.HoldRequest) err
 	if err != nil {
 		return err
 	}
-	return h.run(ctx, remaining)
+	h.extend(remaining)
+	return h.run(ctx)
 }
 
-// run sends the state of the owner key until the key is deleted.
-func (h *holdStream) run(ctx context.Context, remaining time.Duration) error {
+// run sends the state of the owner key until the key is deleted. A caller that is known to hold the lock has got its
+// first message already.
+func (h *holdStream) run(ctx context.Context) error {
 	c, err := h.s.openCopy(ctx, h.key.name)
 	if err != nil {
 		return err
@@ -127,8 +144,7 @@ func (h *holdStream) run(ctx context.Context, remaining time.Duration) error {
 	defer h.s.closeCopy(c)
 	sub := h.s.subscribe(c, h.key.key, h.key.create, !h.held)
 	defer h.s.unsubscribe(sub)
-	h.extend(remaining)
-	if h.held || len(sub.updates) == 0 {
+	if !h.held && len(sub.updates) == 0 {
 		if err := h.sendState(ctx, h.s.ahead(sub)); err != nil {
 			return err
 		}
@@ -172,9 +188,12 @@ func (h *holdStream) run(ctx context.Context, remaining time.Duration) error {
 	}
 }
 
-// extend records the remaining TTL of the lease.
+// extend records the remaining TTL of the lease. The leader rounds it down, so it can be less than an
+// earlier message has promised. Then that promise stays.
 func (h *holdStream) extend(remaining time.Duration) {
-	h.expires = h.s.now().Add(remaining)
+	if expires := h.s.now().Add(remaining); expires.After(h.expires) {
+		h.expires = expires
+	}
 	h.every = max(remaining/renewals, 200*time.Millisecond)
 }
 

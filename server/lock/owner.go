@@ -28,6 +28,7 @@ type ownerKey struct {
 	value   []byte
 	session *session // nil if the caller has its own lease
 	guard   *session // of the guard that this call created, or nil
+	guarded bool     // runGuard has started its goroutine
 }
 
 // enqueue writes the owner key, unless it exists, and reports whether it is the only key in the
@@ -153,10 +154,20 @@ func (s *Service) abandon(k *ownerKey) {
 	s.dropGuard(k)
 	switch {
 	case k.session != nil:
-		k.session.revoke(false)
+		k.session.abandon()
+		k.session.revokeLease() // also if the end of its connection has abandoned the session before
 	case k.created:
 		s.deleteUnused(k)
 	}
+}
+
+// leaveToLease leaves an owner key to its lease, because its caller may follow it at another member. A session is not
+// renewed any more, and a guard ends as it does after the loss of a lock.
+func (s *Service) leaveToLease(k *ownerKey, delay time.Duration) {
+	if k.session != nil {
+		k.session.abandon()
+	}
+	s.runGuard(k, delay)
 }
 
 // deleteUnused deletes the key that a call created, unless another call has written it since. The

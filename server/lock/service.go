@@ -73,8 +73,8 @@ func New(o Options) *Service {
 }
 
 // Stop ends all waiting and all later calls with errs.ErrStopped, so that a member can stop without
-// waiting for them. Locks stay held, and sessions live until their connections end. Stop does not
-// block and may be called more than once.
+// waiting for them. Locks stay held, also those of streams. Sessions are renewed until their streams
+// or connections end. Stop does not block and may be called more than once.
 func (s *Service) Stop() { s.stop(errs.ErrStopped) }
 
 // Close stops the service, abandons its sessions, whose leases expire, and waits for all
@@ -115,8 +115,9 @@ func (s *Service) bind(ctx context.Context) (context.Context, func()) {
 // Connection is the connection of a caller. A session ends with the connection that it was created
 // for.
 type Connection struct {
-	// Alive ends when the connection does. If it is nil, nobody can observe the connection: the
-	// session is not renewed then, and ends after its time to live.
+	// Alive ends when the connection does. If it ends without a cause, the client has hung up, and its
+	// sessions are revoked. With a cause, they expire. If Alive is nil, nobody can observe the
+	// connection: a session is not renewed then, and ends after its time to live.
 	Alive context.Context
 	// Ping asks the client for a sign of life. The returned channel is closed when there is one.
 	// Until then, the session is not renewed. So the lock of a frozen client is free after its TTL.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -13,17 +14,19 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/base/hangup"
 )
 
 // session is a lease that the service created and renews. It has no goroutine of its own: a timer
-// renews it, and the end of its connection revokes it.
+// renews it, and the end of its connection ends it.
 type session struct {
-	s      *Service
-	id     int64
-	ttl    time.Duration
-	caller context.Context        // has the user whose rights decide whether the session is renewed
-	ping   func() <-chan struct{} // as in Connection
-	done   chan struct{}          // closed when the session has ended
+	s       *Service
+	id      int64
+	ttl     time.Duration
+	caller  context.Context        // has the user whose rights decide whether the session is renewed
+	ping    func() <-chan struct{} // as in Connection
+	done    chan struct{}          // closed when the session has ended
+	revoked atomic.Bool            // revokeLease was called
 
 	mu       sync.Mutex  // guards the fields below
 	key      []byte      // the key that the session is for, or nil until it is written
@@ -67,7 +70,13 @@ func (s *Service) createSession(ctx, renewing context.Context, ttl int64, conn C
 		return n, nil
 	}
 	n.timer = time.AfterFunc(n.ttl/renewals, func() { s.start(n.renew) })
-	n.unbind = context.AfterFunc(conn.Alive, func() { n.revoke(false) })
+	n.unbind = context.AfterFunc(conn.Alive, func() {
+		if hangup.ByClient(conn.Alive) {
+			n.revoke(false)
+		} else {
+			n.abandon() // the holder relies on the time that it was promised
+		}
+	})
 	return n, nil
 }
 
@@ -170,7 +179,7 @@ func (n *session) renew() {
 	case errors.Is(err, errs.ErrLeaseNotFound), errors.Is(err, errs.ErrStopped):
 		n.abandon()
 		return
-	case n.keyDeleted():
+	case n.keyDeleted(ctx):
 		n.revoke(true)
 		return
 	case err != nil:
@@ -212,16 +221,20 @@ func (n *session) clientLives() bool {
 	return false
 }
 
-// keyDeleted reports whether the key of the session was written and does not exist any more.
-func (n *session) keyDeleted() bool {
+// keyDeleted reports whether the key of the session was written and does not exist any more. The data of
+// this member may be older than the key, for example after a repair, so a linearizable read must confirm that.
+func (n *session) keyDeleted(ctx context.Context) bool {
 	n.mu.Lock()
 	key := n.key
 	n.mu.Unlock()
 	if key == nil {
 		return false
 	}
-	kv, _, err := n.s.get(byMember, key, true)
-	return err == nil && kv.GetLease() != n.id
+	gone := func(serializable bool) bool {
+		kv, _, err := n.s.get(auth.AsMember(ctx), key, serializable)
+		return err == nil && kv.GetLease() != n.id
+	}
+	return gone(true) && gone(false)
 }
 
 // setKey sets the key that the session is for.
@@ -284,7 +297,14 @@ func (n *session) abandon() { n.finish(false) }
 // revoke ends the session and revokes its lease in the background, which deletes its keys. unlocked
 // says that the key was released.
 func (n *session) revoke(unlocked bool) {
-	if !n.finish(unlocked) {
+	if n.finish(unlocked) {
+		n.revokeLease()
+	}
+}
+
+// revokeLease revokes the lease in the background. Only the first call does something.
+func (n *session) revokeLease() {
+	if n.revoked.Swap(true) {
 		return
 	}
 	n.s.start(func() {

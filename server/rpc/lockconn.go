@@ -14,6 +14,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/internal/base/connshare"
+	"github.com/coordd/coordd/internal/base/hangup"
 	"github.com/coordd/coordd/pkg/budget"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/server/lock"
@@ -23,8 +24,9 @@ import (
 // serve two purposes.
 //
 // First, a lock session that belongs to a connection must end with it, and must not be renewed for
-// a frozen client. gRPC does not show the connection to a handler, only the address that the
-// connection returns (peer.Peer). But credentials may replace a connection. So ServerHandshake
+// a frozen client. Its lock is released at once only if the client has hung up (package hangup).
+// gRPC does not show the connection to a handler, only the address that the connection returns
+// (peer.Peer). But credentials may replace a connection. So ServerHandshake
 // returns a connection that can ping the client (pingConn), and whose address refers to it. A stats
 // handler could track connections as well, but gRPC calls it several times in each call.
 //
@@ -69,10 +71,10 @@ func (t *Connections) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthI
 	if err != nil {
 		return conn, info, err
 	}
-	tracked := &trackedConn{pingConn: newPingConn(conn), in: t.open, since: time.Now(), host: transport.Origin(conn.RemoteAddr())}
+	ends := hangup.Watch(conn)
+	tracked := &trackedConn{pingConn: newPingConn(ends), ends: ends, in: t.open, since: time.Now(), host: transport.Origin(conn.RemoteAddr())}
 	tracked.shared = connshare.Of(raw)
 	tracked.long = budget.Sender{Steps: t.of.steps, Client: tracked.host}
-	tracked.alive, tracked.end = context.WithCancel(context.Background())
 	if !t.open.add(tracked) {
 		_ = tracked.Close()
 		return nil, nil, net.ErrClosed
@@ -101,14 +103,13 @@ func (o *openConns) remove(c *trackedConn) {
 	delete(o.all, c)
 }
 
-// trackedConn is a connection that cancels a context when it is closed.
+// trackedConn is a connection whose end can be observed.
 type trackedConn struct {
 	*pingConn
 	in     *openConns
 	since  time.Time
-	host   string          // see transport.Origin
-	alive  context.Context // ends when the connection is closed
-	end    context.CancelFunc
+	host   string       // see transport.Origin
+	ends   *hangup.Conn // below pingConn, so that it sees all frames
 	long   budget.Sender
 	shared *connshare.Conn // may be nil
 	fate   atomic.Int32    // 0 at first, then withLocks or dismissed
@@ -141,7 +142,6 @@ func (c *trackedConn) Write(p []byte) (n int, err error) {
 
 // Close implements net.Conn.
 func (c *trackedConn) Close() error {
-	c.end()
 	c.in.remove(c)
 	return c.Conn.Close()
 }
@@ -167,20 +167,23 @@ func connectionOf(ctx context.Context) (lock.Connection, error) {
 	}
 	if a, ok := p.Addr.(trackedAddr); ok {
 		if a.conn.fate.Load() == 0 {
-			if err := a.conn.shared.Enter(true); err != nil { // never left, because closing the connection releases its locks
+			if err := a.conn.shared.Enter(true); err != nil { // never left, because closing the connection ends its sessions
 				return lock.Connection{}, err
 			}
 		}
 		if a.conn.fate.CompareAndSwap(0, withLocks); a.conn.fate.Load() == dismissed {
 			return lock.Connection{}, errs.Refusal("it has asked this client to connect again")
 		}
-		return lock.Connection{Alive: a.conn.alive, Ping: a.conn.ping, Name: a.String()}, nil
+		if relayed(ctx) {
+			a.conn.ends.Doubt()
+		}
+		return lock.Connection{Alive: a.conn.ends.Alive(), Ping: a.conn.ping, Name: a.String()}, nil
 	}
 	return lock.Connection{}, nil
 }
 
 // dismiss asks the client of a call to connect again, so that it or its load balancer chooses a member anew. A
-// connection that has asked for locks stays: its end could release a lock without the knowledge of the holder.
+// connection that has asked for locks stays: its end would let a session expire without the knowledge of the holder.
 // So does one that is younger than minAge. dismiss reports whether this call has dismissed the connection.
 func dismiss(ctx context.Context, minAge time.Duration) bool {
 	if p, ok := peer.FromContext(ctx); ok {

@@ -2,9 +2,11 @@ package rpc
 
 import (
 	"context"
+	"errors"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/base/hangup"
 	"github.com/coordd/coordd/server/lock"
 )
 
@@ -18,15 +20,25 @@ type LocksService struct {
 
 // Hold acquires a lock, or follows one that is held, and reports its loss at once.
 func (s *LocksService) Hold(r *coorddpb.HoldRequest, stream services.Locks_HoldServer) error {
-	ctx := stream.Context()
+	ctx, done := holderContext(stream.Context())
+	defer done()
 	conn, err := connectionOf(ctx)
 	if err != nil {
 		return err
 	}
-	return lockError(s.locks.Hold(ctx, conn, r, func(m *coorddpb.HoldResponse) error {
+	err = s.locks.Hold(ctx, conn, r, func(m *coorddpb.HoldResponse) error {
 		m.Header = complete(s.node, m.Header)
-		return stream.Send(m)
-	}))
+		err := stream.Send(m)
+		hangup.Settle(ctx, conn.Alive, err)
+		if err == nil && m.GetReason() == coorddpb.HoldReason_HOLD_REASON_LEASE_ENDED && relayed(ctx) {
+			return errLossRelayed
+		}
+		return err
+	})
+	if errors.Is(err, errLossRelayed) {
+		return nil
+	}
+	return lockError(err)
 }
 
 // List lists the holders and waiters of a lock, or the names of locks.

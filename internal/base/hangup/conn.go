@@ -1,0 +1,116 @@
+package hangup
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"syscall"
+)
+
+// Conn is a server's HTTP/2 connection that records who ends it. Any goroutine may use it.
+type Conn struct {
+	net.Conn
+	alive context.Context
+	end   context.CancelCauseFunc
+
+	first    atomic.Int32 // who was first seen to end the connection; 0 while it is open
+	doubtful atomic.Bool  // no end of the connection is proof
+
+	writing sync.Mutex // held during a write; guards the fields below
+	header  [9]byte    // of the frame that is being written
+	have    int        // length of the written part of header
+	payload int        // length of the rest of that frame
+}
+
+// The values of Conn.first.
+const (
+	client int32 = 1 + iota
+	server
+)
+
+// Watch returns a Conn for a connection on which no frame was written.
+func Watch(conn net.Conn) *Conn {
+	c := &Conn{Conn: conn}
+	c.alive, c.end = context.WithCancelCause(context.Background())
+	return c
+}
+
+// Alive returns a context that ends with Close. Its cause is [ErrNotByClient], unless the client has hung up.
+func (c *Conn) Alive() context.Context { return c.alive }
+
+// Doubt makes each later end of the connection count as the server's.
+func (c *Conn) Doubt() { c.doubtful.Store(true) }
+
+// Read implements net.Conn.
+func (c *Conn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if err != nil {
+		who := server
+		if closedByPeer(err) {
+			who = client
+		}
+		c.first.CompareAndSwap(0, who)
+	}
+	return n, err
+}
+
+// Write implements net.Conn.
+func (c *Conn) Write(p []byte) (int, error) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	if c.beginsGoAway(p) {
+		c.Doubt()
+	}
+	n, err := c.Conn.Write(p)
+	// A socket reports a timeout only once. If a write gets it, then the reader sees an ordinary end.
+	if err != nil && !closedByPeer(err) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, io.ErrClosedPipe) {
+		c.Doubt()
+	}
+	return n, err
+}
+
+// Close implements net.Conn. Alive has ended when it returns, which is before gRPC cancels the calls.
+func (c *Conn) Close() error {
+	c.first.CompareAndSwap(0, server)
+	err := c.Conn.Close()
+	cause := ErrNotByClient
+	if c.first.Load() == client {
+		c.writing.Lock() // waits for the error of a write, which Close has interrupted
+		if !c.doubtful.Load() {
+			cause = context.Canceled
+		}
+		c.writing.Unlock()
+	}
+	c.end(cause)
+	return err
+}
+
+// windowsReset is WSAECONNRESET, which package syscall has only on Windows.
+const windowsReset = syscall.Errno(10054)
+
+// closedByPeer reports whether err means that the other end has closed the connection. A process that ends with unread
+// data resets its connections.
+func closedByPeer(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
+		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, windowsReset)
+}
+
+// typeGoAway is the type of the frame GOAWAY (RFC 9113, section 6.8).
+const typeGoAway = 7
+
+// beginsGoAway reports whether the next written bytes complete the header of a GOAWAY frame.
+func (c *Conn) beginsGoAway(p []byte) (found bool) {
+	for {
+		skip := min(c.payload, len(p))
+		c.payload, p = c.payload-skip, p[skip:]
+		n := copy(c.header[c.have:], p)
+		if c.have, p = c.have+n, p[n:]; c.have < len(c.header) {
+			return found
+		}
+		c.have, c.payload = 0, int(c.header[0])<<16|int(c.header[1])<<8|int(c.header[2])
+		found = found || c.header[3] == typeGoAway
+	}
+}
