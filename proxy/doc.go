@@ -9,6 +9,7 @@
 //	LeaseKeepAlive   all renewals with the same credentials share a stream (renewals.go)
 //	MemberList       this proxy, or all that register with the cluster (members.go)
 //	Lock, Campaign   without a lease, over connections that end with that of the client (connection.go)
+//	Hold             released by the proxy if the client hangs up (locks.go)
 //
 // After a failure, the proxy repeats reads, and those writes that no member can have seen. A write that fails with
 // errs.ErrUnreachable was not applied. Watches resume when the members return.
@@ -37,6 +38,14 @@
 // Revisions only grow, unless the members start again without data or with those of a backup. A linearizable read shows
 // that. Then the proxy ends the streams of all watchers, and forgets what it knows (restart.go).
 //
+// # Locks
+//
+// A member cannot see whether the proxy or its client has ended a call. So the proxy marks calls whose end would
+// release a lock (hangup.Relayed), and the member leaves their keys to their leases. If the client hangs up, or was
+// told of a loss, the proxy releases the lock with a request that has the credentials of the call. If those have
+// expired, a session ends after its TTL. A lock with the client's own lease would have no such end, so a Hold stream
+// with a lease and a token is not marked. Members of release 0.6 ignore the mark.
+//
 // # Bounds
 //
 // A feed keeps 256 KiB for watchers that join. The fastest watcher may be 8 MiB and one response behind the
@@ -57,8 +66,9 @@
 //
 // Each call has the goroutine of its handler. Those of watches and renewals have a second one, which receives. In
 // addition, there are a pump for each feed, two for each caller with renewals, one for each question for the
-// current revision, one that keeps the registration, one that checks the cluster (pages.go), and one while streams of
-// clients require a leader (leader.go). Close waits for all of them.
+// current revision, one for each client or stream whose locks are being released, one that keeps the registration,
+// one that checks the cluster (pages.go), and one while streams of clients require a leader (leader.go). Close
+// waits for all of them.
 //
 // hub.mu guards all feeds and watchers. renewals.mu guards the leases of a caller, and connection.mu the
 // connections of a client. None of them is held while another one is taken, or during a call that blocks.

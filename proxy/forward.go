@@ -41,6 +41,8 @@ func (p *Proxy) handle(_ any, g grpc.ServerStream) error {
 			return p.hub.serveWatch(ctx, g)
 		case keepAliveMethod:
 			return p.serveKeepAlive(ctx, g)
+		case holdMethod:
+			return p.hold(ctx, g)
 		default:
 			return p.relay(ctx, g, name, m)
 		}
@@ -102,7 +104,8 @@ func (p *Proxy) unary(g grpc.ServerStream, name string, m *method) error {
 		ctx, end = context.WithCancelCause(ctx)
 		defer end(nil)
 		defer context.AfterFunc(p.draining, func() { end(errs.ErrStopped) })()
-		if lease == 0 { // the lock lives as long as the connection to the member
+		if lease == 0 { // the session is renewed as long as the connection to the member lives
+			ctx = asRelayed(ctx)
 			var err error
 			if conn, err = connectionOf(ctx).ownConn(); err != nil {
 				return err
@@ -115,6 +118,7 @@ func (p *Proxy) unary(g grpc.ServerStream, name string, m *method) error {
 		}
 		return err
 	}
+	connectionOf(ctx).noteLock(ctx, req, resp)
 	if t, ok := req.(*rpcpb.TxnRequest); ok && t.ReadOnly() && resp.(*rpcpb.TxnResponse).GetHeader().GetRevision() < seen {
 		t, resp = proto.CloneOf(t), new(rpcpb.TxnResponse) // this member is behind the one that has answered before
 		linearize(t)

@@ -13,6 +13,7 @@ const (
 	rangeMethod     = services.KV_Range_FullMethodName
 	watchMethod     = services.Watch_Watch_FullMethodName
 	keepAliveMethod = services.Lease_LeaseKeepAlive_FullMethodName
+	holdMethod      = services.Locks_Hold_FullMethodName
 	membersMethod   = services.Cluster_MemberList_FullMethodName
 )
 

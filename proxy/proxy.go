@@ -117,7 +117,7 @@ func New(cfg Config) (*Proxy, error) {
 	m, registry := newMetrics()
 	p.hub = newHub(p.ctx, &p.wg, p.conn, cfg.MaxBehindBytes, m)
 	p.grpc = grpc.NewServer(
-		grpc.Creds(transport.Credentials()),
+		grpc.Creds(watching{transport.Credentials()}),
 		grpc.ForceServerCodecV2(codec.New()),
 		grpc.UnknownServiceHandler(p.handle),
 		grpc.StatsHandler(tracker{p}),

@@ -1,0 +1,169 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/electionpb"
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/errs/grpcerr"
+	"github.com/coordd/coordd/api/lockpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/base/hangup"
+	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/pkg/backoff"
+)
+
+const (
+	// keyPatience is how long the proxy waits for the first message of a Hold stream whose client has hung up.
+	keyPatience = 5 * time.Second
+	// releasePatience is how long it tries to release locks. After that, they end with their leases.
+	releasePatience = time.Minute
+	// maxSessions is the number of sessions that it remembers for one connection. Older ones end with their TTL.
+	maxSessions = 1024
+)
+
+// owner is the owner key of a client, which the proxy deletes when the client hangs up.
+type owner struct {
+	caller  caller
+	key     string
+	token   int64
+	session int64 // the lease that a member has created for the key, or 0
+}
+
+// asRelayed returns ctx with the metadata that keeps a member from releasing a lock when the call or its connection ends.
+func asRelayed(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, hangup.Relayed, "true")
+}
+
+// hold serves a Hold stream. ctx also ends when the proxy ends the stream.
+func (p *Proxy) hold(ctx context.Context, g grpc.ServerStream) error {
+	req := new(coorddpb.HoldRequest)
+	if err := g.RecvMsg(req); err != nil {
+		return err
+	}
+	out, cancel := context.WithCancel(context.WithoutCancel(p.outgoing(ctx, req)))
+	defer cancel()
+	// A token may expire before the release, and then a lock with the client's own lease would stay for ever. So the
+	// member must release such a lock.
+	o, conn := owner{caller: callerOf(ctx)}, connectionOf(ctx).alive
+	releases := len(req.GetKey()) == 0 && (req.GetLease() == 0 || o.caller == caller{})
+	if releases {
+		out = asRelayed(out)
+	}
+	answered := make(chan struct{})
+	answer := sync.OnceFunc(func() { close(answered) })
+	defer answer()
+	defer context.AfterFunc(ctx, func() {
+		if releases && hangup.CallByClient(ctx, conn) { // the release needs the key, which the first message has
+			select {
+			case <-answered:
+			case <-time.After(keyPatience):
+			}
+		}
+		cancel()
+	})()
+
+	lost := false // the client was told that the lease may have ended
+	s, err := services.NewLocksClient(p.conn).Hold(out, req)
+	for err == nil {
+		var m *coorddpb.HoldResponse
+		if m, err = s.Recv(); err != nil {
+			break
+		}
+		answer()
+		if o.key, o.token = string(m.GetKey()), m.GetFencingToken(); req.GetLease() == 0 {
+			o.session = m.GetLease()
+		}
+		p.saw(ctx, m)
+		err = g.SendMsg(m)
+		hangup.Settle(ctx, conn, err)
+		lost = err == nil && m.GetReason() == coorddpb.HoldReason_HOLD_REASON_LEASE_ENDED
+	}
+	if releases && o.key != "" && (lost || hangup.CallByClient(ctx, conn)) {
+		p.release(o)
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+// noteLock remembers the session that a unary call has created, or forgets the one that it has released.
+func (c *connection) noteLock(ctx context.Context, req, resp any) {
+	var created owner
+	var released []byte
+	switch r := req.(type) {
+	case *lockpb.LockRequest:
+		if l := resp.(*lockpb.LockResponse); r.GetLease() == 0 {
+			created = owner{caller: callerOf(ctx), key: string(l.GetKey()), session: l.GetLease()}
+		}
+	case *electionpb.CampaignRequest:
+		if l := resp.(*electionpb.CampaignResponse).GetLeader(); r.GetLease() == 0 {
+			created = owner{caller: callerOf(ctx), key: string(l.GetKey()), session: l.GetLease()}
+		}
+	case *lockpb.UnlockRequest:
+		released = r.GetKey()
+	case *electionpb.ResignRequest:
+		released = r.GetLeader().GetKey()
+	default:
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if released != nil {
+		c.sessions = slices.DeleteFunc(c.sessions, func(o owner) bool { return o.key == string(released) })
+	}
+	if created.session != 0 {
+		c.sessions = append(c.sessions[max(0, len(c.sessions)+1-maxSessions):], created)
+	}
+}
+
+// release deletes the owner keys of a client that has hung up or lost them, in the background and with the client's credentials.
+func (p *Proxy) release(owners ...owner) {
+	p.wg.Go(func() {
+		ctx, cancel := context.WithTimeout(p.ctx, releasePatience)
+		defer cancel()
+		for _, o := range owners {
+			err := p.releaseOnce(ctx, o)
+			for attempt := 0; mayPass(err) && releaseRetries.Wait(ctx, attempt) == nil; attempt++ {
+				err = p.releaseOnce(ctx, o)
+			}
+			if err != nil && !errors.Is(err, errs.ErrLeaseNotFound) {
+				p.cfg.Logger.Info("could not release the lock of a closed stream or connection; it is released when its lease ends",
+					zap.String("key", o.key), zap.Error(err))
+			}
+		}
+	})
+}
+
+// releaseRetries bounds the waits between the attempts of release.
+var releaseRetries = backoff.Policy{Min: 20 * time.Millisecond, Max: time.Second}
+
+// mayPass reports whether an error can go away by itself.
+func mayPass(err error) bool {
+	return err != nil && (errs.KindOf(err) == errs.Unavailable || status.Code(err) == codes.Unavailable || errors.Is(err, errs.ErrTooManyRequests))
+}
+
+// releaseOnce sends the request that deletes an owner key. It is safe to repeat.
+func (p *Proxy) releaseOnce(ctx context.Context, o owner) (err error) {
+	ctx = metadata.AppendToOutgoingContext(o.caller.outgoing(ctx), protocol.RequireLeader, "true")
+	if o.session != 0 {
+		_, err = services.NewLeaseClient(p.conn).LeaseRevoke(ctx, &rpcpb.LeaseRevokeRequest{ID: o.session})
+	} else {
+		_, err = services.NewLockClient(p.conn).Unlock(ctx, &lockpb.UnlockRequest{Key: []byte(o.key), FencingToken: o.token})
+	}
+	return grpcerr.FromStatus(err)
+}
