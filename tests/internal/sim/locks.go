@@ -89,10 +89,11 @@ type claim struct {
 	err        string
 
 	acquired  chan struct{} // closed when a stream first reports that the lock is held
-	lost      time.Duration // when a stream reported that the lock is lost; or never
+	lost      time.Duration // when the client of a stream knew that the lock is lost; or never
 	reason    string        // reason that the stream reported
 	lostAt    int64         // revision of that report
-	streamEnd time.Duration // when the stream ended, which releases the lock; or never
+	streamEnd time.Duration // when the client ended the stream, which releases the lock; or never
+	kept      bool          // the member ended the stream after it had named the owner key, so the key stays
 }
 
 func (k *claim) String() string {

@@ -214,8 +214,8 @@ func (j *lockChecker) checkDeleted(name string, was queueKey, rev int64) error {
 		told := k.known && k.held
 		switch {
 		case k.call > seen, told && k.token != token, k.method == byTxn && !told:
-		case k.method == byStream && (!told || min(k.streamEnd, k.back, k.lost) <= seen):
-			return nil // the end of the stream releases the lock, even if the stream reported nothing
+		case k.method == byStream && (!told || min(k.streamEnd, k.lost) <= seen):
+			return nil // the client's end of a stream releases the lock, even if the stream reported nothing
 		case told:
 			lasts, holder = max(lasts, k.until), k
 			relied = relied || k.method != byTxn
@@ -303,14 +303,14 @@ func (j *lockChecker) wasTaken(q *lockQueue, k *claim) bool {
 	return false
 }
 
-// checkCleanup checks that a failed call, or a stream that has ended, leaves no owner key behind.
+// checkCleanup checks that a failed call, or a stream that its client has ended, leaves no owner key behind.
 // There are exceptions: the outcome of the call's write or of an earlier one is unknown, the member
 // of an earlier call stopped before it could delete the key, or another call with the same lease
 // has written the key, too.
 func (j *lockChecker) checkCleanup(q *lockQueue, k *claim) error {
 	inVain := !(k.known && k.held) && k.back != never
 	gaveBack := k.method == byStream && k.known && k.held && k.back != never
-	if q == nil || !k.running || k.lease.ttl == 0 || !inVain && !gaveBack || k.held && !k.known && k.gaveUp == k.back {
+	if q == nil || !k.running || k.kept || k.lease.ttl == 0 || !inVain && !gaveBack || k.held && !k.known && k.gaveUp == k.back {
 		return nil
 	}
 	c := j.r.at(fmt.Sprintf("%s/%x", k.name, k.lease.id), k.lastRev)

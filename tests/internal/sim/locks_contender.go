@@ -39,8 +39,9 @@ type contender struct {
 	name   string
 	i      int
 	rng    *rand.Rand
-	leases int      // number of leases that it has granted
-	held   []*claim // claims that it has held, and may release once more
+	ends   *rand.Rand // draws how members end its streams and connections
+	leases int        // number of leases that it has granted
+	held   []*claim   // claims that it has held, and may release once more
 	lease  *heldLease
 	last   lockKind // the last lock that it asked for
 	// timedOut means that the last call was given up at its deadline.
@@ -51,6 +52,7 @@ type contender struct {
 func newContender(b *lockBook, name string, i int) *contender {
 	return &contender{
 		c: b.c, book: b, name: name, i: i, rng: rand.New(rand.NewPCG(b.c.seed, uint64(50000+i))), limit: make(chan struct{}, 3),
+		ends: rand.New(rand.NewPCG(b.c.seed, uint64(51000+i))),
 	}
 }
 
@@ -60,6 +62,8 @@ type heldLease struct {
 	ctx    context.Context // ends with the connection, or when renewing stops
 	cancel context.CancelFunc
 	frozen atomic.Bool // the client does not respond any more, but its connection exists
+	// closeByMember ends the connection of a session as its member would. It is nil for other leases.
+	closeByMember func()
 }
 
 // connection returns the connection of a client to a member. It outlives the workload unless it is
@@ -138,8 +142,8 @@ func (k *contender) ensureLease(own bool) bool {
 	}
 	k.dropLease()
 	if !own && k.rng.IntN(3) == 0 {
-		ctx, cut := context.WithCancel(context.Background())
-		k.lease = &heldLease{lockLease: k.book.addLease(0, 0, 0), ctx: ctx, cancel: cut}
+		ctx, cut := context.WithCancelCause(context.Background())
+		k.lease = &heldLease{lockLease: k.book.addLease(0, 0, 0), ctx: ctx, cancel: func() { cut(nil) }, closeByMember: func() { cut(errClosedByMember) }}
 		return true
 	}
 	ctx, cut := context.WithCancel(k.c.stop)
@@ -366,49 +370,6 @@ func (k *contender) lock(kind lockKind) lockCall {
 	}
 }
 
-// hold returns a call of Hold.
-func (k *contender) hold(kind lockKind) lockCall {
-	ttl := k.sessionTTL()
-	return func(ctx context.Context, s lockServer, x *claim, l *heldLease) error {
-		ctx, cancel := within(l.ctx, ctx, time.Minute)
-		defer cancel()
-		over := func() { k.book.change(func() { x.streamEnd = min(x.streamEnd, k.c.now()) }) }
-		defer context.AfterFunc(ctx, over)()
-		defer context.AfterFunc(s.locks.stopped, over)()
-		return s.locks.Hold(ctx, l.connection(k.c, s), &coorddpb.HoldRequest{
-			Name: []byte(x.name), Lease: l.id, Shared: x.mode.shared, Limit: x.mode.limit,
-			LockDelayMs: kind.delay.Milliseconds(), Ttl: ttl,
-		}, func(m *coorddpb.HoldResponse) error {
-			at := k.c.now()
-			k.c.waitResumed(ctx, s.i)
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			k.book.change(func() { k.receive(x, ttl, m, at) })
-			return nil
-		})
-	}
-}
-
-// receive records a message of a stream that arrived at the given time. ttl is the TTL that was
-// requested for a session.
-func (k *contender) receive(x *claim, ttl int64, m *coorddpb.HoldResponse, at time.Duration) {
-	if m.Lease != 0 {
-		x.lease.setID(m.Lease)
-	}
-	switch m.State {
-	case coorddpb.HoldState_HOLD_HELD:
-		if !x.held {
-			x.known, x.held, x.heldAt, x.key, x.token, x.rev = true, true, k.c.now(), string(m.Key), m.FencingToken, m.Header.Revision
-			close(x.acquired)
-		}
-		x.until = max(x.until, k.leaseEnd(x, ttl, at, m.RemainingTtlMs))
-	case coorddpb.HoldState_HOLD_LOST:
-		x.lost, x.reason = k.c.now(), m.Reason.String()
-		x.lostAt = m.Header.Revision
-	}
-}
-
 // leastTTL is the minimum TTL that a member grants: one and a half election timeouts, rounded up to
 // seconds.
 const leastTTL = 2 * time.Second
@@ -449,6 +410,7 @@ func (k *contender) finish(x *claim) {
 		k.unlock(before, true)
 	}
 	k.held = append(k.held, x)
+	k.maybeCloseSession(x)
 	k.use(x, 1200*time.Millisecond)
 	switch p := k.rng.IntN(10); {
 	case p < 5:

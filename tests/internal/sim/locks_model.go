@@ -120,7 +120,7 @@ func (b *lockBook) ownershipEnd(x *ownership) (from, to time.Duration) {
 	}
 	for _, k := range x.claims {
 		if k.method == byStream {
-			from = min(from, k.streamEnd, k.back, k.lost)
+			from = min(from, k.streamEnd, k.lost)
 		}
 	}
 	for _, r := range b.releases {

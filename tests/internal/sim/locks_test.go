@@ -252,6 +252,13 @@ func TestLockChecker(t *testing.T) {
 			s.addHolder(1, 55, 61, 900, 6, 6)
 			s.remove(plain, 1)
 		}, []string{"with token 6 was deleted at 0.0700s. No client released it"}},
+		"a member releases the lock of a stream that it has ended": {func(s *lockScenario) {
+			handOver(s)
+			s.put(plain, 7, "")
+			k := s.addHolder(7, 55, 61, 900, 6, 6)
+			k.method, k.kept = byStream, true
+			s.remove(plain, 7)
+		}, []string{"with token 6 was deleted at 0.0700s. No client released it"}},
 		"a lease that ends early": {func(s *lockScenario) {
 			handOver(s)
 			s.put(plain, 7, "")

@@ -175,6 +175,12 @@ func lockMutations() []Mutation {
 		{"keep-locks-of-frozen-clients", "server/lock/session.go",
 			"	if n.ping == nil {\n",
 			"	if n.id != 0 {\n"},
+		{"release-whoever-ends-the-stream", "server/lock/hold.go",
+			"	case !lost && !endedByCaller():\n",
+			"	case !lost && !endedByCaller() && k.create == 0:\n"},
+		{"release-whoever-ends-the-connection", "server/lock/session.go",
+			"		if hangup.ByClient(conn.Alive) {\n",
+			"		if hangup.ByClient(conn.Alive) || n.id != 0 {\n"},
 	}
 }
 
