@@ -101,7 +101,7 @@ func (u *innocent) operate() {
 	if other := u.running[u.rng.IntN(len(u.running))]; other.role != drillRole && u.rng.IntN(3) == 0 {
 		x = other
 	}
-	switch n := u.rng.IntN(13); {
+	switch n := u.rng.IntN(14); {
 	case n < 2:
 		u.replaceMember(x)
 	case n < 3:
@@ -120,6 +120,8 @@ func (u *innocent) operate() {
 		u.refreshStaging()
 	case len(x.voters()) == len(x.hosts):
 		u.addReplica(x)
+	default:
+		u.save(u.production)
 	}
 }
 

@@ -183,6 +183,9 @@ func (u *innocent) restoreAutomatically(x *installation) {
 // recoverOne makes a new cluster of one member, and adds as many voters with empty disks as the cluster has lost.
 func (u *innocent) recoverOne(x *installation) {
 	survivor := x.hosts[u.rng.IntN(len(x.hosts))]
+	if i := slices.IndexFunc(x.hosts, func(h *host) bool { return h.reads }); i >= 0 && u.rng.IntN(4) > 0 {
+		survivor = x.hosts[i]
+	}
 	u.announce(x, "is recovered from %s", survivor.title)
 	origin, lost := survivor.running().Origin(), slices.DeleteFunc(x.voters(), func(h *host) bool { return h == survivor })
 	if survivor.reads {
