@@ -18,7 +18,9 @@ type healthStatus struct {
 }
 
 // health reports whether the member is healthy. The parameter exclude, which may be repeated,
-// ignores an alarm. With serializable=true, the member is healthy even if it knows no leader.
+// ignores an alarm. With serializable=true, the member is healthy even if it knows no leader, or
+// has an alarm SPLIT that rests only on a note in the archive. Older kubelets use that form as a
+// liveness probe, and would restart a member that works.
 func (a *API) health(w http.ResponseWriter, r *http.Request) {
 	if !onlyGet(w, r) {
 		return
@@ -54,13 +56,15 @@ func (a *API) unhealthyReason(r *http.Request) string {
 	if why := a.unfit(); why != "" {
 		return why
 	}
-	excluded := r.URL.Query()["exclude"]
+	excluded, serializable := r.URL.Query()["exclude"], r.URL.Query().Get("serializable") == "true"
 	for _, alarm := range []rpcpb.AlarmType{rpcpb.AlarmType_NOSPACE, rpcpb.AlarmType_CORRUPT, rpcpb.AlarmType_SPLIT} {
-		if a.cfg.Node.Alarmed(alarm) && !slices.Contains(excluded, alarm.String()) {
+		if !a.cfg.Node.Alarmed(alarm) || slices.Contains(excluded, alarm.String()) {
+			continue
+		}
+		if guess := alarm == rpcpb.AlarmType_SPLIT && a.node.Health().SplitNoted; !guess || !serializable {
 			return "ALARM " + alarm.String()
 		}
 	}
-	serializable := r.URL.Query().Get("serializable") == "true"
 	if !serializable && (a.node.AwaitLeader(r.Context()) == 0 || a.node.Health().CutOff() != "") {
 		return "RAFT NO LEADER"
 	}

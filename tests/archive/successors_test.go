@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"net/http"
 	"os"
 	"testing"
 
@@ -58,4 +59,13 @@ func TestDrillAtTheSameAddress(t *testing.T) {
 	c.Start(t)
 	put(t, native, "k", "still production")
 	awaitOutput(t, "alarm:SPLIT", "endpoint", "status", "-w", "json", "--endpoints", m.ClientURL)
+
+	// Only the archive shows the drill, so no liveness probe may fail.
+	for path, want := range map[string]int{"/livez": 200, "/readyz": 200, "/health?serializable=true": 200, "/health": 503} {
+		resp := must.Get(http.Get(m.ClientURL + path))(t)
+		if must.OK(t, resp.Body.Close()); resp.StatusCode != want {
+			t.Errorf("%s: %s, want %d", path, resp.Status, want)
+		}
+	}
+	refused(t, "SPLIT", "endpoint", "health", "--endpoints", m.ClientURL)
 }

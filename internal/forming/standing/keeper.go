@@ -99,6 +99,7 @@ type Keeper struct {
 // state is the published result of the last round. It never changes.
 type state struct {
 	decision
+	onlyNoted   bool            // see Keeper.SplitNoted
 	forked      map[uint64]bool // members whose messages are dropped
 	configured  []string
 	predecessor *peerpb.Predecessor
@@ -140,6 +141,9 @@ func (k *Keeper) Verdict() (Verdict, string) {
 
 // Split returns a description of both sides while a rival serves beside ours, and otherwise "".
 func (k *Keeper) Split() string { return k.state.Load().split }
+
+// SplitNoted reports whether the result of Split rests only on a note in the archive.
+func (k *Keeper) SplitNoted() bool { return k.state.Load().onlyNoted }
 
 // Contested returns a description of both sides while a rival takes part in its cluster, but has neither made this
 // member yield nor raised the alarm. Otherwise it returns "".
@@ -272,6 +276,7 @@ func (k *Keeper) conclude(answers []answer) error {
 	}
 	old := k.state.Load()
 	next := &state{decision: d, forked: f.forked(old.forked), configured: old.configured, predecessor: k.rec.Predecessor, overruled: k.rec.Overruled}
+	next.onlyNoted = f.onlyNoted(d)
 	if f.self.Served || d.original != "" { // the member must stop taking part even if its disk hangs
 		early := *next
 		early.twins, early.answering = old.twins, old.answering // an operator may stop the member as soon as it reports a twin

@@ -75,6 +75,12 @@ func (f facts) noted(origin uint64) (Successor, bool) {
 	return Successor{}, false
 }
 
+// onlyNoted reports whether the decision d raises the alarm SPLIT, but would not without the successors in the archive.
+func (f facts) onlyNoted(d decision) bool {
+	f.successors = nil
+	return d.split != "" && decide(f).split == ""
+}
+
 // notedRival returns the latest successor at our addresses, with an answer that the archive gives in its place. So one
 // order of an operator also overrules the earlier ones.
 func (f facts) notedRival() (rival, bool) {

@@ -88,3 +88,27 @@ func TestStartWithArchive(t *testing.T) {
 		life("overruled", time.Second, late, time.Second)
 	})
 }
+
+func TestAlarmFromANoteAlone(t *testing.T) {
+	serving := answerOf(4, "successor", "led", true)
+	serving.Joined, serving.Card.Predecessor.Origin = true, 70
+	here := []Successor{{Origin: 84, Here: true}}
+	for name, x := range map[string]struct {
+		f    facts
+		want bool
+	}{
+		"a note":                        {factsOf(1, "good", "led").withSuccessors(here), true},
+		"a note, and kin with an alarm": {factsOf(1, "good", "starting", alarmed(answerOf(2, "good", "led", true))).withSuccessors(here), true},
+		"a successor that serves":       {factsOf(1, "good", "led", serving), false},
+		"both":                          {factsOf(1, "good", "led", serving).withSuccessors(here), false},
+	} {
+		if d := decide(x.f); d.split == "" || x.f.onlyNoted(d) != x.want {
+			t.Errorf("%s: %+v, want an alarm for which onlyNoted is %t", name, d, x.want)
+		}
+	}
+}
+
+func alarmed(a answer) answer {
+	a.Card.Split = true
+	return a
+}

@@ -42,6 +42,8 @@ type State struct {
 	Learner  bool
 	Replica  bool // it is a learner that serves
 	Lagging  bool // it is a replica that does not keep up with the leader
+
+	SplitNoted bool // Split rests only on a note in the archive, so the other cluster may be a drill or long gone
 }
 
 // Call is a class of calls.
