@@ -1,15 +1,18 @@
 package server
 
 import (
+	"context"
 	"net/netip"
 	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/server/internal/archiver"
 )
 
 // archivedPlace implements [archiver.Place].
@@ -23,6 +26,21 @@ func (p archivedPlace) Noted(successors []archive.Successor) {
 		all = append(all, standing.Successor(s))
 	}
 	p.n.place.Keeper.Noted(all)
+}
+
+func (p archivedPlace) AwaitChoice(ctx context.Context) (archiver.Choice, bool) {
+	keeper := p.n.place.Keeper
+	c := keeper.AwaitChoice(ctx)
+	if c == nil {
+		return archiver.Choice{}, false
+	}
+	return archiver.Choice{Successor: c.Successor, Time: time.UnixMilli(c.UnixMs), Settle: func(omitted []*archive.Period, declined string) {
+		outcome := standing.Outcome{Declined: declined}
+		for _, line := range omitted {
+			outcome.Omitted = append(outcome.Omitted, standing.Omitted{Position: line.End().String(), To: line.Until().UTC()})
+		}
+		keeper.Settle(c, outcome)
+	}}, true
 }
 
 // Addresses tells the voters apart from copies elsewhere. A loopback address is a different place on each machine. A

@@ -118,6 +118,7 @@ func TestAnswers(t *testing.T) {
 		{noSpace, "/health", 503, fmt.Sprintf(sick, "ALARM NOSPACE")},
 		{noSpace, "/health?exclude=CORRUPT&exclude=NOSPACE", 200, `{"health":"true","reason":""}`},
 		{corrupt, "/health?exclude=NOSPACE", 503, fmt.Sprintf(sick, "ALARM CORRUPT")},
+		{condition{alarm: rpcpb.AlarmType_SPLIT}, "/health?serializable=true", 503, fmt.Sprintf(sick, "ALARM SPLIT")},
 		{alone, "/health", 503, fmt.Sprintf(sick, "RAFT NO LEADER")},
 		{alone, "/health?serializable=true", 200, `{"health":"true","reason":""}`},
 		{condition{confirm: errs.ErrTimeout}, "/health", 503, fmt.Sprintf(sick, "RANGE ERROR:etcdserver: request timed out")},

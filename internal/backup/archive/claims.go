@@ -47,10 +47,15 @@ func (a *Archive) NoteBeginning(ctx context.Context, b Beginning) error {
 	return c.writeTurn(ctx, claim{kind: begins, at: Position{Origin: b.Origin}}, passed)
 }
 
+// lines returns the last period of each cluster, and the sides of forks.
+func (c *Catalog) lines() []*Period {
+	return slices.DeleteFunc(c.periods(), func(p *Period) bool { return !p.Fork && p != c.cluster(p.End().Origin).last() })
+}
+
 // Prefer makes the line with a position the one that a restore without options takes. It returns the end of that line,
 // and deletes nothing.
 func (c *Catalog) Prefer(ctx context.Context, at Position) (Position, error) {
-	lines := slices.DeleteFunc(c.periods(), func(p *Period) bool { return !p.Fork && p != c.cluster(p.End().Origin).last() })
+	lines := c.lines()
 	var found []*Period
 	for _, p := range lines {
 		if has, err := c.Has(ctx, p, at); err != nil {

@@ -28,13 +28,14 @@
 //   - If the archive lacks the parent, the restore is a refresh, as of staging. The lines that yield to it are the earlier
 //     copies: those of the same parent, and restored clusters that have served at one of its addresses.
 //   - An operator can make all other lines yield to one ([Catalog.Prefer]). That ends the earlier claims against it.
+//     A member does the same when an operator has overruled its successor ([Catalog.Overrule]).
 //   - A line stops yielding when it archives a write of a client after the recorded end ([Header.LastWrite]).
 //   - Unless an operator has decided, it also stops when it notes that it runs beside the successor ([Archive.NoteRival]).
 //     It notes that if it was running when the successor began, or after ten minutes beside the successor.
 //
 // A line yields only to one with a later turn, so claims have no cycle. Restored clusters of releases 0.4 and 0.5 have
 // left no claims. Only for those, times still show whether the predecessor had ended. Times also keep a line from
-// yielding to a refresh that reaches the archive late, if the line has changed meanwhile ([Moment]).
+// yielding to a refresh or an overrule that reaches the archive late, if the line has changed meanwhile ([Moment]).
 //
 // # Invariants
 //

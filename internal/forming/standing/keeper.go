@@ -79,9 +79,11 @@ type Keeper struct {
 	trusted atomic.Pointer[leadership] // the last leader that needs no such comparison
 	removed atomic.Bool
 	noted   atomic.Pointer[[]Successor]
-	looked  chan struct{} // closed when noted is set
-	wake    chan struct{} // holds a token if a round is due
-	open    chan struct{} // closed when admitted is set
+	choice  atomic.Pointer[Choice] // the last one; save copies it into the record
+	chosen  chan struct{}          // holds a token if choice has been replaced
+	looked  chan struct{}          // closed when noted is set
+	wake    chan struct{}          // holds a token if a round is due
+	open    chan struct{}          // closed when admitted is set
 
 	// The fields below belong to the goroutine of Run.
 	rec, stored record
@@ -116,8 +118,9 @@ func New(o Options) (*Keeper, error) {
 	}
 	k := &Keeper{
 		o: o, process: rand.Uint64() | 1, wake: make(chan struct{}, 1), open: make(chan struct{}), looked: make(chan struct{}),
-		rec: rec, stored: rec, floor: rec.Floor, began: time.Now(),
+		chosen: make(chan struct{}, 1), rec: rec, stored: rec, floor: rec.Floor, began: time.Now(),
 	}
+	k.choice.Store(rec.Choice)
 	k.reminders.Interval, k.notices.Interval, k.failures.Interval = 30*time.Second, time.Minute, time.Minute
 	k.Commit(o.Committed)
 	k.o.Committed = nil
@@ -379,7 +382,7 @@ func (k *Keeper) remember(f facts, d decision) {
 
 // save stores the record unless it is stored already, and reports whether it is stored now.
 func (k *Keeper) save() bool {
-	if reflect.DeepEqual(k.rec, k.stored) {
+	if k.rec.Choice = k.choice.Load(); reflect.DeepEqual(k.rec, k.stored) {
 		return true
 	}
 	if err := store(k.o.FS, k.o.Dir, k.rec); err != nil {
@@ -408,6 +411,7 @@ func (k *Keeper) obey() {
 		return
 	}
 	k.o.Logger.Warn("an operator has overruled this member", zap.String("reason", k.rec.Reason))
+	k.choose()
 	if k.rec.Original != "" { // the order is not about a rival or a floor
 		if k.rec.Original = ""; k.rec.Rival == nil {
 			k.rec.Reason = ""

@@ -28,6 +28,7 @@ type record struct {
 	Floor       uint64              `json:"floor,omitempty"`
 	Reason      string              `json:"reason,omitempty"` // of Original, Rival or Floor
 	Overruled   []sideID            `json:"overruled,omitempty"`
+	Choice      *Choice             `json:"choice,omitempty"`
 	Original    string              `json:"original,omitempty"` // the address of the member of which this one is a copy
 	Presumed    bool                `json:"presumed,omitempty"` // the original has not answered there
 	Twins       []twin              `json:"twins,omitempty"`
@@ -102,7 +103,8 @@ func Diverged(files vfs.FS, a, b string) (term uint64, err error) {
 var ErrNotHeld = errors.New("the member does not stand aside")
 
 // Overrule orders the member with the directory dir to take part in its cluster, and returns the reason why it did
-// not. A running member follows the order within seconds, and any other at its next start.
+// not. A running member follows the order within seconds, and any other at its next start. Against a successor, the
+// order becomes a [Choice].
 func Overrule(files vfs.FS, dir string) (reason string, err error) {
 	r, err := load(files, dir)
 	if err != nil {
@@ -111,12 +113,20 @@ func Overrule(files vfs.FS, dir string) (reason string, err error) {
 	if !r.holds() {
 		return "", ErrNotHeld
 	}
-	f, err := files.Create(filepath.Join(dir, overruleFile))
-	if err != nil {
+	if err := askForChoice(files, dir, r); err != nil {
 		return "", err
 	}
 	reason, _, _ = strings.Cut(r.Reason, ". ") // without the advice
-	return reason, errors.Join(f.Close(), files.SyncDir(dir))
+	return reason, createEmpty(files, dir, overruleFile)
+}
+
+// createEmpty creates an empty file durably.
+func createEmpty(files vfs.FS, dir, name string) error {
+	f, err := files.Create(filepath.Join(dir, name))
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Close(), files.SyncDir(dir))
 }
 
 // IsCopy reports whether the record in dir shows that its member has met its original.

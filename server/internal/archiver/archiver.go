@@ -134,6 +134,7 @@ func (a *Archiver) Run(ctx context.Context) error {
 	defer wg.Wait()
 	wg.Go(func() { a.judge(ctx) })
 	wg.Go(func() { a.watchSuccessors(ctx) })
+	wg.Go(func() { a.recordChoices(ctx) })
 	wg.Go(func() {
 		for !a.attempt(ctx, probing, a.probe) && ctx.Err() == nil {
 		}

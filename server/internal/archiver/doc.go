@@ -27,6 +27,9 @@
 // have begun since its own. The leader does so every 5 s, and when it stops. The leader of a restored cluster notes
 // its addresses. A member with a quorum notes that its cluster has outlived the successors that it finds.
 //
+// The member at which an operator has overruled a successor records that choice in the archive (choice.go). It retries
+// until the archive answers, also after a restart.
+//
 // # Invariants
 //
 //   - Only applied entries are archived. They are committed, so a leader that was replaced writes nothing wrong.
@@ -62,7 +65,7 @@
 //
 // # Goroutines and locks
 //
-// [Archiver.Run] has a goroutine that probes, one for the verdict, and one for successors. A session has one each for logs, for bases, for the
-// disk during an upload, and one that merges and deletes. All have ended when Run returns. Archiver.mu guards the status
-// and what they tell each other, and is never held during a call.
+// [Archiver.Run] has a goroutine that probes, and one each for the verdict, for successors and for choices. A session
+// has one each for logs, for bases, for the disk during an upload, and one that merges and deletes. All have ended when
+// Run returns. Archiver.mu guards the status and what they tell each other, and is never held during a call.
 package archiver

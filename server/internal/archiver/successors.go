@@ -23,6 +23,8 @@ type Place interface {
 	Addresses() []string
 	// Noted receives the successors of the cluster. The first call ends the member's wait for the archive.
 	Noted([]archive.Successor)
+	// AwaitChoice returns the choice that is not settled yet. It waits for one, and reports false when ctx ends.
+	AwaitChoice(ctx context.Context) (Choice, bool)
 }
 
 // watchSuccessors tells the Place which successors the archive shows, until ctx ends.

@@ -24,6 +24,8 @@ func NewOverrule(s *Settings) *cobra.Command {
 		Long: "A member stands aside if another cluster has taken the place of its own. This command chooses the cluster of the member\n" +
 			"instead. Stop all members of the other cluster first, or both serve clients. Writes that only they have are not taken over.\n\n" +
 			"Run the command on the machine of one member, which may be running. The other members of its cluster follow.\n\n" +
+			"If the other cluster was restored from this one into the same archive, the member also records the choice there. A restore\n" +
+			"then omits the writes to that cluster. The command waits up to 10 s for the member, and lists them.\n\n" +
 			"A member also stands aside if it is a copy of one that runs at another address. Stop that one, and run the command on the\n" +
 			"machine of the copy, which then takes its place.",
 		Example: "  coordd overrule --data-dir /var/lib/coordd",
@@ -38,12 +40,20 @@ func NewOverrule(s *Settings) *cobra.Command {
 			return fmt.Errorf("cannot find a member in %s: %w; use the --data-dir and the user of the member", dir.Root, err)
 		}
 		isCopy := standing.IsCopy(vfs.OS(), dir.Member())
+		earlier, rival, err := standing.ReadChoice(vfs.OS(), dir.Member())
+		if err != nil {
+			return err
+		}
 		reason, err := standing.Overrule(vfs.OS(), dir.Member())
 		if errors.Is(err, standing.ErrNotHeld) {
 			return fmt.Errorf("nothing to overrule in %s: %w; its /readyz shows what it waits for", dir.Root, err)
 		}
 		if err != nil {
 			return err
+		}
+		var choice *archivedChoice
+		if rival != 0 {
+			choice = awaitChoice(cmd.Context(), dir, earlier, rival)
 		}
 		return s.Printer(cmd).Show(output.View{
 			Simple: func(w *output.Lines) {
@@ -55,11 +65,15 @@ func NewOverrule(s *Settings) *cobra.Command {
 				}
 				w.Line("The member follows within seconds, or at its next start. It serves when its cluster has a quorum")
 				w.Line("If too few members are left for that, stop it and use coordd recover")
+				if choice != nil {
+					choice.write(w)
+				}
 			},
 			JSON: struct {
-				DataDir string `json:"data_dir"`
-				Reason  string `json:"reason"`
-			}{dir.Root, reason},
+				DataDir string          `json:"data_dir"`
+				Reason  string          `json:"reason"`
+				Archive *archivedChoice `json:"archive,omitempty"`
+			}{dir.Root, reason, choice},
 		})
 	}
 	return c

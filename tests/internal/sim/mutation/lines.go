@@ -19,5 +19,8 @@ func lineMutations() []Mutation {
 		{"lines-overlook-writes-before-a-late-note", refresh,
 			" || b.Began.precedes(p)",
 			""},
+		{"lines-overrule-writes-after-the-command", "internal/backup/archive/overrule.go",
+			"slices.ContainsFunc(later.Periods, decided.precedes)",
+			"len(later.Periods) == 0"},
 	}
 }

@@ -1,0 +1,93 @@
+package offline
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// overrule reads the record of the member every choicePoll, for at most choiceWait.
+const choicePoll, choiceWait = 100 * time.Millisecond, 10 * time.Second
+
+// The states of an archivedChoice.
+const (
+	choicePending  = "pending"
+	choiceRecorded = "recorded"
+	choiceDeclined = "not_recorded"
+)
+
+// archivedChoice is what has become of an order of overrule in the archive of the member.
+type archivedChoice struct {
+	State     string             `json:"state"`
+	Successor string             `json:"successor"`          // its origin
+	Location  string             `json:"location,omitempty"` // empty until the member has taken the order
+	Reason    string             `json:"reason,omitempty"`   // of choiceDeclined
+	Omitted   []standing.Omitted `json:"omitted,omitempty"`
+}
+
+// awaitChoice waits until the member has carried out an order against the cluster rival. earlier is the choice from
+// before the order, or nil.
+func awaitChoice(ctx context.Context, dir datadir.Dir, earlier *standing.Choice, rival uint64) *archivedChoice {
+	ctx, cancel := context.WithTimeout(ctx, choiceWait)
+	defer cancel()
+	c := &archivedChoice{State: choicePending, Successor: fmt.Sprintf("%016x", rival)}
+	for c.State == choicePending && backoff.Sleep(ctx, choicePoll) == nil {
+		last, now, err := standing.ReadChoice(vfs.OS(), dir.Member())
+		switch {
+		case err != nil: // the order is given, so the choice stays pending
+		case last != nil && (earlier == nil || last.UnixMs != earlier.UnixMs):
+			c.adopt(last)
+		case now != rival:
+			c.State, c.Reason = choiceDeclined, "the member has no archive or runs an earlier release, or the other cluster is no successor"
+		}
+	}
+	return c
+}
+
+// adopt takes the state from the record of the member.
+func (c *archivedChoice) adopt(from *standing.Choice) {
+	c.Location = from.Archive
+	switch {
+	case from.Outcome == nil:
+	case from.Outcome.Declined != "":
+		c.State, c.Reason = choiceDeclined, from.Outcome.Declined
+	default:
+		c.State, c.Omitted = choiceRecorded, from.Outcome.Omitted
+	}
+}
+
+func (c *archivedChoice) write(w *output.Lines) {
+	const whenRecorded = "A restore then omits all writes to the other cluster (origin %s), and to those restored in between. The log of the member names them"
+	switch {
+	case c.State == choiceRecorded:
+		w.Line("The choice is recorded in the archive %s. A restore now takes this cluster, and omits all writes to these later ones:", c.Location)
+		for _, o := range c.Omitted {
+			w.Line("  --position %s%s", o.Position, lastChange(o.To))
+		}
+		w.Line("Nothing was deleted. To restore one of them, give coordd backup restore its --position")
+	case c.State == choiceDeclined:
+		w.Line("The choice is not recorded in the archive: %s", c.Reason)
+		w.Line("If both clusters have written to one archive, compare them with coordd backup list, and decide with coordd backup choose")
+	case c.Location != "":
+		w.Line("The choice is not in the archive %s yet. The member keeps trying, also after a restart", c.Location)
+		w.Line(whenRecorded, c.Successor)
+	default:
+		w.Line("The member has not answered yet. If its archive has the other cluster, it records the choice there when it runs")
+		w.Line(whenRecorded, c.Successor)
+	}
+}
+
+// lastChange returns the remark about the last change of a cluster, or "" if its time is unknown.
+func lastChange(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return " (last change at " + t.Local().Format(spelling.TimeLayout) + ")"
+}

@@ -1,0 +1,72 @@
+package archiver
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.uber.org/zap"
+	"golang.org/x/time/rate"
+
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/wakeup"
+)
+
+// Choice is the decision of an operator for this cluster, and against a successor.
+type Choice struct {
+	Successor uint64 // its origin
+	Time      time.Time
+	// Settle receives the lines that a restore now omits, or the reason why the choice was not recorded.
+	Settle func(omitted []*archive.Period, declined string)
+}
+
+// recordChoices records the choices of operators in the archive, until ctx ends. The member need not lead.
+func (a *Archiver) recordChoices(ctx context.Context) {
+	warnings := rate.Sometimes{Interval: repeatLog}
+	for pause := time.Duration(0); sleep(ctx, pause); {
+		c, ok := a.Place.AwaitChoice(ctx)
+		if !ok {
+			return
+		}
+		err := a.record(ctx, c)
+		if pause = min(max(2*pause, minRetry), a.Policy.Review); err == nil {
+			pause = 0
+		} else if ctx.Err() == nil {
+			warnings.Do(func() {
+				a.Logger.Warn("cannot record the choice of coordd overrule in the archive yet; will retry",
+					zap.String("backup-url", a.Archive.Location), zap.Error(err))
+			})
+		}
+	}
+}
+
+// record settles a choice, or returns an error after which it must be repeated.
+func (a *Archiver) record(ctx context.Context, c Choice) error {
+	if err := a.mayWrite(ctx); err != nil {
+		return err
+	}
+	decided := a.moment(c.Time) // a long listing does not make it late
+	catalog, err := a.Archive.Load(ctx)
+	if err != nil {
+		return err
+	}
+	url := zap.String("backup-url", a.Archive.Location)
+	omitted, err := catalog.Overrule(ctx, a.Place.Origin(), c.Successor, decided)
+	if declined, ok := errors.AsType[archive.Declined](err); ok {
+		a.Logger.Warn("the choice of coordd overrule is not recorded in the archive; see `coordd backup list`", url, zap.Error(declined))
+		c.Settle(nil, declined.Error())
+		return nil
+	} else if err != nil {
+		return err
+	}
+	var ends []archive.Position
+	for _, p := range omitted {
+		ends = append(ends, p.End())
+	}
+	a.Logger.Warn("recorded the choice of coordd overrule in the archive; a restore omits all writes to the later clusters",
+		url, zap.Stringers("omitted-positions", ends))
+	c.Settle(omitted, "")
+	a.locked(func() { a.verdict.due = time.Time{} })
+	wakeup.Send(a.recheck)
+	return nil
+}

@@ -1,0 +1,85 @@
+package archive
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// afterDrill returns a cluster whose members stand aside, because a drill has had their addresses and the archive dir.
+// It also returns the last position of the drill.
+func afterDrill(t *testing.T, size int, dir string) (c *cluster.Cluster, drill string) {
+	c = cluster.New(t, size, "--backup-url", dir)
+	m := c.Members[0]
+	run(t, nil, "put", "k", "production", "--endpoints", m.ClientURL)
+	awaitArchived(t, c)
+	c.Kill()
+	must.OK(t, os.Rename(m.Dir, m.Dir+".production"))
+	run(t, nil, "backup", "restore", dir, "--data-dir", m.Dir, "--name", m.Name, "--initial-advertise-peer-urls", m.PeerURL)
+	m.Restart(t)
+	run(t, nil, "put", "k", "drill", "--endpoints", m.ClientURL)
+	awaitArchived(t, c)
+	wipe(t, m)
+	drill = list(t, dir).Periods[1].Position
+	must.OK(t, os.Rename(m.Dir+".production", m.Dir))
+	for _, m := range c.Members {
+		must.OK(t, m.Start())
+	}
+	for _, m := range c.Members {
+		awaitLog(t, "this member stands aside", m)
+	}
+	return c, drill
+}
+
+// wantChosen checks that the cluster becomes healthy, and that a restore without options gives its next write.
+func wantChosen(t *testing.T, c *cluster.Cluster, dir string) {
+	t.Helper()
+	m := c.Members[0]
+	awaitLog(t, "recorded the choice of coordd overrule", c.Members...)
+	must.OK(t, m.WaitReady(patience))
+	run(t, nil, "put", "k", "chosen", "--endpoints", m.ClientURL)
+	awaitArchived(t, c)
+	awaitOutput(t, "is healthy", "status", "--endpoints", m.ClientURL)
+	c.Kill()
+	restored := cluster.NewMember(t, "restored")
+	run(t, nil, "backup", "restore", dir, "--data-dir", restored.Dir, "--name", restored.Name, "--initial-advertise-peer-urls", restored.PeerURL)
+	restored.Restart(t)
+	if got := run(t, nil, "get", "k", "--print-value-only", "--endpoints", restored.ClientURL); got != "chosen\n" {
+		t.Errorf("restored %q", got)
+	}
+}
+
+func TestOverruleRecordsTheChoice(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c, drill := afterDrill(t, 3, dir)
+	// If the member is too slow for the command, the output names only the origin of the drill.
+	out := run(t, nil, "overrule", "--data-dir", c.Members[1].Dir)
+	if !strings.Contains(out, "--position "+drill) && !strings.Contains(out, "(origin "+drill[:16]) {
+		t.Errorf("the output does not name the writes of %s:\n%s", drill, out)
+	}
+	t.Log(out)
+	wantChosen(t, c, dir)
+}
+
+func TestOverruleWhileTheArchiveIsDown(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "archive")
+	must.OK(t, os.Mkdir(dir, 0o700))
+	c, _ := afterDrill(t, 1, dir)
+	m := c.Members[0]
+	must.OK(t, os.Rename(dir, dir+".away"), os.WriteFile(dir, nil, 0o600))
+	var out struct{ Archive struct{ State string } }
+	if run(t, &out, "overrule", "--data-dir", m.Dir); out.Archive.State != "pending" {
+		t.Errorf("got %+v", out)
+	}
+	must.OK(t, m.WaitReady(patience))
+	m.Kill()
+	must.OK(t, os.Remove(dir), os.Rename(dir+".away", dir))
+	c.Start(t)
+	wantChosen(t, c, dir)
+}
