@@ -72,6 +72,6 @@ func (m *Machine) verifyEvents(events []mvcc.Event) {
 		verify.Assert(e.Rev.Compare(last) > 0, "the event at revision %v follows the one at %v", e.Rev, last)
 		last = e.Rev
 		err := m.KV.VerifyEvent(e)
-		verify.Assert(err == nil, "%v", err)
+		verify.Assert(err == nil || m.Backend.Damage() != nil, "%v", err)
 	}
 }

@@ -27,6 +27,7 @@ func TestRepository(t *testing.T) {
 	}
 	usedRule(exportedAnyway)(tree, func(f Finding) { t.Error(f) })
 	modulesRule(embedModules)(tree, func(f Finding) { t.Error(f) })
+	guardRule(unmapped)(tree, func(f Finding) { t.Error(f) })
 	frozenRule(frozenExports)(tree, func(f Finding) { t.Error(f) })
 }
 

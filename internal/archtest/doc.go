@@ -20,6 +20,7 @@
 //	errtext   errors are recognized by their text only beside its definition
 //	examples  examples import no internal package
 //	modules   package embed imports no module that a node does not need
+//	guard     the memory map of the data file is read only under pages.Guard
 //
 // An exception from a rule is an entry in the table of that rule, with a reason. An exception that
 // is not needed any more is reported, too. The tables may name directories that do not exist yet.

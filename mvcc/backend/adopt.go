@@ -6,8 +6,6 @@ import (
 	"os"
 
 	"go.etcd.io/bbolt"
-
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
 // Adopt prepares a copy of another data file for the first member of a new cluster. It removes the
@@ -51,10 +49,9 @@ func edit(path string, o Options, change func(tx *bbolt.Tx) error) error {
 	}
 	db, err := openBolt(f, o, int(mapSize(size)))
 	if err != nil {
-		_ = f.Close() // closed already if bbolt got that far
 		return describe(path, err)
 	}
-	if err := errors.Join(update(db, change), db.Close()); err != nil {
+	if err := errors.Join(db.update(change), db.Close()); err != nil {
 		return describe(path, err)
 	}
 	return nil
@@ -84,10 +81,4 @@ func adopt(tx *bbolt.Tx) error {
 		}
 	}
 	return meta.Put([]byte(MetaStorageVersion), []byte(storageVersion))
-}
-
-// update calls change in a write transaction. It returns a panic of bbolt, which means a damaged
-// file, as an error.
-func update(db *bbolt.DB, change func(tx *bbolt.Tx) error) error {
-	return pages.Guard(func() error { return db.Update(change) })
 }

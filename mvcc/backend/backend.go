@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"slices"
 	"sync"
@@ -126,10 +125,9 @@ func Open(path string, o Options) (_ *Backend, err error) {
 	b.mapped = mapSize(max(int64(o.InitialMmap), 4*size))
 	db, err := openBolt(f, o, int(b.mapped))
 	if err != nil {
-		_ = f.Close() // closed already if bbolt got that far
 		return nil, describe(path, err)
 	}
-	b.db.Store(newDataFile(db, f))
+	b.db.Store(db)
 	db.AllocSize = growth(size)
 	if err := b.load(); err != nil {
 		_ = db.Close() // the first error is the one to report
@@ -196,36 +194,10 @@ func describe(path string, err error) error {
 	return fmt.Errorf("cannot open data file %s: %w", path, err)
 }
 
-// newPageSize is the page size of new files; an existing file keeps its own. bbolt would take that of the system, which
-// may be 64 KiB on arm64. The same data could then count twice as much for the quota as on other members, and a commit
-// could copy far more than the reserve of the disk expects.
-const newPageSize = 4 << 10
-
-// openBolt opens f, which is locked and checked, with bbolt. It returns a panic of bbolt as an error, in
-// case the checks have missed damage.
-func openBolt(f *os.File, o Options, mapped int) (db *bbolt.DB, err error) {
-	err = pages.Guard(func() (err error) {
-		db, err = bbolt.Open(f.Name(), 0o600, &bbolt.Options{
-			Timeout:         o.LockTimeout,
-			FreelistType:    bbolt.FreelistMapType,
-			NoFreelistSync:  true,
-			InitialMmapSize: mapped,
-			PageSize:        newPageSize,
-			NoSync:          o.NoSync,
-			ReadOnly:        o.ReadOnly,
-			Mlock:           o.Mlock,
-			Logger:          newRollbackStopper(),
-			OpenFile:        func(string, int, fs.FileMode) (*os.File, error) { return f, nil },
-		})
-		return err
-	})
-	return db, err
-}
-
 // load creates missing buckets and reads what is kept in memory.
-func (b *Backend) load() error {
+func (b *Backend) load() (err error) {
 	if b.o.Adopt {
-		if err := update(b.db.Load().DB, adopt); err != nil {
+		if err := b.db.Load().update(adopt); err != nil {
 			return err
 		}
 	}
@@ -240,16 +212,23 @@ func (b *Backend) load() error {
 	if err != nil {
 		return err
 	}
+	defer func() {
+		if err != nil { // or closing the file would wait for this view
+			file.release()
+		}
+	}()
 	b.state.Store(&state{file: file})
 	b.measure(file.tx)
 	b.trims.freed = b.total.Load()
-	pos, err := readPosition(file.tx)
+	err = pages.Guard(func() error {
+		pos, err := readPosition(file.tx)
+		b.durable.Store(&pos)
+		b.window.load(readWindow(file.tx), pos.Index)
+		return err
+	})
 	if err != nil {
-		file.release()
 		return err
 	}
-	b.durable.Store(&pos)
-	b.window.load(readWindow(file.tx), pos.Index)
 	b.mark, b.index.opened, b.appended.Sum = b.opened.seal.mark, b.opened.seal.mark, uint64(b.opened.seal.written)
 	if b.o.ReadOnly {
 		return nil
@@ -265,7 +244,7 @@ func (b *Backend) load() error {
 // createBuckets creates missing buckets. A file without any bucket is new and gets a storage version.
 func (b *Backend) createBuckets() error {
 	complete, empty := true, true
-	err := b.db.Load().View(func(tx *bbolt.Tx) error {
+	err := b.db.Load().view(func(tx *bbolt.Tx) error {
 		for _, name := range bucketNames {
 			found := tx.Bucket([]byte(name)) != nil
 			complete, empty = complete && found, empty && !found
@@ -280,7 +259,7 @@ func (b *Backend) createBuckets() error {
 	if err != nil || complete || b.o.ReadOnly {
 		return err
 	}
-	return b.db.Load().Update(func(tx *bbolt.Tx) error {
+	return b.db.Load().update(func(tx *bbolt.Tx) error {
 		for _, name := range bucketNames {
 			if _, err := tx.CreateBucketIfNotExists([]byte(name)); err != nil {
 				return err
@@ -293,7 +272,7 @@ func (b *Backend) createBuckets() error {
 	})
 }
 
-// readPosition returns the position in tx, which is zero if the file has none.
+// readPosition returns the position in tx, which is zero if the file has none. It needs a guard.
 func readPosition(tx *bbolt.Tx) (pos Position, err error) {
 	meta := tx.Bucket([]byte(BucketMeta.String()))
 	if meta == nil {
@@ -352,7 +331,7 @@ func (b *Backend) Err() error {
 func (b *Backend) Fatal() <-chan struct{} { return b.fatal }
 
 // ForEach calls f for each key and value of a bucket in the file, in key order. It does not see the tail.
-// The slices are valid during the call only. ForEach stops at the first error of f and returns it.
+// The slices are valid during the call only, and only on its goroutine. ForEach stops at the first error of f and returns it.
 func (b *Backend) ForEach(bucket Bucket, f func(k, v []byte) error) error {
 	return b.readBucket(bucket, func(rows *pages.Bucket) error { return rows.ForEach(f) })
 }
@@ -378,7 +357,7 @@ func (b *Backend) readBucket(bucket Bucket, read func(*pages.Bucket) error) erro
 		return err
 	}
 	return b.Damaged(pages.Guard(func() error {
-		rows, err := pages.OfTx(v.file.tx, v.file.db.file).Bucket(bucket.String())
+		rows, err := v.file.pages.Bucket(bucket.String())
 		if err != nil {
 			return err
 		}

@@ -93,21 +93,19 @@ func (b *Backend) write(t *batch) error {
 	}
 	db.AllocSize = growth(b.total.Load())
 	sums, mark, last := b.sums, cmp.Or(t.mark, b.mark), lastCommit{id: tx.ID()}
-	err = twice(func() error { return pages.Guard(func() error { return checkPaths(pages.OfTx(tx, nil), t) }) })
-	if err == nil {
-		err = pages.Guard(func() error {
-			if err := fill(tx, t, &sums); err != nil {
-				return err
-			}
-			meta, err := putSeal(tx, seal{mark: mark, written: t.written}, sums.tables)
-			if last.meta = meta.sum(); err != nil {
-				return err
-			}
-			return commit(tx)
-		})
-	}
+	err = db.finish(tx, func() error {
+		err := twice(func() error { return pages.Guard(func() error { return checkPaths(pages.OfTx(tx, nil), t) }) })
+		if err != nil {
+			return err
+		}
+		if err := fill(tx, t, &sums); err != nil {
+			return err
+		}
+		meta, err := putSeal(tx, seal{mark: mark, written: t.written}, sums.tables)
+		last.meta = meta.sum()
+		return err
+	})
 	if err != nil {
-		_ = pages.Guard(tx.Rollback) // the file is of no use any more; the first cause is reported
 		return err
 	}
 	b.sums, b.mark = sums, mark
@@ -266,7 +264,7 @@ func (b *Backend) measure(tx *bbolt.Tx) {
 	total := tx.Size()
 	db := b.db.Load()
 	stats := db.Stats()
-	free := int64(stats.FreePageN+stats.PendingPageN) * int64(db.Info().PageSize)
+	free := int64(stats.FreePageN+stats.PendingPageN) * int64(db.pageSize)
 	b.trims.freed += int64(stats.PendingPageN) * int64(db.pageSize)
 	b.pending.Store(int64(stats.PendingPageN) * int64(db.pageSize))
 	b.total.Store(total)

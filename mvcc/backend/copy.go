@@ -65,8 +65,7 @@ func (l *changeLog) take() (removed []CheckedRow, changes []change, err error) {
 
 // fileCopy is an incomplete copy of the data file.
 type fileCopy struct {
-	to      *bbolt.DB
-	file    *os.File        // of to
+	to      *dataFile
 	mapped  int64           // size of the memory map of to
 	copied  int64           // size of to
 	sums    sums            // of to
@@ -110,15 +109,13 @@ func (b *Backend) newCopy() (c *fileCopy, err error) {
 	if err != nil {
 		return nil, err
 	}
-	c.file = f
 	o := b.o
 	o.NoSync = true // the copy is synced before it replaces the file
 	if c.to, err = openBolt(f, o, int(c.mapped)); err != nil {
-		_ = f.Close() // closed already if bbolt got that far
 		return nil, errors.Join(err, removeCopy(b.path))
 	}
 	c.to.AllocSize = growth(used)
-	err = c.to.Update(func(tx *bbolt.Tx) error {
+	err = c.to.update(func(tx *bbolt.Tx) error {
 		for _, name := range c.buckets {
 			if _, err := tx.CreateBucket(name); err != nil {
 				return err
@@ -137,7 +134,7 @@ func (b *Backend) newCopy() (c *fileCopy, err error) {
 // from was copied. It returns a panic of bbolt, which means a damaged file, as an error.
 func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 	defer c.looking.Wait() // it reads the pages of from
-	err = update(c.to, func(to *bbolt.Tx) error {
+	err = c.to.update(func(to *bbolt.Tx) error {
 		var added int
 		if added, complete, err = c.fill(from, to, limit); err != nil {
 			return err
@@ -156,7 +153,7 @@ func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 		return replay(to, removed, changes, &c.sums)
 	})
 	if err == nil {
-		err = c.to.View(func(to *bbolt.Tx) error {
+		err = c.to.view(func(to *bbolt.Tx) error {
 			c.copied = to.Size()
 			return nil
 		})
@@ -170,7 +167,7 @@ func (c *fileCopy) seal(from *bbolt.Tx, want sums) (last lastCommit, err error) 
 	if err := c.sums.all.compare(want.all); err != nil {
 		return last, err
 	}
-	err = update(c.to, func(to *bbolt.Tx) error {
+	err = c.to.update(func(to *bbolt.Tx) error {
 		meta, err := readMeta(from)
 		last = lastCommit{id: to.ID(), meta: meta.sum()}
 		if err == nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 
 	"go.uber.org/zap"
 
@@ -14,6 +15,7 @@ import (
 
 var (
 	errDamaged = pages.ErrDamaged
+	errCut     = fmt.Errorf("%w: it has been cut off: %w", errDamaged, io.ErrUnexpectedEOF)
 	errMissing = fmt.Errorf("%w: it is missing", ErrChanged)
 )
 

@@ -32,10 +32,6 @@ type dataFile struct {
 	retired bool       // no more transactions may begin
 }
 
-func newDataFile(db *bbolt.DB, file *os.File) *dataFile {
-	return &dataFile{DB: db, file: file, pageSize: db.Info().PageSize, unused: make(chan struct{})}
-}
-
 // begin starts a read transaction, which the caller must end with end. It returns errClosed after
 // close was called.
 func (f *dataFile) begin() (*bbolt.Tx, error) {
@@ -80,7 +76,7 @@ func (f *dataFile) remember(tx *bbolt.Tx) error {
 func (f *dataFile) beginChecked(writable bool) (tx *bbolt.Tx, err error) {
 	last := f.last.Load()
 	if last == nil {
-		return f.Begin(writable)
+		return beginTx(f.DB, writable)
 	}
 	err = twice(func() error {
 		id, freelist, err := pages.LastCommit(f.file)
@@ -92,7 +88,7 @@ func (f *dataFile) beginChecked(writable bool) (tx *bbolt.Tx, err error) {
 		case writable && freelist != last.freelist:
 			return fmt.Errorf("%w: the header of its freelist has changed", errDamaged)
 		}
-		if tx, err = f.Begin(writable); err != nil {
+		if tx, err = beginTx(f.DB, writable); err != nil {
 			return err
 		}
 		if err = pages.Guard(func() error { return last.check(tx) }); err != nil {

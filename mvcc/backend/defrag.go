@@ -241,9 +241,8 @@ func (b *Backend) replaceFile(c *fileCopy) error {
 		return err
 	}
 	c.installed = true
-	next := newDataFile(c.to, c.file)
-	next.last.Store(&last)
-	old, closed := b.db.Swap(next), make(chan struct{})
+	c.to.last.Store(&last)
+	old, closed := b.db.Swap(c.to), make(chan struct{})
 	b.defrag.replaced.Store(&closed)
 	b.mapped = c.mapped
 	b.index.defragmented.Store(true)

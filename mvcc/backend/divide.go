@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"go.etcd.io/bbolt"
+
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
@@ -99,7 +101,7 @@ func (b *Backend) awaitReaders(free int64) {
 	db := b.db.Load()
 	done := b.await(func() bool {
 		stats := db.Stats()
-		return stats.OpenTxN <= 1 || int64(stats.PendingPageN)*int64(db.Info().PageSize) < pace.Portion(free) // one is the current view
+		return stats.OpenTxN <= 1 || int64(stats.PendingPageN)*int64(db.pageSize) < pace.Portion(free) // one is the current view
 	})
 	if !done {
 		b.o.Logger.Warn("a long read, such as a snapshot, holds up a compaction and all writes on a nearly full disk: end it, or make room on the disk")
@@ -121,18 +123,15 @@ func (b *Backend) await(ready func() bool) bool {
 // removable returns how many of the first rows can be removed by copying about limit bytes. These are at least the
 // rows of one leaf.
 func (b *Backend) removable(rows []CheckedRow, limit int64) int {
-	db, tx, err := b.beginRead()
-	if err != nil {
-		return len(rows)
-	}
-	defer db.end(tx)
 	n, removed := 0, int64(0)
-	err = pages.RowTree(tx).Removals(pageKeys(rows), func(r pages.Removal) bool {
-		if limit -= r.Copies; n > 0 && (r.Restarts || limit < 0 || removed >= b.o.Limits.MaxRemoved) {
-			return false
-		}
-		n, removed = n+r.Rows, removed+r.Size
-		return true
+	err := b.db.Load().view(func(tx *bbolt.Tx) error {
+		return pages.RowTree(tx).Removals(pageKeys(rows), func(r pages.Removal) bool {
+			if limit -= r.Copies; n > 0 && (r.Restarts || limit < 0 || removed >= b.o.Limits.MaxRemoved) {
+				return false
+			}
+			n, removed = n+r.Rows, removed+r.Size
+			return true
+		})
 	})
 	if err != nil || n == 0 { // the commit reports a damaged file
 		return len(rows)

@@ -134,8 +134,17 @@
 //	a commit                      the structure of the pages that bbolt will change (pages.Paths)
 //	a defragmentation             the copy against the sum, before it replaces the file
 //
-// All reads of the memory map run under pages.Guard, which turns a fault or a panic into an error. A check that fails
-// is repeated once, since the device may have failed only once. Then [Backend.Damaged] records the damage.
+// A check that fails is repeated once, since the device may have failed only once. Then [Backend.Damaged] records the
+// damage.
+//
+// If the file is cut or the disk cannot read it, each read of the memory map can fault, also within bbolt. So all reads
+// run under pages.Guard, which turns a fault or a panic into an error. Bytes of the map leave a guard only as copies.
+// Callbacks that receive such bytes run under the guard. The rule guard of internal/archtest checks this package for
+// other accesses, and bolt.go has the calls of bbolt that need more than a guard.
+//
+// One read has no guard. If Open has written no freelist, because the file is small or the disk is nearly full, bbolt
+// searches the free pages on a goroutine of its own, directly after the sweep. A fault in that moment ends the process,
+// and the next Open finds the damage.
 //
 // Commits go on beside a damaged row, and its removal makes the file sound again. [Backend.Halt] ends them if their
 // own pages are damaged, if a check of all pages fails, or if nothing tells which rows are right.

@@ -23,6 +23,11 @@ func tryLock(f *os.File, shared bool) (ok bool, err error) {
 	return err == nil, err
 }
 
+// unlock releases the lock of f, unless f is closed.
+func unlock(f *os.File) {
+	_ = unix.Flock(int(f.Fd()), unix.LOCK_UN) // fails only for a closed file
+}
+
 // pageFaults returns how often this process has waited for the disk at a mapped page, or 0 if that is unknown.
 func pageFaults() int64 {
 	var usage unix.Rusage

@@ -55,7 +55,7 @@ type Options struct {
 	// index only if the rows are damaged, because its checksums tell which ones. Otherwise it deletes that index.
 	SweepBelow int64
 	// OnRow, if set, is called by Open with the key and the bytes of each row, in no order, unless Open uses a saved
-	// index (see [Backend.Swept]). Both are valid during the call only.
+	// index (see [Backend.Swept]). Both are valid during the call only, and only on its goroutine.
 	OnRow func(key, row []byte)
 	// Sweep contains the hooks of that sweep.
 	Sweep Sweep

@@ -49,19 +49,16 @@ func read(path string, f func(tx *bbolt.Tx) error) (err error) {
 	if err != nil {
 		return err
 	}
-	_, err = sweepFile(file, info.Size(), Options{ReadOnly: true})
-	_ = file.Close() // only read
-	if err != nil {
+	o := Options{ReadOnly: true, LockTimeout: time.Second}
+	if _, err := sweepFile(file, info.Size(), o); err != nil {
+		_ = file.Close() // only read
 		return describe(path, err)
 	}
-	err = pages.Guard(func() error {
-		db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
-		if err != nil {
-			return err
-		}
-		defer func() { _ = db.Close() }() // only read
-		return db.View(f)
-	})
+	db, err := openBolt(file, o, 0)
+	if err == nil {
+		err = db.view(f)
+		_ = db.Close() // only read
+	}
 	if err != nil {
 		return describe(path, err)
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 // SweepRows calls visit with the key and the bytes of each row of the view, in no order. Both are
-// valid during the call only. After an error, the caller must discard what it has visited: that the rows are
-// damaged may show only at the end.
+// valid during the call only, and only on its goroutine. After an error, the caller must discard what it has visited:
+// that the rows are damaged may show only at the end.
 func (v *View) SweepRows(ctx context.Context, visit func(key, row []byte)) error {
 	err := v.sweep(ctx, func(s *rowSweep) error {
 		return s.run(func(key, row []byte) error { visit(key, row); return nil })
@@ -119,7 +119,7 @@ func (v *View) sweep(ctx context.Context, run func(s *rowSweep) error) error {
 		return err
 	}
 	pass := func(run func(s *rowSweep) error) error {
-		s := &rowSweep{Sweep: newSweep(ctx, v.file.db, v.file.tx, paused(ctx))}
+		s := &rowSweep{Sweep: newSweep(ctx, v.file.pages, paused(ctx))}
 		err := run(s)
 		if err == nil && !b.o.ReadOnly {
 			err = s.sums.all.compare(v.file.sum)

@@ -212,13 +212,6 @@ func named(err error, path string) error {
 // Nothing reads or passes on a damaged leaf that Open has skipped.
 func TestSkippedLeafIsCheckedBeforeUse(t *testing.T) {
 	all := func(RowID, []byte) bool { return true }
-	withImage := func(b *Backend, f func(*Snapshot) error) error {
-		s, err := b.Snapshot()
-		if err != nil {
-			return err
-		}
-		return errors.Join(f(s), s.Close())
-	}
 	uses := map[string]func(b *Backend) error{
 		"row": func(b *Backend) error {
 			v := b.View()
@@ -438,4 +431,13 @@ func TestSavedIndexLeavesTheReserve(t *testing.T) {
 	if text, err := savedText(b); text != "index" || err != nil {
 		t.Errorf("index %q: %v", text, err)
 	}
+}
+
+// withImage calls a function with a snapshot of b.
+func withImage(b *Backend, f func(*Snapshot) error) error {
+	s, err := b.Snapshot()
+	if err != nil {
+		return err
+	}
+	return errors.Join(f(s), s.Close())
 }

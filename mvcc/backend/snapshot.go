@@ -103,7 +103,7 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	rest := s.Size() - out.n
 	_, err := io.CopyBuffer(out, io.NewSectionReader(s.db.file, out.n, rest), make([]byte, min(rest, pages.PieceSize)))
 	if err == nil && out.n < s.Size() {
-		err = fmt.Errorf("data file %s: %w", s.db.Path(), io.ErrUnexpectedEOF)
+		err = s.backend.Damaged(errCut)
 	}
 	return out.n, err
 }

@@ -118,7 +118,11 @@ func sumIn(meta func(key string) []byte) (s contentSum, ok bool) {
 
 // sumOf checks all pages of a read transaction, and computes its sums. head is for hooks.To.
 func sumOf(ctx context.Context, db *dataFile, tx *bbolt.Tx, hooks Sweep, head []byte) (found opening, err error) {
-	s := newSweep(ctx, db, tx, hooks)
+	file, err := db.pagesOf(tx)
+	if err != nil {
+		return found, err
+	}
+	s := newSweep(ctx, file, hooks)
 	found.meta = metaValues{}
 	s.Values, s.Head, s.Entry = true, head, found.addEntry
 	s.Row = func(key, row []byte) error { found.sums.add(BucketKey, key, row); return nil }

@@ -19,7 +19,11 @@ func (b *Backend) surveyNow(ctx context.Context, known pages.Sizes) (pages.Sizes
 		return nil, err
 	}
 	defer db.end(tx)
-	s, stats := b.newSurvey(pages.OfTx(tx, db.file)), db.Stats()
+	file, err := db.pagesOf(tx)
+	if err != nil {
+		return nil, err
+	}
+	s, stats := b.newSurvey(file), db.Stats()
 	s.Dense = b.index.defragmented.Swap(false) && uint64(stats.FreePageN+stats.PendingPageN)*denseRatio < s.End
 	s.Known, s.SizesOnly = known, true
 	if err := s.Check(); err != nil {
@@ -27,7 +31,7 @@ func (b *Backend) surveyNow(ctx context.Context, known pages.Sizes) (pages.Sizes
 	}
 	leaves, err := s.Leaves(paused(ctx).Pace)
 	if errors.Is(err, errDamaged) {
-		return nil, confirmSurvey(newSweep(ctx, db, tx, paused(ctx)), err)
+		return nil, confirmSurvey(newSweep(ctx, file, paused(ctx)), err)
 	}
 	if err != nil {
 		return nil, err

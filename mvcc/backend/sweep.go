@@ -4,8 +4,6 @@ import (
 	"context"
 	"io"
 
-	"go.etcd.io/bbolt"
-
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
@@ -30,6 +28,6 @@ func paused(ctx context.Context) Sweep {
 }
 
 // newSweep returns a sweep of the pages of a read transaction.
-func newSweep(ctx context.Context, db *dataFile, tx *bbolt.Tx, hooks Sweep) *pages.Sweep {
-	return pages.NewSweep(ctx, pages.OfTx(tx, db.file), pages.Hooks(hooks))
+func newSweep(ctx context.Context, file pages.File, hooks Sweep) *pages.Sweep {
+	return pages.NewSweep(ctx, file, pages.Hooks(hooks))
 }

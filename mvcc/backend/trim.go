@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/internal/disk/pace"
@@ -132,12 +133,9 @@ func (b *Backend) punchFreePages(db *dataFile) error {
 	if err := punchHole(db.file, total, max(info.Size()-total, 1)); err != nil {
 		return err
 	}
-	tx, err := db.begin()
-	if err != nil {
-		return err
-	}
-	used, end, err := pages.Used(tx, db.file)
-	db.end(tx)
+	var used pages.Set
+	var end uint64
+	err = db.view(func(tx *bbolt.Tx) (err error) { used, end, err = pages.Used(tx, db.file); return err })
 	if err != nil {
 		return err
 	}

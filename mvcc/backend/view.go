@@ -31,6 +31,7 @@ type state struct {
 type fileView struct {
 	db      *dataFile
 	tx      *bbolt.Tx
+	pages   pages.File // of tx
 	rows    pages.Bucket
 	sum     contentSum   // of the contents of tx
 	err     error        // why the file cannot be read; tx is nil then
@@ -49,7 +50,12 @@ func (b *Backend) newFileView() (*fileView, error) {
 	}
 	f := newEmptyView(db, nil)
 	f.tx, f.sum = tx, b.sums.all
-	if err := pages.Guard(func() (err error) { f.rows, err = pages.OfTx(tx, db.file).Bucket(BucketKey.String()); return err }); err != nil {
+	err = pages.Guard(func() (err error) {
+		f.pages = pages.OfTx(tx, db.file)
+		f.rows, err = f.pages.Bucket(BucketKey.String())
+		return err
+	})
+	if err != nil {
 		db.end(tx)
 		return nil, err
 	}
@@ -146,7 +152,7 @@ func (v *View) Row(rev Revision) (row []byte, ok bool) {
 	err := twice(func() error {
 		return pages.Guard(func() (err error) {
 			if ok, err = v.seek(rev); ok {
-				row = v.cursor.Value()
+				row = bytes.Clone(v.cursor.Value())
 			}
 			return err
 		})
@@ -233,25 +239,21 @@ func searchRows(rows []tailRow, rev Revision) int {
 // Scan calls visit for each row with from ≤ revision ≤ to, in order, until visit returns false. Rows are valid
 // until Release, and are not checked. The error names a malformed row key or a damaged page of the file.
 func (v *View) Scan(from, to Revision, visit func(id RowID, row []byte) bool) error {
-	return v.backend.Damaged(v.scan(from, to, false, func(r CheckedRow, row []byte) bool { return visit(r.RowID, row) }))
+	return v.backend.Damaged(v.ScanCopies(from, to, func(r CheckedRow, row []byte) bool { return visit(r.RowID, bytes.Clone(row)) }))
 }
 
 // ScanCopies is like Scan, but passes a copy of each row, which is valid during that call, and the checksum of that
 // copy. The caller must compare the checksums, and must notice rows that are missing. If that or ScanCopies fails a
 // second time, the caller passes the error to [Backend.Damaged].
 func (v *View) ScanCopies(from, to Revision, visit func(r CheckedRow, row []byte) bool) error {
-	return v.scan(from, to, true, visit)
-}
-
-func (v *View) scan(from, to Revision, copies bool, visit func(r CheckedRow, row []byte) bool) error {
-	if more, err := v.scanFile(from, to, copies, visit); !more || err != nil {
+	if more, err := v.scanFile(from, to, visit); !more || err != nil {
 		return err
 	}
 	v.scanTail(from, to, visit)
 	return nil
 }
 
-// scanTail is scan for the rows in memory.
+// scanTail is ScanCopies for the rows in memory.
 func (v *View) scanTail(from, to Revision, visit func(r CheckedRow, row []byte) bool) {
 	tail := v.tail
 	if v.live != nil {
@@ -266,8 +268,8 @@ func (v *View) scanTail(from, to Revision, visit func(r CheckedRow, row []byte) 
 	}
 }
 
-// scanFile is scan for the rows in the file. more is false if visit returned false.
-func (v *View) scanFile(from, to Revision, copies bool, visit func(r CheckedRow, row []byte) bool) (more bool, err error) {
+// scanFile is ScanCopies for the rows in the file. more is false if visit returned false.
+func (v *View) scanFile(from, to Revision, visit func(r CheckedRow, row []byte) bool) (more bool, err error) {
 	if v.file == nil {
 		return false, nil
 	}
@@ -291,7 +293,7 @@ func (v *View) scanFile(from, to Revision, copies bool, visit func(r CheckedRow,
 			warm--
 		} else if unfetched != nil && bytes.Compare(key, unfetched) >= 0 {
 			if v.Cold() {
-				unfetched = bytes.Clone(v.fetchFrom(key, to))
+				unfetched = v.fetchFrom(key, to)
 			} else {
 				warm = RecheckRows
 			}
@@ -299,10 +301,9 @@ func (v *View) scanFile(from, to Revision, copies bool, visit func(r CheckedRow,
 		if r.RowID, err = ParseRowKey(key); err != nil || r.Compare(to) > 0 {
 			return err
 		}
-		if found, row = true, c.Value(); copies {
-			key, row, r.Checksum = c.copy(v)
-			r.RowID, err = ParseRowKey(key)
-		}
+		found = true
+		key, row, r.Checksum = c.copy(v)
+		r.RowID, err = ParseRowKey(key)
 		return err
 	}
 	err = pages.Guard(next)

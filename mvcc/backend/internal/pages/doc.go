@@ -39,6 +39,8 @@
 //   - bbolt trusts a freelist in the file, also with NoFreelistSync. Without one, it reads all leaves when it opens the
 //     file and after a failed commit (DB.loadFreelist, Tx.rollback).
 //   - Before it rolls back a failed commit, bbolt logs the messages in rollback.go of package backend (Tx.Commit).
+//   - If DB.Begin panics, it holds the locks that beginTx of package backend releases (DB.beginTx, DB.beginRWTx).
+//   - The methods that the rule guard of internal/archtest lists as safe do not read the memory map.
 //   - A freelist of any length may have its count in the first entry (Page.FreelistPageCount).
 //   - DB.Info returns the address of a map of the whole file, which does not move during a read transaction. A write
 //     transaction moves it only when it commits.
@@ -58,7 +60,8 @@
 // # Errors and goroutines
 //
 // bbolt checks only the meta pages, and panics on other damage. This package returns [ErrDamaged], also for a fault in
-// the memory map. Reading ahead is advice: it changes no result, and leaves damage to the reader.
+// the memory map. A function that "needs a guard" leaves that to its caller, which must run it under [Guard]. Reading
+// ahead is advice: it changes no result, and leaves damage to the reader.
 //
 // There are no locks. Any goroutine may use a File, Leaves or a Fetcher. The other types belong to one goroutine. A
 // sweep starts a goroutine that reads ahead, and waits for its end.

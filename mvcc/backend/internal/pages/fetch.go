@@ -43,7 +43,7 @@ func (f *Fetcher) Range(t *Tree, first, last []byte, n int) (next []byte) {
 		var leaves []request
 		for at := first; at != nil && bytes.Compare(at, last) <= 0; {
 			if len(leaves) == n {
-				next = at
+				next = bytes.Clone(at)
 				break
 			}
 			leaf := t.leaf(at)

@@ -19,7 +19,8 @@ func damaged(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, args...))
 }
 
-// Guard calls f, which reads a mapped file, and returns a fault or a panic as ErrDamaged.
+// Guard calls f, which reads a mapped file, and returns a fault or a panic as ErrDamaged. It does not cover goroutines
+// that f starts.
 func Guard(f func() error) (err error) {
 	before, returned := debug.SetPanicOnFault(true), false // the file may have become shorter meanwhile
 	defer func() {
@@ -66,13 +67,14 @@ func Map(from *os.File, size int64) (f File, unmap func(), err error) {
 	return f, unmap, nil
 }
 
-// OfTx returns the commit with which tx has begun. It is valid until tx ends. from is the file of tx.
+// OfTx returns the commit with which tx has begun. It is valid until tx ends. from is the file of tx. OfTx needs
+// a guard.
 func OfTx(tx *bbolt.Tx, from io.ReaderAt) File {
 	size, root := uint64(tx.DB().Info().PageSize), uint64(tx.Cursor().Bucket().Root())
 	return File{End: uint64(tx.Size()) / size, data: mapOf(tx.DB(), tx.Size()), from: from, pageSize: size, root: root}
 }
 
-// mapOf returns the first bytes of bbolt's memory map.
+// mapOf returns the first bytes of bbolt's memory map. It needs a guard, because Info reads the first byte.
 func mapOf(db *bbolt.DB, size int64) []byte {
 	address := db.Info().Data
 	return unsafe.Slice(*(**byte)(unsafe.Pointer(&address)), size)

@@ -69,7 +69,7 @@ func (w *Walk) freeRun(n uint64) uint64 {
 }
 
 // Used checks all pages of tx, which must read the last commit of the file from. It returns the pages in use, and the
-// first page after them. It does not use a survey, because a wrong result destroys data.
+// first page after them. It does not use a survey, because a wrong result destroys data. It needs a guard.
 func Used(tx *bbolt.Tx, from io.ReaderAt) (used Set, end uint64, err error) {
 	f, err := Open(from, tx.Size(), mapOf(tx.DB(), tx.Size()))
 	if err != nil {

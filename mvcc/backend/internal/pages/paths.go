@@ -80,8 +80,7 @@ func (p *Paths) read(n *node) (err error) {
 // LastCommit returns the number of the commit with which bbolt would begin a transaction now, and the header of its
 // freelist, if it has one. The next commit frees the pages that this header names.
 //
-// The error is damage if there is no such commit, or if the file has been cut off. LastCommit uses no memory map, since
-// bbolt holds a lock when it meets that.
+// The error is damage if there is no such commit, or if the file has been cut off. LastCommit uses no memory map.
 func LastCommit(from *os.File) (id uint64, freelist string, err error) {
 	f, err := Open(from, math.MaxInt64, nil)
 	if err != nil {

@@ -165,11 +165,13 @@ func (s *Sweep) readSparse() error {
 
 // checkLeaf checks and visits the leaf at page id. data begins with that page, or is nil.
 func (s *Sweep) checkLeaf(id uint64, data page) error {
-	n := node{id: id}
+	size := 0
 	err := Guard(func() (err error) {
+		n := node{id: id}
 		if n.page, err = s.page(id, data); err != nil {
 			return err
 		}
+		size = len(n.page)
 		if err := s.use(id+1, n.page.span()-1); err != nil {
 			return err
 		}
@@ -188,7 +190,7 @@ func (s *Sweep) checkLeaf(id uint64, data page) error {
 		return err
 	}
 	s.at = id
-	return s.advance(len(n.page))
+	return s.advance(size)
 }
 
 // locate sets the bounds of the leaf n, and s.Ordinal. A search for its first key must end at this leaf. So the sweep

@@ -18,8 +18,7 @@ type Tree struct {
 	near   node   // the lowest branch of the last search
 }
 
-// RowTree returns the tree of the rows, without the changes of tx. It is valid until tx ends. It reads no page yet, so
-// damage above the bucket causes no panic.
+// RowTree returns the tree of the rows, without the changes of tx. It is valid until tx ends. It needs a guard.
 func RowTree(tx *bbolt.Tx) *Tree { return &Tree{file: OfTx(tx, nil), rows: true} }
 
 // measure sets t.height. It needs a guard.

@@ -1,0 +1,256 @@
+package archtest
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"path"
+	"strings"
+)
+
+const (
+	backendDir = "mvcc/backend"
+	pagesDir   = backendDir + "/internal/pages"
+	bboltPath  = "go.etcd.io/bbolt"
+)
+
+// stubs declare what guardRule must know of other modules. That of bbolt has the methods and fields that do not read the
+// memory map. Any other one counts as an access.
+var stubs = map[string]string{
+	bboltPath: `package bbolt
+		type DB struct{ AllocSize int; NoSync bool }
+		func (*DB) Close(); func (*DB) Logger(); func (*DB) Path(); func (*DB) Stats(); func (*DB) Sync()
+		type Tx struct{}
+		func (*Tx) DB() *DB; func (*Tx) ID(); func (*Tx) Rollback(); func (*Tx) Size(); func (*Tx) Stats()
+		func (*Tx) Writable(); func (*Tx) WriteTo(any)
+		type Bucket struct{}; type Cursor struct{}
+		func Open(...any) (*DB, error)`,
+	"sync/atomic": `package atomic
+		type Pointer[T any] struct{}
+		func (*Pointer[T]) Load() *T; func (*Pointer[T]) Swap(*T) *T`,
+}
+
+// wrappedIn names the only function that may make a call of bbolt for which a guard is not enough. These calls keep
+// locks after a fault, or read the memory map on a goroutine of their own.
+var wrappedIn = map[string]string{
+	"Open": "openBolt", "Begin": "beginTx", "Commit": "commit", "Update": "", "View": "", "Batch": "", "Check": "",
+}
+
+// mappedTypes are the types of package pages whose methods read the bytes of a page.
+var mappedTypes = []string{"page", "branchElement", "leafElement", "bucketRecord", "freelist"}
+
+// copiers are the functions whose results are never a part of the memory map.
+var copiers = []string{"Clone", "append", "copy", "fetchFrom", "freelistCommit"}
+
+// unmapped are the functions that use mappedTypes or File.data but need no guard, with the reason.
+var unmapped = map[string]string{
+	"DeclaredSize":       "its caller has read the bytes with a system call",
+	"LastCommit":         "it opens the file without a memory map",
+	"Sweep.readPiece":    "a piece is read with a system call",
+	"Sweep.usePiece":     "a piece is read with a system call",
+	"Walk.WriteFreelist": "it writes new pages, which it has built under a guard",
+	"planner.eachRun":    "it passes addresses to madvise, which returns an error instead of a fault",
+}
+
+const guardReason = "if the data file is cut or the disk fails, a read of its memory map outside pages.Guard ends the process"
+
+// guardRule reports reads of the data file's memory map that may run outside pages.Guard.
+//
+// A function needs a guard if it calls bbolt, reads a page, or refers to a function that needs a guard. References in an
+// argument of Guard do not count. Nor do those in an argument of a function that passes it only to Guard. No goroutine
+// and no exported function of package backend may need a guard.
+func guardRule(exceptions map[string]string) rule {
+	return func(t *Tree, report func(Finding)) {
+		reportOtherMaps(t, report)
+		g := newGuardGraph(t, exceptions)
+		for g.build() {
+		}
+		for _, f := range g.findings {
+			report(f)
+		}
+		used := map[string]bool{}
+		for _, root := range g.roots {
+			if chain := g.access(root, used, map[*caller]bool{}); chain != nil {
+				report(g.finding(root.pos, "no guard for "+strings.Join(chain, " → "), "call it in a function that you pass to pages.Guard"))
+			}
+		}
+		for name := range exceptions {
+			if !used[name] {
+				report(Finding{"internal/archtest/guard.go", 0, "guard", "unneeded exception for " + name,
+					"unneeded exceptions hide the others", "remove it from unmapped"})
+			}
+		}
+	}
+}
+
+// reportOtherMaps reports uses of bbolt and of mmap in packages that guardRule does not follow.
+func reportOtherMaps(t *Tree, report func(Finding)) {
+	for _, f := range t.files {
+		if !t.product(f) || f.dir == pagesDir {
+			continue
+		}
+		f.uses(func(pkg, name string, pos token.Pos) {
+			if pkg == bboltPath && f.dir != backendDir || strings.HasPrefix(name, "Mmap") {
+				report(Finding{f.path, t.line(pos), "guard", "uses " + path.Base(pkg) + "." + name, guardReason, "use package " + backendDir})
+			}
+		})
+	}
+}
+
+// caller is a function, a local variable that holds one, or a goroutine.
+type caller struct {
+	name     string
+	pos      token.Pos
+	accesses []string       // of the memory map, outside of guards
+	refs     []types.Object // outside of guards
+}
+
+// guardGraph has the references between the functions of the packages backend and pages.
+type guardGraph struct {
+	tree     *Tree
+	info     types.Info
+	packages map[string]*types.Package
+	decls    []*ast.FuncDecl
+	unmapped map[string]string
+	guarded  map[types.Object]bool // parameters whose arguments run under a guard
+
+	// Each call of build replaces these fields.
+	callers  map[types.Object]*caller
+	roots    []*caller             // these must not need a guard
+	exposed  map[types.Object]bool // for each object that is used: whether some use has no guard
+	findings []Finding
+}
+
+// newGuardGraph resolves the names in both packages. It ignores errors, since most imports are unknown.
+func newGuardGraph(t *Tree, unmapped map[string]string) *guardGraph {
+	g := &guardGraph{tree: t, unmapped: unmapped, packages: map[string]*types.Package{}, guarded: map[types.Object]bool{}, info: types.Info{
+		Types: map[ast.Expr]types.TypeAndValue{}, Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{},
+	}}
+	config := types.Config{Importer: g, Error: func(error) {}}
+	for name, source := range stubs {
+		syntax, err := parser.ParseFile(t.fset, name, source, 0)
+		if err != nil {
+			panic(err)
+		}
+		g.packages[name], _ = config.Check(name, t.fset, []*ast.File{syntax}, nil)
+	}
+	for _, dir := range []string{pagesDir, backendDir} {
+		var files []*ast.File
+		for _, f := range t.files {
+			if f.dir != dir || f.test || strings.HasSuffix(f.path, "_other.go") {
+				continue
+			}
+			files = append(files, f.syntax)
+			for _, d := range f.syntax.Decls {
+				if d, ok := d.(*ast.FuncDecl); ok && d.Body != nil {
+					g.decls = append(g.decls, d)
+				}
+			}
+		}
+		g.packages[module+"/"+dir], _ = config.Check(dir, t.fset, files, &g.info)
+	}
+	if guard, ok := g.packages[module+"/"+pagesDir].Scope().Lookup("Guard").(*types.Func); ok {
+		g.guarded[guard.Signature().Params().At(0)] = true
+	}
+	return g
+}
+
+// Import implements [types.Importer].
+func (g *guardGraph) Import(name string) (*types.Package, error) {
+	if p := g.packages[name]; p != nil {
+		return p, nil
+	}
+	return nil, fmt.Errorf("no stub of %s", name)
+}
+
+// build collects the references, and reports whether it has found more parameters that run under a guard.
+func (g *guardGraph) build() (more bool) {
+	g.callers, g.exposed, g.roots, g.findings = map[types.Object]*caller{}, map[types.Object]bool{}, nil, nil
+	for _, d := range g.decls {
+		f := g.info.Defs[d.Name].(*types.Func)
+		c := g.caller(f)
+		if f.Exported() && f.Pkg().Path() == backendDir {
+			g.roots = append(g.roots, c)
+		}
+		ast.Walk(scope{g: g, function: c.name, caller: c}, d.Body)
+	}
+	for _, d := range g.decls {
+		for p := range g.info.Defs[d.Name].(*types.Func).Signature().Params().Variables() {
+			_, isFunc := p.Type().Underlying().(*types.Signature)
+			if exposed, used := g.exposed[p]; isFunc && used && !exposed && !g.guarded[p] {
+				g.guarded[p], more = true, true
+			}
+		}
+	}
+	return more
+}
+
+func (g *guardGraph) caller(o types.Object) *caller {
+	if g.callers[o] == nil {
+		g.callers[o] = &caller{name: strings.TrimPrefix(receiverOf(o)+"."+o.Name(), "."), pos: o.Pos()}
+	}
+	return g.callers[o]
+}
+
+// access returns the names on a path from c to an access of the memory map, or nil. It notes the exceptions that it used.
+func (g *guardGraph) access(c *caller, used map[string]bool, seen map[*caller]bool) (chain []string) {
+	if c == nil || seen[c] {
+		return nil
+	}
+	seen[c] = true
+	if len(c.accesses) > 0 {
+		chain = c.accesses[:1]
+	}
+	for i := 0; chain == nil && i < len(c.refs); i++ {
+		chain = g.access(g.callers[c.refs[i]], used, seen)
+	}
+	if chain != nil && g.unmapped[c.name] != "" {
+		used[c.name], chain = true, nil
+	}
+	if chain == nil {
+		return nil
+	}
+	return append([]string{c.name}, chain...)
+}
+
+func (g *guardGraph) finding(pos token.Pos, what, do string) Finding {
+	at := g.tree.fset.Position(pos)
+	return Finding{at.Filename, at.Line, "guard", what, guardReason, do}
+}
+
+// receiverOf returns the name of the type of which o is a method, or "".
+func receiverOf(o types.Object) string {
+	if f, ok := o.(*types.Func); ok && f.Signature().Recv() != nil {
+		if named := namedOf(f.Signature().Recv().Type()); named != nil {
+			return named.Obj().Name()
+		}
+	}
+	return ""
+}
+
+// namedOf returns the named type that t is or points to, or nil.
+func namedOf(t types.Type) *types.Named {
+	if p, ok := t.(*types.Pointer); ok {
+		t = p.Elem()
+	}
+	named, _ := t.(*types.Named)
+	return named
+}
+
+// fromBbolt reports whether t is a type of bbolt, or embeds one.
+func fromBbolt(t types.Type) bool {
+	named := namedOf(t)
+	if named == nil || named.Obj().Pkg() == nil {
+		return false
+	}
+	if s, ok := named.Underlying().(*types.Struct); ok {
+		for field := range s.Fields() {
+			if field.Embedded() && fromBbolt(field.Type()) {
+				return true
+			}
+		}
+	}
+	return named.Obj().Pkg().Path() == bboltPath
+}
