@@ -9,6 +9,8 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
+func isDamage(err error) bool { return errors.As(err, new(*backend.DamagedError)) }
+
 // panicDamaged panics with [mvcc.Damage], which stops the machine. err is the read error.
 func panicDamaged(err error) {
 	panic(mvcc.Damage{Err: err})
@@ -35,7 +37,7 @@ func (m *Machine) recoverDamage(res *Result) {
 // another member has sent its data: the machine still moves its position, and applies changes of members, users and
 // alarms. All other entries have no effect, and nothing is published.
 func (m *Machine) Damage() error {
-	if err := m.Backend.Err(); err != nil && m.broken == nil && errors.As(err, new(*backend.DamagedError)) {
+	if err := m.Backend.Err(); err != nil && m.broken == nil && isDamage(err) {
 		m.damage, m.broken = err, err
 	}
 	return m.damage

@@ -3,7 +3,6 @@ package apply
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -68,10 +67,11 @@ type Machine struct {
 // data file at boot, and a received file after a snapshot from the leader.
 //
 // If only the rows of a member's file are damaged, and there are other members, Open returns a machine that has
-// stopped, see [Machine.Damage]. Other damage is a [backend.DamagedError].
+// stopped, see [Machine.Damage]. Other damage is a [backend.DamagedError], and so is a field that cannot be decoded.
+// A file of a newer format is refused with another error.
 func Open(path string, o Options) (*Machine, error) {
 	m, err := open(path, o)
-	if o.Backend.Member == 0 || err == nil && m.Damage() == nil || err != nil && !errors.As(err, new(*backend.DamagedError)) {
+	if o.Backend.Member == 0 || err == nil && m.Damage() == nil || err != nil && !isDamage(err) {
 		return m, err
 	}
 	if err == nil {
@@ -89,7 +89,7 @@ func open(path string, o Options) (*Machine, error) {
 	o.Backend.OnRow = o.Store.Rows.Add
 	b, err := backend.Open(path, o.Backend)
 	if err != nil {
-		return nil, err
+		return nil, unlessNewer(path, err)
 	}
 	m, err := load(b, o)
 	if err != nil {
@@ -101,9 +101,11 @@ func open(path string, o Options) (*Machine, error) {
 
 func load(b *backend.Backend, o Options) (*Machine, error) {
 	m := &Machine{Backend: b, pos: b.Position(), verify: o.Verify}
-	var failed [8]error // all are reported, so that the user learns of all damaged parts
-	m.Alarms, failed[0] = openAlarms(b)
-	m.Members, failed[1] = member.Open(b)
+	var failed [9]error // all are reported, so that the user learns of all damaged parts
+	if m.Members, failed[0] = member.Open(b); failed[0] != nil && !isDamage(failed[0]) {
+		return nil, failed[0] // the other tables may have a newer format, too
+	}
+	m.Alarms, failed[1] = openAlarms(b)
 	m.Auth, failed[2] = auth.Open(b)
 	if m.Leases, failed[3] = lease.Open(b); failed[3] == nil {
 		o.Store.OnLive = func(key []byte, id int64) {
@@ -113,13 +115,18 @@ func load(b *backend.Backend, o Options) (*Machine, error) {
 			}
 		}
 	}
-	m.KV, failed[4] = mvcc.Open(b, o.Store)
+	if m.KV, failed[4] = mvcc.Open(b, o.Store); failed[4] != nil && !isDamage(failed[4]) {
+		return nil, failed[4] // a read has failed only once
+	}
 	m.Outcomes, failed[5] = outcome.Open(b)
 	m.Times, failed[6] = timeline.Open(b)
 	if m.KV != nil {
 		m.Quotas, failed[7] = quota.Open(b, m.KV)
 	}
-	if err := errors.Join(failed[:]...); err != nil {
+	if o.Backend.Member != 0 && m.Members != nil {
+		failed[8] = m.checkMemberFields()
+	}
+	if err := undecodable(b, failed[:]); err != nil {
 		return nil, err
 	}
 	b.OnSeal(func() {

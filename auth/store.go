@@ -50,7 +50,10 @@ func Open(b *backend.Backend) (*Store, error) {
 func (s *State) load(key, value []byte) error {
 	switch string(key) {
 	case enabledKey:
-		s.Enabled = len(value) == 1 && value[0] == 1
+		if len(value) != 1 || value[0] > 1 { // taking it for false would admit everybody
+			return fmt.Errorf("the value %.16x is neither 0 nor 1", value)
+		}
+		s.Enabled = value[0] == 1
 	case revisionKey:
 		if len(value) != 8 {
 			return fmt.Errorf("the value has %d bytes, not 8", len(value))

@@ -51,6 +51,17 @@ func CheckLevel(supported, cluster Level) error {
 	return nil
 }
 
+// checkNotice returns an error if a row of the bucket cluster names a level above [MaxLevel]. It
+// reads only the beginning of the value, because that level may have changed the rest.
+func checkNotice(key, value []byte) error {
+	if string(key) != originKey && string(key) != versionKey {
+		return nil
+	}
+	var level Level
+	_, _ = fmt.Sscanf(string(value), noticeFormat, &level) // other texts name no level
+	return CheckLevel(MaxLevel, level)
+}
+
 // Raise is a request to raise the format level. Its entry sets the cluster version to the result
 // of [Raise.String].
 type Raise struct {

@@ -1,7 +1,9 @@
 package member
 
 import (
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -51,25 +53,27 @@ type state struct {
 	downgrade Downgrade
 }
 
-// Open reads the Set from b. If a row cannot be read, the error names its bucket and key. Open
-// refuses data of a format level above [MaxLevel].
+// Open reads the Set from b. It refuses data of a format level above [MaxLevel] before it decodes
+// anything else. Each other row that cannot be decoded is a [backend.DamagedError], which names
+// its bucket and key.
 func Open(b *backend.Backend) (*Set, error) {
+	if err := b.ForEach(backend.BucketCluster, checkNotice); err != nil {
+		return nil, err
+	}
 	st := &state{removed: make(map[ID]struct{})}
-	if err := b.ForEach(backend.BucketMembers, st.loadMember); err != nil {
+	err := cmp.Or(
+		b.ForEach(backend.BucketMembers, st.loadMember),
+		b.ForEach(backend.BucketMembersRemoved, st.loadRemoved),
+		b.ForEach(backend.BucketCluster, st.loadCluster))
+	if err != nil && !errors.As(err, new(*backend.DamagedError)) {
+		err = &backend.DamagedError{Path: b.Path(), Err: err}
+	}
+	if err != nil {
 		return nil, err
 	}
 	slices.SortFunc(st.members, func(a, b *Member) int { return compareIDs(a.ID, b.ID) })
-	if err := b.ForEach(backend.BucketMembersRemoved, st.loadRemoved); err != nil {
-		return nil, err
-	}
-	if err := b.ForEach(backend.BucketCluster, st.loadCluster); err != nil {
-		return nil, err
-	}
 	if r, ok := ParseRaise(st.version); ok {
 		st.raise(r)
-	}
-	if err := CheckLevel(MaxLevel, st.level); err != nil {
-		return nil, err
 	}
 	s := &Set{b: b}
 	s.cur.Store(st)

@@ -81,10 +81,10 @@ func (s *Store) damaged(err error) error {
 	if errors.As(err, new(*backend.DamagedError)) {
 		return Damage{err}
 	}
-	if err = fmt.Errorf("data file %s: %w", s.b.Path(), err); errors.Is(err, errRow) {
-		return Damage{err}
+	if errors.Is(err, errRow) {
+		return Damage{s.undecodable(err)}
 	}
-	return err
+	return fmt.Errorf("data file %s: %w", s.b.Path(), err)
 }
 
 // pastHash is the checksum at the revision of the last compaction, based on the compaction before.

@@ -105,12 +105,15 @@ func (s *Store) load(rows *Rows, onLive func(key []byte, lease int64)) (last int
 		if err := v.SweepRows(context.Background(), rows.Add); s.b.Damage() != nil {
 			return 0, s.b.Halt(s.b.Damage()) // without the checksums, nothing shows which rows are right
 		} else if err != nil {
-			return 0, err
+			return 0, s.damaged(err)
 		}
 	}
 	defer func() { *rows = Rows{} }() // the caller may keep it
-	if err := cmp.Or(s.b.Err(), rows.unreadable); err != nil {
+	if err := s.b.Err(); err != nil {
 		return 0, err
+	}
+	if rows.unreadable != nil {
+		return 0, s.undecodable(rows.unreadable)
 	}
 	if s.tree, s.flaw = new(index.Tree), rows.flaw; rows.n > 0 {
 		s.tree = merge(rows.runs, sortRuns(rows.runs), len(rows.runs), onLive)

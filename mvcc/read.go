@@ -220,7 +220,7 @@ func (r *reader) count(from, to []byte) int64 {
 }
 
 func badRow(id backend.RowID, err error) error {
-	return fmt.Errorf("row %d.%d: %w: %s", id.Main, id.Sub, err, adviceRestore)
+	return fmt.Errorf("row %d.%d: %w", id.Main, id.Sub, err)
 }
 
 // Prev is [Store.ReadPrev] without the error: ok is also false if the row cannot be read.

@@ -112,6 +112,8 @@ func readHead(row []byte) (h head, err error) {
 		switch {
 		case typ == protowire.BytesType && num == fieldnum.KeyValueKey:
 			h.key, n = protowire.ConsumeBytes(row)
+		case num <= fieldnum.KeyValueLease && typ != wireType(num): // no client could decode the row
+			return head{}, errRow
 		case typ == protowire.VarintType:
 			var v uint64
 			v, n = protowire.ConsumeVarint(row)
@@ -128,6 +130,14 @@ func readHead(row []byte) (h head, err error) {
 		return head{}, errRow
 	}
 	return h, nil
+}
+
+// wireType returns the type of a field of kvpb.KeyValue.
+func wireType(num protowire.Number) protowire.Type {
+	if num == fieldnum.KeyValueKey || num == fieldnum.KeyValueValue {
+		return protowire.BytesType
+	}
+	return protowire.VarintType
 }
 
 func (h *head) set(num protowire.Number, v int64) {

@@ -53,10 +53,7 @@ func (s *Store) loadIndex(o Options) (last int64, err error) {
 	if err := s.b.CheckLeaves(context.Background()); err != nil {
 		return 0, err
 	}
-	if last, err = s.load(o.Rows, o.OnLive); err != nil {
-		return 0, fmt.Errorf("data file %s: %w", s.b.Path(), err)
-	}
-	return last, nil
+	return s.load(o.Rows, o.OnLive)
 }
 
 // loadSaved builds the index from what [IndexImage.Write] has written and from the rows after it.

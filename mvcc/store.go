@@ -15,9 +15,6 @@ import (
 // never is the compacted revision of a store that was never compacted.
 const never = -1
 
-// adviceRestore ends the errors about a damaged file.
-const adviceRestore = "keep the file; if other members have the data, remove this member and add it again with an empty data directory, and otherwise restore it from a snapshot (docs/recovery.md)"
-
 // state is what readers see. A stored state never changes.
 type state struct {
 	rev       int64
@@ -57,7 +54,8 @@ type Store struct {
 }
 
 // Open builds the store from the saved index of b and the rows after it, or from all rows. If it
-// cannot read a row, the error names it. The next [Store.CompactStep] continues an unfinished removal of rows.
+// cannot decode a row, the error is a [backend.DamagedError] that names it. The next [Store.CompactStep] continues an
+// unfinished removal of rows.
 //
 // If the rows do not match the checksum of the file, the store has no keys and must not be used for them.
 // [backend.Backend.Err] is that damage then.
@@ -97,17 +95,25 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 }
 
 // metaRevision reads a main revision from the bucket meta. It returns never if there is none.
-func (s *Store) metaRevision(key string) (int64, error) {
-	v, ok := s.b.Get(backend.BucketMeta, []byte(key))
-	if !ok {
-		return never, nil
-	}
-	id, ok := backend.DecodeRowKey(v)
-	if !ok {
-		return 0, fmt.Errorf("data file %s: bucket %s: %s is %x, not a revision: %s",
-			s.b.Path(), backend.BucketMeta, key, v, adviceRestore)
-	}
-	return id.Main, nil
+func (s *Store) metaRevision(key string) (rev int64, err error) {
+	rev = never
+	err = s.b.ForEach(backend.BucketMeta, func(k, v []byte) error { // Get would take a damaged page for a missing key
+		if string(k) != key {
+			return nil
+		}
+		id, ok := backend.DecodeRowKey(v)
+		if !ok {
+			return s.undecodable(fmt.Errorf("bucket %s: %s is %.64x, not a revision", backend.BucketMeta, key, v))
+		}
+		rev = id.Main
+		return nil
+	})
+	return rev, err
+}
+
+// undecodable returns the error for a field of the data file that cannot be decoded.
+func (s *Store) undecodable(cause error) error {
+	return &backend.DamagedError{Path: s.b.Path(), Err: cause}
 }
 
 // putMetaRevision writes a main revision to the bucket meta.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -29,6 +30,25 @@ type opening struct {
 	written  contentSum // the sum in the file, if hasSum is set
 	hasSum   bool
 	mismatch error // the rows are not what was written, but the rest is
+
+	unknownBucket bool // a bucket with keys has a name that this release does not know
+}
+
+// unknownLayout is a failed checksum of a file with parts that this release does not know. A newer format may have
+// added them, so package apply reads the format level before it takes this error for damage.
+type unknownLayout struct{ error }
+
+// UnknownLayout lets package apply recognize the error.
+func (unknownLayout) UnknownLayout() {}
+
+func (e unknownLayout) Unwrap() error { return e.error }
+
+// qualify returns the error of a checksum, which may be nil, as an unknownLayout if that applies.
+func (found *opening) qualify(err error) error {
+	if sum := found.meta[metaSum]; err != nil && (found.unknownBucket || sum != nil && len(sum) != sumLen) {
+		return unknownLayout{err}
+	}
+	return err
 }
 
 // addEntry adds a key of a small bucket. It never fails.
@@ -36,6 +56,7 @@ func (found *opening) addEntry(bucket, key, value []byte) error {
 	if string(bucket) == BucketMeta.String() {
 		found.meta[string(key)] = bytes.Clone(value)
 	}
+	found.unknownBucket = found.unknownBucket || !slices.Contains(bucketNames[:], string(bucket))
 	return found.sums.addEntry(bucket, key, value)
 }
 
@@ -136,7 +157,7 @@ func sweepAtOpen(s *pages.Sweep, o Options) (found opening, err error) {
 		return opening{}, err
 	}
 	if err := found.checkTables(o, &s.File); err != nil {
-		return opening{}, err
+		return opening{}, found.qualify(err)
 	}
 	if o.CheckRow != nil && !o.ReadOnly {
 		s.Sizes = new(pages.Sizes)
@@ -145,6 +166,6 @@ func sweepAtOpen(s *pages.Sweep, o Options) (found opening, err error) {
 	if err := s.ReadLeaves(); err != nil {
 		return opening{}, err
 	}
-	err = found.checkRows(o)
+	err = found.qualify(found.checkRows(o))
 	return found, err
 }

@@ -84,8 +84,10 @@ func (s contentSum) compare(written contentSum) error {
 // sum is invalid, and Open computes it again, unless the file belongs to a member (see checkTables).
 const metaSum = "coorddSum"
 
+const sumLen = 3 * 8
+
 func putSum(tx *bbolt.Tx, s contentSum, pos Position) error {
-	v := binary.BigEndian.AppendUint64(make([]byte, 0, 24), pos.Index)
+	v := binary.BigEndian.AppendUint64(make([]byte, 0, sumLen), pos.Index)
 	v = binary.BigEndian.AppendUint64(v, pos.Term)
 	return tx.Bucket([]byte(BucketMeta.String())).Put([]byte(metaSum), binary.BigEndian.AppendUint64(v, uint64(s)))
 }
@@ -101,7 +103,7 @@ func readSum(tx *bbolt.Tx) (s contentSum, ok bool) {
 // sumIn is like readSum. meta returns the values of BucketMeta.
 func sumIn(meta func(key string) []byte) (s contentSum, ok bool) {
 	v := meta(metaSum)
-	if len(v) != 24 {
+	if len(v) != sumLen {
 		return 0, false
 	}
 	for i, key := range []string{MetaConsistentIndex, MetaTerm} {
