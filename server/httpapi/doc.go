@@ -28,4 +28,9 @@
 // CORS headers only for the allowed origins. If not all origins are allowed, requests that may change
 // something are refused from pages of the others, because a browser would send them without asking. So
 // are requests with a client certificate, unless the origin is named.
+//
+// # Patroni
+//
+// Patroni before 4.0.6 stays at a member that refuses its calls. So it gets errors of the API in a form that moves it
+// to another member (patroni.go).
 package httpapi

@@ -132,7 +132,7 @@ func (a *API) Handler() http.Handler {
 		mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	}
-	return newAccess(a.cfg.HostWhitelist, a.cfg.CORS, a.withGateway(mux))
+	return newAccess(a.cfg.HostWhitelist, a.cfg.CORS, withPatroni(a.withGateway(mux), a.cfg.Node.Alarmed))
 }
 
 // refuseV2 answers clients of etcd's v2 API, which log the body. The status and the first words are those of etcd.

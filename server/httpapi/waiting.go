@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/server/httpapi/gateway"
 )
@@ -48,13 +49,15 @@ func (a *Waiting) Handler() http.Handler {
 	mux := a.monitoring()
 	mux.HandleFunc("/version", func(w http.ResponseWriter, r *http.Request) { a.api.writeVersion(w, r, "") })
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { http.Error(w, a.reason(), http.StatusServiceUnavailable) })
-	return newAccess(a.api.cfg.HostWhitelist, a.api.cfg.CORS, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	refuse := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if gateway.Serves(r.URL.Path) {
 			gateway.Refuse(w, status.Error(codes.Unavailable, a.reason()))
 			return
 		}
 		mux.ServeHTTP(w, r)
-	}))
+	})
+	noAlarm := func(rpcpb.AlarmType) bool { return false }
+	return newAccess(a.api.cfg.HostWhitelist, a.api.cfg.CORS, withPatroni(refuse, noAlarm))
 }
 
 // MetricsHandler returns the handler for listeners of --listen-metrics-urls.
