@@ -34,14 +34,18 @@ func newHTTPServer(h http.Handler, errorLog *log.Logger) *http.Server {
 	}
 }
 
-// countRequests keeps the connection of a request from counting as idle.
+// countRequests keeps the connection of a request from counting as idle. If the connection has to make room for
+// another one, the response tells the client not to use it again.
 func countRequests(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if conn := connshare.FromContext(r.Context()); conn.Enter(false) == nil { // otherwise it is closed
 			defer conn.Leave(false)
+			if conn.Leaving() {
+				w.Header().Set("Connection", "close")
+			}
 			h.ServeHTTP(w, r)
 		} else {
-			w.WriteHeader(http.StatusServiceUnavailable)
+			panic(http.ErrAbortHandler) // any response would race with the end of the connection
 		}
 	})
 }

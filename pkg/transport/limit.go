@@ -24,10 +24,10 @@ func NewLimit(n int) *Limit { return &Limit{slots: make(chan struct{}, n), from:
 
 // tracker knows which connections of a [Limit] are idle; see [WithTracker]. Any goroutine may call its methods.
 type tracker interface {
-	// Track returns the connection that is used in the place of a new socket. MakeRoom calls release
+	// Track returns the connection that is used in the place of a new socket. The tracker calls release
 	// after it has closed that connection, which frees the slot at once.
 	Track(socket net.Conn, release func()) net.Conn
-	// MakeRoom closes some idle connections, and reports whether there were any.
+	// MakeRoom begins to close some idle connections, and reports whether there were any.
 	MakeRoom() bool
 }
 
@@ -50,8 +50,8 @@ func (l *Limit) acquire(tracker tracker, closed <-chan struct{}) bool {
 		var again <-chan time.Time
 		flooded := l.flooded()
 		if tracker != nil {
-			if !flooded && tracker.MakeRoom() {
-				continue
+			if !flooded {
+				tracker.MakeRoom()
 			}
 			again = time.After(roomPoll)
 		}
@@ -145,6 +145,10 @@ type limitedListener struct {
 func (l *limitedListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	for errors.Is(err, syscall.EMFILE) && l.tracker != nil && l.tracker.MakeRoom() {
+		select {
+		case <-time.After(roomPoll):
+		case <-l.closed:
+		}
 		conn, err = l.Listener.Accept()
 	}
 	if err != nil {

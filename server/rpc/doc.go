@@ -68,6 +68,11 @@
 //
 // Watches without "hasleader" stay. Their revision may be compacted, so a move could end them.
 //
+// # Connections that make room
+//
+// Near the limit of open files, package connshare chooses idle connections. Their clients get a GOAWAY frame (ping.go).
+// Calls that cross it are served, but no lock may belong to such a connection, because its client will close it.
+//
 // # A member that is slow
 //
 // While [health.State] has Slow, the member refuses unary calls for data from other machines (detour.go). It serves

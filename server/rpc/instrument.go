@@ -140,7 +140,7 @@ func (h *handlers) unary(m *method, next grpc.MethodHandler) grpc.MethodHandler 
 		}
 		if c.who == nil {
 			conn, lasting := h.connection(c.ctx, m), m.Waits && !m.Diagnostic
-			if c.who = conn.Enter(lasting); c.who == nil {
+			if c.who = enter(ctx, conn, lasting); c.who == nil {
 				defer conn.Leave(lasting)
 			}
 		}
@@ -171,6 +171,15 @@ func (h *handlers) connection(ctx context.Context, m *method) *connshare.Conn {
 		conn.SetUser(user)
 	}
 	return conn
+}
+
+// enter is [connshare.Conn.Enter]. It dismisses a connection that is leaving, so that no lock will belong to it.
+func enter(ctx context.Context, conn *connshare.Conn, lasting bool) error {
+	err := conn.Enter(lasting)
+	if err == nil && conn.Leaving() {
+		dismiss(ctx, 0)
+	}
+	return err
 }
 
 // decode decodes the request, counts it, and returns the error of the gate.
@@ -291,7 +300,7 @@ func (h *handlers) stream(m *method, srv any, stream grpc.ServerStream, next grp
 	users := h.rights.Users()
 	ctx, who := h.identify(ctx, m)
 	if conn := h.connection(ctx, m); !m.Carrier { // the calls in a batch count by themselves
-		if err := conn.Enter(true); err != nil {
+		if err := enter(ctx, conn, true); err != nil {
 			return err
 		}
 		defer conn.Leave(true)

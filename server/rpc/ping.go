@@ -1,9 +1,12 @@
 package rpc
 
 import (
+	"encoding/binary"
 	"net"
 	"sync"
 	"sync/atomic"
+
+	"github.com/coordd/coordd/internal/base/connshare"
 )
 
 // pingConn is a server's HTTP/2 connection that can ping the client. The client's system
@@ -12,14 +15,20 @@ import (
 // gRPC pings either all idle connections of a server or none. So pingConn writes PING frames
 // itself, between the frames that gRPC writes, and finds the responses among the frames that gRPC
 // reads. gRPC ignores them. Other connections get no pings.
+//
+// It writes GOAWAY frames in the same way, because gRPC can send those only to all clients of a server. So it is the
+// [connshare.Farewell] of its connection.
 type pingConn struct {
 	net.Conn
-	received frames      // used by Read only
-	due      atomic.Bool // a ping must be written after the current frame
-	away     atomic.Bool // goAway was called
+	share    *connshare.Conn // may be nil
+	stream   atomic.Uint32   // the highest id of a stream that Read has passed to gRPC
+	received frames          // used by Read only
+	due      atomic.Bool     // a ping must be written after the current frame
+	away     atomic.Bool     // goAway was called
 
-	writing sync.Mutex // guards sent and left; held while something is written
+	writing sync.Mutex // guards the fields up to left; held while something is written
 	sent    frames
+	greeted bool // gRPC has begun to write its SETTINGS, which must be the first frame
 	left    bool // the GOAWAY frame is written
 
 	mu sync.Mutex // guards the fields below
@@ -30,7 +39,9 @@ type pingConn struct {
 
 // newPingConn returns a pingConn for a connection on which nothing was sent.
 func newPingConn(c net.Conn) *pingConn {
-	return &pingConn{Conn: c, received: frames{payload: len(clientPreface)}}
+	p := &pingConn{Conn: c, share: connshare.Of(c), received: frames{payload: len(clientPreface)}}
+	p.share.SetFarewell(p)
+	return p
 }
 
 const (
@@ -40,8 +51,10 @@ const (
 	// pingFrame is a PING frame: the length of the payload, type 6, no flags, stream 0, and the
 	// payload.
 	pingFrame = "\x00\x00\x08\x06\x00\x00\x00\x00\x00" + pingData
-	// goAwayFrame is a GOAWAY frame, type 7, with the highest stream id and no error. So open calls continue.
-	goAwayFrame = "\x00\x00\x08\x07\x00\x00\x00\x00\x00" + "\x7f\xff\xff\xff\x00\x00\x00\x00"
+	// goAwayHeader begins a GOAWAY frame, type 7. The id of the last stream that may be served follows, and an error code.
+	goAwayHeader = "\x00\x00\x08\x07\x00\x00\x00\x00\x00"
+	// goAwayFrame is a GOAWAY frame with the highest stream id and no error. So open calls continue.
+	goAwayFrame = goAwayHeader + "\x7f\xff\xff\xff\x00\x00\x00\x00"
 )
 
 // ping pings the client. The returned channel is closed when the client has received everything that
@@ -84,9 +97,36 @@ func (c *pingConn) writePing() {
 	}
 }
 
-// goAway tells the client with the next write to use another connection for new calls. gRPC can only do that for all
-// connections of a server, and for good.
+// goAway tells the client with the next write to use another connection for new calls.
 func (c *pingConn) goAway() { c.away.Store(true) }
+
+// writeGoAway writes the frame of goAway if it is due and may follow. The caller holds c.writing.
+func (c *pingConn) writeGoAway() {
+	if c.away.Load() && !c.left && c.greeted && c.sent.complete() {
+		c.left = true
+		_, _ = c.Conn.Write([]byte(goAwayFrame)) // as in writePing
+	}
+}
+
+// Ask implements connshare.Farewell. It is goAway for a connection on which gRPC has nothing to write.
+func (c *pingConn) Ask() {
+	c.goAway()
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	c.writeGoAway()
+}
+
+// Last implements connshare.Farewell. A client that has not read the first GOAWAY in time may have sent more calls. It
+// repeats those after the last stream that this frame names (RFC 9113, section 6.8).
+func (c *pingConn) Last() {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	if c.greeted && c.sent.complete() {
+		c.left = true
+		frame := binary.BigEndian.AppendUint32([]byte(goAwayHeader), c.stream.Load())
+		_, _ = c.Conn.Write(append(frame, 0, 0, 0, 0)) // as in writePing
+	}
+}
 
 // Write implements net.Conn.
 func (c *pingConn) Write(p []byte) (int, error) {
@@ -94,11 +134,9 @@ func (c *pingConn) Write(p []byte) (int, error) {
 	defer c.writing.Unlock()
 	n, err := c.Conn.Write(p)
 	c.sent.add(p[:n])
+	c.greeted = c.greeted || n > 0
 	c.writePing()
-	if c.away.Load() && !c.left && c.sent.complete() {
-		c.left = true
-		_, _ = c.Conn.Write([]byte(goAwayFrame)) // as in writePing
-	}
+	c.writeGoAway()
 	return n, err
 }
 
@@ -107,6 +145,12 @@ func (c *pingConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if c.received.add(p[:n]) {
 		c.answered()
+	}
+	if c.received.stream != c.stream.Load() {
+		if c.share.Leaving() { // gRPC may need some time to begin the call
+			c.share.Touch()
+		}
+		c.stream.Store(c.received.stream)
 	}
 	return n, err
 }
@@ -137,7 +181,8 @@ type frames struct {
 	have    int     // length of the part of the next header that was added
 	payload int     // length of the missing part of the payload
 	data    [len(pingData)]byte
-	block   bool // a header block is incomplete, which only a CONTINUATION frame may follow
+	block   bool   // a header block is incomplete, which only a CONTINUATION frame may follow
+	stream  uint32 // the highest stream id of a header block
 }
 
 // add adds the next bytes of the stream. It reports whether they complete a response to a ping of a
@@ -164,6 +209,7 @@ func (f *frames) add(p []byte) (response bool) {
 		f.payload = int(f.header[0])<<16 | int(f.header[1])<<8 | int(f.header[2])
 		if kind := f.header[3]; kind == typeHeaders || kind == typeContinuation {
 			f.block = f.header[4]&flagEndHeaders == 0
+			f.stream = max(f.stream, binary.BigEndian.Uint32(f.header[5:])&^(1<<31))
 		}
 	}
 	return response

@@ -13,8 +13,17 @@
 //   - A client may hold one more connection only while it holds fewer than [greed] times as many as
 //     nobody holds. So lasting calls leave room for other clients, and always for short calls.
 //
-// The package has no goroutines. Table.mu is not held while a connection is closed or the log is
-// written. A short call takes no lock.
+// # Closing a connection
+//
+// A call may be on its way when its connection is chosen, and its caller could not tell whether it has run. So a chosen
+// connection first is [Conn.Leaving], and still serves calls. Its [Farewell] asks the client to close it, which gRPC
+// clients do as soon as their calls have ended. The table itself closes it only after [notice] without a call.
+//
+// HTTP/1 has no farewell, so its server can only announce the end in a response. A request that crosses the end of such a
+// connection fails, but it has not run.
+//
+// A timer of each chosen connection does all this in its own goroutine, because a farewell may block. Table.mu is not
+// held while a connection is closed or the log is written. A short call takes no lock.
 package connshare
 
 import (
@@ -35,16 +44,18 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
 const (
 	grace      = 250 * time.Millisecond // for the first call on a connection, and for sending a response
+	notice     = time.Second            // for which a chosen connection must be unused before the table closes it
 	greed      = 16                     // one client can hold 16/17 of the connections
 	shortCalls = 4                      // number of connections that are never held
 	spareFiles = 32                     // number of free descriptors below which idle connections are closed
 	reportAge  = 10 * time.Minute       // for which a lack of room is reported
-	closing    = math.MinInt32 / 2      // Conn.calls of a connection that MakeRoom has chosen
+	closing    = math.MinInt32 / 2      // Conn.calls of a connection that the table closes
 )
 
 // Table has the connections of all clients. It is the tracker for [transport.WithTracker]. Any goroutine may use it.
@@ -53,6 +64,7 @@ type Table struct {
 	lg          *zap.Logger
 	began       time.Time
 	warnings    rate.Sometimes
+	left        chan struct{} // gets a token when a chosen connection is closed
 
 	mu       sync.Mutex // guards the fields below
 	all      map[*Conn]struct{}
@@ -67,7 +79,7 @@ type Table struct {
 func New(room, files int, lg *zap.Logger) *Table {
 	return &Table{
 		room: room, files: files, lg: lg, began: time.Now(), warnings: rate.Sometimes{Interval: time.Minute},
-		all: map[*Conn]struct{}{}, heldBy: map[string]int{},
+		all: map[*Conn]struct{}{}, heldBy: map[string]int{}, left: make(chan struct{}, 1),
 	}
 }
 
@@ -80,9 +92,12 @@ type Conn struct {
 	user    atomic.Pointer[string]
 	calls   atomic.Int32
 	used    atomic.Int64 // time of the end of the last call, since Table.began
+	leaving atomic.Bool  // MakeRoom has chosen the connection at some time
 
-	lasting int    // guarded by t.mu; number of lasting calls
-	holder  string // guarded by t.mu; the key in heldBy, or "" if the connection is not held
+	farewell Farewell    // guarded by t.mu; may be nil
+	timer    *time.Timer // guarded by t.mu; takes the next step of closing the connection, or is nil
+	lasting  int         // guarded by t.mu; number of lasting calls
+	holder   string      // guarded by t.mu; the key in heldBy, or "" if the connection is not held
 }
 
 // Track is for [transport.WithTracker].
@@ -93,7 +108,7 @@ func (t *Table) Track(socket net.Conn, release func()) net.Conn {
 	if raw, ok := find[syscall.Conn](socket); ok {
 		var number int
 		if raw, err := raw.SyscallConn(); err == nil && raw.Control(func(fd uintptr) { number = int(fd) }) == nil && number >= t.files-spareFiles {
-			t.MakeRoom()
+			t.awaitRoom()
 		}
 	}
 	t.mu.Lock()
@@ -102,7 +117,8 @@ func (t *Table) Track(socket net.Conn, release func()) net.Conn {
 	return c
 }
 
-// MakeRoom is for [transport.WithTracker]. It closes up to 1/64 of the connections, since it looks at all of them.
+// MakeRoom is for [transport.WithTracker]. It begins to close up to 1/64 of the connections, since it looks at all of
+// them. It reports whether there were any. It does not wait for them.
 func (t *Table) MakeRoom() bool {
 	t.mu.Lock()
 	if time.Now().Before(t.nextScan) {
@@ -119,7 +135,7 @@ func (t *Table) MakeRoom() bool {
 	most := 0 // a client that connects again at once has only young connections, and others must not pay for that
 	for c := range t.all {
 		if rank := counts[c.client()]; c.calls.Load() == 0 {
-			if most = max(most, rank); c.used.Load() <= before {
+			if most = max(most, rank); c.used.Load() <= before && c.timer == nil {
 				idle = append(idle, candidate{c, rank, c.used.Load()})
 			}
 		}
@@ -132,15 +148,24 @@ func (t *Table) MakeRoom() bool {
 	t.mu.Unlock()
 	t.warn()
 	slices.SortFunc(idle, func(a, b candidate) int { return cmp.Compare(a.used, b.used) })
-	freed := false
 	for _, c := range idle[:min(batch, len(idle))] {
-		if c.calls.CompareAndSwap(0, closing) {
-			_ = c.Close() // fails if the client has closed it
-			c.release()
-			freed = true
+		c.after(0, c.ask)
+	}
+	return len(idle) > 0
+}
+
+// awaitRoom is MakeRoom, but waits until a connection is closed, at most for notice.
+func (t *Table) awaitRoom() {
+	select {
+	case <-t.left: // of an earlier connection
+	default:
+	}
+	if t.MakeRoom() {
+		select {
+		case <-t.left:
+		case <-time.After(notice):
 		}
 	}
-	return freed
 }
 
 // countLocked returns the number of connections of each client, and notes the largest one for reports.
@@ -216,6 +241,10 @@ func (c *Conn) Close() error {
 	c.t.mu.Lock()
 	delete(c.t.all, c)
 	c.unholdLocked()
+	if c.timer != nil {
+		c.timer.Stop()
+		defer wakeup.Send(c.t.left)
+	}
 	c.t.mu.Unlock()
 	return c.Conn.Close()
 }

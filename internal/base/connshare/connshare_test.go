@@ -3,6 +3,7 @@ package connshare
 import (
 	"net"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,9 +15,14 @@ func TestOrderOfClosing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table := New(10, 1000, zap.NewNop())
 		var closed []string
+		var mu sync.Mutex
 		open := func(user, label string) *Conn {
 			socket, _ := net.Pipe()
-			c := Of(table.Track(socket, func() { closed = append(closed, label) }))
+			c := Of(table.Track(socket, func() {
+				mu.Lock()
+				defer mu.Unlock()
+				closed = append(closed, label)
+			}))
 			c.SetUser(user)
 			time.Sleep(time.Millisecond)
 			return c
@@ -32,8 +38,9 @@ func TestOrderOfClosing(t *testing.T) {
 		if table.MakeRoom() {
 			t.Fatalf("closed %v, which were just used", closed)
 		}
-		time.Sleep(grace)
+		time.Sleep(notice)
 		for table.MakeRoom() {
+			synctest.Wait()
 		}
 		if want := []string{"oldest", "recent", "shop", "silent"}; !slices.Equal(closed, want) {
 			t.Errorf("closed %v, want %v", closed, want)
@@ -42,7 +49,9 @@ func TestOrderOfClosing(t *testing.T) {
 			t.Error("a call has begun on a closed connection")
 		}
 		watching.Leave(true)
-		if time.Sleep(grace); !table.MakeRoom() || closed[len(closed)-1] != "watching" || table.held != 0 || len(table.heldBy) != 0 {
+		time.Sleep(notice)
+		table.MakeRoom()
+		if synctest.Wait(); closed[len(closed)-1] != "watching" || table.held != 0 || len(table.heldBy) != 0 {
 			t.Errorf("after the watch: closed %v, held %v", closed, table.heldBy)
 		}
 		if r := table.Report(); r.GetClient() != "user bank" {
@@ -57,18 +66,64 @@ func TestOrderOfClosing(t *testing.T) {
 // etcd's client connects again as soon as its connection is closed.
 func TestBystanderStaysBesideYoungConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		table, closed := New(10, 1000, zap.NewNop()), ""
+		table, closed := New(10, 1000, zap.NewNop()), make(chan string, 3)
 		for _, user := range []string{"shop", "bank", "bank"} {
 			socket, _ := net.Pipe()
-			Of(table.Track(socket, func() { closed += user })).SetUser(user)
+			Of(table.Track(socket, func() { closed <- user })).SetUser(user)
 			time.Sleep(grace / 3)
 		}
 		if time.Sleep(time.Millisecond); table.MakeRoom() {
-			t.Errorf("closed a connection of %s", closed)
+			t.Error("a connection was chosen beside young ones")
 		}
-		if time.Sleep(grace); !table.MakeRoom() || closed != "bank" {
-			t.Errorf("closed %q", closed)
+		time.Sleep(grace)
+		for range 3 { // connections that are leaving still count for their client
+			table.MakeRoom()
 		}
+		if time.Sleep(notice); len(closed) != 2 || <-closed != "bank" || <-closed != "bank" {
+			t.Error("not just the two connections of the bank were closed")
+		}
+	})
+}
+
+// steps records how a connection ends.
+type steps chan string
+
+func (s steps) Ask()  { s <- "ask" }
+func (s steps) Last() { s <- "last" }
+
+// A chosen connection serves the calls that were on their way, and ends only after a time without any.
+func TestLeaving(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table, got := New(10, 1000, zap.NewNop()), make(steps, 10)
+		socket, _ := net.Pipe()
+		c := Of(table.Track(socket, func() { got <- "release" }))
+		c.SetFarewell(got)
+		after := func(d time.Duration, want ...string) {
+			t.Helper()
+			time.Sleep(d)
+			synctest.Wait()
+			var steps []string
+			for len(got) > 0 {
+				steps = append(steps, <-got)
+			}
+			if !slices.Equal(steps, want) {
+				t.Fatalf("got the steps %v, want %v", steps, want)
+			}
+		}
+		after(time.Hour)
+		table.MakeRoom()
+		after(notice-1, "ask")
+		if c.Enter(true) != nil || !c.Leaving() {
+			t.Fatal("a call that has crossed the farewell is refused, or does not learn of it")
+		}
+		after(time.Hour)
+		c.Leave(true)
+		after(grace)
+		table.MakeRoom()
+		after(notice/2, "ask")
+		c.Touch()
+		after(notice - 1)
+		after(1, "last", "release")
 	})
 }
 
@@ -80,15 +135,19 @@ func TestFewDescriptors(t *testing.T) {
 	}
 	defer ln.Close()
 	for files, want := range map[int]bool{spareFiles: true, 1 << 30: false} {
-		table, closed := New(1000, files, zap.NewNop()), false
+		table := New(1000, files, zap.NewNop())
 		idle, _ := net.Pipe()
-		Of(table.Track(idle, func() { closed = true })).used.Store(-int64(grace))
+		closed := make(chan struct{})
+		c := Of(table.Track(idle, func() { close(closed) }))
+		c.used.Store(-int64(notice))
 		socket, err := net.Dial("tcp", ln.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _ = table.Track(socket, nil).Close(); closed != want {
-			t.Errorf("with a limit of %d files, closed is %t", files, closed)
+		if _ = table.Track(socket, nil).Close(); want {
+			<-closed
+		} else if c.Leaving() || table.Report() != nil {
+			t.Errorf("room was made with a limit of %d files", files)
 		}
 	}
 }
