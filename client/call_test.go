@@ -147,6 +147,7 @@ func TestAnswers(t *testing.T) {
 		{errs.ErrNotSupportedForLearner, false, 3, 3},
 		{errs.ErrTimeout, true, 1, 3},
 		{errs.ErrTimeoutDueToLeaderFail, true, 1, 3},
+		{errs.ErrDiverged, true, 1, 3},
 		{errs.ErrStopped, true, 1, 3},
 		{errs.ErrLeaderChanged, true, 1, 3},
 		{status.Error(codes.Unavailable, "going away"), true, 1, 3},

@@ -242,7 +242,7 @@ var hints = []struct {
 	{errs.ErrNotSupportedForLearner, "the endpoint is a learner: set --endpoints to a voting member"},
 	{errs.ErrNotCapable, "the cluster has the version of its oldest member, which lacks this: see `doctor`"},
 	{errs.ErrCorrupt, "members have different data: `doctor` has the next steps, and `endpoint hashkv --cluster` compares them"},
-	{errs.ErrDiverged, "set --endpoints to all members, or wait until `alarm list` no longer has this one"},
+	{errs.ErrDiverged, "a write may still be applied by the other members, so read its key before you repeat it; set --endpoints to all members, or wait until `alarm list` no longer has this one"},
 
 	{errs.ErrMemberBadURLs, "write each of --peer-urls as http://HOST:PORT or https://HOST:PORT"},
 	{errs.ErrPeerURLExist, "a member has this URL already: see `member list`; if it is lost, remove it with `member remove` first"},
