@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/tests/cluster"
+	"github.com/coordd/coordd/tests/faults"
 )
 
 func TestMain(m *testing.M) {
+	faults.Become()
 	if example := os.Getenv(goHolder); example != "" {
 		log.Fatal(holdInGo(example, os.Args[1]))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/tests/cluster"
+	"github.com/coordd/coordd/tests/faults"
 )
 
 // TestPatroni runs three PostgreSQL servers with the configuration of docs/clients.md. There must
@@ -19,7 +21,8 @@ func TestPatroni(t *testing.T) {
 	t.Parallel()
 	program(t, "patroni", "patroni")
 	binaries := postgresBinaries(t)
-	store := cluster.New(t, 3)
+	site := faults.NewSite(t, 3, -1)
+	store := site.Cluster
 	var servers []*patroni
 	for i := range 3 {
 		servers = append(servers, newPatroni(t, fmt.Sprintf("db%d", i+1), binaries, store))
@@ -34,6 +37,13 @@ func TestPatroni(t *testing.T) {
 	defer observe(t, servers)()
 	insert(t, first, "start", second, third)
 
+	t.Run("hanging disk", func(t *testing.T) {
+		keepsRole(t, store, first, func() {
+			used := slices.Index(store.Endpoints(), first.member(t))
+			hang(t, site, used)
+			insert(t, first, "the disk of its member hangs", second, third)
+		})
+	})
 	keepsRole(t, store, first, func() {
 		store.Leader(t).Kill()
 		insert(t, first, "the leader of the store was killed", second, third)

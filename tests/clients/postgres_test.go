@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -106,6 +107,17 @@ func newPatroni(t *testing.T, name, binaries string, store *cluster.Cluster) *pa
 }
 
 func (p *patroni) config() string { return filepath.Join(p.dir, "config.yml") }
+
+// member returns the client URL of the member that Patroni uses, according to its log.
+func (p *patroni) member(t *testing.T) string {
+	t.Helper()
+	log, err := os.ReadFile(filepath.Join(p.dir, "log"))
+	choices := regexp.MustCompile(`Selected new etcd server (\S+)`).FindAllSubmatch(log, -1)
+	if len(choices) == 0 {
+		t.Fatalf("the log of %s names no member: %v", p.name, err)
+	}
+	return string(choices[len(choices)-1][1])
+}
 
 // start starts Patroni, which starts PostgreSQL.
 func (p *patroni) start(t *testing.T) {

@@ -7,13 +7,14 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
+// debianPython sees the packages of Debian, which other interpreters do not.
+const debianPython = "/usr/bin/python3"
+
 // TestPython runs python/main.py with the prefixes of old and new versions of etcd. etcd3gw uses
 // /v3alpha/ unless told otherwise.
 func TestPython(t *testing.T) {
 	t.Parallel()
-	// The packages of Debian are not visible to other interpreters.
-	const python = "/usr/bin/python3"
-	if command(t, python, "-c", "import etcd3gw").Run() != nil {
+	if command(t, debianPython, "-c", "import etcd3gw").Run() != nil {
 		missing(t, "the Debian package python3-etcd3gw")
 	}
 	c := cluster.New(t, 3)
@@ -23,7 +24,7 @@ func TestPython(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			run(t, python, "python/main.py", member.Hostname(), member.Port(), prefix)
+			run(t, debianPython, "python/main.py", member.Hostname(), member.Port(), prefix)
 		})
 	}
 }

@@ -47,6 +47,12 @@ const Submitted = "submitted"
 // Slow makes each fsync take longer from now on. 0 ends the delay.
 func (d *Disk) Slow(by time.Duration) { d.delay.Store(int64(by)) }
 
+// Hang makes all fsyncs wait until resume is called. Until then, the caller may not use the other methods of d.
+func (d *Disk) Hang() (resume func()) {
+	d.mu.Lock()
+	return d.mu.Unlock
+}
+
 // FailNext makes all fsyncs fail, up to and including the next one of the WAL or the data file.
 func (d *Disk) FailNext() {
 	d.mu.Lock()
