@@ -19,12 +19,13 @@ func (e *exam) crashes() {
 	for _, m := range e.those((*member).flaps) {
 		means := "Its clients are interrupted each time."
 		if m.votes() {
-			means += " A quorum cannot rely on it, so do not stop another voter."
+			means += " It may crash again, so restart it before any voter that has not crashed."
 		}
 		e.add("member-crashes", Urgent,
 			fmt.Sprintf("%s has crashed or was killed %d times in a row, and has run for %s since.", m.name, m.Report.Crashes, Span(millis(m.Report.UptimeMs))),
 			means+" This finding ends when the member has run for five minutes, or after an orderly restart.",
-			Step{"Read the last lines of its log before each start. If they name no cause, see on its machine whether it lacked memory:", "dmesg -T | tail -n 50"})
+			Step{"Read the last lines of its log before each start. If they name no cause, see on its machine whether it lacked memory:", "dmesg -T | tail -n 50"},
+			Step{Text: "If you know the cause and it is over, as after power cuts, nothing else is needed."})
 	}
 }
 

@@ -25,6 +25,45 @@ func TestCrashingVoter(t *testing.T) {
 	}
 }
 
+// Past crashes never make a serving cluster look as if it had no quorum, or as if nobody could be restarted.
+func TestPastCrashesOnlyWarn(t *testing.T) {
+	for _, c := range []struct {
+		members    string // a voter works (w), has crashed (c) or is down (d); r is a read replica
+		working    int
+		mayRestart string
+	}{
+		{"c", 1, ""},
+		{"ccc", 2, "m1 m2 m3"},
+		{"wcc", 2, "m2 m3"},
+		{"cccr", 2, "m1 m2 m3 m4"},
+		{"wcd", 2, "m3"},
+		{"wwwcc", 3, "m4 m5"},
+		{"wwccd", 3, "m3 m4 m5"},
+	} {
+		d := healthy(len(c.members))
+		for i, m := range d.Members {
+			switch c.members[i] {
+			case 'c':
+				m.Report.Crashes = manyCrashes
+			case 'd':
+				m.Report = nil
+			case 'r':
+				m.Member.IsLearner, m.Member.IsReplica = true, true
+			}
+		}
+		s := Summarize(d)
+		var may []string
+		for _, m := range s.Members {
+			if m.MayRestart {
+				may = append(may, m.Name)
+			}
+		}
+		if s.Working != c.working || s.Tolerates != 0 || strings.Join(may, " ") != c.mayRestart {
+			t.Errorf("%s: %d voters work, %d may fail and %v may restart, want %d, 0 and %s", c.members, s.Working, s.Tolerates, may, c.working, c.mayRestart)
+		}
+	}
+}
+
 func TestWaitingMembers(t *testing.T) {
 	d := healthy(3)
 	d.Members[2].Report, d.Members[2].Member.ClientURLs = nil, []string{"http://m3:2379"}

@@ -40,7 +40,7 @@ var Checks = []Check{
 	{Name: "member-waits", Severities: of(Broken, Urgent), Degrades: Urgent, Section: "recovery.md#a-member-does-not-start", Alerts: "MemberDown MemberWithoutLeader PeerUnreachable",
 		Meaning: "A member runs, but takes no part, and says why: it has a full disk, no data or damaged files, or it waits for the archive. It is broken for a voter."},
 	{Name: "member-crashes", Severities: of(Urgent), Degrades: Urgent, Section: "monitoring.md#coorddmembercrashes", Alerts: "MemberCrashes",
-		Meaning: "A member has crashed or was killed three times in a row, each time within an hour of its start. No quorum counts on it until it has run for five minutes, or is restarted in order."},
+		Meaning: "A member has crashed or was killed three times in a row, each time within an hour of its start. The finding ends after five minutes, or with an orderly restart. Until then, `status` does not rely on this member for the restart of a voter that has not crashed."},
 	{Name: "member-never-started", Severities: of(Urgent), Degrades: Urgent, Section: "members.md#add-a-member", Alerts: "MemberDown PeerUnreachable",
 		Meaning: "A member was added, and has never answered."},
 	{Name: "member-starting", Severities: of(Advice), Degrades: Advice, Section: "monitoring.md#states-of-a-member",

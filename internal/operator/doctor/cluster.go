@@ -132,6 +132,14 @@ func (c *cluster) lag(m *member) uint64 {
 
 // trouble returns why m does not work, or "" if it does. A slow member works.
 func (c *cluster) trouble(m *member) string {
+	if why := c.presentTrouble(m); why != "" || !m.flaps() {
+		return why
+	}
+	return "crashes repeatedly"
+}
+
+// presentTrouble is trouble without past crashes, which only suggest that m will fail again.
+func (c *cluster) presentTrouble(m *member) string {
 	r, u := m.Report, c.catchUp(m)
 	switch {
 	case m.waits():
@@ -154,8 +162,6 @@ func (c *cluster) trouble(m *member) string {
 		return "has damaged data"
 	case m.crowdedOut():
 		return "its disk is full"
-	case m.flaps():
-		return "crashes repeatedly"
 	case c.cutOff(m):
 		return "is cut off"
 	case r.Leader == 0 || r.CutOff != "" && u == nil:

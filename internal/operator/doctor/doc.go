@@ -29,4 +29,8 @@
 //
 // A member may not be restarted if writes would then stop, or wait for something slow. If they wait already, the sick
 // voters that the quorum can spare may be restarted.
+//
+// Past crashes only suggest that a member will fail again. They lower the tolerated failures, and hold back the restart
+// of voters that have not crashed. They never hold back a member that has crashed itself, and never lower the working
+// voters of a serving cluster below a quorum.
 package doctor

@@ -101,10 +101,11 @@ func SummarizeAll(answers []Answer) (s Summary, endpoint string) {
 // figures returns a summary without its condition.
 func figures(d *coorddpb.DescribeResponse) Summary {
 	c := newCluster(d)
-	working := c.those(func(m *member) bool { return m.votes() && c.trouble(m) == "" })
+	able := c.those(func(m *member) bool { return m.votes() && c.presentTrouble(m) == "" })
+	steady := slices.DeleteFunc(slices.Clone(able), (*member).flaps)
 	s := Summary{
 		ClusterID: hex(d.GetHeader().GetClusterId()), SeenBy: keytext.Printable(c.self.name), FormatLevel: d.GetFormatLevel(),
-		Voters: len(c.voters()), Working: len(working), Alarms: c.alarms(), Members: []Member{}, Faults: c.faults(),
+		Voters: len(c.voters()), Working: len(steady), Alarms: c.alarms(), Members: []Member{}, Faults: c.faults(),
 		LeftBehind: c.formerReplicas(),
 	}
 	for _, m := range c.moves() {
@@ -112,6 +113,11 @@ func figures(d *coorddpb.DescribeResponse) Summary {
 	}
 	for _, m := range c.members {
 		row := c.summarize(m)
+		// Past crashes hold back only the steady voters, because an orderly restart is what clears them.
+		working := able
+		if slices.Contains(steady, m) {
+			working = steady
+		}
 		row.MayRestart = c.mayRestart(m, working) && c.wouldReturn(m)
 		if m.Report.GetBackups().GetError() != "" {
 			s.BackupFails = append(s.BackupFails, row.Name)
@@ -133,7 +139,8 @@ func figures(d *coorddpb.DescribeResponse) Summary {
 		return s
 	}
 	s.Leader = keytext.Printable(c.leader.name)
-	for s.Tolerates < maxTolerated && c.survives(working, 0, s.Tolerates+1) {
+	s.Working = max(s.Working, min(len(able), c.quorum())) // the cluster serves, whoever has crashed before
+	for s.Tolerates < maxTolerated && c.survives(steady, 0, s.Tolerates+1) {
 		s.Tolerates++
 	}
 	return s
