@@ -42,9 +42,12 @@ type Use struct {
 // lifetime, or have just ended. They do not count if they were idle for so long that their program seems gone.
 func (u Use) Due() bool {
 	quarter, idle, left := (u.Expiry-u.Issued)/4, u.Idle.Milliseconds(), u.Left.Milliseconds()
-	gone := idle > max(quarter, hour) || min(idle, -left) > min(max(quarter, minute), 7*day)
+	gone := idle > max(quarter, minute) || min(idle, -left) > 7*day
 	return !u.Replaced && !gone && left < min(quarter, 30*day)
 }
+
+// Connected reports whether a program has a connection with the certificate, or has just tried to open one.
+func (u Use) Connected() bool { return u.Idle.Milliseconds() <= connected }
 
 // judge sets the conclusions, and sorts the uses by user and expiry.
 func judge(all []Use, now int64) []Use {
@@ -59,7 +62,7 @@ func judge(all []Use, now int64) []Use {
 		u := &all[i]
 		u.Idle, u.Left = span(now-u.Last), span(u.Expiry-now)
 		since, renewed := newer[u.User]
-		u.Renewed = renewed && now-u.Last > connected
+		u.Renewed = renewed && !u.Connected()
 		// A connection after the renewal is from a copy that was not replaced. Its program gets time to return.
 		patience := min(max(25*hour, 2*u.Pause), max((u.Expiry-u.Issued)/8, connected))
 		u.Replaced = u.Renewed && u.Opened <= since || last[u.User]-u.Last > patience

@@ -180,7 +180,7 @@ var Checks = []Check{
 	{Name: "certificate-expires", Severities: of(Broken, Urgent, Advice), Section: "tls.md#replace-certificates", Alerts: "CertificateExpires",
 		Meaning: "A certificate of a member or of an authority expires within 30 days. It is urgent within 7 days, and broken afterwards."},
 	{Name: "credentials-expire", Severities: of(Broken, Urgent, Advice), Section: "secret.md#renew-credentials", Alerts: "CredentialsExpire",
-		Meaning: "Credentials that a client has used expire within 30 days, and within a quarter of their lifetime. It is urgent within 7 days and a tenth, and broken afterwards."},
+		Meaning: "Credentials that a client has used expire within 30 days, and within a quarter of their lifetime. It is urgent within 7 days and a tenth, while a client is connected with them. It is broken for ten minutes after a client has tried them although they have expired."},
 	{Name: "credentials-refused", Severities: of(Advice), Section: "secret.md#find-out-what-is-wrong",
 		Meaning: "A member has refused credentials of a user within the last 25 hours, and the user has not connected with new ones since."},
 	{Name: "secrets-differ", Severities: of(Urgent), Degrades: Urgent, Section: "secret.md#change-the-secret", Hides: "old-secret",

@@ -14,6 +14,10 @@ import (
 // refusalCounts is the time for which a refusal is a finding. It covers a daily job.
 const refusalCounts = 25 * time.Hour
 
+// retryTime is the time within which a program that still needs its expired credentials tries them again. It covers the
+// longest backoff of gRPC, and that of Kubernetes for a container that keeps failing.
+const retryTime = 10 * time.Minute
+
 func (m *member) secrets() []string { return m.Report.GetSetup().GetSecrets() }
 
 // secrets reports a secret that does not protect all that it could, and an unfinished change of it.
@@ -102,10 +106,23 @@ func credentialsExpiry(u secret.Use) string {
 	return fmt.Sprintf("A client has connected%s with credentials of %q that %s.", lastUse(u), u.User, when)
 }
 
-// credentialFaults returns a fault for each user whose credentials have expired, unless they may have been replaced.
+// expirySeverity returns the severity for credentials that are due. Only a connection or an attempt proves that a program
+// still needs them. An idle one may have ended for good, so it causes only advice.
+func expirySeverity(u secret.Use) Severity {
+	switch {
+	case u.Renewed:
+	case u.Last >= u.Expiry && u.Idle < retryTime:
+		return Broken
+	case u.Connected() && 0 < u.Left && u.Left < min(expiresUrgently, millis((u.Expiry-u.Issued)/10)):
+		return Urgent
+	}
+	return Advice
+}
+
+// credentialFaults returns a fault for each user with a program that keeps trying expired credentials.
 func (c *cluster) credentialFaults() (all []Fault) {
 	for _, u := range c.expiringCredentials() {
-		if u.Left <= 0 && !u.Renewed {
+		if expirySeverity(u) == Broken {
 			all = append(all, newFault("credentials-expire", c.those(func(m *member) bool { return m.id == u.Member }), credentialsExpiry(u)))
 		}
 	}
@@ -116,15 +133,13 @@ func (c *cluster) credentialFaults() (all []Fault) {
 func (e *exam) credentials() {
 	expiring := e.expiringCredentials()
 	for _, u := range expiring {
-		severity, ends := Advice, "This finding ends when they have connected with it, or when you revoke the credentials."
+		ends := "This finding ends when they have connected with it, or when you revoke the credentials."
 		if u.Renewed {
 			ends = "The user has newer ones, but this copy has connected since. The finding ends when it stays away, usually after a day."
-		} else if u.Left <= 0 {
-			severity = Broken
-		} else if u.Left < min(expiresUrgently, millis((u.Expiry-u.Issued)/10)) {
-			severity = Urgent
+		} else if !u.Connected() {
+			ends += " If the program has ended for good, nothing is needed."
 		}
-		e.add("credentials-expire", severity, credentialsExpiry(u), "At that time, their connections end, and new ones fail.",
+		e.add("credentials-expire", expirySeverity(u), credentialsExpiry(u), "At that time, their connections end, and new ones fail.",
 			Step{Text: "Repeat the command \"coordd credentials\" for this user, and give the folder to its programs (docs/secret.md#renew-credentials). " + ends})
 	}
 	used, refused := e.seenCredentials()

@@ -21,18 +21,23 @@ func TestSecretFindings(t *testing.T) {
 		check, text string
 		severity    Severity
 	}{
-		"fine":        {secrets: "a,a,a", uses: []use{{"a", 40 * day, year, 0}}},
-		"short-lived": {secrets: "a,a,a", uses: []use{{"a", 6 * time.Hour, 12 * time.Hour, 0}}},
-		"renewed":     {secrets: "a,a,a", uses: []use{{"a", day, year, time.Hour}, {"a", year, year, time.Minute}}},
-		"long gone":   {secrets: "a,a,a", uses: []use{{"a", -20 * day, year, 30 * day}}},
-		"daily job":   {"a,a,a", false, []use{{"a", 20 * day, year, day}}, "credentials-expire", "in 20 days", Advice},
-		"one of two":  {"a,a,a", false, []use{{"a", 3 * day, year, time.Second}, {"a", year, year, 0}}, "credentials-expire", "in 3 days", Urgent},
-		"expired":     {"a,a,a", false, []use{{"a", -20 * day, year, 0}}, "credentials-expire", "20 days ago", Broken},
-		"open":        {"a,a,a", true, nil, "secret-without-authentication", "is off", Advice},
-		"not copied":  {"a b,a,a b", false, nil, "secrets-differ", "m2 has a,", Urgent},
-		"missing":     {"a,a,", false, nil, "secrets-differ", "m3 has none", Urgent},
-		"old in use":  {"a b,a b,a b", false, []use{{"a", year, year, 0}}, "old-secret", `used by "shop"`, Advice},
-		"old unused":  {"a b,a b,a b", false, []use{{"b", year, year, 0}}, "old-secret", "No use", Advice},
+		"fine":              {secrets: "a,a,a", uses: []use{{"a", 40 * day, year, 0}}},
+		"short-lived":       {secrets: "a,a,a", uses: []use{{"a", 6 * time.Hour, 12 * time.Hour, 0}}},
+		"renewed":           {secrets: "a,a,a", uses: []use{{"a", day, year, time.Hour}, {"a", year, year, time.Minute}}},
+		"long gone":         {secrets: "a,a,a", uses: []use{{"a", -20 * day, year, 30 * day}}},
+		"daily job":         {"a,a,a", false, []use{{"a", 20 * day, year, day}}, "credentials-expire", "in 20 days", Advice},
+		"one of two":        {"a,a,a", false, []use{{"a", 3 * day, year, time.Second}, {"a", year, year, 0}}, "credentials-expire", "in 3 days", Urgent},
+		"expired":           {"a,a,a", false, []use{{"a", -20 * day, year, 0}}, "credentials-expire", "20 days ago", Broken},
+		"finished job":      {"a,a,a", false, []use{{"a", -3 * time.Second, 40 * time.Second, 43 * time.Second}}, "credentials-expire", "3 s ago", Advice},
+		"just finished":     {"a,a,a", false, []use{{"a", -time.Second, time.Hour, 5 * time.Second}}, "credentials-expire", "expired", Advice},
+		"idle":              {"a,a,a", false, []use{{"a", 3 * day, year, time.Hour}}, "credentials-expire", "in 3 days", Advice},
+		"tried once":        {"a,a,a", false, []use{{"a", -day, year, time.Hour}}, "credentials-expire", "24 hours ago", Advice},
+		"used at the start": {secrets: "a,a,a", uses: []use{{"a", 5 * time.Minute, time.Hour, 55 * time.Minute}}},
+		"open":              {"a,a,a", true, nil, "secret-without-authentication", "is off", Advice},
+		"not copied":        {"a b,a,a b", false, nil, "secrets-differ", "m2 has a,", Urgent},
+		"missing":           {"a,a,", false, nil, "secrets-differ", "m3 has none", Urgent},
+		"old in use":        {"a b,a b,a b", false, []use{{"a", year, year, 0}}, "old-secret", `used by "shop"`, Advice},
+		"old unused":        {"a b,a b,a b", false, []use{{"b", year, year, 0}}, "old-secret", "No use", Advice},
 	} {
 		d := healthy(3)
 		d.AuthEnabled = !c.open
