@@ -14,14 +14,16 @@ import (
 
 // The parts by which texts are recognized, for their senders.
 const (
-	NoUsers       = "coordd: this member has not received the users"
-	RestoredWaits = "it has restored data, and waits for the other founders"
-	ArchiveWaits  = "the archive waits for format level"
-	Credentials   = "the credentials in "
-	Origins       = "(origins "
-	Peer          = "peer: "
-	RequiresTLS   = "requires TLS" // package transport cannot import this; a test compares its answer
-	ReadsArchive  = "it has no data yet, and reads its archive"
+	NoUsers          = "coordd: this member has not received the users"
+	RestoredWaits    = "it has restored data, and waits for the other founders"
+	ArchiveWaits     = "the archive waits for format level"
+	Credentials      = "the credentials in "
+	Origins          = "(origins "
+	Peer             = "peer: "
+	RequiresTLS      = "requires TLS" // package transport cannot import this; a test compares its answer
+	ReadsArchive     = "it has no data yet, and reads its archive"
+	NotedSuccessor   = "has served at the same addresses"
+	RunningSuccessor = "which was recovered or restored to take its place"
 )
 
 // LacksUsers reports whether err comes from a new member that cannot check permissions yet.
@@ -48,6 +50,13 @@ func LacksTLS(text string) bool { return strings.Contains(text, RequiresTLS) }
 
 // WaitsForLevel reports whether the problem of an archive is the format level of the cluster.
 func WaitsForLevel(problem string) bool { return strings.Contains(problem, ArchiveWaits) }
+
+// NamesNotedSuccessor reports whether a member stands aside, or has the alarm SPLIT, because of a restored cluster that
+// only its archive shows.
+func NamesNotedSuccessor(reason string) bool { return strings.Contains(reason, NotedSuccessor) }
+
+// NamesRunningSuccessor reports whether a member stands aside because a cluster that was restored from its own has answered.
+func NamesRunningSuccessor(reason string) bool { return strings.Contains(reason, RunningSuccessor) }
 
 // OtherOrigin returns the origin of a member that has refused a peer of another origin with a message, or 0.
 func OtherOrigin(message string) (origin uint64) {

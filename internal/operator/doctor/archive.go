@@ -14,10 +14,9 @@ func (e *exam) archive() {
 		return
 	}
 	const risk = "After the loss of the cluster, the writes that the archive lacks would be lost."
-	list := Step{Text: "See the periods that can be restored with `coordd backup list`, and the value of --backup-url."}
 	save := Step{"Save a snapshot now, on another machine:", e.save("backup.db")}
 	e.archiveDiffers(all[0])
-	e.archiveVerdict(list, save)
+	e.archiveVerdict(save)
 	e.archiveSettings()
 	for _, m := range all {
 		a := m.archive()
@@ -37,39 +36,26 @@ func (e *exam) archive() {
 		}
 		if a.Fork {
 			e.add("archive-fork", Urgent, "Another side of this cluster, or a copy of a member, has written to the archive.",
-				"A restore may need a choice or take the other side, and old objects are not deleted.", e.chooseLine(m, list)...)
+				"A restore may need a choice or take the other side, and old objects are not deleted.", e.chooseLine(m)...)
 		}
 		if a.Shared {
 			e.add("archive-shared", Urgent, "The archive also has the newest state of another cluster.",
 				"This cluster may have started empty or from old disks, or one of the two is a copy with the flags of the other. "+
-					"A restore may need a choice or take the other cluster.", e.chooseLine(m, list)...)
+					"A restore may need a choice or take the other cluster.", e.chooseLine(m)...)
 		}
 		if a.GapUnixMs != 0 && m.since(a.GapUnixMs) < day {
 			e.add("archive-gap", Advice, fmt.Sprintf("%s has found a gap in the archive, %s ago.", m.name, Span(m.since(a.GapUnixMs))),
-				"The times in the gap cannot be restored. The leader writes a new snapshot for those after it.", list)
+				"The times in the gap cannot be restored. The leader writes a new snapshot for those after it.", m.listArchive())
 		}
 		if a.TidyError != "" {
 			e.add("archive-grows", Advice, fmt.Sprintf("%s cannot merge or delete objects of the archive: %s.", m.name, a.TidyError),
-				"The archive keeps growing.", Step{Text: "Correct that error. If an object is damaged, check what can be restored with `coordd backup verify`."})
+				"The archive keeps growing.", m.verifyArchive("Correct that error. If an object is damaged, check what can be restored"))
 		}
 	}
 }
 
-// chooseLine returns the steps for an archive with several lines. Only the operator knows which one has the right data.
-func (e *exam) chooseLine(m *member, list Step) []Step {
-	lines := fmt.Sprintf("Compare the lines. The positions of this cluster begin with %016x.", e.GetOrigin())
-	if problem, _, _ := strings.Cut(m.problem(), "; `"); problem != "" {
-		lines += fmt.Sprintf(" %s reports: %s", m.name, sentence(problem))
-	}
-	return []Step{list, {Text: lines},
-		{Text: "See how the keys of a line differ with `coordd revert PREFIX --prefix --from-backup URL --position POSITION --dry-run`."},
-		{Text: "Stop the cluster that should not write here, which may be this one, or give it another --backup-url. " +
-			"Then run `coordd backup choose URL --position POSITION` for the line to keep. That deletes nothing, and you can choose again."},
-		{Text: "If this cluster should have the data of the other line, restore those."}}
-}
-
 // archiveVerdict reports the bad verdicts whose reasons have no finding of their own.
-func (e *exam) archiveVerdict(list, save Step) {
+func (e *exam) archiveVerdict(save Step) {
 	for _, m := range e.doubters() {
 		if a := m.archive(); a.Error != "" || late(a) || a.Fork || a.Shared {
 			continue
@@ -81,7 +67,7 @@ func (e *exam) archiveVerdict(list, save Step) {
 		}
 		e.add("archive-not-restorable", Urgent, fmt.Sprintf("%s cannot confirm that the archive can be restored: %s", m.name, sentence(m.problem())),
 			"A restore on that machine may fail, or return an old state or another cluster.",
-			Step{Text: cure + " Each voter checks again within a minute."}, list, save)
+			Step{Text: cure + " Each voter checks again within a minute."}, m.listArchive(), save)
 	}
 }
 
@@ -100,7 +86,7 @@ func (e *exam) archiveSettings() {
 	}); len(few) > 0 {
 		e.add("archive-few-founders", Advice, fmt.Sprintf("The cluster has %d voters, but the flags of %s would found it with fewer.", len(e.voters()), names(few)),
 			"After the loss of all disks, --backup-restore would refuse the archive.",
-			e.restart(few, fmt.Sprintf("with all voters in --join, and --expect %d", len(e.voters()))))
+			append(e.finishReplacement(), e.restart(few, fmt.Sprintf("with all voters in --join, and --expect %d, if the cluster keeps them all", len(e.voters()))))...)
 	}
 	if lax := e.those(func(m *member) bool {
 		return m.archive().GetMayBeginEmpty() && m.archive().GetVerdict().GetSinceUnixMs() != 0

@@ -292,14 +292,22 @@ func (u *catchUp) waitsForElection() *obstacle {
 	if len(u.c.voters()) > 1 {
 		cure = "repair the other voters, and then move the leadership to one of them"
 	}
-	// Writes wait while a leader tries to hand over to a voter that is down or behind.
-	works := func(m *member) bool { return m.votes() && m != u.c.leader && u.c.trouble(m) == "" && !u.c.sick(m) }
-	if others := u.c.those(works); len(others) > 0 {
-		cure = "run coordd move-leader " + others[0].argument()
+	if to := u.c.nextLeader(); to != nil {
+		cure = "run coordd move-leader " + to.argument()
 	}
 	return &obstacle{"member-behind", u.m.name + " gets no entries.",
 		fmt.Sprintf("If its log says that its files are an old copy, it needs a new leader: %s. "+
 			"Otherwise check its disk and its network.", cure)}
+}
+
+// nextLeader returns a voter that can take the leadership, or nil. Writes wait while a leader tries to transfer it to a
+// voter that is down or behind.
+func (c *cluster) nextLeader() *member {
+	works := func(m *member) bool { return m.votes() && m != c.leader && c.trouble(m) == "" && !c.sick(m) }
+	if others := c.those(works); len(others) > 0 {
+		return others[0]
+	}
+	return nil
 }
 
 // fallsBehind returns the obstacle of a member that applies entries no faster than the cluster commits them.
@@ -326,7 +334,11 @@ func (e *exam) catchingUp(u *catchUp) {
 	follow := Step{"Follow its progress in:", e.command("status")}
 	switch o := u.obstacle(); {
 	case o != nil && u.Phase == coorddpb.CatchUp_ENTRIES:
-		e.add(o.check, Urgent, u.progress()+" "+o.seen, means, Step{Text: o.next}, follow)
+		next := []Step{{Text: o.next}}
+		if to, election := e.nextLeader(), u.waitsForElection(); to != nil && election != nil && *election == *o {
+			next = append(next, Step{"To transfer the leadership:", e.at(e.leader.Member.GetClientURLs(), "move-leader", to.argument())})
+		}
+		e.add(o.check, Urgent, u.progress()+" "+o.seen, means, append(next, follow)...)
 	case o != nil:
 		e.add(o.check, Urgent, o.seen, means, Step{Text: o.next}, follow)
 	case u.Phase == coorddpb.CatchUp_ENTRIES:

@@ -62,7 +62,7 @@ var Checks = []Check{
 	{Name: "leader-not-preferred", Severities: of(Advice), Section: "sites.md#how-priorities-work",
 		Meaning: "A voter with a higher priority has worked for 12 minutes and is not sick, or the leader's release has no priorities."},
 	{Name: "even-voters", Severities: of(Advice), Section: "members.md#add-a-member",
-		Meaning: "One more voter would tolerate one more failure."},
+		Meaning: "The cluster has an even number of voters. During a replacement, remove the old one. Otherwise one more voter would tolerate one more failure."},
 
 	// Members that are behind.
 	{Name: "apply-stuck", Severities: of(Broken), Section: "monitoring.md#coorddapplylag", Alerts: "ApplyLag DiskHangs",

@@ -64,14 +64,14 @@ func (e *exam) leadership() {
 		return m.Report.Repairing || m.Report.Damage != "" || !m.votes() && m.now().GetAppliedIndex() == 0
 	}
 	if whole := slices.DeleteFunc(answering, useless); len(whole) > 0 {
-		next = append(next, recovery(whole))
+		next = append(next, e.recovery(whole))
 	}
 	e.add("quorum-lost", Broken, seen, means, next...)
 }
 
 // recovery returns the step that makes a new cluster of the data of some members. The applied index
 // does not show which of them has the longest Raft log, so the command gets all their directories.
-func recovery(left []*member) Step {
+func (e *exam) recovery(left []*member) Step {
 	at := mostAdvanced(left)
 	text := "Only if their disks are lost for good: stop all members. "
 	var from, wals []string
@@ -95,8 +95,12 @@ func recovery(left []*member) Step {
 	if len(wals) > 0 && slices.ContainsFunc(left, func(m *member) bool { return m.Report.GetSetup().GetWalDir() != "" }) {
 		words = append(words, "--from-wal-dir", strings.Join(wals, ","))
 	}
+	if file := e.secretFile(); file != "" { // without it, the command cannot ask whether the other members still run
+		text += ". --secret-file must name the secret on that machine"
+		words = append(words, "--secret-file", file)
+	}
 	if at.Member.GetIsReplica() {
-		return Step{text + ". Start it first, and then the others, all with their usual settings. Writes that no replica has received are lost " +
+		return Step{text + ". Start " + at.name + " first, and then the others, all with their usual settings. Writes that no replica has received are lost " +
 			"(docs/sites.md#all-voters-are-lost).", keytext.Command(words...)}
 	}
 	return Step{text + ". Writes that only the lost members had are lost (docs/recovery.md).", keytext.Command(words...)}
@@ -212,11 +216,28 @@ func (e *exam) voterCount() {
 	if n%2 == 1 || !e.serves() || slices.ContainsFunc(e.members, func(m *member) bool { return m.Promoting }) {
 		return
 	}
-	next := Step{Text: "Add a member (docs/members.md). If a voter was meant to be a replica, remove it, " +
-		"move its data directory to a safe place, and let it join again with --replica (docs/sites.md)."}
+	next := []Step{{Text: "To keep all voters, add another member (docs/members.md). If a voter was meant to be a replica, remove it, " +
+		"move its data directory to a safe place, and let it join again with --replica (docs/sites.md)."}}
 	if ready := e.those(func(m *member) bool { return !m.votes() && !m.Member.GetIsReplica() && e.trouble(m) == "" }); len(ready) > 0 {
-		next = Step{"Give the learner " + ready[0].name + " a vote:", e.command("member", "promote", ready[0].argument())}
+		next = []Step{{"Give the learner " + ready[0].name + " a vote:", e.command("member", "promote", ready[0].argument())}}
+	} else {
+		next = append(e.finishReplacement(), next...)
 	}
 	e.add("even-voters", Advice, fmt.Sprintf("The cluster has %d voters, and needs %d of them.", n, e.quorum()),
-		fmt.Sprintf("It tolerates no more failures than one with %d. One more voter would tolerate one more.", n-1), next)
+		fmt.Sprintf("It tolerates no more failures than one with %d. One more voter would tolerate one more.", n-1), next...)
+}
+
+// finishReplacement returns the step that removes the old member, if the cluster may have one voter too many because a
+// member is being replaced. No report shows which member is the old one.
+func (e *exam) finishReplacement() []Step {
+	voters := e.voters()
+	n, expected := len(voters), 0
+	for _, m := range voters {
+		expected = max(expected, int(m.Report.GetSetup().GetFounders()))
+	}
+	if n%2 == 1 || expected > n || n == 2 && expected != 1 { // the cluster grows, or has lost a voter
+		return nil
+	}
+	return []Step{{"If you are replacing a member, give clients the new address, and remove the old member (docs/members.md#replace-a-member). The voters are " +
+		names(voters) + ":", e.command("member", "remove", "OLD_MEMBER")}}
 }

@@ -20,6 +20,18 @@ const retryTime = 10 * time.Minute
 
 func (m *member) secrets() []string { return m.Report.GetSetup().GetSecrets() }
 
+// secretFile returns the file with which this command has got the secret, a placeholder if the cluster has a secret
+// and the file is unknown, or "" if it has none.
+func (e *exam) secretFile() string {
+	if i := slices.Index(e.flags, "--secret-file"); i >= 0 && i+1 < len(e.flags) {
+		return e.flags[i+1]
+	}
+	if slices.Contains(e.flags, "--credentials") || slices.ContainsFunc(e.members, func(m *member) bool { return len(m.secrets()) > 0 }) {
+		return "SECRET_FILE"
+	}
+	return ""
+}
+
 // secrets reports a secret that does not protect all that it could, and an unfinished change of it.
 func (e *exam) secrets() {
 	holders := e.those(func(m *member) bool { return len(m.secrets()) > 0 })
@@ -140,7 +152,7 @@ func (e *exam) credentials() {
 			ends += " If the program has ended for good, nothing is needed."
 		}
 		e.add("credentials-expire", expirySeverity(u), credentialsExpiry(u), "At that time, their connections end, and new ones fail.",
-			Step{Text: "Repeat the command \"coordd credentials\" for this user, and give the folder to its programs (docs/secret.md#renew-credentials). " + ends})
+			Step{Text: "Repeat the command \"coordd credentials\" for this user, with --secret-file, and give the folder to its programs (docs/secret.md#renew-credentials). " + ends})
 	}
 	used, refused := e.seenCredentials()
 	for _, r := range refused {
@@ -150,7 +162,7 @@ func (e *exam) credentials() {
 			e.add("credentials-refused", Advice, fmt.Sprintf("A member has refused credentials of %q %s ago (%s).", r.User, Span(r.Idle), r.Refusal),
 				"A program with these files cannot connect. The member's log has its address.",
 				Step{Text: "Stop the program if it should have no access. This finding ends a day after the last refusal."},
-				Step{Text: "Otherwise, issue new credentials with \"coordd credentials\", and give the folder to the program (docs/secret.md#renew-credentials)."})
+				Step{Text: "Otherwise, issue new credentials with \"coordd credentials\" and --secret-file, and give the folder to the program (docs/secret.md#renew-credentials)."})
 		}
 	}
 }

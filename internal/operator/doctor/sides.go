@@ -31,14 +31,7 @@ func (e *exam) sides() {
 	for _, m := range slices.Concat(e.members, e.copiesAside()) {
 		if why := m.Report.GetAside(); why != "" && m.Report.OriginalUrl == "" {
 			e.add("stands-aside", Broken, fmt.Sprintf("%s stands aside: %s", m.name, sentence(why)),
-				"It serves nobody and does not vote. It keeps its files, which may have the only copy of some writes.",
-				Step{Text: "Either cluster can be the right one. Compare their members and their keys. docs/recovery.md#split-brain shows how to read those of a member that stands aside."},
-				Step{Text: "To keep the other cluster, check that it is healthy, stop " + m.name +
-					", move its data directory and its WAL to a safe place, and add it to that cluster as a new member. If that cluster still lists it, remove it first (docs/recovery.md#split-brain)."},
-				Step{Text: "If the other cluster was restored from this one, and clients have used it, the revisions and fencing tokens of " + m.name +
-					" are too low. To return to its data, follow docs/backup.md#undo-a-restore instead of the next step."},
-				Step{"To keep the data of " + m.name + ", save a snapshot of the other cluster, stop all its members, and run on the machine of " + m.name + ":",
-					keytext.Command("coordd", "overrule", "--data-dir", m.dataDir())})
+				"It serves nobody and does not vote. It keeps its files, which may have the only copy of some writes.", e.asideSteps(m)...)
 		}
 	}
 	if contested := e.those(func(m *member) bool { return m.Report.GetContested() != "" }); len(contested) > 0 {
@@ -47,13 +40,7 @@ func (e *exam) sides() {
 			Step{Text: "Compare the members and revisions of both, and choose one. Stop all members of the other for good, and start all those of the chosen one (docs/recovery.md#split-brain)."})
 	}
 	if split := e.those(func(m *member) bool { return m.Report.GetSplit() != "" }); len(split) > 0 {
-		e.add("split", Broken, fmt.Sprintf("%s knows of a second cluster that serves: %s", split[0].name, sentence(split[0].Report.Split)),
-			"Both accept writes, and a lock can have a holder in each. Neither stops by itself.",
-			Step{"Save a snapshot of each cluster, with only its own endpoints:", e.at(first(split[0].Member.GetClientURLs()), "snapshot", "save", "cluster-"+split[0].argument()+".db")},
-			Step{Text: "Choose one cluster, and stop all members of the other. Move their data directories and WALs to a safe place. Add them as new members, after removing those that the chosen cluster still lists (docs/recovery.md#split-brain)."},
-			Step{Text: "If you choose a cluster from which the other was restored, and clients have used both, its revisions and fencing tokens are too low. " +
-				"Raise them as docs/backup.md#undo-a-restore says."},
-			Step{Text: "If both have written to one archive, also record your choice there with coordd backup choose (docs/recovery.md#old-disks-return)."})
+		e.split(split[0])
 	}
 }
 

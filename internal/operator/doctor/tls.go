@@ -91,7 +91,20 @@ func (e *exam) sharedAuthority() {
 	e.add("clients-pass-as-members", severity,
 		fmt.Sprintf("The peer port of %s trusts an authority of clients, and allows any name.", names(open)),
 		"A client that reaches this port can act as a member. It can then read and change all data, whatever its roles permit.",
-		Step{"On each member, see the common name (CN) in --peer-cert-file, or in --peer-client-cert-file if that is set:", "openssl x509 -noout -subject -in FILE"},
+		Step{Text: paragraph("For each member, take the common name (CN) in --peer-cert-file, or in --peer-client-cert-file if that is set.", e.subjects())},
 		e.restart(open, "with all these names in --peer-cert-allowed-cn, separated by commas"),
 		Step{Text: "If a client has one of these names, give the members an authority of their own instead (SECURITY.md)."})
+}
+
+// subjects returns sentences about the certificates that the members have reported as their own, or "".
+func (c *cluster) subjects() string {
+	var all []string
+	for _, m := range c.members {
+		for _, cert := range m.Report.GetSetup().GetCertificates() {
+			if text := fmt.Sprintf("%s has %q in %s.", m.name, cert.Subject, cert.File); !cert.Authority && !slices.Contains(all, text) {
+				all = append(all, text)
+			}
+		}
+	}
+	return paragraph(all...)
 }

@@ -1,0 +1,81 @@
+package doctor
+
+import (
+	"fmt"
+
+	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/keytext"
+)
+
+// This file has the steps for a member that knows of another cluster in the place of its own. If that cluster was
+// restored from this one, it has the newer data, so the steps that keep them come first and those that give them up last.
+
+// asideSteps returns the steps for a member that stands aside.
+func (e *exam) asideSteps(m *member) []Step {
+	why := m.Report.Aside
+	noted, restored := errtext.NamesNotedSuccessor(why), errtext.NamesRunningSuccessor(why)
+	overrule := keytext.Command("coordd", "overrule", "--data-dir", m.dataDir())
+	if (noted || restored) && m.Member.GetIsReplica() {
+		return []Step{{Text: FormerReplica{Name: m.Member.Name}.Next()}}
+	}
+	if noted {
+		return append(e.laterDataSteps(m), Step{"Only if the later cluster was a drill, and you want none of its writes: stop it, and run this on the machine of " +
+			m.name + ". The rest of this cluster follows:", overrule})
+	}
+	compare := "Either cluster can be the right one. Compare their members and their keys. docs/recovery.md#split-brain shows how to read those of a member that stands aside."
+	if restored {
+		compare = "The other cluster was restored or recovered from this one. If clients have used it, it has the later writes, so keep it (docs/recovery.md#old-disks-return)."
+	}
+	return []Step{
+		{Text: compare},
+		{Text: "To keep the other cluster, check that it is healthy, stop " + m.name +
+			", move its data directory and its WAL to a safe place, and add it to that cluster as a new member. If that cluster still lists it, remove it first (docs/recovery.md#split-brain)."},
+		{Text: "If the other cluster was restored from this one, and clients have used it, the revisions and fencing tokens of " + m.name +
+			" are too low. To return to its data, follow docs/backup.md#undo-a-restore instead of the next step."},
+		{"To keep the data of " + m.name + ", save a snapshot of the other cluster, stop all its members, and run on the machine of " + m.name + ":", overrule},
+	}
+}
+
+// laterDataSteps returns the steps that lead to the data of a restored cluster which only the archive of m shows.
+func (e *exam) laterDataSteps(m *member) []Step {
+	restore := "restore the later cluster from the archive (docs/backup.md#restore-from-the-archive)."
+	if m.archive().GetRestores() {
+		restore = "start the members with empty data directories. --backup-restore then restores the later cluster, or the log says why it waits."
+	}
+	dir := "the data directory"
+	if known := m.Report.GetSetup().GetDataDir(); known != "" {
+		dir = known
+	}
+	return []Step{
+		m.archiveStep(fmt.Sprintf("See when the later cluster has served (docs/recovery.md#old-disks-return). The positions of this older one begin with %016x", e.GetOrigin()),
+			"backup", "list"),
+		{Text: "If clients have used the later cluster, go on with its data. Stop the members of this one, move their data directories and WALs to a safe place, " +
+			"and put the later ones in their place. A volume that was mounted late at " + dir + " hides the later files, so unmount it to copy them."},
+		{Text: "If the later directories are lost, move the old ones away all the same, and " + restore},
+		{Text: "To return to the old data although clients have used the later cluster, follow docs/backup.md#undo-a-restore. " +
+			"That raises the revision, so fencing tokens do not repeat."},
+	}
+}
+
+// split reports the alarm SPLIT of a member.
+func (e *exam) split(m *member) {
+	save := e.at(first(m.Member.GetClientURLs()), "snapshot", "save", "cluster-"+m.argument()+".db")
+	if errtext.NamesNotedSuccessor(m.Report.Split) {
+		next := append([]Step{{"Save a snapshot of this cluster, which may have writes that the later one lacks:", save}}, e.laterDataSteps(m)...)
+		e.add("split", Broken, fmt.Sprintf("%s serves, although a restored cluster has taken its place: %s", m.name, sentence(m.Report.Split)),
+			"That cluster does not answer, and may have stopped. If clients have used it, this one lacks their writes, and its fencing tokens are too low.",
+			append(next, e.chooseOwnLine(m, "Only if the later cluster was a drill, stop it, and record that restores take this cluster. That ends the alarm"))...)
+		return
+	}
+	next := []Step{
+		{"Save a snapshot of each cluster, with only its own endpoints:", save},
+		{Text: "Choose one cluster, and stop all members of the other. Move their data directories and WALs to a safe place. Add them as new members, after removing those that the chosen cluster still lists (docs/recovery.md#split-brain)."},
+		{Text: "If you choose a cluster from which the other was restored, and clients have used both, its revisions and fencing tokens are too low. " +
+			"Raise them as docs/backup.md#undo-a-restore says."},
+	}
+	if m.archive() != nil {
+		next = append(next, e.chooseOwnLine(m, "If you keep this cluster, and both have written to its archive, also record your choice there (docs/backup.md#choose-a-line)"))
+	}
+	e.add("split", Broken, fmt.Sprintf("%s knows of a second cluster that serves: %s", m.name, sentence(m.Report.Split)),
+		"Both accept writes, and a lock can have a holder in each. Neither stops by itself.", next...)
+}

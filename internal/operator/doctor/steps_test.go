@@ -1,0 +1,103 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/errtext"
+)
+
+// The steps have the values that the reports know, and those that give up data come last.
+func TestSteps(t *testing.T) {
+	const position = "00000000000000ab-9-00000001"
+	archive := func(d *described, location string) *coorddpb.Archive {
+		for _, m := range d.Members {
+			m.Report.Backups.Archive = &coorddpb.Archive{Location: location}
+		}
+		d.Members[0].Report.Backups.Archive.Position = position
+		return d.Members[0].Report.Backups.Archive
+	}
+	loseQuorum := func(d *described) {
+		d.Members[1].Report, d.Members[2].Report = nil, nil
+		d.Members[0].Report.Setup.DataDir = "/data"
+	}
+	expect := func(d *described, n uint32) {
+		for _, m := range d.Members {
+			m.Report.Setup.Founders = n
+		}
+	}
+	for name, c := range map[string]struct {
+		voters       int
+		flags, check string
+		change       func(d *described, m2 *report)
+		inOrder      []string
+		lacks        string
+	}{
+		"late disk": {3, "", "stands-aside", func(d *described, m2 *report) {
+			archive(d, "/it's; here")
+			m2.Aside, m2.Setup.DataDir = errtext.NotedSuccessor, "/data"
+		}, []string{`coordd backup list '/it'\''s; here'`, "late at /data hides", "#restore-from-the-archive", "#undo-a-restore", "coordd overrule --data-dir /data"}, "backup choose"},
+		"old replica": {3, "", "stands-aside", func(d *described, m2 *report) {
+			d.Members[1].Member.IsLearner, d.Members[1].Member.IsReplica, m2.Aside = true, true, errtext.RunningSuccessor
+		}, []string{"start it as a new replica"}, "overrule"},
+		"split by a note": {3, "", "split", func(d *described, m2 *report) {
+			archive(d, "/archive")
+			m2.Split = errtext.NotedSuccessor
+		}, []string{"snapshot save", "backup list /archive", "go on with its data", "coordd backup choose /archive --position " + position}, "POSITION"},
+		"split without an archive": {3, "", "split", func(_ *described, m2 *report) { m2.Split = "two" }, []string{"snapshot save"}, "backup choose"},
+		"shared archive": {3, "--secret-file s", "archive-shared", func(d *described, _ *report) {
+			a := archive(d, "/archive")
+			a.Shared, a.Recipients = true, 1
+		}, []string{"backup list /archive", "--from-backup /archive --position OTHER_POSITION --identity-file IDENTITY_FILE --endpoints m1 --secret-file s",
+			"coordd backup choose /archive --position " + position}, "URL"},
+		"fork in a bucket": {3, "", "archive-fork", func(d *described, _ *report) {
+			a := archive(d, "s3://b/p")
+			a.Fork, a.Position = true, ""
+		}, []string{"?endpoint=", "backup list s3://b/p", "Take the last position", "backup choose s3://b/p --position POSITION"}, "--identity-file"},
+		"recovery": {3, "", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) }, []string{"coordd recover --data-dir /data"}, "--secret-file"},
+		"recovery with the secret": {3, "--secret-file s", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) },
+			[]string{"coordd recover --data-dir /data --secret-file s"}, "SECRET_FILE"},
+		"recovery with credentials": {3, "--credentials c", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) },
+			[]string{"coordd recover --data-dir /data --secret-file SECRET_FILE"}, "COPY_OF"},
+		"replacement": {4, "", "even-voters", func(d *described, _ *report) { expect(d, 3) },
+			[]string{"m1, m2, m3 and m4", "member remove OLD_MEMBER", "add another member"}, "promote"},
+		"replacement with an archive": {4, "", "archive-few-founders", func(d *described, _ *report) {
+			expect(d, 3)
+			archive(d, "/archive").Restores = true
+		}, []string{"member remove OLD_MEMBER", "--expect 4"}, "promote"},
+		"one of five is gone":  {4, "", "even-voters", func(d *described, _ *report) { expect(d, 5) }, []string{"add another member"}, "member remove"},
+		"one of three is gone": {2, "", "even-voters", func(*described, *report) {}, []string{"add another member"}, "member remove"},
+		"names of members": {3, "", "clients-pass-as-members", func(_ *described, m2 *report) {
+			m2.Setup.ClientsPassAsMembers = true
+			m2.Setup.Certificates = []*coorddpb.Certificate{{File: "/ca.pem", Authority: true}, {File: "/peer.pem", Subject: "CN=two"}}
+		}, []string{`m2 has "CN=two" in /peer.pem.`}, "ca.pem"},
+		"replica without entries": {4, "--secret-file s", "member-behind", func(d *described, _ *report) {
+			d.Members[0].Member.ClientURLs, d.Members[3].Member.IsLearner, d.Members[3].Member.IsReplica = []string{"m1"}, true, true
+			for _, s := range d.Members[3].Report.Samples {
+				s.CommitIndex, s.AppliedIndex = 50, 50
+			}
+		}, []string{"coordd move-leader m2 --endpoints m1 --secret-file s"}, "m3"},
+	} {
+		d := healthy(c.voters)
+		c.change(d, d.Members[1].Report)
+		found := Examine([]Answer{{Endpoint: "m1", Description: d}}, strings.Fields(c.flags))
+		i := slices.IndexFunc(found, func(f Finding) bool { return f.Check == c.check })
+		if i < 0 {
+			t.Errorf("%s: no finding %s in %v", name, c.check, found)
+			continue
+		}
+		steps := fmt.Sprint(found[i].Next)
+		rest, ok := steps, !strings.Contains(steps, c.lacks)
+		for _, part := range c.inOrder {
+			if ok {
+				_, rest, ok = strings.Cut(rest, part)
+			}
+		}
+		if !ok {
+			t.Errorf("%s: want %q in this order and no %q, got %s", name, c.inOrder, c.lacks, steps)
+		}
+	}
+}
