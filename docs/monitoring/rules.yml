@@ -1,6 +1,9 @@
 # Recording rules and alerts for coordd. docs/monitoring.md says what to do for each alert.
 # "coordd manual" prints the section that a runbook_url names.
 #
+# One cause fires one alert: the "unless" clauses hold back the alerts for its effects. Only an alert that fires holds
+# another one back, so it comes earlier in the group, or is pending for a shorter time.
+#
 # Each cluster has a job of its own. Test changes with
 #   promtool check rules rules.yml && promtool test rules rules_test.yml
 groups:
@@ -19,11 +22,12 @@ groups:
         expr: histogram_quantile(0.99, sum by (job, instance, To, le) (rate(etcd_network_peer_round_trip_time_seconds_bucket[5m])))
       - record: job:coordd_request_seconds:p99_5m
         expr: histogram_quantile(0.99, sum by (job, type, le) (rate(etcd_server_request_duration_seconds_bucket[5m])))
-      # Clients repeat elsewhere what a slow member refuses.
+      # Clients repeat elsewhere what a member refuses because it is slow or out of service.
       - record: job:coordd_failed_calls:ratio_5m
         expr: |
           sum by (job) (rate(grpc_server_handled_total{grpc_code=~"Unknown|Internal|Unavailable|DataLoss"}[5m])
-              unless on (job, instance) max_over_time(coordd_refuses_when_slow[5m]) == 1)
+              unless on (job, instance) max_over_time(coordd_refuses_when_slow[5m]) == 1
+              unless on (job, instance) max_over_time(instance:coordd_out_of_service[5m]))
             / (sum by (job) (rate(grpc_server_handled_total[5m])) > 0)
             and on (job) instance:coordd_up
       - record: instance:coordd_space_used:ratio
@@ -41,12 +45,16 @@ groups:
           summary: "{{ $labels.job }}: voters that are up: {{ $value }}. That is no majority, so nobody can write."
           runbook_url: "docs/monitoring.md#coorddquorumlost"
       - alert: CoorddNoLeader
-        expr: max by (job) (etcd_server_has_leader) == 0
-        for: 1m
+        expr: |
+          max by (job) (etcd_server_has_leader) == 0
+            unless on (job) ALERTS{alertstate="firing", alertname="CoorddQuorumLost"}
+        for: 90s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: no member knows a leader. Nobody can write."
           runbook_url: "docs/monitoring.md#coorddnoleader"
+      - record: job:coordd_outage
+        expr: max by (job) (ALERTS{alertstate="firing", alertname=~"Coordd(QuorumLost|NoLeader)"})
       - alert: CoorddDataDiffer
         expr: max by (job, server_id) (etcd_debugging_server_alarms{alarm_type="CORRUPT"}) == 1
         labels: {severity: critical}
@@ -71,16 +79,41 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: member {{ $labels.server_id }} has reached its quota. The cluster refuses writes that need space."
           runbook_url: "docs/monitoring.md#coorddspacefull"
+
+      - alert: CoorddStandsAside
+        expr: |
+          max by (job, instance) (coordd_stands_aside) == 1
+            unless on (job) max by (job) (etcd_server_has_leader) == 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.instance }} stands aside and serves nobody."
+          runbook_url: "docs/monitoring.md#coorddstandsaside"
+      - alert: CoorddMemberWithoutLeader
+        expr: |
+          (etcd_server_has_leader == 0 or coordd_cut_off == 1) and on (job) max by (job) (etcd_server_has_leader) == 1
+            unless on (job, instance) ALERTS{alertstate="firing", alertname=~"Coordd(DiskHangs|StandsAside)"}
+            unless on (job) job:coordd_outage
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not reach the leader, but other members do."
+          runbook_url: "docs/monitoring.md#coorddmemberwithoutleader"
+      - record: instance:coordd_out_of_service
+        expr: max by (job, instance) (ALERTS{alertstate="firing", alertname=~"Coordd(DiskHangs|StandsAside|MemberWithoutLeader)"})
       - alert: CoorddCallsFail
-        expr: job:coordd_failed_calls:ratio_5m > 0.05
+        expr: |
+          job:coordd_failed_calls:ratio_5m > 0.05
+            unless on (job) max_over_time(job:coordd_outage[5m])
+            unless on (job) ALERTS{alertstate="firing", alertname="CoorddDataDiffer"}
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of the calls fail."
           runbook_url: "docs/monitoring.md#coorddcallsfail"
-
       - alert: CoorddMemberDown
-        expr: instance:coordd_up == 0
+        expr: |
+          instance:coordd_up == 0
+            unless on (job) job:coordd_outage
         for: 3m
         labels: {severity: warning}
         annotations:
@@ -93,41 +126,40 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: a member crashes again and again. Run coordd doctor before you restart another one."
           runbook_url: "docs/monitoring.md#coorddmembercrashes"
-      - alert: CoorddStandsAside
-        expr: max by (job, instance) (coordd_stands_aside) == 1
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} stands aside and serves nobody."
-          runbook_url: "docs/monitoring.md#coorddstandsaside"
-      - alert: CoorddMemberWithoutLeader
-        expr: (etcd_server_has_leader == 0 or coordd_cut_off == 1) and on (job) max by (job) (etcd_server_has_leader) == 1
-        for: 2m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} does not reach the leader, but other members do."
-          runbook_url: "docs/monitoring.md#coorddmemberwithoutleader"
-      - alert: CoorddPeerUnreachable
-        expr: etcd_network_active_peers == 0 and on (job) min by (job) (instance:coordd_up) == 1
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} is not connected to member {{ $labels.Remote }}, although all members are up."
-          runbook_url: "docs/monitoring.md#coorddpeerunreachable"
       # Each voter reports the symptoms of all. The range joins a symptom that comes and goes.
       - alert: CoorddMemberSick
-        expr: max by (job, member, kind) (max_over_time(coordd_symptom{other=""}[2m])) == 1
+        expr: |
+          max by (job, member, kind) (max_over_time(coordd_symptom{other=""}[2m])) == 1
+            unless on (job) job:coordd_outage
+            unless on (job) ALERTS{alertstate="firing", alertname="CoorddDiskHangs"}
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: member {{ $labels.member }} is sick ({{ $labels.kind }}). Run coordd doctor before you restart another one."
           runbook_url: "docs/monitoring.md#coorddmembersick"
       - alert: CoorddLinkSick
-        expr: max by (job, member, other, kind) (max_over_time(coordd_symptom{other!=""}[2m])) == 1
+        expr: |
+          max by (job, member, other, kind) (max_over_time(coordd_symptom{other!=""}[2m])) == 1
+            unless on (job) job:coordd_outage
+            unless on (job) ALERTS{alertstate="firing", alertname="CoorddMemberWithoutLeader"}
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: the link from {{ $labels.member }} to {{ $labels.other }} is sick ({{ $labels.kind }}). Run coordd doctor."
           runbook_url: "docs/monitoring.md#coorddlinksick"
+      # A member that is out of service loses its connections. An old read replica is no member, so it explains only its own.
+      - alert: CoorddPeerUnreachable
+        expr: |
+          etcd_network_active_peers == 0 and on (job) min by (job) (instance:coordd_up) == 1
+            unless on (job) job:coordd_outage
+            unless on (job, instance) instance:coordd_out_of_service
+            unless on (job) (instance:coordd_out_of_service unless on (job, instance) (coordd_stands_aside == 1 and on (job, instance) etcd_server_is_learner == 1))
+            unless on (job) ALERTS{alertstate="firing", alertname="CoorddLinkSick"}
+        for: 6m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not connected to member {{ $labels.Remote }}, although all members are up."
+          runbook_url: "docs/monitoring.md#coorddpeerunreachable"
       - alert: CoorddLeaderMoved
         expr: max by (job, kind) (increase(coordd_leader_moves_total[15m])) > 0
         labels: {severity: info}
@@ -138,48 +170,68 @@ groups:
         expr: |
           max by (job) (increase(etcd_server_leader_changes_seen_total[15m])) >= 4
             unless on (job) changes(process_start_time_seconds[20m]) > 0
+            unless on (job) max_over_time(job:coordd_outage[15m])
+            unless on (job) ALERTS{alertstate="firing", alertname=~"Coordd(DiskHangs|MemberSick|LinkSick)"}
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: the leader changed {{ $value | humanize }} times in 15 minutes."
           runbook_url: "docs/monitoring.md#coorddleaderchanges"
       - alert: CoorddSlowDisk
-        expr: instance:coordd_fsync_seconds:p99_5m > 0.5 or instance:coordd_commit_seconds:p99_5m > 1
+        expr: |
+          (instance:coordd_fsync_seconds:p99_5m > 0.5 or instance:coordd_commit_seconds:p99_5m > 1)
+            unless on (job, instance) instance:coordd_out_of_service
+            unless on (job) ALERTS{alertstate="firing", alertname="CoorddMemberSick", kind=~"slow_disk|starved"}
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the disk needs {{ $value | humanizeDuration }} for a flush. Writes wait for it."
           runbook_url: "docs/monitoring.md#coorddslowdisk"
       - alert: CoorddSlowNetwork
-        expr: instance:coordd_peer_round_trip_seconds:p99_5m > 0.15
+        expr: |
+          instance:coordd_peer_round_trip_seconds:p99_5m > 0.15
+            unless on (job) ALERTS{alertstate="firing", alertname=~"Coordd(MemberSick|LinkSick)", kind=~"slow_network|slow_link|starved"}
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: a round trip to member {{ $labels.To }} takes {{ $value | humanizeDuration }}."
           runbook_url: "docs/monitoring.md#coorddslownetwork"
       - alert: CoorddProposalsFail
-        expr: increase(etcd_server_proposals_failed_total[15m]) > 5
-        for: 5m
+        expr: |
+          increase(etcd_server_proposals_failed_total[15m]) > 5
+            unless on (job) max_over_time(job:coordd_outage[15m])
+            unless on (job, instance) max_over_time(instance:coordd_out_of_service[15m])
+            unless on (job) ALERTS{alertstate="firing", alertname=~"Coordd(CallsFail|MemberSick|LinkSick)"}
+        for: 6m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: {{ $value | humanize }} writes had no result in 15 minutes."
           runbook_url: "docs/monitoring.md#coorddproposalsfail"
-      - alert: CoorddApplyLag
-        expr: instance:coordd_apply_lag:entries > 5000
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} has yet to apply {{ $value }} committed entries. Its clients read old data or wait."
-          runbook_url: "docs/monitoring.md#coorddapplylag"
       - alert: CoorddReplicaLags
-        expr: max by (job, instance) (coordd_replica_lags) == 1
+        expr: |
+          max by (job, instance) (coordd_replica_lags) == 1
+            unless on (job) job:coordd_outage
+            unless on (job, instance) instance:coordd_out_of_service
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: the replica {{ $labels.instance }} does not keep up with the leader."
           runbook_url: "docs/monitoring.md#coorddreplicalags"
+      - alert: CoorddApplyLag
+        expr: |
+          instance:coordd_apply_lag:entries > 5000
+            unless on (job, instance) instance:coordd_out_of_service
+            unless on (job, instance) ALERTS{alertstate="firing", alertname="CoorddReplicaLags"}
+            unless on (job) ALERTS{alertstate="firing", alertname=~"Coordd(DataDiffer|MemberSick)"}
+        for: 6m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has yet to apply {{ $value }} committed entries. Its clients read old data or wait."
+          runbook_url: "docs/monitoring.md#coorddapplylag"
       - alert: CoorddSpaceLow
-        expr: instance:coordd_space_used:ratio > 0.8
+        expr: |
+          instance:coordd_space_used:ratio > 0.8
+            unless on (job) ALERTS{alertstate="firing", alertname="CoorddSpaceFull"}
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -195,14 +247,22 @@ groups:
           summary: "{{ $labels.job }}: the prefix {{ $labels.prefix }} has used {{ $value | humanizePercentage }} of its quota."
           runbook_url: "docs/monitoring.md#coorddprefixquotalow"
       - alert: CoorddBackupFails
-        expr: increase(coordd_backup_failures_total[1h]) > 0
+        expr: |
+          increase(coordd_backup_failures_total[1h]) > 0
+            unless on (job) job:coordd_outage
+            unless on (job, instance) instance:coordd_out_of_service
+            unless on (job, instance) ALERTS{alertstate="firing", alertname="CoorddBackupMissing"}
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} could not save a backup for an hour."
           runbook_url: "docs/monitoring.md#coorddbackupfails"
       - alert: CoorddBackupMissing
-        expr: time() - coordd_backup_last_success_timestamp_seconds > 2 * (coordd_backup_interval_seconds > 0) + 600
+        expr: |
+          time() - coordd_backup_last_success_timestamp_seconds > 2 * (coordd_backup_interval_seconds > 0) + 600
+            unless on (job) job:coordd_outage
+            unless on (job, instance) instance:coordd_out_of_service
+            unless on (job, instance) ALERTS{alertstate="firing", alertname="CoorddBackupFails"}
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -214,24 +274,36 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a setting for backups that misses its purpose."
           runbook_url: "docs/monitoring.md#coorddbackupsettingwrong"
+      # Of the three alerts for the archive, the first one that fires holds back the others.
       - alert: CoorddArchiveNotRestorable
-        expr: max by (job) (coordd_archive_problem) > 0
+        expr: |
+          max by (job) (coordd_archive_problem unless on (job, instance) instance:coordd_out_of_service) > 0
+            unless on (job) job:coordd_outage
+            unless on (job) ALERTS{alertstate="firing", alertname=~"Coordd(Split|BackupSettingWrong|ArchiveBehind|ArchiveFails)"}
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: a restore from the archive may not return the recent state of the cluster."
           runbook_url: "docs/monitoring.md#coorddarchivenotrestorable"
       - alert: CoorddArchiveBehind
-        expr: coordd_archive_behind_seconds > 300
+        expr: |
+          coordd_archive_behind_seconds > 300
+            unless on (job) job:coordd_outage
+            unless on (job) ALERTS{alertstate="firing", alertname=~"Coordd(Split|BackupSettingWrong|ArchiveNotRestorable|ArchiveFails)"}
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the archive lacks the writes of {{ $value | humanizeDuration }}."
           runbook_url: "docs/monitoring.md#coorddarchivebehind"
       - alert: CoorddArchiveFails
         expr: |
-          increase(coordd_archive_failures_total[10m]) > 0
-          or coordd_archive_fork > 0
-          or time() - (coordd_archive_last_gap_timestamp_seconds > 0) < 3600
+          (
+            increase(coordd_archive_failures_total[10m]) > 0
+            or coordd_archive_fork > 0
+            or time() - (coordd_archive_last_gap_timestamp_seconds > 0) < 3600
+          )
+            unless on (job) job:coordd_outage
+            unless on (job, instance) instance:coordd_out_of_service
+            unless on (job) ALERTS{alertstate="firing", alertname=~"Coordd(Split|BackupSettingWrong|ArchiveNotRestorable|ArchiveBehind)"}
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -283,12 +355,14 @@ groups:
           runbook_url: "docs/monitoring.md#coorddservicesunchecked"
 
       # Whatever coordd doctor finds, unless an alert above fires for the same fault. A pending alert may never fire, so it
-      # counts only in the first 15 minutes of a finding. Those for backups are pending for longer.
+      # counts only in the first 15 minutes of a finding. Those for backups are pending for longer. A member that stands
+      # aside may describe another cluster.
       - record: job:coordd_findings
-        expr: max by (job, check, severity) (coordd_findings) > 0
+        expr: max by (job, check, severity) (coordd_findings unless on (job, instance) coordd_stands_aside == 1) > 0
       - record: job:coordd_uncovered_findings
         expr: |
           job:coordd_findings
+          unless on (job) job:coordd_outage
           unless on (job, check) (coordd_findings_covered_by and on (job, alertname) (ALERTS{alertstate="firing"} or ALERTS{alertname=~"CoorddBackup.*"}))
           unless on (job, check) (coordd_findings_covered_by and on (job, alertname) ALERTS unless on (job, check) job:coordd_findings offset 15m)
       - alert: CoorddBroken

@@ -197,6 +197,8 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="kube-etcd", instance="a"}', values: '1 0x20'}
+      - {series: 'up{job="kube-etcd", instance="b"}', values: '1x21'}
+      - {series: 'up{job="kube-etcd", instance="c"}', values: '1x21'}
       - {series: 'coordd_format_level{job="kube-etcd", instance="a"}', values: '4 stale'}
       - {series: 'up{job="real-etcd", instance="b"}', values: '0x21'}
     alert_rule_test:
@@ -576,6 +578,8 @@ tests:
       - {series: 'coordd_findings{job="coordd", instance="a", check="split", severity="broken"}', values: '0x20'}
       - {series: 'coordd_findings{job="coordd", instance="a", check="no-backup", severity="advice"}', values: '1x20'}
       # CoorddMemberDown covers this one, which outlasts it by two minutes.
+      - {series: 'up{job="coordd", instance="a"}', values: '1x20'}
+      - {series: 'up{job="coordd", instance="b"}', values: '1x20'}
       - {series: 'up{job="coordd", instance="c"}', values: '0x8 1x11'}
       - {series: 'coordd_findings{job="coordd", instance="a", check="member-down", severity="broken"}', values: '1x10 0x9'}
       - {series: 'coordd_findings_covered_by{job="coordd", instance="a", check="member-down", alertname="CoorddMemberDown"}', values: '1x10 stale'}

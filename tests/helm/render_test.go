@@ -286,9 +286,9 @@ tests:
       - {series: 'up{job="JOB",instance="store-2"}', values: 1x9 stale}
     promql_expr_test:
       - {eval_time: 9m, expr: 'count(ALERTS)', exp_samples: []}
-      - {eval_time: 19m, expr: &firing 'count by (alertname) (ALERTS{job="JOB",alertstate="firing"})', exp_samples: [&down {labels: '{alertname="CoorddMemberDown"}', value: 1}]}
-      - {eval_time: 29m, expr: *firing, exp_samples: [*down, &lost {labels: '{alertname="CoorddQuorumLost"}', value: 1}]}
-      - {eval_time: 39m, expr: *firing, exp_samples: [*down, *lost]}
+      - {eval_time: 19m, expr: &firing 'count by (alertname) (ALERTS{job="JOB",alertstate="firing"})', exp_samples: [{labels: '{alertname="CoorddMemberDown"}', value: 1}]}
+      - {eval_time: 29m, expr: *firing, exp_samples: [&lost {labels: '{alertname="CoorddQuorumLost"}', value: 1}]}
+      - {eval_time: 39m, expr: *firing, exp_samples: [*lost]}
 `
 
 func TestAlerts(t *testing.T) {

@@ -143,6 +143,8 @@ func work(t *testing.T, cl *cluster.Cluster) {
 // only explains the metrics that this cluster does not have.
 var only = map[string]string{
 	"job:coordd_uncovered_findings":                   "clusters with findings",
+	"job:coordd_outage":                               "clusters without a leader",
+	"instance:coordd_out_of_service":                  "members that serve nobody",
 	"coordd_findings_covered_by":                      "clusters with faults",
 	"coordd_credentials_expiry_timestamp_seconds":     "members whose clients have credentials that expire soon",
 	"coordd_tls_certificate_expiry_timestamp_seconds": "members with TLS; see TestExpiry in package embed",

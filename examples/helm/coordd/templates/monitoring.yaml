@@ -35,7 +35,9 @@ spec:
             summary: "{{ $job }}: no majority of the members is up, so nobody can write."
             runbook_url: "docs/monitoring.md#coorddquorumlost"
         - alert: CoorddMemberDown
-          expr: (count(up{job="{{ $job }}"}) or vector(0)) < {{ int .Values.replicas }}
+          expr: |
+            (count(up{job="{{ $job }}"}) or vector(0)) < {{ int .Values.replicas }}
+              unless on () ALERTS{job="{{ $job }}", alertstate="firing", alertname="CoorddQuorumLost"}
           for: 3m
           labels: {severity: warning, job: {{ quote $job }}, source: pods}
           annotations:
