@@ -25,7 +25,7 @@ func TestDoctorLateDisk(t *testing.T) {
 		must.OK(l.t, os.Rename(l.path("first"), l.path("m1")))
 		l.found("m1")
 
-		aside := l.findings("", "stands-aside", "archive-on-data-disk", "archive-may-begin-empty")[0]
+		aside := l.findings("", "stands-aside")[0]
 		if last := aside.Next[len(aside.Next)-1]; !strings.HasPrefix(last.Text, "Only if") || !strings.Contains(last.Command, "overrule") {
 			l.t.Errorf("the last step is %q", last)
 		}

@@ -20,7 +20,7 @@ func (e *exam) asideSteps(m *member) []Step {
 	}
 	if noted {
 		return append(e.laterDataSteps(m), Step{"Only if the later cluster was a drill, and you want none of its writes: stop it, and run this on the machine of " +
-			m.name + ". The rest of this cluster follows:", overrule})
+			m.name + ". The rest of this cluster follows, and the archive records the choice:", overrule})
 	}
 	compare := "Either cluster can be the right one. Compare their members and their keys. docs/recovery.md#split-brain shows how to read those of a member that stands aside."
 	if restored {

@@ -191,7 +191,7 @@ func (u *catchUp) fails() *obstacle {
 	case u.Failures == 0 || u.Phase != coorddpb.CatchUp_WAITING && millis(u.PhaseMs) >= patience:
 	case u.NoRoom:
 		return &obstacle{"snapshot-no-room",
-			fmt.Sprintf("%s has no room for a snapshot: %s", name, sentence(u.Error)),
+			fmt.Sprintf("%s has no room for a snapshot: %s", name, sentence(u.Error)) + u.m.oldFiles(),
 			fmt.Sprintf("Enlarge the disk of %s, or free space outside its data directory. %s tries again by itself.",
 				name, leader)}
 	case u.Failures > 1:

@@ -122,7 +122,7 @@ var Checks = []Check{
 	{Name: "member-repairs", Severities: of(Urgent), Degrades: Urgent, Section: "recovery.md#corrupt-data", Alerts: "DataDiffer",
 		Meaning: "A member replaces its wrong data."},
 	{Name: "member-returned", Severities: of(Advice), Section: "recovery.md#a-member-does-not-start",
-		Meaning: "A member has returned with a new id after damage, and still has its old files."},
+		Meaning: "A member has returned with a new id after damage, and still has its old files. `coordd remove-damaged` removes them when it has caught up."},
 
 	// Backups.
 	{Name: "backup-fails", Severities: of(Urgent), Degrades: Urgent, Section: "backup.md#scheduled-backups", Alerts: "BackupFails BackupMissing StandsAside MemberWithoutLeader DiskHangs",

@@ -12,7 +12,7 @@
 //   - A member without a report never counts as working. So the number of tolerated failures, and
 //     the members that may be restarted, err on the safe side.
 //   - Advice is safe to follow also if the answering member is the one that is cut off. No step
-//     deletes data of a member.
+//     deletes data of a member, except for damaged files that it has replaced.
 //   - A cluster that serves is degraded if, and only if, a finding degrades it. A broken one always does.
 //   - A healthy cluster has no alarm, no [Fault], and no member with trouble. Each Fault is also a finding with the
 //     same sentences. A [Move] alone is only advice.

@@ -32,25 +32,6 @@ func (e *exam) disks() {
 	}
 }
 
-// returns reports members that still have the old files from a return after damage.
-func (e *exam) returns() {
-	for _, m := range e.members {
-		patterns := m.Report.GetDamagedFiles()
-		if len(patterns) == 0 {
-			continue
-		}
-		find := []string{"find"}
-		for _, pattern := range patterns {
-			find = append(find, path.Dir(pattern))
-		}
-		e.add("member-returned", Advice, fmt.Sprintf("The files of %s were damaged, and it has returned with a new id.", m.name),
-			"It has kept the old files. While they exist, another damage stops the member.",
-			Step{"Check the disk on the machine of " + m.name + ":", "dmesg -T | tail -n 50"},
-			Step{"If the disk is sound and the cluster is healthy, move the old files away. This lists them:",
-				keytext.Command(append(find, "-maxdepth", "1", "-name", path.Base(patterns[0]))...)})
-	}
-}
-
 // walDir returns the directory of the WAL of m. It begins with a placeholder if it is unknown.
 func (m *member) walDir() string {
 	return cmp.Or(m.Report.GetSetup().GetWalDir(), path.Join(m.dataDir(), "member", "wal"))
@@ -85,8 +66,8 @@ func (m *member) crowdedOut() bool {
 func (e *exam) space() {
 	full := e.those(func(m *member) bool { return m.Report.GetFullDisk() != "" })
 	for _, m := range full {
-		e.add("disk-full", Broken, fmt.Sprintf("On %s, %s", m.name, sentence(m.Report.FullDisk)), "The cluster refuses writes that need space. Deletions work while they fit.",
-			e.compact(Step{"Make room on that disk, without touching the data directory:", keytext.Command("df", "-h", m.dataDir())})...)
+		e.add("disk-full", Broken, fmt.Sprintf("On %s, %s", m.name, sentence(m.Report.FullDisk))+m.oldFiles(), "The cluster refuses writes that need space. Deletions work while they fit.",
+			m.withOldFiles(e.compact(Step{"Make room on that disk, without touching the data directory:", keytext.Command("df", "-h", m.dataDir())})...)...)
 	}
 	near := e.those(func(m *member) bool {
 		return m.quota() > 0 && float64(m.now().GetUsedBytes()) >= nearQuota*float64(m.quota())
@@ -123,14 +104,15 @@ func (e *exam) space() {
 		room := Step{"Make room on that disk, or enlarge it:", keytext.Command("df", "-h", m.dataDir())}
 		switch growth := s.QuotaBytes - s.FileBytes; {
 		case m.crowdedOut():
-			e.add("disk-full", Broken, fmt.Sprintf("The disk of %s is full: %s are free.", m.name, size(s.FreeBytes)),
-				"The next writes may stop the member, so a quorum cannot rely on it.", room)
+			e.add("disk-full", Broken, fmt.Sprintf("The disk of %s is full: %s are free.", m.name, size(s.FreeBytes))+m.oldFiles(),
+				"The next writes may stop the member, so a quorum cannot rely on it.", m.withOldFiles(room)...)
 		case s.FreeBytes < min(pace.AmpleSpace, s.DiskBytes/10):
-			e.add("disk-low", Urgent, fmt.Sprintf("The disk of %s has only %s free.", m.name, size(s.FreeBytes)), "When it is full, the member cannot store writes.", room)
+			e.add("disk-low", Urgent, fmt.Sprintf("The disk of %s has only %s free.", m.name, size(s.FreeBytes))+m.oldFiles(),
+				"When it is full, the member cannot store writes.", m.withOldFiles(room)...)
 		case s.FreeBytes < growth:
-			e.add("disk-below-quota", Advice, fmt.Sprintf("The disk of %s has %s free, but the quota lets its data file grow by %s.", m.name, size(s.FreeBytes), size(growth)),
+			e.add("disk-below-quota", Advice, fmt.Sprintf("The disk of %s has %s free, but the quota lets its data file grow by %s.", m.name, size(s.FreeBytes), size(growth))+m.oldFiles(),
 				"The disk will be full before the quota is reached, and alerts about the quota come too late. The smallest quota of a voter counts for all.",
-				room, e.restart([]*member{m}, fmt.Sprintf("with --quota-backend-bytes %d if that is impossible", s.FileBytes+s.FreeBytes/2)))
+				m.withOldFiles(room, e.restart([]*member{m}, fmt.Sprintf("with --quota-backend-bytes %d if that is impossible", s.FileBytes+s.FreeBytes/2)))...)
 		}
 	}
 }
