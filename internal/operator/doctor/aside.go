@@ -63,7 +63,7 @@ func (e *exam) split(m *member) {
 	if errtext.NamesNotedSuccessor(m.Report.Split) {
 		next := append([]Step{{"Save a snapshot of this cluster, which may have writes that the later one lacks:", save}}, e.laterDataSteps(m)...)
 		e.add("split", Broken, fmt.Sprintf("%s serves, although a restored cluster has taken its place: %s", m.name, sentence(m.Report.Split)),
-			"That cluster does not answer, and may have stopped. If clients have used it, this one lacks their writes, and its fencing tokens are too low.",
+			"The archive shows that cluster, which may have stopped since. If clients have used it, this one lacks their writes, and its fencing tokens are too low.",
 			append(next, e.chooseOwnLine(m, "Only if the later cluster was a drill, stop it, and record that restores take this cluster. That ends the alarm"))...)
 		return
 	}

@@ -24,7 +24,7 @@ var Checks = []Check{
 	{Name: "stands-aside", Severities: of(Broken), Section: "recovery.md#a-member-stands-aside", Alerts: "StandsAside NoLeader",
 		Meaning: "A member knows of another cluster in the place of its own, and serves nobody."},
 	{Name: "split", Severities: of(Broken), Section: "recovery.md#the-alarm-split", Alerts: "Split",
-		Meaning: "Two clusters serve in the place of one."},
+		Meaning: "Two clusters serve in the place of one, or the archive shows that a restored cluster has served at the addresses of this one."},
 	{Name: "place-contested", Severities: of(Urgent), Section: "recovery.md#split-brain", Alerts: "StandsAside Split",
 		Meaning: "Another cluster claims the place of this one, and they do not both serve."},
 	{Name: "member-copied", Severities: of(Broken, Urgent, Advice), Section: "recovery.md#a-cloned-machine", Alerts: "StandsAside",
