@@ -110,7 +110,7 @@ var Checks = []Check{
 	{Name: "quotas-exceed-store", Severities: of(Advice), Section: "tenants.md#what-counts",
 		Meaning: "The quotas of prefixes permit more than half of `--quota-backend-bytes`."},
 	{Name: "history-grows", Severities: of(Urgent, Advice), Section: "concepts.md#compaction", Alerts: "SpaceLow SpaceFull",
-		Meaning: "Nobody compacts, and at the rate of the last hour the quota is reached within 90 days. It is urgent within a day, after ten minutes of growth or above half of the quota."},
+		Meaning: "Nobody compacts, and at the rate of the last hour the quota is reached within 90 days. It is urgent within a day, once half of the quota is used."},
 	{Name: "compaction-waits", Severities: of(Advice), Section: "sizing.md#when-a-compaction-waits",
 		Meaning: "A compaction has waited for a minute for one reason, which the member names."},
 	{Name: "data-damaged", Severities: of(Broken), Section: "recovery.md#no-member-has-a-sound-copy", Alerts: "DataDiffer",

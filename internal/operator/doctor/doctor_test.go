@@ -151,8 +151,9 @@ func TestFindings(t *testing.T) {
 		}},
 		{"", func(d described) { d.Members[0].Report.Samples[2].CommitIndex = 90_000 }}, // a burst
 		{"urgent member-not-ready", func(d described) { d.Members[1].Report.Absent = "it waits" }},
-		{"urgent history-grows: Nobody compacts the history, and the data have grown by 200 MiB in 60 minutes. At this rate they reach the quota in 9 hours.",
+		{"advice history-grows: Nobody compacts the history, and the data have grown by 200 MiB in 60 minutes. At this rate they reach the quota in 9 hours.",
 			func(d described) { grow(d, 10) }},
+		{"urgent history-grows", func(d described) { grow(d, 10); d.Members[0].Report.Space.QuotaBytes = 300 << 20 }},
 		{"", func(d described) { grow(d, 20) }},
 		{"urgent backup-fails: The newest backup of m2 is 3 hours old.", func(d described) { d.Members[1].Report.Backups.SavedUnixMs -= 3 * 3_600_000 }},
 		{"advice mixed-releases: The members differ. m1 and m3: release 1.0.0, format level up to 0; m2: an older release", func(d described) {

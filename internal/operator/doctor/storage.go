@@ -135,7 +135,7 @@ func (e *exam) history() {
 		return
 	}
 	severity := Advice
-	if left < day.Seconds() && (observed >= 10*time.Minute || room < now.UsedBytes) { // otherwise it may be a short burst
+	if left < day.Seconds() && room < now.UsedBytes { // with more room, it is only a forecast, and may be an import that ends
 		severity = Urgent
 	}
 	how := "with --auto-compaction-retention 1h, or a longer time that your watchers and reverts need"
