@@ -38,11 +38,11 @@ func (f facts) listedBy(a answer) bool {
 }
 
 // displacedBy reports whether a related cluster answers at the present address of one of our members. A card shows only
-// the last predecessor, so a restored cluster that has both the address and the name of a voter counts as related.
+// the last predecessor, so a restored cluster that has both the address and the name of that member counts as related.
 func (f facts) displacedBy(a answer) bool {
 	c := a.Card
 	return slices.ContainsFunc(f.self.Members, func(m *rpcpb.Member) bool {
-		namesake := !m.GetIsLearner() && m.GetName() != "" && m.GetName() == find(c.Members, c.MemberId).GetName()
+		namesake := m.GetName() != "" && m.GetName() == find(c.Members, c.MemberId).GetName()
 		return occupies(m, a) && (related(f.self, c) || namesake && isSuccessor(c))
 	})
 }
@@ -55,7 +55,7 @@ func (f facts) sharesPast(a answer) bool {
 	switch c := a.Card; {
 	case succeeds(f.self, c):
 		place = c.Members
-	case samePredecessor(f.self, c):
+	case a.Sibling, samePredecessor(f.self, c):
 		place = c.Predecessor.GetMembers()
 	default:
 		return false

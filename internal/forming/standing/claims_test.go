@@ -61,16 +61,22 @@ func TestOnlyProofMakesARival(t *testing.T) {
 		"restored beside an earlier drill":        {restoredAt(first, 2, 1, 2, 4), restoredAt(moved(first, 1, 2, 4), 3, 3), false},
 		"equal cluster id at former addresses":    {moved(second, 4, 5, 6), withID(clusterAt(9, 1, 2, 3), 2), false},
 		"namesake at a lost member's address":     {first, clusterAt(9, 3, 4, 5), false},
-		"namesake of a lost replica":              {withReplica, restoredAt(clusterAt(8, 7), 9, 4), false},
 		"restored on one machine of three":        {restoredAt(first, 2, 3), first, true},
 		"restored separately on two machines":     {restoredAt(first, 2, 1), restoredAt(first, 3, 2), true},
 		"the predecessor returns after a move":    {moved(second, 4, 5, 6), first, true},
 		"old disks meet their second successor":   {moved(first, 2, 1, 3), restoredAt(second, 3, 1), true},
+		"the same at the address of a replica":    {withReplica, restoredAt(restoredAt(withReplica, 2, 4), 3, 4), true},
 		"unrelated cluster lists our own address": {first, clusterAt(9, 2, 1, 4), true},
 	} {
 		a := answer{URL: x.other.PeerUrls[0], Known: true, Confirmed: true, Card: x.other}
 		if d := decide(facts{self: x.self, answers: []answer{a}}); (d.split != "") != x.rival {
 			t.Errorf("%s, while serving: %+v, want a rival: %t", name, d, x.rival)
+		}
+		if x.self.Predecessor != nil && x.other.Predecessor != nil {
+			shared := facts{self: x.self, answers: []answer{a}}.withSuccessors([]Successor{{Origin: x.other.Origin}})
+			if d := decide(shared); (d.split != "") != x.rival {
+				t.Errorf("%s, with a shared archive: %+v, want a rival: %t", name, d, x.rival)
+			}
 		}
 		starting := proto.CloneOf(x.self)
 		starting.Served, starting.Leader = false, 0

@@ -14,7 +14,10 @@
 //   - Related: two clusters with the same cluster id, a descent, or a common predecessor.
 //   - Rival: another side that claims our place. It is a fork, lists our present address, is a related cluster at the
 //     present address of one of our members, or is a successor to which our --join leads. Our predecessor, and another
-//     successor in its place, are also rivals at the predecessor's addresses. Other clusters affect nobody.
+//     successor in its place, are also rivals at the predecessor's addresses. Other clusters affect nobody. Two
+//     details depend on what a card cannot show. A restored cluster with both the address and the name of one of our
+//     members counts as related, since it may be a successor's successor. An unrelated caller from an unknown address
+//     is a rival only of a lone member, or of new members that may have lost their disks.
 //   - Successor: a cluster that recover, restore or --force-new-cluster has made of the data of its predecessor.
 //     If they share an archive, the later clusters that it shows count, too.
 //   - Noted: a successor that has recorded one of our addresses in our archive. It is a rival without answering.

@@ -22,6 +22,7 @@ type answer struct {
 	Confirmed bool   `json:"confirmed,omitempty"` // a leader has confirmed Card with its quorum
 	Card      *card  `json:"card"`                // nil without an answer
 	Watched   bool   `json:"-"`                   // the address is only that of a twin, so the answer counts for no decision
+	Sibling   bool   `json:"-"`                   // its cluster has our predecessor, which completed has replaced in Card
 	Err       error  `json:"-"`                   // why there is no Card
 }
 

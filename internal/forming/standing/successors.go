@@ -61,8 +61,8 @@ func (f facts) withSuccessors(successors []Successor) facts {
 // successor. A card names only the last predecessor.
 func (f facts) completed(a answer) answer {
 	if _, noted := f.noted(a.Card.GetOrigin()); noted && a.Known && !succeeds(a.Card, f.self) {
-		a.Card = proto.CloneOf(a.Card)
-		a.Card.Predecessor = &peerpb.Predecessor{Origin: f.self.Origin}
+		a.Sibling, a.Card = samePredecessor(f.self, a.Card), proto.CloneOf(a.Card)
+		a.Card.Predecessor = &peerpb.Predecessor{Origin: f.self.Origin, Members: a.Card.Predecessor.GetMembers()}
 	}
 	return a
 }
