@@ -37,7 +37,9 @@ func (c *Catalog) Overrule(ctx context.Context, origin, successor uint64, decide
 		}
 	}
 	for _, p := range c.lines() {
-		if other := c.cluster(p.End().Origin); other == later || slices.Index(c.Clusters, other) > slices.Index(c.Clusters, own) {
+		// A cluster that began before this one has later writes if an operator has chosen it since.
+		other := c.cluster(p.End().Origin)
+		if other == later || slices.Index(c.Clusters, other) > slices.Index(c.Clusters, own) || chosenOver(c.notes, p.End().Origin, origin) {
 			omitted = append(omitted, p)
 		}
 	}

@@ -63,6 +63,29 @@ func TestOverruleDropsOnlyWhatTheOperatorHasMeant(t *testing.T) {
 	}
 }
 
+func TestOverruleListsAnOlderClusterThatWasChosen(t *testing.T) {
+	s, _, _ := surveyed(t)
+	first := s.begin(1, 0, 0)
+	drill := s.copyOf(2, first.origin, "a")
+	first.prefer()
+	first.add(true)
+	restored := s.copyOf(3, first.origin, "a")
+	omitted := must.Get(drill.overrule(restored, Moment{}))(t)
+	if len(omitted) != 2 || omitted[0].End() != first.position() || omitted[1].End() != restored.position() {
+		t.Errorf("omitted %+v", omitted)
+	}
+}
+
+func TestOverruleAfterTheClockHasGoneBack(t *testing.T) {
+	s, _, _ := surveyed(t)
+	old := s.begin(1, 0, 0).add(true)
+	successor := s.copyOf(2, old.origin, "a")
+	decided := Moment{successor.time(successor.end), -time.Hour}
+	if _, err := old.overrule(successor.add(true), decided); !errors.As(err, new(Declined)) {
+		t.Errorf("got %v, although the successor has changed since the command", err)
+	}
+}
+
 func TestOverruleWaitsForABase(t *testing.T) {
 	s, _, _ := surveyed(t)
 	old, successor := s.refresh(1, production, "a", Moment{}), s.copyOf(2, 1, "a")

@@ -9,12 +9,14 @@ import (
 // earlierCopies returns the lines that a refresh replaces. A refresh is a restore from a cluster that has no backups in
 // this archive, as when staging gets the data of production.
 //
-// An earlier copy was restored from the same cluster, or has served at one of the addresses of the new one. Any other
-// line may belong to a cluster whose URL the new one has by mistake.
+// An earlier copy was restored from the same cluster. Or it also has its data from outside this archive, and has served
+// at one of the addresses of the new one. Any other line may belong to a cluster whose URL the new one has by mistake,
+// or whose operator has restored the wrong snapshot.
 func (c *Catalog) earlierCopies(b Beginning) []*Period {
 	return slices.DeleteFunc(c.ends(), func(p *Period) bool {
 		origin := p.End().Origin
-		inPlace := slices.ContainsFunc(c.notes, func(n note) bool { return n.origin == origin && n.servesAtAny(b.Addresses) })
+		inPlace := c.source(origin) != 0 &&
+			slices.ContainsFunc(c.notes, func(n note) bool { return n.origin == origin && n.servesAtAny(b.Addresses) })
 		return !inPlace && c.source(origin) != b.Parent || b.Began.precedes(p)
 	})
 }
@@ -39,9 +41,10 @@ type Moment struct {
 	Ago  time.Duration // by the same clock as Time
 }
 
-// late reports whether so much time has passed that the archive may have changed since the moment.
-func (m Moment) late() bool { return m.Ago > clockSlack }
+// late reports whether so much time has passed that the archive may have changed since the moment. If the clock
+// has gone back, nobody knows how much time has passed.
+func (m Moment) late() bool { return m.Ago > clockSlack || m.Ago < 0 }
 
 // precedes reports whether a line has changed after the moment. It compares the clocks of different machines only if the
-// moment is recorded late. So a wrong clock can at most leave a rival.
+// moment is recorded late, so a prompt record does not depend on them.
 func (m Moment) precedes(p *Period) bool { return m.late() && p.LastChange().After(m.Time) }

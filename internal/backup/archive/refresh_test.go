@@ -84,6 +84,12 @@ func TestRefreshLeavesOtherClustersAlone(t *testing.T) {
 	wantNewest(t, s.copyOf(1, production, "a"), s.begin(2, 0, 0))
 }
 
+func TestWrongSnapshotDoesNotReplaceProduction(t *testing.T) {
+	s, _, _ := surveyed(t)
+	recovered := s.begin(1, 0, 0).copyOf(2, 1, "a")
+	wantNewest(t, recovered, s.copyOf(3, stranger, "a"))
+}
+
 // The earlier copy has ended when the refresh reaches the archive, but both may have served until then.
 func TestRefreshThatReachesTheArchiveLate(t *testing.T) {
 	for _, x := range []struct {
