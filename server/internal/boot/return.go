@@ -216,7 +216,8 @@ func (c comeback) hasNewWAL(d datadir.Dir) (bool, error) {
 	log, err := wal.Read(d.FS, d.WALDir())
 	switch {
 	case err != nil:
-		return true, nil // reopen reports it
+		return false, fmt.Errorf("this member is returning after damage, but cannot read the WAL in %s: %w; check --wal-dir and its disk, or replace the member",
+			d.WALDir(), err)
 	case log.Meta == wal.Metadata{MemberID: uint64(c.Old), ClusterID: uint64(c.Cluster)}:
 		return false, oldfiles.Of(d.FS, d).WAL.Keep()
 	case log.Meta.MemberID != uint64(c.New):
