@@ -2165,7 +2165,10 @@ type Archive struct {
 	Restores bool `protobuf:"varint,16,opt,name=restores,proto3" json:"restores,omitempty"`
 	// retention_ms is its --backup-retention, or -1 if it keeps everything. It is 0 for a release that
 	// does not report it.
-	RetentionMs   int64 `protobuf:"varint,30,opt,name=retention_ms,json=retentionMs,proto3" json:"retention_ms,omitempty"`
+	RetentionMs int64 `protobuf:"varint,30,opt,name=retention_ms,json=retentionMs,proto3" json:"retention_ms,omitempty"`
+	// url is the location with its parameters, for commands. It never has a secret. Releases before
+	// 0.7 do not report it.
+	Url           string `protobuf:"bytes,31,opt,name=url,proto3" json:"url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2317,6 +2320,13 @@ func (x *Archive) GetRetentionMs() int64 {
 		return x.RetentionMs
 	}
 	return 0
+}
+
+func (x *Archive) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
 }
 
 // ArchiveVerdict says whether a restore without options, from the place that a member sees, would
@@ -3438,7 +3448,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\fsent_unix_ms\x18\x05 \x01(\x03R\n" +
 	"sentUnixMs\x120\n" +
 	"\aarchive\x18\x06 \x01(\v2\x16.coordd.native.ArchiveR\aarchive\x12\x1a\n" +
-	"\bmistakes\x18\a \x03(\tR\bmistakes\"\xa2\x04\n" +
+	"\bmistakes\x18\a \x03(\tR\bmistakes\"\xb4\x04\n" +
 	"\aArchive\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12\x18\n" +
 	"\awriting\x18\x02 \x01(\bR\awriting\x12$\n" +
@@ -3462,7 +3472,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"onDataDisk\x12&\n" +
 	"\x0fmay_begin_empty\x18\x0f \x01(\bR\rmayBeginEmpty\x12\x1a\n" +
 	"\brestores\x18\x10 \x01(\bR\brestores\x12!\n" +
-	"\fretention_ms\x18\x1e \x01(\x03R\vretentionMs\"\xbe\x01\n" +
+	"\fretention_ms\x18\x1e \x01(\x03R\vretentionMs\x12\x10\n" +
+	"\x03url\x18\x1f \x01(\tR\x03url\"\xbe\x01\n" +
 	"\x0eArchiveVerdict\x12\x18\n" +
 	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\x18\n" +
 	"\achecked\x18\x02 \x01(\bR\achecked\x12\x15\n" +

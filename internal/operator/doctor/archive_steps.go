@@ -12,8 +12,12 @@ import (
 // This file has the steps whose commands name the archive.
 
 // archiveURL returns the URL of the archive of m, or a placeholder, and a sentence about what the operator must add.
-// The location of a bucket lacks the parameters of its URL. It never has a password, because members refuse such a URL.
+// Release 0.6 reports only the location, without the parameters of a bucket. No URL has a password, because members
+// refuse such a one.
 func (m *member) archiveURL() (url, hint string) {
+	if url = m.archive().GetUrl(); url != "" {
+		return url, ""
+	}
 	url = m.archive().GetLocation()
 	if strings.HasPrefix(url, "s3://") {
 		hint = "If --backup-url has parameters, such as ?endpoint=, add them to the URL"

@@ -57,6 +57,10 @@ func TestSteps(t *testing.T) {
 			a := archive(d, "s3://b/p")
 			a.Fork, a.Position = true, ""
 		}, []string{"?endpoint=", "backup list s3://b/p", "Take the last position", "backup choose s3://b/p --position POSITION"}, "--identity-file"},
+		"bucket with parameters": {3, "", "archive-fork", func(d *described, _ *report) {
+			a := archive(d, "s3://b/p")
+			a.Fork, a.Url = true, "s3://b/p?endpoint=https://minio:9000&region=r"
+		}, []string{"backup choose 's3://b/p?endpoint=https://minio:9000&region=r' --position " + position}, "add them"},
 		"recovery": {3, "", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) }, []string{"coordd recover --data-dir /data"}, "--secret-file"},
 		"recovery with the secret": {3, "--secret-file s", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) },
 			[]string{"coordd recover --data-dir /data --secret-file s"}, "SECRET_FILE"},

@@ -15,7 +15,7 @@ func (a *Archiver) Report() *coorddpb.Archive {
 	defer a.mu.Unlock()
 	v := a.verdict
 	r := &coorddpb.Archive{
-		Location: a.Archive.Location, Recipients: a.Archive.Recipients, IntervalMs: a.Policy.Interval.Milliseconds(),
+		Location: a.Archive.Location, Url: a.Archive.URL, Recipients: a.Archive.Recipients, IntervalMs: a.Policy.Interval.Milliseconds(),
 		Error:     message(cmp.Or(a.Withhold, a.failures[logging].err, a.failures[basing].err, a.failures[probing].err)),
 		TidyError: message(a.failures[tidying].err), GapUnixMs: unixMs(a.gap), OnDataDisk: v.onDataDisk,
 	}
