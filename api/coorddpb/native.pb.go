@@ -196,7 +196,9 @@ func (LeadershipChange) EnumDescriptor() ([]byte, []int) {
 }
 
 // HoldRequest acquires a lock and reports its state on a stream. With key instead of name, it
-// reports the state of a lock that was acquired before.
+// reports the state of a lock that was acquired before. If the caller ends the stream that has
+// acquired the lock, the lock is released. If the server ends it, the owner key stays until its
+// lease ends, and the caller can follow the key at another server.
 type HoldRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// name is the name of the lock to acquire.

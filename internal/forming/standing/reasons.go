@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/member"
 )
 
@@ -34,7 +35,7 @@ func (f facts) both(a answer, id sideID) string {
 	case id.Fork != 0:
 		relation = fmt.Sprintf("which has committed other entries since term %d, as happens when a member returns from an old copy of its disk", id.Fork)
 	case succeeds(a.Card, f.self):
-		relation = "which was recovered or restored to take its place"
+		relation = errtext.RunningSuccessor
 	case succeeds(f.self, a.Card):
 		relation = "from which the first was recovered or restored"
 	case a.Card.ClusterId == f.self.ClusterId:
@@ -46,7 +47,7 @@ func (f facts) both(a answer, id sideID) string {
 // succeeded describes our side and a successor in the archive.
 func (f facts) succeeded(a answer) string {
 	return fmt.Sprintf("this member has data of %s, but the archive %s shows that a later cluster (origin %016x) was restored or recovered, "+
-		"and has served at the same addresses", describe(f.self), a.URL, a.Card.Origin)
+		"and %s", describe(f.self), a.URL, a.Card.Origin, errtext.NotedSuccessor)
 }
 
 func (f facts) sharedWith(a answer) string {

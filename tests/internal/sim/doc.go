@@ -49,7 +49,8 @@
 //     release locks late or twice. They continue to write after they have lost the lock. Some
 //     freeze while their connection exists, or give up a call that succeeds. Some acquire locks
 //     with transactions, like package concurrency of the client. Observers follow the election. The
-//     lockBook records all requests and answers.
+//     lockBook records all requests and answers. Members close some connections. A client learns of the end of a
+//     stream only after a delay, and may then follow its key at another member (locks_ends.go).
 //
 // # What is checked
 //
@@ -82,8 +83,9 @@
 //   - Quotas. No put exceeds a limit. The usage that members report equals a recount of the ledger, also after a restore.
 //   - Locks and elections against the ledger (lockChecker). A client that was told that it holds a
 //     lock held it at the revision of the answer. An owner key exists only if a client asked for
-//     it. It is deleted only by its owner, or when its lease may have ended. A client that gives up
-//     leaves no owner key, and does not delete one that another call holds. Waiters are notified in
+//     it. It is deleted only by its owner, or when its lease may have ended, and never because a
+//     member has ended a stream or a connection. A client that gives up leaves no owner key,
+//     and does not delete one that another call holds. Waiters are notified in
 //     time (notifyWithin). Lists, leaders and proclaimed values are those of their revision.
 //     Observers receive each change of the leader once and in order.
 //   - The resource that an exclusive lock protects. It accepts no fencing token after a larger one,
