@@ -9,8 +9,8 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/disk/statefile"
-	"github.com/coordd/coordd/internal/forming/heritage"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/raftnode"
@@ -142,8 +142,8 @@ func (d Dir) createData(n New, o apply.Options) error {
 		return errors.Join(err, data.Close())
 	}
 	if n.Seed != "" { // the start of the member selects the clock again
-		seed := heritage.Seed{Name: n.Seed, Successor: n.Successor, Clock: string(n.Clock), KeepLevel: n.Lowering.KeepLevel}
-		if err := errors.Join(data.Close(), statefile.Write(d.fs(), filepath.Join(d.Member(), heritage.SeedFile), seed)); err != nil {
+		seed := restored.Seed{Name: n.Seed, Successor: n.Successor, Clock: string(n.Clock), KeepLevel: n.Lowering.KeepLevel}
+		if err := errors.Join(data.Close(), statefile.Write(d.fs(), filepath.Join(d.Member(), restored.SeedFile), seed)); err != nil {
 			return err
 		}
 		return d.Install(temp)
@@ -152,9 +152,9 @@ func (d Dir) createData(n New, o apply.Options) error {
 	for _, m := range n.Members {
 		urls = append(urls, m.PeerURLs...)
 	}
-	err = standing.Begin(d.fs(), d.Member(), data.Members.Origin(), data.Members.Members(), urls)
+	err = splitbrain.Begin(d.fs(), d.Member(), data.Members.Origin(), data.Members.Members(), urls)
 	if err == nil && n.Successor {
-		err = heritage.NoteReplicas(d.fs(), d.Member(), data.Members.Members(), urls)
+		err = restored.NoteReplicas(d.fs(), d.Member(), data.Members.Members(), urls)
 	}
 	if err := errors.Join(err, data.Found(n.Start.Index, n.Start.Term, n.Members, n.Successor), data.Close()); err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -18,7 +18,7 @@ func (s *source) contains(other *source) error {
 	if s == other {
 		return nil
 	}
-	term, err := standing.Diverged(vfs.OS(), s.files, other.files)
+	term, err := splitbrain.Diverged(vfs.OS(), s.files, other.files)
 	if err != nil {
 		return err
 	}

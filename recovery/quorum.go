@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -36,7 +36,7 @@ func (p places) majority(voters []*member.Member) bool {
 // of the voters before the change to elect a leader, and a majority of those after it to continue. Only the last
 // change in a log can be in that state, because a leader proposes one at a time.
 func checkQuorum(ctx context.Context, port *ask.Port, sources []*source, d *data) error {
-	sources = slices.DeleteFunc(slices.Clone(sources), func(s *source) bool { return standing.HeldBack(vfs.OS(), s.files) })
+	sources = slices.DeleteFunc(slices.Clone(sources), func(s *source) bool { return splitbrain.HeldBack(vfs.OS(), s.files) })
 	electors, voters := d.electors(sources), d.Voters
 	there := places{}
 	var absent []*member.Member

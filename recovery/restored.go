@@ -8,7 +8,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -53,7 +53,7 @@ func openRestored(d, to datadir.Dir) (_ *restored, err error) {
 
 // check returns an error if the old data may lack writes, or if the directories were mixed up.
 func (r *restored) check(first *source, d *data) error {
-	swapped, err := standing.Succeeds(vfs.OS(), first.files, r.origin)
+	swapped, err := splitbrain.Succeeds(vfs.OS(), first.files, r.origin)
 	switch {
 	case err != nil:
 		return err

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/server/internal/archiver"
 )
 
@@ -21,9 +21,9 @@ type archivedPlace struct{ n *Node }
 func (p archivedPlace) Origin() uint64 { return p.n.place.Origin.Get() }
 
 func (p archivedPlace) Noted(successors []archive.Successor) {
-	var all []standing.Successor
+	var all []splitbrain.Successor
 	for _, s := range successors {
-		all = append(all, standing.Successor(s))
+		all = append(all, splitbrain.Successor(s))
 	}
 	p.n.place.Keeper.Noted(all)
 }
@@ -35,9 +35,9 @@ func (p archivedPlace) AwaitChoice(ctx context.Context) (archiver.Choice, bool) 
 		return archiver.Choice{}, false
 	}
 	return archiver.Choice{Successor: c.Successor, Time: time.UnixMilli(c.UnixMs), Settle: func(omitted []*archive.Period, declined string) {
-		outcome := standing.Outcome{Declined: declined}
+		outcome := splitbrain.Outcome{Declined: declined}
 		for _, line := range omitted {
-			outcome.Omitted = append(outcome.Omitted, standing.Omitted{Position: line.End().String(), To: line.Until().UTC()})
+			outcome.Omitted = append(outcome.Omitted, splitbrain.Omitted{Position: line.End().String(), To: line.Until().UTC()})
 		}
 		keeper.Settle(c, outcome)
 	}}, true

@@ -22,7 +22,7 @@ import (
 	"github.com/coordd/coordd/pkg/verify"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/backup"
-	"github.com/coordd/coordd/server/internal/fitness"
+	"github.com/coordd/coordd/server/internal/grayfailure"
 	"github.com/coordd/coordd/server/internal/scrub"
 	"github.com/coordd/coordd/server/retention"
 )
@@ -179,9 +179,9 @@ type Config struct {
 	Registerer prometheus.Registerer // nil = metrics are kept but not registered
 
 	tuning  tuning
-	network peerNetwork      // set by Open
-	flushes *fitness.Flushes // of the WAL; set by withDefaults
-	pacer   *pace.Pacer      // of bulk work; set by withDefaults
+	network peerNetwork          // set by Open
+	flushes *grayfailure.Flushes // of the WAL; set by withDefaults
+	pacer   *pace.Pacer          // of bulk work; set by withDefaults
 }
 
 // tuning are settings of the parts that only tests change. Zero values stand for the defaults of the parts.
@@ -196,7 +196,7 @@ type tuning struct {
 
 // withDefaults returns the configuration with every zero value replaced.
 func (c Config) withDefaults() Config {
-	c.pacer, c.flushes = new(pace.Pacer), new(fitness.Flushes)
+	c.pacer, c.flushes = new(pace.Pacer), new(grayfailure.Flushes)
 	c.Version = cmp.Or(c.Version, APIVersion)
 	c.VersionInterval = cmp.Or(c.VersionInterval, 5*time.Second)
 	c.Tick = cmp.Or(c.Tick, 100*time.Millisecond)

@@ -6,14 +6,14 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 )
 
 // Contents computes checksums and opens snapshots of a member's data file. It belongs to a Node.
 // Any goroutine may call its methods.
 type Contents struct {
-	data    *replica.State
-	loop    *replica.Loop
+	data    *applyloop.State
+	loop    *applyloop.Loop
 	header  func(revision int64) *rpcpb.ResponseHeader
 	metrics *metrics
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 )
 
 // The copy of a defragmentation never replaces the data file that a snapshot has brought.
@@ -30,7 +30,7 @@ func TestSnapshotDuringDefragmentation(t *testing.T) {
 		defragmented, installed := make(chan error, 1), make(chan error, 1)
 		commit, ctx := make(chan struct{}), within(t, testWait)
 		go func() {
-			installed <- n.applier.Replace(ctx, func(_ uint64, store replica.Store) error {
+			installed <- n.applier.Replace(ctx, func(_ uint64, store applyloop.Store) error {
 				flushed := n.applier.Flush(ctx) // so the next commit is the last step of the copy
 				meta, data, err := copyOf(n)
 				begun.Store(&commit)

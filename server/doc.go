@@ -14,8 +14,8 @@
 //	rights               decides on this member what callers may do (rights.go)
 //	proposal.Proposer    replicates requests and returns their results
 //	readindex.Indexer    makes local reads linearizable
-//	replica.Loop         applies committed entries, and installs or replaces the data (replica.go)
-//	replica.State        lets the other parts read the data
+//	applyloop.Loop       applies committed entries, and installs or replaces the data (replica.go)
+//	applyloop.State      lets the other parts read the data
 //
 // These make the member a part of its cluster:
 //
@@ -28,7 +28,7 @@
 //	admission.Failover   times the election after the process of the leader has ended
 //	leadership.Tracker   records the current leader
 //	leadership.Handover  transfers the leadership to another voter
-//	fitness.Judge        lets the fittest voter lead, and finds sick voters and links (fitness.go)
+//	grayfailure.Judge    lets the fittest voter lead, and finds sick voters and links (fitness.go)
 //	snapshots            exchanges data files with other members, at the rate of a transfer.Pacer (snapshot.go)
 //
 // These look after the data:
@@ -71,7 +71,7 @@
 // answers only the questions of others in the same state.
 //
 // A member without data may be new, or it may have lost its files. In the second case it must not
-// vote again. So it asks the other members before its Raft runs, see package internal/forming/standing.
+// vote again. So it asks the other members before its Raft runs, see package internal/forming/splitbrain.
 //
 // The same package lets a member stand aside if another cluster has taken its place, or if it is a copy.
 //

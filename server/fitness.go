@@ -4,12 +4,12 @@ import (
 	"math"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/server/internal/fitness"
+	"github.com/coordd/coordd/server/internal/grayfailure"
 )
 
 // newJudge returns the part that lets the fittest voter lead. n.transport and n.failover must be set.
-func (n *Node) newJudge() *fitness.Judge {
-	j := fitness.New(fitness.Options{
+func (n *Node) newJudge() *grayfailure.Judge {
+	j := grayfailure.New(grayfailure.Options{
 		ID: n.id, Priority: int64(n.cfg.LeaderPriority), KeepSlowLeader: n.cfg.KeepSlowLeader, RefuseWhenSlow: n.cfg.RefuseWhenSlow,
 		Tick: n.cfg.Tick, ElectionTimeout: n.cfg.electionTimeout(), Logger: n.lg,
 		Peers: n.transport, Flushes: n.cfg.flushes, State: n.fitnessState, Heard: n.routes.Heard, Replace: n.failover.ReportSilent,
@@ -19,13 +19,13 @@ func (n *Node) newJudge() *fitness.Judge {
 	return j
 }
 
-func (n *Node) fitnessState() fitness.State {
+func (n *Node) fitnessState() grayfailure.State {
 	if !n.place.TakesPart() || n.place.Aside() != "" {
-		return fitness.State{}
+		return grayfailure.State{}
 	}
 	st := n.raft.Status()
 	hanging, _ := n.disks.Hanging()
-	return fitness.State{
+	return grayfailure.State{
 		Voters: n.data.Members().ConfState().GetVoters(), Leader: st.Leader, Commit: st.Commit,
 		Applied: n.data.AppliedIndex(), Fit: n.fitToLead(), Hangs: hanging != "",
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 )
 
 // defaultCatchUp is the default of Config.CatchUpEntries.
@@ -44,7 +44,7 @@ func (n *Node) makeRoom(dir string, size int64) {
 }
 
 // roomyStore returns a store that first makes room for the leader's data file.
-func (n *Node) roomyStore(store replica.Store) replica.Store {
+func (n *Node) roomyStore(store applyloop.Store) applyloop.Store {
 	return func(meta *raftpb.SnapshotMetadata, size int64, data io.Reader) error {
 		n.makeRoom(n.cfg.dir().Snap(), size)
 		return store(meta, size, data)
@@ -53,7 +53,7 @@ func (n *Node) roomyStore(store replica.Store) replica.Store {
 
 // roomyFile is a data file that makes room for its defragmentation.
 type roomyFile struct {
-	replica.File
+	applyloop.File
 	n *Node
 }
 

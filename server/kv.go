@@ -15,20 +15,20 @@ import (
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/pkg/trace"
-	"github.com/coordd/coordd/server/internal/ahead"
+	"github.com/coordd/coordd/server/internal/applyloop"
 	"github.com/coordd/coordd/server/internal/cost"
+	"github.com/coordd/coordd/server/internal/futurerev"
 	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/proposal"
 	"github.com/coordd/coordd/server/internal/quotacount"
 	"github.com/coordd/coordd/server/internal/readindex"
-	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/space"
 )
 
 // Keys reads and writes the keys of a cluster through one member. It belongs to a Node. The caller
 // must have checked the requests with package apply/check. Any goroutine may call its methods.
 type Keys struct {
-	data     *replica.State
+	data     *applyloop.State
 	rights   *rights
 	reads    *readindex.Indexer
 	proposer *proposal.Proposer
@@ -43,7 +43,7 @@ type Keys struct {
 	maxTxnKeys int64 // see Config.MaxTxnKeys
 
 	withdrawal *health.Withdrawal
-	ahead      *ahead.Detector // see Node.detectClientsAhead
+	ahead      *futurerev.Detector // see Node.detectClientsAhead
 }
 
 // Range reads keys. It calls visit for each row, a marshalled kvpb.KeyValue that is valid only

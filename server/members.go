@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/server/internal/proposal"
 	"github.com/coordd/coordd/server/membership"
@@ -31,7 +31,7 @@ const (
 // Members lists and changes the members of the cluster. Any goroutine may call its methods.
 type Members struct {
 	changes *membership.Changes
-	decider *standing.Keeper
+	decider *splitbrain.Keeper
 	leaving atomic.Bool // see ExpectRemoval
 }
 

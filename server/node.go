@@ -27,17 +27,17 @@ import (
 	"github.com/coordd/coordd/server/access"
 	"github.com/coordd/coordd/server/integrity"
 	"github.com/coordd/coordd/server/internal/admission"
-	"github.com/coordd/coordd/server/internal/ahead"
+	"github.com/coordd/coordd/server/internal/applyloop"
 	"github.com/coordd/coordd/server/internal/archiver"
 	"github.com/coordd/coordd/server/internal/boot"
+	"github.com/coordd/coordd/server/internal/compat"
 	"github.com/coordd/coordd/server/internal/cost"
-	"github.com/coordd/coordd/server/internal/fitness"
+	"github.com/coordd/coordd/server/internal/futurerev"
+	"github.com/coordd/coordd/server/internal/grayfailure"
 	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/leadership"
-	"github.com/coordd/coordd/server/internal/optional"
 	"github.com/coordd/coordd/server/internal/proposal"
 	"github.com/coordd/coordd/server/internal/readindex"
-	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/scrub"
 	"github.com/coordd/coordd/server/internal/space"
 	"github.com/coordd/coordd/server/internal/stall"
@@ -62,20 +62,20 @@ type Node struct {
 	clusterID uint64
 	started   time.Time
 	metrics   *metrics
-	data      *replica.State
+	data      *applyloop.State
 
 	store     *boot.Storage
 	place     *admission.Place
 	raft      *raftnode.Node
 	transport Transport
-	routes    optional.Links // of transport
+	routes    compat.Links // of transport
 	hub       *watch.Hub
 	leases    *lessor.Lessor
 	access    *access.Access
 	proposer  *proposal.Proposer
 	members   *membership.Membership
 	versions  *membership.Versions
-	applier   *replica.Loop
+	applier   *applyloop.Loop
 	jobs      *schedule.Queue // background jobs that wait for the disk
 	snapshots *snapshots
 	scrubber  *scrub.Scrubber
@@ -96,7 +96,7 @@ type Node struct {
 	leadership *leadership.Tracker
 	handover   *leadership.Handover
 	failover   *admission.Failover
-	fitness    *fitness.Judge
+	fitness    *grayfailure.Judge
 
 	group  *errgroup.Group
 	ending chan struct{} // closed when the node begins to stop
@@ -150,7 +150,7 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) (_
 		cfg: cfg, lg: cfg.Logger, id: store.Meta.MemberID, clusterID: store.Meta.ClusterID,
 		started: now, metrics: m, store: store,
 		ids:  idutil.New(uint16(store.Meta.MemberID), now),
-		data: replica.NewState(store.Machine, store.Meta.MemberID), waits: wait.New[apply.Result](),
+		data: applyloop.NewState(store.Machine, store.Meta.MemberID), waits: wait.New[apply.Result](),
 		leadership: leadership.NewTracker(), jobs: schedule.New(backgroundJobs),
 		ending: make(chan struct{}), done: make(chan struct{}),
 	}
@@ -182,10 +182,10 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) (_
 }
 
 var (
-	_ optional.Node      = (*Node)(nil)
-	_ optional.Owners    = (*Leases)(nil)
-	_ optional.Passwords = (*access.Access)(nil)
-	_ optional.Transport = (*peer.Transport)(nil)
+	_ compat.Node      = (*Node)(nil)
+	_ compat.Owners    = (*Leases)(nil)
+	_ compat.Passwords = (*access.Access)(nil)
+	_ compat.Transport = (*peer.Transport)(nil)
 )
 
 // assemble creates the parts that use each other.
@@ -199,7 +199,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	if n.transport, err = n.cfg.network.newTransport(n.peerConfig()); err != nil {
 		return err
 	}
-	n.routes = optional.OfTransport(n.transport)
+	n.routes = compat.OfTransport(n.transport)
 	if n.leases, err = newLessor(n); err != nil {
 		return fmt.Errorf("server: register metrics of leases: %w (each node in a program needs its own registerer)", err)
 	}
@@ -258,7 +258,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 func (n *Node) newKeys() *Keys {
 	return &Keys{
 		data: n.data, rights: n.rights, reads: n.reads, proposer: n.proposer, space: n.space, contents: n.Contents, metrics: n.metrics,
-		withdrawal: n.withdrawal, room: n.cfg.OutcomeBytes, ahead: &ahead.Detector{},
+		withdrawal: n.withdrawal, room: n.cfg.OutcomeBytes, ahead: &futurerev.Detector{},
 		turns: new(cost.Turns), maxTxnKeys: int64(n.cfg.MaxTxnKeys), counter: newQuotaCounter(n),
 		times: &leaseTimes{
 			minTTL:   func() int64 { return n.leases.MinTTL() },

@@ -17,8 +17,8 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/server/internal/applyloop"
 	"github.com/coordd/coordd/server/internal/boot"
-	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/snapshot"
 )
 
@@ -149,7 +149,7 @@ func TestOriginInTheWAL(t *testing.T) {
 		if applied := s.Machine.Members.Origin(); applied != 0 {
 			t.Fatalf("the data file has the origin %x, so this test shows nothing", applied)
 		}
-		if got, want := boot.NewOrigin(replica.NewState(s.Machine, s.Meta.MemberID), s).Get(), n.data.Members().Origin(); got != want || got == 0 {
+		if got, want := boot.NewOrigin(applyloop.NewState(s.Machine, s.Meta.MemberID), s).Get(), n.data.Members().Origin(); got != want || got == 0 {
 			t.Errorf("the origin is %x, want %x", got, want)
 		}
 	})
@@ -188,7 +188,7 @@ func TestNoVoteBeforeOrigin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		s := opened(t, c.cfgs[0])
-		p := replica.NewState(s.Machine, s.Meta.MemberID)
+		p := applyloop.NewState(s.Machine, s.Meta.MemberID)
 		o, applied := boot.NewOrigin(p, s), p.AppliedIndex()
 		if o.Get() != 0 {
 			t.Fatal("a new member has an origin, so this test shows nothing")

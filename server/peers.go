@@ -71,7 +71,7 @@ func (c Config) dialing() peer.Dialing {
 // raftEnd passes messages from the peer layer to Raft. n.raft is set later.
 type raftEnd struct{ n *Node }
 
-// Step passes on the messages that package standing allows. Another member may ask for the leadership, see
+// Step passes on the messages that package splitbrain allows. Another member may ask for the leadership, see
 // leadership.Handover.Depose.
 func (e raftEnd) Step(msgs []*raftpb.Message) {
 	if msgs = e.n.fitness.Receive(e.n.place.Keeper.Filter(msgs, e.n.Term)); len(msgs) == 0 {

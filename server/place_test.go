@@ -20,7 +20,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/recovery"
 	"github.com/coordd/coordd/snapshot"
@@ -103,7 +103,7 @@ func (c *cluster) aside(i int, parts ...string) {
 func (c *cluster) overrule(i int) {
 	c.t.Helper()
 	c.eventually("overrule", func() error {
-		_, err := standing.Overrule(vfs.OS(), c.cfgs[i].dir().Member())
+		_, err := splitbrain.Overrule(vfs.OS(), c.cfgs[i].dir().Member())
 		return err
 	})
 }

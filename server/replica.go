@@ -9,16 +9,16 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 )
 
 // backgroundJobs is the number of background jobs that may wait.
 const backgroundJobs = 16
 
 // newApplier returns the apply loop. n.raft and n.hub must be set.
-func (n *Node) newApplier() *replica.Loop {
+func (n *Node) newApplier() *applyloop.Loop {
 	n.data.Restore = n.cfg.restoreAdvice()
-	return replica.NewLoop(n.data, replica.Options{
+	return applyloop.NewLoop(n.data, applyloop.Options{
 		Raft: n.raft, Hub: n.hub, Admit: n.withdrawal.Err, Waits: n.waits, Caller: n.proposer.Caller,
 		Observer: applied{n}, Meter: applyMeter{n.metrics}, BeforeApply: n.cfg.BeforeApply, Behind: n.reporting.catchUps.Behind,
 		Snaps: n.store.Snaps, Pacer: n.cfg.pacer, Install: n.install, Jobs: n.jobs,
@@ -28,7 +28,7 @@ func (n *Node) newApplier() *replica.Loop {
 	})
 }
 
-// maxStoppedBytes returns the value for [replica.Options].MaxStoppedBytes.
+// maxStoppedBytes returns the value for [applyloop.Options].MaxStoppedBytes.
 func (c Config) maxStoppedBytes() int {
 	const usual = 256 << 20
 	return cmp.Or(c.tuning.maxStoppedBytes, c.fit(usual), usual)
@@ -46,7 +46,7 @@ func (n *Node) install(path string) (*apply.Machine, error) {
 	return m, nil
 }
 
-// applied implements [replica.Observer]. It notifies the other parts of the node.
+// applied implements [applyloop.Observer]. It notifies the other parts of the node.
 type applied struct{ n *Node }
 
 func (a applied) LeasesChanged(changes []lease.Change) { a.n.leases.Observe(changes) }
@@ -84,7 +84,7 @@ func (a applied) Replaced(term uint64) {
 	a.n.members.UpdatePeers()
 }
 
-// applyMeter implements [replica.Meter].
+// applyMeter implements [applyloop.Meter].
 type applyMeter struct{ *metrics }
 
 func (m applyMeter) Entry(res apply.Result) {

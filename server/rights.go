@@ -7,13 +7,13 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 )
 
 // rights decides on this member whether callers may do something. The caller is that of the context,
 // see package auth. Any goroutine may call its methods.
 type rights struct {
-	data   *replica.State
+	data   *applyloop.State
 	leader func() uint64
 	wait   func(ctx context.Context) error // see readindex.Indexer.Wait
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 	"github.com/coordd/coordd/server/internal/transfer"
 	"github.com/coordd/coordd/snap"
 )
@@ -25,11 +25,11 @@ var errReceiving = errors.New("server: this member is still receiving another sn
 
 // snapshots sends data files to other members and receives them.
 type snapshots struct {
-	data   *replica.State
+	data   *applyloop.State
 	files  *snap.Store // received snapshots
 	saved  prometheus.Histogram
 	commit func() uint64      // returns Raft's commit index
-	settle func(index uint64) // see replica.Loop.SettleSnapshot
+	settle func(index uint64) // see applyloop.Loop.SettleSnapshot
 	pace   transfer.Pacer
 	// arriving is the data file that this member is receiving, or nil. There is at most one, since each
 	// takes as much disk space as the data.
@@ -50,7 +50,7 @@ func (s *snapshots) latest() (*raftpb.Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !replica.SameMembers(at.GetMetadata().GetConfState(), s.data.Members().ConfState()) {
+	if !applyloop.SameMembers(at.GetMetadata().GetConfState(), s.data.Members().ConfState()) {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	return at, nil
@@ -93,7 +93,7 @@ func (s *snapshots) store(ctx context.Context, meta *raftpb.SnapshotMetadata, si
 	defer s.arriving.Store(nil)
 	h := snap.Header{Position: snap.Position{Index: meta.GetIndex(), Term: meta.GetTerm()}, Size: size}
 	begin := time.Now()
-	if err := replica.Receive(ctx, s.files, h, file, s.pace.Disk); err != nil {
+	if err := applyloop.Receive(ctx, s.files, h, file, s.pace.Disk); err != nil {
 		return err
 	}
 	s.saved.Observe(time.Since(begin).Seconds())

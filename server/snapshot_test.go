@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/raftnode"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 	"github.com/coordd/coordd/snap"
 	"github.com/coordd/coordd/watch"
 )
@@ -140,7 +140,7 @@ func TestReaderOfOldFileHoldsNothingUp(t *testing.T) {
 
 // replaceByOwn replaces the data of n by a copy of them, as if another member had sent it.
 func replaceByOwn(ctx context.Context, n *Node) error {
-	return n.applier.Replace(ctx, func(_ uint64, store replica.Store) error {
+	return n.applier.Replace(ctx, func(_ uint64, store applyloop.Store) error {
 		if err := n.applier.Flush(ctx); err != nil {
 			return err
 		}

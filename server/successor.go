@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/heritage"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/server/founding"
@@ -80,7 +80,7 @@ func (n *Node) listed(ctx context.Context) map[string]founding.Address {
 
 // followFormerReplicas adds the replicas of the predecessor to the reports, until none is left behind.
 func (n *Node) followFormerReplicas(ctx context.Context) error {
-	former, err := heritage.ReadReplicas(n.cfg.FS, n.cfg.dir().Member())
+	former, err := restored.ReadReplicas(n.cfg.FS, n.cfg.dir().Member())
 	if err != nil {
 		n.lg.Warn("cannot read which replicas the earlier cluster had", zap.Error(err))
 	}

@@ -12,12 +12,12 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/tables/timeline"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 	"github.com/coordd/coordd/server/lessor"
 )
 
 // stamps returns the function for raftnode.Config.Stamp. It screens entries about leases, and adds the time.
-func stamps(data *replica.State, leases *lessor.Lessor, now func() time.Time) func(term uint64, entries []*raftpb.Entry) (appended func()) {
+func stamps(data *applyloop.State, leases *lessor.Lessor, now func() time.Time) func(term uint64, entries []*raftpb.Entry) (appended func()) {
 	var s apply.Stamper
 	return func(term uint64, entries []*raftpb.Entry) func() {
 		leases.Screen(term, entries)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/forming/heritage"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
@@ -75,7 +75,7 @@ func RestoreContext(ctx context.Context, r Restoring) (_ datadir.New, err error)
 // agree about the data, the revisions and the format level.
 func (r Restoring) Founder(data string) (datadir.New, error) {
 	if r.Join {
-		seed := heritage.SeedPrefix + data
+		seed := restored.SeedPrefix + data
 		if r.KeepRevisions {
 			seed += " with --keep-revisions"
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency/internal/attempt"
-	"github.com/coordd/coordd/internal/base/period"
+	"github.com/coordd/coordd/internal/services/period"
 )
 
 // lastRun reads and writes the record of a job for the holder of its lock.

@@ -8,7 +8,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency/internal/attempt"
 	"github.com/coordd/coordd/client/internal/ended"
-	"github.com/coordd/coordd/internal/base/period"
+	"github.com/coordd/coordd/internal/services/period"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 

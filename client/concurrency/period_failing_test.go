@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/embed/coorddtest"
-	"github.com/coordd/coordd/internal/base/period"
+	"github.com/coordd/coordd/internal/services/period"
 	"github.com/coordd/coordd/internal/test/must"
 )
 

@@ -31,9 +31,9 @@ var layers = []layer{
 	{"internal/disk/statefile", 1, "small files with a checksum, which are replaced as a whole"},
 	{"internal/disk/oldfiles", 1, "the files that a member keeps when it returns after damage"},
 	{"internal/disk/fstab", 1, "whether the volume of a directory is mounted"},
-	{"internal/base/period", 1, "when a periodic job is due, and the record of its last run"},
+	{"internal/services/period", 1, "when a periodic job is due, and the record of its last run"},
 	{"api", 1, "messages, services and errors that all other packages share"},
-	{"internal/base/groupkeys", 1, "the keys of a group of instances, and what they mean"},
+	{"internal/services/groupkeys", 1, "the keys of a group of instances, and what they mean"},
 	{"internal/base/batch", 2, "what clients and members share about batches of calls"},
 	{"internal/secret/credfiles", 2, "writes the file with the secrets, and folders with credentials"},
 	{"internal/base/connshare", 2, "divides the connections of a member among its clients"},
@@ -52,12 +52,12 @@ var layers = []layer{
 	{"auth", 3, "users and roles over the backend"},
 	{"member", 3, "membership over the backend"},
 	{"watch", 4, "event streams, from the history in mvcc and the results of apply"},
-	{"internal/forming/heritage", 4, "what a restore or a recovery leaves for the first members of the new cluster"},
+	{"internal/forming/restored", 4, "what a restore or a recovery leaves for the first members of the new cluster"},
 	{"internal/forming/ownurls", 4, "the entry of a new member in the list of members"},
 	{"raftnode", 4, "Raft over wal and snap, without interpreting entries"},
 	{"peer", 4, "transport of messages and snapshots, without interpreting them"},
 	{"internal/forming/ask", 4, "questions to other members by their addresses, and to many at once"},
-	{"internal/forming/standing", 4, "the decision which cluster is the real one, over what a member knows and hears"},
+	{"internal/forming/splitbrain", 4, "the decision which cluster is the real one, over what a member knows and hears"},
 	{"internal/backup/archive", 4, "the objects of the continuous archive, and the stores that keep them"},
 	{"internal/backup/replay", 5, "the data file for a state in an archive"},
 	{"apply", 5, "the state machine, which changes keys, leases and the other tables together"},
@@ -127,8 +127,8 @@ var alsoAllowed = []edge{
 	{from: []string{"embed/coorddtest"}, to: []string{"internal/test/testnode", "internal/test/testbed"}, why: "other programs cannot import an internal package"},
 	{from: []string{"internal/test"}, to: []string{"internal/test"}, why: "the tools of tests build on each other"},
 	{from: []string{"server/internal/boot"}, to: []string{"server/founding", "server/membership"}, exact: true, why: "a new member founds or joins its cluster"},
-	{from: []string{"server/internal/admission"}, to: []string{"server/founding", "server/membership", "server/internal/boot", "server/internal/replica"}, exact: true, why: "a member asks the addresses of --join, and describes its files, data and members"},
-	{from: []string{"internal/base/groupkeys"}, to: []string{"api/kvpb"}, why: "a group is read from its pairs"},
+	{from: []string{"server/internal/admission"}, to: []string{"server/founding", "server/membership", "server/internal/boot", "server/internal/applyloop"}, exact: true, why: "a member asks the addresses of --join, and describes its files, data and members"},
+	{from: []string{"internal/services/groupkeys"}, to: []string{"api/kvpb"}, why: "a group is read from its pairs"},
 	{from: []string{"console"}, to: []string{"internal/operator/console"}, why: "other programs cannot import an internal package"},
 	{from: []string{"embed"}, to: []string{"client"}, why: "embed provides a client in the same process"},
 	{from: []string{"proxy"}, to: []string{"client"}, why: "a proxy is a client of the servers behind it"},
@@ -142,7 +142,7 @@ var alsoAllowed = []edge{
 // tempting.
 var never = []edge{
 	{from: []string{"cmd/coordd/internal"}, to: []string{"cmd/coordd/ctl"}, why: "ctl assembles the commands from these parts"},
-	{from: []string{"server/internal/replica"}, to: []string{"server"}, why: "the other parts of a member use the replica, and it knows none of them"},
+	{from: []string{"server/internal/applyloop"}, to: []string{"server"}, why: "the other parts of a member use the replica, and it knows none of them"},
 	{from: []string{"mvcc"}, to: []string{"lease", "watch", "raftnode"}, why: "mvcc does not depend on lease, watch or raftnode: a key stores its lease as a number, and events are results"},
 	{from: []string{"embed", "client"}, to: []string{"console", "internal/operator/console"}, why: "a program links the console only if it sets Config.ConsoleHandler"},
 	{from: []string{"embed", "client", "server"}, to: []string{"checks", "internal/operator/doctor"}, why: "a program links doctor only if it sets Config.Checks or Config.ConsoleHandler"},
@@ -156,7 +156,7 @@ var never = []edge{
 // only are packages that may import no packages of the product except these.
 var only = []edge{
 	{from: []string{"pkg"}, to: []string{"pkg"}, why: "pkg does not depend on coordd, so other programs can use it"},
-	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/base/batch", "internal/base/errtext", "internal/base/groupkeys", "internal/base/period", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"}, why: "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server"},
+	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/base/batch", "internal/base/errtext", "internal/services/groupkeys", "internal/services/period", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"}, why: "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server"},
 }
 
 // foreign are prefixes of modules that the root module must not import, with the reason.

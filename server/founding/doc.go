@@ -76,7 +76,7 @@
 // A member stores its state before it answers a question or acts on a change: its id and turn, the
 // record that binds it, its promise and vote, and that the record is valid. The file remains beside the
 // WAL. It proves that the id was made for this directory. So the member need not wait until others confirm
-// that it is new, see package internal/forming/standing.
+// that it is new, see package internal/forming/splitbrain.
 //
 // # Faults
 //

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/coordd/coordd/internal/forming/heritage"
+	"github.com/coordd/coordd/internal/forming/restored"
 )
 
 // startOver is the advice that undoes a restore.
@@ -26,7 +26,7 @@ type seed struct {
 var unread = seed{doubt: "reads the archive"}
 
 // restored reports whether a seed names data that an operator has restored. s may be nil.
-func (s *seed) restored() bool { return s != nil && strings.HasPrefix(s.name, heritage.SeedPrefix) }
+func (s *seed) restored() bool { return s != nil && strings.HasPrefix(s.name, restored.SeedPrefix) }
 
 // String describes what a member sees.
 func (s seed) String() string {

@@ -25,7 +25,7 @@ import (
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/server/httpapi/gateway"
-	"github.com/coordd/coordd/server/internal/optional"
+	"github.com/coordd/coordd/server/internal/compat"
 )
 
 // Node is the member whose health is reported. Any goroutine may call its methods.
@@ -77,7 +77,7 @@ type API struct {
 	cfg     Config
 	metrics http.Handler
 	results *checkMetrics
-	node    optional.NodeMethods
+	node    compat.NodeMethods
 }
 
 // New returns an API and registers its metrics.
@@ -106,7 +106,7 @@ func New(cfg Config) (*API, error) {
 		cfg:     cfg,
 		metrics: promhttp.InstrumentMetricHandler(cfg.Registerer, promhttp.HandlerFor(cfg.Gatherer, promhttp.HandlerOpts{})),
 		results: results,
-		node:    optional.OfNode(cfg.Node),
+		node:    compat.OfNode(cfg.Node),
 	}, nil
 }
 

@@ -205,7 +205,7 @@ func (c *Changes) promote(ctx context.Context, id uint64) ([]*rpcpb.Member, erro
 		id: member.ID(id),
 		check: func(members []*member.Member) error {
 			// A learner that has not published itself is not ready, even if it has caught up. Otherwise it
-			// could lose its files after its first vote and then vote again, see package internal/forming/standing.
+			// could lose its files after its first vote and then vote again, see package internal/forming/splitbrain.
 			if ready, err := c.Leader.CaughtUp(ctx, id); err != nil {
 				return err
 			} else if m := c.Get(id); !ready || m == nil || !m.Started() {

@@ -208,7 +208,7 @@ func (m *Membership) Ready() <-chan struct{} { return m.ready }
 // none. It retries failed requests until ctx ends. It always returns nil.
 //
 // It first waits for Begun. Otherwise the member could be published while its own log is still
-// empty. After a restart, the others would conclude that it has lost its data, see package internal/forming/standing.
+// empty. After a restart, the others would conclude that it has lost its data, see package internal/forming/splitbrain.
 func (m *Membership) Publish(ctx context.Context) error {
 	select {
 	case <-m.Begun:

@@ -5,8 +5,8 @@ import (
 
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/server/internal/compat"
 	"github.com/coordd/coordd/server/internal/methods"
-	"github.com/coordd/coordd/server/internal/optional"
 )
 
 // Credentials verifies who calls. Package access's Access implements it. Any goroutine may call its
@@ -41,8 +41,8 @@ type Rights interface {
 type callers struct {
 	rights      Rights
 	credentials Credentials
-	passwords   optional.Passwords // or nil
-	trusted     bool               // see Services.RegisterTrusted
+	passwords   compat.Passwords // or nil
+	trusted     bool             // see Services.RegisterTrusted
 }
 
 // caller returns the caller of a call. Invalid credentials are no error while authentication is

@@ -9,7 +9,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/pkg/budget"
-	"github.com/coordd/coordd/server/internal/optional"
+	"github.com/coordd/coordd/server/internal/compat"
 )
 
 // Leases has the lease methods of a member. Any goroutine may call them.
@@ -31,7 +31,7 @@ type Leases interface {
 type LeaseService struct {
 	services.UnimplementedLeaseServer
 	leases  Leases
-	owners  optional.Owners // or nil
+	owners  compat.Owners // or nil
 	state   State
 	id      Identity
 	answers *budget.Budget
@@ -43,7 +43,7 @@ var _ services.LeaseServer = (*LeaseService)(nil)
 // newLease returns the service. The memory for lists of leases is taken from answers. onFail, if not nil, is called when a LeaseKeepAlive stream ends
 // because receiving or sending has failed. It is not called if the client has cancelled the stream.
 func newLease(leases Leases, state State, id Identity, answers *budget.Budget, onFail func(sending bool)) *LeaseService {
-	return &LeaseService{leases: leases, owners: optional.Or[optional.Owners](leases, nil), state: state, id: id, answers: answers, onFail: onFail}
+	return &LeaseService{leases: leases, owners: compat.Or[compat.Owners](leases, nil), state: state, id: id, answers: answers, onFail: onFail}
 }
 
 // leaseDesc returns the description of service Lease. Its handlers bound the memory of responses.

@@ -7,17 +7,17 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/pkg/budget"
-	"github.com/coordd/coordd/server/internal/optional"
+	"github.com/coordd/coordd/server/internal/compat"
 )
 
 // ownersService is the service Owners, which the v3 API does not have.
 type ownersService struct {
 	services.UnimplementedOwnersServer
 	id     Identity
-	keeper optional.Owners
+	keeper compat.Owners
 }
 
-func newOwnersService(id Identity, keeper optional.Owners) services.OwnersServer {
+func newOwnersService(id Identity, keeper compat.Owners) services.OwnersServer {
 	if keeper == nil {
 		return services.UnimplementedOwnersServer{}
 	}
@@ -44,7 +44,7 @@ func (s ownersService) List(ctx context.Context, _ *coorddpb.ListOwnersRequest) 
 }
 
 // addOwners sets the owners in a list of leases. It takes their memory from the budget share of ctx.
-func addOwners(ctx context.Context, keeper optional.Owners, list []*rpcpb.LeaseStatus) error {
+func addOwners(ctx context.Context, keeper compat.Owners, list []*rpcpb.LeaseStatus) error {
 	size := 0
 	for _, l := range list {
 		l.Owner = keeper.LeaseOwner(l.ID)

@@ -28,7 +28,7 @@ import (
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/server/audit"
 	"github.com/coordd/coordd/server/internal/activity"
-	"github.com/coordd/coordd/server/internal/optional"
+	"github.com/coordd/coordd/server/internal/compat"
 	"github.com/coordd/coordd/server/lock"
 	"github.com/coordd/coordd/watch"
 )
@@ -47,7 +47,7 @@ type Node interface {
 // fullNode is a node with its optional methods.
 type fullNode struct {
 	Node
-	optional.NodeMethods
+	compat.NodeMethods
 }
 
 // Config has the dependencies and settings of the services. Node, Leases, Hub and Credentials are
@@ -157,7 +157,7 @@ func New(cfg Config) (*Services, error) {
 	if err != nil {
 		return nil, err
 	}
-	n, full := cfg.Node, &fullNode{cfg.Node, optional.OfNode(cfg.Node)}
+	n, full := cfg.Node, &fullNode{cfg.Node, compat.OfNode(cfg.Node)}
 	h := newHandlers(&cfg, full, m, limits)
 	descriptors, err := services.Descriptors()
 	if err != nil {
@@ -200,7 +200,7 @@ func New(cfg Config) (*Services, error) {
 
 func newHandlers(cfg *Config, n *fullNode, m *metrics, limits *clients) *handlers {
 	return &handlers{
-		callers:  callers{rights: n.Node, credentials: cfg.Credentials, passwords: optional.Or[optional.Passwords](cfg.Credentials, nil)},
+		callers:  callers{rights: n.Node, credentials: cfg.Credentials, passwords: compat.Or[compat.Passwords](cfg.Credentials, nil)},
 		gate:     &gate{node: n, metrics: m},
 		limits:   limits,
 		intake:   new(intakes),

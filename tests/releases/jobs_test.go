@@ -9,7 +9,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	job "github.com/coordd/coordd/internal/base/period"
+	job "github.com/coordd/coordd/internal/services/period"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )

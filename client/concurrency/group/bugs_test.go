@@ -11,7 +11,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/internal/base/groupkeys"
+	"github.com/coordd/coordd/internal/services/groupkeys"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testconn"
 )

@@ -2,7 +2,7 @@ package group
 
 import (
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/groupkeys"
+	"github.com/coordd/coordd/internal/services/groupkeys"
 )
 
 // keys builds the conditions and operations for the keys of a group.

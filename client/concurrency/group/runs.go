@@ -9,7 +9,7 @@ import (
 
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/internal/fence"
-	"github.com/coordd/coordd/internal/base/groupkeys"
+	"github.com/coordd/coordd/internal/services/groupkeys"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 

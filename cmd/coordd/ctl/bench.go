@@ -11,9 +11,9 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/bench"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 func newBench(s *settings) *cobra.Command {
@@ -38,7 +38,7 @@ With -w json, the output is one object with all results, whose times are in seco
 has failed.`,
 		Example:   "  coordd bench put\n  coordd bench get --serializable --rate 0 --clients 100 --connections 10\n  coordd bench watch --watchers 1000 --rate 100 --duration 1m\n  coordd bench mixed --reads 90 -w json > result.json",
 		ValidArgs: bench.Workloads(),
-		Args:      typed.Arguments(1, 1, "a workload: "+strings.Join(bench.Workloads(), ", ")),
+		Args:      cliargs.Arguments(1, 1, "a workload: "+strings.Join(bench.Workloads(), ", ")),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p.Workload, p.Timeout = args[0], s.commandTimeout
 			if err := p.Validate(); err != nil {

@@ -14,10 +14,10 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/bench"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 // load is a size of the checks perf and datascale. The loads are those of etcdctl.
@@ -73,7 +73,7 @@ func newCheckPerf(s *settings) *cobra.Command {
 			"more than 0.5 s, or if their times vary by more than 0.1 s. The loads s, m, l and xl are 150, 1000, 8000 and 15000 writes\n" +
 			"a second.",
 		Example: "  coordd check perf --load m",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := f.load()
 			if err != nil {
@@ -209,5 +209,5 @@ func newCheck(s *settings) *cobra.Command {
 	for _, c := range live {
 		s.register(c.PersistentFlags())
 	}
-	return typed.Group("check", "Check files for damage, and the speed and memory of a cluster", append(live, s.offline(offline.NewCheckData(s.forFiles())))...)
+	return cliargs.Group("check", "Check files for damage, and the speed and memory of a cluster", append(live, s.offline(offline.NewCheckData(s.forFiles())))...)
 }

@@ -18,10 +18,10 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/bench"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/pkg/backoff"
 )
@@ -37,7 +37,7 @@ func newCheckDataScale(s *settings) *cobra.Command {
 		Long: "Writes keys with values of 1 KiB, prints by how much the memory of the first member in --endpoints has grown, and\n" +
 			"deletes the keys. The loads s, m, l and xl are 10000, 100000, 1000000 and 3000000 keys.",
 		Example: "  coordd check datascale --load m --auto-compact",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := f.load()
 			if err != nil {

@@ -27,9 +27,9 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/operator/console"
 	"github.com/coordd/coordd/pkg/usertext"
@@ -46,7 +46,7 @@ func newConsole(s *settings) *cobra.Command {
 		Example: "  coordd console --endpoints m1:2379 --secret-file cluster.secret\n" +
 			"  coordd console --endpoints m1:2379 --credentials alice/\n" +
 			"  coordd console --endpoints https://m1:2379 --cacert ca.pem --cert alice.pem --key alice-key.pem",
-		Args: typed.Arguments(0, 0, "no arguments"),
+		Args: cliargs.Arguments(0, 0, "no arguments"),
 	}
 	cmd.Flags().Uint16Var(&port, "port", 0, "port on 127.0.0.1; 0 for any free one")
 	cmd.Flags().BoolVar(&readOnly, "read-only", false, "refuse all changes")

@@ -17,11 +17,11 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/secret"
@@ -62,7 +62,7 @@ If members present their own certificates to clients, set --cacert. Its authorit
 		if i.list && len(args) == 0 {
 			return nil
 		}
-		return typed.Arguments(1, 1, "the name of a user")(cmd, args)
+		return cliargs.Arguments(1, 1, "the name of a user")(cmd, args)
 	}
 	f.BoolVar(&i.list, "list", false, "print the credentials that members have seen or refused")
 	f.StringVar(&i.out, "out", "", "folder for the files")
@@ -136,7 +136,7 @@ func (i *issuing) completeOrder() error {
 	if err := secret.CheckPath(i.out); err != nil {
 		return err
 	}
-	i.out = typed.ReadPath(i.cmd, i.out)
+	i.out = cliargs.ReadPath(i.cmd, i.out)
 	o.Set, o.Kind, o.Expiry = i.s.secret.Set(), secret.KindUser, time.Now().Add(validFor).UTC().Truncate(time.Second)
 	for _, host := range o.Hosts {
 		o.Kind = secret.KindProxy

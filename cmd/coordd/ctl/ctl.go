@@ -16,10 +16,10 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/usertext"
@@ -84,7 +84,7 @@ func commands(s *settings) []*cobra.Command {
 	}
 	for _, c := range list {
 		s.complete(c, c.Name())
-		typed.ReadAsTyped(c)
+		cliargs.ReadAsTyped(c)
 		exportErrors(c)
 	}
 	return list
@@ -138,7 +138,7 @@ func prepare(c *cobra.Command) {
 		c.SetUsageTemplate(usageOffline)
 	}
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return &ExitError{exit.Arguments, typed.AdviseFlag(c.Flags(), c.CommandPath(), err)}
+		return &ExitError{exit.Arguments, cliargs.AdviseFlag(c.Flags(), c.CommandPath(), err)}
 	})
 	for _, sub := range c.Commands() {
 		prepare(sub)
@@ -248,7 +248,7 @@ func (s *settings) fromEnvironment(f *pflag.FlagSet) error {
 	if !slices.Contains(output.Formats, s.Format) {
 		return exit.Errorf(exit.Feature, "unknown output format %q; use simple, json, fields, table or protobuf", s.Format)
 	}
-	return typed.TrimLists(f)
+	return cliargs.TrimLists(f)
 }
 
 // never is a duration that does not end while a command runs.

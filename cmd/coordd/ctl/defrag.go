@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 // defragResult is the result of one endpoint.
@@ -29,7 +29,7 @@ func newDefrag(s *settings) *cobra.Command {
 			"finish even if the command has ended because of --command-timeout. They also do this on their own when more than\n" +
 			"half of a large file is free.",
 		Example: "  coordd defrag --cluster --command-timeout 10m\n  coordd defrag --data-dir m1.etcd",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 	}
 	cluster := clusterFlag(c)
 	dir := c.Flags().String("data-dir", "", "data directory of a stopped member, to use instead of running ones")
@@ -85,7 +85,7 @@ func newDefragFiles(s *settings) *cobra.Command {
 		Use:     "defrag",
 		Short:   "Return free space of the data file of a stopped member to the file system",
 		Example: "  coordd defrag --data-dir m1.etcd",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dir == "" {
 				return exit.Errorf(exit.Failed, `required flag(s) "data-dir" not set`)

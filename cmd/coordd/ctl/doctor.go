@@ -14,11 +14,11 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/inspect"
 	"github.com/coordd/coordd/cmd/coordd/internal/manual"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/operator/doctor"
@@ -41,7 +41,7 @@ func newDoctor(s *settings) *cobra.Command {
 			"Problems of periodic jobs and groups are advice. `coordd manual docs/checks.md` lists the checks.\n\n" +
 			"With --data-dir, it examines the files of a stopped member instead.",
 		Example: "  coordd doctor --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379\n  coordd doctor --data-dir /var/lib/coordd",
-		Args:    typed.Arguments(0, 0, "no arguments; name a directory with --data-dir"),
+		Args:    cliargs.Arguments(0, 0, "no arguments; name a directory with --data-dir"),
 	}
 	c.Flags().StringVar(&dir.Root, "data-dir", "", "data directory of a stopped member to examine")
 	c.Flags().StringVar(&dir.WAL, "wal-dir", "", "directory of its WAL (default within the data directory)")

@@ -11,9 +11,9 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 func newDowngrade(s *settings) *cobra.Command {
@@ -26,7 +26,7 @@ func newDowngrade(s *settings) *cobra.Command {
 			Use:     use,
 			Short:   short,
 			Example: "  coordd downgrade " + example,
-			Args:    typed.Arguments(count, count, want),
+			Args:    cliargs.Arguments(count, count, want),
 			RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, args []string) error {
 				r, err := c.Downgrade(ctx, action, strings.Join(args, ""))
 				if err != nil {
@@ -41,7 +41,7 @@ func newDowngrade(s *settings) *cobra.Command {
 			}),
 		}
 	}
-	return typed.Group("downgrade", "Prepare the cluster for an older release",
+	return cliargs.Group("downgrade", "Prepare the cluster for an older release",
 		downgrade("validate", "Check whether the cluster can be downgraded", rpcpb.DowngradeRequest_VALIDATE),
 		downgrade("enable", "Prepare the cluster for members of the previous minor release", rpcpb.DowngradeRequest_ENABLE),
 		downgrade("cancel", "Cancel a downgrade", rpcpb.DowngradeRequest_CANCEL))

@@ -12,18 +12,18 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/dump"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/operator/history"
 )
 
 func newDump(s *settings) *cobra.Command {
 	var rev int64
-	var at typed.TimeFlag
+	var at cliargs.TimeFlag
 	var leased bool
 	cmd := &cobra.Command{
 		Use:   "dump [flags] <prefix>",
@@ -31,7 +31,7 @@ func newDump(s *settings) *cobra.Command {
 		Long: `Prints the keys of one revision as text that you can edit and keep in git. The prefix "" selects all keys. Keys with a
 lease are left out. docs/dump.md describes the format.`,
 		Example: "  coordd dump app/ > app.dump",
-		Args:    typed.Arguments(1, 1, "a prefix"),
+		Args:    cliargs.Arguments(1, 1, "a prefix"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if s.Format != "simple" {
 				return exit.Errorf(exit.Feature, "dump has only one format: set -w simple, or use `get --prefix -w %s`", s.Format)
@@ -50,7 +50,7 @@ lease are left out. docs/dump.md describes the format.`,
 	}
 	cmd.Flags().Int64Var(&rev, "rev", 0, "revision to read; 0 for the current one")
 	at.Register(cmd.Flags(), "at", "time of the state to read")
-	typed.RefuseSplitTimes(cmd, &at)
+	cliargs.RefuseSplitTimes(cmd, &at)
 	cmd.Flags().Bool("prefix", false, "has no effect: the argument is always a prefix") // as people type it for get
 	cmd.Flags().BoolVar(&leased, "include-leased", false, "also print keys with a lease, except those of locks and elections; load makes them permanent")
 	return cmd
@@ -107,7 +107,7 @@ checks the whole file, shows the changes and asks. Then it writes the keys that 
 
 Keys that change after the preview are left as they are, and the exit code is 1. After an interruption, repeat the command.`,
 		Example: "  coordd load app.dump\n  coordd load app.dump --dest-prefix staging/app/ --delete-extra --dry-run",
-		Args:    typed.Arguments(1, 1, "a file, or - for the standard input"),
+		Args:    cliargs.Arguments(1, 1, "a file, or - for the standard input"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cmp.Or(s.TextOrJSON(), r.checkPreview()); err != nil {
 				return err

@@ -10,15 +10,15 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 func newElect(s *settings) *cobra.Command {
 	var listen bool
 	var ttl int
-	var holder typed.NameFlag
+	var holder cliargs.NameFlag
 	c := &cobra.Command{
 		Use:   "elect <name> [proposal]",
 		Short: "Campaign in an election, or observe its leaders",
@@ -29,7 +29,7 @@ election is won.
 With --listen, it prints the key and the value of each leader, and each new value of a leader, until it is interrupted.
 If there is no leader, it prints a message on the standard error.`,
 		Example: "  coordd elect scheduler 10.0.0.1:8080\n  coordd elect --listen scheduler",
-		Args:    typed.Arguments(1, 2, "a name and, without --listen, a proposal"),
+		Args:    cliargs.Arguments(1, 2, "a name and, without --listen, a proposal"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if listen == (len(args) == 2) {
 				return exit.Errorf(exit.Arguments, "elect takes a proposal or --listen. Try `%s --help`", cmd.CommandPath())
@@ -52,7 +52,7 @@ If there is no leader, it prints a message on the standard error.`,
 
 // campaign campaigns, and leads until the leadership is lost or ctx ends, which is an interrupt by
 // the user.
-func (s *settings) campaign(ctx context.Context, c *client.Client, p *output.Printer, name, value string, ttl int, holder typed.NameFlag) (err error) {
+func (s *settings) campaign(ctx context.Context, c *client.Client, p *output.Printer, name, value string, ttl int, holder cliargs.NameFlag) (err error) {
 	warn, end := waitWarnings(p)
 	defer end()
 	session, err := s.session(ctx, c, ttl, holder, concurrency.WithReport(warn))

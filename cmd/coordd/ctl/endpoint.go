@@ -15,13 +15,13 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 func newEndpoint(s *settings) *cobra.Command {
-	c := typed.Group("endpoint", "Query members individually", newEndpointHealth(s), newEndpointStatus(s), newEndpointHashKV(s))
+	c := cliargs.Group("endpoint", "Query members individually", newEndpointHealth(s), newEndpointStatus(s), newEndpointHashKV(s))
 	clusterFlag(c) // scripts may have it before the sub-command, which then parses it
 	return c
 }
@@ -93,7 +93,7 @@ func newEndpointHealth(s *settings) *cobra.Command {
 		Use:     "health",
 		Short:   "Check that members serve linearizable reads, have no alarms and form one cluster",
 		Example: "  coordd endpoint health --cluster",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 	}
 	cluster := clusterFlag(c)
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -215,7 +215,7 @@ func newEndpointStatus(s *settings) *cobra.Command {
 			"whether it is the leader, whether it is a learner, Raft term, Raft index, applied index, errors, downgrade target\n" +
 			"and downgrade state.",
 		Example: "  coordd endpoint status --cluster -w table",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 	}
 	cluster := clusterFlag(c)
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -311,7 +311,7 @@ func newEndpointHashKV(s *settings) *cobra.Command {
 		Long: "Prints for each member a hash of its data, and the revision of the hash. Members with equal revisions and equal\n" +
 			"compacted revisions must have equal hashes.",
 		Example: "  coordd endpoint hashkv --cluster --rev 1000",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 	}
 	cluster := clusterFlag(c)
 	c.Flags().Int64Var(&rev, "rev", 0, "revision of the hash; 0 for the current one")

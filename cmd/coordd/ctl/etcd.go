@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 // additions are the sub-commands and flags that etcd's programs do not have. Under their names, the
@@ -60,7 +60,7 @@ func Etcdctl(version string) *cobra.Command {
 	add("cluster", "Cluster maintenance commands", s.online(newAlarm(s), newDefrag(s), newDowngrade(s), newEndpoint(s), newMember(s), newMoveLeader(s), snapshot)...)
 	add("concurrency", "Concurrency commands", s.online(newLock(s), newElect(s))...)
 	add("auth", "Authentication commands", s.online(newAuth(s), newUser(s), newRole(s))...)
-	check := typed.Group("check", "Check the speed and the memory of a cluster", newCheckPerf(s), newCheckDataScale(s))
+	check := cliargs.Group("check", "Check the speed and the memory of a cluster", newCheckPerf(s), newCheckDataScale(s))
 	add("utility", "Utility commands", s.online(newMakeMirror(s), check)...)
 	add("utility", "", NewCompletion(root.Name()), newEtcdVersion("etcdctl", version), &cobra.Command{
 		Use: "options", Short: "Print the flags that all commands accept", Args: cobra.NoArgs,
@@ -84,7 +84,7 @@ func Etcdutl(version string) *cobra.Command {
 	files := s.forFiles()
 	files.RegisterLockTimeout(root.PersistentFlags())
 	root.AddCommand(s.offline(newDefragFiles(s)), s.offline(offline.NewHashKV(files)), s.offline(offline.NewMigrate(files)),
-		s.offline(typed.Group("snapshot", "Show and restore snapshots", offline.NewSnapshotStatus(files), offline.NewSnapshotRestore(files))),
+		s.offline(cliargs.Group("snapshot", "Show and restore snapshots", offline.NewSnapshotStatus(files), offline.NewSnapshotRestore(files))),
 		NewCompletion(root.Name()), newEtcdVersion("etcdutl", version))
 	s.complete(root, "")
 	return finish(root, `{{if .HasAvailableInheritedFlags}}
@@ -119,7 +119,7 @@ func finish(root *cobra.Command, end string) *cobra.Command {
 		c.Example = strings.ReplaceAll(c.Example, "coordd ", name+" ")
 		c.SetUsageTemplate(usageEtcd + end)
 		c.SetFlagErrorFunc(func(c *cobra.Command, err error) error { // the exit code is 1
-			return exported(typed.AdviseFlag(c.Flags(), c.CommandPath(), err))
+			return exported(cliargs.AdviseFlag(c.Flags(), c.CommandPath(), err))
 		})
 	}
 	prepare(root)

@@ -7,9 +7,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 // ExitError is an error with an exit code. If Err is nil, nothing is printed.
@@ -90,10 +90,10 @@ func ForScripts(w io.Writer, err error) error {
 }
 
 // ReadAsTyped makes a command and its sub-commands read numbers, durations and paths as people type them.
-func ReadAsTyped(c *cobra.Command) { typed.ReadAsTyped(c) }
+func ReadAsTyped(c *cobra.Command) { cliargs.ReadAsTyped(c) }
 
 // TrimLists removes empty items, and spaces around items, from the flags that list addresses or cipher suites.
-func TrimLists(flags *pflag.FlagSet) error { return typed.TrimLists(flags) }
+func TrimLists(flags *pflag.FlagSet) error { return cliargs.TrimLists(flags) }
 
 // Similar returns a question with the names of the sub-commands that are most similar to a name, or "".
-func Similar(c *cobra.Command, name string) string { return typed.Similar(c, name) }
+func Similar(c *cobra.Command, name string) string { return cliargs.Similar(c, name) }

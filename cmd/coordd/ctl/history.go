@@ -13,9 +13,9 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/operator/history"
 )
@@ -26,7 +26,7 @@ const shownByDefault = 20
 func newHistory(s *settings) *cobra.Command {
 	var q history.Query
 	var prefix bool
-	var since, until typed.TimeFlag
+	var since, until cliargs.TimeFlag
 	c := &cobra.Command{
 		Use:   "history [flags] <key>",
 		Short: "List the versions of keys, with deletions and differences",
@@ -36,12 +36,12 @@ removes old versions, and the output says where.
 
 --command-timeout limits each response of the cluster, not the whole command.`,
 		Example: "  coordd history config/db\n  coordd history config/ --prefix --limit 100 --keys-only\n  coordd history config/ --prefix --since '1h ago'",
-		Args:    typed.Arguments(1, 1, "a key"),
+		Args:    cliargs.Arguments(1, 1, "a key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if q.Limit < 0 || q.To < 0 {
 				return exit.Errorf(exit.Arguments, "--limit and --to-rev must not be negative")
 			}
-			if err := cmp.Or(s.TextOrJSON(), until.Excludes("to-rev", q.To), typed.SettlePeriod(&since, &until)); err != nil {
+			if err := cmp.Or(s.TextOrJSON(), until.Excludes("to-rev", q.To), cliargs.SettlePeriod(&since, &until)); err != nil {
 				return err
 			}
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
@@ -74,7 +74,7 @@ removes old versions, and the output says where.
 	c.Flags().Int64Var(&q.To, "to-rev", 0, "last revision to list; 0 for the current one")
 	since.Register(c.Flags(), "since", "time of the first change to list")
 	until.Register(c.Flags(), "until", "time of the last change to list")
-	typed.RefuseSplitTimes(c, &since, &until)
+	cliargs.RefuseSplitTimes(c, &since, &until)
 	c.Flags().BoolVar(&q.KeysOnly, "keys-only", false, "omit values and differences")
 	return c
 }
@@ -185,7 +185,7 @@ func historyJSON(p *output.Printer, l *history.Listing, each versions) error {
 }
 
 // RevisionAt returns the function of a client, with --command-timeout.
-func (s *settings) revisionAt(c *client.Client) typed.RevisionAt {
+func (s *settings) revisionAt(c *client.Client) cliargs.RevisionAt {
 	return func(ctx context.Context, t time.Time) (int64, error) {
 		ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
 		defer cancel()

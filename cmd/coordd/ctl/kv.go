@@ -11,11 +11,11 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/ops"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/usertext"
@@ -23,16 +23,16 @@ import (
 
 func newGet(s *settings) *cobra.Command {
 	var f ops.GetFlags
-	var at, since, until typed.TimeFlag
+	var at, since, until cliargs.TimeFlag
 	c := &cobra.Command{
 		Use:        "get <key> [range_end]",
 		SuggestFor: []string{"read"},
 		Short:      "Read keys",
 		Example:    "  coordd get greeting\n  coordd get --prefix /config/ --keys-only\n  coordd get greeting --at '10m ago'",
-		Args:       typed.Arguments(0, 2, "a key and optionally the end of a range"),
+		Args:       cliargs.Arguments(0, 2, "a key and optionally the end of a range"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			_, _, err := f.Options(args)
-			if err := cmp.Or(err, at.Excludes("rev", f.Rev), since.Excludes("min-mod-rev", f.MinMod), until.Excludes("max-mod-rev", f.MaxMod), typed.SettlePeriod(&since, &until)); err != nil {
+			if err := cmp.Or(err, at.Excludes("rev", f.Rev), since.Excludes("min-mod-rev", f.MinMod), until.Excludes("max-mod-rev", f.MaxMod), cliargs.SettlePeriod(&since, &until)); err != nil {
 				return err
 			}
 			if f.CountOnly && s.Format == "simple" {
@@ -63,7 +63,7 @@ func newGet(s *settings) *cobra.Command {
 	at.Register(c.Flags(), "at", "read the keys as they were at this time")
 	since.Register(c.Flags(), "since", "select keys whose last change is after this time")
 	until.Register(c.Flags(), "until", "select keys whose last change is before this time")
-	typed.RefuseSplitTimes(c, &at, &since, &until)
+	cliargs.RefuseSplitTimes(c, &at, &since, &until)
 	return c
 }
 
@@ -77,7 +77,7 @@ func newPut(s *settings) *cobra.Command {
 			"Write -- before a key or a value that starts with a dash.\n\n" +
 			"With --ttl, the key gets a lease of its own. A later put replaces the TTL, or removes it unless it has --ignore-lease.",
 		Example: "  coordd put greeting hello\n  coordd put --ttl 5m /sessions/42 alice\n  coordd put --lease 1234abcd /workers/7 ready\n  coordd put config < config.json",
-		Args:    typed.Arguments(1, 2, "a key and a value"),
+		Args:    cliargs.Arguments(1, 2, "a key and a value"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts, err := f.Options()
 			if err != nil {
@@ -126,7 +126,7 @@ func newDel(s *settings) *cobra.Command {
 		SuggestFor: []string{"delete", "remove", "rm"},
 		Short:      "Delete keys, and print their number",
 		Example:    "  coordd del greeting\n  coordd del --prefix /config/old/",
-		Args:       typed.Arguments(0, 2, "a key and optionally the end of a range"),
+		Args:       cliargs.Arguments(0, 2, "a key and optionally the end of a range"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, opts, err := f.Options(args)
 			if err != nil {
@@ -164,9 +164,9 @@ func newCompaction(s *settings) *cobra.Command {
 		Aliases: []string{"compact"},
 		Short:   "Delete the history before a revision",
 		Example: "  coordd compaction 12345\n  coordd compaction 12345 --physical --command-timeout 10m",
-		Args:    typed.Arguments(1, 1, "a revision"),
+		Args:    cliargs.Arguments(1, 1, "a revision"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			rev, err := typed.DecimalOr(spelling.Int, args[0])
+			rev, err := cliargs.DecimalOr(spelling.Int, args[0])
 			if err != nil {
 				return exit.Errorf(exit.Arguments, "%q is not a revision: %w; the current one is in `coordd endpoint status -w json`",
 					args[0], err)
@@ -237,7 +237,7 @@ A condition compares a property of a key with =, !=, > or <. The properties are 
 m or mod (mod revision), val (value) and lease (in hexadecimal). The operations are get, put and del, with the flags of
 these commands. Write words with spaces or line breaks in quotes.`,
 		Example: "  printf 'c(\"lock\") = \"0\"\\n\\nput lock me\\n\\nget lock\\n\\n' | coordd txn",
-		Args:    typed.Arguments(0, 0, "no arguments: it reads the standard input"),
+		Args:    cliargs.Arguments(0, 0, "no arguments: it reads the standard input"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var prompt io.Writer
 			if interactive {

@@ -11,15 +11,15 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 )
 
 func newLease(s *settings) *cobra.Command {
-	return typed.Group("lease", "Manage leases, which delete their keys when they expire",
+	return cliargs.Group("lease", "Manage leases, which delete their keys when they expire",
 		newLeaseGrant(s), newLeaseRevoke(s), newLeaseTimeToLive(s), newLeaseList(s), newLeaseKeepAlive(s),
 		newLeaseOwners(s), newLeaseIsolate(s), newLeaseShare(s))
 }
@@ -47,14 +47,14 @@ type timeToLiveJSON struct {
 var errLeaseGone = &exit.Error{Code: exit.Failed}
 
 func newLeaseGrant(s *settings) *cobra.Command {
-	var name typed.NameFlag
+	var name cliargs.NameFlag
 	c := &cobra.Command{
 		Use:     "grant <ttl>",
 		Short:   "Create a lease that expires ttl seconds after its last renewal",
 		Example: "  coordd lease grant 60",
-		Args:    typed.Arguments(1, 1, "a TTL in seconds"),
+		Args:    cliargs.Arguments(1, 1, "a TTL in seconds"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ttl, err := typed.DecimalOr(spelling.Seconds, args[0])
+			ttl, err := cliargs.DecimalOr(spelling.Seconds, args[0])
 			if err != nil {
 				return exit.Errorf(exit.Arguments, "bad TTL %q: %w", args[0], err)
 			}
@@ -85,9 +85,9 @@ func newLeaseRevoke(s *settings) *cobra.Command {
 		Use:     "revoke <leaseID>",
 		Short:   "Revoke a lease and delete its keys",
 		Example: "  coordd lease revoke 32695410dcc0ca06",
-		Args:    typed.Arguments(1, 1, "a lease ID in hexadecimal"),
+		Args:    cliargs.Arguments(1, 1, "a lease ID in hexadecimal"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := typed.LeaseID(args[0])
+			id, err := cliargs.LeaseID(args[0])
 			if err != nil {
 				return err
 			}
@@ -105,9 +105,9 @@ func newLeaseTimeToLive(s *settings) *cobra.Command {
 		Use:     "timetolive <leaseID>",
 		Short:   "Show the remaining TTL of a lease",
 		Example: "  coordd lease timetolive 32695410dcc0ca06 --keys\n  coordd lease timetolive --of-key sessions/42",
-		Args:    typed.Arguments(1, 1, "a lease ID in hexadecimal"),
+		Args:    cliargs.Arguments(1, 1, "a lease ID in hexadecimal"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := typed.LeaseID(args[0])
+			id, err := cliargs.LeaseID(args[0])
 			if err != nil && !ofKey {
 				return exit.Advise(err, "if it is a key, add --of-key")
 			}
@@ -195,7 +195,7 @@ func newLeaseList(s *settings) *cobra.Command {
 		Use:     "list",
 		Short:   "List all leases",
 		Example: "  coordd lease list",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 		RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, _ []string) error {
 			list := c.Leases
 			if owner {
@@ -249,9 +249,9 @@ func newLeaseKeepAlive(s *settings) *cobra.Command {
 		Use:     "keep-alive <leaseID>",
 		Short:   "Renew a lease until the command is interrupted",
 		Example: "  coordd lease keep-alive 32695410dcc0ca06\n  coordd lease keep-alive --once 32695410dcc0ca06",
-		Args:    typed.Arguments(1, 1, "a lease ID in hexadecimal"),
+		Args:    cliargs.Arguments(1, 1, "a lease ID in hexadecimal"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := typed.LeaseID(args[0])
+			id, err := cliargs.LeaseID(args[0])
 			if err != nil {
 				return err
 			}

@@ -17,12 +17,12 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/lockview"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/period"
+	"github.com/coordd/coordd/internal/services/period"
 )
 
 // lockTTL is the default TTL of the sessions of lock and elect, in seconds. It is that of etcdctl.
@@ -34,7 +34,7 @@ const exitTimeout = 124
 // lockFlags has the flags of lock.
 type lockFlags struct {
 	ttl    int
-	holder typed.NameFlag
+	holder cliargs.NameFlag
 	limit  int64
 	delay  time.Duration
 	period time.Duration
@@ -146,7 +146,7 @@ func nameAndCommand(cmd *cobra.Command, args []string) (string, []string, error)
 	}
 	name := args[0]
 	if err := cmd.Flags().Parse(args[1:]); err != nil {
-		return "", nil, exit.With(exit.Arguments, typed.AdviseFlag(cmd.Flags(), cmd.CommandPath(), err))
+		return "", nil, exit.With(exit.Arguments, cliargs.AdviseFlag(cmd.Flags(), cmd.CommandPath(), err))
 	}
 	if help, err := cmd.Flags().GetBool("help"); err == nil && help {
 		return "", nil, pflag.ErrHelp // cobra only handles --help before the name
@@ -155,7 +155,7 @@ func nameAndCommand(cmd *cobra.Command, args []string) (string, []string, error)
 }
 
 // session creates a session within --command-timeout.
-func (s *settings) session(ctx context.Context, c *client.Client, ttl int, holder typed.NameFlag, opts ...concurrency.SessionOption) (*concurrency.Session, error) {
+func (s *settings) session(ctx context.Context, c *client.Client, ttl int, holder cliargs.NameFlag, opts ...concurrency.SessionOption) (*concurrency.Session, error) {
 	if ttl <= 0 {
 		return nil, exit.Errorf(exit.Arguments, "bad --ttl %d: want a positive number of seconds", ttl)
 	}
@@ -341,7 +341,7 @@ func newLockList(s *settings) *cobra.Command {
 		Use:     "list <name>",
 		Short:   "List the holders and waiters of a lock or an election",
 		Example: "  coordd lock list jobs/nightly\n  coordd lock list jobs/nightly -w table",
-		Args:    typed.Arguments(1, 1, "a name"),
+		Args:    cliargs.Arguments(1, 1, "a name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 0 {
 				return exit.Errorf(exit.Arguments, "--limit is %d: set it to the number of waiters to list, or to 0 for no limit", limit)

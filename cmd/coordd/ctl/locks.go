@@ -13,10 +13,10 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/lockview"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/operator/locklist"
 	"github.com/coordd/coordd/internal/operator/servicelist"
 )
@@ -48,7 +48,7 @@ the job is running or not due yet.
 
 The exit code is 1 if a listed lock could not be read. --command-timeout limits each response, not the whole command.`,
 		Example: "  coordd locks\n  coordd locks jobs/ -w table\n  coordd locks --limit 0 --queue-limit 0 -w json\n  coordd locks --forget jobs/old-report",
-		Args:    typed.Arguments(0, 1, "at most a prefix"),
+		Args:    cliargs.Arguments(0, 1, "at most a prefix"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 0 || entries < 0 {
 				return exit.Errorf(exit.Arguments, "--limit and --queue-limit must not be negative: set them to 0 for no limit")

@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/period"
+	"github.com/coordd/coordd/internal/services/period"
 )
 
 // The outcomes of lock that have an exit code of their own, in the order of these codes.

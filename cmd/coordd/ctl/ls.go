@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/ls"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/base/keytext"
 )
 
@@ -32,7 +32,7 @@ The list has only keys that the user may read. With --auth-jwt-token, the user m
 The list is not of one revision: keys that are created or deleted meanwhile may or may not appear. --command-timeout
 limits each response, not the whole command.`,
 		Example: "  coordd ls\n  coordd ls /config/ --count --size\n  coordd ls /registry/ --tree --depth 2",
-		Args:    typed.Arguments(0, 1, "at most a prefix"),
+		Args:    cliargs.Arguments(0, 1, "at most a prefix"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case s.Format != "simple" && s.Format != "json":

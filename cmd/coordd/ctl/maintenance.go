@@ -9,9 +9,9 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 func newAlarm(s *settings) *cobra.Command {
@@ -20,14 +20,14 @@ func newAlarm(s *settings) *cobra.Command {
 			Use:     use,
 			Short:   short,
 			Example: "  coordd alarm " + use,
-			Args:    typed.Arguments(0, 0, "no arguments"),
+			Args:    cliargs.Arguments(0, 0, "no arguments"),
 			RunE: s.calling(func(ctx context.Context, c *client.Client, _ []string) (output.View, error) {
 				r, err := ask(ctx, c)
 				return alarmView(r), err
 			}),
 		}
 	}
-	return typed.Group("alarm", "List and clear alarms",
+	return cliargs.Group("alarm", "List and clear alarms",
 		alarm("list", "List the active alarms", func(ctx context.Context, c *client.Client) (*rpcpb.AlarmResponse, error) {
 			return c.Alarms(ctx)
 		}),
@@ -63,7 +63,7 @@ func newMoveLeader(s *settings) *cobra.Command {
 		Long: "Transfers the leadership to a member. The current leader must be in --endpoints. A voter with a higher\n" +
 			"--leader-priority gets it back after some seconds.",
 		Example: "  coordd move-leader m2 --endpoints m1:2379,m2:2379,m3:2379",
-		Args:    typed.Arguments(1, 1, "the name or id of a member"),
+		Args:    cliargs.Arguments(1, 1, "the name or id of a member"),
 		RunE: onMember(s, func(ctx context.Context, c *client.Client, to uint64) (output.View, error) {
 			leader, id, err := findLeader(ctx, c, c.Endpoints())
 			if err != nil {

@@ -10,13 +10,13 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/ops"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 func newMember(s *settings) *cobra.Command {
-	return typed.Group("member", "Show and change the members of the cluster",
+	return cliargs.Group("member", "Show and change the members of the cluster",
 		newMemberAdd(s), newMemberRemove(s), newMemberUpdate(s), newMemberPromote(s), newMemberList(s))
 }
 
@@ -27,7 +27,7 @@ func newMemberList(s *settings) *cobra.Command {
 		Short:   "List the members",
 		Long:    "Prints for each member: id, whether it has ever started, name, peer URLs, client URLs, and whether it is a learner.",
 		Example: "  coordd member list -w table",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			local, err := ops.Consistency(how)
 			if err != nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 func newMemberAdd(s *settings) *cobra.Command {
@@ -26,7 +26,7 @@ func newMemberAdd(s *settings) *cobra.Command {
 		Long: "Adds a member. Then start the new member with an empty data directory and the printed settings. It becomes a voter\n" +
 			"when it has the data of the others. A learner or a replica becomes a voter only by the command member promote.",
 		Example: "  coordd member add m4 --peer-urls http://10.0.0.4:2380",
-		Args:    typed.Arguments(1, 1, "the name of the new member"),
+		Args:    cliargs.Arguments(1, 1, "the name of the new member"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(urls) == 0 {
 				return exit.Errorf(exit.Arguments, "member peer urls not provided; set --peer-urls")
@@ -106,7 +106,7 @@ func newMemberRemove(s *settings) *cobra.Command {
 		Short:   "Remove a member from the cluster",
 		Long:    "Removes a member, which then stops. It cannot return with its old data directory.",
 		Example: "  coordd member remove m3",
-		Args:    typed.Arguments(1, 1, "the name or id of a member"),
+		Args:    cliargs.Arguments(1, 1, "the name or id of a member"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if ifExists {
 				if absent, err := s.showIfAbsent(cmd, args[0]); absent || err != nil {
@@ -150,7 +150,7 @@ func newMemberUpdate(s *settings) *cobra.Command {
 		Use:     "update <name or id>",
 		Short:   "Replace the peer URLs of a member",
 		Example: "  coordd member update 8e9e05c52164694d --peer-urls http://10.0.0.5:2380",
-		Args:    typed.Arguments(1, 1, "the name or id of a member"),
+		Args:    cliargs.Arguments(1, 1, "the name or id of a member"),
 		RunE: onMember(s, func(ctx context.Context, c *client.Client, id uint64) (output.View, error) {
 			if len(urls) == 0 {
 				return output.View{}, exit.Errorf(exit.Arguments, "member peer urls not provided; set --peer-urls")
@@ -169,7 +169,7 @@ func newMemberPromote(s *settings) *cobra.Command {
 		Short:   "Make a learner a voter",
 		Long:    "Makes a learner a voter. The learner must have caught up with the leader.",
 		Example: "  coordd member promote 8e9e05c52164694d",
-		Args:    typed.Arguments(1, 1, "the name or id of a learner"),
+		Args:    cliargs.Arguments(1, 1, "the name or id of a learner"),
 		RunE: onMember(s, func(ctx context.Context, c *client.Client, id uint64) (output.View, error) {
 			r, err := c.MemberPromote(ctx, id)
 			return memberView(r, id, r.GetMembers(), "promoted in", s.Hex), err

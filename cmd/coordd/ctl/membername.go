@@ -9,8 +9,8 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 // longID is the number of hexadecimal digits from which an argument is an id without a look at the
@@ -25,7 +25,7 @@ func isDecimalID(arg string, m *rpcpb.Member) bool {
 // refuseRounded returns an error if an argument that names no member is the rounded decimal id of one.
 func refuseRounded(arg string, members []*rpcpb.Member) error {
 	for _, m := range members {
-		if typed.IsRounded(arg, float64(m.ID)) {
+		if cliargs.IsRounded(arg, float64(m.ID)) {
 			return exit.Errorf(exit.Arguments, "bad member ID %s: a program such as jq may have rounded the id %x", arg, m.ID)
 		}
 	}

@@ -13,9 +13,9 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/mirror"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/pkg/usertext"
 )
@@ -58,7 +58,7 @@ until the end of the run, whose name starts with "\x00mirror/".
 A copy within its own source is refused. If both sides have the same cluster id and revision, a temporary key shows whether
 they are one cluster.`,
 		Example: "  coordd make-mirror 10.1.0.1:2379 --prefix config/ --progress-key mirrors/config\n  coordd make-mirror 10.1.0.1:2379 --prefix config/ --dest-prefix copy/ --delete-extra",
-		Args:    typed.Arguments(1, 1, "the endpoints of the destination"),
+		Args:    cliargs.Arguments(1, 1, "the endpoints of the destination"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.noDestPrefix && f.destPrefix != "" {
 				return exit.Errorf(exit.Arguments, "--dest-prefix and --no-dest-prefix exclude each other")

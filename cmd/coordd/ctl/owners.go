@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 )
@@ -74,7 +74,7 @@ func newLeaseOwners(s *settings) *cobra.Command {
 		Use:     "owners",
 		Short:   "Print how many leases each user has",
 		Example: "  coordd lease owners --user root",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 		RunE: s.calling(func(ctx context.Context, c *client.Client, _ []string) (output.View, error) {
 			owners, err := c.LeaseOwners(ctx)
 			return ownersView(owners), err
@@ -109,7 +109,7 @@ func newLeaseIsolate(s *settings) *cobra.Command {
 		Long: "Hides the leases of a user from all others but root, and theirs from the user. This includes existing leases.\n" +
 			"It also limits the number of the user's leases. Repeat the command to change the limit.",
 		Example: "  coordd lease isolate shop --leases 5000 --user root",
-		Args:    typed.Arguments(1, 1, "the name of a user"),
+		Args:    cliargs.Arguments(1, 1, "the name of a user"),
 		RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, args []string) error {
 			owners, err := c.LeaseOwners(ctx)
 			if err != nil {
@@ -147,7 +147,7 @@ func newLeaseShare(s *settings) *cobra.Command {
 		Use:     "share <user>",
 		Short:   "End the isolation of a user's leases, and their limit",
 		Example: "  coordd lease share shop --user root",
-		Args:    typed.Arguments(1, 1, "the name of a user"),
+		Args:    cliargs.Arguments(1, 1, "the name of a user"),
 		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (output.View, error) {
 			r, err := c.Users().ShareLeases(ctx, args[0])
 			return output.Done(r, "The leases of user %s are shared, without a limit", args[0]), asRoot(err, "isolation")

@@ -13,15 +13,15 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 )
 
 func newQuota(s *settings) *cobra.Command {
-	return typed.Group("quota", "Limit the keys and the bytes below prefixes", newQuotaSet(s), newQuotaList(s), newQuotaDelete(s))
+	return cliargs.Group("quota", "Limit the keys and the bytes below prefixes", newQuotaSet(s), newQuotaList(s), newQuotaDelete(s))
 }
 
 // quotaLimit is the value of a flag with a limit, as in [client.QuotaLimits].
@@ -56,7 +56,7 @@ func newQuotaSet(s *settings) *cobra.Command {
 		Long: "Create the quota of a prefix, or change its limits. A limit that you omit stays as it is.\n" +
 			"Puts that do not fit are refused. Reads, deletions and compactions always work.",
 		Example: "  coordd quota set /tenants/a/ --keys 100000 --bytes 1GiB\n  coordd quota set /tenants/a/ --keys none",
-		Args:    typed.Arguments(1, 1, "a prefix"),
+		Args:    cliargs.Arguments(1, 1, "a prefix"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case s.key != "" && s.cert == "":
@@ -128,7 +128,7 @@ func newQuotaList(s *settings) *cobra.Command {
 		Short:   "Print the quotas and how much of them is used",
 		Long:    "Print the quotas and how much of them is used. With a prefix, print those that apply to keys below it.",
 		Example: "  coordd quota list\n  coordd quota list /tenants/a/",
-		Args:    typed.Arguments(0, 1, "at most one prefix"),
+		Args:    cliargs.Arguments(0, 1, "at most one prefix"),
 		RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, args []string) error {
 			quotas, err := c.Quotas(ctx)
 			if err != nil {
@@ -147,7 +147,7 @@ func newQuotaDelete(s *settings) *cobra.Command {
 		Use:     "delete <prefix>",
 		Short:   "Remove the quota of a prefix; its keys remain",
 		Example: "  coordd quota delete /tenants/a/",
-		Args:    typed.Arguments(1, 1, "a prefix"),
+		Args:    cliargs.Arguments(1, 1, "a prefix"),
 		RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, args []string) error {
 			prefix := keytext.Key([]byte(args[0]))
 			deleted, err := c.DeleteQuota(ctx, args[0])

@@ -14,11 +14,11 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/backup/replay"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/operator/revert"
@@ -31,7 +31,7 @@ type reverting struct {
 
 	argument    string // the key or the file
 	request     revert.Request
-	at          typed.TimeFlag
+	at          cliargs.TimeFlag
 	snapshot    string
 	backup      string // URL of an archive
 	archive     offline.ArchiveFlags
@@ -53,7 +53,7 @@ and so are the keys of locks and elections. Before it writes, the command prints
 --command-timeout limits each response of the cluster, not the whole command.`,
 		Example: "  coordd revert config/ --prefix --rev 4711\n  coordd revert config/ --prefix --at 14:05\n  coordd revert config/ --prefix --from-snapshot backup.db --dry-run\n" +
 			"  coordd revert config/ --prefix --from-backup s3://backups/prod --at \"2h ago\"",
-		Args: typed.Arguments(1, 1, "a key"),
+		Args: cliargs.Arguments(1, 1, "a key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.argument, r.request.Keys.Key = args[0], args[0]
 			if err := cmp.Or(s.TextOrJSON(), r.checkBase(), r.check()); err != nil {
@@ -72,7 +72,7 @@ and so are the keys of locks and elections. Before it writes, the command prints
 	f.BoolVar(&r.request.Keys.Prefix, "prefix", false, "revert all keys with this prefix")
 	f.Int64Var(&r.request.Revision, "rev", 0, "revision of the old state: the last one before the mistake")
 	r.at.Register(f, "at", "time of the old state, before the mistake")
-	typed.RefuseSplitTimes(r.cmd, &r.at)
+	cliargs.RefuseSplitTimes(r.cmd, &r.at)
 	f.StringVar(&r.snapshot, "from-snapshot", "", "snapshot file with the old state, at its last revision unless --rev or --at is set")
 	f.StringVar(&r.backup, "from-backup", "", "URL or directory of an archive with the old state at --at, --rev or --position")
 	r.archive.Register(f)

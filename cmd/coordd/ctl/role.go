@@ -12,14 +12,14 @@ import (
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/ops"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 func newRole(s *settings) *cobra.Command {
-	return typed.Group("role", "Manage roles and their permissions",
+	return cliargs.Group("role", "Manage roles and their permissions",
 		newRoleAdd(s), newRoleDelete(s), newRoleGet(s), newRoleList(s), newRoleGrant(s), newRoleRevoke(s))
 }
 
@@ -28,7 +28,7 @@ func newRoleAdd(s *settings) *cobra.Command {
 		Use:     "add <role>",
 		Short:   "Create a role without permissions",
 		Example: "  coordd role add readers",
-		Args:    typed.Arguments(1, 1, "a role"),
+		Args:    cliargs.Arguments(1, 1, "a role"),
 		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (output.View, error) {
 			r, err := c.Users().AddRole(ctx, args[0])
 			return output.Done(r, "Role %s created", args[0]), err
@@ -41,7 +41,7 @@ func newRoleDelete(s *settings) *cobra.Command {
 		Use:     "delete <role>",
 		Short:   "Delete a role",
 		Example: "  coordd role delete readers",
-		Args:    typed.Arguments(1, 1, "a role"),
+		Args:    cliargs.Arguments(1, 1, "a role"),
 		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (output.View, error) {
 			r, err := c.Users().DeleteRole(ctx, args[0])
 			return output.Done(r, "Role %s deleted", args[0]), err
@@ -54,7 +54,7 @@ func newRoleGet(s *settings) *cobra.Command {
 		Use:     "get <role>",
 		Short:   "Print the permissions of a role",
 		Example: "  coordd role get readers",
-		Args:    typed.Arguments(1, 1, "a role"),
+		Args:    cliargs.Arguments(1, 1, "a role"),
 		RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, args []string) error {
 			r, err := c.Users().Role(ctx, args[0])
 			if err != nil {
@@ -80,7 +80,7 @@ func newRoleList(s *settings) *cobra.Command {
 		Use:     "list",
 		Short:   "List the roles",
 		Example: "  coordd role list",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 		RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, _ []string) error {
 			r, err := c.Users().Roles(ctx)
 			if err != nil {
@@ -126,7 +126,7 @@ func newRoleGrant(s *settings) *cobra.Command {
 		Short: "Let a role access keys",
 		Example: "  coordd role grant-permission readers read --prefix /config/\n" +
 			"  coordd role grant-permission operators readwrite --prefix \"\"",
-		Args: typed.Arguments(2, 4, "a role, a type of access, and a key"),
+		Args: cliargs.Arguments(2, 4, "a role, a type of access, and a key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, ok := types[strings.ToLower(args[1])]
 			if !ok {
@@ -166,7 +166,7 @@ func newRoleRevoke(s *settings) *cobra.Command {
 		Long: "Deletes a permission of a role. The keys must be exactly those for which it was granted; `coordd role get`\n" +
 			"prints them.",
 		Example: "  coordd role revoke-permission readers --prefix /config/",
-		Args:    typed.Arguments(1, 3, "a role and a key"),
+		Args:    cliargs.Arguments(1, 3, "a role and a key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, keys, err := f.span(args[1:])
 			if err != nil {

@@ -14,17 +14,17 @@ import (
 
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/snapshot"
 )
 
 func newSnapshot(s *settings) *cobra.Command {
 	files := s.forFiles()
-	return typed.Group("snapshot", "Back up the data, and restore it",
+	return cliargs.Group("snapshot", "Back up the data, and restore it",
 		newSnapshotSave(s), s.offline(offline.NewSnapshotStatus(files)), s.offline(offline.NewSnapshotVerify(files)),
 		s.offline(offline.NewSnapshotRestore(files)), s.offline(offline.NewSnapshotConvert(files)))
 }
@@ -38,7 +38,7 @@ func newSnapshotSave(s *settings) *cobra.Command {
 		Long: "Saves the data of one member to a file. The file only appears when the data is complete and not damaged.\n" +
 			"The file - is the standard output. Pipes and devices are written to. --command-timeout does not limit the transfer.",
 		Example: "  coordd snapshot save backup.db --endpoints m1:2379\n  coordd snapshot save - | zstd > backup.db.zst",
-		Args:    typed.Arguments(1, 1, "a file name"),
+		Args:    cliargs.Arguments(1, 1, "a file name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(s.endpoints) != 1 {
 				return exit.Errorf(exit.Arguments, "snapshot must be requested to one selected node, not multiple %v; give one with --endpoints", s.endpoints)

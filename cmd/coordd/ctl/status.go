@@ -11,9 +11,9 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/operator/doctor"
 )
 
@@ -32,7 +32,7 @@ func newStatus(s *settings) *cobra.Command {
 			"and no quorum is needed. The exit code is 0 if the cluster is healthy, 2 if it serves but needs attention, and 1 if\n" +
 			"it has no leader or no endpoint answers.",
 		Example: "  coordd status\n  coordd status -w json | jq -r '.members[] | select(.may_restart).name'",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			sum, _, err := s.summarize(cmd.Context(), statusTarget)
 			if err != nil {

@@ -17,14 +17,14 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 func newTenant(s *settings) *cobra.Command {
-	return typed.Group("tenant", "Share the cluster among tenants", newTenantAdd(s))
+	return cliargs.Group("tenant", "Share the cluster among tenants", newTenantAdd(s))
 }
 
 // tenant has the arguments of "tenant add". The cluster stores only its parts.
@@ -45,7 +45,7 @@ func newTenantAdd(s *settings) *cobra.Command {
 			"Repeat the command after an interruption. An existing user keeps its password.\n" +
 			"`quota set` and `lease isolate` change the limits.",
 		Example: "  coordd tenant add shop --keys 100000 --bytes 256MiB --user root",
-		Args:    typed.Arguments(1, 1, "a name"),
+		Args:    cliargs.Arguments(1, 1, "a name"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			switch {
 			case s.key != "" && s.cert == "":

@@ -15,11 +15,11 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/cmd/coordd/internal/top"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/operator/doctor"
 )
 
@@ -33,7 +33,7 @@ func newTop(s *settings) *cobra.Command {
 		Long: "Shows what the clients of all members do. It calls the other members at their advertised client URLs, and needs the\n" +
 			"role root. Members count only while the command runs. Without a terminal, or with -w json, it prints one measurement.",
 		Example: "  coordd top\n  coordd top --interval 10s -w json",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 	}
 	interval := c.Flags().Duration("interval", time.Second, "duration of each measurement, from 100ms to 10s")
 	depth := c.Flags().Int("depth", 2, "number of parts of a key, separated by slashes, that form its prefix")

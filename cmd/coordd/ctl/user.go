@@ -10,16 +10,16 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 const root = "root" // the name of the user and of the role that may do everything
 
 func newAuth(s *settings) *cobra.Command {
-	return typed.Group("auth", "Switch authentication on and off", newAuthEnable(s), newAuthDisable(s), newAuthStatus(s))
+	return cliargs.Group("auth", "Switch authentication on and off", newAuthEnable(s), newAuthDisable(s), newAuthStatus(s))
 }
 
 func newAuthEnable(s *settings) *cobra.Command {
@@ -29,7 +29,7 @@ func newAuthEnable(s *settings) *cobra.Command {
 		Short:   "Enable authentication",
 		Long:    "Enables authentication. The user root must exist, unless --add-root is set. It gets the role root if it does not have it.",
 		Example: "  coordd user add root\n  coordd auth enable\n  coordd user list --user root",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 		RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, _ []string) error {
 			if add {
 				if err := s.addRoot(ctx, c); err != nil {
@@ -89,7 +89,7 @@ func newAuthDisable(s *settings) *cobra.Command {
 		Use:     "disable",
 		Short:   "Disable authentication, so that everybody may do everything",
 		Example: "  coordd auth disable --user root",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 		RunE: s.calling(func(ctx context.Context, c *client.Client, _ []string) (output.View, error) {
 			r, err := c.Users().Disable(ctx)
 			return output.Done(r, "Authentication Disabled"), err
@@ -102,7 +102,7 @@ func newAuthStatus(s *settings) *cobra.Command {
 		Use:     "status",
 		Short:   "Print whether authentication is enabled",
 		Example: "  coordd auth status",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 		RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, _ []string) error {
 			r, err := c.Users().Status(ctx)
 			if err != nil {
@@ -120,7 +120,7 @@ func newAuthStatus(s *settings) *cobra.Command {
 }
 
 func newUser(s *settings) *cobra.Command {
-	return typed.Group("user", "Manage users",
+	return cliargs.Group("user", "Manage users",
 		newUserAdd(s), newUserDelete(s), newUserGet(s), newUserList(s), newUserPassword(s), newUserGrantRole(s), newUserRevokeRole(s))
 }
 
@@ -133,7 +133,7 @@ func newUserAdd(s *settings) *cobra.Command {
 			"input. A user without a password is identified by the common name of its client certificate.\n" +
 			"With --new-user-password or --no-password, a colon belongs to the name.",
 		Example: "  coordd user add alice\n  coordd user add worker-7 --no-password",
-		Args:    typed.Arguments(1, 1, "a name"),
+		Args:    cliargs.Arguments(1, 1, "a name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, password, err := f.read(cmd, args[0])
 			if err != nil {
@@ -197,7 +197,7 @@ func newUserDelete(s *settings) *cobra.Command {
 		Use:     "delete <name>",
 		Short:   "Delete a user",
 		Example: "  coordd user delete alice",
-		Args:    typed.Arguments(1, 1, "a name"),
+		Args:    cliargs.Arguments(1, 1, "a name"),
 		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (output.View, error) {
 			r, err := c.Users().Delete(ctx, args[0])
 			return output.Done(r, "User %s deleted", args[0]), err
@@ -211,7 +211,7 @@ func newUserGet(s *settings) *cobra.Command {
 		Use:     "get <name>",
 		Short:   "Print the roles of a user",
 		Example: "  coordd user get alice --detail",
-		Args:    typed.Arguments(1, 1, "a name"),
+		Args:    cliargs.Arguments(1, 1, "a name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if detail && s.Format != "simple" {
 				return exit.Errorf(exit.Arguments, "--detail needs -w simple")
@@ -272,7 +272,7 @@ func newUserList(s *settings) *cobra.Command {
 		Use:     "list",
 		Short:   "List the users",
 		Example: "  coordd user list",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 		RunE: s.calling(func(ctx context.Context, c *client.Client, _ []string) (output.View, error) {
 			r, err := c.Users().List(ctx)
 			return names(r, r.GetUsers()), err
@@ -288,7 +288,7 @@ func newUserPassword(s *settings) *cobra.Command {
 		Long: "Changes the password of a user. It is read from the terminal or from the standard input. The user has to log in again.\n" +
 			"A user who was created without a password, such as one of `coordd credentials`, cannot get one.",
 		Example: "  coordd user passwd alice",
-		Args:    typed.Arguments(1, 1, "a name"),
+		Args:    cliargs.Arguments(1, 1, "a name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			password, err := terminal.AskNewPassword(cmd, args[0], interactive)
 			if err != nil {
@@ -309,7 +309,7 @@ func newUserGrantRole(s *settings) *cobra.Command {
 		Use:     "grant-role <name> <role>",
 		Short:   "Give a role to a user",
 		Example: "  coordd user grant-role alice readers",
-		Args:    typed.Arguments(2, 2, "the name of a user and a role"),
+		Args:    cliargs.Arguments(2, 2, "the name of a user and a role"),
 		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (output.View, error) {
 			r, err := c.Users().GrantRole(ctx, args[0], args[1])
 			return output.Done(r, "Role %s is granted to user %s", args[1], args[0]), err
@@ -322,7 +322,7 @@ func newUserRevokeRole(s *settings) *cobra.Command {
 		Use:     "revoke-role <name> <role>",
 		Short:   "Take a role from a user",
 		Example: "  coordd user revoke-role alice readers",
-		Args:    typed.Arguments(2, 2, "the name of a user and a role"),
+		Args:    cliargs.Arguments(2, 2, "the name of a user and a role"),
 		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (output.View, error) {
 			r, err := c.Users().RevokeRole(ctx, args[0], args[1])
 			return output.Done(r, "Role %s is revoked from user %s", args[1], args[0]), err

@@ -19,10 +19,10 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/ops"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
@@ -30,7 +30,7 @@ import (
 type watchFlags struct {
 	prefix, prevKV, progress, expired, times bool
 	rev                                      int64
-	since                                    typed.TimeFlag
+	since                                    cliargs.TimeFlag
 }
 
 func (f *watchFlags) register(s *pflag.FlagSet) {
@@ -85,7 +85,7 @@ finds the time in COORDD_WATCH_TIME.`,
 		},
 	}
 	f.register(c.Flags())
-	typed.RefuseSplitTimes(c, &f.since)
+	cliargs.RefuseSplitTimes(c, &f.since)
 	c.Flags().BoolVarP(&interactive, "interactive", "i", false, "read commands from the standard input: watch with its arguments, and progress")
 	return c
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/ops"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 // watchLines executes the commands in the lines of the input, which start watches and request their
@@ -84,7 +84,7 @@ func (s *settings) watchLine(ctx context.Context, c *client.Client, p *output.Pr
 	flags.Usage = func() {}
 	f.register(flags)
 	if err := flags.Parse(words); err != nil {
-		return nil, nil, exit.With(exit.Arguments, typed.AdviseFlag(flags, "watch", err))
+		return nil, nil, exit.With(exit.Arguments, cliargs.AdviseFlag(flags, "watch", err))
 	}
 	if flags.NArg() == 0 && len(s.watchKeys()) == 0 {
 		return nil, nil, errors.New("the key is missing")

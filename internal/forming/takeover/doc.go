@@ -23,7 +23,7 @@
 //	installing  all parties were bound, or one runs; the files change places
 //
 // A latecomer waits until the cluster has a leader. Then it installs an empty data file, and Raft sends it a
-// snapshot. The copy lists latecomers without a name. So package standing admits each of them once without a
+// snapshot. The copy lists latecomers without a name. So package splitbrain admits each of them once without a
 // log, like any new member. A party has a log from the start, and an origin.
 //
 // # Invariants

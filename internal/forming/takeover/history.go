@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/recovery/etcdwal"
 )
 
@@ -39,7 +39,7 @@ func (d dir) spans(commit uint64) ([]*peerpb.Span, error) {
 	if err != nil {
 		return nil, err
 	}
-	return standing.Spans(slices.DeleteFunc(log.Entries, func(e *raftpb.Entry) bool { return e.GetIndex() > commit })), nil
+	return splitbrain.Spans(slices.DeleteFunc(log.Entries, func(e *raftpb.Entry) bool { return e.GetIndex() > commit })), nil
 }
 
 // soleVoter reports whether the member is the only voter of its log.
@@ -54,7 +54,7 @@ func (r *report) restored() bool { return uint64(r.Revision) > r.Commit+1 }
 // forked reports whether the log of newer, which is at least as advanced, may lack what r has committed.
 func forked(r, newer *report) bool {
 	switch {
-	case r.Commit > newer.Last.Index, standing.Forked(r.Spans, newer.Spans):
+	case r.Commit > newer.Last.Index, splitbrain.Forked(r.Spans, newer.Spans):
 		return true
 	case r.Last.Term == 1 && r.Revision > 1: // it has not run since its restore
 		return newer.Last.Term > 1

@@ -62,7 +62,7 @@ type report struct {
 // holds reports whether the member has the copy of c.
 func (r *report) holds(c *choice) bool { return r.Choice != nil && r.Choice.Origin == c.Origin }
 
-// card returns the answer to a call of Info. For package standing, it describes a member that has data and takes no
+// card returns the answer to a call of Info. For package splitbrain, it describes a member that has data and takes no
 // part. So members with empty directories do not found a cluster beside it.
 func (r *report) card(process uint64) (*peerpb.InfoResponse, error) {
 	text, err := json.Marshal(r)

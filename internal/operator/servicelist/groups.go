@@ -10,8 +10,8 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/groupkeys"
 	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/internal/services/groupkeys"
 )
 
 const (

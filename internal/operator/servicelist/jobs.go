@@ -11,9 +11,9 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/period"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/operator/locklist"
+	"github.com/coordd/coordd/internal/services/period"
 )
 
 // running replaces period.Started in a [Job] whose run holds the lock. Without the lock, it is period.Abandoned.

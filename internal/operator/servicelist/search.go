@@ -25,11 +25,11 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/groupkeys"
 	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/period"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/operator/locklist"
+	"github.com/coordd/coordd/internal/services/groupkeys"
+	"github.com/coordd/coordd/internal/services/period"
 )
 
 const (

@@ -15,9 +15,9 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/groupkeys"
-	"github.com/coordd/coordd/internal/base/period"
 	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/internal/services/groupkeys"
+	"github.com/coordd/coordd/internal/services/period"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )

@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/internal/base/wakeup"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 )
 
@@ -156,7 +156,7 @@ func (p *Place) probe(ctx context.Context, id uint64) (processes []uint64) {
 	}
 	for _, u := range m.PeerURLs {
 		limited, cancel := context.WithTimeout(ctx, p.o.Timeout/time.Duration(2*len(m.PeerURLs)))
-		if c, err := p.ask(limited, standing.Address{URL: u}, &peerpb.InfoRequest{}); err == nil {
+		if c, err := p.ask(limited, splitbrain.Address{URL: u}, &peerpb.InfoRequest{}); err == nil {
 			processes = append(processes, c.Process)
 		}
 		cancel()
@@ -168,7 +168,7 @@ func (p *Place) probe(ctx context.Context, id uint64) (processes []uint64) {
 func (p *Place) answersAt(ctx context.Context, urls []string) (err error) {
 	for _, u := range urls {
 		limited, cancel := context.WithTimeout(ctx, p.o.Timeout)
-		c, failed := p.ask(limited, standing.Address{URL: u}, &peerpb.InfoRequest{})
+		c, failed := p.ask(limited, splitbrain.Address{URL: u}, &peerpb.InfoRequest{})
 		cancel()
 		switch {
 		case failed != nil:

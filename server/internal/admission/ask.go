@@ -15,19 +15,19 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/server/founding"
 )
 
 // configured returns the addresses in Options.Join and Options.InitialCluster.
-func (p *Place) configured(ctx context.Context) (all []standing.Address) {
+func (p *Place) configured(ctx context.Context) (all []splitbrain.Address) {
 	if len(p.o.Join) > 0 && len(p.o.PeerURLs) > 0 {
 		for name, a := range founding.Resolve(ctx, founding.Config{
 			PeerURLs: p.o.PeerURLs, Join: p.o.Join, LookupHost: p.o.LookupHost, Timeout: p.o.Timeout,
 		}) {
-			all = append(all, standing.Address{URL: a.URL, Dial: a.Dial, Name: name, Joined: true})
+			all = append(all, splitbrain.Address{URL: a.URL, Dial: a.Dial, Name: name, Joined: true})
 		}
 		return all
 	}
@@ -35,7 +35,7 @@ func (p *Place) configured(ctx context.Context) (all []standing.Address) {
 	for _, m := range listed {
 		for _, url := range m.PeerURLs {
 			if m.Name != p.o.Name {
-				all = append(all, standing.Address{URL: url})
+				all = append(all, splitbrain.Address{URL: url})
 			}
 		}
 	}
@@ -43,7 +43,7 @@ func (p *Place) configured(ctx context.Context) (all []standing.Address) {
 }
 
 // ask returns the card of the member at an address.
-func (p *Place) ask(ctx context.Context, to standing.Address, r *peerpb.InfoRequest) (c *peerpb.InfoResponse, err error) {
+func (p *Place) ask(ctx context.Context, to splitbrain.Address, r *peerpb.InfoRequest) (c *peerpb.InfoResponse, err error) {
 	if to.URL == "" || to.Member != p.id && p.Connected(to.Member) {
 		c, err = p.parts.Peers.Info(ctx, to.Member, r)
 	} else {
@@ -60,7 +60,7 @@ func (p *Place) ask(ctx context.Context, to standing.Address, r *peerpb.InfoRequ
 
 // askAt asks on a new connection. If the link to the member is reversed meanwhile, it asks there.
 // Otherwise a member that cannot connect would take part without having heard any answer.
-func (p *Place) askAt(ctx context.Context, to standing.Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
+func (p *Place) askAt(ctx context.Context, to splitbrain.Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
 	direct, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -95,7 +95,7 @@ func (p *Place) completeCard(ctx context.Context, c *peerpb.InfoResponse) {
 	}
 }
 
-// noteEtcd records the answer of a member, and returns its error for package standing. A member of etcd is silent while
+// noteEtcd records the answer of a member, and returns its error for package splitbrain. A member of etcd is silent while
 // coordd replaces it, and still has its data then.
 func (p *Place) noteEtcd(id uint64, c *peerpb.InfoResponse, err error) error {
 	switch {
@@ -106,7 +106,7 @@ func (p *Place) noteEtcd(id uint64, c *peerpb.InfoResponse, err error) error {
 		p.ofEtcd.Delete(id)
 	}
 	if _, found := p.ofEtcd.Load(id); found && err != nil {
-		return fmt.Errorf("%w: %w", standing.ErrEtcd, err)
+		return fmt.Errorf("%w: %w", splitbrain.ErrEtcd, err)
 	}
 	return err
 }

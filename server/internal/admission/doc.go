@@ -1,6 +1,6 @@
 // Package admission takes a running member into its cluster, and keeps it there.
 //
-// Package internal/forming/standing decides whether the member may take part. A [Place] supplies the facts for that
+// Package internal/forming/splitbrain decides whether the member may take part. A [Place] supplies the facts for that
 // decision and carries it out: Raft runs only after the first permission. It also starts the first election, stores
 // changed addresses, and explains why the member is not ready. A [Failover] replaces a leader whose process has
 // ended.

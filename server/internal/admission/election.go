@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 )
 
@@ -24,7 +24,7 @@ func (p *Place) runRaft(ctx context.Context) error {
 // TakesPart reports whether this member may take part in the cluster.
 func (p *Place) TakesPart() bool {
 	v, _ := p.Keeper.Verdict()
-	return v < standing.Wait
+	return v < splitbrain.Wait
 }
 
 // NoteLeader must be called for each new leader. One that hands over between two ticks would

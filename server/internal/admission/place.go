@@ -15,13 +15,13 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
+	"github.com/coordd/coordd/server/internal/applyloop"
 	"github.com/coordd/coordd/server/internal/boot"
-	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/membership"
 )
 
@@ -39,7 +39,7 @@ type Options struct {
 
 	FS    vfs.FS
 	Store *boot.Storage // New needs its entries
-	Data  *replica.State
+	Data  *applyloop.State
 
 	Network    ask.Network
 	LookupHost func(ctx context.Context, host string) ([]string, error)
@@ -71,7 +71,7 @@ type Parts struct {
 
 // Place is what a member knows about its place in the cluster. Any goroutine may call its methods after Connect.
 type Place struct {
-	Keeper *standing.Keeper
+	Keeper *splitbrain.Keeper
 	Origin boot.Origin
 
 	o             Options
@@ -140,7 +140,7 @@ func byClient(e *raftpb.Entry) bool {
 }
 
 // newKeeper returns the part that decides whether this member may take part.
-func (p *Place) newKeeper() (*standing.Keeper, error) {
+func (p *Place) newKeeper() (*splitbrain.Keeper, error) {
 	start := p.o.Store.Start
 	committed := []*raftpb.Entry{{Index: &start.Index, Term: &start.Term}}
 	for _, e := range start.Entries {
@@ -148,7 +148,7 @@ func (p *Place) newKeeper() (*standing.Keeper, error) {
 			committed = append(committed, e)
 		}
 	}
-	return standing.New(standing.Options{
+	return splitbrain.New(splitbrain.Options{
 		Name: p.o.Name, DataDir: p.o.DataDir, FS: p.o.FS, Dir: p.o.Store.Dir, Archive: p.o.Archive,
 		Fresh: p.fresh, OwnID: p.o.Store.OwnID, Listens: p.o.Listens, Committed: committed,
 		Self: p.card, Quiet: p.quiet, Settled: p.settled, Configured: p.configured, Ask: p.ask,

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 )
 
 // Waiting returns the reason why this member is not ready, or "" if it has only just started.
@@ -14,13 +14,13 @@ func (p *Place) Waiting() string {
 	connected, missing := p.parts.Members.Voters()
 	verdict, reason := p.Keeper.Verdict()
 	switch {
-	case verdict == standing.Aside:
+	case verdict == splitbrain.Aside:
 		return "it stands aside: " + reason
 	case time.Since(p.started) < 2*p.o.electionTimeout():
 		return ""
-	case verdict != standing.Wait && p.o.Leader() == 0 && p.unmoved() != "":
+	case verdict != splitbrain.Wait && p.o.Leader() == 0 && p.unmoved() != "":
 		return p.unmoved()
-	case verdict == standing.Join && p.o.Leader() == 0, verdict == standing.Wait && (!p.fresh || connected > len(missing)):
+	case verdict == splitbrain.Join && p.o.Leader() == 0, verdict == splitbrain.Wait && (!p.fresh || connected > len(missing)):
 		return reason
 	case connected <= len(missing):
 		var urls []string
@@ -47,7 +47,7 @@ func (p *Place) unmoved() string {
 
 // Aside returns why this member stands aside, or "" if it does not. Every request calls it.
 func (p *Place) Aside() string {
-	if verdict, reason := p.Keeper.Verdict(); verdict == standing.Aside {
+	if verdict, reason := p.Keeper.Verdict(); verdict == splitbrain.Aside {
 		return reason
 	}
 	return ""

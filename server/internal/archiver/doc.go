@@ -23,7 +23,7 @@
 //
 // # Successors
 //
-// Each member lists the top folder at its start and once a minute, and tells package standing which restored clusters
+// Each member lists the top folder at its start and once a minute, and tells package splitbrain which restored clusters
 // have begun since its own. The leader does so every 5 s, and when it stops. The leader of a restored cluster notes
 // its addresses. A member with a quorum notes that its cluster has outlived the successors that it finds.
 //

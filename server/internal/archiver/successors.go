@@ -15,7 +15,7 @@ import (
 // holds back a cluster that has crashed before it could see the copy.
 const looksPerReview = 12
 
-// Place is the place of the member in its cluster, see package standing.
+// Place is the place of the member in its cluster, see package splitbrain.
 type Place interface {
 	// Origin returns the origin of the member's data, also before its log is applied, or 0.
 	Origin() uint64

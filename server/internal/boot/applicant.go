@@ -20,7 +20,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/server/founding"
@@ -29,7 +29,7 @@ import (
 // applicant is a member with damaged files that asks its cluster to replace it.
 type applicant struct {
 	Config
-	former standing.Former
+	former splitbrain.Former
 	damage error
 	state  comeback
 	own    []string      // its peer URLs
@@ -53,7 +53,7 @@ func (e oldLeader) Error() string {
 		"(docs/members.md#replace-a-member) before you continue the upgrade, because the restart of another voter may cost the quorum", e.name, e.id)
 }
 
-func newApplicant(cfg Config, former standing.Former, stored comeback, damage error) *applicant {
+func newApplicant(cfg Config, former splitbrain.Former, stored comeback, damage error) *applicant {
 	a := &applicant{Config: cfg, former: former, damage: damage, state: stored}
 	a.own, _ = member.ParsePeerURLs(cfg.PeerURLs) // a member with data runs without valid ones
 	if old := member.ID(former.Member); stored.Old != old {

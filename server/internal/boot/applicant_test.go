@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -62,7 +62,7 @@ func TestReturnNamesOldRelease(t *testing.T) {
 			var waits string
 			cfg.Logger, cfg.OnWait, cfg.ElectionTimeout = zap.New(core), func(reason string) { waits = reason }, time.Second
 			cfg.Network = refusingCluster{elected: time.Now().Add(time.Second), refusal: refusal}
-			former := standing.Former{Identity: standing.Identity{Member: 2, Cluster: 7, Others: []string{"http://m1:2380"}}}
+			former := splitbrain.Former{Identity: splitbrain.Identity{Member: 2, Cluster: 7, Others: []string{"http://m1:2380"}}}
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
 			if _, err := newApplicant(cfg, former, comeback{}, errors.New("damage")).run(ctx); !errors.Is(err, context.DeadlineExceeded) {

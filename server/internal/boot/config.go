@@ -54,7 +54,7 @@ type Config struct {
 	Data  func(member uint64) apply.Options // returns the options for the data file of a member
 
 	OnWait          func(reason string)
-	MaxStoppedBytes int // see replica.Options
+	MaxStoppedBytes int // see applyloop.Options
 
 	Logger *zap.Logger
 }

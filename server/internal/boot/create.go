@@ -11,7 +11,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/heritage"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/founding"
 	"github.com/coordd/coordd/server/membership"
@@ -24,12 +24,12 @@ func (s *Storage) create(ctx context.Context, cfg Config, how Action) (err error
 	if err := endRestore(cfg.Dir, false); err != nil {
 		return err
 	}
-	restored, err := readSeed(cfg)
+	planted, err := readSeed(cfg)
 	if err != nil {
 		return err
 	}
 	// The cluster would replace this member as soon as it asks to join, although only its WAL may be elsewhere.
-	if err := cfg.Dir.CheckUnused(); err != nil && restored.Name == "" {
+	if err := cfg.Dir.CheckUnused(); err != nil && planted.Name == "" {
 		return err
 	}
 	seeds := newSeeder(cfg)
@@ -37,7 +37,7 @@ func (s *Storage) create(ctx context.Context, cfg Config, how Action) (err error
 	var n datadir.New
 	switch how {
 	case form:
-		n, err = former(ctx, cfg, seeds, restored)
+		n, err = former(ctx, cfg, seeds, planted)
 	case found:
 		n, err = datadir.ParseFounder(cfg.Name, cfg.InitialCluster, cfg.ClusterToken, cfg.PeerURLs)
 		if err == nil && cfg.Restore != nil {
@@ -101,14 +101,14 @@ func (c Config) info(ctx context.Context, url string) (*peerpb.InfoResponse, err
 
 // former describes a new member that finds or founds its cluster by Config.Join. Meanwhile it answers other
 // members on the peer listeners.
-func former(ctx context.Context, cfg Config, seeds *seeder, restored heritage.Seed) (datadir.New, error) {
+func former(ctx context.Context, cfg Config, seeds *seeder, planted restored.Seed) (datadir.New, error) {
 	urls, err := member.ParsePeerURLs(cfg.PeerURLs)
 	if err != nil {
 		return datadir.New{}, err
 	}
 	network := cfg.Network
 	var seed func(context.Context) (string, error)
-	if cfg.Restore != nil && restored.Name == "" {
+	if cfg.Restore != nil && planted.Name == "" {
 		seed = seeds.seed
 	}
 	f, err := founding.New(founding.Config{
@@ -116,7 +116,7 @@ func former(ctx context.Context, cfg Config, seeds *seeder, restored heritage.Se
 		Ask: func(ctx context.Context, to founding.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 			return network.Found(ctx, ask.Address(to), r)
 		},
-		Restored: restored.Name, LastCaller: network.LastCaller, AskToJoin: network.Join, LookupHost: cfg.LookupHost,
+		Restored: planted.Name, LastCaller: network.LastCaller, AskToJoin: network.Join, LookupHost: cfg.LookupHost,
 		Pause: cfg.Tick, Timeout: 2 * cfg.ElectionTimeout, JoinTimeout: 2 * cfg.RequestTimeout, OnWait: cfg.OnWait, Logger: cfg.Logger,
 	})
 	if err != nil {
@@ -131,12 +131,12 @@ func former(ctx context.Context, cfg Config, seeds *seeder, restored heritage.Se
 	if cluster.Founder {
 		n = datadir.Founder(cluster.Self, cluster.Members)
 		switch {
-		case restored.Name == "":
+		case planted.Name == "":
 			err = seeds.restore(ctx, &n, cluster.Seed)
-		case cluster.Seed != restored.Name:
+		case cluster.Seed != planted.Name:
 			err = fmt.Errorf("the WAL directory %s is left from another founding: move its files away", cfg.Dir.WALDir())
 		default:
-			err = plant(cfg.Dir, restored, &n)
+			err = plant(cfg.Dir, planted, &n)
 		}
 	}
 	n.Cluster = cluster.Cluster

@@ -23,7 +23,7 @@
 //     see the same. Until then nothing binds it, so it goes on by itself when the cause is cured.
 //   - Data that a command has restored for --join found a cluster only with equal data, and never join one.
 //
-// Whether the opened member may take part in its cluster is decided later, see internal/forming/standing.
+// Whether the opened member may take part in its cluster is decided later, see internal/forming/splitbrain.
 //
 // # A return after damage
 //

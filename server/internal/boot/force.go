@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/membership"
 )
@@ -85,7 +85,7 @@ func (s *Storage) removeOthers(ctx context.Context, cfg Config) error {
 	}
 	origin := s.Machine.OriginAfter(rest)
 	if len(members) > 1 {
-		if err := standing.Begin(cfg.Dir.FS, s.Dir, origin, members, cfg.PeerURLs); err != nil {
+		if err := splitbrain.Begin(cfg.Dir.FS, s.Dir, origin, members, cfg.PeerURLs); err != nil {
 			return err
 		}
 	}

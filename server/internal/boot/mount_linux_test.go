@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testmount"
 )
@@ -21,7 +21,7 @@ func TestNoReturnBelowMissingVolume(t *testing.T) {
 	must.OK(t, cfg.Dir.Make())
 	must.OK(t, os.WriteFile(filepath.Join(etc, "fstab"), []byte("UUID=1 "+cfg.Dir.WALDir()+" ext4 defaults,nofail 0 2\n"), 0o600))
 	testmount.Bind(t, etc, "/etc", false)
-	former, damage := standing.Former{Identity: standing.Identity{Member: 1}}, lostWrites{errors.New("entries are missing")}
+	former, damage := splitbrain.Former{Identity: splitbrain.Identity{Member: 1}}, lostWrites{errors.New("entries are missing")}
 	if err := mayReturn(cfg, Plan{}, former, damage); err == nil || !strings.Contains(err.Error(), "not mounted") {
 		t.Errorf("without the volume: %v", err)
 	}

@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 )
 
 // Origin knows the origin of a member's data, see member.Set.Origin.
@@ -14,13 +14,13 @@ import (
 // origin. The member must know it before it exchanges messages with the others. Otherwise, it could vote
 // for a member of another cluster with the same ids, although it has acknowledged writes of its own.
 type Origin struct {
-	data      *replica.State
+	data      *applyloop.State
 	committed uint64 // index of the last entry that was known to be committed at the start
 	atStart   uint64 // origin after that entry
 }
 
 // NewOrigin returns the origin of the data in s. It must be called before an entry is applied.
-func NewOrigin(data *replica.State, s *Storage) Origin {
+func NewOrigin(data *applyloop.State, s *Storage) Origin {
 	o := Origin{data: data, committed: s.Start.HardState.GetCommit()}
 	entries := s.Start.Entries
 	for i, e := range slices.Backward(entries) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/forming/heritage"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -18,9 +18,9 @@ import (
 func seedData(d datadir.Dir) string { return d.Data() + ".seed" }
 
 // readSeed returns the seed that a restore has left in a directory without a WAL, or the zero value.
-func readSeed(cfg Config) (heritage.Seed, error) {
+func readSeed(cfg Config) (restored.Seed, error) {
 	d := cfg.Dir
-	seed, err := heritage.ReadSeed(d.FS, d.Member())
+	seed, err := restored.ReadSeed(d.FS, d.Member())
 	switch {
 	case err != nil:
 		return seed, fmt.Errorf("cannot use the restored data in %s: %w; move that directory away, and restore again", d.Member(), err)
@@ -35,7 +35,7 @@ func readSeed(cfg Config) (heritage.Seed, error) {
 
 // plant lets a founder begin with a copy of the restored data. An interrupted start needs the original again. Until now
 // that was the data file, so that a release without seeds does not start empty.
-func plant(d datadir.Dir, seed heritage.Seed, n *datadir.New) error {
+func plant(d datadir.Dir, seed restored.Seed, n *datadir.New) error {
 	n.Successor, n.Clock, n.Lowering.KeepLevel = seed.Successor, apply.Clock(seed.Clock), seed.KeepLevel
 	n.Fill = func(path string) error {
 		from, err := os.Open(seedData(d))
@@ -61,7 +61,7 @@ func plant(d datadir.Dir, seed heritage.Seed, n *datadir.New) error {
 
 // dropSeed removes the seed of a member that has a WAL, if there is one.
 func dropSeed(d datadir.Dir) error {
-	path := filepath.Join(d.Member(), heritage.SeedFile)
+	path := filepath.Join(d.Member(), restored.SeedFile)
 	if _, err := d.FS.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return os.RemoveAll(seedData(d))
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/internal/disk/statefile"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/wal"
 )
@@ -90,13 +90,13 @@ func (s *Storage) reopenOrReturn(ctx context.Context, cfg Config, p Plan) error 
 
 // examine calls reopen. After a sign of damage or an error of the device, it does so once more. If the
 // error remains, examine closes the files, and returns what they show of the member.
-func (s *Storage) examine(cfg Config) (former standing.Former, err error) {
+func (s *Storage) examine(cfg Config) (former splitbrain.Former, err error) {
 	for range 2 {
 		if err != nil {
 			cfg.Logger.Warn("a file of this member seems to be damaged; reading it again", zap.Error(err))
 		}
 		var recalled error
-		former, recalled = standing.Recall(cfg.Dir.FS, s.Dir)
+		former, recalled = splitbrain.Recall(cfg.Dir.FS, s.Dir)
 		err = cmp.Or(s.reopen(cfg), recalled)
 		if replaced := checkReturned(cfg.Dir, s.Meta, &former); replaced != nil {
 			return former, errors.Join(replaced, s.closeFiles())
@@ -113,9 +113,9 @@ func (s *Storage) examine(cfg Config) (former standing.Former, err error) {
 }
 
 // identify completes the record of the member by what reopen has read. The record may be missing or outdated.
-func (s *Storage) identify(f *standing.Former) {
+func (s *Storage) identify(f *splitbrain.Former) {
 	if m := s.Meta; m.MemberID != 0 && (m.MemberID != f.Member || m.ClusterID != f.Cluster) {
-		f.Identity = standing.Identity{Member: m.MemberID, Cluster: m.ClusterID}
+		f.Identity = splitbrain.Identity{Member: m.MemberID, Cluster: m.ClusterID}
 	}
 	if s.Machine == nil || f.Origin != 0 {
 		return
@@ -129,7 +129,7 @@ func (s *Storage) identify(f *standing.Former) {
 }
 
 // mayReturn returns the reason why a damaged member must not ask to be replaced, or nil.
-func mayReturn(cfg Config, p Plan, f standing.Former, damage error) error {
+func mayReturn(cfg Config, p Plan, f splitbrain.Former, damage error) error {
 	kept, err := oldfiles.Of(cfg.Dir.FS, cfg.Dir).Summarize()
 	unmounted := cmp.Or(fstab.Unmounted(cfg.Dir.WALDir()), fstab.Unmounted(cfg.Dir.Snap()))
 	switch {

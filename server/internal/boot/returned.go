@@ -8,7 +8,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/statefile"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/wal"
 )
@@ -33,7 +33,7 @@ func (c comeback) storeReturned(d datadir.Dir) error {
 // checkReturned returns [replacedFiles] if one of the two directories is from before the last return, and the other one
 // from after it. That return has then happened while a volume was missing. checkReturned changes f to the identity that
 // the cluster lists. meta is that of the WAL, or zero if the WAL was not opened.
-func checkReturned(d datadir.Dir, meta wal.Metadata, f *standing.Former) error {
+func checkReturned(d datadir.Dir, meta wal.Metadata, f *splitbrain.Former) error {
 	// A record that cannot be read proves nothing. The files named pair still keep the directories apart.
 	own, _, _ := statefile.Read[comeback](d.FS, filepath.Join(d.Member(), returnedFile))
 	other, _, _ := statefile.Read[comeback](d.FS, filepath.Join(d.WALDir(), returnedFile))

@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 	"github.com/coordd/coordd/snap"
 	"github.com/coordd/coordd/wal"
 )
@@ -74,7 +74,7 @@ func TestDataFileOpensWithWAL(t *testing.T) {
 		}
 		if !received {
 			h := snap.Header{Position: pos, Size: 4}
-			must.OK(t, replica.Receive(t.Context(), snaps, h, strings.NewReader("data"), new(pace.Pacer)))
+			must.OK(t, applyloop.Receive(t.Context(), snaps, h, strings.NewReader("data"), new(pace.Pacer)))
 			must.OK(t, s.Log.Reset(wal.Position(pos), nil))
 		}
 		must.OK(t, s.Close())

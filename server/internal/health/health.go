@@ -34,7 +34,7 @@ type State struct {
 
 	Damage   string // it has found damage in its data
 	Split    string // two clusters have both served
-	Slow     string // it refuses the clients of other machines, see package fitness
+	Slow     string // it refuses the clients of other machines, see package grayfailure
 	Corrupt  bool   // the whole cluster has the alarm CORRUPT
 	Removed  bool   // it has applied its own removal, and stops soon
 	NoLeader bool

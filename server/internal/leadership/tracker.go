@@ -2,7 +2,7 @@
 //
 // A [Tracker] lets the parts of a member wait for a change of the leader. A [Handover] causes such a change, which
 // spares the cluster an election timeout: on request, before the leader stops, and before it is removed. Package
-// fitness decides when a running leader should be replaced.
+// grayfailure decides when a running leader should be replaced.
 //
 // # Terms
 //

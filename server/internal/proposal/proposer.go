@@ -51,7 +51,7 @@ type Proposer struct {
 	TimedOut func(begin time.Time) error // returns the error for a request without a result
 	Ending   <-chan struct{}             // closed when the member begins to stop
 	Gone     <-chan struct{}             // closed when this member has applied its own removal
-	Trusted  func() error                // see replica.State.Trusted
+	Trusted  func() error                // see applyloop.State.Trusted
 
 	Withdrawal     *health.Withdrawal
 	NoRetry        bool // a lost request fails instead of being proposed again

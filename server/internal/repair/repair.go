@@ -43,7 +43,7 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 )
 
 // patience is the time without data after which a damaged member is stranded, and between its further attempts.
@@ -51,11 +51,11 @@ const patience = 10 * time.Second
 
 // Repairer replaces the data of this member while they are damaged, or while the alarm CORRUPT names it.
 type Repairer struct {
-	Data     *replica.State
-	Loop     *replica.Loop
+	Data     *applyloop.State
+	Loop     *applyloop.Loop
 	Leader   func() uint64
 	Agrees   func(ctx context.Context, id uint64) error // see integrity.Checker
-	Fetch    func(ctx context.Context, from uint64, r *peerpb.DataRequest, store replica.Store) error
+	Fetch    func(ctx context.Context, from uint64, r *peerpb.DataRequest, store applyloop.Store) error
 	Resign   func() // transfers the leadership to another voter
 	Propose  func(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error)
 	Interval time.Duration // between two looks at the state, and between two tries; 0 = 1 s
@@ -64,7 +64,7 @@ type Repairer struct {
 
 // trouble is the progress of one repair.
 type trouble struct {
-	file     replica.File
+	file     applyloop.File
 	reported time.Time // when the cluster decided about the alarm for the damage, or zero
 	next     time.Time // no attempt begins before it
 	failure  string    // the last one that was logged
@@ -172,7 +172,7 @@ func (r *Repairer) replace(ctx context.Context, from uint64, damaged bool) error
 	if diverged {
 		request.Agreed = alarm.Until
 	}
-	err := r.Loop.Replace(ctx, func(applied uint64, store replica.Store) error {
+	err := r.Loop.Replace(ctx, func(applied uint64, store applyloop.Store) error {
 		request.Applied = applied
 		return r.Fetch(ctx, from, request, func(meta *raftpb.SnapshotMetadata, size int64, data io.Reader) error {
 			r.Data.SetStranded(nil, false) // nothing is applied during the transfer, so clients must go elsewhere

@@ -13,11 +13,11 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/raftnode"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 )
 
 // quietRaft commits nothing.
-type quietRaft struct{ replica.Raft }
+type quietRaft struct{ applyloop.Raft }
 
 func (quietRaft) Committed() <-chan raftnode.Batch { return nil }
 
@@ -31,8 +31,8 @@ func TestRequestNamesLearner(t *testing.T) {
 			}
 			defer func() { _ = m.Close() }() // the files are deleted
 			m.Members.Replace([]member.Member{{ID: 1, IsLearner: learner}, {ID: 2, IsLearner: !learner}}, false)
-			data := replica.NewState(m, 1)
-			loop := replica.NewLoop(data, replica.Options{Raft: quietRaft{}, Logger: zap.NewNop()})
+			data := applyloop.NewState(m, 1)
+			loop := applyloop.NewLoop(data, applyloop.Options{Raft: quietRaft{}, Logger: zap.NewNop()})
 			var running sync.WaitGroup
 			defer running.Wait()
 			ctx, cancel := context.WithCancel(t.Context())
@@ -46,7 +46,7 @@ func TestRequestNamesLearner(t *testing.T) {
 			var got *peerpb.DataRequest
 			refused := errors.New("refused")
 			r := &Repairer{Data: data, Loop: loop}
-			r.Fetch = func(_ context.Context, _ uint64, request *peerpb.DataRequest, _ replica.Store) error {
+			r.Fetch = func(_ context.Context, _ uint64, request *peerpb.DataRequest, _ applyloop.Store) error {
 				got = request
 				return refused
 			}

@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 )
 
 // catchUpTime is how long a Source waits for the entries that the asking member has applied.
@@ -22,7 +22,7 @@ const catchUpTime = 5 * time.Second
 // Source sends the data file of this member to members whose data are wrong: to one voter and one learner at a time,
 // so that no voter waits for a far replica.
 type Source struct {
-	Data     *replica.State
+	Data     *applyloop.State
 	IsLeader func() bool
 	Agreed   func() uint64 // see integrity.Checker
 	Proven   func() uint64 // likewise

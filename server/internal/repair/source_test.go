@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 )
 
 // sourceOf returns the source of a leader whose data were compared up to these entries, and counts its open files.
@@ -26,7 +26,7 @@ func sourceOf(t *testing.T, agreed, proven uint64) (s *Source, open *int) {
 	t.Cleanup(func() { _ = m.Close() }) // the files are deleted
 	open = new(int)
 	return &Source{
-		Data: replica.NewState(m, 1), IsLeader: func() bool { return true },
+		Data: applyloop.NewState(m, 1), IsLeader: func() bool { return true },
 		Agreed: func() uint64 { return agreed }, Proven: func() uint64 { return proven },
 		Snapshot: func(context.Context) (*peer.Snapshot, error) {
 			*open++

@@ -14,12 +14,12 @@ import (
 
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 )
 
 // Scrubber verifies the data file of a member. Any goroutine may call its methods.
 type Scrubber struct {
-	Data      *replica.State
+	Data      *applyloop.State
 	Intervals Intervals
 	Pacer     *pace.Pacer
 	Logger    *zap.Logger
@@ -35,7 +35,7 @@ type Intervals struct {
 // Run scrubs the data file whenever that is due, until ctx ends. A damaged file that still serves is also scrubbed
 // after each compaction, which may have removed the damaged rows.
 func (s *Scrubber) Run(ctx context.Context) error {
-	var last replica.File   // the last one that was verified
+	var last applyloop.File // the last one that was verified
 	var compacted string    // its last finished compaction before that
 	var at, tried time.Time // of that verification, and of the last scrub
 	tick := time.NewTicker(cmp.Or(s.Intervals.Check, time.Second))
@@ -77,7 +77,7 @@ func (s *Scrubber) Run(ctx context.Context) error {
 }
 
 // Scrub verifies a data file now. Its errors are those of [backend.Snapshot.VerifyWith].
-func (s *Scrubber) Scrub(ctx context.Context, file replica.File) error {
+func (s *Scrubber) Scrub(ctx context.Context, file applyloop.File) error {
 	if err := file.CheckLeaves(file.Background(ctx)); err != nil { // Image would check without pauses
 		return err
 	}

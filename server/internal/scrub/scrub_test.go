@@ -19,7 +19,7 @@ import (
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 )
 
 // A member that has read all rows at its start scrubs them a day later. Otherwise it does so at once.
@@ -42,7 +42,7 @@ func TestFirstScrub(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			s := &Scrubber{Data: replica.NewState(m, 1), Intervals: Intervals{Scrub: time.Hour}, Pacer: new(pace.Pacer), Logger: zap.NewNop()}
+			s := &Scrubber{Data: applyloop.NewState(m, 1), Intervals: Intervals{Scrub: time.Hour}, Pacer: new(pace.Pacer), Logger: zap.NewNop()}
 			go func() { _ = s.Run(ctx) }()
 			if want > 0 {
 				time.Sleep(want - time.Minute)

@@ -23,13 +23,13 @@ import (
 	"github.com/coordd/coordd/internal/test/testwrites"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/server/internal/applyloop"
 	"github.com/coordd/coordd/server/internal/cost"
-	"github.com/coordd/coordd/server/internal/replica"
 )
 
 // till charges and applies requests, as a member with a nearly full disk does.
 type till struct {
-	*replica.State
+	*applyloop.State
 	t       *testing.T
 	machine *apply.Machine
 	reserve *Reserve
@@ -43,7 +43,7 @@ func newTill(t *testing.T) till {
 	m, err := apply.Open(filepath.Join(t.TempDir(), "db"), apply.Options{Backend: backend.Options{NoSync: true}})
 	must.OK(t, err)
 	t.Cleanup(func() { _ = m.Close() })
-	state, u := replica.NewState(m, 1), disk(200*mb, 1000*mb, 800*mb, 800*mb, 3)
+	state, u := applyloop.NewState(m, 1), disk(200*mb, 1000*mb, 800*mb, 800*mb, 3)
 	x := till{state, t, m, &Reserve{data: state}}
 	x.reserve.last.Store(&u)
 	raise := member.Raise{Level: member.OwnerLevel, Origin: 1, Version: "3.7.0"}

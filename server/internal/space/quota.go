@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/tables/outcome"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 )
 
 // clearAt is the fraction of the quota below which a member clears its alarm.
@@ -39,7 +39,7 @@ const (
 // the leader clears the alarm when its own file has enough space. All files contain the same live data.
 // A replica raises no alarm, since it must not stop the voters. It only refuses the writes of its own clients.
 type Quota struct {
-	Data            *replica.State
+	Data            *applyloop.State
 	Bytes           int64    // negative means no quota
 	Reserve         *Reserve // a shortage of the disk has the same effect as the quota
 	Defragment      func(ctx context.Context) error

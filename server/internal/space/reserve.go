@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/vfs"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/applyloop"
 )
 
 // unknown is the size of a disk that does not report one. Such a disk has no limit.
@@ -48,7 +48,7 @@ type Member interface {
 
 // Reserve measures the disks of a member, and admits requests. See the package comment.
 type Reserve struct {
-	data    *replica.State
+	data    *applyloop.State
 	member  Member
 	dir     string
 	timeout time.Duration // for each wait
@@ -76,7 +76,7 @@ func (t Ticket) End() {
 
 // NewReserve returns the reserve of a member that has not started yet. It trims the data file on a crowded disk,
 // because the start needs space. timeout limits the wait of a request for its credit.
-func NewReserve(data *replica.State, m Member, timeout time.Duration) *Reserve {
+func NewReserve(data *applyloop.State, m Member, timeout time.Duration) *Reserve {
 	r := &Reserve{data: data, member: m, dir: filepath.Dir(data.File().Path()), timeout: timeout, turn: make(chan struct{}, 1)}
 	if r.measure().crowded() {
 		_ = data.File().Trim(context.Background()) // fails only with its context

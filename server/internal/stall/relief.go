@@ -18,7 +18,7 @@ type Relief struct {
 }
 
 // Relieve implements Relieve of [Guard]. If only its data disk hangs, this member may still lead,
-// until package fitness has handed over.
+// until package grayfailure has handed over.
 func (r Relief) Relieve(ctx context.Context) (serves, fit bool) {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()

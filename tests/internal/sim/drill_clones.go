@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	decision "github.com/coordd/coordd/internal/forming/standing"
+	decision "github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/server"
 )
 

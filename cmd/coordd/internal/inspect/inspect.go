@@ -15,8 +15,8 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/forming/heritage"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/internal/forming/takeover"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/member"
@@ -61,7 +61,7 @@ func Examine(ctx context.Context, d datadir.Dir) (Directory, error) {
 			doctor.Step{Text: "To take it over, start coordd with the flags of etcd on all members (docs/migration.md)."})
 		return in.Directory, nil
 	}
-	if seed, _ := heritage.ReadSeed(vfs.OS(), d.Member()); seed.Name != "" { // a damaged file shows as a missing WAL
+	if seed, _ := restored.ReadSeed(vfs.OS(), d.Member()); seed.Name != "" { // a damaged file shows as a missing WAL
 		in.add("restored", doctor.Advice, d.Root+" has "+seed.Name+", and no cluster yet.", "Its files were not checked.",
 			doctor.Step{Text: "Restore the same state for all founders, and start them (docs/backup.md#restore-a-cluster)."})
 		return in.Directory, nil
@@ -168,7 +168,7 @@ func (in *inspection) judge(walErr, dataErr error) {
 	case walErr != nil:
 		in.add("wal-damaged", doctor.Broken, "The WAL is not whole: "+walErr.Error(), "The member does not start.", replace, rescue)
 	}
-	if standing.HeldBack(vfs.OS(), in.dir.Member()) {
+	if splitbrain.HeldBack(vfs.OS(), in.dir.Member()) {
 		in.add("held-back", doctor.Urgent, "The member has stopped voting, because it has met another cluster or a leader with entries that it has lost.",
 			"It does not vote after its next start either. Its files may have the only copy of some writes.",
 			doctor.Step{Text: "Start it, and read the reason in its log or with coordd doctor. docs/recovery.md#split-brain has the choices."})

@@ -9,8 +9,8 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/period"
 	"github.com/coordd/coordd/internal/operator/servicelist"
+	"github.com/coordd/coordd/internal/services/period"
 )
 
 // jobList is the part of the output of locks that describes periodic jobs.

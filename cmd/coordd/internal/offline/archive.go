@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/time/rate"
 
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/backup/archive/remote"
 	"github.com/coordd/coordd/internal/backup/replay"
@@ -73,7 +73,7 @@ func (o *ArchiveFlags) load(cmd *cobra.Command, url string) (*archive.Catalog, e
 }
 
 // Choose lists the archive at a URL, and returns the plan for the flags.
-func (o *ArchiveFlags) Choose(cmd *cobra.Command, url string, at typed.TimeFlag, revision int64) (*archive.Archive, archive.Plan, error) {
+func (o *ArchiveFlags) Choose(cmd *cobra.Command, url string, at cliargs.TimeFlag, revision int64) (*archive.Archive, archive.Plan, error) {
 	if err := at.Excludes("rev", revision); err != nil {
 		return nil, archive.Plan{}, err
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/backup/archive"
@@ -28,24 +28,24 @@ const archiveArgument = "the URL or directory of the archive, as in --backup-url
 
 // NewBackup returns the command backup.
 func NewBackup(s *Settings) *cobra.Command {
-	return typed.Group("backup", "List, verify and restore the continuous archive of --backup-url",
+	return cliargs.Group("backup", "List, verify and restore the continuous archive of --backup-url",
 		newBackupList(s), newBackupVerify(s), newBackupRestore(s), newBackupChoose(s), newBackupDelete(s))
 }
 
 func newBackupVerify(s *Settings) *cobra.Command {
 	var from ArchiveFlags
-	var at typed.TimeFlag
+	var at cliargs.TimeFlag
 	c := &cobra.Command{
 		Use:   "verify <url>",
 		Short: "Replay the archive, and compare its checksums",
 		Long: "Replays all periods of the archive, and compares the result with the checksums of the leader and with each snapshot.\n" +
 			"With --latest, --at, --rev or --position, it does only what a restore of that state does. TMPDIR needs room for the data.",
 		Example: "  coordd backup verify s3://backups/prod\n  coordd backup verify /backup --latest",
-		Args:    typed.Arguments(1, 1, archiveArgument),
+		Args:    cliargs.Arguments(1, 1, archiveArgument),
 	}
 	from.Register(c.Flags())
 	at.Register(c.Flags(), "at", "verify only the state at this time")
-	typed.RefuseSplitTimes(c, &at)
+	cliargs.RefuseSplitTimes(c, &at)
 	revision := c.Flags().Int64("rev", 0, "verify only this revision")
 	latest := c.Flags().Bool("latest", false, "verify only the newest state")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
@@ -131,7 +131,7 @@ func verifiedView(states []replay.State) output.View {
 func newBackupRestore(s *Settings) *cobra.Command {
 	from := ArchiveFlags{Fallback: true}
 	var to restoreFlags
-	var at typed.TimeFlag
+	var at cliargs.TimeFlag
 	var etcd ForEtcd
 	c := &cobra.Command{
 		Use:   "restore <url>",
@@ -151,7 +151,7 @@ func newBackupRestore(s *Settings) *cobra.Command {
 	to.register(f)
 	etcd.Register(f)
 	at.Register(f, "at", "restore the state at this time")
-	typed.RefuseSplitTimes(c, &at)
+	cliargs.RefuseSplitTimes(c, &at)
 	revision := f.Int64("rev", 0, "restore this revision")
 	file := f.String("to-snapshot", "", "write a snapshot to this file, instead of a data directory")
 	f.BoolVar(&from.force, "force", false, "accept a replay that differs from the checksums of the leader")
@@ -195,7 +195,7 @@ func restoreSource(cmd *cobra.Command, args []string, settings *memberSettings, 
 	if own != nil {
 		url, from.identity = own.Archive.URL, cmp.Or(from.identity, own.Archive.IdentityFile)
 	}
-	if args, _ = typed.SplitMemberFlags(cmd, args); len(args) > 0 {
+	if args, _ = cliargs.SplitMemberFlags(cmd, args); len(args) > 0 {
 		return own, args[0], nil
 	} else if url == "" {
 		return nil, "", exit.Errorf(exit.Arguments, "the settings of the member have no --backup-url: name the archive after `backup restore`")
@@ -283,7 +283,7 @@ func newBackupDelete(s *Settings) *cobra.Command {
 		Long: "Deletes the period that ends at --position: that of an earlier cluster, or the wrong side of a fork. Members never\n" +
 			"delete those by themselves. Stop the members that write it first. Without --yes, it only describes the period.",
 		Example: "  coordd backup delete s3://backups/prod --position 5f0c93d1a27be644-4711-9b1c03e7",
-		Args:    typed.Arguments(1, 1, archiveArgument),
+		Args:    cliargs.Arguments(1, 1, archiveArgument),
 	}
 	c.Flags().Var(&from.position, "position", "end of the period, as backup list shows it")
 	yes := c.Flags().Bool("yes", false, "delete the period")

@@ -10,10 +10,10 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/spelling"
 )
@@ -25,7 +25,7 @@ func newBackupList(s *Settings) *cobra.Command {
 		Long: "Shows the periods of the archive, with gaps, forks and earlier clusters. It needs no identity file. A period ends with\n" +
 			"its last change, so that of an idle cluster ends in the past.",
 		Example: "  coordd backup list s3://backups/prod",
-		Args:    typed.Arguments(1, 1, archiveArgument),
+		Args:    cliargs.Arguments(1, 1, archiveArgument),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			catalog, err := new(ArchiveFlags).load(cmd, args[0])
 			if err != nil {
@@ -54,7 +54,7 @@ func newBackupChoose(s *Settings) *cobra.Command {
 		Long: "Records that a restore without options takes the line with --position, up to its newest state. It deletes nothing, and\n" +
 			"you can repeat it with another position. Stop the other lines first: a further write of a client makes them rivals again.",
 		Example: "  coordd backup choose s3://backups/prod --position 5f0c93d1a27be644-4711-9b1c03e7",
-		Args:    typed.Arguments(1, 1, archiveArgument),
+		Args:    cliargs.Arguments(1, 1, archiveArgument),
 	}
 	c.Flags().Var(&from.position, "position", "a position in the last period of the line, as backup list shows it")
 	c.RunE = func(cmd *cobra.Command, args []string) error {

@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/forming/heritage"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -131,7 +131,7 @@ func clockOf(d datadir.Dir) apply.Clock {
 	v := b.View()
 	defer v.Release()
 	_, last, _ := v.Bounds()
-	seed, _ := heritage.ReadSeed(vfs.OS(), d.Member()) // the command has just written it
+	seed, _ := restored.ReadSeed(vfs.OS(), d.Member()) // the command has just written it
 	switch {
 	case err != nil, !seed.Successor && (seed.Name != "" || !members.Successor()), last.Main >= apply.ShortClock.At(time.Now()):
 		return ""

@@ -19,10 +19,10 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/recovery"
@@ -113,7 +113,7 @@ func NewSnapshotConvert(s *Settings) *cobra.Command {
 			"a snapshot, or the data directory of a stopped member with its WAL. It is only read.",
 		Example: "  coordd snapshot convert backup.db etcd.db --for-etcd 3.6\n" +
 			"  coordd snapshot convert /var/lib/coordd etcd.db --for-etcd 3.6 --from /mnt/m2/coordd",
-		Args: typed.Arguments(2, 2, "a snapshot or data directory, and a file name"),
+		Args: cliargs.Arguments(2, 2, "a snapshot or data directory, and a file name"),
 	}
 	etcd.Register(c.Flags())
 	from.register(c.Flags(), "further stopped members, or copies of them")

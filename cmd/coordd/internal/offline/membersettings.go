@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/embed"
 )
 
@@ -38,17 +38,17 @@ func (o *memberSettings) given(cmd *cobra.Command, flags []string) bool {
 // arguments checks for one argument. If it is optional, settings may replace it.
 func (o *memberSettings) arguments(what string, optional bool) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		own, flags := typed.SplitMemberFlags(cmd, args)
+		own, flags := cliargs.SplitMemberFlags(cmd, args)
 		if optional && len(own) == 0 && o.given(cmd, flags) {
 			return nil
 		}
-		return typed.Arguments(1, 1, what)(cmd, own)
+		return cliargs.Arguments(1, 1, what)(cmd, own)
 	}
 }
 
 // load returns the settings, or nil if the command line names none.
 func (o *memberSettings) load(cmd *cobra.Command, args []string) (*embed.Config, error) {
-	_, flags := typed.SplitMemberFlags(cmd, args)
+	_, flags := cliargs.SplitMemberFlags(cmd, args)
 	if !o.given(cmd, flags) {
 		return nil, nil
 	}

@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 // NewMigrate returns the command migrate of etcdutl. The data of coordd have only one format, so there is
@@ -20,7 +20,7 @@ func NewMigrate(s *Settings) *cobra.Command {
 		Long: "Fails if the data of a stopped member do not have the format of the release --target-version. All releases of coordd use\n" +
 			"the same format, so there is nothing to migrate. To move the data to another release of etcd, use coordd snapshot convert.",
 		Example: "  coordd migrate --data-dir m1.etcd --target-version 3.7",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dir == "" || target == "" {
 				return exit.Errorf(exit.Arguments, "set both --data-dir and --target-version")

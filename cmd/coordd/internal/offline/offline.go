@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -62,7 +62,7 @@ func NewSnapshotStatus(s *Settings) *cobra.Command {
 		Short:   "Show what a snapshot contains",
 		Long:    "Shows the hash of a snapshot, its revision, the number of keys, the size and the version of the format.",
 		Example: "  coordd snapshot status backup.db -w table",
-		Args:    typed.Arguments(1, 1, "a file name"),
+		Args:    cliargs.Arguments(1, 1, "a file name"),
 	}
 	s.RegisterLockTimeout(c.Flags())
 	c.RunE = onSnapshot(func(cmd *cobra.Command, _, plain string) error {
@@ -104,7 +104,7 @@ func NewSnapshotVerify(s *Settings) *cobra.Command {
 		Short:   "Check that a snapshot can be restored",
 		Long:    "Compares the checksum of a snapshot with its data, reads all data, and fails if anything is damaged.",
 		Example: "  coordd snapshot verify backup.db",
-		Args:    typed.Arguments(1, 1, "a file name"),
+		Args:    cliargs.Arguments(1, 1, "a file name"),
 	}
 	s.RegisterLockTimeout(c.Flags())
 	c.RunE = onSnapshot(func(cmd *cobra.Command, file, plain string) error {
@@ -128,7 +128,7 @@ func NewCheckData(s *Settings) *cobra.Command {
 			"if anything is damaged. It compares them with the checksum in the file, so it also finds a wrong bit within a value.\n" +
 			"Files that etcd has written have no such checksum. In a data directory, it also checks the WAL.",
 		Example: "  coordd check data m1.etcd",
-		Args:    typed.Arguments(1, 1, "a file or data directory"),
+		Args:    cliargs.Arguments(1, 1, "a file or data directory"),
 	}
 	s.RegisterLockTimeout(data.Flags())
 	walDir := data.Flags().String("wal-dir", "", "directory of the WAL (default within the data directory)")
@@ -190,7 +190,7 @@ func NewHashKV(s *Settings) *cobra.Command {
 		Long: "Computes the hash of all versions of the keys in a snapshot, or in the data of a stopped member. It is equal to that of\n" +
 			"`endpoint hashkv` for a member with the same keys, revision and compacted revision.",
 		Example: "  coordd hashkv backup.db --rev 1234",
-		Args:    typed.Arguments(1, 1, "a file or data directory"),
+		Args:    cliargs.Arguments(1, 1, "a file or data directory"),
 	}
 	rev := c.Flags().Int64("rev", 0, "revision up to which to hash; 0 = the last one")
 	s.RegisterLockTimeout(c.Flags())

@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -29,7 +29,7 @@ func NewOverrule(s *Settings) *cobra.Command {
 			"A member also stands aside if it is a copy of one that runs at another address. Stop that one, and run the command on the\n" +
 			"machine of the copy, which then takes its place.",
 		Example: "  coordd overrule --data-dir /var/lib/coordd",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 	}
 	c.Flags().StringVar(&dir.Root, "data-dir", "", "data directory of the member")
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -39,13 +39,13 @@ func NewOverrule(s *Settings) *cobra.Command {
 		if _, err := os.Stat(dir.Data()); err != nil {
 			return fmt.Errorf("cannot find a member in %s: %w; use the --data-dir and the user of the member", dir.Root, err)
 		}
-		isCopy := standing.IsCopy(vfs.OS(), dir.Member())
-		earlier, rival, err := standing.ReadChoice(vfs.OS(), dir.Member())
+		isCopy := splitbrain.IsCopy(vfs.OS(), dir.Member())
+		earlier, rival, err := splitbrain.ReadChoice(vfs.OS(), dir.Member())
 		if err != nil {
 			return err
 		}
-		reason, err := standing.Overrule(vfs.OS(), dir.Member())
-		if errors.Is(err, standing.ErrNotHeld) {
+		reason, err := splitbrain.Overrule(vfs.OS(), dir.Member())
+		if errors.Is(err, splitbrain.ErrNotHeld) {
 			return fmt.Errorf("nothing to overrule in %s: %w; its /readyz shows what it waits for", dir.Root, err)
 		}
 		if err != nil {

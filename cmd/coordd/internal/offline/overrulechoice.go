@@ -8,7 +8,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/spelling"
-	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -25,21 +25,21 @@ const (
 
 // archivedChoice is what has become of an order of overrule in the archive of the member.
 type archivedChoice struct {
-	State     string             `json:"state"`
-	Successor string             `json:"successor"`          // its origin
-	Location  string             `json:"location,omitempty"` // empty until the member has taken the order
-	Reason    string             `json:"reason,omitempty"`   // of choiceDeclined
-	Omitted   []standing.Omitted `json:"omitted,omitempty"`
+	State     string               `json:"state"`
+	Successor string               `json:"successor"`          // its origin
+	Location  string               `json:"location,omitempty"` // empty until the member has taken the order
+	Reason    string               `json:"reason,omitempty"`   // of choiceDeclined
+	Omitted   []splitbrain.Omitted `json:"omitted,omitempty"`
 }
 
 // awaitChoice waits until the member has carried out an order against the cluster rival. earlier is the choice from
 // before the order, or nil.
-func awaitChoice(ctx context.Context, dir datadir.Dir, earlier *standing.Choice, rival uint64) *archivedChoice {
+func awaitChoice(ctx context.Context, dir datadir.Dir, earlier *splitbrain.Choice, rival uint64) *archivedChoice {
 	ctx, cancel := context.WithTimeout(ctx, choiceWait)
 	defer cancel()
 	c := &archivedChoice{State: choicePending, Successor: fmt.Sprintf("%016x", rival)}
 	for c.State == choicePending && backoff.Sleep(ctx, choicePoll) == nil {
-		last, now, err := standing.ReadChoice(vfs.OS(), dir.Member())
+		last, now, err := splitbrain.ReadChoice(vfs.OS(), dir.Member())
 		switch {
 		case err != nil: // the order is given, so the choice stays pending
 		case last != nil && (earlier == nil || last.UnixMs != earlier.UnixMs):
@@ -52,7 +52,7 @@ func awaitChoice(ctx context.Context, dir datadir.Dir, earlier *standing.Choice,
 }
 
 // adopt takes the state from the record of the member.
-func (c *archivedChoice) adopt(from *standing.Choice) {
+func (c *archivedChoice) adopt(from *splitbrain.Choice) {
 	c.Location = from.Archive
 	switch {
 	case from.Outcome == nil:

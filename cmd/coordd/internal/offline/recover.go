@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/forming/ownurls"
 	"github.com/coordd/coordd/member"
@@ -29,8 +29,8 @@ func (o *fromFlags) parse(cmd *cobra.Command) ([]datadir.Dir, error) {
 	if len(o.walDirs) > 0 && len(o.walDirs) != len(o.dirs) {
 		return nil, exit.Errorf(exit.Arguments, "--from has %d directories, but --from-wal-dir has %d", len(o.dirs), len(o.walDirs))
 	}
-	typed.ReadPaths(cmd, o.dirs)
-	typed.ReadPaths(cmd, o.walDirs)
+	cliargs.ReadPaths(cmd, o.dirs)
+	cliargs.ReadPaths(cmd, o.walDirs)
 	dirs := make([]datadir.Dir, len(o.dirs))
 	for i, dir := range o.dirs {
 		dirs[i] = datadir.Dir{Root: dir}.Source()
@@ -57,7 +57,7 @@ func NewImport(s *Settings) *cobra.Command {
 		Example: "  coordd import --from /var/lib/etcd --data-dir /var/lib/coordd\n" +
 			"  coordd import --from e1,e2 --name m1 --initial-advertise-peer-urls http://m1:2380 \\\n" +
 			"    --initial-cluster m1=http://m1:2380,m2=http://m2:2380,m3=http://m3:2380",
-		Args: typed.Arguments(0, 0, "no arguments"),
+		Args: cliargs.Arguments(0, 0, "no arguments"),
 	}
 	from.register(c.Flags(), "stopped members of one etcd cluster")
 	to.register(c.Flags())
@@ -111,7 +111,7 @@ func NewRecover(s *Settings) *cobra.Command {
 			"lower the revision, and watchers would miss events. Stop the restored cluster first. Its writes are given up.",
 		Example: "  coordd recover --data-dir /var/lib/coordd\n  coordd recover --data-dir /var/lib/coordd --from /mnt/m2/coordd\n" +
 			"  coordd recover --data-dir /var/lib/coordd --instead-of /var/lib/coordd --from /safe/m1,/safe/m2",
-		Args: typed.Arguments(0, 0, "no arguments"),
+		Args: cliargs.Arguments(0, 0, "no arguments"),
 	}
 	f := c.Flags()
 	f.StringVar(&r.To.Root, "data-dir", "", "data directory of a stopped member, or a new one for the data of --from")

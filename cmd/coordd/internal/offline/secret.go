@@ -6,16 +6,16 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/secret/credfiles"
 )
 
 // NewSecret returns the command secret.
 func NewSecret(s *Settings) *cobra.Command {
-	c := typed.Group("secret", "Create and change the secret of a cluster",
+	c := cliargs.Group("secret", "Create and change the secret of a cluster",
 		newSecretNew(s), newSecretAdd(s), newSecretList(s), newSecretRemove(s))
 	c.Long = `All certificates of a cluster follow from its secret. Whoever has the file is root, and may be a member.
 
@@ -32,7 +32,7 @@ type secretAction func(args []string) (set *secret.Set, text string, err error)
 // onSecrets completes a command that carries out an action on a file.
 func (s *Settings) onSecrets(c *cobra.Command, action secretAction) *cobra.Command {
 	if c.Args == nil {
-		c.Args = typed.Arguments(1, 1, "a file")
+		c.Args = cliargs.Arguments(1, 1, "a file")
 	}
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := s.SimpleOrJSON(); err != nil {
@@ -101,7 +101,7 @@ func newSecretList(s *Settings) *cobra.Command {
 func newSecretRemove(s *Settings) *cobra.Command {
 	return s.onSecrets(&cobra.Command{
 		Use: "remove <file> <id>", Short: "Remove a secret, which ends the credentials that it has issued",
-		Example: "  coordd secret remove cluster.secret 5d0c81f2", Args: typed.Arguments(2, 2, "a file and an id from `secret list`"),
+		Example: "  coordd secret remove cluster.secret 5d0c81f2", Args: cliargs.Arguments(2, 2, "a file and an id from `secret list`"),
 	}, func(args []string) (*secret.Set, string, error) {
 		id := strings.ToLower(strings.TrimSpace(args[1]))
 		set, err := credfiles.RemoveSecret(args[0], id)

@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/forming/takeover"
 )
@@ -22,7 +22,7 @@ func NewAbortTakeover(s *Settings) *cobra.Command {
 			"Stop coordd on all members, run the command on each, and start etcd.\n\n" +
 			"After a complete takeover, the way back is coordd snapshot save --for-etcd.",
 		Example: "  coordd abort-takeover --data-dir /var/lib/etcd",
-		Args:    typed.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments"),
 	}
 	c.Flags().StringVar(&dir.Root, "data-dir", "", "data directory of the member")
 	c.Flags().StringVar(&dir.WAL, "wal-dir", "", "directory of the WAL, if it is not in the data directory")

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 // GetFlags has the flags of get.
@@ -166,7 +166,7 @@ func (f *PutFlags) Register(s *pflag.FlagSet) {
 
 // Options returns the options for the flags.
 func (f *PutFlags) Options() ([]client.PutOption, error) {
-	id, err := typed.LeaseID(f.lease)
+	id, err := cliargs.LeaseID(f.lease)
 	if err != nil {
 		return nil, err
 	}

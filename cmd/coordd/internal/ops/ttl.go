@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/lease"
 )
@@ -15,7 +15,7 @@ type ttlFlag time.Duration
 
 // Set implements [pflag.Value].
 func (t *ttlFlag) Set(text string) error {
-	seconds, err := typed.DecimalOr(spelling.Seconds, text)
+	seconds, err := cliargs.DecimalOr(spelling.Seconds, text)
 	if err != nil {
 		return fmt.Errorf("%w; write seconds, or a duration such as 5m", err)
 	}

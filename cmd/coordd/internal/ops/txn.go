@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/typed"
 )
 
 // script reads a transaction line by line.
@@ -231,7 +231,7 @@ func compare(target, key, op, value string) (client.Cmp, error) {
 	case "m", "mod":
 		number = client.ModRevision(key)
 	case "lease":
-		id, err := typed.LeaseID(value)
+		id, err := cliargs.LeaseID(value)
 		if err != nil {
 			return client.Cmp{}, err
 		}
@@ -288,7 +288,7 @@ func parseOp(line string) (client.Op, error) {
 		return client.Op{}, fmt.Errorf("unknown operation %q; use get, put or del", words[0])
 	}
 	if err := flags.Parse(words[1:]); err != nil {
-		return client.Op{}, typed.AdviseFlag(flags, words[0], err)
+		return client.Op{}, cliargs.AdviseFlag(flags, words[0], err)
 	}
 	switch args := flags.Args(); {
 	case words[0] == "put":

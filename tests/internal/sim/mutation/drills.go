@@ -5,7 +5,7 @@ import "slices"
 // drillMutations returns bugs that show only after a mistake of an operator, with a disk that hangs, with a sick
 // member, or in a quick election. The drills of the simulation must find each of them.
 func drillMutations() []Mutation {
-	const decide, rivals, copies = "internal/forming/standing/decide.go", "internal/forming/standing/rivals.go", "internal/forming/standing/copies.go"
+	const decide, rivals, copies = "internal/forming/splitbrain/decide.go", "internal/forming/splitbrain/rivals.go", "internal/forming/splitbrain/copies.go"
 	return append([]Mutation{
 		{"drill-apply-a-change-over-a-newer-snapshot", "raftnode/loop.go",
 			"	if n.overtaken(now) {\n",
@@ -28,7 +28,7 @@ func drillMutations() []Mutation {
 		{"drill-clone-forgets-a-silent-original", copies,
 			"	if f.copyOf != \"\" && !(",
 			"	if f.copyOf != \"\" && f.presumed && !("},
-		{"drill-clone-forgets-at-a-restart", "internal/forming/standing/record.go",
+		{"drill-clone-forgets-at-a-restart", "internal/forming/splitbrain/record.go",
 			"`json:\"original,omitempty\"`",
 			"`json:\"-\"`"},
 		{"drill-clone-trusts-its-own-list", copies,
@@ -40,7 +40,7 @@ func drillMutations() []Mutation {
 		{"drill-clone-unknown-to-its-original", copies,
 			"	if r.CallerId == 0 {\n",
 			"	if r.CallerId != 0 {\n"},
-		{"drill-replace-the-only-copy", "internal/forming/standing/history.go",
+		{"drill-replace-the-only-copy", "internal/forming/splitbrain/history.go",
 			"	case s.Term < o.Term:\n",
 			"	case s.Term != 0:\n		return false\n	case s.Term < o.Term:\n"},
 		{"drill-failover-revoke-at-once", "server/lessor/leadership.go",

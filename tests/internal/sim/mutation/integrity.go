@@ -12,7 +12,7 @@ func integrityMutations() []Mutation {
 		{"send-a-data-file-without-verifying-it", "server/snapshot.go",
 			"	file.VerifyOnWrite(ctx, backend.Sweep{}, func(damage error) error { return damage })\n",
 			""},
-		{"serve-damage-until-the-others-know-it", "server/internal/replica/trust.go",
+		{"serve-damage-until-the-others-know-it", "server/internal/applyloop/trust.go",
 			"	if m.Backend.Damage() != nil && (",
 			"	if s.self == 0 && ("},
 		{"damage-read-a-row-without-its-checksum", "mvcc/backend/view.go",

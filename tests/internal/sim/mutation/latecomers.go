@@ -2,7 +2,7 @@ package mutation
 
 // latecomerMutations returns bugs that show when old disks return after a restore. The drills must find each of them.
 func latecomerMutations() []Mutation {
-	const rivals, noted = "internal/forming/standing/rivals.go", "internal/forming/standing/successors.go"
+	const rivals, noted = "internal/forming/splitbrain/rivals.go", "internal/forming/splitbrain/successors.go"
 	const watch, notes = "server/internal/archiver/successors.go", "internal/backup/archive/successors.go"
 	const descent = "internal/backup/archive/descent.go"
 	return []Mutation{
@@ -36,7 +36,7 @@ func latecomerMutations() []Mutation {
 		{"drill-late-know-only-the-next-generation", notes,
 			"cmp.Or(before.other, parent)",
 			"cmp.Or(parent, before.other)"},
-		{"drill-late-overlook-that-a-later-generation-serves", "internal/forming/standing/round.go",
+		{"drill-late-overlook-that-a-later-generation-serves", "internal/forming/splitbrain/round.go",
 			"f.concerns(f.completed(a), id)",
 			"f.concerns(a, id)"},
 		{"drill-late-take-any-entry-for-a-write", descent,

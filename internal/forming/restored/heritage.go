@@ -1,0 +1,80 @@
+// Package restored stores what a restore or a recovery leaves for the first members of the new cluster.
+//
+// A [Seed] marks restored data that belong to no cluster yet. Members with --join know neither their ids nor the
+// other founders before they start. So they found their cluster as usual, and the name of the seed must be equal for
+// all. While the file of a seed exists, no Raft has run in its directory.
+//
+// [Replicas] lists the replicas of the earlier cluster, which a restore and a recovery do not take over.
+//
+// Both are files of package statefile in the member's directory. The package has no goroutines and no locks.
+package restored
+
+import (
+	"errors"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// Names in the member's directory.
+const (
+	SeedFile     = "seed"
+	replicasFile = "former-replicas"
+)
+
+// SeedPrefix begins the name of each [Seed], and no position in an archive.
+const SeedPrefix = "the restored state "
+
+// Seed describes restored data. The fields after Name are those of datadir.New.
+type Seed struct {
+	Name      string `json:"name"` // identifies the data and the other fields
+	Successor bool   `json:"successor"`
+	Clock     string `json:"clock,omitempty"`
+	KeepLevel bool   `json:"keepLevel,omitempty"`
+}
+
+// Check implements statefile.Value.
+func (s Seed) Check() error {
+	if s.Name == "" {
+		return errors.New("it does not name the restored data")
+	}
+	return nil
+}
+
+// ReadSeed returns the seed in a member's directory, or the zero value if there is none.
+func ReadSeed(files vfs.FS, dir string) (Seed, error) {
+	s, _, err := statefile.Read[Seed](files, filepath.Join(dir, SeedFile))
+	return s, err
+}
+
+// Replicas are those of the cluster whose place another one has taken.
+type Replicas struct {
+	Since   time.Time        `json:"since"`
+	Members []*member.Member `json:"members"`
+}
+
+// Check implements statefile.Value.
+func (Replicas) Check() error { return nil }
+
+// NoteReplicas stores the replicas among the old members, if the new cluster has a peer URL of the old one. A copy at
+// other addresses leaves nobody behind.
+func NoteReplicas(files vfs.FS, dir string, old []*member.Member, urls []string) error {
+	taken := func(m *member.Member) bool {
+		return slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(urls, u) })
+	}
+	left := slices.DeleteFunc(slices.Clone(old), func(m *member.Member) bool { return !m.IsReplica || taken(m) })
+	if len(left) == 0 || !slices.ContainsFunc(old, taken) {
+		return nil
+	}
+	return statefile.Write(files, filepath.Join(dir, replicasFile), Replicas{time.Now(), left})
+}
+
+// ReadReplicas returns what NoteReplicas has stored, or the zero value.
+func ReadReplicas(files vfs.FS, dir string) (Replicas, error) {
+	r, _, err := statefile.Read[Replicas](files, filepath.Join(dir, replicasFile))
+	return r, err
+}

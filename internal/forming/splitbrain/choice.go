@@ -1,0 +1,110 @@
+package splitbrain
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// This file carries an operator's choice against a successor to the archive. Only the member can write there, because
+// the command lacks its settings and credentials. The choice is part of the record, so it outlasts a crash and an outage
+// of the archive.
+
+// choicePrefix begins the name of an empty file that asks the member to record an order in its archive. The time of the
+// order follows, in milliseconds since 1970. A member may be unable to read the contents of a file that root has written.
+const choicePrefix = overruleFile + "-"
+
+// Choice is an order of Overrule against a successor. It never changes.
+type Choice struct {
+	Successor uint64   `json:"successor"` // its origin
+	UnixMs    int64    `json:"unixMs"`    // of the order
+	Archive   string   `json:"archive"`   // its location
+	Outcome   *Outcome `json:"outcome,omitempty"`
+}
+
+// Outcome is what has become of a Choice in the archive.
+type Outcome struct {
+	Declined string    `json:"declined,omitempty"` // why it was not recorded
+	Omitted  []Omitted `json:"omitted,omitempty"`
+}
+
+// Omitted describes the writes to a later cluster, which a restore omits after a Choice.
+type Omitted struct {
+	Position string    `json:"position"`    // of their end
+	To       time.Time `json:"to,omitzero"` // of the last change
+}
+
+// restoredRival returns the origin of the restored or recovered cluster to which the member has yielded, or 0. It also
+// returns 0 for a copy, whose order concerns no rival.
+func (r record) restoredRival() uint64 {
+	if r.Original != "" || r.Rival == nil || r.Rival.Card.Predecessor == nil {
+		return 0
+	}
+	return r.Rival.Card.Origin
+}
+
+// ReadChoice returns the last Choice of the member with the directory dir, or nil. rival is the origin of the restored
+// cluster for which the member still stands aside, or 0.
+func ReadChoice(files vfs.FS, dir string) (last *Choice, rival uint64, err error) {
+	r, err := load(files, dir)
+	return r.Choice, r.restoredRival(), err
+}
+
+// askForChoice replaces the files with choicePrefix by one for the present, if the order concerns a restored cluster.
+func askForChoice(files vfs.FS, dir string, r record) error {
+	if _, err := takeChoiceTime(files, dir); err != nil || r.restoredRival() == 0 {
+		return err
+	}
+	return createEmpty(files, dir, fmt.Sprint(choicePrefix, time.Now().UnixMilli()))
+}
+
+// takeChoiceTime deletes the files with choicePrefix, and returns the latest of their times, or 0.
+func takeChoiceTime(files vfs.FS, dir string) (unixMs int64, _ error) {
+	names, err := files.List(dir)
+	for _, name := range names {
+		rest, ok := strings.CutPrefix(name, choicePrefix)
+		if ms, invalid := strconv.ParseInt(rest, 10, 64); ok && invalid == nil {
+			unixMs, err = max(unixMs, ms), errors.Join(err, files.Remove(filepath.Join(dir, name)))
+		}
+	}
+	return unixMs, err
+}
+
+// choose makes an order a Choice, if the rival is a successor. It must be called before the record forgets the rival.
+func (k *Keeper) choose() {
+	unixMs, _ := takeChoiceTime(k.o.FS, k.o.Dir) // the command reports a missing choice, and deletes files that are left
+	if rival := k.rec.restoredRival(); unixMs != 0 && rival != 0 && k.o.Archive != "" && succeeds(k.rec.Rival.Card, k.o.Self()) {
+		k.choice.Store(&Choice{Successor: rival, UnixMs: unixMs, Archive: k.o.Archive})
+		wakeup.Send(k.chosen)
+	}
+}
+
+// AwaitChoice returns the Choice that has no outcome yet. It waits for one, and returns nil when ctx ends. Only one
+// goroutine may call it.
+func (k *Keeper) AwaitChoice(ctx context.Context) *Choice {
+	for ctx.Err() == nil {
+		if c := k.choice.Load(); c != nil && c.Outcome == nil {
+			return c
+		}
+		select {
+		case <-k.chosen:
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// Settle sets the outcome of a result of AwaitChoice, unless a later order has replaced it.
+func (k *Keeper) Settle(c *Choice, outcome Outcome) {
+	settled := *c
+	settled.Outcome = &outcome
+	k.choice.CompareAndSwap(c, &settled)
+	k.Wake()
+}

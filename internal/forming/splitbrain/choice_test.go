@@ -1,0 +1,82 @@
+package splitbrain
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap/zaptest"
+
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// restarted returns a Keeper that has followed any order in files, and its choice without an outcome, or nil.
+func restarted(t *testing.T, files vfs.FS, archive string) (*Keeper, *Choice) {
+	k := must.Get(New(Options{
+		FS: files, Dir: "/", Archive: archive, Logger: zaptest.NewLogger(t),
+		Self: func() *card { return cardOf(1, "good", "starting") }, Chosen: func() {},
+	}))(t)
+	k.obey()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	return k, k.AwaitChoice(ctx)
+}
+
+// rivalFrom returns the answer of a cluster that was restored from an origin.
+func rivalFrom(parent uint64) *answer {
+	a := answerOf(4, "successor", "led", true)
+	a.Card.Predecessor.Origin = parent
+	return &a
+}
+
+func TestOnlyAnOrderAgainstASuccessorIsAChoice(t *testing.T) {
+	for name, x := range map[string]struct {
+		rec     record
+		archive string
+		want    bool
+	}{
+		"successor":           {record{Rival: rivalFrom(70)}, "/archive", true},
+		"no archive":          {record{Rival: rivalFrom(70)}, "", false},
+		"restored from other": {record{Rival: rivalFrom(5)}, "/archive", false},
+		"clone":               {record{Rival: rivalFrom(70), Original: "http://m1"}, "/archive", false},
+		"missing entries":     {record{Floor: 9}, "/archive", false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			files := vfs.NewMem()
+			must.OK(t, store(files, "/", x.rec))
+			must.Get(Overrule(files, "/"))(t)
+			if _, c := restarted(t, files, x.archive); (c != nil) != x.want {
+				t.Errorf("%s: got the choice %+v", name, c)
+			}
+			if names := strings.Join(must.Get(files.List("/"))(t), " "); names != recordFile {
+				t.Errorf("%s: the directory has %s", name, names)
+			}
+		})
+	}
+}
+
+func TestChoiceOutlastsRestartsUntilItIsSettled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		files := vfs.NewMem()
+		must.OK(t, store(files, "/", record{Rival: rivalFrom(70)}))
+		must.Get(Overrule(files, "/"))(t)
+		want := Choice{Successor: 84, UnixMs: time.Now().UnixMilli(), Archive: "/archive"}
+		time.Sleep(time.Hour)
+		restarted(t, files, want.Archive)
+		k, c := restarted(t, files, want.Archive)
+		if c == nil || *c != want {
+			t.Fatalf("got %+v, want %+v", c, want)
+		}
+		k.Settle(c, Outcome{Declined: "why"})
+		k.save()
+		if _, c := restarted(t, files, want.Archive); c != nil {
+			t.Errorf("got %+v again", c)
+		}
+		if last, rival, err := ReadChoice(files, "/"); err != nil || rival != 0 || last.Outcome.Declined != "why" {
+			t.Errorf("got %+v, %d, %v", last, rival, err)
+		}
+	})
+}

@@ -1,0 +1,180 @@
+package splitbrain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/member"
+)
+
+// Verdict is what a member must do.
+type Verdict int
+
+// The verdicts. Of several that apply, the last one counts.
+const (
+	Serve Verdict = iota // take part in the cluster
+	Join                 // vote and catch up, but do not campaign
+	Wait                 // take no part until the others have answered or decided
+	Aside                // take no part, keep the files, and remember why
+	Leave                // stop with an error: the member was removed, or has no data to keep
+)
+
+// facts is all that a decision depends on.
+type facts struct {
+	self      *card
+	name, dir string // of this member, for messages
+	fresh     bool   // the member had no log at its start, and has not taken part since
+	ownID     bool   // its id was made together with its directory, so it cannot have taken part with other files
+	floor     uint64
+	rival     *answer // to which it has yielded before
+	copyOf    string  // where it has met its original before
+	presumed  bool    // see original
+	twins     []twin
+	overruled []sideID
+	answers   []answer
+
+	archive    string // its location, for messages
+	successors []Successor
+}
+
+// decision is the result of decide.
+type decision struct {
+	verdict   Verdict
+	reason    string  // of a verdict other than Serve
+	rival     *answer // the cause of Aside, unless original is set
+	original  string  // the address of the member of which this one is a copy
+	presumed  bool    // see facts.original
+	floor     uint64  // the cause of Join
+	split     string  // set if a rival serves beside our side
+	contested bool    // the rival of notice is known for sure, and takes part in its cluster
+	notice    string  // about a rival that changes nothing
+}
+
+// add merges the result of another rule.
+func (d *decision) add(o decision) {
+	if o.verdict > d.verdict {
+		d.verdict, d.reason, d.rival = o.verdict, o.reason, o.rival
+	}
+	if d.notice == "" || o.contested && !d.contested {
+		d.notice, d.contested = o.notice, o.contested
+	}
+	d.floor, d.split = max(d.floor, o.floor), cmp.Or(d.split, o.split)
+}
+
+// decide returns what a member must do.
+func decide(f facts) (d decision) {
+	own, rivals := f.sides()
+	if f.fresh {
+		d.add(f.withoutLog(own))
+	} else {
+		d.add(f.withLog(own))
+	}
+	if url, presumed := f.original(own); url != "" && d.verdict != Leave {
+		// The floor keeps copies that replace their originals from electing a leader without the later writes.
+		floor := f.floor
+		for _, a := range own[1:] {
+			floor = max(floor, committed(a.Card))
+		}
+		return decision{verdict: Aside, original: url, presumed: presumed, floor: floor, reason: f.copied(url, presumed)}
+	}
+	d.add(f.callers())
+	if r, ok := f.notedRival(); ok {
+		rivals = append(rivals, r)
+	}
+	for _, r := range rivals {
+		d.add(f.against(own, r))
+	}
+	if f.rival != nil {
+		d.add(f.remembered(own))
+	}
+	if d.verdict >= Wait {
+		d.split = ""
+	}
+	return d
+}
+
+// withoutLog decides for a member that is new or has lost its files. In the second case it has forgotten its votes
+// and the entries that it acknowledged, so it must not take part. It is new if a leader confirms that, or if a
+// majority is new and nobody has data.
+//
+// This misses a member that loses its files between its first vote and the publication of its name. It also misses
+// a majority without data while all others are down. Only waiting for every member would exclude these cases.
+func (f facts) withoutLog(own side) decision {
+	id := f.self.MemberId
+	for _, a := range own[1:] {
+		switch {
+		case !f.evidence(a) && !f.self.Unused:
+		case slices.Contains(a.Card.Removed, id):
+			return decision{verdict: Leave, reason: f.bootstrapped("was removed from this cluster")}
+		case find(a.Card.Members, id).GetName() != "":
+			return decision{verdict: Leave, reason: f.bootstrapped("has taken part in this cluster before")}
+		}
+	}
+	own = slices.DeleteFunc(slices.Clone(own), func(a answer) bool { return !f.evidence(a) && !f.self.Unused })
+	if f.ownID || len(f.self.Members) == 1 || own.has(func(a answer) bool { return a.Confirmed && find(a.Card.Members, id) != nil }) {
+		return decision{}
+	}
+	if reason := f.besideEtcd(); reason != "" {
+		return decision{verdict: Wait, reason: reason}
+	}
+	for _, a := range f.answers {
+		listed := slices.ContainsFunc(f.self.Members, func(m *rpcpb.Member) bool { return slices.Contains(m.PeerURLs, a.URL) })
+		if c := a.Card; listed && c != nil && c.ClusterId != f.self.ClusterId && !succeeds(f.self, c) {
+			return decision{verdict: Leave, reason: f.foreign(a)}
+		}
+	}
+	if own.has(func(a answer) bool { return !a.Card.Blank }) || !own.quorum(takesPart) {
+		return decision{verdict: Wait, reason: f.unconfirmed()}
+	}
+	return decision{}
+}
+
+// withLog decides by the kin of a member that has a log.
+func (f facts) withLog(own side) (d decision) {
+	self, floor := f.self, f.floor
+	for _, a := range own[1:] {
+		c := a.Card
+		switch {
+		case c.Process == 0 && len(c.Removed) > 0 && (self.Leader != 0 || f.listedByQuorum(own)):
+			// A release of level 1 does not show that --force-new-cluster has made it a cluster of its own.
+		case a.Confirmed && (a.Known || a.Verified) && slices.Contains(c.Removed, self.MemberId):
+			// Without a confirmed leader, the others may still need the vote of this member.
+			return decision{verdict: Leave, reason: f.removed()}
+		case self.Served:
+		case c.MemberId != self.MemberId:
+			floor = max(floor, committed(c))
+		case len(self.Members) > 1 && c.Served:
+			// The twin is moving. It stores its address, or it meets this member at the stored one.
+			d.add(decision{verdict: Wait, reason: fmt.Sprintf("member %v already runs at %s, with a copy of %s: stop one of the two",
+				member.ID(c.MemberId), a.URL, f.dir)})
+		}
+	}
+	// A member that is ready has caught up with a leader.
+	if !self.Served && floor > committed(self) {
+		d.add(decision{verdict: Join, floor: floor, reason: f.behind(floor)})
+	}
+	return d
+}
+
+// listedByQuorum reports whether most of our voters count this member among their cluster.
+func (f facts) listedByQuorum(own side) bool {
+	ours := voters(f.self)
+	return 2*own.count(ours, func(m *rpcpb.Member, a answer) bool {
+		return a.Card.MemberId == m.GetID() && find(a.Card.Members, f.self.MemberId) != nil
+	}) > len(ours)
+}
+
+// callers makes a member wait that could serve without others, while a caller does not answer who it is.
+func (f facts) callers() decision {
+	if f.self.Served || f.self.Leader != 0 || slices.ContainsFunc(f.answers, func(a answer) bool { return a.Card != nil }) {
+		return decision{}
+	}
+	for _, a := range f.answers {
+		if !a.Known && (f.fresh && f.self.Unused || a.Accepted && len(voters(f.self)) == 1) {
+			return decision{verdict: Wait, reason: fmt.Sprintf("a member at %s counts this one among its cluster, but does not answer: %v", a.URL, a.Err)}
+		}
+	}
+	return decision{}
+}

@@ -1,0 +1,104 @@
+// Package splitbrain decides whether a member belongs to the real cluster.
+//
+// Raft assumes that no member forgets anything, and that a cluster is founded once. Operators break both
+// assumptions: they wipe disks, return old copies, and recover a cluster whose other members boot later. So a
+// member asks the others who they are, before its Raft runs and for as long as it runs. One pure function,
+// decide, turns its own state and their answers into a [Verdict]. The table rules decides about a rival.
+//
+// # Terms
+//
+//   - Card: what a member answers about itself.
+//   - Kin: a member with our cluster id and origin, whose committed entries agree with ours. A member and its
+//     kin are a side.
+//   - Fork: a side with our cluster id and origin that has committed other entries. See [History].
+//   - Related: two clusters with the same cluster id, a descent, or a common predecessor.
+//   - Rival: another side that claims our place. It is a fork, lists our present address, is a related cluster at the
+//     present address of one of our members, or is a successor to which our --join leads. Our predecessor, and another
+//     successor in its place, are also rivals at the predecessor's addresses. Other clusters affect nobody. Two
+//     details depend on what a card cannot show. A restored cluster with both the address and the name of one of our
+//     members counts as related, since it may be a successor's successor. An unrelated caller from an unknown address
+//     is a rival only of a lone member, or of new members that may have lost their disks.
+//   - Successor: a cluster that recover, restore or --force-new-cluster has made of the data of its predecessor.
+//     If they share an archive, the later clusters that it shows count, too.
+//   - Noted: a successor that has recorded one of our addresses in our archive. It is a rival without answering.
+//     Staging is a successor, too, and may be further behind or ahead. Only the addresses tell the two apart.
+//   - Intruder: a side that is no successor, and consists of a minority of the members of its rival.
+//   - Twin: another process with our cluster id, origin and member id. Of two twins, the one at the stored
+//     address is the original, and the other one is a copy. The kin with the most changes knows that address.
+//   - Evidence: an answer from an address in our settings or data, or from a caller with a verified
+//     certificate. A caller with our id and origin counts, too, since Raft accepts its messages anyway. So does
+//     a caller in whose cluster we are an intruder.
+//   - Floor: the highest index that kin had committed when this member started. With a shorter log, the
+//     member votes but does not campaign.
+//
+// # Invariants
+//
+//   - A side that has a leader and has acknowledged writes since its start never yields, unless it is an intruder.
+//   - A side that can have a quorum and has writes never yields to an intruder.
+//   - A former address or a name alone makes no rival, because both are reused. An address is ours while our members
+//     or our settings list it.
+//   - A directory that has met its original is a copy until an operator overrules that. It sends and receives no
+//     messages of Raft, and its card counts for no decision of others.
+//   - A member stores a twin before it reports it, so it remembers each twin that an operator has seen.
+//   - An answer that is no evidence holds back only a cluster that clients have never changed.
+//   - A member is removed only if kin list its id among the removed ones.
+//   - A rival has a leader only if it has confirmed that with its quorum during the question.
+//   - A member answers questions before it asks its own. So of two sides that start together and know the
+//     other's addresses, at least one sees the other.
+//   - A cluster that starts looks into its archive first, for at most archiveWait.
+//   - Silence ends nothing. The card of the rival to which a member has yielded is stored, and counts as an
+//     answer in each later decision.
+//   - No verdict changes the WAL or the data file.
+//
+// Sides that cannot reach each other cannot know of each other, and neither can twins. So a copy that has never met
+// its original acts as a member that has moved.
+//
+// # Files
+//
+// The file standing in the member's directory is a line of JSON after its CRC-32 in hex, see record. It is not
+// replicated, and a release that does not know it ignores it. The empty file overrule is an operator's
+// order, which the member carries out and deletes. An order against a successor comes with the empty file
+// overrule-TIME. The member turns it into a [Choice], which stays in the record until the archive has it.
+//
+// # Rules
+//
+// Between the cluster of a member and a rival, the first matching rule decides:
+//
+//   - chosen twice: Both clusters were chosen with overrule, and the other serves. The member waits.
+//   - chosen: Its cluster was chosen with overrule. The member serves.
+//   - address taken: Its whole cluster has just started, and has had no quorum since a noted successor began. The
+//     member stands aside.
+//   - address shared: The other cluster is a noted successor. The member serves, with the alarm SPLIT until the
+//     archive shows that an operator has chosen its cluster, or has deleted the other one.
+//   - unwritten: Its cluster is empty, or an old image of a lone founder without writes since its start. The member
+//     stands aside.
+//   - outnumbered: It has no leader, and the other cluster serves at half of its voters' addresses or more. The
+//     member stands aside.
+//   - intruder: Its cluster is no successor, and is a minority of the members of one that serves. The member stands
+//     aside, even after writes.
+//   - rival unwritten: The other cluster is "unwritten". The member serves, without the alarm.
+//   - no successor: The other cluster is an intruder, or was founded anew. The member serves.
+//   - starts late: Its whole cluster has just started. The other serves, or is its successor. The member stands
+//     aside. A successor does so until most old members are restored.
+//   - replaced: It has no quorum, and its successor serves. The member stands aside.
+//   - start together: Both clusters have just started. The member waits, if its cluster is the successor, or else the
+//     smaller one.
+//   - both serve: None of the above. The member serves.
+//
+// A member that serves raises the alarm SPLIT while the other cluster serves, too.
+//
+// A member from an old disk image that only lacks entries catches up. One with committed entries that the leader
+// lacks stands aside, since it may have their only copy. Members compare the last 256 terms, but after a crash they
+// can miss the very last entries. A founder of --initial-cluster with an empty disk stops with has already been
+// bootstrapped. A member with a data file but no WAL stops, too: check --wal-dir. A cluster that was restored at
+// other addresses affects nobody, unless --join leads there.
+//
+// Before they start, the founders of an empty cluster and a single member with a peer listener wait for callers, for
+// three heartbeats and at least 0.3 s.
+//
+// # Goroutines and locks
+//
+// [Keeper.Run] owns the record and makes all decisions. Each question has a goroutine, which ends with its
+// round. Others read the result from an atomic pointer. History.mu guards the spans, and callers.mu the
+// addresses of callers. Neither is held during a call of another package.
+package splitbrain

@@ -1,0 +1,64 @@
+package splitbrain
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// This file decides about a member whose other files are damaged, see server/internal/boot.
+
+// Identity names a member and its cluster. The record repeats it from the WAL and the data file, since
+// either may become unreadable. A field is zero if it is unknown.
+type Identity struct {
+	Member  uint64   `json:"member"`
+	Cluster uint64   `json:"cluster"`
+	Origin  uint64   `json:"origin,omitempty"`
+	Others  []string `json:"others,omitempty"` // the peer URLs of the other members
+}
+
+// identityOf returns the identity on a member's own card.
+func identityOf(c *card) Identity {
+	id := Identity{Member: c.MemberId, Cluster: c.ClusterId, Origin: c.Origin}
+	for _, m := range c.Members {
+		if m.ID != c.MemberId {
+			id.Others = append(id.Others, m.PeerURLs...)
+		}
+	}
+	return id
+}
+
+// Former is what the record shows of a member that does not run.
+type Former struct {
+	Identity
+	Aside string // why the member stands aside, or ""
+	spans []span
+}
+
+// Recall reads the record in a member's directory. The error for a damaged record wraps a statefile.Damage.
+func Recall(files vfs.FS, dir string) (Former, error) {
+	r, err := load(files, dir)
+	f := Former{Identity: r.Self, spans: r.Spans}
+	if r.Original != "" || r.Rival != nil {
+		f.Aside = "it stands aside: " + r.Reason
+	}
+	return f, err
+}
+
+// Kin returns an error unless a card is that of another member of the same side.
+func (f Former) Kin(c *peerpb.InfoResponse) error {
+	switch {
+	case c.ClusterId != f.Cluster:
+		return fmt.Errorf("it belongs to cluster %v, and not to %v", member.ID(c.ClusterId), member.ID(f.Cluster))
+	case f.Origin != 0 && c.Origin != f.Origin,
+		f.Origin == 0 && find(c.Members, f.Member) != nil && find(c.Members, f.Member).Name == "":
+		return errors.New("it belongs to another cluster with the same ids")
+	case slices.ContainsFunc(spansOf(c), func(s span) bool { return slices.ContainsFunc(f.spans, s.contradicts) }):
+		return errors.New("it has committed other entries than this member")
+	}
+	return nil
+}

@@ -1,0 +1,153 @@
+package splitbrain
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/member"
+)
+
+// This file keeps Raft from acting against a decision, or before one.
+
+// leadership is a leader in one term.
+type leadership struct{ member, term uint64 }
+
+// Floor returns the index that the log must have reached before this member campaigns.
+func (k *Keeper) Floor() uint64 {
+	s := k.state.Load()
+	if s.verdict >= Wait {
+		return math.MaxUint64
+	}
+	return s.floor
+}
+
+// Admit returns an error if this member must refuse the calls of another one. So the caller does not count it as
+// connected, and logs the reason.
+func (k *Keeper) Admit(from uint64) error {
+	switch s := k.state.Load(); {
+	case s.verdict == Aside:
+		return errors.New("the member stands aside; its log has the reason")
+	case s.forked[from]:
+		return errors.New("the two members have committed different entries")
+	}
+	return nil
+}
+
+// Mute returns an error if this member must not open streams to the others. The stream of a copy would make them believe
+// that its original runs.
+func (k *Keeper) Mute() error {
+	if k.Original() != "" {
+		return errCopy
+	}
+	return nil
+}
+
+var errCopy = errors.New("this member is a copy, and stands aside")
+
+// Filter removes the received messages that Raft must not see. term returns the current term.
+//
+// Raft assumes that each leader has all committed entries, and does not check that. It would acknowledge the
+// entries of a fork, or replace the only copy of writes by a snapshot.
+func (k *Keeper) Filter(msgs []*raftpb.Message, term func() uint64) []*raftpb.Message {
+	s := k.state.Load()
+	if s.verdict >= Wait {
+		return nil
+	}
+	return slices.DeleteFunc(msgs, func(m *raftpb.Message) bool {
+		if last := k.refuted.Load(); s.forked[m.GetFrom()] || last != nil && *last == (leadership{m.GetFrom(), m.GetTerm()}) {
+			return true
+		}
+		if !k.trusts(m) && m.GetTerm() >= term() {
+			return true
+		}
+		if !k.contradicts(m) || m.GetTerm() < term() { // a deposed leader may have other entries
+			return false
+		}
+		k.refuted.Store(&leadership{m.GetFrom(), m.GetTerm()})
+		k.o.Logger.Error("the leader lacks entries that this member has committed, so this member does not follow it; "+
+			"another member may have returned from an old copy of its disk; keep the data directory, which may have the only copy of some writes",
+			zap.Stringer("leader", member.ID(m.GetFrom())), zap.Uint64("term", m.GetTerm()), zap.String("data-dir", k.o.DataDir))
+		k.Wake()
+		return true
+	})
+}
+
+// trusts returns false for the messages of a leader if this member is its own only voter, until examine has compared
+// both histories. Such a member may be an old copy that has elected itself in a term that had another leader. Indexes
+// and terms do not show such a fork.
+func (k *Keeper) trusts(m *raftpb.Message) bool {
+	if t := m.GetType(); t != raftpb.MsgApp && t != raftpb.MsgHeartbeat && t != raftpb.MsgSnap {
+		return true
+	}
+	if last := k.trusted.Load(); last != nil && *last == (leadership{m.GetFrom(), m.GetTerm()}) {
+		return true
+	}
+	self, leader := k.o.Self(), &leadership{m.GetFrom(), m.GetTerm()}
+	if all := voters(self); len(all) == 1 && all[0].ID == self.MemberId {
+		k.doubted.Store(leader)
+		k.Wake()
+		return false
+	}
+	k.trusted.Store(leader)
+	return true
+}
+
+// examine compares the history of a doubted leader with ours.
+func (k *Keeper) examine(ctx context.Context) {
+	if leader := k.doubted.Swap(nil); leader != nil && k.Vouch(ctx, leader.member) == nil {
+		k.trusted.Store(leader)
+	}
+}
+
+// contradicts reports whether a message shows that the log of its sender lacks committed entries.
+func (k *Keeper) contradicts(m *raftpb.Message) bool {
+	switch m.GetType() {
+	case raftpb.MsgSnap:
+		meta := m.GetSnapshot().GetMetadata()
+		return k.refutes(meta.GetIndex(), meta.GetTerm())
+	case raftpb.MsgApp:
+		index, term := m.GetIndex(), m.GetLogTerm()
+		if k.refutes(index, term) {
+			return true
+		}
+		for _, e := range m.GetEntries() { // the ends of each term decide
+			if e.GetTerm() != term && (k.refutes(index, term) || k.refutes(e.GetIndex(), e.GetTerm())) {
+				return true
+			}
+			index, term = e.GetIndex(), e.GetTerm()
+		}
+		return k.refutes(index, term)
+	}
+	return false
+}
+
+// Vouch returns nil if the data file of the leader may replace that of this member. The position of the file does not
+// show whether it contains the committed entries of this member, so Vouch compares both histories.
+func (k *Keeper) Vouch(ctx context.Context, leader uint64) error {
+	if v, reason := k.Verdict(); v >= Wait {
+		return errors.New("this member takes no part in the cluster: " + reason)
+	}
+	self := k.Card()
+	if committed(self) <= 1 { // it has nothing to lose
+		return nil
+	}
+	if leader == 0 || leader == self.MemberId {
+		return errors.New("this member does not follow the sender of the data file")
+	}
+	c, err := k.askOnce(ctx, Address{Member: leader}, &peerpb.InfoRequest{})
+	if err != nil {
+		return fmt.Errorf("cannot compare the committed entries with those of the leader: %w", err)
+	}
+	if term := forkOf(self, c); term != 0 {
+		k.Wake()
+		return fmt.Errorf("the leader has committed other entries than this member since term %d", term)
+	}
+	return nil
+}

@@ -1,0 +1,506 @@
+package splitbrain
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+	"golang.org/x/time/rate"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+const (
+	// listenTime is the least time for which a member that could serve without others first listens for callers. The
+	// members of a running cluster call a missing one ten times a second.
+	listenTime = 300 * time.Millisecond
+	// quietPauses is the number of election timeouts between two rounds while all is well.
+	quietPauses = 10
+	// farewell is the number of election timeouts for which a member that has applied its removal waits until
+	// others confirm it. It may be the only one that knows of it, and then they need its vote.
+	farewell = 20
+	// patience is the time after the start from which a member reports what it waits for.
+	patience = 5 * time.Second
+	// maxOverruled limits the overruled rivals that a member remembers. The oldest are dropped.
+	maxOverruled = 16
+)
+
+// Options of a Keeper. All fields are required.
+type Options struct {
+	Name, DataDir string // of this member, for messages
+	FS            vfs.FS
+	Dir           string // the member's directory
+	Archive       string // the location of its archive, or ""; with one, the first decision waits for Keeper.Noted
+
+	Fresh     bool            // the log has no entries
+	OwnID     bool            // the id was made together with the directory
+	Listens   bool            // other members can call this one
+	Committed []*raftpb.Entry // the position at which the log begins, and its committed entries
+
+	// Self returns the card of this member, without the fields that Keeper.Card sets.
+	Self func() *peerpb.InfoResponse
+	// Quiet returns how long the peer listeners have been waiting for their first connection, or 0 after it.
+	Quiet func() time.Duration
+	// Settled reports whether this member has a leader and is connected to all others.
+	Settled func() bool
+	// Configured returns the addresses of members in the settings.
+	Configured func(ctx context.Context) []Address
+	// Ask returns the card of the member at an address.
+	Ask func(ctx context.Context, to Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
+	// Found is called with the peer URLs of kin that have answered, by id.
+	Found func(urls map[uint64][]string)
+	// Chosen is called when an operator has made this copy the member.
+	Chosen func()
+
+	Tick, ElectionTimeout time.Duration
+	Logger                *zap.Logger
+}
+
+// Keeper repeats the decision for a running member. Any goroutine may call its methods.
+type Keeper struct {
+	History
+	o       Options
+	process uint64
+	callers callers
+	state   atomic.Pointer[state]
+	refuted atomic.Pointer[leadership] // the last leader whose log has contradicted the History
+	doubted atomic.Pointer[leadership] // the leader whose History the next round compares with ours, see trusts
+	trusted atomic.Pointer[leadership] // the last leader that needs no such comparison
+	removed atomic.Bool
+	noted   atomic.Pointer[[]Successor]
+	choice  atomic.Pointer[Choice] // the last one; save copies it into the record
+	chosen  chan struct{}          // holds a token if choice has been replaced
+	looked  chan struct{}          // closed when noted is set
+	wake    chan struct{}          // holds a token if a round is due
+	open    chan struct{}          // closed when admitted is set
+
+	// The fields below belong to the goroutine of Run.
+	rec, stored record
+	listed      []string // the peer URLs that the cluster has stored for this member, as of the last round
+	floor       uint64
+	noFloor     bool // an operator has overruled the floor
+	admitted    bool // the member has taken part since its start
+	began       time.Time
+	removedAt   time.Time
+	settledAt   time.Time // when Options.Settled was last true
+
+	reminders, notices, failures rate.Sometimes // limit the lines in the text log
+}
+
+// state is the published result of the last round. It never changes.
+type state struct {
+	decision
+	onlyNoted   bool            // see Keeper.SplitNoted
+	forked      map[uint64]bool // members whose messages are dropped
+	configured  []string
+	predecessor *peerpb.Predecessor
+	overruled   []sideID
+	twins       []twin
+	answering   int // the first twins, which have answered in the last round
+}
+
+// New returns a Keeper with the record in o.Dir. It calls no function of o before Run or Card.
+func New(o Options) (*Keeper, error) {
+	rec, err := load(o.FS, o.Dir)
+	if err != nil {
+		return nil, err
+	}
+	k := &Keeper{
+		o: o, process: rand.Uint64() | 1, wake: make(chan struct{}, 1), open: make(chan struct{}), looked: make(chan struct{}),
+		chosen: make(chan struct{}, 1), rec: rec, stored: rec, floor: rec.Floor, began: time.Now(),
+	}
+	k.choice.Store(rec.Choice)
+	k.reminders.Interval, k.notices.Interval, k.failures.Interval = 30*time.Second, time.Minute, time.Minute
+	k.Commit(o.Committed)
+	k.o.Committed = nil
+	// The record may come from another copy of the directory than the WAL.
+	if own := k.list(); !slices.ContainsFunc(rec.Spans, func(s span) bool { return slices.ContainsFunc(own, s.contradicts) }) {
+		k.learn(rec.Spans, k.tip().Last)
+	}
+	first := decision{verdict: Wait, reason: "it asks the other members to which cluster they belong"}
+	if (rec.Rival != nil || rec.Original != "") && !k.ordered() {
+		first = decision{verdict: Aside, reason: rec.Reason, original: rec.Original}
+	}
+	k.state.Store(&state{decision: first, predecessor: rec.Predecessor, overruled: rec.Overruled, twins: rec.Twins})
+	return k, nil
+}
+
+// Verdict returns what the member must do now, and why.
+func (k *Keeper) Verdict() (Verdict, string) {
+	s := k.state.Load()
+	return s.verdict, s.reason
+}
+
+// Split returns a description of both sides while a rival serves beside ours, and otherwise "".
+func (k *Keeper) Split() string { return k.state.Load().split }
+
+// SplitNoted reports whether the result of Split rests only on a note in the archive.
+func (k *Keeper) SplitNoted() bool { return k.state.Load().onlyNoted }
+
+// Contested returns a description of both sides while a rival takes part in its cluster, but has neither made this
+// member yield nor raised the alarm. Otherwise it returns "".
+func (k *Keeper) Contested() string {
+	if s := k.state.Load(); s.contested && s.verdict != Aside && s.split == "" {
+		return s.notice
+	}
+	return ""
+}
+
+// Foreign reports whether a card is that of a member of another side.
+func (k *Keeper) Foreign(c *peerpb.InfoResponse) bool {
+	_, kin := facts{self: k.Card()}.sideOf(c)
+	return !kin
+}
+
+// Removed reports whether Run has ended because the cluster has removed this member.
+func (k *Keeper) Removed() bool { return k.removed.Load() }
+
+// Admitted returns a channel that is closed when the member may take part for the first time.
+func (k *Keeper) Admitted() <-chan struct{} { return k.open }
+
+// Card returns what this member answers about itself.
+func (k *Keeper) Card() *peerpb.InfoResponse {
+	c, s := k.o.Self(), k.state.Load()
+	c.Process, c.Configured, c.Predecessor, c.Spans = k.process, s.configured, s.predecessor, k.wire()
+	c.Aside, c.Split, c.Unused = s.verdict == Aside, s.split != "", c.Unused && s.predecessor == nil
+	if c.Aside || s.forked[c.Leader] {
+		c.Leader = 0
+	}
+	c.Served = c.Served && !c.Aside
+	if c.Copy = s.original != ""; c.Copy {
+		c.CopyDir = strings.ToValidUTF8(absolute(k.o.DataDir), "\uFFFD")
+	}
+	for _, id := range s.overruled {
+		c.Overruled = append(c.Overruled, &peerpb.Side{ClusterId: id.Cluster, Origin: id.Origin, Fork: id.Fork})
+	}
+	return c
+}
+
+// Called records that a member with these peer URLs has called, see peer.Config.
+func (k *Keeper) Called(urls []string, accepted, verified bool) {
+	for _, url := range urls {
+		if k.callers.add(url, accepted, verified) || accepted {
+			k.Wake()
+		}
+	}
+}
+
+// Wake makes the next round begin soon.
+func (k *Keeper) Wake() { wakeup.Send(k.wake) }
+
+// Run decides again and again until ctx ends. It returns an error for the verdict Leave.
+func (k *Keeper) Run(ctx context.Context) error {
+	self := k.Card()
+	listens := k.o.Listens && (len(voters(self)) == 1 || k.o.Fresh && self.Unused)
+	if listens {
+		// A caller that has connected while the member loaded its data gets the whole time to say who it is.
+		sleep(ctx, max(listenTime, 3*k.o.Tick)-k.o.Quiet(), nil)
+	}
+	for ctx.Err() == nil {
+		k.obey()
+		k.examine(ctx)
+		answers := k.round(ctx)
+		if k.follow(answers) || listens && k.missed(answers) { // a round with a silent address takes seconds
+			answers = k.round(ctx)
+		}
+		listens = false
+		k.awaitArchive(ctx, answers)
+		if ctx.Err() != nil {
+			break
+		}
+		if err := k.conclude(answers); err != nil {
+			return err
+		}
+		k.pause(ctx)
+	}
+	return nil
+}
+
+// follow notes the address that the cluster has stored for this member, and reports whether the round has missed it.
+func (k *Keeper) follow(answers []answer) bool {
+	f := k.facts(answers)
+	own, _ := f.sides()
+	k.listed = f.storedURLs(own)
+	return slices.ContainsFunc(k.listed, func(url string) bool {
+		return !slices.Contains(f.self.PeerUrls, url) && !side(answers).has(func(a answer) bool { return a.URL == url })
+	})
+}
+
+// missed reports whether there is a caller without one of the answers.
+func (k *Keeper) missed(answers []answer) bool {
+	unasked := k.callers.all()
+	for _, a := range answers {
+		delete(unasked, a.URL)
+	}
+	return len(unasked) > 0
+}
+
+func (k *Keeper) facts(answers []answer) facts {
+	f := facts{
+		self: k.Card(), name: k.o.Name, dir: k.o.DataDir, archive: k.o.Archive, fresh: k.o.Fresh && !k.admitted, ownID: k.o.OwnID,
+		floor: k.floor, rival: k.rec.Rival, copyOf: k.rec.Original, presumed: k.rec.Presumed, twins: k.rec.Twins, overruled: k.rec.Overruled, answers: answers,
+	}
+	if noted := k.noted.Load(); noted != nil {
+		return f.withSuccessors(*noted)
+	}
+	return f
+}
+
+// conclude decides, and publishes and stores the result.
+func (k *Keeper) conclude(answers []answer) error {
+	k.learnFromKin(k.facts(answers))
+	f := k.facts(answers)
+	d := decide(f)
+	if d.verdict == Leave {
+		k.removed.Store(!f.fresh)
+		return errors.New(d.reason)
+	}
+	if slices.Contains(f.self.Removed, f.self.MemberId) {
+		if k.removedAt.IsZero() {
+			k.removedAt = time.Now()
+		} else if time.Since(k.removedAt) > farewell*k.o.ElectionTimeout {
+			k.removed.Store(true)
+			return errors.New(f.removed())
+		}
+	}
+	if k.noFloor && d.verdict == Join {
+		d.verdict, d.reason, d.floor = Serve, "", 0
+	}
+	old := k.state.Load()
+	next := &state{decision: d, forked: f.forked(old.forked), configured: old.configured, predecessor: k.rec.Predecessor, overruled: k.rec.Overruled}
+	next.onlyNoted = f.onlyNoted(d)
+	if f.self.Served || d.original != "" { // the member must stop taking part even if its disk hangs
+		early := *next
+		early.twins, early.answering = old.twins, old.answering // an operator may stop the member as soon as it reports a twin
+		k.state.Store(&early)
+	}
+	if k.floor = d.floor; d.original == "" {
+		next.twins, next.answering = f.meet(time.Now())
+	}
+	k.rec.Twins = next.twins
+	k.remember(f, d)
+	k.state.Store(next)
+	if d.verdict < Wait && !k.admitted {
+		k.admitted = true
+		close(k.open)
+	}
+	k.report(old.decision, d)
+	return nil
+}
+
+// learnFromKin adopts what other members of our side know, and this one may have missed.
+func (k *Keeper) learnFromKin(f facts) {
+	own, _ := f.sides()
+	found := map[uint64][]string{}
+	for _, a := range own[1:] {
+		c := a.Card
+		if !f.evidence(a) || c.MemberId == f.self.MemberId {
+			continue
+		}
+		if len(c.PeerUrls) > 0 && !slices.Contains(find(f.self.Members, c.MemberId).GetPeerURLs(), a.URL) {
+			found[c.MemberId] = c.PeerUrls
+		}
+		if c.Origin != f.self.Origin {
+			continue
+		}
+		k.complete(spansOf(c))
+		if k.rec.Predecessor == nil {
+			k.rec.Predecessor = c.Predecessor
+		}
+		for _, s := range c.Overruled {
+			k.overrule(sideID{s.GetClusterId(), s.GetOrigin(), s.GetFork()})
+		}
+	}
+	k.o.Found(found)
+}
+
+// forked returns the members of forks. Those that were known before remain until they answer otherwise.
+func (f facts) forked(before map[uint64]bool) map[uint64]bool {
+	now := map[uint64]bool{}
+	maps.Copy(now, before)
+	for _, a := range f.answers {
+		if a.Card == nil || a.Card.Copy || a.Watched || !f.evidence(a) || a.Card.MemberId == f.self.MemberId {
+			continue
+		}
+		if id, kin := f.sideOf(a.Card); kin {
+			delete(now, a.Card.MemberId)
+		} else if id.Fork != 0 && len(now) < maxCallers {
+			now[a.Card.MemberId] = true
+		}
+	}
+	return now
+}
+
+// remember updates the record, and stores it if something important has changed. After a failure, the next round
+// tries again.
+func (k *Keeper) remember(f facts, d decision) {
+	r := &k.rec
+	if k.admitted || d.verdict < Wait {
+		r.Self = identityOf(f.self)
+	}
+	if r.Original != d.original && r.Rival == nil {
+		r.Reason = ""
+	}
+	r.Original, r.Presumed = d.original, d.presumed
+	switch {
+	case d.original != "":
+		r.Floor, r.Reason = d.floor, d.reason
+	case d.verdict == Aside:
+		if r.Rival == nil || d.rival.Confirmed && (!r.Rival.Confirmed || r.Rival.Card.Changes != d.rival.Card.Changes || !sameIdentity(r.Rival.Card, d.rival.Card)) {
+			r.Rival, r.Reason = d.rival, d.reason
+		}
+	case d.verdict == Join && (r.Floor != 0 || len(voters(f.self)) == 1 || f.self.Leader == 0 && time.Since(k.began) > patience):
+		if r.Floor == 0 || r.Rival != nil || r.Reason == "" {
+			r.Rival, r.Floor, r.Reason = nil, d.floor, d.reason
+		}
+	case d.verdict == Wait:
+		r.Rival = nil
+	default:
+		r.Rival, r.Floor, r.Reason = nil, 0, ""
+	}
+	// The end of the last span changes with each write, and follows from the WAL.
+	if spans := k.list(); d.verdict == Aside {
+		r.Spans = spans
+	} else if k.admitted && len(spans) > 0 {
+		last := &spans[len(spans)-1]
+		last.Last = max(last.First, last.Sample)
+		r.Spans = spans
+	}
+	k.save()
+}
+
+// save stores the record unless it is stored already, and reports whether it is stored now.
+func (k *Keeper) save() bool {
+	if k.rec.Choice = k.choice.Load(); reflect.DeepEqual(k.rec, k.stored) {
+		return true
+	}
+	if err := store(k.o.FS, k.o.Dir, k.rec); err != nil {
+		k.failures.Do(func() {
+			k.o.Logger.Warn("cannot store what this member knows of its cluster; trying again", zap.Error(err))
+		})
+		return false
+	}
+	k.stored = k.rec
+	return true
+}
+
+// ordered reports whether Overrule has left an order.
+func (k *Keeper) ordered() bool {
+	_, err := k.o.FS.Stat(filepath.Join(k.o.Dir, overruleFile))
+	return err == nil
+}
+
+// obey carries out an order of Overrule. It deletes the order first, so that it never applies to a later rival.
+func (k *Keeper) obey() {
+	if k.admitted && !k.rec.holds() || !k.ordered() {
+		return
+	}
+	if err := k.o.FS.Remove(filepath.Join(k.o.Dir, overruleFile)); err != nil {
+		k.failures.Do(func() { k.o.Logger.Warn("cannot carry out the order of coordd overrule; trying again", zap.Error(err)) })
+		return
+	}
+	k.o.Logger.Warn("an operator has overruled this member", zap.String("reason", k.rec.Reason))
+	k.choose()
+	if k.rec.Original != "" { // the order is not about a rival or a floor
+		if k.rec.Original = ""; k.rec.Rival == nil {
+			k.rec.Reason = ""
+		}
+		k.save()
+		k.o.Chosen()
+		return
+	}
+	if k.rec.Rival != nil {
+		id, _ := k.facts(nil).sideOf(k.rec.Rival.Card)
+		k.overrule(id)
+	} else if k.rec.Floor != 0 {
+		k.noFloor = true
+	}
+	k.rec.Rival, k.rec.Floor, k.rec.Reason, k.floor = nil, 0, "", 0
+	k.save()
+}
+
+func (k *Keeper) overrule(id sideID) {
+	if all := k.rec.Overruled; !slices.Contains(all, id) {
+		k.rec.Overruled = append(slices.Clone(all[max(0, len(all)+1-maxOverruled):]), id)
+	}
+}
+
+// report logs a decision when it changes, and then from time to time.
+func (k *Keeper) report(old, d decision) {
+	lg := k.o.Logger
+	if (old.verdict == Aside) != (d.verdict == Aside) || (old.split == "") != (d.split == "") {
+		k.reminders = rate.Sometimes{Interval: k.reminders.Interval}
+		if d.verdict != Aside && d.split == "" {
+			lg.Info("the conflict with another cluster has ended")
+		}
+	}
+	switch {
+	case d.verdict == Aside:
+		var mismatch error // start scripts for etcd look for this text
+		if d.rival != nil && !d.rival.Noted && d.rival.Card.GetClusterId() != k.o.Self().ClusterId {
+			mismatch = errors.New("cluster ID mismatch")
+		}
+		k.reminders.Do(func() { lg.Error("this member stands aside", zap.String("reason", d.reason), zap.Error(mismatch)) })
+	case d.split != "":
+		k.reminders.Do(func() { lg.Error("alarm SPLIT", zap.String("reason", d.split)) })
+	case d.verdict != Serve && time.Since(k.began) > patience && k.o.Self().Leader == 0:
+		k.reminders.Do(func() { lg.Warn("this member waits for the others", zap.String("reason", d.reason)) })
+	case d.notice != "":
+		k.notices.Do(func() {
+			lg.Warn("another cluster claims the place of this one; this member does not stand aside", zap.String("reason", d.notice))
+		})
+	}
+}
+
+// pause waits until the next round is due.
+func (k *Keeper) pause(ctx context.Context) {
+	begin, s := time.Now(), k.state.Load()
+	sleep(ctx, k.o.Tick, nil) // limits the rounds that callers cause
+	for tick := wakeup.Ticks(ctx, k.o.Tick); s.verdict != Wait; {
+		settled, due := k.o.Settled(), quietPauses*k.o.ElectionTimeout
+		if settled {
+			k.settledAt = time.Now()
+		}
+		newTerm := len(k.stored.Spans) == 0 || k.stored.Spans[len(k.stored.Spans)-1].Term != k.tip().Term
+		switch {
+		case !settled && time.Since(k.settledAt) < k.o.ElectionTimeout:
+			return // a removed member may only notice that its connections end, and its clients wait until it has asked why
+		case !settled || newTerm || s.decision != (decision{}) || s.answering > 0 || !k.removedAt.IsZero():
+			due = k.o.ElectionTimeout
+		}
+		if time.Since(begin) >= due {
+			return
+		}
+		select {
+		case <-tick():
+		case <-k.wake:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// sleep waits for d. It returns true earlier if ctx ends or wake has a token.
+func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return false
+	case <-wake:
+	case <-ctx.Done():
+	}
+	return true
+}

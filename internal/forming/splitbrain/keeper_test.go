@@ -1,0 +1,216 @@
+package splitbrain
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap/zaptest"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// run starts the keeper of machine 1, lets it decide for a while, and returns it with a function that stops it.
+func run(t *testing.T, files vfs.FS, disk string, other *card) (*Keeper, func()) {
+	t.Helper()
+	if err := files.MkdirAll("/member"); err != nil {
+		t.Fatal(err)
+	}
+	self := cardOf(1, disk, "starting")
+	k, err := New(Options{
+		FS: files, Dir: "/member", Listens: true, Tick: 100 * time.Millisecond, ElectionTimeout: time.Second, Logger: zaptest.NewLogger(t),
+		Committed: []*raftpb.Entry{{Index: new(uint64(2)), Term: new(uint64(2))}, {Index: &self.AppliedIndex, Term: new(uint64(2))}},
+		Self:      func() *card { return proto.CloneOf(self) }, Settled: func() bool { return false }, Found: func(map[uint64][]string) {},
+		Configured: func(context.Context) []Address { return nil }, Quiet: func() time.Duration { return 0 },
+		Ask: func(ctx context.Context, to Address, _ *peerpb.InfoRequest) (*card, error) {
+			if other != nil && (to.URL == urlOf(2) || to.Member == 2) {
+				return other, nil
+			}
+			<-ctx.Done()
+			return nil, ctx.Err()
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan error)
+	go func() { done <- k.Run(ctx) }()
+	time.Sleep(listenTime / 2)
+	if other != nil {
+		k.Called(other.PeerUrls, true, false)
+	}
+	time.Sleep(10 * time.Second)
+	return k, func() {
+		cancel()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// A member remains held after a restart without the others, until an operator overrules it.
+func TestHeldUntilOverruled(t *testing.T) {
+	for want, disks := range map[Verdict][2]string{Join: {"sole copy", "good"}, Aside: {"good", "successor"}} {
+		synctest.Test(t, func(t *testing.T) {
+			files := vfs.NewMem()
+			life := func(other *card, want Verdict) {
+				t.Helper()
+				k, stop := run(t, files, disks[0], other)
+				defer stop()
+				if got, reason := k.Verdict(); got != want || (k.Floor() != 0) != (want != Serve) {
+					t.Errorf("verdict %d, want %d; floor %d: %s", got, want, k.Floor(), reason)
+				}
+			}
+			life(cardOf(2, disks[1], "led"), want)
+			life(nil, want)
+			if _, err := Overrule(files, "/member"); err != nil {
+				t.Fatal(err)
+			}
+			life(cardOf(2, disks[1], "led"), Serve)
+			life(nil, Serve)
+			if _, err := Overrule(files, "/member"); !errors.Is(err, ErrNotHeld) {
+				t.Errorf("the second order: %v", err)
+			}
+		})
+	}
+}
+
+// The only voter listens for callers only as long as its listeners have not done that already.
+func TestQuietTimeCountsAsListening(t *testing.T) {
+	for quiet, want := range map[time.Duration]time.Duration{0: listenTime, listenTime / 3: listenTime * 2 / 3, time.Minute: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			k, err := New(Options{
+				FS: vfs.NewMem(), Dir: "/", Listens: true, Tick: listenTime / 3, ElectionTimeout: time.Second, Logger: zaptest.NewLogger(t),
+				Self: func() *card { return cardOf(1, "sole copy", "starting") }, Quiet: func() time.Duration { return quiet },
+				Settled: func() bool { return true }, Found: func(map[uint64][]string) {},
+				Configured: func(context.Context) []Address { return nil },
+				Ask:        func(context.Context, Address, *peerpb.InfoRequest) (*card, error) { return nil, errors.New("refused") },
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			begin := time.Now()
+			go func() { _ = k.Run(t.Context()) }() // an error keeps the member from being admitted
+			if <-k.Admitted(); time.Since(begin) != want {
+				t.Errorf("quiet for %v: admitted after %v, want %v", quiet, time.Since(begin), want)
+			}
+		})
+	}
+}
+
+// Raft gets nothing from a leader without the committed entries, even before a round has found the fork.
+func TestLeaderWithoutCommittedEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, stop := run(t, vfs.NewMem(), "good", cardOf(2, "forked", "starting"))
+		defer stop()
+		for i, x := range []struct {
+			kind                       raftpb.MessageType
+			from, term, index, logTerm uint64
+			passes                     bool
+		}{
+			{raftpb.MsgApp, 3, 4, 20, 2, true},
+			{raftpb.MsgApp, 3, 4, 21, 3, true},
+			{raftpb.MsgApp, 3, 1, 15, 1, true}, // deposed
+			{raftpb.MsgApp, 3, 5, 20, 3, false},
+			{raftpb.MsgHeartbeat, 3, 5, 0, 0, false},
+			{raftpb.MsgHeartbeat, 3, 6, 0, 0, true},
+			{raftpb.MsgVote, 2, 7, 30, 3, false},
+		} {
+			m := &raftpb.Message{Type: &x.kind, From: &x.from, Term: &x.term, Index: &x.index, LogTerm: &x.logTerm}
+			if got := len(k.Filter([]*raftpb.Message{m}, func() uint64 { return 2 })) == 1; got != x.passes {
+				t.Errorf("message %d passes: %t", i, got)
+			}
+		}
+		if err := k.Vouch(t.Context(), 2); err == nil || !strings.Contains(err.Error(), "since term 3") {
+			t.Errorf("the data file of a fork: %v", err)
+		}
+	})
+}
+
+// The only voter follows another leader only after it has compared their histories.
+func TestOnlyVoterDoubtsLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, stop := run(t, vfs.NewMem(), "sole copy", cardOf(2, "good", "led"))
+		defer stop()
+		for from, answers := range map[uint64]bool{2: true, 3: false} {
+			for _, want := range []bool{false, answers} {
+				m := &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: &from, Term: new(uint64(3))}
+				if got := len(k.Filter([]*raftpb.Message{m}, func() uint64 { return 2 })) == 1; got != want {
+					t.Errorf("a message of leader %d passes: %t", from, got)
+				}
+				time.Sleep(5 * time.Second)
+			}
+		}
+	})
+}
+
+// An unrelated cluster at the address of a lost member answers a new member before the leader does.
+func TestNewMemberWaitsForAllAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader := cardOf(2, "good", "led")
+		leader.Members[0].Name = ""
+		k, err := New(Options{
+			FS: vfs.NewMem(), Dir: "/member", Fresh: true, ElectionTimeout: time.Second,
+			Self: func() *card { return cardOf(1, "wiped", "starting") }, Configured: func(context.Context) []Address { return nil },
+			Ask: func(_ context.Context, to Address, _ *peerpb.InfoRequest) (*card, error) {
+				if to.Member == 3 {
+					return cardOf(3, "unrelated", "led"), nil
+				}
+				time.Sleep(time.Second)
+				return leader, nil
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if d := decide(k.facts(k.round(t.Context()))); d.verdict != Serve {
+			t.Errorf("%+v", d)
+		}
+	})
+}
+
+func TestCallersAndOrdersAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := new(Keeper)
+		for i := range uint64(2 * maxCallers) {
+			k.Called([]string{urlOf(i)}, false, false)
+			k.overrule(sideID{Cluster: i})
+		}
+		if callers := len(k.callers.all()); callers != maxCallers || len(k.rec.Overruled) != maxOverruled {
+			t.Errorf("%d callers, %d orders", callers, len(k.rec.Overruled))
+		}
+		time.Sleep(2 * time.Second)
+		for round := range minRounds { // as after a pause of the process
+			if asked := len(k.callers.beginRound(time.Second)); asked != maxCallers {
+				t.Errorf("round %d asks %d callers", round, asked)
+			}
+		}
+		if left := k.callers.beginRound(time.Second); len(left) != 0 {
+			t.Errorf("old callers remain: %v", left)
+		}
+	})
+}
+
+// Whatever decode accepts is stored again without a change.
+func FuzzRecord(f *testing.F) {
+	rival := answerOf(2, "successor", "led", true)
+	valid, _ := record{Rival: &rival, Predecessor: rival.Card.Predecessor, Spans: []span{{2, 2, 9, 3, 77}}}.encode()
+	f.Add(valid)
+	f.Add(valid[:len(valid)/2])
+	f.Fuzz(func(t *testing.T, data []byte) {
+		r, err := decode(data)
+		if err != nil && string(data) != string(valid) {
+			return
+		}
+		if again, _ := r.encode(); strings.TrimSpace(string(again)) != strings.TrimSpace(string(data)) {
+			t.Errorf("%q became %q: %v", data, again, err)
+		}
+	})
+}

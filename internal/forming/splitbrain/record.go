@@ -1,0 +1,151 @@
+package splitbrain
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// Names in the member's directory.
+const (
+	recordFile   = "standing"
+	overruleFile = "overrule"
+)
+
+// record is what a member remembers across restarts.
+type record struct {
+	Predecessor *peerpb.Predecessor `json:"predecessor,omitempty"`
+	Rival       *answer             `json:"rival,omitempty"` // to which this member has yielded
+	Floor       uint64              `json:"floor,omitempty"`
+	Reason      string              `json:"reason,omitempty"` // of Original, Rival or Floor
+	Overruled   []sideID            `json:"overruled,omitempty"`
+	Choice      *Choice             `json:"choice,omitempty"`
+	Original    string              `json:"original,omitempty"` // the address of the member of which this one is a copy
+	Presumed    bool                `json:"presumed,omitempty"` // the original has not answered there
+	Twins       []twin              `json:"twins,omitempty"`
+	Spans       []span              `json:"spans,omitempty"`
+	Self        Identity            `json:"self,omitzero"`
+}
+
+// Check implements statefile.Value.
+func (r record) Check() error {
+	if r.Rival != nil && r.Rival.Card == nil {
+		return errors.New("it does not describe the other cluster")
+	}
+	return nil
+}
+
+// holds reports whether the record holds its member back.
+func (r record) holds() bool { return r.Original != "" || r.Rival != nil || r.Floor != 0 }
+
+// load returns the record in a member's directory, or the zero value if there is none.
+func load(files vfs.FS, dir string) (record, error) {
+	path := filepath.Join(dir, recordFile)
+	r, _, err := statefile.Read[record](files, path)
+	if errors.As(err, new(statefile.Damage)) {
+		return r, fmt.Errorf("%s is damaged: %w; it records whether another cluster has taken the place of this one, and contains no keys: "+
+			"start the other members, then rename the file and start this member again", path, err)
+	}
+	return r, err
+}
+
+// store replaces the record durably.
+func store(files vfs.FS, dir string, r record) error {
+	return statefile.Write(files, filepath.Join(dir, recordFile), r)
+}
+
+// Begin replaces the record in dir, the directory of a member that begins a new cluster or joins one. old are the
+// members of the cluster whose data it begins with, if any, and origin is that cluster's. urls are the peer URLs
+// of the new cluster.
+func Begin(files vfs.FS, dir string, origin uint64, old []*member.Member, urls []string) error {
+	if len(old) == 0 {
+		err := files.Remove(filepath.Join(dir, recordFile))
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return errors.Join(err, files.SyncDir(dir))
+	}
+	inPlace := slices.ContainsFunc(old, func(m *member.Member) bool { return overlap(m.PeerURLs, urls) })
+	p := &peerpb.Predecessor{Origin: origin}
+	for _, m := range old {
+		was := &rpcpb.Member{ID: uint64(m.ID), IsLearner: m.IsLearner}
+		if inPlace { // a copy at other addresses never calls the original
+			was.PeerURLs = m.PeerURLs
+		}
+		p.Members = append(p.Members, was)
+	}
+	return store(files, dir, record{Predecessor: p})
+}
+
+// Diverged returns the first term in which the members with the directories a and b have committed different entries,
+// as far as their records show it, or 0.
+func Diverged(files vfs.FS, a, b string) (term uint64, err error) {
+	first, errA := load(files, a)
+	second, errB := load(files, b)
+	for _, s := range second.Spans {
+		if slices.ContainsFunc(first.Spans, s.contradicts) {
+			return s.Term, nil
+		}
+	}
+	return 0, errors.Join(errA, errB)
+}
+
+// ErrNotHeld is returned by Overrule for a member that nothing holds back.
+var ErrNotHeld = errors.New("the member does not stand aside")
+
+// Overrule orders the member with the directory dir to take part in its cluster, and returns the reason why it did
+// not. A running member follows the order within seconds, and any other at its next start. Against a successor, the
+// order becomes a [Choice].
+func Overrule(files vfs.FS, dir string) (reason string, err error) {
+	r, err := load(files, dir)
+	if err != nil {
+		return "", err
+	}
+	if !r.holds() {
+		return "", ErrNotHeld
+	}
+	if err := askForChoice(files, dir, r); err != nil {
+		return "", err
+	}
+	reason, _, _ = strings.Cut(r.Reason, ". ") // without the advice
+	return reason, createEmpty(files, dir, overruleFile)
+}
+
+// createEmpty creates an empty file durably.
+func createEmpty(files vfs.FS, dir, name string) error {
+	f, err := files.Create(filepath.Join(dir, name))
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Close(), files.SyncDir(dir))
+}
+
+// IsCopy reports whether the record in dir shows that its member has met its original.
+func IsCopy(files vfs.FS, dir string) bool {
+	r, _ := load(files, dir) // a record that cannot be read shows nothing
+	return r.Original != ""
+}
+
+// Succeeds reports whether the record in dir shows that its cluster has begun with the data of a cluster with this origin.
+func Succeeds(files vfs.FS, dir string, origin uint64) (bool, error) {
+	r, err := load(files, dir)
+	return origin != 0 && r.Predecessor.GetOrigin() == origin, err
+}
+
+// HeldBack reports whether the record in dir keeps its member from voting. So does a record that cannot be read.
+func HeldBack(files vfs.FS, dir string) bool {
+	r, err := load(files, dir)
+	if _, missing := files.Stat(filepath.Join(dir, overruleFile)); err == nil && missing == nil {
+		return false
+	}
+	return err != nil || r.holds()
+}

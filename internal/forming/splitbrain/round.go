@@ -1,0 +1,152 @@
+package splitbrain
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/coordd/coordd/api/peerpb"
+)
+
+// Address is where a question goes.
+type Address struct {
+	URL    string
+	Dial   string // host:port to connect to instead of that of URL, or ""
+	Name   string // URL with the host of Dial
+	Member uint64 // the member that our data have at this address, or 0
+	Joined bool   // it comes from --join
+}
+
+// question is an address, and the answer as far as it is known before.
+type question struct {
+	to Address
+	answer
+}
+
+// timeout returns the time that a member has for an answer. A short election timeout does not make the handshake
+// of a new connection faster.
+func (k *Keeper) timeout() time.Duration { return max(2*k.o.ElectionTimeout, 500*time.Millisecond) }
+
+// questions returns one question for each address in the data, in the settings, and of a caller.
+func (k *Keeper) questions(self *card, configured []Address) []question {
+	all := map[string]question{}
+	for _, t := range k.rec.Twins {
+		for _, url := range t.URLs {
+			if self.Served && time.Since(time.Unix(t.Seen, 0)) < watchTwins {
+				all[url] = question{Address{URL: url}, answer{URL: url, Watched: true}}
+			}
+		}
+	}
+	for url, c := range k.callers.beginRound(3 * k.timeout()) {
+		all[url] = question{Address{URL: url}, answer{URL: url, Accepted: c.accepted, Verified: c.verified}}
+	}
+	know := func(to Address) {
+		name := cmp.Or(to.Name, to.URL)
+		all[name] = question{to, answer{URL: name, Known: true, Joined: to.Joined || all[name].Joined}}
+	}
+	for _, m := range self.Predecessor.GetMembers() {
+		for _, url := range m.GetPeerURLs() {
+			know(Address{URL: url})
+		}
+	}
+	for _, to := range configured {
+		know(to)
+	}
+	for _, m := range self.Members {
+		for _, url := range m.PeerURLs {
+			if len(self.Members) > 1 {
+				know(Address{URL: url, Member: m.ID})
+			}
+		}
+	}
+	for _, url := range k.listed {
+		know(Address{URL: url, Member: self.MemberId})
+	}
+	// A member that nobody calls may be a copy with the flags of its original, so it asks at its own address, too.
+	uncalled := k.admitted && self.Leader == 0
+	for _, url := range self.PeerUrls {
+		if !uncalled || !slices.Contains(k.listed, url) {
+			delete(all, url)
+		}
+	}
+	return slices.Collect(maps.Values(all))
+}
+
+// round asks all addresses at the same time, and returns the answers sorted by address. A member that has just
+// started does not wait for silent addresses if its cluster serves.
+func (k *Keeper) round(ctx context.Context) []answer {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	configured := k.resolve(ctx)
+	f := k.facts(nil)
+	questions := k.questions(f.self, configured)
+	results := make(chan answer, len(questions))
+	for _, q := range questions {
+		wg.Go(func() { results <- k.ask(ctx, f, q) })
+	}
+	var answers []answer
+	for range questions {
+		answers = append(answers, <-results)
+		if k.admitted {
+			continue
+		}
+		now := k.facts(answers)
+		own, _ := now.sides()
+		moved := !overlap(now.storedURLs(own), now.self.PeerUrls) // it may be a copy
+		if decide(now).verdict < Wait && !moved && own.has(served) && (own.has(follows) || k.rec.Rival == nil) {
+			break
+		}
+	}
+	slices.SortFunc(answers, func(a, b answer) int { return cmp.Compare(a.URL, b.URL) })
+	return answers
+}
+
+// resolve returns the addresses in the settings, and publishes them for the card.
+func (k *Keeper) resolve(ctx context.Context) []Address {
+	ctx, cancel := context.WithTimeout(ctx, k.timeout())
+	defer cancel()
+	all := k.o.Configured(ctx)
+	next := *k.state.Load()
+	next.configured = nil
+	for _, to := range all {
+		next.configured = append(next.configured, cmp.Or(to.Name, to.URL))
+	}
+	k.state.Store(&next)
+	return all
+}
+
+// ask asks one address. If the decision may depend on whether the member has a leader, it asks for a confirmation.
+func (k *Keeper) ask(ctx context.Context, f facts, q question) answer {
+	a, r := q.answer, &peerpb.InfoRequest{}
+	if q.to.Member == f.self.MemberId {
+		r.CallerId, r.CallerUrls = f.self.MemberId, f.self.PeerUrls
+	}
+	if a.Card, a.Err = k.askOnce(ctx, q.to, r); a.Err != nil {
+		a.Card = nil
+	}
+	if a.Card == nil || a.Watched {
+		return a
+	}
+	id, kin := f.sideOf(a.Card)
+	if !a.Known && !a.Card.Copy && claims(a.Card, f.self) && a.Card.Process != f.self.Process { // an accepted caller calls only once
+		k.callers.add(a.URL, false, false)
+	}
+	matters := kin && (f.fresh || slices.Contains(a.Card.Removed, f.self.MemberId)) || !kin && f.concerns(f.completed(a), id)
+	if matters && follows(a) {
+		if c, err := k.askOnce(ctx, q.to, &peerpb.InfoRequest{Confirmed: true}); err == nil {
+			a.Card, a.Confirmed = c, true
+		}
+	}
+	return a
+}
+
+func (k *Keeper) askOnce(ctx context.Context, to Address, r *peerpb.InfoRequest) (*card, error) {
+	ctx, cancel := context.WithTimeout(ctx, k.timeout())
+	defer cancel()
+	return k.o.Ask(ctx, to, r)
+}

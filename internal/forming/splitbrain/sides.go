@@ -1,0 +1,182 @@
+package splitbrain
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
+)
+
+// card is what a member answers about itself.
+type card = peerpb.InfoResponse
+
+// answer is the result of a question to an address.
+type answer struct {
+	URL       string `json:"url"`
+	Known     bool   `json:"known,omitempty"`     // the address is in our settings or data
+	Joined    bool   `json:"joined,omitempty"`    // --join leads to the address
+	Noted     bool   `json:"noted,omitempty"`     // the archive at URL has answered for a successor, with only its origin
+	Verified  bool   `json:"verified,omitempty"`  // a caller with a verified certificate has given the address
+	Accepted  bool   `json:"accepted,omitempty"`  // a caller with the ids of our cluster has given the address
+	Confirmed bool   `json:"confirmed,omitempty"` // a leader has confirmed Card with its quorum
+	Card      *card  `json:"card"`                // nil without an answer
+	Watched   bool   `json:"-"`                   // the address is only that of a twin, so the answer counts for no decision
+	Sibling   bool   `json:"-"`                   // its cluster has our predecessor, which completed has replaced in Card
+	Err       error  `json:"-"`                   // why there is no Card
+}
+
+// sideID identifies a side, see peerpb.Side.
+type sideID struct {
+	Cluster uint64 `json:"cluster"`
+	Origin  uint64 `json:"origin"`
+	Fork    uint64 `json:"fork,omitempty"`
+}
+
+// side is the answers of members that belong together.
+type side []answer
+
+// rival is a side that claims our place. It has at least one answer.
+type rival struct {
+	id sideID
+	side
+}
+
+func (s side) has(f func(answer) bool) bool { return slices.ContainsFunc(s, f) }
+
+func takesPart(a answer) bool { return !a.Card.Aside }
+func served(a answer) bool    { return a.Card.Served }
+func follows(a answer) bool   { return a.Card.Leader != 0 && !a.Card.Aside }
+func confirmed(a answer) bool { return a.Confirmed }
+func used(a answer) bool      { return !a.Card.Unused }
+
+// raisedRevision is below the revision at which a successor continues, and above all that a cluster reaches by writes.
+const raisedRevision = 1 << 40
+
+// isSuccessor reports whether a cluster may have begun with the data of another. Release 0.2 has stored no
+// predecessor, and the record can be lost, but the raised revision remains. A release of level 1 answers neither.
+func isSuccessor(c *card) bool {
+	return c.Predecessor != nil || c.Revision >= raisedRevision || c.Process == 0
+}
+
+func ofSuccessor(a answer) bool { return isSuccessor(a.Card) }
+
+// speaker returns the answer that describes the side best: a confirmed one, or else the most advanced one.
+func (s side) speaker() answer {
+	best := s[0]
+	for _, a := range s[1:] {
+		ahead := cmp.Or(cmp.Compare(a.Card.Changes, best.Card.Changes), cmp.Compare(a.Card.AppliedIndex, best.Card.AppliedIndex), cmp.Compare(best.URL, a.URL))
+		if a.Confirmed && !best.Confirmed || a.Confirmed == best.Confirmed && ahead > 0 {
+			best = a
+		}
+	}
+	return best
+}
+
+// quorum reports whether f holds for a majority of the side's voters.
+func (s side) quorum(f func(answer) bool) bool {
+	all := voters(s.speaker().Card)
+	return 2*s.count(all, func(m *rpcpb.Member, a answer) bool { return a.Card.MemberId == m.GetID() && f(a) }) > len(all)
+}
+
+// count returns the number of members for which f holds with some answer.
+func (s side) count(members []*rpcpb.Member, f func(*rpcpb.Member, answer) bool) (n int) {
+	for _, m := range members {
+		if s.has(func(a answer) bool { return f(m, a) }) {
+			n++
+		}
+	}
+	return n
+}
+
+// occupies reports whether the answer comes from the address of m.
+func occupies(m *rpcpb.Member, a answer) bool {
+	return slices.Contains(m.GetPeerURLs(), a.URL) || overlap(m.GetPeerURLs(), a.Card.PeerUrls)
+}
+
+func voters(c *card) []*rpcpb.Member {
+	return slices.DeleteFunc(slices.Clone(c.Members), (*rpcpb.Member).GetIsLearner)
+}
+
+// find returns the member with this id, or nil.
+func find(members []*rpcpb.Member, id uint64) *rpcpb.Member {
+	if i := slices.IndexFunc(members, func(m *rpcpb.Member) bool { return m.GetID() == id }); i >= 0 {
+		return members[i]
+	}
+	return nil
+}
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(url string) bool { return slices.Contains(b, url) })
+}
+
+// sameIdentity reports whether two members have the same cluster id and origin. Without an origin, the id decides.
+func sameIdentity(a, b *card) bool {
+	return a.ClusterId == b.ClusterId && (a.Origin == b.Origin || a.Origin == 0 || b.Origin == 0)
+}
+
+// succeeds reports whether the cluster of a has begun with the data of the cluster of b.
+func succeeds(a, b *card) bool {
+	if origin := a.Predecessor.GetOrigin(); origin != 0 && b.Origin != 0 {
+		return origin == b.Origin && a.Origin != b.Origin
+	}
+	return find(a.Predecessor.GetMembers(), b.MemberId) != nil && find(a.Members, b.MemberId) == nil
+}
+
+// samePredecessor reports whether the clusters of a and b have both begun with the data of a third one.
+func samePredecessor(a, b *card) bool {
+	return a.Predecessor.GetOrigin() == b.Predecessor.GetOrigin() &&
+		slices.ContainsFunc(a.Predecessor.GetMembers(), func(m *rpcpb.Member) bool { return find(b.Predecessor.GetMembers(), m.GetID()) != nil })
+}
+
+// claims reports whether the settings or data of a list the address of b.
+func claims(a, b *card) bool {
+	return overlap(a.Configured, b.PeerUrls) || lists(a.Members, &rpcpb.Member{PeerURLs: b.PeerUrls})
+}
+
+// sideOf returns the side of another member, and whether that is our own.
+func (f facts) sideOf(c *card) (id sideID, kin bool) {
+	id = sideID{Cluster: c.ClusterId, Origin: c.Origin}
+	// A lone founder without a log has admitted nobody, so a member with its ids comes from an earlier founding.
+	if !sameIdentity(f.self, c) || f.fresh && len(f.self.Members) == 1 {
+		return id, false
+	}
+	id.Fork = forkOf(f.self, c)
+	return id, id.Fork == 0
+}
+
+// evidence reports whether an answer can be trusted.
+func (f facts) evidence(a answer) bool {
+	if sameIdentity(f.self, a.Card) {
+		return a.Known || a.Verified || a.Accepted || a.Card.Origin == f.self.Origin
+	}
+	return a.Known || a.Verified || intrudes(f.self, a.Card, sideID{})
+}
+
+// sides sorts the answers. own begins with this member.
+func (f facts) sides() (own side, rivals []rival) {
+	own = side{{Known: true, Card: f.self}}
+	var forked []uint64
+	for _, a := range f.answers {
+		if a.Card == nil || a.Card.Process == f.self.Process || a.Card.Copy || a.Watched {
+			continue
+		}
+		id, kin := f.sideOf(a.Card)
+		if id.Fork != 0 {
+			forked = append(forked, a.Card.MemberId)
+		}
+		switch i := slices.IndexFunc(rivals, func(r rival) bool { return r.id == id }); {
+		case kin:
+			if f.evidence(a) || f.fresh {
+				own = append(own, a)
+			}
+		case !f.concerns(a, id):
+		case i < 0:
+			rivals = append(rivals, rival{id, side{a}})
+		default:
+			rivals[i].side = append(rivals[i].side, a)
+		}
+	}
+	// A member that lags agrees with both sides of a fork. It belongs to that of its leader.
+	return slices.DeleteFunc(own, func(a answer) bool { return a.Card != f.self && slices.Contains(forked, a.Card.Leader) }), rivals
+}

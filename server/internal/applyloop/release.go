@@ -1,0 +1,95 @@
+package applyloop
+
+import (
+	"context"
+	"sync/atomic"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/pkg/schedule"
+	"github.com/coordd/coordd/snap"
+)
+
+// releaseBytes is the size of applied entries, in bytes, after which the WAL is released even if
+// they are fewer than ReleaseEntries.
+const releaseBytes = 8 << 20
+
+// releaser deletes files that are no longer needed: WAL segments whose entries are in the data
+// file, and received snapshots that will not be installed. Background jobs delete the files, since
+// that waits for the disk.
+type releaser struct {
+	state *State
+	raft  Raft
+	snaps *snap.Store
+	jobs  *schedule.Queue
+	lg    *zap.Logger
+	count uint64 // entries between two releases
+
+	// durable is the position for the next job. One that has waited in the queue need not leave work to those behind it.
+	durable atomic.Uint64
+
+	// The fields below belong to the apply loop.
+	released uint64 // position of the data file at the last release
+	bytes    int    // size of the entries applied since the last release
+}
+
+// step releases the WAL if count entries or releaseBytes have been applied since the last release.
+// The apply loop calls it.
+//
+// The position in the data file changes only with a commit, and a commit is due only if something
+// has changed. Entries that change nothing, such as refused writes, would keep the WAL for ever. So
+// after the same number or size of such entries, step commits the position alone.
+func (r *releaser) step(m *apply.Machine) error {
+	durable := m.Backend.Position().Index
+	if !r.due(durable) {
+		if r.bytes >= releaseBytes || m.Position().Index >= durable+r.count {
+			return m.Commit(false)
+		}
+		return nil
+	}
+	if r.durable.Store(durable); r.jobs.TryAdd(r.releaseWAL) {
+		r.released, r.bytes = durable, 0
+	}
+	return nil
+}
+
+// due reports whether the WAL should be released up to the position of the data file.
+func (r *releaser) due(durable uint64) bool {
+	return durable != r.released && (durable >= r.released+r.count || r.bytes >= releaseBytes)
+}
+
+// releaseWAL is the job that step adds.
+func (r *releaser) releaseWAL(ctx context.Context) {
+	durable := r.durable.Load()
+	if err := r.raft.Compact(durable); err != nil {
+		return // an error of the WAL also stops Raft, which reports it
+	}
+	r.lg.Debug("released the WAL up to the position of the data file", zap.Uint64("durable-index", durable))
+	r.purgeSnapshots(ctx)
+}
+
+// SettleSnapshot deletes a received snapshot if Raft has refused it, for example because the leader
+// has changed. It must be called after the MsgSnap of the snapshot was passed to Raft, or when that
+// message will not come.
+func (l *Loop) SettleSnapshot(index uint64) {
+	r := l.releaser
+	_ = r.jobs.Add(context.Background(), func(ctx context.Context) { // if the member has stopped, the next start deletes it
+		if _, err := r.raft.Progress(ctx); err == nil { // Raft has processed the message
+			r.snaps.Done(index)
+			r.purgeSnapshots(ctx)
+		}
+	})
+}
+
+// purgeSnapshots deletes all received snapshots, except those that Raft has accepted and the apply
+// loop has not installed yet.
+func (r *releaser) purgeSnapshots(ctx context.Context) {
+	err := r.snaps.Purge(func(index uint64) bool {
+		st, err := r.raft.Progress(ctx)
+		return err != nil || r.state.AppliedIndex() < index && index <= st.GetCommit()
+	})
+	if err != nil {
+		r.lg.Warn("failed to delete received snapshots; will retry", zap.Error(err))
+	}
+}

@@ -1,0 +1,165 @@
+package grayfailure
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/api/peerpb"
+)
+
+// exchange writes and reads pulses, and measures the links by their echoes.
+type exchange struct {
+	id       uint64
+	interval time.Duration
+	started  time.Time
+
+	mu       sync.Mutex    // guards the fields below, and those of the contacts
+	own      *peerpb.Pulse // without the times; nil before the first look
+	contacts []*contact    // the other voters
+}
+
+// contact is another voter.
+type contact struct {
+	id      uint64
+	pulse   *peerpb.Pulse // its last one, or nil; never changed
+	heard   time.Time     // when that arrived
+	sent    time.Time     // when it last got a pulse
+	echo    int64         // sent_us of its oldest pulse without an echo, or 0
+	echoAt  time.Time     // when that arrived
+	trips   roundTrips
+	up      bool
+	changed time.Time // when up has changed
+}
+
+// clock returns a monotonic time. It begins at the wall clock, so that the echo of a pulse from
+// before a restart is out of range.
+func (e *exchange) clock(now time.Time) int64 {
+	return e.started.UnixMicro() + now.Sub(e.started).Microseconds()
+}
+
+func (e *exchange) findLocked(id uint64) *contact {
+	for _, c := range e.contacts {
+		if c.id == id {
+			return c
+		}
+	}
+	return nil
+}
+
+// recent reports whether a sign of life of a contact still counts. Its settings may differ from ours.
+func (e *exchange) recent(c *contact, at, now time.Time) bool {
+	return now.Sub(at) < lostLooks*max(e.interval, micros(c.pulse.GetIntervalUs()))
+}
+
+// update sets the other voters, and returns the links to them and their recent pulses.
+func (e *exchange) update(others []uint64, now time.Time) (links []*peerpb.PulseLink, heard []voter) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.contacts = slices.DeleteFunc(e.contacts, func(c *contact) bool { return !slices.Contains(others, c.id) })
+	for _, id := range others {
+		c := e.findLocked(id)
+		if c == nil {
+			c = &contact{id: id, changed: now}
+			e.contacts = append(e.contacts, c)
+		}
+		v, fresh := voter{Pulse: c.pulse, id: id, heard: c.heard}, e.recent(c, c.heard, now)
+		if up := e.recent(c, c.trips.last, now) || fresh && v.link(e.id).GetHears(); up != c.up {
+			c.up, c.changed = up, now
+		}
+		links = append(links, &peerpb.PulseLink{
+			To: id, Up: c.up, AgeMs: now.Sub(c.changed).Milliseconds(), DelayUs: c.trips.value.Microseconds(),
+			Hears: fresh && v.measured(),
+		})
+		if fresh {
+			heard = append(heard, v)
+		}
+	}
+	return links, heard
+}
+
+// publish sets the contents of the next pulses. It returns those that cannot wait for a message of Raft.
+func (e *exchange) publish(own *peerpb.Pulse, now time.Time) (msgs []*raftpb.Message) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	urgent := own.Suspects != e.own.GetSuspects()
+	e.own = own
+	for _, c := range e.contacts {
+		wait := followerLooks*e.interval - e.interval/2
+		if own.Leader == e.id || own.Leader == c.id {
+			wait = e.interval * 5 / 4
+		}
+		if urgent || now.Sub(c.sent) >= wait {
+			msgs = append(msgs, e.pulseLocked(c, now))
+		}
+	}
+	return msgs
+}
+
+// attach returns msgs and the pulses that are due for their receivers.
+func (e *exchange) attach(msgs []*raftpb.Message, now time.Time) []*raftpb.Message {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, c := range e.contacts {
+		receives := func(m *raftpb.Message) bool { return m.GetTo() == c.id }
+		if e.own != nil && now.Sub(c.sent) >= e.interval*3/4 && slices.ContainsFunc(msgs, receives) {
+			msgs = append(slices.Clip(msgs), e.pulseLocked(c, now))
+		}
+	}
+	return msgs
+}
+
+func (e *exchange) pulseLocked(c *contact, now time.Time) *raftpb.Message {
+	e.own.SentUs, e.own.EchoUs = e.clock(now), 0
+	if c.echo != 0 {
+		e.own.EchoUs = c.echo + now.Sub(c.echoAt).Microseconds()
+	}
+	c.sent, c.echo = now, 0
+	data, _ := e.own.MarshalVT() // numbers can always be encoded
+	return &raftpb.Message{Type: new(raftpb.MsgBeat), From: new(e.id), To: new(c.id), Context: data}
+}
+
+// receive stores the pulse of a voter.
+func (e *exchange) receive(from uint64, p *peerpb.Pulse, now time.Time) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	c := e.findLocked(from)
+	if c == nil {
+		return
+	}
+	c.pulse, c.heard = p, now
+	if c.echo == 0 {
+		c.echo, c.echoAt = p.SentUs, now
+	}
+	// The clocks may differ in their rates, so a short round trip can be below zero.
+	if took := micros(e.clock(now) - p.EchoUs); p.EchoUs >= e.clock(e.started) && took > -e.interval {
+		if micros(max(p.LateUs, e.own.GetLateUs())) >= e.interval/2 {
+			c.trips.longer = nil // or the link would be blamed when a starved voter has recovered
+		}
+		c.trips.add(max(took, 0), now, e.interval)
+	}
+}
+
+// last returns the last pulse of another voter, or nil. The caller must not change it.
+func (e *exchange) last(id uint64) *peerpb.Pulse {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if c := e.findLocked(id); c != nil {
+		return c.pulse
+	}
+	return nil
+}
+
+// mute returns the voters that send no pulses.
+func (e *exchange) mute(now time.Time) (ids []uint64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, c := range e.contacts {
+		if c.pulse.GetIntervalUs() == 0 || !e.recent(c, c.heard, now) {
+			ids = append(ids, c.id)
+		}
+	}
+	return ids
+}

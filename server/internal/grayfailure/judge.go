@@ -1,0 +1,245 @@
+package grayfailure
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
+)
+
+// minInterval keeps short timeouts from turning the noise of a machine into symptoms.
+const minInterval = 100 * time.Millisecond
+
+// Peers are the other members.
+type Peers interface {
+	Send([]*raftpb.Message)
+	// ActiveSince returns the time since which a member is connected, or the zero time.
+	ActiveSince(id uint64) time.Time
+	Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
+}
+
+// State is that of this member at one moment.
+type State struct {
+	Voters          []uint64 // empty while this member takes no part in the cluster
+	Leader          uint64   // 0 if there is none
+	Commit, Applied uint64
+	Fit             bool // it knows no reason why it should not lead
+	Hangs           bool // one of its disks hangs
+}
+
+// Options of a Judge. All functions and pointers are required.
+type Options struct {
+	ID                    uint64 // of this member
+	Priority              int64  // of this member
+	KeepSlowLeader        bool   // slowness and silence move nothing
+	RefuseWhenSlow        bool   // see [Judge.Refusal]
+	Tick, ElectionTimeout time.Duration
+
+	Peers      Peers
+	Flushes    *Flushes
+	State      func() State              // must not wait for a disk
+	Heard      func(id uint64) time.Time // returns when a byte of a member last arrived, if that is known
+	MoveLeader func(ctx context.Context, to uint64) error
+	Replace    func(leader uint64) bool // begins a quick election, and reports whether that is possible
+	Logger     *zap.Logger
+}
+
+// Judge compares the voters for one member. Any goroutine may call its methods.
+type Judge struct {
+	o        Options
+	interval time.Duration // between two looks
+	exchange exchange
+	history  history
+	wake     chan struct{} // holds a token when another voter suspects the leader
+	choices  chan choice   // from the loop to the goroutine that hands over
+	refuses  atomic.Value  // the string that Refusal returns
+
+	mu       sync.Mutex        // guards the fields below
+	leader   uint64            // the last one that was known
+	expected move              // the last one that this member has begun, without the new leader
+	report   *coorddpb.Fitness // of the last look, without moves; never changed
+}
+
+// New returns a Judge that knows no other voters yet.
+func New(o Options) *Judge {
+	interval := max(minInterval, o.Tick, o.ElectionTimeout/10)
+	return &Judge{
+		o: o, interval: interval, wake: make(chan struct{}, 1), choices: make(chan choice),
+		exchange: exchange{id: o.ID, interval: interval, started: time.Now()},
+		history: history{
+			patience: patience * o.ElectionTimeout,
+			totals:   map[coorddpb.Symptom_Kind]uint64{}, setbacks: map[uint64]setbacks{},
+		},
+	}
+}
+
+// Attach returns outgoing messages of Raft, and the pulses that can travel with them.
+func (j *Judge) Attach(msgs []*raftpb.Message, now time.Time) []*raftpb.Message {
+	return j.exchange.attach(msgs, now)
+}
+
+// Receive takes the pulses out of received messages, and returns the rest.
+func (j *Judge) Receive(msgs []*raftpb.Message) []*raftpb.Message {
+	return slices.DeleteFunc(msgs, func(m *raftpb.Message) bool {
+		if m.GetType() != raftpb.MsgBeat {
+			return false
+		}
+		if p := new(peerpb.Pulse); m.GetTo() == j.o.ID && p.UnmarshalVT(m.Context) == nil {
+			j.exchange.receive(m.GetFrom(), p, time.Now())
+			if p.Suspects {
+				wakeup.Send(j.wake)
+			}
+		}
+		return true
+	})
+}
+
+// NoteLeader must be called at each change of the leader or term, with 0 for none. It does not block.
+func (j *Judge) NoteLeader(id, term uint64) {
+	if id == 0 {
+		return
+	}
+	j.mu.Lock()
+	old, expected := j.leader, j.expected
+	j.leader, j.expected = id, move{}
+	j.mu.Unlock()
+	switch now := time.Now(); {
+	case old == 0 || old == id:
+	case expected.cause.member == old && now.Sub(expected.at) < figureLooks*j.interval:
+		j.history.add(move{expected.cause, id, term, now})
+	case j.priority(id) < j.priority(old):
+		j.history.setBack(old, now)
+	}
+}
+
+// expect names the cause of the next change of the leader.
+func (j *Judge) expect(cause symptom) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.expected = move{cause: cause, at: time.Now()}
+}
+
+func (j *Judge) priority(id uint64) int64 {
+	if id == j.o.ID {
+		return j.o.Priority
+	}
+	return j.exchange.last(id).GetPriority()
+}
+
+// Rank orders the successors of a leader that stops. It returns the priority of a voter, or the
+// lowest number if that voter is sick, says that it is not fit, or waits after a setback.
+func (j *Judge) Rank(id uint64) int64 {
+	p := j.exchange.last(id)
+	if unfit := p.GetIntervalUs() != 0 && !p.Fit; unfit || j.history.held(id, time.Now()) || sick(j.Report().GetSymptoms(), id) {
+		return math.MinInt64
+	}
+	return j.priority(id)
+}
+
+// Sick reports whether this member is slow. A leader of an earlier release cannot see that itself.
+func (j *Judge) Sick() bool { return sick(j.Report().GetSymptoms(), j.o.ID) }
+
+// Refusal returns why this member refuses the clients of other machines, or "".
+func (j *Judge) Refusal() string {
+	why, _ := j.refuses.Load().(string)
+	return why
+}
+
+// sick reports whether a voter has a symptom that is not one of a single link.
+func sick(symptoms []*coorddpb.Symptom, id uint64) bool {
+	return slices.ContainsFunc(symptoms, func(s *coorddpb.Symptom) bool { return s.Member == id && s.Other == 0 })
+}
+
+// Report returns the result of the last look, or nil if this member is no voter. The caller must
+// not change the symptoms.
+func (j *Judge) Report() *coorddpb.Fitness {
+	j.mu.Lock()
+	last := j.report
+	j.mu.Unlock()
+	if last == nil {
+		return nil
+	}
+	r, now := &coorddpb.Fitness{Symptoms: last.Symptoms, Stays: last.Stays, Compared: last.Compared}, time.Now()
+	for _, m := range j.history.since(now.Add(-moveTime)) {
+		r.Moves = append(r.Moves, m.report(now))
+	}
+	return r
+}
+
+func (j *Judge) setReport(r *coorddpb.Fitness) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.report = r
+}
+
+// Moves returns the number of moves since the start of this member, by their cause.
+func (j *Judge) Moves() map[coorddpb.Symptom_Kind]uint64 { return j.history.counts() }
+
+// Run compares the voters until ctx ends. It returns nil.
+func (j *Judge) Run(ctx context.Context) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { newLoop(j).run(ctx) })
+	wg.Go(func() { j.askMute(ctx) })
+	for {
+		select {
+		case c := <-j.choices:
+			j.handOver(ctx, c)
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// askMute asks the voters of earlier releases, and stores their answers as pulses without figures.
+func (j *Judge) askMute(ctx context.Context) {
+	info := func(ctx context.Context, id uint64) (*peerpb.InfoResponse, error) {
+		c, err := j.o.Peers.Info(ctx, id, &peerpb.InfoRequest{})
+		if now := time.Now(); err == nil && c.MemberId == id && slices.Contains(j.exchange.mute(now), id) {
+			j.exchange.receive(id, &peerpb.Pulse{Leader: c.Leader, Priority: c.Priority, Fit: c.Fit, AppliedIndex: c.AppliedIndex}, now)
+		}
+		return c, err
+	}
+	for next := wakeup.Ticker(ctx, holdLooks*j.interval, nil, nil); next(); {
+		if ids := slices.DeleteFunc(j.exchange.mute(time.Now()), j.disconnected); len(ids) > 0 {
+			ask.All(ctx, j.o.ElectionTimeout, ids, info)
+		}
+	}
+}
+
+func (j *Judge) disconnected(id uint64) bool { return j.o.Peers.ActiveSince(id).IsZero() }
+
+// handOver tries only once, because writes wait during a transfer.
+func (j *Judge) handOver(ctx context.Context, c choice) {
+	if !c.to.held && j.history.held(c.to.id, time.Now()) { // the loop has chosen just before the last handover failed
+		return
+	}
+	to := zap.Stringer("to", member.ID(c.to.id))
+	if c.reason == forPriority {
+		j.o.Logger.Info("handing the leadership over to a voter with a higher priority", to,
+			zap.Int64("its-priority", c.to.Priority), zap.Int64("own-priority", j.o.Priority))
+	} else {
+		j.o.Logger.Warn("handing the leadership over to a fitter voter; run coordd doctor", append(c.cause.fields(), to)...)
+	}
+	j.expect(c.cause)
+	limited, cancel := context.WithTimeout(ctx, j.o.ElectionTimeout)
+	defer cancel()
+	err := j.o.MoveLeader(limited, c.to.id)
+	// A slow leader may see the end of the transfer late.
+	if err != nil && backoff.Sleep(ctx, j.o.ElectionTimeout) == nil && j.o.State().Leader != c.to.id {
+		j.history.setBack(c.to.id, time.Now())
+		j.o.Logger.Warn("the voter has not taken the leadership; will retry later", to, zap.Error(err))
+	}
+}

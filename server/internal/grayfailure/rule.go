@@ -1,0 +1,118 @@
+package grayfailure
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/coordd/coordd/api/coorddpb"
+)
+
+// reason is why another voter should lead. A higher one outranks the lower ones.
+type reason int
+
+const (
+	noReason reason = iota
+	forPriority
+	forSpeed
+	forReach
+	forDisk
+)
+
+// choice is a handover. The zero value is none.
+type choice struct {
+	reason reason
+	to     voter
+	cause  symptom // zero for a priority
+}
+
+// choose returns the voter that should lead instead of this member, which leads.
+func (w view) choose() (best choice) {
+	for _, v := range w.voters[1:] {
+		c := w.consider(v)
+		if c.reason > best.reason || c.reason != noReason && c.reason == best.reason && w.fitter(v, best.to) {
+			best = c
+		}
+	}
+	return best
+}
+
+// consider returns the best reason for a handover to a voter.
+func (w view) consider(v voter) choice {
+	self := w.voters[0]
+	if !v.Fit || v.behind || v.Leader != self.id || v.measured() && !self.link(v.id).GetUp() {
+		return choice{}
+	}
+	if w.hangs {
+		return choice{forDisk, v, symptom{place: place{kind: coorddpb.Symptom_HANGING_DISK, member: self.id}}}
+	}
+	if v.held || v.measured() && v.reach() < self.reach() {
+		return choice{}
+	}
+	for _, l := range self.Links {
+		if v.reach() > self.reach() && w.bridges(v, l) && !w.falters(l.To) && !w.linksFollow {
+			return choice{forReach, v, symptom{place: place{coorddpb.Symptom_LINK_DOWN, self.id, l.To}}}
+		}
+	}
+	ours, _ := w.cost(self)
+	theirs, known := w.cost(v)
+	switch {
+	case known && w.slow(ours, theirs) && w.restrain == "" && !v.arbiter:
+		return choice{forSpeed, v, w.blame(self, v, ours, theirs)}
+	case v.Priority > self.Priority && v.welcome && !w.slow(theirs, ours/2): // with a margin against flapping
+		return choice{reason: forPriority, to: v}
+	}
+	return choice{}
+}
+
+// whyStays returns why choose has found no successor for a slow leader.
+func (w view) whyStays() string {
+	switch {
+	case w.restrain != "":
+		return w.restrain
+	case slices.ContainsFunc(w.voters, func(v voter) bool { return !v.measured() }):
+		return "a voter of an earlier release cannot be compared"
+	}
+	return "no voter that may lead is known to be much faster"
+}
+
+// fitter compares two candidates.
+func (w view) fitter(a, b voter) bool {
+	costA, _ := w.cost(a)
+	costB, _ := w.cost(b)
+	switch {
+	case a.held != b.held:
+		return b.held
+	case !a.measured() || !b.measured():
+		return a.Priority > b.Priority
+	case a.reach() != b.reach():
+		return a.reach() > b.reach()
+	case w.slow(max(costA, costB), min(costA, costB)):
+		return costA < costB
+	}
+	return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(costB, costA)) > 0
+}
+
+// blame returns the main reason why the cost of a leader exceeds that of a candidate. Late timers
+// come first, because a starved process also measures a slow disk and slow links.
+func (w view) blame(leader, v voter, ours, theirs time.Duration) symptom {
+	network := ours - leader.delay()
+	switch late, disk := micros(leader.LateUs), micros(leader.DiskUs); {
+	case late >= w.floor || late >= max(disk, network):
+		return symptom{place{kind: coorddpb.Symptom_STARVED, member: leader.id}, late, micros(v.LateUs)}
+	case disk >= network:
+		return symptom{place{kind: coorddpb.Symptom_SLOW_DISK, member: leader.id}, disk, micros(v.DiskUs)}
+	}
+	return symptom{place{kind: coorddpb.Symptom_SLOW_NETWORK, member: leader.id}, network, theirs - v.delay()}
+}
+
+// suspected reports whether a majority, which includes this member, finds its leader silent.
+func (w view) suspected() bool {
+	self, n := w.voters[0], 0
+	for _, v := range w.voters {
+		if v.Suspects && v.Leader == self.Leader {
+			n++
+		}
+	}
+	return self.Suspects && n >= w.quorum
+}
