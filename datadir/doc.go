@@ -5,10 +5,10 @@
 //	member/LOCK     locked while a process uses the directory
 //	member/pair     a random text, which the directory of the WAL has, too
 //	member/standing what the member knows of other clusters (internal/forming/splitbrain)
-//	member/runs     the number of recent runs without an orderly stop (server/internal/report)
+//	member/runs     the number of recent runs without an orderly stop (server/internal/observe/report)
 //	member/credentials the credentials that the member has seen, only for warnings (internal/secret)
 //	member/takeover the stage of an incomplete takeover from etcd (internal/forming/takeover)
-//	member/returning the stage of an incomplete return after damage (server/internal/boot)
+//	member/returning the stage of an incomplete return after damage (server/internal/cluster/boot)
 //	member/returned the ids of the last return, which the directory of the WAL has, too (likewise)
 //	member/seed     marks restored data that have no cluster yet (internal/forming/restored)
 //	member/former-replicas the replicas of the cluster that this one has replaced (likewise)

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/server/internal/admission"
+	"github.com/coordd/coordd/server/internal/cluster/admission"
 )
 
 // newPlace returns the place of this member in its cluster. n.store and n.data must be set.

@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/server/internal/archiver"
+	"github.com/coordd/coordd/server/internal/data/archiver"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/server/internal/boot"
+	"github.com/coordd/coordd/server/internal/cluster/boot"
 	"github.com/coordd/coordd/snap"
 	"github.com/coordd/coordd/wal"
 )

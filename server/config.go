@@ -22,8 +22,8 @@ import (
 	"github.com/coordd/coordd/pkg/verify"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/backup"
-	"github.com/coordd/coordd/server/internal/grayfailure"
-	"github.com/coordd/coordd/server/internal/scrub"
+	"github.com/coordd/coordd/server/internal/cluster/grayfailure"
+	"github.com/coordd/coordd/server/internal/data/scrub"
 	"github.com/coordd/coordd/server/retention"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/mvcc"
-	"github.com/coordd/coordd/server/internal/cost"
-	"github.com/coordd/coordd/server/internal/proposal"
+	"github.com/coordd/coordd/server/internal/request/cost"
+	"github.com/coordd/coordd/server/internal/request/proposal"
 )
 
 // awaitTurn returns the cost of a write, as soon as its user may propose it. A deletion costs nothing. Unless there

@@ -18,8 +18,8 @@ import (
 	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/server/internal/catchup"
-	"github.com/coordd/coordd/server/internal/report"
+	"github.com/coordd/coordd/server/internal/observe/catchup"
+	"github.com/coordd/coordd/server/internal/observe/report"
 	"github.com/coordd/coordd/server/retention"
 )
 

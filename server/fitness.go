@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/server/internal/grayfailure"
+	"github.com/coordd/coordd/server/internal/cluster/grayfailure"
 )
 
 // newJudge returns the part that lets the fittest voter lead. n.transport and n.failover must be set.

@@ -26,7 +26,7 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/httpapi"
-	"github.com/coordd/coordd/server/internal/scrub"
+	"github.com/coordd/coordd/server/internal/data/scrub"
 	"github.com/coordd/coordd/server/rpc"
 	"github.com/coordd/coordd/watch"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/server/integrity"
-	"github.com/coordd/coordd/server/internal/repair"
+	"github.com/coordd/coordd/server/internal/data/repair"
 )
 
 // newChecker returns the part that compares the data of the members.

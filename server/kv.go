@@ -15,14 +15,14 @@ import (
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/pkg/trace"
-	"github.com/coordd/coordd/server/internal/applyloop"
-	"github.com/coordd/coordd/server/internal/cost"
-	"github.com/coordd/coordd/server/internal/futurerev"
-	"github.com/coordd/coordd/server/internal/health"
-	"github.com/coordd/coordd/server/internal/proposal"
-	"github.com/coordd/coordd/server/internal/quotacount"
-	"github.com/coordd/coordd/server/internal/readindex"
-	"github.com/coordd/coordd/server/internal/space"
+	"github.com/coordd/coordd/server/internal/data/quotacount"
+	"github.com/coordd/coordd/server/internal/data/space"
+	"github.com/coordd/coordd/server/internal/observe/health"
+	"github.com/coordd/coordd/server/internal/request/applyloop"
+	"github.com/coordd/coordd/server/internal/request/cost"
+	"github.com/coordd/coordd/server/internal/request/futurerev"
+	"github.com/coordd/coordd/server/internal/request/proposal"
+	"github.com/coordd/coordd/server/internal/request/readindex"
 )
 
 // Keys reads and writes the keys of a cluster through one member. It belongs to a Node. The caller

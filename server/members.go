@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/pkg/backoff"
-	"github.com/coordd/coordd/server/internal/proposal"
+	"github.com/coordd/coordd/server/internal/request/proposal"
 	"github.com/coordd/coordd/server/membership"
 )
 

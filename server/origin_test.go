@@ -17,8 +17,8 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/server/internal/applyloop"
-	"github.com/coordd/coordd/server/internal/boot"
+	"github.com/coordd/coordd/server/internal/cluster/boot"
+	"github.com/coordd/coordd/server/internal/request/applyloop"
 	"github.com/coordd/coordd/snapshot"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/tables/quota"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/server/internal/quotacount"
+	"github.com/coordd/coordd/server/internal/data/quotacount"
 )
 
 // SetQuota creates the quota of a prefix, or changes its limits.

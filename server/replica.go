@@ -9,7 +9,7 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/server/internal/applyloop"
+	"github.com/coordd/coordd/server/internal/request/applyloop"
 )
 
 // backgroundJobs is the number of background jobs that may wait.

@@ -7,7 +7,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/server/internal/applyloop"
+	"github.com/coordd/coordd/server/internal/request/applyloop"
 )
 
 // rights decides on this member whether callers may do something. The caller is that of the context,

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/server/internal/report"
+	"github.com/coordd/coordd/server/internal/observe/report"
 )
 
 // beginRun records that this member runs, and adds its earlier crashes to its reports.

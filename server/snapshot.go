@@ -15,8 +15,8 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/server/internal/applyloop"
-	"github.com/coordd/coordd/server/internal/transfer"
+	"github.com/coordd/coordd/server/internal/cluster/transfer"
+	"github.com/coordd/coordd/server/internal/request/applyloop"
 	"github.com/coordd/coordd/snap"
 )
 

@@ -6,8 +6,8 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/pkg/vfs"
-	"github.com/coordd/coordd/server/internal/proposal"
-	"github.com/coordd/coordd/server/internal/space"
+	"github.com/coordd/coordd/server/internal/data/space"
+	"github.com/coordd/coordd/server/internal/request/proposal"
 )
 
 // startSpace is the free space, in bytes, below which a start may fail to write the WAL or the data file.

@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/tables/timeline"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/server/internal/applyloop"
+	"github.com/coordd/coordd/server/internal/request/applyloop"
 	"github.com/coordd/coordd/server/lessor"
 )
 

@@ -126,8 +126,8 @@ var alsoAllowed = []edge{
 	{from: []string{"server"}, to: []string{"server/internal"}, why: "the server and its services share these parts"},
 	{from: []string{"embed/coorddtest"}, to: []string{"internal/test/testnode", "internal/test/testbed"}, why: "other programs cannot import an internal package"},
 	{from: []string{"internal/test"}, to: []string{"internal/test"}, why: "the tools of tests build on each other"},
-	{from: []string{"server/internal/boot"}, to: []string{"server/founding", "server/membership"}, exact: true, why: "a new member founds or joins its cluster"},
-	{from: []string{"server/internal/admission"}, to: []string{"server/founding", "server/membership", "server/internal/boot", "server/internal/applyloop"}, exact: true, why: "a member asks the addresses of --join, and describes its files, data and members"},
+	{from: []string{"server/internal/cluster/boot"}, to: []string{"server/founding", "server/membership"}, exact: true, why: "a new member founds or joins its cluster"},
+	{from: []string{"server/internal/cluster/admission"}, to: []string{"server/founding", "server/membership", "server/internal/cluster/boot", "server/internal/request/applyloop"}, exact: true, why: "a member asks the addresses of --join, and describes its files, data and members"},
 	{from: []string{"internal/services/groupkeys"}, to: []string{"api/kvpb"}, why: "a group is read from its pairs"},
 	{from: []string{"console"}, to: []string{"internal/operator/console"}, why: "other programs cannot import an internal package"},
 	{from: []string{"embed"}, to: []string{"client"}, why: "embed provides a client in the same process"},
@@ -142,7 +142,7 @@ var alsoAllowed = []edge{
 // tempting.
 var never = []edge{
 	{from: []string{"cmd/coordd/internal"}, to: []string{"cmd/coordd/ctl"}, why: "ctl assembles the commands from these parts"},
-	{from: []string{"server/internal/applyloop"}, to: []string{"server"}, why: "the other parts of a member use the replica, and it knows none of them"},
+	{from: []string{"server/internal/request/applyloop"}, to: []string{"server"}, why: "the other parts of a member use the replica, and it knows none of them"},
 	{from: []string{"mvcc"}, to: []string{"lease", "watch", "raftnode"}, why: "mvcc does not depend on lease, watch or raftnode: a key stores its lease as a number, and events are results"},
 	{from: []string{"embed", "client"}, to: []string{"console", "internal/operator/console"}, why: "a program links the console only if it sets Config.ConsoleHandler"},
 	{from: []string{"embed", "client", "server"}, to: []string{"checks", "internal/operator/doctor"}, why: "a program links doctor only if it sets Config.Checks or Config.ConsoleHandler"},

@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/server/internal/methods"
+	"github.com/coordd/coordd/server/internal/request/methods"
 )
 
 // TimeFormat is the format of the time in each line.

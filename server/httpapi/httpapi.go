@@ -25,7 +25,7 @@ import (
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/server/httpapi/gateway"
-	"github.com/coordd/coordd/server/internal/compat"
+	"github.com/coordd/coordd/server/internal/request/compat"
 )
 
 // Node is the member whose health is reported. Any goroutine may call its methods.

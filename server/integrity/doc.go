@@ -45,7 +45,7 @@
 // The other members continue. The diverged member serves no client, because its answers may be wrong.
 // If it is the leader, it first transfers the leadership. Then it replaces its data file by that of the
 // leader, and clears the alarm. It keeps its log and its vote, which are not affected. Package
-// server/internal/repair contains this part, and the repair of a damaged file.
+// server/internal/data/repair contains this part, and the repair of a damaged file.
 //
 // The leader sends its file to one member at a time, and only after a majority has agreed with its own
 // changes and with all of its rows since the difference was found. So wrong data cannot spread.

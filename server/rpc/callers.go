@@ -5,8 +5,8 @@ import (
 
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/server/internal/compat"
-	"github.com/coordd/coordd/server/internal/methods"
+	"github.com/coordd/coordd/server/internal/request/compat"
+	"github.com/coordd/coordd/server/internal/request/methods"
 )
 
 // Credentials verifies who calls. Package access's Access implements it. Any goroutine may call its

@@ -18,7 +18,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/server/internal/methods"
+	"github.com/coordd/coordd/server/internal/request/methods"
 )
 
 // from returns the context of a call from an address.

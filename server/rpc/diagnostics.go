@@ -14,8 +14,8 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/server/internal/activity"
-	"github.com/coordd/coordd/server/internal/report"
+	"github.com/coordd/coordd/server/internal/observe/activity"
+	"github.com/coordd/coordd/server/internal/observe/report"
 	"github.com/coordd/coordd/server/lock"
 )
 

@@ -86,7 +86,7 @@
 //
 // # Permissions
 //
-// Package server/internal/methods has a row for each method. A method without a row is refused. A row
+// Package server/internal/request/methods has a row for each method. A method without a row is refused. A row
 // does not have the keys: they are checked where they are read or written, by the node, by the watch
 // hub and by package apply. The context carries the caller there (package auth).
 //

@@ -9,7 +9,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/pkg/budget"
-	"github.com/coordd/coordd/server/internal/compat"
+	"github.com/coordd/coordd/server/internal/request/compat"
 )
 
 // Leases has the lease methods of a member. Any goroutine may call them.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/server/internal/activity"
-	"github.com/coordd/coordd/server/internal/cost"
+	"github.com/coordd/coordd/server/internal/observe/activity"
+	"github.com/coordd/coordd/server/internal/request/cost"
 	"github.com/coordd/coordd/watch"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/pkg/budget"
-	"github.com/coordd/coordd/server/internal/compat"
+	"github.com/coordd/coordd/server/internal/request/compat"
 )
 
 // ownersService is the service Owners, which the v3 API does not have.

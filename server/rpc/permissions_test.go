@@ -25,7 +25,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/server"
-	"github.com/coordd/coordd/server/internal/methods"
+	"github.com/coordd/coordd/server/internal/request/methods"
 )
 
 // guardedMember is a real member with authentication. The user mine may read and write the keys below

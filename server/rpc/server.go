@@ -27,8 +27,8 @@ import (
 	"github.com/coordd/coordd/pkg/budget"
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/server/audit"
-	"github.com/coordd/coordd/server/internal/activity"
-	"github.com/coordd/coordd/server/internal/compat"
+	"github.com/coordd/coordd/server/internal/observe/activity"
+	"github.com/coordd/coordd/server/internal/request/compat"
 	"github.com/coordd/coordd/server/lock"
 	"github.com/coordd/coordd/watch"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/server/internal/activity"
+	"github.com/coordd/coordd/server/internal/observe/activity"
 	"github.com/coordd/coordd/watch"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/server/internal/activity"
+	"github.com/coordd/coordd/server/internal/observe/activity"
 	"github.com/coordd/coordd/watch"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// This file decides about a member whose other files are damaged, see server/internal/boot.
+// This file decides about a member whose other files are damaged, see server/internal/cluster/boot.
 
 // Identity names a member and its cluster. The record repeats it from the WAL and the data file, since
 // either may become unreadable. A field is zero if it is unknown.

@@ -52,7 +52,7 @@ func drillMutations() []Mutation {
 		{"drill-failover-without-extension", "server/lessor/expire.go",
 			"Leases(), l.leading.lapse)",
 			"Leases(), 0)"},
-		{"drill-failover-below-the-level", "server/internal/admission/failover.go",
+		{"drill-failover-below-the-level", "server/internal/cluster/admission/failover.go",
 			"< member.FailoverLevel",
 			"< member.OriginLevel"},
 		{"drill-failover-without-pre-vote", "raftnode/vacancy.go",
@@ -64,7 +64,7 @@ func drillMutations() []Mutation {
 		{"drill-failover-read-shortcut-with-five-voters", "raftnode/loop.go",
 			"len(cs.GetVoters()) <= 3 &&",
 			"len(cs.GetVoters()) <= 5 &&"},
-		{"drill-failover-campaign-once", "server/internal/admission/failover.go",
+		{"drill-failover-campaign-once", "server/internal/cluster/admission/failover.go",
 			"				turn.Reset(gap * time.Duration(len(voters)))\n",
 			""},
 	}, slices.Concat(holdMutations(), archiveMutations(), latecomerMutations(), innocentMutations(), sickMutations())...)

@@ -3,7 +3,7 @@ package mutation
 // latecomerMutations returns bugs that show when old disks return after a restore. The drills must find each of them.
 func latecomerMutations() []Mutation {
 	const rivals, noted = "internal/forming/splitbrain/rivals.go", "internal/forming/splitbrain/successors.go"
-	const watch, notes = "server/internal/archiver/successors.go", "internal/backup/archive/successors.go"
+	const watch, notes = "server/internal/data/archiver/successors.go", "internal/backup/archive/successors.go"
 	const descent = "internal/backup/archive/descent.go"
 	return []Mutation{
 		{"drill-late-ignore-the-note", rivals,
@@ -18,7 +18,7 @@ func latecomerMutations() []Mutation {
 		{"drill-late-ignore-outliving", rivals,
 			"	return s.Outlived\n",
 			"	return s.Outlived && c.empty\n"},
-		{"drill-late-ignore-join", "server/internal/admission/ask.go",
+		{"drill-late-ignore-join", "server/internal/cluster/admission/ask.go",
 			"Joined: true",
 			"Joined: false"},
 		{"drill-late-wait-without-a-limit", noted,

@@ -2,7 +2,7 @@ package mutation
 
 // sickMutations returns bugs in the response to a sick member or link.
 func sickMutations() []Mutation {
-	const dir = "server/internal/grayfailure/"
+	const dir = "server/internal/cluster/grayfailure/"
 	return []Mutation{
 		{"sick-measure-no-flush", dir + "figure.go", "f.figure.add(took, ", "f.figure.add(0, "},
 		{"sick-return-to-a-slow-voter", dir + "rule.go", "!w.slow(theirs, ", "!w.slow(0, "},

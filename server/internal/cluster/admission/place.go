@@ -1,0 +1,223 @@
+package admission
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/raftnode"
+	"github.com/coordd/coordd/server/internal/cluster/boot"
+	"github.com/coordd/coordd/server/internal/request/applyloop"
+	"github.com/coordd/coordd/server/membership"
+)
+
+// Options of a Place. The settings have the meaning of those in server.Config.
+type Options struct {
+	Name, DataDir, Version       string
+	PeerURLs, ClientURLs, Join   []string
+	InitialCluster, ClusterToken string
+	Archive                      string // its location, or ""
+	KeepPeerURLs, PeerOnlyTLS    bool
+	PreVote, InitialTickAdvance  bool
+	Tick                         time.Duration
+	ElectionTicks                int
+	Timeout                      time.Duration // of a request
+
+	FS    vfs.FS
+	Store *boot.Storage // New needs its entries
+	Data  *applyloop.State
+
+	Network    ask.Network
+	LookupHost func(ctx context.Context, host string) ([]string, error)
+	Listeners  []*transport.Relay
+	Listens    bool // other members can call this one
+
+	Leader func() uint64 // returns the leader, or 0 if there is none or this member is withdrawn
+	Logger *zap.Logger
+}
+
+func (o Options) electionTimeout() time.Duration { return o.Tick * time.Duration(o.ElectionTicks) }
+
+// Peers is the part of the peer layer that a Place uses.
+type Peers interface {
+	ActiveSince(id uint64) time.Time
+	Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
+	Windows(ctx context.Context, to uint64, r *peerpb.WindowsRequest) (*peerpb.WindowsResponse, error)
+}
+
+// Parts are the parts of a member that are built with its Place.
+type Parts struct {
+	Raft     *raftnode.Node
+	Peers    Peers
+	Reversed func(id uint64) bool // see peer.Transport.Reversed
+	Members  *membership.Membership
+	// Update replaces the stored peer URLs of a member.
+	Update func(ctx context.Context, id uint64, peerURLs []string) ([]*rpcpb.Member, error)
+}
+
+// Place is what a member knows about its place in the cluster. Any goroutine may call its methods after Connect.
+type Place struct {
+	Keeper *splitbrain.Keeper
+	Origin boot.Origin
+
+	o             Options
+	parts         Parts
+	id, clusterID uint64
+	started       time.Time
+	fresh         bool          // at the start, the WAL had no entries and at most a vote
+	written       bool          // at the start, the WAL had changes by clients
+	ofEtcd        sync.Map      // ids of the members whose last answer showed data of etcd
+	readyRevision atomic.Int64  // the revision when this member became ready, or 0
+	hadLeader     atomic.Bool   // since the start
+	gone          chan struct{} // closed when this member has applied its own removal
+
+	advertised   atomic.Pointer[addresses]
+	readvertised chan struct{} // holds a token if advertised has changed
+}
+
+// New returns the place of a member at its start.
+func New(o Options) (_ *Place, err error) {
+	p := &Place{
+		o: o, id: o.Store.Meta.MemberID, clusterID: o.Store.Meta.ClusterID, started: time.Now(),
+		fresh: o.Store.Start.Fresh(), written: slices.ContainsFunc(o.Store.Start.Entries, byClient), Origin: boot.NewOrigin(o.Data, o.Store),
+		gone: make(chan struct{}), readvertised: make(chan struct{}, 1),
+	}
+	p.advertised.Store(newAddresses(o.PeerURLs, o.ClientURLs))
+	if p.Keeper, err = p.newKeeper(); err != nil {
+		return nil, err
+	}
+	p.NoteRemoval()
+	return p, nil
+}
+
+// Connect completes the Place. Call it once, before any of the parts runs.
+func (p *Place) Connect(parts Parts) { p.parts = parts }
+
+// Gone returns a channel that is closed when this member has applied its own removal.
+func (p *Place) Gone() <-chan struct{} { return p.gone }
+
+// NoteRemoval closes Gone if this member has applied its removal. The apply loop calls it after each change of members.
+func (p *Place) NoteRemoval() {
+	if !p.o.Data.Members().Removed(member.ID(p.id)) {
+		return
+	}
+	select {
+	case <-p.gone:
+	default:
+		close(p.gone)
+		p.Keeper.Wake()
+	}
+}
+
+// Answer returns the card of this member for a question of another one.
+func (p *Place) Answer(ctx context.Context, r *peerpb.InfoRequest) *peerpb.InfoResponse {
+	p.Keeper.Asked(r)
+	card := p.Keeper.Card()
+	card.Probed = p.probe(ctx, r.Probe)
+	return card
+}
+
+// byClient reports whether an entry may be the first change of an empty cluster by a client.
+func byClient(e *raftpb.Entry) bool {
+	r := new(requestpb.InternalRaftRequest)
+	return e.GetType() != raftpb.EntryNormal || r.UnmarshalVT(e.GetData()) != nil ||
+		r.Put != nil || r.Txn != nil || r.LeaseGrant != nil || r.AuthRoleAdd != nil ||
+		r.AuthUserAdd != nil && (r.AuthUserAdd.Name != auth.Root || !r.AuthUserAdd.Options.GetNoPassword()) // see State.Untouched
+}
+
+// newKeeper returns the part that decides whether this member may take part.
+func (p *Place) newKeeper() (*splitbrain.Keeper, error) {
+	start := p.o.Store.Start
+	committed := []*raftpb.Entry{{Index: &start.Index, Term: &start.Term}}
+	for _, e := range start.Entries {
+		if e.GetIndex() <= max(start.Applied, start.HardState.GetCommit()) {
+			committed = append(committed, e)
+		}
+	}
+	return splitbrain.New(splitbrain.Options{
+		Name: p.o.Name, DataDir: p.o.DataDir, FS: p.o.FS, Dir: p.o.Store.Dir, Archive: p.o.Archive,
+		Fresh: p.fresh, OwnID: p.o.Store.OwnID, Listens: p.o.Listens, Committed: committed,
+		Self: p.card, Quiet: p.quiet, Settled: p.settled, Configured: p.configured, Ask: p.ask,
+		Found: p.found, Chosen: p.readvertise,
+		Tick: p.o.Tick, ElectionTimeout: p.o.electionTimeout(), Logger: p.o.Logger,
+	})
+}
+
+// found lets the peer layer try the addresses at which other members have answered.
+func (p *Place) found(urls map[uint64][]string) {
+	if !p.o.KeepPeerURLs {
+		p.parts.Members.Found(urls)
+	}
+}
+
+// quiet returns how long all peer listeners have been waiting for their first connection.
+func (p *Place) quiet() (least time.Duration) {
+	for i, ln := range p.o.Listeners {
+		if d := ln.Quiet(); i == 0 || d < least {
+			least = d
+		}
+	}
+	return least
+}
+
+// Loops prepares the first election, and returns the loops that take and keep the place of this member. The member
+// runs each on a goroutine of its own, and stops at the first error.
+func (p *Place) Loops() []func(context.Context) error {
+	// The configuration is not needed to restart a member, so an invalid list is no error.
+	listed, _ := member.ParseInitialCluster(p.o.InitialCluster, p.o.ClusterToken)
+	switch alone := len(p.o.Data.Members().Members()) == 1; {
+	case p.fresh:
+	case alone && len(listed) > 1:
+		p.o.Logger.Warn("this member runs alone: its data directory contains a cluster without the other members that the configuration lists; "+
+			"add them with coordd member add", zap.String("data-dir", p.o.DataDir), zap.String("initial-cluster", p.o.InitialCluster))
+	case !alone && p.o.InitialTickAdvance:
+		_ = p.parts.Raft.FastForward() // fails only if Raft has stopped
+	}
+	return []func(context.Context) error{p.Keeper.Run, p.runRaft, p.firstElection, p.advertise}
+}
+
+// card returns what this member answers about itself, without the fields that the keeper adds.
+func (p *Place) card() *peerpb.InfoResponse {
+	st, set, ready := p.parts.Raft.Status(), p.o.Data.Members(), p.readyRevision.Load()
+	c := &peerpb.InfoResponse{
+		ClusterId: p.clusterID, MemberId: p.id, Origin: p.Origin.Get(), PeerUrls: p.advertised.Load().peer,
+		Version: p.o.Version, ClusterVersion: set.Version(),
+		AppliedIndex: p.o.Data.AppliedIndex(), Revision: p.o.Data.Revision(), Changes: set.Changes(),
+		Blank: st.Leader == 0 && st.Commit <= raftnode.FoundingIndex, Served: ready != 0,
+	}
+	c.Members, _ = p.parts.Members.List(context.Background(), false) // does not wait, and cannot fail
+	if leader := p.o.Leader(); p.Connected(leader) {                 // Raft forgets it only after an election timeout
+		c.Leader = leader
+	}
+	for _, id := range set.RemovedIDs() {
+		c.Removed = append(c.Removed, uint64(id))
+	}
+	c.Idle = ready == 0 || ready == c.Revision
+	c.Unused = !p.written && c.AppliedIndex >= raftnode.FoundingIndex && c.Changes == 0 && c.Revision <= 1 &&
+		p.o.Data.Leases().Len() == 0 && p.o.Data.Users().Untouched()
+	return c
+}
+
+// Connected reports whether id is this member, or one to which it has a connection.
+func (p *Place) Connected(id uint64) bool {
+	return id == p.id || id != 0 && !p.parts.Peers.ActiveSince(id).IsZero()
+}
+
+// settled reports whether this member has a leader and a connection to every member.
+func (p *Place) settled() bool {
+	return p.o.Leader() != 0 && !slices.ContainsFunc(p.o.Data.Members().Members(), func(m *member.Member) bool { return !p.Connected(uint64(m.ID)) })
+}

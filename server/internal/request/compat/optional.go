@@ -1,0 +1,178 @@
+// Package compat declares the methods that the parts of a member have gained since their interfaces were released.
+// Those interfaces cannot grow. Package server asserts at compile time that its own parts have all methods. A part of
+// another program may have any of them, and gets a default for each of the others.
+package compat
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/server/internal/observe/health"
+)
+
+// Or returns part if it implements the interface T, and otherwise fallback.
+func Or[T any](part any, fallback T) T {
+	if t, ok := part.(T); ok {
+		return t
+	}
+	return fallback
+}
+
+// Owners extends rpc.Leases.
+type Owners interface {
+	SetOwner(ctx context.Context, r *coorddpb.SetOwnerRequest) (*coorddpb.SetOwnerResponse, error)
+	ListOwners(ctx context.Context) ([]*coorddpb.Owner, error)
+	LeaseOwner(id int64) string
+}
+
+// Passwords extends rpc.Credentials.
+type Passwords interface {
+	CallerByPassword(ctx context.Context, name, password string) (*auth.Caller, error)
+}
+
+type (
+	healthy  interface{ Health() health.State }
+	followed interface {
+		FollowHealth() (health.State, <-chan struct{})
+	}
+	awaiting interface{ AwaitLeader(context.Context) uint64 }
+	founded  interface{ Origin() uint64 }
+	leveled  interface{ FormatLevel() member.Level }
+	writes   interface {
+		BeginWrites() *coorddpb.BeginResponse
+	}
+	leased interface {
+		LeasedKeys() iter.Seq2[int64, string]
+	}
+	guarded interface {
+		GuardedSnapshot(context.Context) (*backend.Snapshot, error) // checks while it is read
+	}
+	verified interface {
+		VerifiedSnapshot(context.Context) (*backend.Snapshot, error) // checks first
+	}
+	replicas interface {
+		MemberAddReplica(ctx context.Context, peerURLs []string) (*rpcpb.Member, []*rpcpb.Member, error)
+	}
+	history interface {
+		Times(ctx context.Context, revisions []int64) ([]*coorddpb.ChangeTime, error)
+		RevisionAt(ctx context.Context, t time.Time) (int64, error)
+	}
+	quotas interface {
+		SetQuota(ctx context.Context, r *coorddpb.SetQuotaRequest) (*coorddpb.SetQuotaResponse, error)
+		DeleteQuota(ctx context.Context, r *coorddpb.DeleteQuotaRequest) (*coorddpb.DeleteQuotaResponse, error)
+		ListQuotas(ctx context.Context, serializable bool) ([]*coorddpb.Quota, error)
+		ReadableQuotas(ctx context.Context) []*coorddpb.Quota
+	}
+	reports interface {
+		Describe(ctx context.Context) *coorddpb.DescribeResponse
+		AddToReports(add func(*coorddpb.MemberReport))
+	}
+)
+
+// Node has all optional methods of a node.
+type Node interface {
+	healthy
+	followed
+	awaiting
+	founded
+	leveled
+	writes
+	replicas
+	leased
+	history
+	quotas
+	reports
+	guarded
+	verified
+}
+
+// NodeMethods are the optional methods of one node. A named field is nil if the node lacks its methods.
+type NodeMethods struct {
+	healthy
+	followed
+	awaiting
+	founded
+	leveled
+	writes
+	replicas
+	Leased   leased
+	History  history
+	Quotas   quotas
+	Reports  reports
+	Guarded  guarded
+	Verified verified
+}
+
+// OfNode returns the optional methods of n. By default, it is a voter that works and never waits for a handover.
+func OfNode(n interface{ Leader() uint64 }) NodeMethods {
+	state := Or[healthy](n, plainNode{})
+	d := plainNode{n, state}
+	return NodeMethods{
+		state, Or[followed](n, d), Or[awaiting](n, d), Or[founded](n, d), Or[leveled](n, d), Or[writes](n, d), Or[replicas](n, d),
+		Or[leased](n, nil), Or[history](n, nil), Or[quotas](n, nil), Or[reports](n, nil), Or[guarded](n, nil), Or[verified](n, nil),
+	}
+}
+
+type plainNode struct {
+	node  interface{ Leader() uint64 }
+	state healthy
+}
+
+func (plainNode) Health() health.State                            { return health.State{} }
+func (p plainNode) FollowHealth() (health.State, <-chan struct{}) { return p.state.Health(), nil }
+func (p plainNode) AwaitLeader(context.Context) uint64            { return p.node.Leader() }
+func (plainNode) Origin() uint64                                  { return 0 }
+func (plainNode) FormatLevel() member.Level                       { return 0 }
+func (plainNode) BeginWrites() *coorddpb.BeginResponse            { return new(coorddpb.BeginResponse) }
+func (plainNode) MemberAddReplica(context.Context, []string) (*rpcpb.Member, []*rpcpb.Member, error) {
+	return nil, nil, errs.ErrReplicasUnsupported
+}
+
+type (
+	failures    interface{ Failure(id uint64) error }
+	routes      interface{ Reversed(id uint64) bool }
+	connections interface{ Connections(id uint64) []string }
+	timed       interface{ RoundTrip(id uint64) time.Duration }
+	hearing     interface{ Heard(id uint64) time.Time }
+)
+
+// Transport has all optional methods of a transport.
+type Transport interface {
+	failures
+	routes
+	connections
+	timed
+	hearing
+}
+
+// Links are the optional methods of one transport.
+type Links struct {
+	failures
+	routes
+	connections
+	timed
+	hearing
+	Hears bool // Heard is not the default
+}
+
+// OfTransport returns the optional methods of t. By default, they return zero values.
+func OfTransport(t any) Links {
+	var d plainTransport
+	_, hears := t.(hearing)
+	return Links{Or[failures](t, d), Or[routes](t, d), Or[connections](t, d), Or[timed](t, d), Or[hearing](t, d), hears}
+}
+
+type plainTransport struct{}
+
+func (plainTransport) Failure(uint64) error           { return nil }
+func (plainTransport) Reversed(uint64) bool           { return false }
+func (plainTransport) Connections(uint64) []string    { return nil }
+func (plainTransport) RoundTrip(uint64) time.Duration { return 0 }
+func (plainTransport) Heard(uint64) time.Time         { return time.Time{} }
