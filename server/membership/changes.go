@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // ChangeLog replicates changes of members.
@@ -271,7 +272,7 @@ func (c *Changes) apply(ctx context.Context, x change) ([]*rpcpb.Member, error) 
 		}
 		if !confirmed { // the connection to a member that has just died may not have ended yet
 			confirmed = true
-			pause(ctx, confirmAfter)
+			backoff.Sleep(ctx, confirmAfter)
 			continue
 		}
 		if x.prepare != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // Joining decides whether a member without data may take part in its cluster. Such a member is new,
@@ -100,7 +101,7 @@ func (j *Joining) Wait(ctx context.Context) error {
 			j.Logger.Warn("this member has no data and waits for the others: one of them must confirm that it is new, or a majority must be new",
 				zap.Strings("others", describe(opinions)))
 		}
-		pause(ctx, j.Pause)
+		backoff.Sleep(ctx, j.Pause)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // Removal finds out whether this member was removed from its cluster. Usually it applies its own
@@ -55,7 +56,7 @@ func (r *Removal) leave(ctx context.Context) {
 		if r.ask(ctx) || ctx.Err() != nil {
 			return
 		}
-		pause(ctx, r.ElectionTimeout)
+		backoff.Sleep(ctx, r.ElectionTimeout)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // Join finds the running cluster that a new member joins. An operator has added the member before, so
@@ -69,7 +70,7 @@ func (j *Join) Find(ctx context.Context) (*Cluster, error) {
 		if reason == nil || !errors.Is(err, errSilent) { // an answer explains more than silence
 			reason = err
 		}
-		pause(ctx, j.Pause)
+		backoff.Sleep(ctx, j.Pause)
 		if ctx.Err() != nil || errors.Is(err, errLostData) || errors.Is(err, errVersion) {
 			return nil, fmt.Errorf("member %s cannot join a running cluster (--initial-cluster-state existing): %w", j.Name, reason)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // RunLevels raises the format level while this member is the leader, and logs the level. It returns
@@ -31,7 +32,7 @@ func (v *Versions) RunLevels(ctx context.Context) error {
 			logged = err.Error()
 			v.Logger.Info("the format level cannot be raised yet", zap.Uint32("format-level", uint32(v.State().Level())), zap.String("reason", logged))
 		}
-		if pause(ctx, wait); ctx.Err() != nil {
+		if backoff.Sleep(ctx, wait) != nil {
 			return nil
 		}
 	}

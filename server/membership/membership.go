@@ -37,6 +37,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // Log is the replicated log of the cluster.
@@ -290,16 +291,6 @@ func (m *Membership) retry(ctx context.Context, request func(ctx context.Context
 			return
 		}
 		m.Logger.Debug("failed to publish this member", zap.Error(err))
-		pause(ctx, m.Pause)
-	}
-}
-
-// pause waits for d or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
+		backoff.Sleep(ctx, m.Pause)
 	}
 }

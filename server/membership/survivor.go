@@ -9,6 +9,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // Survivor finds out whether the cluster of a member works without it. Only if it does not, the member
@@ -26,7 +27,7 @@ type Survivor struct {
 // leader within two election timeouts, so Check asks again for that time. It also does while a majority
 // answers without a leader, because that may be electing one.
 func (s *Survivor) Check(ctx context.Context) error {
-	for end := time.Now().Add(3 * s.ElectionTimeout); ; pause(ctx, s.Pause) {
+	for end := time.Now().Add(3 * s.ElectionTimeout); ; backoff.Sleep(ctx, s.Pause) {
 		follower, leader, majority := s.ask(ctx)
 		switch {
 		case ctx.Err() != nil:

@@ -1,6 +1,11 @@
 // Package wakeup wakes a goroutine that waits for work.
 package wakeup
 
+import (
+	"context"
+	"time"
+)
+
 // Send puts a value into c unless c is full, and never blocks. With a capacity of 1, the receiver wakes at least once
 // after each call, and calls that come while it works are merged.
 func Send(c chan<- struct{}) {
@@ -8,4 +13,17 @@ func Send(c chan<- struct{}) {
 	case c <- struct{}{}:
 	default:
 	}
+}
+
+// Sleep waits until d has passed, wake delivers a value or is closed, or ctx ends. It reports whether ctx is still
+// active. If wake is nil, only d and ctx end the wait.
+func Sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+	case <-wake:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }

@@ -205,7 +205,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	listens := k.o.Listens && (len(voters(self)) == 1 || k.o.Fresh && self.Unused)
 	if listens {
 		// A caller that has connected while the member loaded its data gets the whole time to say who it is.
-		sleep(ctx, max(listenTime, 3*k.o.Tick)-k.o.Quiet(), nil)
+		wakeup.Sleep(ctx, max(listenTime, 3*k.o.Tick)-k.o.Quiet(), nil)
 	}
 	for ctx.Err() == nil {
 		k.obey()
@@ -466,7 +466,7 @@ func (k *Keeper) report(old, d decision) {
 // pause waits until the next round is due.
 func (k *Keeper) pause(ctx context.Context) {
 	begin, s := time.Now(), k.state.Load()
-	sleep(ctx, k.o.Tick, nil) // limits the rounds that callers cause
+	wakeup.Sleep(ctx, k.o.Tick, nil) // limits the rounds that callers cause
 	for tick := wakeup.Ticks(ctx, k.o.Tick); s.verdict != Wait; {
 		settled, due := k.o.Settled(), quietPauses*k.o.ElectionTimeout
 		if settled {
@@ -490,17 +490,4 @@ func (k *Keeper) pause(ctx context.Context) {
 			return
 		}
 	}
-}
-
-// sleep waits for d. It returns true earlier if ctx ends or wake has a token.
-func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return false
-	case <-wake:
-	case <-ctx.Done():
-	}
-	return true
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 // This file turns what the archive shows of successors into answers.
@@ -42,7 +43,7 @@ func (k *Keeper) awaitArchive(ctx context.Context, answers []answer) {
 	if own, _ := k.facts(answers).sides(); k.o.Archive == "" || k.admitted || rest <= 0 || own.has(follows) {
 		return
 	}
-	if !sleep(ctx, rest, k.looked) {
+	if wakeup.Sleep(ctx, rest, k.looked) && k.noted.Load() == nil {
 		k.o.Logger.Warn("the archive does not answer, so this member starts without knowing whether a restored cluster has taken its place",
 			zap.String("backup-url", k.o.Archive))
 	}

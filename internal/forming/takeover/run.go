@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/recovery"
 	"github.com/coordd/coordd/wal"
@@ -206,12 +207,12 @@ func (t *taker) agree(ctx context.Context) error {
 		switch err := t.take(ctx, s); {
 		case errors.Is(err, errTransfer):
 			t.announce(err.Error())
-			pause(ctx, logInterval, nil)
+			wakeup.Sleep(ctx, logInterval, nil)
 			t.announce(err.Error()) // the progress has kept the first one out of the log
 		case err != nil:
 			return err
 		case s.action == wait:
-			pause(ctx, longPause, others.news)
+			wakeup.Sleep(ctx, longPause, others.news)
 		}
 	}
 	return nil

@@ -60,18 +60,9 @@ func (s *survey) ask(ctx context.Context, url string) {
 		s.mu.Unlock()
 		wakeup.Send(s.news)
 		if a.report != nil {
-			pause(ctx, shortPause, nil)
+			wakeup.Sleep(ctx, shortPause, nil)
 		} else {
-			pause(ctx, longPause, nil)
+			wakeup.Sleep(ctx, longPause, nil)
 		}
-	}
-}
-
-// pause waits for d, for wake, or until ctx ends.
-func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) {
-	select {
-	case <-time.After(d):
-	case <-wake:
-	case <-ctx.Done():
 	}
 }

@@ -144,7 +144,7 @@ func (a *Archiver) Run(ctx context.Context) error {
 			wakeup.Send(a.elected)
 			a.lead(ctx, term)
 		}
-		if !sleep(ctx, poll) {
+		if !wakeup.Sleep(ctx, poll, nil) {
 			return nil
 		}
 	}
@@ -219,7 +219,7 @@ func (a *Archiver) attempt(ctx context.Context, j job, do func(context.Context) 
 		a.Logger.Info("able to "+what+" again", zap.String("backup-url", a.Archive.Location))
 	}
 	if err != nil {
-		sleep(ctx, next.pause)
+		wakeup.Sleep(ctx, next.pause, nil)
 	}
 	return err == nil
 }
@@ -248,23 +248,8 @@ func (a *Archiver) Flush(ctx context.Context) {
 		if s != nil {
 			wakeup.Send(s.hurry)
 		}
-		if done || term == 0 && s == nil || !sleep(ctx, poll/5) {
+		if done || term == 0 && s == nil || !wakeup.Sleep(ctx, poll/5, nil) {
 			return
 		}
 	}
-}
-
-// sleep waits for a time, and reports whether ctx lasts.
-func sleep(ctx context.Context, d time.Duration) bool { return await(ctx, d, nil) }
-
-// await is like sleep, but also ends at a signal.
-func await(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-wake:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

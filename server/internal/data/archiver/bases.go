@@ -26,7 +26,7 @@ func (s *session) writeBases(ctx context.Context) {
 		if s.baseDue() {
 			s.attempt(ctx, basing, s.writeBase)
 		} else {
-			await(ctx, time.Hour, s.changed)
+			wakeup.Sleep(ctx, time.Hour, s.changed)
 		}
 	}
 }
@@ -77,7 +77,7 @@ func (s *session) writeBase(ctx context.Context) error {
 		switch err := s.tryBase(ctx); {
 		case errors.Is(err, errPinned):
 			s.Logger.Info("beginning a snapshot for the archive again, with a copy on the disk", zap.Error(err))
-		case !errors.Is(err, errAgain) || !sleep(ctx, 4*poll):
+		case !errors.Is(err, errAgain) || !wakeup.Sleep(ctx, 4*poll, nil):
 			return err
 		}
 	}
@@ -93,7 +93,7 @@ func (s *session) awaitLogs(ctx context.Context, period int, index uint64) error
 		case p.end.Index >= index:
 			return nil
 		}
-		if wakeup.Send(s.hurry); !await(ctx, time.Second, s.changed) {
+		if wakeup.Send(s.hurry); !wakeup.Sleep(ctx, time.Second, s.changed) {
 			return ctx.Err()
 		}
 	}

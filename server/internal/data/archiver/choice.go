@@ -23,7 +23,7 @@ type Choice struct {
 // recordChoices records the choices of operators in the archive, until ctx ends. The member need not lead.
 func (a *Archiver) recordChoices(ctx context.Context) {
 	warnings := rate.Sometimes{Interval: repeatLog}
-	for pause := time.Duration(0); sleep(ctx, pause); {
+	for pause := time.Duration(0); wakeup.Sleep(ctx, pause, nil); {
 		c, ok := a.Place.AwaitChoice(ctx)
 		if !ok {
 			return

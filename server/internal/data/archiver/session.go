@@ -77,7 +77,7 @@ func (a *Archiver) lead(ctx context.Context, term uint64) {
 	wg.Go(func() { s.writeLogs(ctx) })
 	wg.Go(func() { s.writeBases(ctx) })
 	wg.Go(func() { s.tidy(ctx) })
-	for led := time.Now(); sleep(ctx, poll); {
+	for led := time.Now(); wakeup.Sleep(ctx, poll, nil); {
 		now, vacant := a.Member.Leadership()
 		if now == term {
 			led = time.Now()
@@ -113,7 +113,7 @@ func (s *session) writeLogs(ctx context.Context) {
 			}
 		})
 		wakeup.Send(s.changed)
-		await(ctx, s.Policy.Interval-time.Since(began), s.hurry)
+		wakeup.Sleep(ctx, s.Policy.Interval-time.Since(began), s.hurry)
 	}
 }
 
@@ -305,7 +305,7 @@ func (s *session) writeLog(ctx context.Context) error {
 	}
 	if len(entries) == 0 {
 		if seen <= p.seen { // the apply loop has not told Raft yet
-			sleep(ctx, time.Millisecond)
+			wakeup.Sleep(ctx, time.Millisecond, nil)
 		}
 		s.locked(func() { s.seen = seen })
 		return nil

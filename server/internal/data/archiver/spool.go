@@ -12,6 +12,7 @@ import (
 	"github.com/klauspost/compress/s2"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -39,7 +40,7 @@ func (s *session) upload(ctx context.Context, b archive.Base, image *backend.Sna
 	defer cancel(nil)
 	spools := s.spools
 	wg.Go(func() {
-		for sleep(ctx, poll) {
+		for wakeup.Sleep(ctx, poll, nil) {
 			switch pinned, room := s.Member.Space(); {
 			case spools && room < 0:
 				cancel(errNoRoom)

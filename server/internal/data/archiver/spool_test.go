@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -34,7 +35,7 @@ type slowStore struct {
 }
 
 func (s *slowStore) Put(ctx context.Context, name string, data io.Reader, size int64) error {
-	if s.meanwhile(); !sleep(ctx, 10*time.Second) {
+	if s.meanwhile(); !wakeup.Sleep(ctx, 10*time.Second, nil) {
 		return ctx.Err()
 	}
 	return s.Store.Put(ctx, name, data, size)
@@ -81,7 +82,7 @@ func TestSlowUploadLeavesTheDiskToWrites(t *testing.T) {
 			ready := func(ctx context.Context) error {
 				if i%2 == 0 { // the logs lag, too
 					store.meanwhile()
-					if sleep(ctx, time.Second) && step.want != nil {
+					if wakeup.Sleep(ctx, time.Second, nil) && step.want != nil {
 						t.Errorf("step %d: the wait for the logs is not limited", i)
 					}
 				}

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 // looksPerReview is how often the leader looks for successors in the time between two checks. A copy at its addresses
@@ -55,7 +56,7 @@ func (a *Archiver) watchSuccessors(ctx context.Context) {
 		if term != 0 || err != nil || slices.ContainsFunc(found, func(s archive.Successor) bool { return s.Here }) {
 			pause = often
 		}
-		if !await(ctx, pause, a.elected) {
+		if !wakeup.Sleep(ctx, pause, a.elected) {
 			return
 		}
 	}

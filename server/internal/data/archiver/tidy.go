@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 // expireEvery is the longest time between two looks for old objects.
@@ -32,7 +33,7 @@ func (s *session) tidy(ctx context.Context) {
 		based *archive.Base
 		err   error
 	}
-	for await(ctx, every, s.untidy) {
+	for wakeup.Sleep(ctx, every, s.untidy) {
 		var p progress
 		var listed *archive.Verdict
 		s.locked(func() { p, listed, s.listed = s.progress, s.listed, nil })

@@ -31,7 +31,7 @@ func (a *Archiver) judge(ctx context.Context) {
 	survey := &archive.Survey{Archive: a.Archive, Wait: a.Policy.Review / 4}
 	defer survey.Close()
 	beside := &company{review: a.Policy.Review}
-	for pause := poll; await(ctx, pause, a.recheck); pause = min(pause+pause/4, a.Policy.Review/30) {
+	for pause := poll; wakeup.Sleep(ctx, pause, a.recheck); pause = min(pause+pause/4, a.Policy.Review/30) {
 		var s *session
 		var last verdict
 		a.locked(func() { s, last = a.session, a.verdict })
