@@ -1,7 +1,8 @@
-// Package apply is not a supported API: programs should use client or embed.
-// It is the replicated state machine. It applies log entries to the state of a member,
-// and returns a result and the events for each. Members that have applied the same entries hold the
-// same state.
+// Package apply is the replicated state machine, which executes committed puts, deletes, transactions and other log
+// entries. It returns a result and the events for each entry. Members that have applied the same entries hold the same
+// state.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Types
 //

@@ -1,6 +1,7 @@
-// Package auth is not a supported API: programs should use client or embed.
-// It decides who may do what. It stores users, roles and permissions, which are part of
-// the replicated state, and checks callers against them.
+// Package auth implements authorization by role-based access control (RBAC). It stores users, roles and permissions,
+// which are part of the replicated state, and checks callers against them.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Types
 //

@@ -1,4 +1,6 @@
-// Package checks adds the findings of coordd doctor to the metrics of a program that embeds a member:
+// Package checks adds the findings of coordd doctor to the metrics of a program that embeds a member.
+//
+// Use it like this:
 //
 //	cfg.Checks = checks.Metrics
 //

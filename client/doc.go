@@ -1,5 +1,5 @@
-// Package client is a client for coordd and all other servers with the v3 API. It works over the
-// network and inside one process.
+// Package client is the Go client for coordd, etcd and other servers with the v3 API, with retries and failover between
+// members. It works over the network and inside one process.
 //
 //	c, err := client.New([]string{"10.0.0.1:2379", "10.0.0.2:2379", "10.0.0.3:2379"})
 //	if err != nil {

@@ -1,4 +1,6 @@
-// Package console adds the console for browsers to a program that embeds a member:
+// Package console adds the web console to a program that embeds a member.
+//
+// Use it like this:
 //
 //	cfg := embed.NewConfig()
 //	cfg.Dir, cfg.AutoCompactionRetention = dir, "1h"

@@ -1,6 +1,8 @@
-// Package datadir is not a supported API: programs should use client or embed.
-// It names the files in the data directory of a member, and creates those of a new
-// member.
+// Package datadir defines the layout of the data directory of a member, and creates the files of a new member.
+//
+// This package is not a supported API: programs should use client or embed.
+//
+// The directory has these files:
 //
 //	member/LOCK     locked while a process uses the directory
 //	member/pair     a random text, which the directory of the WAL has, too

@@ -1,6 +1,7 @@
-// Package docs is not a supported API: programs should use client or embed.
+// Package docs embeds the manual in the program coordd. It cannot be internal, because a package embeds only files
+// below it.
 //
-// It puts the manual into the program coordd. It cannot be internal, because a package embeds only files below it.
+// This package is not a supported API: programs should use client or embed.
 package docs
 
 import (

@@ -1,6 +1,7 @@
-// Package lease is not a supported API: programs should use client or embed.
-// It holds leases: grants of a time to live to which keys are attached. When a lease ends,
-// its keys are deleted.
+// Package lease holds the replicated table of leases, each with its TTL and its keys, and computes when leases are due
+// to expire. When a lease ends, its keys are deleted.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Two parts
 //

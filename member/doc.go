@@ -1,6 +1,7 @@
-// Package member is not a supported API: programs should use client or embed.
-// It is the replicated membership of a cluster: its members, their URLs, which of them
-// vote, and the ids of removed members.
+// Package member stores the replicated membership of a cluster: its members, their URLs, which of them vote, the ids of
+// removed members, and the format level.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Types
 //

@@ -1,6 +1,7 @@
-// Package mvcc is not a supported API: programs should use client or embed.
-// It is the store of keys with all their versions: an index in memory over rows in a
-// backend file.
+// Package mvcc is the multi-version key-value store, with its revisions and their compaction. It consists of an index
+// in memory over rows in a backend file.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # The model
 //

@@ -1,6 +1,7 @@
-// Package peer is not a supported API: programs should use client or embed.
-// It carries Raft messages, snapshots and requests between the members of a cluster, on
-// the peer port. Raft messages are frames on connections of their own. Everything else uses gRPC.
+// Package peer is the network transport between the members of a cluster: it carries Raft messages, snapshots and
+// requests on the peer port. Raft messages are frames on connections of their own. Everything else uses gRPC.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Terms
 //

@@ -1,6 +1,7 @@
-// Package proxy is not a supported API: programs should use client or embed.
-// It serves the API of a cluster to many clients with few requests to the members. The command coordd
-// grpc-proxy runs it.
+// Package proxy is the gRPC proxy, which serves the API of a cluster to many clients with few requests to the members.
+// The command coordd grpc-proxy runs it.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // A [Proxy] forwards each call to a healthy member, with the credentials of the client. It serves these calls itself:
 //

@@ -1,5 +1,6 @@
-// Package raftnode is not a supported API: programs should use client or embed.
-// It runs one member of a Raft group.
+// Package raftnode runs the Raft consensus loop of one member: leader election and log replication.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // The library go.etcd.io/raft, here called raft, implements the Raft algorithm and does no I/O.
 // This package connects raft with the WAL, the other members and the state machine.

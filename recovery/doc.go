@@ -1,6 +1,7 @@
-// Package recovery is not a supported API: programs should use client or embed.
-// It turns the data of stopped members, of coordd or of etcd, into the data of a new
-// cluster.
+// Package recovery implements disaster recovery after a loss of quorum: it turns the data of stopped members, of coordd
+// or of etcd, into the data of a new cluster.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # What is lost
 //

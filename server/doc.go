@@ -1,6 +1,7 @@
-// Package server is not a supported API: programs should use client or embed.
-// It assembles a member of a cluster from its parts, runs its requests, and stops it in order.
-// A [Node] has the operations that the gRPC services, the HTTP pages and the in-process client call.
+// Package server assembles a member of a cluster from its parts, runs its requests, and stops it in order. A [Node] has
+// the operations that the gRPC services, the HTTP pages and the in-process client call.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Parts
 //

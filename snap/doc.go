@@ -1,6 +1,7 @@
-// Package snap is not a supported API: programs should use client or embed.
-// It stores the snapshots that a member receives from the leader. A snapshot is a whole
-// data file (bbolt) at one [Position] of the Raft log. This package does not interpret its content.
+// Package snap stores the Raft snapshots that a member receives from the leader. A snapshot is a whole data file
+// (bbolt) at one [Position] of the Raft log. This package does not interpret its content.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // A [Store] is a directory. [Store.Save] writes a snapshot under a temporary name, makes the file
 // durable and only then gives it its final name. So a file with its final name is complete. A small

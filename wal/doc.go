@@ -1,6 +1,7 @@
-// Package wal is not a supported API: programs should use client or embed.
-// It is the write-ahead log of one member. It stores the entries of the Raft log and the
-// hard state (term, vote, commit) on disk before anybody is told that they are stored.
+// Package wal is the write-ahead log of one member. It stores the entries of the Raft log and the hard state (term,
+// vote, commit) on disk before anybody is told that they are stored.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // A [Log] is a directory of segment files that are written one after another. Each [Log.Append]
 // writes one record: at most one hard state and any number of entries. One call writes the record,

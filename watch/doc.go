@@ -1,6 +1,7 @@
-// Package watch is not a supported API: programs should use client or embed.
-// It delivers the changes of a store to watchers. A watcher gets every put and delete of the keys that it
+// Package watch delivers the changes of a store to watchers. A watcher gets every put and delete of the keys that it
 // watches, once, in revision order, and all events of one revision together.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Types
 //

@@ -1,4 +1,6 @@
-// Package services contains the gRPC clients and server interfaces of all services:
+// Package services contains the gRPC clients and server interfaces of all services.
+//
+// These are the services:
 //
 //   - KV, Watch, Lease, Cluster, Maintenance, Auth, Lock and Election of the v3 API
 //   - Locks and Elections, which only coordd has

@@ -1,6 +1,7 @@
-// Package check is not a supported API: programs should use client or embed.
-// It checks requests without looking at the state: whether a request is well formed,
-// what it costs against the quota, and whether it only reads.
+// Package check validates requests without looking at the state: whether a request is well formed, what it costs
+// against the quota, and whether it only reads.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // The server calls [Range], [Put], [DeleteRange] and [Txn] before it proposes or reads. They return
 // nil or the error of the API. Package apply calls the cheap ones again. So an entry that no coordd

@@ -1,4 +1,5 @@
-// Package concurrency provides locks, elections and transactions among the programs of a cluster.
+// Package concurrency provides distributed locks, semaphores, leader election, periodic jobs and software transactional
+// memory (STM).
 //
 // [Lead] runs a function while this process leads an election, and [WithLock] runs one under a lock:
 //

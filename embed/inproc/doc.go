@@ -1,7 +1,7 @@
-// Package inproc is not a supported API: programs should use client or embed.
-// It calls gRPC services in the same process without a network connection. Services are
-// registered with a [Conn] as with a grpc.Server. Generated clients and package client use the Conn
-// as a grpc.ClientConnInterface.
+// Package inproc calls gRPC services in the same process without a network connection. Services are registered with a
+// [Conn] as with a grpc.Server. Generated clients and package client use the Conn as a grpc.ClientConnInterface.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Behaviour
 //

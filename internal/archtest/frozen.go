@@ -12,8 +12,9 @@ import (
 // supported matches the directories of the packages that docs/go.md offers to programs.
 var supported = regexp.MustCompile(`^((api|client)(/.*)?|embed(/coorddtest|/offsite)?|checks|console|snapshot|pkg/trace)$`)
 
-// unsupportedMark follows the name in the comment of each other package that programs can import.
-const unsupportedMark = "is not a supported API: programs should use client or embed."
+// unsupportedMark is the second paragraph in the comment of each other package that programs can import. The first
+// paragraph states the purpose, because lists of packages show only the first sentence.
+const unsupportedMark = "This package is not a supported API: programs should use client or embed."
 
 // frozenExports has the number of exported names of each unsupported package, with methods and fields. A number is
 // enough, because tests/releases lets no released name disappear.
@@ -42,7 +43,8 @@ func frozenRule(frozen map[string]int) rule {
 				names[f.dir] = map[string]bool{}
 			}
 			addNames(names[f.dir], f.syntax)
-			marked[f.dir] = marked[f.dir] || strings.HasPrefix(f.syntax.Doc.Text(), "Package "+pkg+" "+unsupportedMark)
+			_, rest, _ := strings.Cut(f.syntax.Doc.Text(), "\n\n")
+			marked[f.dir] = marked[f.dir] || strings.HasPrefix(rest, unsupportedMark)
 		}
 		for dir, set := range names {
 			if len(set) != frozen[dir] {
@@ -52,7 +54,7 @@ func frozenRule(frozen map[string]int) rule {
 			}
 			if !marked[dir] {
 				report(Finding{dir, 0, "frozen", "no mark in the package comment", "go doc must show which packages are for programs",
-					"begin it with: Package NAME " + unsupportedMark})
+					"state the purpose first, and make this the second paragraph: " + unsupportedMark})
 			}
 		}
 	}

@@ -19,7 +19,7 @@ func TestFrozen(t *testing.T) {
 		{"embed/new/b.go", "var A = 1", "1 exported names instead of 0; no mark in the package comment"},
 	} {
 		tree, err := Load(fstest.MapFS{
-			"wal/a.go": {Data: []byte("// Package wal " + unsupportedMark + "\npackage wal\ntype Log struct{}")},
+			"wal/a.go": {Data: []byte("// Package wal is a log.\n//\n// " + unsupportedMark + "\npackage wal\ntype Log struct{}")},
 			c.file:     {Data: []byte("package wal\n" + c.source)},
 		})
 		if err != nil {

@@ -1,5 +1,5 @@
-// Package secret derives all certificates of a cluster from one shared secret. Connections use plain
-// mutual TLS, and nobody has to be asked for a certificate.
+// Package secret derives all mTLS certificates of a cluster from one shared secret. Connections use plain mutual TLS,
+// and nobody has to be asked for a certificate.
 //
 // # Terms
 //

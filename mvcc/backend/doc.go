@@ -1,6 +1,7 @@
-// Package backend is not a supported API: programs should use client or embed.
-// It stores the rows of the key-value store and some small tables in one bbolt file. It
-// keeps the newest changes in memory until they are in that file.
+// Package backend stores the rows of the key-value store and some small tables in one bbolt file, the data file, which
+// it commits and defragments. It keeps the newest changes in memory until they are in that file.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Terms
 //

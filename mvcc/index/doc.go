@@ -1,6 +1,7 @@
-// Package index is not a supported API: programs should use client or embed.
-// It keeps every key in memory, with the revisions of its versions. It answers which
-// rows a read at some revision needs, and which checksums these must have.
+// Package index is the in-memory index from each key to the revisions of its versions. It answers which rows a read at
+// some revision needs, and which checksums these must have.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Nouns
 //

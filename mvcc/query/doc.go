@@ -1,7 +1,8 @@
-// Package query is not a supported API: programs should use client or embed.
-// It answers Range requests. It adds to the reads of the store what the API has on top:
-// sort orders, revision filters, keys_only, and the exact meaning of limit, more and count. The RPC
+// Package query answers Range requests, with their sorting, filters and limits. It adds to the reads of the store what
+// the API has on top: sort orders, revision filters, keys_only, and the exact meaning of limit, more and count. The RPC
 // services use it for reads, and package apply for reads in transactions.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Rows
 //

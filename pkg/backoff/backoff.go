@@ -1,5 +1,6 @@
-// Package backoff is not a supported API: programs should use client or embed.
-// It waits between the attempts of an operation that fails.
+// Package backoff waits between the retries of an operation that fails.
+//
+// This package is not a supported API: programs should use client or embed.
 package backoff
 
 import (

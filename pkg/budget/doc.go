@@ -1,6 +1,7 @@
-// Package budget is not a supported API: programs should use client or embed.
-// It shares the memory for the responses of a server among its clients, and leaves a
-// processor to other work.
+// Package budget limits the memory for the responses of a server, shares it among the clients, and leaves a CPU to
+// other work.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // A call opens a [Share] of the [Budget] and takes bytes from it while its response grows. The
 // share returns them while the response is sent, and is closed afterwards. The context of the call

@@ -1,5 +1,6 @@
-// Package clock is not a supported API: programs should use client or embed.
-// It measures time that goes on while the machine is suspended.
+// Package clock provides a monotonic clock that keeps running while the machine is suspended.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // Go's monotonic clock stands still during a suspend on Linux. A member that trusted it would take
 // an old confirmation for a fresh one after the machine wakes up. A [Clock] adds the time that the

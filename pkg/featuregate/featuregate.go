@@ -1,5 +1,6 @@
-// Package featuregate is not a supported API: programs should use client or embed.
-// It switches features on and off by name, as Kubernetes and etcd do.
+// Package featuregate implements feature gates, which switch features on and off by name, as in Kubernetes and etcd.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // Each feature has a stage: [Alpha], [Beta] or [GA]. The program passes its table of features to
 // [New]. Users set features with a text such as this one:

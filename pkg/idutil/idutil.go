@@ -1,7 +1,7 @@
-// Package idutil is not a supported API: programs should use client or embed.
-// It generates 64-bit request ids that are unique on a member, also across restarts.
-// The id is part of the Raft entry of a request. The apply loop uses it to find the caller that
-// waits for the result.
+// Package idutil generates 64-bit request ids that are unique on a member, also across restarts. The id is part of the
+// Raft entry of a request. The apply loop uses it to find the caller that waits for the result.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // An id has three parts, from high to low:
 //

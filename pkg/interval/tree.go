@@ -1,6 +1,7 @@
-// Package interval is not a supported API: programs should use client or embed.
-// It implements a map from key ranges to values that finds the ranges containing a
-// key. The watch hub uses it to find the watchers of a key.
+// Package interval implements an interval tree: a map from key ranges to values that finds the ranges containing a key.
+// The watch hub uses it to find the watchers of a key.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Structure
 //

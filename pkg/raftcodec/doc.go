@@ -1,6 +1,7 @@
-// Package raftcodec is not a supported API: programs should use client or embed.
-// It encodes and decodes Raft entries and messages. The WAL and the streams between
-// members use it for every entry, so it does not use protobuf reflection, which is slower.
+// Package raftcodec encodes and decodes Raft entries and messages. The WAL and the streams between members use it for
+// every entry, so it does not use protobuf reflection, which is slower.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Format
 //

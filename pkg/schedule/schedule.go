@@ -1,6 +1,7 @@
-// Package schedule is not a supported API: programs should use client or embed.
-// It runs background jobs one after another, in the order in which they were added.
-// It is for work that must keep its order but must not delay the caller, such as deleting files.
+// Package schedule runs background jobs one after another, in the order in which they were added. It is for work that
+// must keep its order but must not delay the caller, such as deleting files.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // The queue is bounded. A caller that may wait uses [Queue.Add], and one that must not uses
 // [Queue.TryAdd]. [Queue.Run] runs the jobs on the goroutine of its caller. The package has no lock

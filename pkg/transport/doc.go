@@ -1,6 +1,7 @@
-// Package transport is not a supported API: programs should use client or embed.
-// It opens the listeners of a server: for http, https, unix and unixs URLs, with TLS
-// from files, and with gRPC and HTTP on one port.
+// Package transport opens the listeners of a server, and loads and reloads TLS certificates. It serves http, https,
+// unix and unixs URLs, with gRPC and HTTP on one port.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # From a URL to two servers
 //

@@ -1,5 +1,6 @@
-// Package usertext is not a supported API: programs should use client or embed.
-// It reads text as editors and shells save it.
+// Package usertext decodes text as editors and shells save it, with a byte order mark or in UTF-16.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // Windows programs begin a file with a byte order mark, and PowerShell writes UTF-16. This package
 // converts such text to UTF-8 without the mark. It does not change the encoding of other input. Use it

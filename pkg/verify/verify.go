@@ -1,5 +1,6 @@
-// Package verify is not a supported API: programs should use client or embed.
-// It checks invariants of the program.
+// Package verify checks invariants of the program with assertions.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // There are two kinds of checks. [Assert] is for cheap conditions. It is always on, since a store
 // with a broken invariant must stop before it writes. [Level.Expensive] is for checks that read

@@ -1,6 +1,7 @@
-// Package vfs is not a supported API: programs should use client or embed.
-// It has the file systems that the WAL ([wal]) and the snapshot store ([snap]) use. The
-// interface is small, so that each operation can be modelled and made to fail.
+// Package vfs abstracts the file system for the WAL ([wal]) and the snapshot store ([snap]), so that tests can simulate
+// disk faults and power cuts. The interface is small, so that each operation can be modelled and made to fail.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // There are three file systems:
 //

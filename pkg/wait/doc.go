@@ -1,5 +1,6 @@
-// Package wait is not a supported API: programs should use client or embed.
-// It wakes goroutines that wait for a result or for an index.
+// Package wait wakes goroutines that wait for a result or for an index.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // It has two types. Any number of goroutines may use them:
 //

@@ -1,6 +1,7 @@
-// Package tcp is not a supported API: programs should use client or embed.
-// It forwards TCP connections of clients to the members of a cluster. The command coordd gateway runs
-// it. It does not decode the connections, so TLS passes through.
+// Package tcp is the TCP gateway, which forwards connections of clients to the members of a cluster. The command coordd
+// gateway runs it. It does not decode the connections, so TLS passes through.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Types
 //

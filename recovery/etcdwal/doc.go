@@ -1,6 +1,7 @@
-// Package etcdwal is not a supported API: programs should use client or embed.
-// It reads the write-ahead log of a stopped etcd member, of the versions 3.5 to 3.7. It
-// changes nothing. It also reads the store for the API version 2, where etcd 3.5 keeps its members.
+// Package etcdwal reads the write-ahead log of a stopped etcd member, of the versions 3.5 to 3.7. It changes nothing.
+// It also reads the store for the API version 2, where etcd 3.5 keeps its members.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Format
 //

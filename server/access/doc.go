@@ -1,6 +1,7 @@
-// Package access is not a supported API: programs should use client or embed.
-// It verifies who a caller is: by a token, by the common name of its certificate, or by a
-// name and a password, for which it issues a token. Package auth decides what the caller may do.
+// Package access authenticates callers: by a token, by the common name of a client certificate, or by a name and a
+// password, for which it issues a token. Package auth decides what the caller may do.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Simple tokens
 //

@@ -1,7 +1,9 @@
-// Package audit is not a supported API: programs should use client or embed.
-// It writes a log of who did what: one line in JSON for each call, with the user, the
-// address, the method, the keys, and the revision of the store. It never contains values, passwords
-// or tokens.
+// Package audit writes the audit log, which records who did what. It has one line in JSON for each call, with the user,
+// the address, the method, the keys, and the revision of the store. It never contains values, passwords or tokens.
+//
+// This package is not a supported API: programs should use client or embed.
+//
+// A line looks like this, without the line break:
 //
 //	{"time":"2026-01-02T15:04:05.123456Z","user":"alice","remote":"10.0.0.7:51234",
 //	 "method":"/etcdserverpb.KV/Put","request":{"key":"/jobs/7","lease":"694d7"},"code":"OK","revision":4711}

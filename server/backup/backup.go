@@ -1,5 +1,6 @@
-// Package backup is not a supported API: programs should use client or embed.
-// It saves snapshots of a running member to a directory, at regular intervals.
+// Package backup saves periodic snapshots of a running member to a directory, as backups.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // Each member with a directory saves its own data, whether it is the leader or not. So no member
 // depends on another one for its backups, and members with the same settings create independent

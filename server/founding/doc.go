@@ -1,6 +1,7 @@
-// Package founding is not a supported API: programs should use client or embed.
-// It lets members without data form a cluster. All of them have the same settings:
-// the addresses of all members, and how many members found the cluster.
+// Package founding bootstraps a new cluster: members without data find each other and agree on the initial members. All
+// of them have the same settings: the addresses of all members, and the number of initial members.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // The type founder has the rules. It is a state machine without clock, network and goroutines, so a test
 // can deliver, lose, repeat and delay all messages. A [Formation] runs it on a network. One goroutine owns

@@ -1,6 +1,6 @@
-// Package httpapi is not a supported API: programs should use client or embed.
-// It implements the HTTP endpoints of a member for health checks, versions, metrics
-// and profiles.
+// Package httpapi implements the HTTP endpoints of a member for health checks, versions, metrics and profiles.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // [New] returns an [API]. [API.Handler] is the handler for client listeners, and
 // [API.MetricsHandler] that for listeners of --listen-metrics-urls. A [Waiting] has the same handlers for the

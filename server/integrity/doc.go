@@ -1,5 +1,6 @@
-// Package integrity is not a supported API: programs should use client or embed.
-// It finds members whose data differ from those of the others.
+// Package integrity detects data corruption by comparing the checksums of the members.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // Members apply the same entries, so they must hold the same data. If they do not, a program error, a
 // broken memory or a broken disk has changed the data of one of them, and its answers are wrong.

@@ -1,5 +1,6 @@
-// Package lessor is not a supported API: programs should use client or embed.
-// It manages the leases of a running member: it grants, renews, revokes and expires them.
+// Package lessor manages the leases of a running member: it grants, renews, revokes and expires them.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // Every member has a copy of the table of leases ([lease.Table]), which changes through the log. Only
 // the leader knows when leases end ([lease.Expirer]). A [Lessor] connects both to the member, which it

@@ -1,7 +1,8 @@
-// Package lock is not a supported API: programs should use client or embed.
-// It implements locks, semaphores and elections on one member. A lock is a queue of keys,
-// which transactions write, the watch hub reports, and leases keep alive. The package is not a
-// client of the server that it runs in.
+// Package lock implements the server side of distributed locks, semaphores and leader elections for clients. A lock is
+// a queue of keys, which transactions write, the watch hub reports, and leases keep alive. The package is not a client
+// of the server that it runs in.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Callers and dependencies
 //

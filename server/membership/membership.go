@@ -1,5 +1,6 @@
-// Package membership is not a supported API: programs should use client or embed.
-// It connects a running member with the other members of its cluster.
+// Package membership adds, promotes, updates and removes the members of a running cluster, and lets a new member join.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // A [Membership] lists the members, tells the peer layer how to reach them, and publishes this
 // member's name and client URLs through the log. A [Changes] adds, promotes, updates and removes

@@ -1,6 +1,6 @@
-// Package retention is not a supported API: programs should use client or embed.
-// It compacts the history of a cluster automatically, so that it does not grow
-// without limit.
+// Package retention implements auto-compaction, so that the history of a cluster does not grow without limit.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // A [Policy] keeps the history of a period, or a number of revisions. Every member runs [Run], but
 // only the leader compacts. With a period, all members record which revision they had at which time.

@@ -1,7 +1,8 @@
-// Package rpc is not a supported API: programs should use client or embed.
-// It serves the v3 API over gRPC: the services KV, Watch, Lease, Cluster, Maintenance,
-// Auth, Lock and Election, and gRPC's health and reflection services. It also serves Locks, Elections,
-// Diagnostics and Calls, which have functions that the v3 API lacks.
+// Package rpc serves the v3 API over gRPC: the services KV, Watch, Lease, Cluster, Maintenance, Auth, Lock and
+// Election, and gRPC's health and reflection services. It also serves Locks, Elections, Diagnostics and Calls, which
+// have functions that the v3 API lacks.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // # Who calls what
 //

@@ -1,4 +1,5 @@
-// Package group lists the live instances of a service, and spreads shards over them.
+// Package group provides service discovery and sharding: it lists the live instances of a service, and spreads shards
+// over them.
 //
 //	g := group.New[string](c, "workers", func(err error) { log.Print(err) })
 //	err := g.Serve(ctx, "10.0.0.1:8080", 16, func(ctx context.Context, shard int) error {

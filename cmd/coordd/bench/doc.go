@@ -1,6 +1,6 @@
-// Package bench is not a supported API: programs should use client or embed.
-// It loads a cluster and measures the latency of its operations, for the command
-// coordd bench.
+// Package bench puts load on a cluster and measures its throughput and latency, for the command coordd bench.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // [Run] carries out a [Plan] and returns a [Report]. It begins with a transaction that creates a marker
 // below the prefix of the plan. The transaction fails if any key exists there, so no key of others can

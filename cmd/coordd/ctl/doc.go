@@ -1,10 +1,11 @@
-// Package ctl is not a supported API: programs should use client or embed.
-// It has the sub-commands of coordd that use a running cluster: get, put, del, txn, watch,
-// compaction, lease, member, endpoint, alarm, move-leader, defrag, snapshot, lock, elect, make-mirror, bench,
-// auth, user and role. Package offline has those that use only files, such as hashkv. They accept the flags and
-// environment variables of etcdctl and etcdutl, and print the same output, so that scripts for these keep working.
-// The commands history, revert and locks exist only in coordd.
-// The commands status, doctor and top show what a cluster does. Package doctor draws their conclusions.
+// Package ctl implements the etcdctl-compatible CLI, whose sub-commands use a running cluster. They are get, put, del,
+// txn, watch, compaction, lease, member, endpoint, alarm, move-leader, defrag, snapshot, lock, elect, make-mirror,
+// bench, auth, user and role. Package offline has those that use only files, such as hashkv. They accept the flags and
+// environment variables of etcdctl and etcdutl, and print the same output, so that scripts for these keep working. The
+// commands history, revert and locks exist only in coordd. The commands status, doctor and top show what a cluster
+// does. Package doctor draws their conclusions.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // The program adds the result of [Commands] to its root command. It executes that command with a
 // context that ends at SIGINT, SIGTERM or SIGHUP. It passes the error to [Report], which prints it

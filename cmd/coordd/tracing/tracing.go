@@ -1,6 +1,7 @@
-// Package tracing is not a supported API: programs should use client or embed.
-// It exports traces of calls with OpenTelemetry, for the flags --enable-distributed-tracing
-// and --distributed-tracing-*.
+// Package tracing exports traces of calls with OpenTelemetry, for the flags --enable-distributed-tracing and
+// --distributed-tracing-*.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // Each traced call is a span. Its children are the steps that the server records with package pkg/trace:
 //

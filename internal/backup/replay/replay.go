@@ -1,5 +1,5 @@
-// Package replay computes the data file for a state in an archive: it loads a base, and applies the entries after it as
-// a member does.
+// Package replay implements point-in-time recovery: it computes the data file for a restore point of an archive. It
+// loads a base, and applies the entries after it as a member does.
 //
 // Equal positions give equal data, whichever base they begin with. So the founders of a cluster can each replay for
 // themselves. A replay compares the base with its checksums, each entry with its print, and what the entries change

@@ -1,4 +1,5 @@
-// Package batch has what clients and members share about the stream Calls.Batch.
+// Package batch defines what clients and members share about Calls.Batch, the stream that carries many calls in one
+// message.
 //
 // A plain gRPC call costs more processor time than a small write does. So the Go client sends the small calls of its
 // goroutines over one stream to each member. A message contains what has collected while the one before was sent. No

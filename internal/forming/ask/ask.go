@@ -1,4 +1,4 @@
-// Package ask puts questions to other members.
+// Package ask sends requests to the peer URLs of other members.
 //
 // A [Network] reaches a member by its address, so the caller needs neither a cluster nor a
 // peer.Transport. [Port] is the real network. A simulation replaces it as a whole or in parts.

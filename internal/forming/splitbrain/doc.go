@@ -1,4 +1,5 @@
-// Package splitbrain decides whether a member belongs to the real cluster.
+// Package splitbrain detects a split brain, in which two clusters claim to be the same one, and decides whether a
+// member must stand aside (quarantine itself).
 //
 // Raft assumes that no member forgets anything, and that a cluster is founded once. Operators break both
 // assumptions: they wipe disks, return old copies, and recover a cluster whose other members boot later. So a

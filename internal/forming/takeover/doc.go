@@ -1,4 +1,5 @@
-// Package takeover turns the data directory of a stopped member of etcd into one of coordd, in place.
+// Package takeover migrates from etcd in place: it turns the data directory of a stopped member of etcd into one of
+// coordd.
 //
 // Members of both systems cannot form one cluster. So the members first agree on the log with which they
 // continue. One of them converts it, and the others copy the result. One pure function, decide, turns what a

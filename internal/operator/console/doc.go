@@ -1,4 +1,4 @@
-// Package console serves the console for browsers at /console/. docs/commands.md describes it for users.
+// Package console serves the web console at /console/. docs/commands.md describes it for users.
 //
 // # The page
 //

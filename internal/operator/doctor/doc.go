@@ -1,4 +1,5 @@
-// Package doctor draws conclusions from descriptions of a cluster.
+// Package doctor diagnoses the problems of a cluster from the descriptions of its members, for the command coordd
+// doctor.
 //
 // A description is the response to the call Describe: the cluster as one member sees it, with a
 // report of each member that has answered. [Summarize] returns the state of the cluster in a few

@@ -1,4 +1,4 @@
-// Package revert makes keys what they were at an earlier time, by new writes through the client API.
+// Package revert rolls keys back to their values at an earlier time, by new writes through the client API.
 //
 // # Terms
 //

@@ -1,4 +1,5 @@
-// Package outcome remembers what writes have done, so that a write which is sent again does not run again.
+// Package outcome deduplicates retried writes: it remembers what each write has done, so that the write runs exactly
+// once.
 //
 // # Terms
 //

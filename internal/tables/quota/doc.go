@@ -1,4 +1,4 @@
-// Package quota limits the keys and the bytes below prefixes.
+// Package quota enforces the quotas of tenants, which limit the keys and the bytes below a prefix.
 //
 // # Terms
 //

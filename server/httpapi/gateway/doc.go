@@ -1,6 +1,7 @@
-// Package gateway is not a supported API: programs should use client or embed.
-// It serves the API over HTTP in two forms: the v3 API as JSON, with the paths and the
-// format of etcd, and keys in paths for scripts and browsers. docs/http.md describes both for users.
+// Package gateway serves the API over HTTP: the v3 API as JSON, with the paths and the format of etcd, and a REST API
+// with keys in paths for scripts and browsers. docs/http.md describes both for users.
+//
+// This package is not a supported API: programs should use client or embed.
 //
 // A [Gateway] is an http.Handler. It calls the methods on a connection within the process, so its
 // callers have the same permissions, limits and errors as those of gRPC. [Serves] reports which paths

@@ -1,5 +1,6 @@
-// Package offline has the commands that need no running cluster. They work on snapshots, archives, the data of stopped
-// members, and secrets. The commands snapshot save and revert use its code for these files, too.
+// Package offline implements the commands that need no running cluster, such as snapshot restore. They work on
+// snapshots, archives, the data of stopped members, and secrets. The commands snapshot save and revert use its code for
+// these files, too.
 package offline
 
 import (

@@ -1,4 +1,5 @@
-// Package boot turns a data directory and the flags of a member into its opened [Storage].
+// Package boot opens the WAL and the data file when a member starts: it turns a data directory and flags into a
+// [Storage].
 //
 // A start has three steps:
 //

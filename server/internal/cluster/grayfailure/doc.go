@@ -1,5 +1,5 @@
-// Package grayfailure lets the fittest voter lead, and finds sick voters and links. Safety depends on
-// nothing here: a wrong guess costs one change of the leader.
+// Package grayfailure detects gray failures, such as slow voters and faulty links, and moves the leadership to a
+// healthier voter. Safety depends on nothing here: a wrong guess costs one change of the leader.
 //
 // # Terms
 //

@@ -1,4 +1,4 @@
-// Package leadership follows who leads the cluster, and hands the leadership over to another voter.
+// Package leadership tracks which member leads the cluster, and transfers leadership to another voter.
 //
 // A [Tracker] lets the parts of a member wait for a change of the leader. A [Handover] causes such a change, which
 // spares the cluster an election timeout: on request, before the leader stops, and before it is removed. Package

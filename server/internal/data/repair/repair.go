@@ -1,5 +1,6 @@
-// Package repair replaces the data of a member by those of another one. Raft sends no snapshot to such a member,
-// because its log is right. So its [Repairer] asks the [Source] of another member for the data file.
+// Package repair repairs a member's corrupt data file by replacing it with that of another member. Raft sends no
+// snapshot to such a member, because its log is right. So its [Repairer] asks the [Source] of another member for the
+// data file.
 //
 // # Which copy is right
 //

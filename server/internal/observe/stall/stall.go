@@ -1,4 +1,4 @@
-// Package stall finds disks that hang, and decides whether the clients of their member are better off elsewhere.
+// Package stall detects disks that hang, and decides whether the clients of their member should move to another one.
 //
 // A [Disk] knows the operations that are running on it. It hangs while one of them has been running for longer than
 // its limit. Time is counted in looks of the [Guard], so a process that was paused does not blame its disk.

@@ -1,5 +1,6 @@
-// Package applyloop keeps a member's copy of the replicated data. Its [Loop] applies committed entries, and its
-// [State] lets all other goroutines read the result.
+// Package applyloop runs the loop that feeds committed Raft entries to the state machine, and so keeps a member's copy
+// of the replicated data. Its [Loop] applies committed entries, and its [State] lets all other goroutines read the
+// result.
 //
 // # Terms
 //
