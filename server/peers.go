@@ -164,7 +164,7 @@ func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.I
 		}
 	}
 	card := s.n.place.Answer(ctx, r)
-	card.Priority, card.Fit = int64(s.n.cfg.LeaderPriority), s.n.fitToLead() && !s.n.fitness.Sick()
+	card.Priority, card.Fit = int64(s.n.cfg.LeaderPriority), s.n.fitToLead() && !s.n.fitness.Faulty()
 	if r.Report {
 		card.Report = s.n.report(r.Routine)
 	}

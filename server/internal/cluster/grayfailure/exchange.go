@@ -16,19 +16,20 @@ type exchange struct {
 	interval time.Duration
 	started  time.Time
 
-	mu       sync.Mutex    // guards the fields below, and those of the contacts
-	own      *peerpb.Pulse // without the times; nil before the first look
-	contacts []*contact    // the other voters
+	mu sync.Mutex // guards the fields below, and those of the contacts
+	// own is the pulse of this member, or nil before the first evaluation. pulseLocked sets its timestamps.
+	own      *peerpb.Pulse
+	contacts []*contact // the other voters
 }
 
 // contact is another voter.
 type contact struct {
 	id      uint64
-	pulse   *peerpb.Pulse // its last one, or nil; never changed
-	heard   time.Time     // when that arrived
+	pulse   *peerpb.Pulse // its last pulse, or nil; read-only
+	heard   time.Time     // when pulse arrived
 	sent    time.Time     // when it last got a pulse
 	echo    int64         // sent_us of its oldest pulse without an echo, or 0
-	echoAt  time.Time     // when that arrived
+	echoAt  time.Time     // when the pulse of echo arrived
 	trips   roundTrips
 	up      bool
 	changed time.Time // when up has changed
@@ -51,7 +52,7 @@ func (e *exchange) findLocked(id uint64) *contact {
 
 // recent reports whether a sign of life of a contact still counts. Its settings may differ from ours.
 func (e *exchange) recent(c *contact, at, now time.Time) bool {
-	return now.Sub(at) < lostLooks*max(e.interval, micros(c.pulse.GetIntervalUs()))
+	return now.Sub(at) < lostIntervals*max(e.interval, micros(c.pulse.GetIntervalUs()))
 }
 
 // update sets the other voters, and returns the links to them and their recent pulses.
@@ -87,7 +88,7 @@ func (e *exchange) publish(own *peerpb.Pulse, now time.Time) (msgs []*raftpb.Mes
 	urgent := own.Suspects != e.own.GetSuspects()
 	e.own = own
 	for _, c := range e.contacts {
-		wait := followerLooks*e.interval - e.interval/2
+		wait := followerIntervals*e.interval - e.interval/2
 		if own.Leader == e.id || own.Leader == c.id {
 			wait = e.interval * 5 / 4
 		}
@@ -136,7 +137,8 @@ func (e *exchange) receive(from uint64, p *peerpb.Pulse, now time.Time) {
 	// The clocks may differ in their rates, so a short round trip can be below zero.
 	if took := micros(e.clock(now) - p.EchoUs); p.EchoUs >= e.clock(e.started) && took > -e.interval {
 		if micros(max(p.LateUs, e.own.GetLateUs())) >= e.interval/2 {
-			c.trips.longer = nil // or the link would be blamed when a starved voter has recovered
+			// One end is starved of CPU. If these samples stayed, the link would be blamed after its recovery.
+			c.trips.lossSamples = nil
 		}
 		c.trips.add(max(took, 0), now, e.interval)
 	}
@@ -150,16 +152,4 @@ func (e *exchange) last(id uint64) *peerpb.Pulse {
 		return c.pulse
 	}
 	return nil
-}
-
-// mute returns the voters that send no pulses.
-func (e *exchange) mute(now time.Time) (ids []uint64) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	for _, c := range e.contacts {
-		if c.pulse.GetIntervalUs() == 0 || !e.recent(c, c.heard, now) {
-			ids = append(ids, c.id)
-		}
-	}
-	return ids
 }

@@ -10,14 +10,18 @@ import (
 )
 
 const (
-	patience     = 10 // election timeouts
+	// penaltyTimeouts is the length of a first penalty, in election timeouts.
+	penaltyTimeouts = 10
+	// maxDoublings limits the growth of a penalty, and of the pause after a refusal.
 	maxDoublings = 6
 
-	maxGuesses = 2 // moves in guessTime for slowness or silence, and as many for links
-	guessTime  = 15 * time.Minute
+	// flapLimit is the number of moves for slowness or silence that flapWindow allows. Dead links get as many.
+	flapLimit  = 2
+	flapWindow = 15 * time.Minute
 
-	maxMoves = 32 // that are remembered, each for moveTime
-	moveTime = time.Hour
+	// The history keeps the last maxMoves moves, and a report shows those within moveRetention.
+	maxMoves      = 32
+	moveRetention = time.Hour
 )
 
 // move is a [coorddpb.LeaderMove].
@@ -29,7 +33,7 @@ type move struct {
 
 func moveOf(m *coorddpb.LeaderMove, now time.Time) move {
 	c := m.GetCause()
-	cause := symptom{place{c.GetKind(), c.GetMember(), c.GetOther()}, micros(c.GetDelayUs()), micros(c.GetUsualUs())}
+	cause := symptom{symptomKey{c.GetKind(), c.GetMember(), c.GetOther()}, micros(c.GetDelayUs()), micros(c.GetUsualUs())}
 	return move{cause, m.To, m.Term, now.Add(-millis(m.AgeMs))}
 }
 
@@ -37,41 +41,42 @@ func (m move) report(now time.Time) *coorddpb.LeaderMove {
 	return &coorddpb.LeaderMove{Cause: m.cause.report(0), To: m.to, Term: m.term, AgeMs: now.Sub(m.at).Milliseconds()}
 }
 
-// setbacks are those of one voter.
-type setbacks struct {
-	count int
-	until time.Time // the end of its wait
+// penalty is the exponential backoff of one voter.
+type penalty struct {
+	count int       // the number of recent penalties
+	until time.Time // the end of the last penalty
 }
 
 // history remembers the changes of the leader, so that they do not repeat. Any goroutine may call
 // its methods.
 type history struct {
-	patience time.Duration
+	// basePenalty is the length of the first penalty of a voter.
+	basePenalty time.Duration
 
-	mu       sync.Mutex // guards the fields below
-	moves    []move     // the oldest first
-	totals   map[coorddpb.Symptom_Kind]uint64
-	setbacks map[uint64]setbacks
+	mu        sync.Mutex // guards the fields below
+	moves     []move     // the oldest first
+	totals    map[coorddpb.Symptom_Kind]uint64
+	penalties map[uint64]penalty
 }
 
-// setBack lets a voter wait, unless it waits already.
-func (h *history) setBack(id uint64, now time.Time) {
+// penalize starts a penalty for a voter, unless one is running.
+func (h *history) penalize(id uint64, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.setBackLocked(id, now)
+	h.penalizeLocked(id, now)
 }
 
-func (h *history) setBackLocked(id uint64, now time.Time) {
-	maps.DeleteFunc(h.setbacks, func(_ uint64, s setbacks) bool { return now.Sub(s.until) >= h.patience<<maxDoublings })
-	if s := h.setbacks[id]; !now.Before(s.until) {
-		h.setbacks[id] = setbacks{s.count + 1, now.Add(h.patience << min(s.count, maxDoublings))}
+func (h *history) penalizeLocked(id uint64, now time.Time) {
+	maps.DeleteFunc(h.penalties, func(_ uint64, s penalty) bool { return now.Sub(s.until) >= h.basePenalty<<maxDoublings })
+	if s := h.penalties[id]; !now.Before(s.until) {
+		h.penalties[id] = penalty{s.count + 1, now.Add(h.basePenalty << min(s.count, maxDoublings))}
 	}
 }
 
-func (h *history) held(id uint64, now time.Time) bool {
+func (h *history) penalized(id uint64, now time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return now.Before(h.setbacks[id].until)
+	return now.Before(h.penalties[id].until)
 }
 
 // add records a move, unless it or a later one is known.
@@ -83,7 +88,7 @@ func (h *history) add(m move) {
 	}
 	h.moves = append(slices.Clone(h.moves[max(0, len(h.moves)+1-maxMoves):]), m)
 	h.totals[m.cause.kind]++
-	h.setBackLocked(m.cause.member, m.at)
+	h.penalizeLocked(m.cause.member, m.at)
 }
 
 // since returns the moves after a time. The caller must not change them.
@@ -98,12 +103,12 @@ func (h *history) since(t time.Time) []move {
 
 // exhausted returns the leaders that were replaced for some causes, if no further one may be.
 func (h *history) exhausted(now time.Time, causes ...coorddpb.Symptom_Kind) (former []uint64) {
-	for _, m := range h.since(now.Add(-guessTime)) {
+	for _, m := range h.since(now.Add(-flapWindow)) {
 		if slices.Contains(causes, m.cause.kind) {
 			former = append(former, m.cause.member)
 		}
 	}
-	if len(former) < maxGuesses {
+	if len(former) < flapLimit {
 		return nil
 	}
 	return former

@@ -14,7 +14,6 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/base/wakeup"
-	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 )
@@ -41,10 +40,11 @@ type State struct {
 
 // Options of a Judge. All functions and pointers are required.
 type Options struct {
-	ID                    uint64 // of this member
-	Priority              int64  // of this member
-	KeepSlowLeader        bool   // slowness and silence move nothing
-	RefuseWhenSlow        bool   // see [Judge.Refusal]
+	ID       uint64 // of this member
+	Priority int64  // of this member
+	// KeepSlowLeader prevents moves because of slowness or silence.
+	KeepSlowLeader        bool
+	RefuseWhenSlow        bool // see [Judge.Refusal]
 	Tick, ElectionTimeout time.Duration
 
 	Peers      Peers
@@ -59,17 +59,19 @@ type Options struct {
 // Judge compares the voters for one member. Any goroutine may call its methods.
 type Judge struct {
 	o        Options
-	interval time.Duration // between two looks
+	interval time.Duration // between two evaluations
 	exchange exchange
 	history  history
 	wake     chan struct{} // holds a token when another voter suspects the leader
-	choices  chan choice   // from the loop to the goroutine that hands over
+	choices  chan choice   // from the loop to the goroutine that transfers leadership
 	refuses  atomic.Value  // the string that Refusal returns
 
-	mu       sync.Mutex        // guards the fields below
-	leader   uint64            // the last one that was known
-	expected move              // the last one that this member has begun, without the new leader
-	report   *coorddpb.Fitness // of the last look, without moves; never changed
+	mu     sync.Mutex // guards the fields below
+	leader uint64     // the last known leader
+	// expected is the last move that this member has begun. It has only its cause and its time.
+	expected move
+	// report is the result of the last evaluation, without the moves. It is replaced, never modified.
+	report *coorddpb.Fitness
 }
 
 // New returns a Judge that knows no other voters yet.
@@ -79,8 +81,8 @@ func New(o Options) *Judge {
 		o: o, interval: interval, wake: make(chan struct{}, 1), choices: make(chan choice),
 		exchange: exchange{id: o.ID, interval: interval, started: time.Now()},
 		history: history{
-			patience: patience * o.ElectionTimeout,
-			totals:   map[coorddpb.Symptom_Kind]uint64{}, setbacks: map[uint64]setbacks{},
+			basePenalty: penaltyTimeouts * o.ElectionTimeout,
+			totals:      map[coorddpb.Symptom_Kind]uint64{}, penalties: map[uint64]penalty{},
 		},
 	}
 }
@@ -117,10 +119,10 @@ func (j *Judge) NoteLeader(id, term uint64) {
 	j.mu.Unlock()
 	switch now := time.Now(); {
 	case old == 0 || old == id:
-	case expected.cause.member == old && now.Sub(expected.at) < figureLooks*j.interval:
+	case expected.cause.member == old && now.Sub(expected.at) < windowIntervals*j.interval:
 		j.history.add(move{expected.cause, id, term, now})
 	case j.priority(id) < j.priority(old):
-		j.history.setBack(old, now)
+		j.history.penalize(old, now)
 	}
 }
 
@@ -139,17 +141,17 @@ func (j *Judge) priority(id uint64) int64 {
 }
 
 // Rank orders the successors of a leader that stops. It returns the priority of a voter, or the
-// lowest number if that voter is sick, says that it is not fit, or waits after a setback.
+// lowest number if that voter is faulty, says that it is not fit, or has a penalty.
 func (j *Judge) Rank(id uint64) int64 {
 	p := j.exchange.last(id)
-	if unfit := p.GetIntervalUs() != 0 && !p.Fit; unfit || j.history.held(id, time.Now()) || sick(j.Report().GetSymptoms(), id) {
+	if unfit := p.GetIntervalUs() != 0 && !p.Fit; unfit || j.history.penalized(id, time.Now()) || faulty(j.Report().GetSymptoms(), id) {
 		return math.MinInt64
 	}
 	return j.priority(id)
 }
 
-// Sick reports whether this member is slow. A leader of an earlier release cannot see that itself.
-func (j *Judge) Sick() bool { return sick(j.Report().GetSymptoms(), j.o.ID) }
+// Faulty reports whether this member is slow. A leader of an earlier release cannot see that itself.
+func (j *Judge) Faulty() bool { return faulty(j.Report().GetSymptoms(), j.o.ID) }
 
 // Refusal returns why this member refuses the clients of other machines, or "".
 func (j *Judge) Refusal() string {
@@ -157,12 +159,12 @@ func (j *Judge) Refusal() string {
 	return why
 }
 
-// sick reports whether a voter has a symptom that is not one of a single link.
-func sick(symptoms []*coorddpb.Symptom, id uint64) bool {
+// faulty reports whether a voter has a symptom that is not one of a single link.
+func faulty(symptoms []*coorddpb.Symptom, id uint64) bool {
 	return slices.ContainsFunc(symptoms, func(s *coorddpb.Symptom) bool { return s.Member == id && s.Other == 0 })
 }
 
-// Report returns the result of the last look, or nil if this member is no voter. The caller must
+// Report returns the result of the last evaluation, or nil if this member is no voter. The caller must
 // not change the symptoms.
 func (j *Judge) Report() *coorddpb.Fitness {
 	j.mu.Lock()
@@ -172,7 +174,7 @@ func (j *Judge) Report() *coorddpb.Fitness {
 		return nil
 	}
 	r, now := &coorddpb.Fitness{Symptoms: last.Symptoms, Stays: last.Stays, Compared: last.Compared}, time.Now()
-	for _, m := range j.history.since(now.Add(-moveTime)) {
+	for _, m := range j.history.since(now.Add(-moveRetention)) {
 		r.Moves = append(r.Moves, m.report(now))
 	}
 	return r
@@ -196,34 +198,19 @@ func (j *Judge) Run(ctx context.Context) error {
 	for {
 		select {
 		case c := <-j.choices:
-			j.handOver(ctx, c)
+			j.transferLeadership(ctx, c)
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-// askMute asks the voters of earlier releases, and stores their answers as pulses without figures.
-func (j *Judge) askMute(ctx context.Context) {
-	info := func(ctx context.Context, id uint64) (*peerpb.InfoResponse, error) {
-		c, err := j.o.Peers.Info(ctx, id, &peerpb.InfoRequest{})
-		if now := time.Now(); err == nil && c.MemberId == id && slices.Contains(j.exchange.mute(now), id) {
-			j.exchange.receive(id, &peerpb.Pulse{Leader: c.Leader, Priority: c.Priority, Fit: c.Fit, AppliedIndex: c.AppliedIndex}, now)
-		}
-		return c, err
-	}
-	for next := wakeup.Ticker(ctx, holdLooks*j.interval, nil, nil); next(); {
-		if ids := slices.DeleteFunc(j.exchange.mute(time.Now()), j.disconnected); len(ids) > 0 {
-			ask.All(ctx, j.o.ElectionTimeout, ids, info)
-		}
-	}
-}
-
 func (j *Judge) disconnected(id uint64) bool { return j.o.Peers.ActiveSince(id).IsZero() }
 
-// handOver tries only once, because writes wait during a transfer.
-func (j *Judge) handOver(ctx context.Context, c choice) {
-	if !c.to.held && j.history.held(c.to.id, time.Now()) { // the loop has chosen just before the last handover failed
+// transferLeadership carries out a choice. It tries only once, because writes wait during a transfer.
+func (j *Judge) transferLeadership(ctx context.Context, c choice) {
+	// Drop a choice that the loop made just before the last transfer to this voter failed.
+	if !c.to.penalized && j.history.penalized(c.to.id, time.Now()) {
 		return
 	}
 	to := zap.Stringer("to", member.ID(c.to.id))
@@ -239,7 +226,7 @@ func (j *Judge) handOver(ctx context.Context, c choice) {
 	err := j.o.MoveLeader(limited, c.to.id)
 	// A slow leader may see the end of the transfer late.
 	if err != nil && backoff.Sleep(ctx, j.o.ElectionTimeout) == nil && j.o.State().Leader != c.to.id {
-		j.history.setBack(c.to.id, time.Now())
+		j.history.penalize(c.to.id, time.Now())
 		j.o.Logger.Warn("the voter has not taken the leadership; will retry later", to, zap.Error(err))
 	}
 }

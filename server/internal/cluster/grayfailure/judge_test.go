@@ -166,10 +166,10 @@ func TestLossyFollowerMovesNothingAndStaysReported(t *testing.T) {
 }
 
 func TestSlowDiskAgesOnlyWithWrites(t *testing.T) {
-	s, now := sightings{interval: minInterval, logger: zap.NewNop()}, time.Now()
+	s, now := tracker{interval: minInterval, logger: zap.NewNop()}, time.Now()
 	var got []*coorddpb.Symptom
 	for i := range time.Duration(100) {
-		got = s.update([]symptom{{place: place{kind: coorddpb.Symptom_SLOW_DISK}}}, i <= 20, now.Add(i*minInterval))
+		got = s.update([]symptom{{symptomKey: symptomKey{kind: coorddpb.Symptom_SLOW_DISK}}}, i <= 20, now.Add(i*minInterval))
 	}
 	if len(got) != 1 || got[0].AgeMs != 2000 {
 		t.Errorf("symptoms: %v", got)
@@ -259,11 +259,11 @@ func TestFailedHandoversBecomeRare(t *testing.T) {
 func TestChoiceFromBeforeASetbackIsDropped(t *testing.T) {
 	inRig(t, 3, nil, func(r *rig) {
 		j, c := r.judges[1], choice{reason: forPriority, to: voter{Pulse: new(peerpb.Pulse), id: 2}}
-		j.history.setBack(2, time.Now())
-		j.handOver(r.t.Context(), c)
+		j.history.penalize(2, time.Now())
+		j.transferLeadership(r.t.Context(), c)
 		r.after(0, 0, 1)
-		c.to.held = true // the rule knew of the setback
-		j.handOver(r.t.Context(), c)
+		c.to.penalized = true // the rule knew of the penalty
+		j.transferLeadership(r.t.Context(), c)
 		r.after(0, 1, 2)
 	})
 }
@@ -282,7 +282,7 @@ func TestEarlierReleaseLeadsForItsPriority(t *testing.T) {
 
 func TestSickVoterIsTheLastSuccessor(t *testing.T) {
 	inRig(t, 3, func(r *rig) { priorities(3, 2, 1)(r); slowDisks(2)(r) }, func(r *rig) {
-		if a, b := r.judges[1].Rank(2), r.judges[1].Rank(3); a != math.MinInt64 || b != 1 || !r.judges[2].Sick() || r.judges[3].Sick() {
+		if a, b := r.judges[1].Rank(2), r.judges[1].Rank(3); a != math.MinInt64 || b != 1 || !r.judges[2].Faulty() || r.judges[3].Faulty() {
 			r.t.Errorf("ranks %d and %d", a, b)
 		}
 	})
@@ -303,18 +303,18 @@ func TestUnfitVoterIsTheLastSuccessor(t *testing.T) {
 
 func TestRareWritesShowASlowDisk(t *testing.T) {
 	var f Flushes
-	idle := func(looks int) (figure time.Duration) {
-		for range looks {
-			figure = f.look(minInterval)
+	idle := func(intervals int) (delay time.Duration) {
+		for range intervals {
+			delay = f.update(minInterval)
 		}
-		return figure
+		return delay
 	}
 	for range 5 {
 		f.Add(200 * ms)
 		idle(100)
 	}
-	if slow, later := idle(1), idle(idleLooks); slow != 200*ms || later != 0 {
-		t.Errorf("the figure is %v, and %v after a minute without writes", slow, later)
+	if slow, later := idle(1), idle(idleIntervals); slow != 200*ms || later != 0 {
+		t.Errorf("the p67 is %v, and %v after a minute without writes", slow, later)
 	}
 }
 
@@ -340,13 +340,13 @@ func FuzzPulse(f *testing.F) {
 		never := func(uint64) time.Time { return time.Time{} }
 		j := New(Options{ID: 1, ElectionTimeout: time.Second, Peers: &machine{r: new(rig)}, Heard: never, Logger: zap.NewNop()})
 		l, s := newLoop(j), State{Voters: []uint64{1, 2, 3}, Leader: 1}
-		l.look(s, time.Now())
+		l.evaluate(s, time.Now())
 		pulse := &raftpb.Message{Type: new(raftpb.MsgBeat), From: new(uint64(2)), To: new(uint64(1)), Context: data}
 		other := &raftpb.Message{Type: new(raftpb.MsgApp)}
 		if rest := j.Receive([]*raftpb.Message{pulse, other}); len(rest) != 1 || rest[0] != other {
 			t.Errorf("Raft gets %v", rest)
 		}
-		l.look(s, time.Now())
+		l.evaluate(s, time.Now())
 	})
 }
 

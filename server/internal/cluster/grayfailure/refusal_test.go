@@ -42,7 +42,7 @@ func TestWhoRefuses(t *testing.T) {
 		"all are slow":          {refuseWhenSlow, slowDisks(1, 2, 3), 0, ""},
 		"leader that stays":     {func(r *rig) { refuseWhenSlow(r); r.machines[1].keep = true }, slowDisks(1), 0, ""},
 		"one is down":           {func(r *rig) { refuseWhenSlow(r); network(3, 0, -1)(r) }, slowDisks(2), 0, ""},
-		"one has no figures":    {func(r *rig) { refuseWhenSlow(r); r.machines[3].old = true }, slowDisks(2), 0, ""},
+		"one sends no pulses":   {func(r *rig) { refuseWhenSlow(r); r.machines[3].old = true }, slowDisks(2), 0, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inRig(t, 3, c.setUp, func(r *rig) {
@@ -93,9 +93,9 @@ func TestSecondFaultEndsRefusal(t *testing.T) {
 
 func TestOthersMustStaySound(t *testing.T) {
 	r, now := refusal{interval: 100 * ms, logger: zap.NewNop()}, time.Now()
-	for look := range 100 {
-		if now = now.Add(r.interval); r.update("a slow network", look%8 != 0, now) != "" {
-			t.Fatalf("refuses at look %d", look)
+	for i := range 100 {
+		if now = now.Add(r.interval); r.update("a slow network", i%8 != 0, now) != "" {
+			t.Fatalf("refuses at evaluation %d", i)
 		}
 	}
 }
@@ -120,8 +120,8 @@ func TestPauseGrows(t *testing.T) {
 func TestFirstSlowLinkRefusesNobody(t *testing.T) {
 	inRig(t, 3, refuseWhenSlow, func(r *rig) {
 		r.with(func() { network(1, 2, 80*ms)(r) })
-		for look := range 100 {
-			if look == 20 {
+		for i := range 100 {
+			if i == 20 {
 				r.with(func() { r.delay = func(_, _ uint64) time.Duration { return 80 * ms } })
 			}
 			r.wait(100 * ms)

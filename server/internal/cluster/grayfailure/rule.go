@@ -19,11 +19,11 @@ const (
 	forDisk
 )
 
-// choice is a handover. The zero value is none.
+// choice is a leadership transfer that the rule asks for. The zero value is none.
 type choice struct {
 	reason reason
 	to     voter
-	cause  symptom // zero for a priority
+	cause  symptom // zero if reason is forPriority
 }
 
 // choose returns the voter that should lead instead of this member, which leads.
@@ -37,29 +37,30 @@ func (w view) choose() (best choice) {
 	return best
 }
 
-// consider returns the best reason for a handover to a voter.
+// consider returns the best reason for a transfer to a voter.
 func (w view) consider(v voter) choice {
 	self := w.voters[0]
 	if !v.Fit || v.behind || v.Leader != self.id || v.measured() && !self.link(v.id).GetUp() {
 		return choice{}
 	}
 	if w.hangs {
-		return choice{forDisk, v, symptom{place: place{kind: coorddpb.Symptom_HANGING_DISK, member: self.id}}}
+		return choice{forDisk, v, symptom{symptomKey: symptomKey{kind: coorddpb.Symptom_HANGING_DISK, member: self.id}}}
 	}
-	if v.held || v.measured() && v.reach() < self.reach() {
+	if v.penalized || v.measured() && v.reach() < self.reach() {
 		return choice{}
 	}
 	for _, l := range self.Links {
-		if v.reach() > self.reach() && w.bridges(v, l) && !w.falters(l.To) && !w.linksFollow {
-			return choice{forReach, v, symptom{place: place{coorddpb.Symptom_LINK_DOWN, self.id, l.To}}}
+		if v.reach() > self.reach() && w.bridges(v, l) && !w.flaky(l.To) && !w.linkMovesExhausted {
+			return choice{forReach, v, symptom{symptomKey: symptomKey{coorddpb.Symptom_LINK_DOWN, self.id, l.To}}}
 		}
 	}
 	ours, _ := w.cost(self)
 	theirs, known := w.cost(v)
 	switch {
-	case known && w.slow(ours, theirs) && w.restrain == "" && !v.arbiter:
+	case known && w.slow(ours, theirs) && w.keepReason == "" && !v.arbiter:
 		return choice{forSpeed, v, w.blame(self, v, ours, theirs)}
-	case v.Priority > self.Priority && v.welcome && !w.slow(theirs, ours/2): // with a margin against flapping
+	// Halving our cost leaves a margin, so that the leadership does not flap between priority and speed.
+	case v.Priority > self.Priority && v.eligible && !w.slow(theirs, ours/2):
 		return choice{reason: forPriority, to: v}
 	}
 	return choice{}
@@ -68,8 +69,8 @@ func (w view) consider(v voter) choice {
 // whyStays returns why choose has found no successor for a slow leader.
 func (w view) whyStays() string {
 	switch {
-	case w.restrain != "":
-		return w.restrain
+	case w.keepReason != "":
+		return w.keepReason
 	case slices.ContainsFunc(w.voters, func(v voter) bool { return !v.measured() }):
 		return "a voter of an earlier release cannot be compared"
 	}
@@ -81,8 +82,8 @@ func (w view) fitter(a, b voter) bool {
 	costA, _ := w.cost(a)
 	costB, _ := w.cost(b)
 	switch {
-	case a.held != b.held:
-		return b.held
+	case a.penalized != b.penalized:
+		return b.penalized
 	case !a.measured() || !b.measured():
 		return a.Priority > b.Priority
 	case a.reach() != b.reach():
@@ -98,12 +99,12 @@ func (w view) fitter(a, b voter) bool {
 func (w view) blame(leader, v voter, ours, theirs time.Duration) symptom {
 	network := ours - leader.delay()
 	switch late, disk := micros(leader.LateUs), micros(leader.DiskUs); {
-	case late >= w.floor || late >= max(disk, network):
-		return symptom{place{kind: coorddpb.Symptom_STARVED, member: leader.id}, late, micros(v.LateUs)}
+	case late >= w.threshold || late >= max(disk, network):
+		return symptom{symptomKey{kind: coorddpb.Symptom_STARVED, member: leader.id}, late, micros(v.LateUs)}
 	case disk >= network:
-		return symptom{place{kind: coorddpb.Symptom_SLOW_DISK, member: leader.id}, disk, micros(v.DiskUs)}
+		return symptom{symptomKey{kind: coorddpb.Symptom_SLOW_DISK, member: leader.id}, disk, micros(v.DiskUs)}
 	}
-	return symptom{place{kind: coorddpb.Symptom_SLOW_NETWORK, member: leader.id}, network, theirs - v.delay()}
+	return symptom{symptomKey{kind: coorddpb.Symptom_SLOW_NETWORK, member: leader.id}, network, theirs - v.delay()}
 }
 
 // suspected reports whether a majority, which includes this member, finds its leader silent.

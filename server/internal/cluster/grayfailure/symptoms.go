@@ -11,19 +11,19 @@ import (
 	"github.com/coordd/coordd/member"
 )
 
-// place identifies a symptom.
-type place struct {
+// symptomKey identifies a symptom.
+type symptomKey struct {
 	kind          coorddpb.Symptom_Kind
 	member, other uint64
 }
 
-func linkPlace(kind coorddpb.Symptom_Kind, a, b uint64) place {
-	return place{kind, min(a, b), max(a, b)}
+func linkKey(kind coorddpb.Symptom_Kind, a, b uint64) symptomKey {
+	return symptomKey{kind, min(a, b), max(a, b)}
 }
 
 // symptom is a [coorddpb.Symptom] without its age.
 type symptom struct {
-	place
+	symptomKey
 	delay, usual time.Duration
 }
 
@@ -46,7 +46,7 @@ func (s symptom) fields() []zap.Field {
 }
 
 // explains reports whether another symptom follows from this one.
-func (p place) explains(o place) bool {
+func (p symptomKey) explains(o symptomKey) bool {
 	if p.member != o.member && p.member != o.other || o.kind == p.kind || o.kind == coorddpb.Symptom_LINK_DOWN {
 		return false
 	}
@@ -56,11 +56,12 @@ func (p place) explains(o place) bool {
 // symptoms returns the voters and links that stand out. A link can occur once for each end.
 func (w view) symptoms() (found []symptom) {
 	for _, v := range w.voters {
-		poor := func(l *peerpb.PulseLink) bool { return !l.Up || micros(l.DelayUs) >= w.floor }
-		if micros(max(v.LateUs, v.DiskUs)) < w.floor && !slices.ContainsFunc(v.Links, poor) {
-			continue // as almost always
+		poor := func(l *peerpb.PulseLink) bool { return !l.Up || micros(l.DelayUs) >= w.threshold }
+		if micros(max(v.LateUs, v.DiskUs)) < w.threshold && !slices.ContainsFunc(v.Links, poor) {
+			// This is the usual case: nothing is slow or down, so there is nothing to compare.
+			continue
 		}
-		var disks, timers, links []int64 // of the others
+		var disks, timers, links []int64 // the delays of the other voters
 		for _, o := range w.voters {
 			if o.id == v.id || !o.measured() {
 				continue
@@ -72,35 +73,36 @@ func (w view) symptoms() (found []symptom) {
 				}
 			}
 		}
-		compare := func(p place, us int64, others []int64) {
+		compare := func(p symptomKey, us int64, others []int64) {
 			if p.kind != coorddpb.Symptom_STARVED && (w.late(p.member) || w.late(p.other)) {
-				return // even if all are late, so that none counts as starved
+				// Late timers distort the other delays, even if all voters are late and none counts as starved.
+				return
 			}
 			if len(others) > 0 && w.slow(micros(us), micros(median(others))) {
 				found = append(found, symptom{p, micros(us), micros(median(others))})
 			}
 		}
-		compare(place{kind: coorddpb.Symptom_STARVED, member: v.id}, v.LateUs, timers)
-		compare(place{kind: coorddpb.Symptom_SLOW_DISK, member: v.id}, v.DiskUs, disks)
+		compare(symptomKey{kind: coorddpb.Symptom_STARVED, member: v.id}, v.LateUs, timers)
+		compare(symptomKey{kind: coorddpb.Symptom_SLOW_DISK, member: v.id}, v.DiskUs, disks)
 		var own []int64
 		for _, l := range v.Links {
 			between := func(o voter) bool { return v.link(o.id).GetUp() && w.bridges(o, l) }
 			if l.Up {
 				own = append(own, l.DelayUs)
-				compare(linkPlace(coorddpb.Symptom_SLOW_LINK, v.id, l.To), l.DelayUs, links)
+				compare(linkKey(coorddpb.Symptom_SLOW_LINK, v.id, l.To), l.DelayUs, links)
 			} else if !l.Hears && slices.ContainsFunc(w.voters, between) {
-				found = append(found, symptom{place: linkPlace(coorddpb.Symptom_LINK_DOWN, v.id, l.To)})
+				found = append(found, symptom{symptomKey: linkKey(coorddpb.Symptom_LINK_DOWN, v.id, l.To)})
 			}
 		}
 		if len(own) > 1 {
-			compare(place{kind: coorddpb.Symptom_SLOW_NETWORK, member: v.id}, median(own), links)
+			compare(symptomKey{kind: coorddpb.Symptom_SLOW_NETWORK, member: v.id}, median(own), links)
 		}
 	}
 	return found
 }
 
-// late reports whether the timers of a voter are so late that its other figures prove nothing.
-func (w view) late(id uint64) bool { return micros(w.find(id).GetLateUs()) >= w.floor }
+// late reports whether the timers of a voter are so late that its other measurements prove nothing.
+func (w view) late(id uint64) bool { return micros(w.find(id).GetLateUs()) >= w.threshold }
 
 // median sorts the numbers, and returns the lower one of the middle.
 func median(numbers []int64) int64 {

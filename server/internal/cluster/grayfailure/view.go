@@ -9,31 +9,33 @@ import (
 	"github.com/coordd/coordd/internal/base/slowness"
 )
 
-// view is what a voter knows at one look. Its methods are pure functions.
+// view is what a voter knows at one evaluation. Its methods are pure functions.
 type view struct {
-	voters   []voter       // this member, and then those that it has heard recently
-	quorum   int           // a majority of all voters
-	floor    time.Duration // shorter delays are never slow
-	patience time.Duration // a connection of this age is steady
-	hangs    bool          // a disk of this member hangs
-	restrain string        // why slowness and silence may not move the leadership, or ""
+	voters      []voter       // this member, and then those that it has heard recently
+	quorum      int           // a majority of all voters
+	threshold   time.Duration // shorter delays are never slow
+	stableAfter time.Duration // a connection of this age is stable
+	hangs       bool          // a disk of this member hangs
+	keepReason  string        // why slowness and silence may not move the leadership, or ""
 
-	lasting     []*coorddpb.Symptom // of this look and earlier ones
-	linksFollow bool                // dead links seem to follow the leadership, so they may not move it
+	// lasting are the symptoms that have lasted long enough to count, see tracker.update.
+	lasting []*coorddpb.Symptom
+	// linkMovesExhausted is set if dead links have caused flapLimit recent moves, and may cause no further one.
+	linkMovesExhausted bool
 }
 
 // voter is the last pulse of a voter, and what this member knows about it besides.
 type voter struct {
 	*peerpb.Pulse
-	id      uint64
-	heard   time.Time
-	behind  bool // it has not applied what was committed a second before its pulse
-	held    bool // it waits after a setback
-	welcome bool // it may lead for its priority
-	arbiter bool // its priority is below those of all other voters
+	id        uint64
+	heard     time.Time
+	behind    bool // it has not applied what was committed a second before its pulse
+	penalized bool // its penalty has not ended
+	eligible  bool // it may lead for its priority
+	arbiter   bool // its priority is below those of all other voters
 }
 
-// measured reports whether the release of the voter has figures.
+// measured reports whether the release of the voter sends measurements.
 func (v voter) measured() bool { return v.GetIntervalUs() > 0 }
 
 // delay returns the time that the voter itself adds to a write.
@@ -70,14 +72,15 @@ func (w view) find(id uint64) voter {
 }
 
 func (w view) slow(delay, usual time.Duration) bool {
-	return delay >= w.floor && slowness.Slow(delay, usual, 0)
+	return delay >= w.threshold && slowness.Slow(delay, usual, 0)
 }
 
 // cost estimates the delay of a write under a leader: its own, and that of the last follower of its
 // fastest majority. So if every majority needs the slow voter, all leaders cost the same. known is
-// false without the figures of a majority.
+// false without the measurements of a majority.
 func (w view) cost(leader voter) (cost time.Duration, known bool) {
-	answers := make([]time.Duration, 1, 8) // the first is its own
+	// The first element, 0, stands for the leader's own acknowledgement.
+	answers := make([]time.Duration, 1, 8)
 	for _, v := range w.voters {
 		if l := leader.link(v.id); l.GetUp() && v.measured() {
 			answers = append(answers, micros(l.DelayUs)+v.delay())
@@ -91,15 +94,15 @@ func (w view) cost(leader voter) (cost time.Duration, known bool) {
 }
 
 // bridges reports whether a voter reaches the end of a link that is down. A voter that returns
-// connects to the others one after another, so a younger link must be steady first.
+// connects to the others one after another, so a younger link must be stable first.
 func (w view) bridges(v voter, down *peerpb.PulseLink) bool {
 	l := v.link(down.To)
-	return !down.Up && l.GetUp() && millis(l.AgeMs) > min(millis(down.AgeMs), w.patience)
+	return !down.Up && l.GetUp() && millis(l.AgeMs) > min(millis(down.AgeMs), w.stableAfter)
 }
 
-// falters reports whether a voter is starved or has a slow link. Its links then come and go under
+// flaky reports whether a voter is starved or has a slow link. Its links then come and go under
 // any leader.
-func (w view) falters(id uint64) bool {
+func (w view) flaky(id uint64) bool {
 	return slices.ContainsFunc(w.lasting, func(s *coorddpb.Symptom) bool {
 		return (s.Member == id || s.Other == id) && s.Kind != coorddpb.Symptom_SLOW_DISK && s.Kind != coorddpb.Symptom_LINK_DOWN
 	})

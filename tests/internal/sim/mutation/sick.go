@@ -4,14 +4,14 @@ package mutation
 func sickMutations() []Mutation {
 	const dir = "server/internal/cluster/grayfailure/"
 	return []Mutation{
-		{"sick-measure-no-flush", dir + "figure.go", "f.figure.add(took, ", "f.figure.add(0, "},
+		{"sick-measure-no-flush", dir + "percentile.go", "f.p67.add(took, ", "f.p67.add(0, "},
 		{"sick-return-to-a-slow-voter", dir + "rule.go", "!w.slow(theirs, ", "!w.slow(0, "},
-		{"sick-keep-a-cured-symptom", dir + "sightings.go", "> s.linger(", "> 100*s.linger("},
+		{"sick-keep-a-cured-symptom", dir + "tracker.go", "> s.linger(", "> 100*s.linger("},
 		{"sick-wait-for-a-silent-leader", dir + "loop.go", "const silentPulses = ", "const silentPulses = 10 * "},
 		{"sick-suspect-alone", dir + "rule.go", "n >= w.quorum", "n >= 1"},
 		{"sick-ignore-a-broken-link", dir + "rule.go", "v.reach() > self.reach()", "v.reach() < 0"},
 		{"sick-keep-clients-when-cut-off", "server/health.go", "s.Contact = n.monitor.Contact()", "_ = n.monitor.Contact()"},
-		{"sick-move-without-a-limit", dir + "history.go", "< maxGuesses", "< maxMoves"},
+		{"sick-move-without-a-limit", dir + "history.go", "< flapLimit", "< maxMoves"},
 		{"sick-suspect-after-a-pause", dir + "loop.go", "l.awake = now", "l.awake = time.Time{}"},
 	}
 }
