@@ -1,14 +1,18 @@
 // Package replay implements point-in-time recovery: it computes the data file for a restore point of an archive. It
 // loads a base, and applies the entries after it as a member does.
 //
-// Equal positions give equal data, whichever base they begin with. So the founders of a cluster can each replay for
-// themselves. A replay compares the base with its checksums, each entry with its print, and what the entries change
-// with the leader's checksums. A replay up to a revision may end within an entry, see [State.Cut].
+// The terms are those of package archive: a base is a snapshot, a log holds Raft entries, a position is a restore
+// point, and a period is a restore window.
+//
+// Equal positions give equal data, whichever base they begin with. So each initial member of a restored cluster can
+// replay for itself. A replay verifies three kinds of checksums: those in the base, that of each entry, and those that
+// the leader has computed of what the entries change. A replay up to a revision may end within an entry, see
+// [State.Cut].
 //
 // Goroutines read and decode a few logs ahead of the replay. They have ended when a call returns. There are no locks.
 //
-// A restore replaces a damaged base by the one before it. If a clock was set back, a time can fit several states.
-// Such a time is refused, and the error names their positions.
+// If a base is damaged, a restore falls back to the one before it. If a clock was set back, a time can fit several
+// states. Such a time is refused, and the error names their positions.
 package replay
 
 import (
@@ -31,8 +35,8 @@ import (
 	"github.com/coordd/coordd/snapshot"
 )
 
-// removalStep is the number of rows that a compaction removes between two looks at the size of the batch.
-const removalStep = 1000
+// compactionStep is the number of rows that a compaction removes between two checks of the size of the batch.
+const compactionStep = 1000
 
 // ErrDiffers is wrapped by the error for a replay whose result is not what the leader had.
 var ErrDiffers = errors.New("the replay differs from the data of the leader")
@@ -40,14 +44,14 @@ var ErrDiffers = errors.New("the replay differs from the data of the leader")
 // Stage is a part of a replay.
 type Stage string
 
-// The stages. They count bytes.
+// The progress of each stage is counted in bytes.
 const (
 	loading   Stage = "loading the snapshot"
 	checking  Stage = "checking the snapshot"
 	replaying Stage = "replaying"
 )
 
-// Options are those of a replay. All fields may be nil.
+// Options are the callbacks of a replay. All fields may be nil.
 type Options struct {
 	Progress func(s Stage, done, size int64)
 	// Differs is called with an error that wraps ErrDiffers, instead of ending the replay with it.
@@ -72,10 +76,11 @@ type State struct {
 	Cut      bool
 	Voters   int
 	PeerURLs []string // of all members
-	// Time is that of the last write, or zero if it is unknown.
+	// Time is the time of the last write, or zero if it is unknown.
 	Time time.Time
-	// Entries is the number of entries that were applied, and Sums that of the leader's checksums that were compared.
-	Entries, Sums int64
+	// Entries is the number of entries that were applied, and Checksums that of the leader's checksums that were
+	// compared.
+	Entries, Checksums int64
 }
 
 // replayer applies the entries of an archive to a data file.
@@ -84,14 +89,15 @@ type replayer struct {
 	a     *archive.Archive
 	m     *apply.Machine
 	state State
-	last  archive.Position // of the last applied entry, which may have no data
+	// last is the position of the last applied entry. Unlike state.Position, it also follows entries without data.
+	last archive.Position
 }
 
 // Build writes the data file for a plan to path, which must not exist. The file is not flushed. After an error, it is
 // deleted.
 func Build(ctx context.Context, a *archive.Archive, plan archive.Plan, path string, o Options) (State, error) {
 	r, err := load(ctx, a, plan.Base, path, o)
-	for i := slices.Index(plan.Period.Bases, plan.Base) - 1; i >= 0 && o.Skipped != nil && isLost(err); i-- {
+	for i := slices.Index(plan.Period.Bases, plan.Base) - 1; i >= 0 && o.Skipped != nil && isDamagedOrGone(err); i-- {
 		o.Skipped(err)
 		r, err = load(ctx, a, plan.Period.Bases[i], path, o)
 	}
@@ -99,14 +105,15 @@ func Build(ctx context.Context, a *archive.Archive, plan archive.Plan, path stri
 		return State{}, err
 	}
 	if err := errors.Join(r.run(ctx, plan), r.m.Close()); err != nil {
-		_ = os.Remove(path) // the first error matters
+		// A failure to clean up must not hide the error of the replay.
+		_ = os.Remove(path)
 		return State{}, err
 	}
 	return r.state, nil
 }
 
-// isLost reports whether an error is about an object that is damaged or gone.
-func isLost(err error) bool {
+// isDamagedOrGone reports whether an error is about an object that is damaged or gone.
+func isDamagedOrGone(err error) bool {
 	return errors.Is(err, archive.ErrDamaged) || errors.Is(err, snapshot.ErrDamaged) || archive.Vanished(err)
 }
 
@@ -118,11 +125,12 @@ func load(ctx context.Context, a *archive.Archive, b archive.Base, path string, 
 	}
 	defer func() {
 		if err != nil {
-			_ = os.Remove(path) // the first error matters
+			// A failure to clean up must not hide the first error.
+			_ = os.Remove(path)
 		}
 	}()
 	err = a.ReadBase(ctx, b, func(size int64) (io.Writer, error) {
-		return &counter{to: f, size: size, report: o.progress(loading)}, vfs.CheckSpace(vfs.OS().Free, filepath.Dir(path), size)
+		return &progressWriter{to: f, size: size, report: o.progress(loading)}, vfs.CheckSpace(vfs.OS().Free, filepath.Dir(path), size)
 	})
 	if err := errors.Join(err, f.Close()); err != nil {
 		return nil, err
@@ -140,14 +148,14 @@ func load(ctx context.Context, a *archive.Archive, b archive.Base, path string, 
 	return &replayer{Options: o, a: a, m: m, state: State{Position: b.At}, last: b.At}, nil
 }
 
-// counter reports how much was written.
-type counter struct {
+// progressWriter reports how many bytes were written.
+type progressWriter struct {
 	to         io.Writer
 	done, size int64
 	report     func(done, size int64)
 }
 
-func (c *counter) Write(p []byte) (int, error) {
+func (c *progressWriter) Write(p []byte) (int, error) {
 	n, err := c.to.Write(p)
 	c.done += int64(n)
 	c.report(c.done, c.size)
@@ -159,13 +167,14 @@ func (r *replayer) run(ctx context.Context, plan archive.Plan) error {
 	for period := plan.Period; !r.done(plan); {
 		before := r.last
 		err := r.applyLogs(ctx, period, plan)
-		if archive.Vanished(err) { // a leader has merged it
+		if archive.Vanished(err) {
+			// A leader may have merged the log into a larger one, which a new listing shows.
 			if again := r.relist(ctx, plan); again != nil && (r.last != before || period == plan.Period) {
 				period = again
 				continue
 			}
 		}
-		if isLost(err) {
+		if isDamagedOrGone(err) {
 			return fmt.Errorf("%w; the last state before it is --position %v", err, r.state.Position)
 		}
 		if err != nil {
@@ -193,9 +202,10 @@ func (r *replayer) done(plan archive.Plan) bool {
 	return r.last.Index >= plan.Until || plan.Revision != 0 && r.m.KV.Revision() >= plan.Revision
 }
 
-// relist returns the period of a plan as it is now, or nil.
+// relist lists the archive again, and returns the period of a plan as it is now, or nil.
 func (r *replayer) relist(ctx context.Context, plan archive.Plan) *archive.Period {
-	periods, _ := r.a.Periods(ctx, archive.Range{Origin: r.last.Origin, First: r.last.Index}, nil) // the caller has an error
+	// If the listing fails, the caller reports the error that it already has.
+	periods, _ := r.a.Periods(ctx, archive.Range{Origin: r.last.Origin, First: r.last.Index}, nil)
 	for _, p := range periods {
 		if has, _ := r.a.Has(ctx, p, plan.Period.End()); has && p.First() <= r.last.Index {
 			return p
@@ -213,7 +223,7 @@ func (r *replayer) applyLogs(ctx context.Context, p *archive.Period, plan archiv
 		size += l.Size
 	}
 	report := r.progress(replaying)
-	for part, err := range readAhead(ctx, r.a, logs, span{r.last.Index, plan.Until}) {
+	for part, err := range readAhead(ctx, r.a, logs, indexRange{r.last.Index, plan.Until}) {
 		if err != nil {
 			return err
 		}
@@ -229,7 +239,7 @@ func (r *replayer) applyLogs(ctx context.Context, p *archive.Period, plan archiv
 }
 
 // applyChunk applies those entries of a chunk that follow the last one.
-func (r *replayer) applyChunk(ctx context.Context, c decoded, plan archive.Plan) error {
+func (r *replayer) applyChunk(ctx context.Context, c decodedChunk, plan archive.Plan) error {
 	if c.Last() < r.last.Index {
 		return nil
 	}
@@ -247,7 +257,8 @@ func (r *replayer) applyChunk(ctx context.Context, c decoded, plan archive.Plan)
 			r.state.Position = r.last
 		}
 		if plan.Revision != 0 {
-			r.m.Publish() // for done
+			// done reads the revision, which advances only when it is published.
+			r.m.Publish()
 		}
 	}
 	r.m.Publish()
@@ -255,13 +266,13 @@ func (r *replayer) applyChunk(ctx context.Context, c decoded, plan archive.Plan)
 }
 
 // apply applies an entry, without its revisions after until unless that is 0.
-func (r *replayer) apply(ctx context.Context, c decoded, e *raftpb.Entry, until int64) error {
+func (r *replayer) apply(ctx context.Context, c decodedChunk, e *raftpb.Entry, until int64) error {
 	if e.GetType() != raftpb.EntryNormal {
 		r.m.ApplyConf(e)
 		return r.m.Err()
 	}
-	alone := apply.BeginsRun(e)
-	if alone {
+	beginsRun := apply.BeginsRun(e)
+	if beginsRun {
 		r.m.Publish()
 	}
 	res, cut := r.m.ApplyUntil(e, until)
@@ -269,7 +280,7 @@ func (r *replayer) apply(ctx context.Context, c decoded, e *raftpb.Entry, until 
 	if err := r.m.Err(); err != nil {
 		return err
 	}
-	if alone {
+	if beginsRun {
 		r.m.Publish()
 		return r.compact(ctx)
 	}
@@ -281,7 +292,7 @@ func (r *replayer) apply(ctx context.Context, c decoded, e *raftpb.Entry, until 
 	if i < 0 {
 		return nil
 	}
-	if r.state.Sums++; c.Windows[i].Sum != w.Sum {
+	if r.state.Checksums++; c.Windows[i].Sum != w.Sum {
 		return r.differs(fmt.Errorf("%w in the entries from %d to %d, in %s/%s", ErrDiffers, w.Since+1, w.Until, r.a.Location, c.log.Name()))
 	}
 	return nil
@@ -297,7 +308,7 @@ func (o Options) differs(err error) error {
 
 // compact removes all rows that a compaction has made unreadable, so that the file does not grow with the archive.
 func (r *replayer) compact(ctx context.Context) error {
-	for r.m.CompactStep(removalStep) {
+	for r.m.CompactStep(compactionStep) {
 		if err := cmp.Or(context.Cause(ctx), r.m.CommitIfDue()); err != nil {
 			return err
 		}

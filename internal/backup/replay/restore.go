@@ -14,15 +14,17 @@ import (
 	"github.com/coordd/coordd/snapshot"
 )
 
-// Restore creates a founding member of a new cluster, as [snapshot.Restore] does. It ignores the fields of r that
-// describe a file. The ids follow from the position, so founders with different data form no cluster.
+// Restore creates an initial member of a new cluster, as [snapshot.Restore] does. It ignores the fields of r that
+// describe a file. The ids follow from the position, so members with different data form no cluster.
 func Restore(ctx context.Context, a *archive.Archive, plan archive.Plan, r snapshot.Restoring, o Options) (n datadir.New, s State, err error) {
-	if _, err := r.Founder(""); err != nil { // before a long replay
+	// Check the options first, because the replay can take long.
+	if _, err := r.Founder(""); err != nil {
 		return n, s, err
 	}
 	err = r.Dir.RestoreWith(func(dir string) (datadir.New, error) {
 		path := filepath.Join(dir, "replayed.db")
-		if err := os.RemoveAll(path); err != nil { // of an interrupted attempt
+		// An interrupted attempt may have left the file.
+		if err := os.RemoveAll(path); err != nil {
 			return n, err
 		}
 		if s, err = Build(ctx, a, plan, path, o); err != nil {

@@ -36,7 +36,7 @@ func Verify(ctx context.Context, a *archive.Archive, p *archive.Period, path str
 		if err := errors.Join(err, r.m.Close(), os.Remove(path)); err != nil {
 			return State{}, err
 		}
-		r.state.Entries, r.state.Sums = r.state.Entries+all.Entries, r.state.Sums+all.Sums
+		r.state.Entries, r.state.Checksums = r.state.Entries+all.Entries, r.state.Checksums+all.Checksums
 		all = r.state
 	}
 	return all, nil
@@ -46,9 +46,10 @@ func Verify(ctx context.Context, a *archive.Archive, p *archive.Period, path str
 func (r *replayer) compare(ctx context.Context, b archive.Base, want mvcc.Hash) error {
 	got, err := r.m.KV.HashKV(ctx, 0)
 	if err == nil && got.Rev == want.Rev && got.Compacted == got.Rev {
-		return nil // the replay has hashed the rows from before that compaction, see HashKV
+		// The hashes are not comparable: the replay has hashed the rows from before that compaction, see HashKV.
+		return nil
 	}
-	if r.state.Sums++; err == nil && got != want {
+	if r.state.Checksums++; err == nil && got != want {
 		return r.differs(fmt.Errorf("%w: the entries before %s/%s lead to other keys than it has", ErrDiffers, r.a.Location, b.Name()))
 	}
 	return err

@@ -118,7 +118,7 @@ func verifiedView(states []replay.State) output.View {
 	}
 	all := []verified{}
 	for _, s := range states {
-		all = append(all, verified{NewReplayed(s), s.Entries, s.Sums})
+		all = append(all, verified{NewReplayed(s), s.Entries, s.Checksums})
 	}
 	return output.View{JSON: map[string][]verified{"verified": all}, Simple: func(w *output.Lines) {
 		for _, v := range all {

@@ -12,23 +12,24 @@ import (
 )
 
 const (
-	// aheadLogs and aheadBytes limit the logs that are read before the replay needs them. A larger one is read alone.
-	aheadLogs  = 16
-	aheadBytes = 16 << 20
+	// readAheadLogs and readAheadBytes limit the logs that are read before the replay needs them. A larger log is read
+	// alone.
+	readAheadLogs  = 16
+	readAheadBytes = 16 << 20
 )
 
-// span is the entries that a replay still needs: those above the index after, up to the index until.
-type span struct{ after, until uint64 }
+// indexRange is the entries that a replay still needs: those above the index after, up to the index until.
+type indexRange struct{ after, until uint64 }
 
-// decoded is a chunk with those of its entries that the replay needs, which may be none.
-type decoded struct {
+// decodedChunk is a chunk with those of its entries that the replay needs, which may be none.
+type decodedChunk struct {
 	archive.Header
 	log     archive.Log
 	entries []*raftpb.Entry
 }
 
-// fetch is the download of a log.
-type fetch struct {
+// download is a log that a goroutine reads. Its chunks and err are valid once done is closed.
+type download struct {
 	log    archive.Log
 	done   chan struct{}
 	chunks []archive.Chunk
@@ -38,19 +39,19 @@ type fetch struct {
 // readAhead returns the chunks of logs in order. Goroutines download several logs, and one decodes the next chunk.
 //
 // It returns each needed entry once, and decrypts only the chunks that have one. A merged log can have chunks for
-// other recipients before and after those.
-func readAhead(ctx context.Context, a *archive.Archive, logs []archive.Log, need span) iter.Seq2[decoded, error] {
-	return func(yield func(decoded, error) bool) {
+// other encryption recipients before and after the needed ones.
+func readAhead(ctx context.Context, a *archive.Archive, logs []archive.Log, need indexRange) iter.Seq2[decodedChunk, error] {
+	return func(yield func(decodedChunk, error) bool) {
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		room, fetches := semaphore.NewWeighted(aheadBytes), make(chan *fetch, aheadLogs)
+		budget, downloads := semaphore.NewWeighted(readAheadBytes), make(chan *download, readAheadLogs)
 		wg.Go(func() {
-			defer close(fetches)
+			defer close(downloads)
 			for _, l := range logs {
-				f := &fetch{log: l, done: make(chan struct{})}
-				if room.Acquire(ctx, min(l.Size, aheadBytes)) != nil || !send(ctx, fetches, f) {
+				f := &download{log: l, done: make(chan struct{})}
+				if budget.Acquire(ctx, min(l.Size, readAheadBytes)) != nil || !send(ctx, downloads, f) {
 					return
 				}
 				wg.Go(func() {
@@ -59,15 +60,16 @@ func readAhead(ctx context.Context, a *archive.Archive, logs []archive.Log, need
 				})
 			}
 		})
-		var failed error // valid when parts is closed
-		parts := make(chan decoded)
+		// failed may be read only after parts is closed.
+		var failed error
+		parts := make(chan decodedChunk)
 		wg.Go(func() {
 			defer close(parts)
-			for f := range fetches {
+			for f := range downloads {
 				if failed = decode(ctx, a, f, &need, parts); failed != nil {
 					return
 				}
-				room.Release(min(f.log.Size, aheadBytes))
+				budget.Release(min(f.log.Size, readAheadBytes))
 			}
 			failed = context.Cause(ctx)
 		})
@@ -77,18 +79,18 @@ func readAhead(ctx context.Context, a *archive.Archive, logs []archive.Log, need
 			}
 		}
 		if failed != nil {
-			yield(decoded{}, failed)
+			yield(decodedChunk{}, failed)
 		}
 	}
 }
 
 // decode waits for a download, and sends its chunks. It removes their entries from need.
-func decode(ctx context.Context, a *archive.Archive, f *fetch, need *span, to chan<- decoded) error {
+func decode(ctx context.Context, a *archive.Archive, f *download, need *indexRange, to chan<- decodedChunk) error {
 	if <-f.done; f.err != nil {
 		return f.err
 	}
 	for _, c := range f.chunks {
-		part := decoded{Header: c.Header, log: f.log}
+		part := decodedChunk{Header: c.Header, log: f.log}
 		if after, until := max(need.after, c.From.Index), min(need.until, c.Last()); after < until {
 			entries, err := a.Entries(f.log, c)
 			if err != nil {

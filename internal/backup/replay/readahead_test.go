@@ -47,13 +47,13 @@ func TestOnlyNeededChunksAreDecrypted(t *testing.T) {
 	a.Decrypt = func(r io.Reader) (io.Reader, error) { decrypted++; return r, nil }
 	logs := []archive.Log{mergedLog(t, a, 0, 2, 4, 6), mergedLog(t, a, 3, 5, 8)}
 	for name, c := range map[string]struct {
-		need    span
+		need    indexRange
 		entries []uint64
 		chunks  int
 	}{
-		"exactly one chunk":   {span{2, 4}, []uint64{3, 4}, 1},
-		"parts of two chunks": {span{3, 5}, []uint64{4, 5}, 2},
-		"logs that overlap":   {span{4, 8}, []uint64{5, 6, 7, 8}, 2},
+		"exactly one chunk":   {indexRange{2, 4}, []uint64{3, 4}, 1},
+		"parts of two chunks": {indexRange{3, 5}, []uint64{4, 5}, 2},
+		"logs that overlap":   {indexRange{4, 8}, []uint64{5, 6, 7, 8}, 2},
 	} {
 		decrypted = 0
 		var entries, ends []uint64
