@@ -6,13 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
-	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -37,7 +34,7 @@ var retries = backoff.Policy{Min: 10 * time.Millisecond, Max: time.Second}
 func (r *run) write(ctx context.Context, changes []change, rev int64) error {
 	err := r.commit(ctx, changes, rev)
 	switch {
-	case !tooLarge(err) || len(changes) == 0:
+	case !errtext.TooLarge(err) || len(changes) == 0:
 		return err
 	case len(changes) == 1:
 		if err := r.commitAlone(ctx, changes[0]); err != nil {
@@ -50,14 +47,6 @@ func (r *run) write(ctx context.Context, changes []change, rev int64) error {
 		return err
 	}
 	return r.write(ctx, changes[half:], rev)
-}
-
-// tooLarge reports whether a server refused a request because of its size.
-func tooLarge(err error) bool {
-	if known, ok := errors.AsType[*errs.Error](err); ok {
-		return known == errs.ErrRequestTooLarge
-	}
-	return status.Code(err) == codes.ResourceExhausted // a limit of gRPC
 }
 
 // commit applies changes and replaces the progress record in one transaction. It repeats the
@@ -124,14 +113,14 @@ func operations(changes []change) []client.Op {
 // repeatable reports whether an error leaves the outcome of a transaction unknown, so that it must be
 // sent again.
 func repeatable(ctx context.Context, err error) bool {
-	return errors.Is(err, client.ErrUnknownOutcome) && ctx.Err() == nil && !tooLarge(err)
+	return errors.Is(err, client.ErrUnknownOutcome) && ctx.Err() == nil && !errtext.TooLarge(err)
 }
 
 // commitAlone applies one change in the smallest possible transaction. The transaction does not
 // replace the progress record, so it may be applied more than once until the next one does that.
 func (r *run) commitAlone(ctx context.Context, c change) error {
 	resp, err := r.send(ctx, []client.Op{c.op()})
-	if tooLarge(err) {
+	if errtext.TooLarge(err) {
 		return fmt.Errorf("mirror: key %q with a value of %d bytes exceeds the request limit of the copy's cluster; raise the limit: %w", c.key, len(c.value), err)
 	}
 	if err != nil {

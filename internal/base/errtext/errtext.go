@@ -3,6 +3,7 @@
 package errtext
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -25,6 +26,13 @@ const (
 	NotedSuccessor   = "has served at the same addresses"
 	RunningSuccessor = "which was recovered or restored to take its place"
 )
+
+// TooLarge reports whether a call has failed because of the size of a message, at a limit of the server or of gRPC.
+// Other errors with the code ResourceExhausted, such as a limit on the number of calls, do not count.
+func TooLarge(err error) bool {
+	return errors.Is(err, errs.ErrRequestTooLarge) ||
+		status.Code(err) == codes.ResourceExhausted && strings.Contains(err.Error(), "larger than max")
+}
 
 // LacksUsers reports whether err comes from a new member that cannot check permissions yet.
 func LacksUsers(err error) bool { return strings.Contains(fmt.Sprint(err), NoUsers) }

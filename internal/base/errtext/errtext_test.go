@@ -1,10 +1,13 @@
 package errtext
 
 import (
+	"fmt"
 	"testing"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/errs"
 )
 
 // The texts are those that release 0.5.0 sends.
@@ -17,5 +20,19 @@ func TestReleasedTexts(t *testing.T) {
 	}
 	if !LacksTLS("This address requires TLS: use https instead of http.\n") || LacksTLS("400 Bad Request") {
 		t.Error("LacksTLS")
+	}
+}
+
+func TestTooLarge(t *testing.T) {
+	byGRPC := status.Error(codes.ResourceExhausted, "grpc: received message larger than max (9 vs. 8)")
+	for _, err := range []error{errs.ErrRequestTooLarge, byGRPC} {
+		if !TooLarge(err) || !TooLarge(fmt.Errorf("write: %w", err)) {
+			t.Errorf("%v is not recognized", err)
+		}
+	}
+	for _, err := range []error{nil, errs.ErrNoSpace, errs.ErrTooManyRequests, status.Error(codes.ResourceExhausted, "too many calls")} {
+		if TooLarge(err) {
+			t.Errorf("%v counts as too large", err)
+		}
 	}
 }

@@ -7,14 +7,11 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/operator/history"
 	"github.com/coordd/coordd/pkg/backoff"
 )
@@ -106,10 +103,10 @@ func (w *writer) step(ctx context.Context) error {
 	case errors.Is(err, errs.ErrTooManyOps) && len(batch) > 1:
 		w.maxOps = len(batch) / 2
 		return w.settle(ctx, batch) // a refusal has no revision
-	case tooLarge(err) && len(batch) > 1:
+	case errtext.TooLarge(err) && len(batch) > 1:
 		w.halve(batch)
 		return w.settle(ctx, batch)
-	case tooLarge(err):
+	case errtext.TooLarge(err):
 		return w.finish([]Action{TooLarge})
 	case errors.Is(err, errs.ErrLeaseNotFound):
 		for _, c := range batch {
@@ -137,12 +134,6 @@ func (w *writer) halve(batch []change) {
 		size += c.size()
 	}
 	w.maxBytes = size / 2
-}
-
-// tooLarge reports whether a transaction was refused for its size, by a server or by gRPC.
-func tooLarge(err error) bool {
-	return errors.Is(err, errs.ErrRequestTooLarge) ||
-		status.Code(err) == codes.ResourceExhausted && strings.Contains(err.Error(), "larger than max")
 }
 
 // commit writes a batch if none of its keys has changed, and reports whether it has done so.
