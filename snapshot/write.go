@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/coordd/coordd/internal/disk/atomicfile"
 	"github.com/coordd/coordd/internal/disk/pace"
-	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // Write creates or replaces the file at path with what fill writes. The file appears when it is
@@ -37,31 +37,8 @@ func WriteChecked(path string, fill func(w io.Writer) error, check func(temp str
 		}
 		return fmt.Errorf("cannot create the file: %w", err)
 	}
-	if err = complete(f, fill); err == nil {
-		err = check(f.Name())
-	}
-	if err != nil {
-		_ = os.Remove(f.Name()) // the first error matters
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		_ = os.Remove(f.Name()) // the first error matters
-		return fmt.Errorf("cannot rename the file: %w", err)
-	}
-	if err := vfs.OS().SyncDir(filepath.Dir(path)); err != nil {
-		return fmt.Errorf("cannot make the name of %s durable: %w", path, err)
-	}
-	return nil
-}
-
-// complete fills a new file, makes it durable and closes it.
-func complete(f *os.File, fill func(w io.Writer) error) error {
 	w := &steady{to: f, flusher: pace.Flusher{Sync: f.Sync, Piece: syncBytes}}
-	err := fill(w)
-	if err = cmp.Or(err, w.flusher.Wait()); err == nil {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
+	return atomicfile.Replace(path, f, func() error { return cmp.Or(fill(w), w.flusher.Wait()) }, check)
 }
 
 // syncBytes is the number of bytes between two flushes. Each flush has a fixed cost, which smaller pieces would

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/coordd/coordd/internal/disk/atomicfile"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -82,19 +83,12 @@ func (d *dir) Put(ctx context.Context, name string, data io.Reader, size int64) 
 			return struct{}{}, err
 		}
 		group.shareFile(f)
-		if err = errors.Join(fill(f, data), f.Close()); err == nil {
-			err = os.Rename(f.Name(), path)
-		}
-		if err != nil {
-			_ = os.Remove(f.Name()) // or sweep does
-			return struct{}{}, err
-		}
-		return struct{}{}, vfs.OS().SyncDir(filepath.Dir(path))
+		return struct{}{}, atomicfile.Replace(path, f, func() error { return fill(f, data) }, nil)
 	})
 	return err
 }
 
-// fill writes data to a file, and makes it durable. It leaves a reserve on the disk, which may also have a member.
+// fill writes data to a file, and flushes it in pieces. It leaves a reserve on the disk, which may also have a member.
 func fill(f *os.File, data io.Reader) error {
 	flusher := pace.Flusher{Sync: f.Sync, Piece: flushBytes}
 	for {
@@ -107,7 +101,7 @@ func fill(f *os.File, data io.Reader) error {
 			err = flusher.Wrote(n)
 		}
 		if err == io.EOF {
-			return errors.Join(flusher.Wait(), f.Sync())
+			return flusher.Wait()
 		}
 		if err != nil {
 			return errors.Join(err, flusher.Wait())

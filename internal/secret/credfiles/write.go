@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/coordd/coordd/internal/disk/atomicfile"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -20,7 +21,7 @@ func read(path string) ([]byte, error) {
 }
 
 // replace changes the content of a file in one step. mode applies only if the file is new.
-func replace(path string, content []byte, mode fs.FileMode) (err error) {
+func replace(path string, content []byte, mode fs.FileMode) error {
 	var old fs.FileInfo
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		if path, err = filepath.EvalSymlinks(path); err != nil {
@@ -35,23 +36,18 @@ func replace(path string, content []byte, mode fs.FileMode) (err error) {
 	if err != nil {
 		return fmt.Errorf("cannot write %s: %w", path, err)
 	}
-	defer func() {
-		if err != nil {
-			_, _ = f.Close(), os.Remove(f.Name()) // either may have happened already
+	return atomicfile.Replace(path, f, func() error {
+		if old != nil {
+			if err := copyOwner(f, old); err != nil {
+				return fmt.Errorf("cannot keep the owner and the group of %s: %w; run the command as root", path, err)
+			}
 		}
-	}()
-	if old != nil {
-		if err := copyOwner(f, old); err != nil {
-			return fmt.Errorf("cannot keep the owner and the group of %s: %w; run the command as root", path, err)
+		if err := f.Chmod(mode); err != nil {
+			return err
 		}
-	}
-	if err := cmp.Or(f.Chmod(mode), fill(f, content)); err != nil {
+		_, err := f.Write(content)
 		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	return syncParent(path)
+	}, nil)
 }
 
 // fill writes the content of a file durably, and closes it.
