@@ -26,6 +26,7 @@ var layers = []layer{
 	{"internal/base/slowness", 0, "when one member is slower than another"},
 	{"internal/base/errtext", 1, "recognizes errors of which only the text crosses the wire"},
 	{"internal/disk/diskfull", 0, "recognizes the errors of a full disk"},
+	{"internal/disk/watchdog", 0, "abandons an operation on a disk or store that hangs"},
 	{"internal/disk/pace", 1, "the limits of bulk work, which yields to the WAL"},
 	{"internal/secret", 1, "the certificates that follow from the secret of a cluster"},
 	{"internal/disk/statefile", 1, "small files with a checksum, which are replaced as a whole"},

@@ -107,7 +107,7 @@ const (
 // saver is the state of Run.
 type saver struct {
 	Options
-	disk   disk
+	disk   *disk
 	ledger ledger
 	opened bool // open has succeeded
 
@@ -130,7 +130,7 @@ func Run(ctx context.Context, o Options) error {
 	if o.CatchUp == nil {
 		o.CatchUp = func(context.Context) (uint64, error) { return 0, nil }
 	}
-	s := &saver{Options: o, disk: disk{dir: o.Dir}}
+	s := &saver{Options: o, disk: newDisk(o.Dir)}
 	o.OnState(nil)
 	for ctx.Err() == nil {
 		pause, err := s.attempt(ctx)
@@ -192,7 +192,7 @@ func (s *saver) open(ctx context.Context) (time.Duration, error) {
 		return 0, nil
 	}
 	newest := files[len(files)-1]
-	info, err := use(ctx, &s.disk, func(*operation) (os.FileInfo, error) {
+	info, err := use(ctx, s.disk, func(*operation) (os.FileInfo, error) {
 		return os.Stat(filepath.Join(s.Dir, newest.name))
 	})
 	if err != nil {
@@ -205,7 +205,7 @@ func (s *saver) open(ctx context.Context) (time.Duration, error) {
 
 // compareDisks calls OnDisk.
 func (s *saver) compareDisks(ctx context.Context) error {
-	shared, err := use(ctx, &s.disk, func(*operation) (bool, error) { return vfs.SameFileSystem(s.Dir, s.Data.Dir), nil })
+	shared, err := use(ctx, s.disk, func(*operation) (bool, error) { return vfs.SameFileSystem(s.Dir, s.Data.Dir), nil })
 	if err == nil {
 		s.OnDisk(shared)
 	}
@@ -307,7 +307,7 @@ func (s *saver) rotate(ctx context.Context, path string, now time.Time) {
 
 // list calls files on the disk.
 func (s *saver) list(ctx context.Context, now time.Time) ([]file, error) {
-	return use(ctx, &s.disk, func(*operation) ([]file, error) { return s.files(now) })
+	return use(ctx, s.disk, func(*operation) ([]file, error) { return s.files(now) })
 }
 
 // prefix returns the beginning of the names of this member's files. A cluster that was restored has a new

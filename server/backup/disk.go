@@ -4,32 +4,32 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math"
-	"sync/atomic"
 	"time"
+
+	"github.com/coordd/coordd/internal/disk/watchdog"
 )
 
-// Limits for the time in which an operation makes no progress, in seconds. They are counted in ticks, so a
-// process that was paused does not blame its disk.
+// These are the limits for the time in which an operation makes no progress.
 const (
-	hangLimit = 60
-	stopLimit = 3 // after the context has ended
+	hangLimit = time.Minute
+	stopLimit = 3 * time.Second // after the context has ended
 )
 
 // disk runs operations on the directory of the backups, and abandons one that hangs. It belongs to one goroutine.
 type disk struct {
-	dir       string
-	abandoned *operation // the last one, or nil
+	dir     string
+	running chan struct{} // has a token while an operation runs
 }
+
+func newDisk(dir string) *disk { return &disk{dir, make(chan struct{}, 1)} }
 
 // operation is a function that uses the disk, in a goroutine of its own.
 type operation struct {
-	ctx   context.Context // ends when the member stops, or the operation is abandoned
-	quiet atomic.Int64    // seconds since the last progress
-	done  chan struct{}
+	ctx context.Context // ends when the member stops, or the operation is abandoned
+	dog *watchdog.Watchdog
 }
 
-// use runs f and returns its result. If f makes no progress for hangLimit seconds, use returns an error and leaves f
+// use runs f and returns its result. If f makes no progress for hangLimit, use returns an error and leaves f
 // running. Later calls fail until f has returned. So f must not use what belongs to the caller.
 func use[T any](ctx context.Context, d *disk, f func(*operation) (T, error)) (none T, _ error) {
 	if err := ctx.Err(); err != nil {
@@ -40,26 +40,12 @@ func use[T any](ctx context.Context, d *disk, f func(*operation) (T, error)) (no
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	op := &operation{ctx: ctx, done: make(chan struct{})}
-	var result T
-	var err error
-	go func() { // ends when the disk responds
-		defer close(op.done)
-		result, err = f(op)
-	}()
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-op.done:
-			return result, err
-		case <-tick.C:
-		}
-		if quiet := op.quiet.Add(1); quiet >= hangLimit || quiet >= stopLimit && ctx.Err() != nil {
-			d.abandoned = op
-			return none, d.hangError()
-		}
-	}
+	// A member that stops still waits for an operation that makes progress.
+	dog := watchdog.Start(context.WithoutCancel(ctx), d.hangError(), func(quiet time.Duration) bool {
+		return quiet >= hangLimit || quiet >= stopLimit && ctx.Err() != nil
+	})
+	result, err := watchdog.Run(dog.Ctx, d.running, func() (T, error) { return f(&operation{ctx, dog}) })
+	return result, dog.End(err)
 }
 
 // do is like use, for a function without a result.
@@ -69,24 +55,14 @@ func (d *disk) do(ctx context.Context, f func(*operation) error) error {
 }
 
 // hangs reports whether an abandoned operation is still running.
-func (d *disk) hangs() bool {
-	if d.abandoned == nil {
-		return false
-	}
-	select {
-	case <-d.abandoned.done:
-		return false
-	default:
-		return true
-	}
-}
+func (d *disk) hangs() bool { return len(d.running) > 0 }
 
 func (d *disk) hangError() error {
 	return fmt.Errorf("the disk with the backup directory %s hangs: check that disk, or choose another --backup-dir", d.dir)
 }
 
 // progress records that the disk has responded.
-func (op *operation) progress() { op.quiet.Store(0) }
+func (op *operation) progress() { op.dog.Feed(0) }
 
 // input is the data that an operation writes. A wait for them is no fault of the disk.
 type input struct {
@@ -98,7 +74,7 @@ func (in input) Read(p []byte) (int, error) {
 	if err := in.op.ctx.Err(); err != nil {
 		return 0, err
 	}
-	in.op.quiet.Store(math.MinInt64)
+	in.op.dog.Pause()
 	defer in.op.progress()
 	return in.from.Read(p)
 }

@@ -21,7 +21,7 @@ func TestHangingOperation(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				d, responds, begin := &disk{dir: "/backups"}, make(chan struct{}), time.Now()
+				d, responds, begin := newDisk("/backups"), make(chan struct{}), time.Now()
 				ctx, cancel := context.WithTimeout(t.Context(), x.stop)
 				defer cancel()
 				var abandoned error
@@ -65,7 +65,7 @@ func (s slow) Write(p []byte) (int, error) {
 func TestSlowOperation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		data := io.MultiReader(slow(time.Hour), iotest.OneByteReader(strings.NewReader("some data")))
-		err := new(disk).do(t.Context(), func(op *operation) error {
+		err := newDisk("/backups").do(t.Context(), func(op *operation) error {
 			_, err := io.Copy(slow(50*time.Second), input{op, data})
 			return err
 		})

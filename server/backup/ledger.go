@@ -75,7 +75,7 @@ func (s *saver) adopt(ctx context.Context, files []file) error {
 			continue
 		}
 		path := filepath.Join(s.Dir, f.name)
-		own, err := use(ctx, &s.disk, func(op *operation) (bool, error) {
+		own, err := use(ctx, s.disk, func(op *operation) (bool, error) {
 			return s.Data.continues(op, path), op.ctx.Err()
 		})
 		if err != nil {

@@ -345,8 +345,8 @@ func TestHangingDirectory(t *testing.T) {
 		d, mended, started := newDir(t.TempDir()), make(chan struct{}), make(chan bool, 2*dirCalls)
 		for range dirCalls + 5 {
 			dog := newWatchdog(context.Background())
-			_, err := do(dog.ctx, d, func() (int, error) { started <- true; <-mended; return 0, nil })
-			if err := dog.end(err); err != errSilent {
+			_, err := do(dog.Ctx, d, func() (int, error) { started <- true; <-mended; return 0, nil })
+			if err := dog.End(err); err != errSilent {
 				t.Fatalf("got %v", err)
 			}
 		}

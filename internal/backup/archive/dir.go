@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/internal/disk/atomicfile"
 	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/internal/disk/watchdog"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -42,29 +43,12 @@ func newDir(root string) *dir { return &dir{root, make(chan struct{}, dirCalls)}
 func (d *dir) path(name string) string { return filepath.Join(d.root, filepath.FromSlash(name)) }
 
 // do runs f, and returns when that or ctx has ended. A network disk may hang for ever.
-func do[T any](ctx context.Context, d *dir, f func() (T, error)) (none T, _ error) {
-	select {
-	case d.calls <- struct{}{}:
-	case <-ctx.Done():
-		return none, context.Cause(ctx)
+func do[T any](ctx context.Context, d *dir, f func() (T, error)) (T, error) {
+	value, err := watchdog.Run(ctx, d.calls, f)
+	if errors.Is(err, fs.ErrPermission) {
+		err = fmt.Errorf("%w; give user %d access to all of %s, through its group if several users share it", err, os.Geteuid(), d.root)
 	}
-	var value T
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		value, err = f()
-		<-d.calls
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		if errors.Is(err, fs.ErrPermission) {
-			err = fmt.Errorf("%w; give user %d access to all of %s, through its group if several users share it", err, os.Geteuid(), d.root)
-		}
-		return value, err
-	case <-ctx.Done():
-		return none, context.Cause(ctx)
-	}
+	return value, err
 }
 
 // Put implements [Store].

@@ -3,6 +3,8 @@ package archive
 import (
 	"context"
 	"io"
+
+	"github.com/coordd/coordd/internal/disk/watchdog"
 )
 
 // download reads an object, and resumes after temporary errors. The time that its user takes does
@@ -13,11 +15,11 @@ type download struct {
 	name    string
 	retries retries
 
-	body    io.ReadCloser // nil = no request is open
-	dog     *watchdog     // of that request
-	resumer Resumer       // nil = the store cannot resume
-	offset  int64         // bytes that Read has returned
-	err     error         // final result
+	body    io.ReadCloser      // nil = no request is open
+	dog     *watchdog.Watchdog // of that request
+	resumer Resumer            // nil = the store cannot resume
+	offset  int64              // bytes that Read has returned
+	err     error              // final result
 }
 
 // open requests the object from the offset on.
@@ -25,26 +27,26 @@ func (d *download) open() (err error) {
 	for err == nil {
 		var body io.ReadCloser
 		if d.dog = newWatchdog(d.ctx); d.offset == 0 {
-			body, err = d.store.Get(d.dog.ctx, d.name)
+			body, err = d.store.Get(d.dog.Ctx, d.name)
 			d.resumer, _ = body.(Resumer)
 		} else {
-			body, err = d.resumer.Resume(d.dog.ctx, d.offset)
+			body, err = d.resumer.Resume(d.dog.Ctx, d.offset)
 		}
 		if err == nil {
 			d.body = body
-			d.dog.pause()
+			d.dog.Pause()
 			return nil
 		}
-		err = d.retries.wait(d.ctx, d.dog.end(err))
+		err = d.retries.wait(d.ctx, d.dog.End(err))
 	}
 	return err
 }
 
 func (d *download) Read(p []byte) (n int, _ error) {
 	for n == 0 && len(p) > 0 && d.err == nil {
-		d.dog.feed()
+		d.dog.Feed(0)
 		n, d.err = d.body.Read(p)
-		if d.dog.pause(); n > 0 {
+		if d.dog.Pause(); n > 0 {
 			d.offset += int64(n)
 			d.retries.reset()
 		}
@@ -58,7 +60,7 @@ func (d *download) Read(p []byte) (n int, _ error) {
 // reopen replaces a request that has failed with err, or returns the final error.
 func (d *download) reopen(err error) error {
 	d.close()
-	if err = d.dog.end(err); d.resumer == nil {
+	if err = d.dog.End(err); d.resumer == nil {
 		return err
 	}
 	if err = d.retries.wait(d.ctx, err); err != nil {
@@ -69,8 +71,8 @@ func (d *download) reopen(err error) error {
 
 func (d *download) close() {
 	if d.body != nil {
-		d.dog.feed()
-		_ = d.dog.end(d.body.Close()) // only read
+		d.dog.Feed(0)
+		_ = d.dog.End(d.body.Close()) // only read
 		d.body = nil
 	}
 }

@@ -20,7 +20,7 @@ const maxEntry = 1<<31 - 1
 // Write stores an object. It also succeeds if the store refuses to replace an intact copy.
 func (a *Archive) Write(ctx context.Context, name string, data []byte) error {
 	dog := newWatchdog(ctx)
-	err := dog.end(a.Put(dog.ctx, name, upload{bytes.NewReader(data), dog}, int64(len(data))))
+	err := dog.End(a.Put(dog.Ctx, name, upload{bytes.NewReader(data), dog}, int64(len(data))))
 	if errors.Is(err, fs.ErrPermission) && a.hasCopy(ctx, name, data) {
 		return nil
 	}
@@ -44,7 +44,7 @@ func (a *Archive) hasCopy(ctx context.Context, name string, data []byte) bool {
 // Remove deletes an object.
 func (a *Archive) Remove(ctx context.Context, name string) error {
 	dog := newWatchdog(ctx)
-	return a.named(name, dog.end(a.Delete(dog.ctx, name)))
+	return a.named(name, dog.End(a.Delete(dog.Ctx, name)))
 }
 
 // read calls f with the contents of an object. If f returns early, the rest is not downloaded.
@@ -80,18 +80,18 @@ func (a *Archive) list(ctx context.Context, folder, after string, f func(Object)
 // listOnce is one attempt of list. It returns the highest name that f has received.
 func (a *Archive) listOnce(ctx context.Context, folder, after string, f func(Object) bool) (last string, _ error) {
 	dog := newWatchdog(ctx)
-	for o, err := range a.List(dog.ctx, folder, after) {
-		if dog.feed(); err != nil {
-			return last, dog.end(err)
+	for o, err := range a.List(dog.Ctx, folder, after) {
+		if dog.Feed(0); err != nil {
+			return last, dog.End(err)
 		}
 		if o.Name == after { // a folder, whose objects are above its name
 			continue
 		}
 		if last = max(last, o.Name); !f(o) {
-			return last, dog.end(nil)
+			return last, dog.End(nil)
 		}
 	}
-	return last, dog.end(context.Cause(dog.ctx)) // a listing may end silently
+	return last, dog.End(context.Cause(dog.Ctx)) // a listing may end silently
 }
 
 // named adds the name of an object to an error.
@@ -124,7 +124,7 @@ func (a *Archive) WriteBase(ctx context.Context, b Base, size int64, image io.Wr
 		_ = w.CloseWithError(err) // returns nil
 	}()
 	dog := newWatchdog(ctx)
-	err := dog.end(a.Put(dog.ctx, b.Name(), upload{r, dog}, -1))
+	err := dog.End(a.Put(dog.Ctx, b.Name(), upload{r, dog}, -1))
 	_ = r.Close() // returns nil
 	if failed := <-written; failed != nil && (err == nil || !errors.Is(failed, io.ErrClosedPipe)) {
 		err = failed

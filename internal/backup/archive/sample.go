@@ -52,7 +52,7 @@ func (s *sampler) readBase(ctx context.Context, a *Archive, b Base) error {
 	}
 	if b != s.ended {
 		dog := newWatchdog(ctx)
-		if err := dog.end(a.findEnd(dog.ctx, b)); err != nil {
+		if err := dog.End(a.findEnd(dog.Ctx, b)); err != nil {
 			return a.named(b.Name(), err)
 		}
 		s.ended = b

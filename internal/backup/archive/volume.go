@@ -51,8 +51,8 @@ func (a *Archive) CheckVolume(ctx context.Context) error {
 		return nil
 	}
 	dog := newWatchdog(ctx)
-	missing, err := do(dog.ctx, a.volume.dir, func() (string, error) { return a.volume.missing(), nil })
-	if err := dog.end(err); err != nil {
+	missing, err := do(dog.Ctx, a.volume.dir, func() (string, error) { return a.volume.missing(), nil })
+	if err := dog.End(err); err != nil {
 		return fmt.Errorf("%s: %w", a.Location, err)
 	}
 	if missing == "" {
@@ -106,6 +106,6 @@ func (a *Archive) SharesDisk(ctx context.Context, with string) bool {
 		return false
 	}
 	dog := newWatchdog(ctx)
-	same, err := do(dog.ctx, a.volume.dir, func() (bool, error) { return vfs.SameFileSystem(a.volume.dir.root, with), nil })
-	return dog.end(err) == nil && same
+	same, err := do(dog.Ctx, a.volume.dir, func() (bool, error) { return vfs.SameFileSystem(a.volume.dir.root, with), nil })
+	return dog.End(err) == nil && same
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/coordd/coordd/internal/disk/watchdog"
 )
 
 // Patience is the time for which a store may make no progress with a request.
@@ -12,52 +14,31 @@ const Patience = 30 * time.Second
 
 var errSilent = fmt.Errorf("the store has made no progress for %v", Patience)
 
-// watchdog ends a request that makes no progress.
-type watchdog struct {
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	timer  *time.Timer
-}
-
 type watchdogKey struct{}
 
-func newWatchdog(ctx context.Context) *watchdog {
-	w := new(watchdog)
-	w.ctx, w.cancel = context.WithCancelCause(context.WithValue(ctx, watchdogKey{}, w))
-	w.timer = time.AfterFunc(Patience, func() { w.cancel(errSilent) })
+// newWatchdog returns a watchdog that ends a request after [Patience] without progress.
+func newWatchdog(ctx context.Context) *watchdog.Watchdog {
+	w := watchdog.Start(ctx, errSilent, func(quiet time.Duration) bool { return quiet >= Patience })
+	w.Ctx = context.WithValue(w.Ctx, watchdogKey{}, w)
 	return w
 }
 
 // Progress records that the call of a [Store] with this context has advanced without a result, as
 // with an empty page of a listing. The next step may take [Patience] and the extra time.
 func Progress(ctx context.Context, extra time.Duration) {
-	if w, ok := ctx.Value(watchdogKey{}).(*watchdog); ok && ctx.Err() == nil {
-		w.timer.Reset(Patience + extra)
+	if w, ok := ctx.Value(watchdogKey{}).(*watchdog.Watchdog); ok && ctx.Err() == nil {
+		w.Feed(extra)
 	}
-}
-
-func (w *watchdog) feed() { w.timer.Reset(Patience) }
-
-// pause stops the watchdog until the next feed, for time that the store does not cause.
-func (w *watchdog) pause() { w.timer.Stop() }
-
-// end stops the watchdog, and returns the error of its request.
-func (w *watchdog) end(err error) error {
-	if w.pause(); err != nil && context.Cause(w.ctx) == errSilent {
-		err = errSilent
-	}
-	w.cancel(nil)
-	return err
 }
 
 // upload is data for the store. The time that their source takes does not count.
 type upload struct {
 	io.Reader
-	dog *watchdog
+	dog *watchdog.Watchdog
 }
 
 func (u upload) Read(p []byte) (int, error) {
-	u.dog.pause()
-	defer u.dog.feed()
+	u.dog.Pause()
+	defer u.dog.Feed(0)
 	return u.Reader.Read(p)
 }
