@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/member"
 )
 
@@ -44,9 +45,9 @@ func (c Clock) At(now time.Time) int64 {
 func FirstRevision(level member.Level, revision int64, now time.Time) int64 {
 	short, long := ShortClock.At(now), LongClock.At(now)
 	switch {
-	case level > member.FirstLevel && short > revision:
+	case level >= formatlevel.ShortClock && short > revision:
 		return short
-	case level > member.FirstLevel && long > revision:
+	case level >= formatlevel.ShortClock && long > revision:
 		return long
 	}
 	// minRaise applies. The result must still grow with the time, here as fast as ShortClock. That holds
@@ -56,7 +57,7 @@ func FirstRevision(level member.Level, revision int64, now time.Time) int64 {
 
 // raised returns the first revision of a successor, for which the given one was proposed.
 func (x *executor) raised(proposed int64) int64 {
-	if x.members.Level() > member.FirstLevel && proposed > x.rev {
+	if x.members.Level() >= formatlevel.ShortClock && proposed > x.rev {
 		return proposed
 	}
 	return max(proposed, x.rev+minRaise)
@@ -73,7 +74,7 @@ func (m *Machine) SetClock(c Clock) error {
 	case LongClock:
 		m.LowerLevel(member.FirstLevel)
 	case ShortClock:
-		m.LowerLevel(member.OriginLevel)
+		m.LowerLevel(formatlevel.ShortClock)
 	}
 	return nil
 }

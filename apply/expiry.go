@@ -9,8 +9,8 @@ import (
 	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/lease"
-	"github.com/coordd/coordd/member"
 )
 
 // maxExpiredKeys is the number of deleted keys at which an expiry skips its other leases. The
@@ -23,7 +23,7 @@ var errExpiryInvalid = errors.New("apply: an expiry of leases needs format level
 
 // leaseExpiry ends leases as one revoke for each would. It skips leases that do not exist.
 func (x *executor) leaseExpiry(c *Call, r *requestpb.LeaseExpiryRequest) Result {
-	if x.members.Level() < member.OwnerLevel || c.Request.GetHeader().GetLeaseTerm() == 0 {
+	if x.members.Level() < formatlevel.BatchedExpiry || c.Request.GetHeader().GetLeaseTerm() == 0 {
 		return failed(errExpiryInvalid)
 	}
 	if err := fence(c); err != nil {

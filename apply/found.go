@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -36,11 +37,11 @@ func (m *Machine) Found(index, term uint64, members []member.Member, successor b
 	}
 	level := m.Members.Level()
 	m.Members.Replace(members, successor)
-	if successor || level >= member.FailoverLevel {
+	if successor || level >= formatlevel.WriteOutcomes {
 		m.Members.SetLevel(level) // it selects the Clock, and idempotency keys need it
 	}
-	m.Outcomes.Restart(m.Members.Level() >= member.FailoverLevel)
-	if m.Quotas.Distrust(); m.Members.Level() < member.LeaseLevel {
+	m.Outcomes.Restart(m.Members.Level() >= formatlevel.WriteOutcomes)
+	if m.Quotas.Distrust(); m.Members.Level() < formatlevel.Quotas {
 		m.Quotas.DropAll()
 	}
 	m.Auth.MergePermissions()
@@ -87,7 +88,7 @@ func (x *executor) setVersion(r *memberpb.ClusterVersionSetRequest) Result {
 
 // convert brings the data into the form of their format level. It writes nothing if they have that form.
 func (x *executor) convert() {
-	if x.members.Level() > member.FirstLevel {
+	if x.members.Level() >= formatlevel.MergedPermissions {
 		x.auth.MergePermissions()
 	}
 }

@@ -5,8 +5,8 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/lease"
-	"github.com/coordd/coordd/member"
 )
 
 func (x *executor) leaseGrant(r *rpcpb.LeaseGrantRequest) Result {
@@ -14,7 +14,7 @@ func (x *executor) leaseGrant(r *rpcpb.LeaseGrantRequest) Result {
 		return failed(errs.ErrTooManyLeases)
 	}
 	d := lease.Details{Owner: x.owner()}
-	if x.members.Level() >= member.LeaseLevel {
+	if x.members.Level() >= formatlevel.LeaseNames {
 		d.Name = strings.Clone(r.GetName())
 	}
 	change, err := x.leases.GrantWith(lease.ID(r.GetID()), r.GetTTL(), d)
@@ -42,7 +42,7 @@ func (x *executor) leaseRevoke(c *Call, r *rpcpb.LeaseRevokeRequest) Result {
 		return failed(err)
 	}
 	t := x.kv.Begin()
-	if c.Request.GetHeader().GetLeaseTerm() != 0 && x.members.Level() >= member.LeaseLevel { // by the leader's clock
+	if c.Request.GetHeader().GetLeaseTerm() != 0 && x.members.Level() >= formatlevel.ExpiryEvents { // by the leader's clock
 		t.Expiring()
 	}
 	for _, key := range keys {

@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/internal/tables/outcome"
 	"github.com/coordd/coordd/internal/tables/quota"
 	"github.com/coordd/coordd/internal/tables/timeline"
@@ -191,7 +192,7 @@ func (m *Machine) Apply(e *raftpb.Entry, caller func(proposer, id uint64) contex
 	if m.Damage() != nil && needsKeys(req) {
 		return id, failed(errs.ErrDiverged)
 	}
-	if stamped && m.Members.Level() >= member.LeaseLevel {
+	if stamped && m.Members.Level() >= formatlevel.RevisionTimes {
 		m.Times.Mark(m.exec.rev+1, unixMs)
 	}
 	res = m.chain.Apply(c)

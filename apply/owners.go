@@ -3,8 +3,8 @@ package apply
 import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/internal/tables/leaserights"
-	"github.com/coordd/coordd/member"
 )
 
 // callersLeases returns the leases as the caller of the current entry sees them.
@@ -14,7 +14,7 @@ func (x *executor) callersLeases() leaserights.View {
 
 // owner returns the owner of the leases that the current entry grants.
 func (x *executor) owner() string {
-	if x.members.Level() < member.OwnerLevel {
+	if x.members.Level() < formatlevel.LeaseOwners {
 		return ""
 	}
 	return x.auth.Current().OwnerFor(x.caller)
@@ -22,7 +22,7 @@ func (x *executor) owner() string {
 
 // setOwner isolates the leases of a user, or shares them again.
 func (x *executor) setOwner(r *coorddpb.SetOwnerRequest) error {
-	if x.members.Level() < member.OwnerLevel {
+	if x.members.Level() < formatlevel.LeaseOwners {
 		return errs.ErrOwnersUnsupported
 	}
 	return x.auth.SetMaxLeases(r.GetUser(), r.GetMaxLeases())

@@ -7,7 +7,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/mvcc"
 )
 
@@ -19,7 +19,7 @@ func isQuota(r *requestpb.InternalRaftRequest) bool {
 // changeQuotas carries out such a request.
 func (x *executor) changeQuotas(r *requestpb.InternalRaftRequest) Result {
 	switch {
-	case x.members.Level() < member.LeaseLevel:
+	case x.members.Level() < formatlevel.Quotas:
 		return failed(errs.ErrQuotasUnsupported)
 	case r.GetQuotaSet() != nil:
 		q, err := x.quotas.Set(r.GetQuotaSet(), x.rev)

@@ -4,8 +4,8 @@ import (
 	"hash/crc32"
 
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/lease"
-	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
 )
 
@@ -15,7 +15,7 @@ import (
 // A member of an earlier release proposes the field without knowing it. So the field has no effect below the level,
 // and any value is valid.
 func (x *executor) leaseFor(r *rpcpb.PutRequest, otherwise int64) int64 {
-	if r.GetTtlSeconds() <= 0 || x.members.Level() < member.LeaseLevel {
+	if r.GetTtlSeconds() <= 0 || x.members.Level() < formatlevel.PutTTL {
 		return otherwise
 	}
 	// All members must choose the same id. Ids rise with the revision, so a commit changes few pages of the table of

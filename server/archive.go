@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/server/internal/data/archiver"
 )
 
@@ -94,10 +94,10 @@ func (n *Node) archiveReport() *coorddpb.Archive {
 	r := n.archiver.Report()
 	r.Restores = n.cfg.Archive.Restore || n.cfg.Archive.RestoreRequired
 	r.MayBeginEmpty = n.cfg.Archive.Restore && !n.cfg.Archive.RestoreRequired
-	if level := n.FormatLevel(); level < member.LeaseLevel && r.Error == "" && n.Leader() == n.id {
+	if level := n.FormatLevel(); level < formatlevel.Archive && r.Error == "" && n.Leader() == n.id {
 		r.BehindMs = time.Since(n.started).Milliseconds()
 		r.Error = fmt.Sprintf(errtext.ArchiveWaits+" %d, and the cluster has level %d: upgrade all members, "+
-			"and remove --max-format-level", member.LeaseLevel, level)
+			"and remove --max-format-level", formatlevel.Archive, level)
 		r.Verdict = &coorddpb.ArchiveVerdict{Problem: r.Error}
 	}
 	return r

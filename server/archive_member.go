@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/raftnode"
@@ -26,7 +27,7 @@ type archivedMember struct{ n *Node }
 
 func (m archivedMember) Leadership() (term uint64, vacant bool) {
 	st := m.n.raft.Status()
-	if m.n.Leader() != m.n.id || st.Leader != m.n.id || m.n.FormatLevel() < member.LeaseLevel || m.n.data.Members().Version() == "" {
+	if m.n.Leader() != m.n.id || st.Leader != m.n.id || m.n.FormatLevel() < formatlevel.Archive || m.n.data.Members().Version() == "" {
 		return 0, st.Leader == 0
 	}
 	return st.Term, false

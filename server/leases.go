@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply/check"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/clock"
@@ -32,7 +33,7 @@ func newLessor(n *Node) (*lessor.Lessor, error) {
 		ElectionTimeout: n.cfg.electionTimeout(), RequestTimeout: n.cfg.requestTimeout(),
 		NoCheckpoints: n.cfg.NoLeaseCheckpoints, Ending: n.ending, Registerer: n.cfg.Registerer, Logger: n.lg,
 		Trusted:       n.data.Trusted,
-		CanExpireMany: func() bool { return n.data.Members().Level() >= member.OwnerLevel },
+		CanExpireMany: func() bool { return n.data.Members().Level() >= formatlevel.BatchedExpiry },
 		AdmitExpiry:   func(context.Context, *requestpb.LeaseExpiryRequest) error { return nil }, // see leaseMember.Admit
 	})
 }
@@ -107,7 +108,7 @@ type Leases struct {
 func (l *Leases) LeaseGrant(ctx context.Context, r *rpcpb.LeaseGrantRequest) (*rpcpb.LeaseGrantResponse, error) {
 	if r.GetName() != "" && l.keys.data.Members().Level() == member.FirstLevel {
 		if patience := time.Until(l.keys.times.namesDue()); patience > 0 {
-			if err := l.keys.awaitLevel(ctx, member.LeaseLevel, patience, nil); err != nil {
+			if err := l.keys.awaitLevel(ctx, formatlevel.LeaseNames, patience, nil); err != nil {
 				return nil, err
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/internal/tables/outcome"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
@@ -17,7 +18,7 @@ import (
 // BeginWrites returns the values for the ids of writes, see [coorddpb.WriteID].
 func (k *Keys) BeginWrites() *coorddpb.BeginResponse {
 	members := k.data.Members()
-	if members.Level() < member.FailoverLevel {
+	if members.Level() < formatlevel.WriteOutcomes {
 		return new(coorddpb.BeginResponse)
 	}
 	return &coorddpb.BeginResponse{Origin: members.Origin(), Index: k.data.AppliedIndex()}
@@ -28,14 +29,14 @@ func (k *Keys) identify(ctx context.Context, req *requestpb.InternalRaftRequest)
 	switch id, _ := outcome.FromContext(ctx); {
 	case id.Write != nil:
 		req.Header = &requestpb.RequestHeader{Write: id.Write, Room: k.room}
-		return k.awaitLevel(ctx, member.FailoverLevel, 0, errs.ErrOutcomeDropped)
+		return k.awaitLevel(ctx, formatlevel.WriteOutcomes, 0, errs.ErrOutcomeDropped)
 	case id.Key != "":
 		request, err := req.MarshalVT()
 		if err != nil {
 			return err
 		}
 		req.Header = &requestpb.RequestHeader{Key: outcome.NewKey(id.Key, auth.FromContext(ctx).User, request), Room: k.room}
-		return k.awaitLevel(ctx, member.FailoverLevel, levelPatience, errs.ErrIdempotencyKeyUnsupported)
+		return k.awaitLevel(ctx, formatlevel.WriteOutcomes, levelPatience, errs.ErrIdempotencyKeyUnsupported)
 	}
 	return nil
 }

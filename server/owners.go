@@ -10,15 +10,15 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/internal/tables/leaserights"
 	"github.com/coordd/coordd/lease"
-	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/budget"
 )
 
 // SetOwner isolates the leases of a user, or shares them again.
 func (l *Leases) SetOwner(ctx context.Context, r *coorddpb.SetOwnerRequest) (*coorddpb.SetOwnerResponse, error) {
-	if err := l.keys.awaitLevel(ctx, member.OwnerLevel, levelPatience, errs.ErrOwnersUnsupported); err != nil {
+	if err := l.keys.awaitLevel(ctx, formatlevel.LeaseOwners, levelPatience, errs.ErrOwnersUnsupported); err != nil {
 		return nil, err
 	}
 	return response[*coorddpb.SetOwnerResponse](l.keys.proposer.Propose(ctx, &requestpb.InternalRaftRequest{OwnerSet: r}, false))
@@ -30,7 +30,7 @@ func (l *Leases) ListOwners(ctx context.Context) ([]*coorddpb.Owner, error) {
 	if err := l.catchUp(ctx); err != nil {
 		return nil, err
 	}
-	if err := l.keys.awaitLevel(ctx, member.OwnerLevel, levelPatience, errs.ErrOwnersUnsupported); err != nil {
+	if err := l.keys.awaitLevel(ctx, formatlevel.LeaseOwners, levelPatience, errs.ErrOwnersUnsupported); err != nil {
 		return nil, err
 	}
 	v := l.view(ctx)

@@ -9,8 +9,8 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/internal/tables/quota"
-	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/internal/data/quotacount"
 )
 
@@ -33,7 +33,7 @@ func (k *Keys) DeleteQuota(ctx context.Context, r *coorddpb.DeleteQuotaRequest) 
 }
 
 func (k *Keys) changeQuota(ctx context.Context, req *requestpb.InternalRaftRequest) (any, error) {
-	if err := k.awaitLevel(ctx, member.LeaseLevel, levelPatience, errs.ErrQuotasUnsupported); err != nil {
+	if err := k.awaitLevel(ctx, formatlevel.Quotas, levelPatience, errs.ErrQuotasUnsupported); err != nil {
 		return nil, err
 	}
 	return k.proposer.Propose(ctx, req, false)

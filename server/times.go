@@ -10,8 +10,8 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/internal/tables/timeline"
-	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/internal/request/applyloop"
 	"github.com/coordd/coordd/server/lessor"
 )
@@ -21,7 +21,7 @@ func stamps(data *applyloop.State, leases *lessor.Lessor, now func() time.Time) 
 	var s apply.Stamper
 	return func(term uint64, entries []*raftpb.Entry) func() {
 		leases.Screen(term, entries)
-		if data.Members().Level() < member.LeaseLevel {
+		if data.Members().Level() < formatlevel.RevisionTimes {
 			return nil
 		}
 		return s.Stamp(term, entries, now())
@@ -64,7 +64,7 @@ func (k *Keys) RevisionAt(ctx context.Context, t time.Time) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if k.data.Members().Level() < member.LeaseLevel {
+	if k.data.Members().Level() < formatlevel.RevisionTimes {
 		return 0, errs.ErrTimesUnsupported
 	}
 	return v.At(t)

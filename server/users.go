@@ -6,7 +6,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/server/access"
 )
 
@@ -19,7 +19,7 @@ func (n *Node) ChangeUsers(ctx context.Context, r *requestpb.InternalRaftRequest
 		return nil, err
 	}
 	if r.GetGenerationBegin() != nil || r.GetGenerationRevoke() != nil {
-		if err := n.awaitLevel(ctx, member.OwnerLevel, levelPatience, errs.ErrCredentialsUnsupported); err != nil {
+		if err := n.awaitLevel(ctx, formatlevel.CredentialGenerations, levelPatience, errs.ErrCredentialsUnsupported); err != nil {
 			return nil, err
 		}
 	}

@@ -54,6 +54,7 @@ var layers = []layer{
 	{"auth", 3, "users and roles over the backend"},
 	{"member", 3, "membership over the backend"},
 	{"watch", 4, "event streams, from the history in mvcc and the results of apply"},
+	{"internal/tables/formatlevel", 4, "the format level that each feature needs"},
 	{"internal/forming/restored", 4, "what a restore or a recovery leaves for the first members of the new cluster"},
 	{"internal/forming/ownurls", 4, "the entry of a new member in the list of members"},
 	{"raftnode", 4, "Raft over wal and snap, without interpreting entries"},

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/member"
 )
 
@@ -81,7 +82,7 @@ func (f *founder) running() (*running, string) {
 	if found != nil && found.Leader == nil {
 		return nil, fmt.Sprintf("%s belongs to cluster %v, which has no leader that could admit this member: start the other members of the cluster", at, found.ID)
 	}
-	if found != nil && f.Replica && !slices.ContainsFunc(sights, func(s sight) bool { return s.answer.Level >= member.LeaseLevel }) {
+	if found != nil && f.Replica && !slices.ContainsFunc(sights, func(s sight) bool { return s.answer.Level >= formatlevel.ReadReplicas }) {
 		return nil, fmt.Sprintf("cluster %v does not admit this member: %v", found.ID, errs.ErrReplicasUnsupported)
 	}
 	return found, ""

@@ -11,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/member"
 )
 
@@ -33,7 +34,7 @@ func (c *Changes) Admit(ctx context.Context, id uint64, peerURLs []string) ([]*r
 
 // AdmitReplica is like [Changes.Admit] for a member that becomes a replica. It never takes the place of a voter.
 func (c *Changes) AdmitReplica(ctx context.Context, id uint64, peerURLs []string) ([]*rpcpb.Member, error) {
-	if c.State().Level() < member.LeaseLevel { // before a lost member is removed
+	if c.State().Level() < formatlevel.ReadReplicas { // before a lost member is removed
 		return nil, errs.ErrReplicasUnsupported
 	}
 	return c.admit(ctx, id, peerURLs, true)

@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 )
@@ -106,7 +107,7 @@ func (c *Changes) add(ctx context.Context, m *member.Member) (*rpcpb.Member, []*
 	members, err := c.apply(ctx, change{
 		id: m.ID,
 		check: func(members []*member.Member) error {
-			if m.IsReplica && c.State().Level() < member.LeaseLevel {
+			if m.IsReplica && c.State().Level() < formatlevel.ReadReplicas {
 				return errs.ErrReplicasUnsupported
 			}
 			if !m.AutoPromote {

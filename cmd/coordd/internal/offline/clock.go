@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -112,11 +113,11 @@ func (c *clockFlag) noteRemoved(cmd *cobra.Command) {
 			_, _ = fmt.Fprintf(cmd.ErrOrStderr(), text, what, level, strings.Join(commands, "\n  ")) // the command has succeeded
 		}
 	}
-	note(english.Plural(len(c.removed), "quota", ""), member.LeaseLevel, c.removed)
-	note("the isolation of the leases of "+english.Plural(len(c.shared), "user", ""), member.OwnerLevel, c.shared)
+	note(english.Plural(len(c.removed), "quota", ""), formatlevel.Quotas, c.removed)
+	note("the isolation of the leases of "+english.Plural(len(c.shared), "user", ""), formatlevel.LeaseOwners, c.shared)
 	if len(c.revoked) > 0 {
 		cmd.PrintErrf("Note: --revision-clock has lowered the format level, and so revoked the credentials of %s. --keep-format-level prevents that.\n"+
-			"Issue them again with `coordd credentials` when the cluster has format level %d.\n", strings.Join(c.revoked, ", "), member.OwnerLevel)
+			"Issue them again with `coordd credentials` when the cluster has format level %d.\n", strings.Join(c.revoked, ", "), formatlevel.CredentialGenerations)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/member"
 )
 
@@ -50,7 +51,7 @@ func (f *Failover) ReportSilent(id uint64) bool {
 // the election timeout.
 func (f *Failover) report(l loss) bool {
 	p := f.place
-	if p.o.Leader() != l.leader || !p.o.PreVote || p.o.Data.Members().Level() < member.FailoverLevel {
+	if p.o.Leader() != l.leader || !p.o.PreVote || p.o.Data.Members().Level() < formatlevel.QuickFailover {
 		return false
 	}
 	select {
