@@ -266,15 +266,3 @@ func markForks(periods []*Period, notes []note) {
 		}
 	}
 }
-
-// markForksByTime marks the periods of release 0.4 or 0.5 whose times contradict the order of their indexes. Those
-// releases write no notes of forks.
-func (a *Archive) markForksByTime(ctx context.Context, periods []*Period) {
-	for i, early := range periods {
-		for _, late := range periods[i+1:] {
-			if !early.endsBefore(late) && !a.lastWrite(ctx, early).exact {
-				early.Fork, late.Fork = true, true
-			}
-		}
-	}
-}
