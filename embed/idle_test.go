@@ -17,6 +17,10 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/electionpb"
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/test/must"
@@ -87,6 +91,24 @@ func startWithShares(t *testing.T, scheme string) (*Node, string) {
 	return n, n.listeners.clients[0].Addr().String()
 }
 
+// dialLate returns a client, and a channel that gets its first connection.
+func dialLate(t *testing.T, address string, creds credentials.TransportCredentials) (*grpc.ClientConn, <-chan *lateConn) {
+	first := make(chan *lateConn, 1)
+	var dialed atomic.Bool
+	quiet := grpc.WithStaticStreamWindowSize(1 << 20) // otherwise the client pings after a response
+	cc, err := grpc.NewClient(address, quiet, grpc.WithTransportCredentials(creds), grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		if err != nil || dialed.Swap(true) {
+			return conn, err
+		}
+		late := newLateConn(conn)
+		first <- late
+		return late, nil
+	}))
+	must.OK(t, err)
+	return cc, first
+}
+
 // A write that crosses the end of an idle connection succeeds, and runs once.
 func TestClosingIdleConnectionFailsNoCall(t *testing.T) {
 	for scheme, creds := range map[string]credentials.TransportCredentials{
@@ -94,19 +116,7 @@ func TestClosingIdleConnectionFailsNoCall(t *testing.T) {
 	} {
 		n, address := startWithShares(t, scheme)
 		for _, when := range []string{"asked", "closed"} {
-			first := make(chan *lateConn, 1)
-			var dialed atomic.Bool
-			quiet := grpc.WithStaticStreamWindowSize(1 << 20) // otherwise the client pings after a response
-			cc, err := grpc.NewClient(address, quiet, grpc.WithTransportCredentials(creds), grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-				conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-				if err != nil || dialed.Swap(true) {
-					return conn, err
-				}
-				late := newLateConn(conn)
-				first <- late
-				return late, nil
-			}))
-			must.OK(t, err)
+			cc, first := dialLate(t, address, creds)
 			kv, put := services.NewKVClient(cc), &rpcpb.PutRequest{Key: []byte("k")}
 			before, err := kv.Put(testContext(t), put)
 			must.OK(t, err)
@@ -123,6 +133,58 @@ func TestClosingIdleConnectionFailsNoCall(t *testing.T) {
 			<-conn.ended
 			must.OK(t, cc.Close())
 		}
+	}
+}
+
+// A call for a lock that crosses the GOAWAY is served, unless its session would belong to the connection.
+func TestClosingIdleConnectionServesLocks(t *testing.T) {
+	n, address := startWithShares(t, "http")
+	lease := must.Get(n.Client().Grant(testContext(t), 600))(t).ID
+	hold := func(ctx context.Context, cc *grpc.ClientConn, name []byte, lease int64) error {
+		s, err := services.NewLocksClient(cc).Hold(ctx, &coorddpb.HoldRequest{Name: name, Lease: lease, Ttl: 600})
+		if err == nil {
+			_, err = s.Recv()
+		}
+		return err
+	}
+	lock := func(ctx context.Context, cc *grpc.ClientConn, name []byte, lease int64) error {
+		_, err := services.NewLockClient(cc).Lock(ctx, &lockpb.LockRequest{Name: name, Lease: lease})
+		return err
+	}
+	campaign := func(ctx context.Context, cc *grpc.ClientConn, name []byte, lease int64) error {
+		_, err := services.NewElectionClient(cc).Campaign(ctx, &electionpb.CampaignRequest{Name: name, Lease: lease})
+		return err
+	}
+	for name, tc := range map[string]struct {
+		call    func(context.Context, *grpc.ClientConn, []byte, int64) error
+		lease   int64
+		refused bool
+		left    int64 // keys after the client has ended the call and the connection
+	}{
+		"lock": {lock, int64(lease), false, 1}, "campaign": {campaign, int64(lease), false, 1}, "lock with a session": {lock, 0, true, 0},
+		"hold": {hold, int64(lease), false, 0}, "hold with a session": {hold, 0, false, 0},
+	} {
+		cc, first := dialLate(t, address, insecure.NewCredentials())
+		read := &rpcpb.RangeRequest{Key: []byte(name + "/"), RangeEnd: []byte(name + "0")}
+		keys := func() int64 {
+			return must.Get(services.NewKVClient(n.Client().Conn()).Range(testContext(t), read))(t).Count
+		}
+		must.Get(services.NewKVClient(cc).Range(testContext(t), read))(t)
+		conn := <-first
+		conn.late.Store(true)
+		testbed.Until(t, "an idle connection", n.listeners.shares.MakeRoom)
+		<-conn.missed
+		// On a busy machine, the member may close the connection first. Then gRPC repeats the call, which succeeds.
+		if err := tc.call(testContext(t), cc, []byte(name), tc.lease); err != nil && (!tc.refused || !strings.Contains(err.Error(), errs.NotReady)) {
+			t.Errorf("%s: %v", name, err)
+		} else if err == nil && tc.refused {
+			<-conn.ended
+			if keys() != 1 {
+				t.Errorf("%s: the lock has ended with the idle connection", name)
+			}
+		}
+		must.OK(t, cc.Close())
+		testbed.Until(t, "the keys of "+name, func() bool { return keys() == tc.left })
 	}
 }
 

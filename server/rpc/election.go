@@ -23,7 +23,7 @@ func NewElection(locks *lock.Service, id Identity) *ElectionService {
 
 // Campaign waits until the caller is the leader.
 func (s *ElectionService) Campaign(ctx context.Context, r *electionpb.CampaignRequest) (*electionpb.CampaignResponse, error) {
-	conn, err := connectionOf(ctx)
+	conn, err := connectionOf(ctx, r.GetLease() == 0)
 	if err != nil {
 		return nil, err
 	}

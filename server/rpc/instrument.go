@@ -173,7 +173,7 @@ func (h *handlers) connection(ctx context.Context, m *method) *connshare.Conn {
 	return conn
 }
 
-// enter is [connshare.Conn.Enter]. It dismisses a connection that is leaving, so that no lock will belong to it.
+// enter is [connshare.Conn.Enter]. It dismisses a connection that is leaving, so that no session will belong to it.
 func enter(ctx context.Context, conn *connshare.Conn, lasting bool) error {
 	err := conn.Enter(lasting)
 	if err == nil && conn.Leaving() {

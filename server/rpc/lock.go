@@ -26,7 +26,7 @@ type LockService struct {
 
 // Lock waits for a lock and acquires it.
 func (s *LockService) Lock(ctx context.Context, r *lockpb.LockRequest) (*lockpb.LockResponse, error) {
-	conn, err := connectionOf(ctx)
+	conn, err := connectionOf(ctx, r.GetLease() == 0)
 	if err != nil {
 		return nil, err
 	}

@@ -159,8 +159,9 @@ func (a trackedAddr) Shared() *connshare.Conn { return a.conn.shared }
 func (a trackedAddr) close() error { return a.conn.Close() }
 
 // connectionOf returns the connection of a caller. For a caller in the same process, it returns one
-// that never ends. It refuses a connection that was dismissed.
-func connectionOf(ctx context.Context) (lock.Connection, error) {
+// that never ends. binds says that the call creates a session that belongs to the connection. Only such a call is
+// refused on a dismissed connection, whose client will close it without telling the holder.
+func connectionOf(ctx context.Context, binds bool) (lock.Connection, error) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
 		return lock.Connection{Alive: context.Background()}, nil
@@ -171,7 +172,7 @@ func connectionOf(ctx context.Context) (lock.Connection, error) {
 				return lock.Connection{}, err
 			}
 		}
-		if a.conn.fate.CompareAndSwap(0, withLocks); a.conn.fate.Load() == dismissed {
+		if a.conn.fate.CompareAndSwap(0, withLocks); binds && a.conn.fate.Load() == dismissed {
 			return lock.Connection{}, errs.Refusal("it has asked this client to connect again")
 		}
 		if relayed(ctx) {

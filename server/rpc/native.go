@@ -22,7 +22,7 @@ type LocksService struct {
 func (s *LocksService) Hold(r *coorddpb.HoldRequest, stream services.Locks_HoldServer) error {
 	ctx, done := holderContext(stream.Context())
 	defer done()
-	conn, err := connectionOf(ctx)
+	conn, err := connectionOf(ctx, false)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/coordd/coordd/internal/base/connshare"
+	"github.com/coordd/coordd/internal/base/hangup"
 )
 
 // pingConn is a server's HTTP/2 connection that can ping the client. The client's system
@@ -104,7 +105,11 @@ func (c *pingConn) goAway() { c.away.Store(true) }
 func (c *pingConn) writeGoAway() {
 	if c.away.Load() && !c.left && c.greeted && c.sent.complete() {
 		c.left = true
-		_, _ = c.Conn.Write([]byte(goAwayFrame)) // as in writePing
+		write := c.Conn.Write
+		if ends, ok := c.Conn.(*hangup.Conn); ok {
+			write = ends.WriteHarmless // a connection with sessions is neither dismissed nor idle
+		}
+		_, _ = write([]byte(goAwayFrame)) // as in writePing
 	}
 }
 

@@ -41,6 +41,9 @@ func Watch(conn net.Conn) *Conn {
 // Alive returns a context that ends with Close. Its cause is [ErrNotByClient], unless the client has hung up.
 func (c *Conn) Alive() context.Context { return c.alive }
 
+// NetConn returns the connection below, as tls.Conn.NetConn does.
+func (c *Conn) NetConn() net.Conn { return c.Conn }
+
 // Doubt makes each later end of the connection count as the server's.
 func (c *Conn) Doubt() { c.doubtful.Store(true) }
 
@@ -64,6 +67,20 @@ func (c *Conn) Write(p []byte) (int, error) {
 	if c.beginsGoAway(p) {
 		c.Doubt()
 	}
+	return c.write(p)
+}
+
+// WriteHarmless writes a whole GOAWAY frame, after which an end by the client is still proof. The frame must let open
+// calls continue, and no lock may belong to the connection itself. Then the client's library closes the connection only
+// after its program has ended all streams, or has seen their end.
+func (c *Conn) WriteHarmless(goAway []byte) (int, error) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	return c.write(goAway)
+}
+
+// write writes to the connection below. The caller holds c.writing.
+func (c *Conn) write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	// A socket reports a timeout only once. If a write gets it, then the reader sees an ordinary end.
 	if err != nil && !closedByPeer(err) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, io.ErrClosedPipe) {

@@ -6,7 +6,8 @@
 // So the package asks for proof. The client has hung up if the server reads the end of the connection, or its reset,
 // before the server itself closes it. Every other end is the server's, and whoever closes a connection need not say
 // so. That includes timeouts of TCP, revoked certificates, and limits that gRPC enforces. After a GOAWAY of the server,
-// no end is proof: the client's library then closes the connection, and may not tell its program.
+// no end is proof: the client's library then closes the connection, and may not tell its program. The exception is
+// [Conn.WriteHarmless].
 //
 // A load balancer that closes or resets the connection cannot be told from the client.
 //
