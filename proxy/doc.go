@@ -47,6 +47,8 @@
 // expired, a session ends after its TTL. A lock with the client's own lease would have no such end, so a Hold stream
 // with a lease and a token is not marked. Members of release 0.6 ignore the mark.
 //
+// The release spares a key that another call with the same lease has written (hangup.Written), as a member's does.
+//
 // # Bounds
 //
 // A feed keeps 256 KiB for watchers that join. The fastest watcher may be 8 MiB and one response behind the

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -40,7 +41,8 @@ type owner struct {
 	caller  caller
 	key     string
 	token   int64
-	session int64 // the lease that a member has created for the key, or 0
+	written string // the value of hangup.Written for the release of a key without a session
+	session int64  // the lease that a member has created for the key, or 0
 }
 
 // asRelayed returns ctx with the metadata that keeps a member from releasing a lock when the call or its connection ends.
@@ -76,6 +78,7 @@ func (p *Proxy) hold(ctx context.Context, g grpc.ServerStream) error {
 		cancel()
 	})()
 
+	held := false // the client was told that it holds the lock
 	lost := false // the client was told that the lease may have ended
 	s, err := services.NewLocksClient(p.conn).Hold(out, req)
 	for err == nil {
@@ -90,10 +93,18 @@ func (p *Proxy) hold(ctx context.Context, g grpc.ServerStream) error {
 		p.saw(ctx, m)
 		err = g.SendMsg(m)
 		hangup.Settle(ctx, conn, err)
+		held = held || err == nil && m.GetState() == coorddpb.HoldState_HOLD_HELD
 		lost = err == nil && m.GetReason() == coorddpb.HoldReason_HOLD_REASON_LEASE_ENDED
 	}
 	if releases && o.key != "" && (lost || hangup.CallByClient(ctx, conn)) {
-		p.release(o)
+		// Without the header, the other end is a member of release 0.6 or a proxy, and releases the lock by itself.
+		if header, _ := s.Header(); len(header[hangup.Written]) > 0 {
+			o.written = header[hangup.Written][0]
+			if !held { // as at a member, a waiter deletes only a key that it has created, since an earlier call may use it
+				o.written = strconv.FormatInt(o.token, 10)
+			}
+			p.release(o)
+		}
 	}
 	if errors.Is(err, io.EOF) {
 		return nil
@@ -163,6 +174,7 @@ func (p *Proxy) releaseOnce(ctx context.Context, o owner) (err error) {
 	if o.session != 0 {
 		_, err = services.NewLeaseClient(p.conn).LeaseRevoke(ctx, &rpcpb.LeaseRevokeRequest{ID: o.session})
 	} else {
+		ctx = metadata.AppendToOutgoingContext(ctx, hangup.Written, o.written)
 		_, err = services.NewLockClient(p.conn).Unlock(ctx, &lockpb.UnlockRequest{Key: []byte(o.key), FencingToken: o.token})
 	}
 	return grpcerr.FromStatus(err)

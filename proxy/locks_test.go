@@ -160,3 +160,48 @@ func TestReleaseAfterLoss(t *testing.T) {
 		}
 	})
 }
+
+// The release of a canceled stream spares a key that another call with the same lease uses.
+func TestReleaseSparesOtherCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newLockClient(t)
+		grant := func() int64 {
+			return must.Get(services.NewLeaseClient(c).LeaseGrant(t.Context(), &rpcpb.LeaseGrantRequest{TTL: 600}))(t).ID
+		}
+		a, b := grant(), grant()
+		hold := func(lease, delay int64) (cancel func()) {
+			ctx, cancel := context.WithCancel(t.Context())
+			s := must.Get(services.NewLocksClient(c).Hold(ctx, &coorddpb.HoldRequest{Name: []byte("l"), Lease: lease, LockDelayMs: delay}))(t)
+			must.Get(s.Recv())(t)
+			return cancel
+		}
+		lock := func(lease int64) <-chan error {
+			done := make(chan error, 1)
+			go func() {
+				_, err := services.NewLockClient(c).Lock(t.Context(), &lockpb.LockRequest{Name: []byte("l"), Lease: lease})
+				done <- err
+			}()
+			c.keys(t) // lets the call write its key
+			return done
+		}
+		end := func(who string, cancel func(), left int64) {
+			t.Helper()
+			if cancel(); c.keys(t) != left {
+				t.Fatalf("after the end of %s, %d keys are left, want %d", who, c.keys(t), left)
+			}
+		}
+
+		holder := hold(a, 0)
+		must.OK(t, <-lock(a))
+		end("a holder before Lock", holder, 1)
+		end("a waiter with a guard", hold(b, 60_000), 1)
+		waiter := hold(b, 0)
+		waiting := lock(b)
+		end("a waiter before Lock", waiter, 2)
+		end("a waiter after Lock", hold(b, 0), 2)
+		first, second := hold(a, 0), hold(a, 0)
+		end("a holder before another stream", first, 2)
+		end("the last holder", second, 1)
+		must.OK(t, <-waiting)
+	})
+}

@@ -19,6 +19,7 @@ type request struct {
 	ttl      int64 // of the session, in seconds; 0 for defaultTTL
 	try      bool
 	election bool
+	stream   bool   // the end of the call releases the lock
 	value    []byte // of a candidate
 	mode     mode   // of a lock
 	delay    time.Duration
@@ -52,9 +53,9 @@ func (s *Service) acquire(ctx context.Context, r *request) (*ownerKey, time.Dura
 	if err != nil {
 		return nil, 0, err
 	}
-	if k.created {
+	if k.written != 0 && !r.stream {
 		s.mu.Lock()
-		s.succeeded[k.create%int64(len(s.succeeded))] = k.create
+		s.succeeded[k.written%int64(len(s.succeeded))] = k.written
 		s.mu.Unlock()
 	}
 	return k, remaining, nil

@@ -139,15 +139,15 @@ func TestAgainInAnotherMode(t *testing.T) {
 	})
 }
 
-// A holder that locks again writes nothing at the member that granted the lock. At other members it
-// writes its key once.
+// A holder that locks again writes nothing at the member that wrote its key last. Another member
+// writes the key once, because the last write could be that of a stream whose release is on its way.
 func TestHolderAsksAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ms := cluster(t, 3)
 		id := ms[0].lease(600)
 		first := ms[0].mustLock(ask1("l", id))
-		for _, step := range []struct{ member, version int64 }{{0, 1}, {0, 1}, {1, 2}, {2, 2}, {0, 2}} {
+		for _, step := range []struct{ member, version int64 }{{0, 1}, {0, 1}, {1, 2}, {1, 2}, {2, 3}, {0, 4}, {0, 4}} {
 			again := ms[step.member].mustLock(ask1("l", id))
 			kvs := ms[0].keys("l")
 			if len(kvs) != 1 || kvs[0].GetVersion() != step.version || again.FencingToken != first.FencingToken {

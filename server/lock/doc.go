@@ -108,6 +108,9 @@
 // cleanup here could release its lock. The price is that a key which nobody follows blocks the queue
 // for the rest of its TTL.
 //
+// A release after the end of a stream can arrive after the next call with the same lease has got the lock.
+// So it deletes the key only if that still has the mod revision which the stream has written.
+//
 // A stream that cannot learn whether its lease lives reports a loss, and releases the lock. It does so
 // only when the longest time that it has promised is over.
 //

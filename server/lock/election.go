@@ -58,7 +58,7 @@ func (s *Service) Resign(ctx context.Context, r *electionpb.ResignRequest) (*ele
 	if l.GetRev() <= 0 || len(l.GetKey()) == 0 {
 		return &electionpb.ResignResponse{Header: s.header(0)}, nil // no leader ever had this key
 	}
-	rev, err := s.release(ctx, l.GetKey(), l.GetRev(), 0)
+	rev, err := s.release(ctx, l.GetKey(), l.GetRev(), 0, 0)
 	if err != nil {
 		return nil, err
 	}

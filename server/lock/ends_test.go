@@ -267,3 +267,50 @@ func TestHoldKeepsItsLongestPromise(t *testing.T) {
 		m.untilQueue("l", 0)
 	})
 }
+
+// A key that no message has named does not stay, because its caller cannot follow it.
+func TestHoldFailsBeforeItsFirstMessage(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := one(t)
+		for others := range 2 { // the caller holds the lock, and then it waits
+			for _, lease := range []int64{0, m.lease(600)} {
+				r := &coorddpb.HoldRequest{Name: []byte("l"), Lease: lease, Ttl: 600, LockDelayMs: 60_000}
+				err := m.Hold(bg(t), Connection{}, r, func(*coorddpb.HoldResponse) error { return errs.ErrPermissionDenied })
+				if time.Sleep(time.Second); err == nil || len(m.keys("l")) != others {
+					t.Fatalf("after %v, the queue is %v, want %d keys", err, m.keys("l"), others)
+				}
+			}
+			m.mustLock(&lockpb.LockRequest{Name: []byte("l"), Lease: m.lease(600), Try: true})
+		}
+	})
+}
+
+// The end of a stream can reach the member after the next call with its lease. It does not release the lock of that call.
+func TestLateEndOfHold(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := one(t)
+		lease := m.lease(600)
+		hold := func() *endable {
+			s := m.holdEndable(t.Context(), &coorddpb.HoldRequest{Name: []byte("l"), Lease: lease})
+			s.want(t, held, none)
+			return s
+		}
+		end := func(s *endable, left int) {
+			t.Helper()
+			s.end(nil)
+			if err := testbed.Await(t, s.done); len(m.keys("l")) != left {
+				t.Fatalf("after %v, the queue is %v, want %d keys", err, m.keys("l"), left)
+			}
+		}
+		for range 2 { // the stream creates the key, and then it finds that of Lock
+			s := hold()
+			m.mustLock(&lockpb.LockRequest{Name: []byte("l"), Lease: lease})
+			end(s, 1)
+		}
+		first, second := hold(), hold()
+		end(first, 1)
+		end(second, 0)
+	})
+}

@@ -20,7 +20,6 @@ type holdStream struct {
 	send func(*coorddpb.HoldResponse) error
 	key  ownerKey
 	held bool
-	told bool // a message has named the owner key to a waiter
 	// expires is when the lease may have ended, as far as this member knows. Without an answer
 	// about the lease by then, the lock counts as lost.
 	expires time.Time
@@ -29,12 +28,14 @@ type holdStream struct {
 
 // Hold acquires a lock, or follows the owner key of an earlier response, and calls send with each
 // change of its state. The last message says that the lock is not held; Hold then returns nil. Hold
-// also returns when ctx ends or send fails. Its errors are those of Lock, except that the loss of
-// the lock is not an error. Headers contain only the revision.
+// also returns when ctx ends or send fails, which must mean that the message was not sent. Its
+// errors are those of Lock, except that the loss of the lock is not an error. Headers contain only
+// the revision.
 //
 // Hold releases a lock that it has acquired after it has reported a loss, or if the caller ends the stream:
 // ctx ends without a cause, and conn.Alive has not ended with one. After every other end, an owner key
 // that a message has named stays until its lease ends. A session is renewed only while Hold runs.
+// Hold never deletes a key that a later call with the same lease has written.
 func (s *Service) Hold(ctx context.Context, conn Connection, r *coorddpb.HoldRequest, send func(*coorddpb.HoldResponse) error) error {
 	caller := ctx
 	endedByCaller := func() bool { return s.stopped.Err() == nil && hangup.CallByClient(caller, conn.Alive) }
@@ -52,12 +53,21 @@ func (s *Service) Hold(ctx context.Context, conn Connection, r *coorddpb.HoldReq
 		return err
 	}
 	req.conn = Connection{Alive: context.Background(), Ping: conn.Ping} // each return below ends the session
-	req.stays = func() bool { return h.told && !endedByCaller() }
+	req.stream = true
+	told := false // a message that names the owner key was sent
+	announce := func(k *ownerKey) {
+		if !told {
+			hangup.AnnounceWritten(ctx, k.written)
+		}
+	}
+	req.stays = func() bool { return told && !endedByCaller() }
 	req.waiting = func(k *ownerKey, ahead int64) error {
-		h.told = true
-		return send(&coorddpb.HoldResponse{
+		announce(k)
+		err := send(&coorddpb.HoldResponse{
 			Header: s.header(k.rev), State: coorddpb.HoldState_HOLD_WAITING, Key: k.key, Lease: k.lease, FencingToken: k.create, Ahead: ahead,
 		})
+		told = told || err == nil
+		return err
 	}
 	k, remaining, err := s.acquire(ctx, req)
 	switch {
@@ -70,8 +80,13 @@ func (s *Service) Hold(ctx context.Context, conn Connection, r *coorddpb.HoldReq
 	}
 	h.key, h.held = *k, true
 	h.extend(remaining)
-	if err = h.sendState(ctx, 0); err == nil { // before anything else can fail, so that the caller knows its key
+	announce(k)
+	err = h.sendState(ctx, 0) // before anything else can fail, so that the caller knows its key
+	if err == nil {
 		err = h.run(ctx)
+	} else if !req.stays() { // for its caller, the call has failed without the lock
+		s.abandon(k)
+		return err
 	}
 	lost := err == nil && ctx.Err() == nil // the open stream has reported a loss, so the caller has not moved
 	switch {
@@ -85,13 +100,14 @@ func (s *Service) Hold(ctx context.Context, conn Connection, r *coorddpb.HoldReq
 	return err
 }
 
-// releaseAfterStream releases the lock of a stream that has ended. caller is the context of the stream.
+// releaseAfterStream releases the lock of a stream that has ended, unless a later call has written its key. That call
+// may have got the lock before the deletion arrives. caller is the context of the stream.
 func (s *Service) releaseAfterStream(caller context.Context, k *ownerKey) {
 	ctx, cancel := context.WithTimeout(byMember, cleanupTimeout)
 	defer cancel()
 	var deleted *kvpb.KeyValue
 	err := s.retry(ctx, func(ctx context.Context) (err error) {
-		deleted, _, err = s.deleteOwner(ctx, k.key, k.create, k.lease)
+		deleted, _, err = s.deleteOwner(ctx, k.key, k.create, k.written, k.lease)
 		return err
 	})
 	if deleted != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/hangup"
 )
 
 // Lock acquires a lock, and waits for it unless the request says try. The header contains only the
@@ -64,9 +65,14 @@ func lockRequest(name []byte, lease, ttl, limit, delayMs int64, shared, try bool
 
 // Unlock releases a lock. It returns nil if the key does not exist, or has another fencing token or
 // lease than the request, because the caller does not hold that lock any more. It returns
-// errs.ErrNotLock for a key that is not an owner key, and does not delete it.
+// errs.ErrNotLock for a key that is not an owner key, and does not delete it. A proxy can also require a
+// mod revision (hangup.Written).
 func (s *Service) Unlock(ctx context.Context, r *lockpb.UnlockRequest) (*lockpb.UnlockResponse, error) {
-	rev, err := s.release(ctx, r.GetKey(), r.GetFencingToken(), r.GetLease())
+	written, ok := hangup.WrittenOf(ctx)
+	if !ok {
+		return nil, errs.ErrLockRequest
+	}
+	rev, err := s.release(ctx, r.GetKey(), r.GetFencingToken(), written, r.GetLease())
 	if err != nil {
 		return nil, err
 	}

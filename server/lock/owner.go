@@ -23,6 +23,7 @@ type ownerKey struct {
 	key     []byte
 	lease   int64
 	create  int64 // create revision
+	written int64 // revision at which this call wrote the key, or 0
 	rev     int64 // revision at which the key was seen in the queue, or as a holder
 	created bool  // this call created the key, and it is not known to be deleted
 	value   []byte
@@ -67,7 +68,7 @@ func (s *Service) enqueue(ctx context.Context, r *request, k *ownerKey) (alone b
 		k.rev = resp.GetHeader().GetRevision()
 		alone = len(resp.GetResponses()[1].GetResponseRange().GetKvs()) == 1
 		if resp.GetSucceeded() {
-			k.created, k.create = true, k.rev
+			k.created, k.create, k.written = true, k.rev, k.rev
 			return alone, nil
 		}
 		if r.condition != nil && modRevision(resp.GetResponses()[2]) != r.condition.GetModRevision() {
@@ -91,11 +92,11 @@ func modRevision(r *rpcpb.ResponseOp) int64 {
 // useExisting makes a call use the existing owner key kv of its lease. It reports false if the key
 // has changed since it was read.
 //
-// It writes the key once more, unless that happened before. So the call that created the key can
-// see when it fails, at whatever member, that another call uses the key, and does not delete it
-// (deleteUnused). The new value of a candidate has the same effect. The write is not necessary if
-// this member remembers that the call that created the key has succeeded. So a holder that asks
-// again at the same member writes nothing.
+// It writes the key once more. So an earlier call can see when it fails or its stream ends, at whatever
+// member, that another call uses the key, and does not delete it (deleteUnused, releaseAfterStream).
+// A unary call need not write if this member remembers that the last write is of a unary call that has
+// succeeded. So a holder that asks again at the same member writes nothing. Elections have no such
+// streams, so a candidate with the same value writes only a key that was written once.
 func (s *Service) useExisting(ctx context.Context, r *request, k *ownerKey, kv *kvpb.KeyValue) (bool, error) {
 	put := &rpcpb.PutRequest{Key: k.key, IgnoreValue: true, IgnoreLease: true}
 	switch {
@@ -109,14 +110,14 @@ func (s *Service) useExisting(ctx context.Context, r *request, k *ownerKey, kv *
 		// The key could hold the lock together with others, which the caller does not expect.
 		return false, errs.ErrOtherMode
 	}
-	create := kv.GetCreateRevision()
+	create, mod := kv.GetCreateRevision(), kv.GetModRevision()
 	s.mu.Lock()
-	succeeded := s.succeeded[create%int64(len(s.succeeded))] == create
+	safe := s.succeeded[mod%int64(len(s.succeeded))] == mod || r.election && mod != create
 	s.mu.Unlock()
-	if !put.GetIgnoreValue() || !succeeded && kv.GetModRevision() == create {
-		txn := &rpcpb.TxnRequest{
-			Compare: []*rpcpb.Compare{ifCreate(k.key, create), ifMod(k.key, kv.GetModRevision())},
-			Success: []*rpcpb.RequestOp{opPut(put)},
+	if !put.GetIgnoreValue() || !safe || r.stream {
+		txn := &rpcpb.TxnRequest{Compare: []*rpcpb.Compare{ifCreate(k.key, create)}, Success: []*rpcpb.RequestOp{opPut(put)}}
+		if r.election { // calls for a lock all write, so a conflict would only make them repeat that
+			txn.Compare = append(txn.Compare, ifMod(k.key, mod))
 		}
 		if r.condition != nil {
 			txn.Compare = append(txn.Compare, r.condition)
@@ -126,6 +127,7 @@ func (s *Service) useExisting(ctx context.Context, r *request, k *ownerKey, kv *
 			return false, err
 		}
 		k.rev = resp.GetHeader().GetRevision()
+		k.written = k.rev
 	}
 	k.create = create
 	s.dropGuard(k)
@@ -231,11 +233,11 @@ func (s *Service) proclaim(ctx context.Context, key []byte, create, lease int64,
 	return resp.GetHeader().GetRevision(), nil
 }
 
-// release deletes an owner key if it has that create revision and that lease, of which 0 matches
-// any. It returns nil if there is no such key, and errs.ErrNotLock if the key exists but is not an
+// release deletes an owner key if it has that create revision, mod revision and lease, of which 0
+// matches any. It returns nil if there is no such key, and errs.ErrNotLock if the key exists but is not an
 // owner key.
-func (s *Service) release(ctx context.Context, key []byte, create, lease int64) (rev int64, err error) {
-	kv, rev, err := s.deleteOwner(ctx, key, create, lease)
+func (s *Service) release(ctx context.Context, key []byte, create, mod, lease int64) (rev int64, err error) {
+	kv, rev, err := s.deleteOwner(ctx, key, create, mod, lease)
 	if err == nil && kv != nil {
 		s.endSessions(ctx, kv)
 	}
@@ -243,7 +245,7 @@ func (s *Service) release(ctx context.Context, key []byte, create, lease int64) 
 }
 
 // deleteOwner is release without the end of the sessions. It returns the deleted pair, or nil.
-func (s *Service) deleteOwner(ctx context.Context, key []byte, create, lease int64) (deleted *kvpb.KeyValue, rev int64, err error) {
+func (s *Service) deleteOwner(ctx context.Context, key []byte, create, mod, lease int64) (deleted *kvpb.KeyValue, rev int64, err error) {
 	_, id, ok := parseKey(key)
 	if !ok {
 		kv, rev, err := s.get(ctx, key, false)
@@ -255,6 +257,9 @@ func (s *Service) deleteOwner(ctx context.Context, key []byte, create, lease int
 	conditions := []*rpcpb.Compare{ifLease(key, id)}
 	if create != 0 {
 		conditions = append(conditions, ifCreate(key, create))
+	}
+	if mod != 0 {
+		conditions = append(conditions, ifMod(key, mod))
 	}
 	if lease != 0 && lease != id {
 		return nil, s.store.Revision(), nil // the key cannot belong to that lease

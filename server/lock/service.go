@@ -53,8 +53,8 @@ type Service struct {
 	copied     int64                 // bytes of all copies, the sum of their weights
 	dispatcher *dispatcher           // nil while there are no copies
 	sessions   map[int64]*session
-	// succeeded are create revisions of owner keys whose call has succeeded, each at its value
-	// modulo the length; see useExisting.
+	// succeeded are revisions at which a unary call that has succeeded wrote its owner key, each at its
+	// value modulo the length; see useExisting.
 	succeeded [1 << 10]int64
 
 	warned      map[string]bool // the keys that warnOfData has logged in this period
