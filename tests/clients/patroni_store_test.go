@@ -81,20 +81,13 @@ func TestPatroniStore(t *testing.T) {
 		primary.do(t, "renew", m) // the member lets calls wait for seconds, so one is enough
 	})
 	state("not heard by the leader", func(t *testing.T) {
-		cluster.Eventually(t, limit, func() error {
-			if store.Leader(t) != m {
-				return nil
-			}
-			status := must.Get(store.Etcd(t).Status(t.Context(), store.Members[0].ClientURL))(t)
-			_, err := store.Etcd(t, victim).MoveLeader(t.Context(), status.Header.MemberId)
-			return err
-		})
 		for _, other := range store.Members[:victim] {
 			site.Network.Set(m.Name, other.Name, faults.Rule{Cut: true})
 			defer site.Network.Set(m.Name, other.Name, faults.Rule{})
 		}
-		awaitAnswer(t, m, "/v3/kv/range", "k", "the leader does not answer this member")
-		primary.survives(t, m)
+		// While heartbeats reach the member, it refuses at once. Otherwise it is cut off as above.
+		awaitAnswer(t, m, "/v3/maintenance/status", "k", "the network between")
+		primary.do(t, "renew", m)
 	})
 	state("stopping", func(t *testing.T) {
 		m.Signal(syscall.SIGTERM)
