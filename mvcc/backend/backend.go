@@ -48,14 +48,17 @@ type Backend struct {
 	mapped    int64         // lower bound of the size of the memory map; belongs to the committer
 	sums      sums          // of the file; belongs to the committer
 	mark      uint64        // of the file, or 0; belongs to the committer
-	defrag    *defrag
-	trims     trimming
 	removed   atomic.Pointer[RemovalBatch]
 	takenTime atomic.Int64 // nanoseconds that TakeRemovalTime has returned
 
+	// Each of these parts has the state and the methods of one job.
+	defrag *defrag
+	trims  trimming
+	index  indexFile
+	damage damageRecord
+
 	unchecked atomic.Pointer[unchecked] // nil if all leaves have been checked
-	index     indexFile
-	opened    opening // constant after Open
+	opened    opening                   // constant after Open
 
 	mu      sync.Mutex // guards replacing state
 	state   atomic.Pointer[state]
@@ -65,10 +68,8 @@ type Backend struct {
 	pending atomic.Int64 // bytes of freed pages that cannot be used yet
 	faults  faultRate
 
-	damage atomic.Pointer[DamagedError]
 	err    atomic.Pointer[error]
 	fatal  chan struct{} // closed with err set
-	noted  chan struct{} // see DamageNoted
 	closed atomic.Bool
 	close  sync.Once
 	closeE error
@@ -94,13 +95,7 @@ func Open(path string, o Options) (_ *Backend, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot open data file: %w", err)
 	}
-	b := &Backend{
-		path: path, o: o, active: newBatch(0),
-		window: window{member: o.Member},
-		jobs:   make(chan *batch, 1), stopped: make(chan struct{}), fatal: make(chan struct{}), defrag: newDefrag(),
-		noted: make(chan struct{}, 1),
-		trims: trimming{calls: make(chan chan<- struct{})},
-	}
+	b := newBackend(path, o)
 	defer func() {
 		if err != nil {
 			b.dropUnchecked()
@@ -139,6 +134,18 @@ func Open(path string, o Options) (_ *Backend, err error) {
 	}
 	go b.commitLoop()
 	return b, nil
+}
+
+// newBackend returns a backend that has no file yet.
+func newBackend(path string, o Options) *Backend {
+	b := &Backend{
+		path: path, o: o, active: newBatch(0), window: window{member: o.Member},
+		jobs: make(chan *batch, 1), stopped: make(chan struct{}), fatal: make(chan struct{}),
+	}
+	b.defrag = newDefrag()
+	b.trims = trimming{calls: make(chan chan<- struct{})}
+	b.damage = damageRecord{b: b, noted: make(chan struct{}, 1)}
+	return b
 }
 
 // claim locks f, checks its structure and returns its size.

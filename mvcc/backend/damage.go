@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -53,6 +54,13 @@ func failedOnce(damage error) error {
 	return fmt.Errorf("a read has failed once (%v): try again, and check the disk if that happens more often", damage)
 }
 
+// damageRecord remembers the first damage that was found in the data file. Any goroutine may use it.
+type damageRecord struct {
+	b     *Backend
+	first atomic.Pointer[DamagedError] // nil while no damage is known
+	noted chan struct{}                // see DamageNoted
+}
+
 // Damaged is the one place that learns of damage. If err wraps [ErrChanged] or is about a damaged page, Damaged
 // returns it as a [DamagedError]. The first one is logged, and sets [Backend.Damage]. Other errors are returned
 // unchanged. Any goroutine.
@@ -60,26 +68,27 @@ func (b *Backend) Damaged(err error) error {
 	if !isDamage(err) {
 		return err
 	}
-	return b.note(err)
+	return b.damage.note(err)
 }
 
-func (b *Backend) note(cause error) error {
-	damage := &DamagedError{b.path, cause}
+// note returns cause as a [DamagedError], and records it if it is the first damage.
+func (d *damageRecord) note(cause error) error {
+	damage := &DamagedError{d.b.path, cause}
 	errors.As(cause, &damage) // it may have been noted before
-	if b.damage.CompareAndSwap(nil, damage) {
-		b.o.Logger.Error("the data file of this member is damaged; check its disk", zap.String("path", b.path), zap.Error(damage.Err))
-		wakeup.Send(b.noted)
+	if d.first.CompareAndSwap(nil, damage) {
+		d.b.o.Logger.Error("the data file of this member is damaged; check its disk", zap.String("path", d.b.path), zap.Error(damage.Err))
+		wakeup.Send(d.noted)
 	}
 	return damage
 }
 
 // DamageNoted returns a channel that gets a value when Damage begins to return an error. It is for the writer.
-func (b *Backend) DamageNoted() <-chan struct{} { return b.noted }
+func (b *Backend) DamageNoted() <-chan struct{} { return b.damage.noted }
 
 // Halt is like Damaged for any cause, and also sets [Backend.Err]. It is for damage after which the file must not be
 // written any more. It deletes the saved index, so that the next Open checks everything. Any goroutine.
 func (b *Backend) Halt(cause error) error {
-	damage := b.note(cause)
+	damage := b.damage.note(cause)
 	if err := b.RemoveIndex(); err != nil {
 		b.o.Logger.Warn("failed to delete the saved index of a damaged data file", zap.Error(err))
 	}
@@ -90,22 +99,22 @@ func (b *Backend) Halt(cause error) error {
 // Damage returns the first damage that was found in the file, as a [DamagedError], or nil. Checked reads of other rows
 // are still right. Any goroutine.
 func (b *Backend) Damage() error {
-	if damage := b.damage.Load(); damage != nil {
+	if damage := b.damage.first.Load(); damage != nil {
 		return damage
 	}
 	return nil
 }
 
 // forget clears damage, which may be nil, after the whole file was found sound.
-func (b *Backend) forget(damage *DamagedError) {
-	if damage != nil && b.Err() == nil && b.damage.CompareAndSwap(damage, nil) {
-		b.o.Logger.Info("the data file of this member is sound again", zap.String("path", b.path))
+func (d *damageRecord) forget(damage *DamagedError) {
+	if damage != nil && d.b.Err() == nil && d.first.CompareAndSwap(damage, nil) {
+		d.b.o.Logger.Info("the data file of this member is sound again", zap.String("path", d.b.path))
 	}
 }
 
 // confirm verifies the file after other work has met damage, and returns the error for that work.
-func (b *Backend) confirm(ctx context.Context, damage error) error {
-	image, err := b.Image()
+func (d *damageRecord) confirm(ctx context.Context, damage error) error {
+	image, err := d.b.Image()
 	if err != nil {
 		return err
 	}

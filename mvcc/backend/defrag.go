@@ -59,7 +59,7 @@ func (b *Backend) Defragment(ctx context.Context) error { return b.DefragmentWit
 func (b *Backend) DefragmentWith(ctx context.Context, hooks Sweep) error {
 	err := b.defragment(ctx, hooks)
 	if isDamage(err) {
-		return b.confirm(ctx, err)
+		return b.damage.confirm(ctx, err)
 	}
 	if err != nil && ctx.Err() == nil {
 		return fmt.Errorf("data file %s: defragment: %w", b.path, err)

@@ -15,7 +15,7 @@ func checkFile(t *testing.T, path string, flags int, prepare func(f *os.File, o 
 	defer f.Close()
 	info, err := f.Stat()
 	must.OK(t, err)
-	b := &Backend{path: path, o: quick().withDefaults()}
+	b := newBackend(path, quick().withDefaults())
 	defer b.dropUnchecked()
 	b.o.NoSync, b.o.FreeSpace = false, func(string) (int64, error) { return 1 << 40, nil }
 	prepare(f, &b.o)

@@ -153,7 +153,7 @@ func (s *Snapshot) VerifyWith(ctx context.Context, hooks Sweep) error {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case err == nil:
-		s.backend.forget(s.known)
+		s.backend.damage.forget(s.known)
 		return nil
 	case !isDamage(err):
 		return err // of a hook, or of a copy
