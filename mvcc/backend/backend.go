@@ -53,7 +53,7 @@ type Backend struct {
 
 	// Each of these parts has the state and the methods of one job.
 	defrag *defrag
-	trims  trimming
+	trims  trimmer
 	index  indexFile
 	damage damageRecord
 
@@ -143,7 +143,7 @@ func newBackend(path string, o Options) *Backend {
 		jobs: make(chan *batch, 1), stopped: make(chan struct{}), fatal: make(chan struct{}),
 	}
 	b.defrag = newDefrag()
-	b.trims = trimming{calls: make(chan chan<- struct{})}
+	b.trims = trimmer{b: b, calls: make(chan chan<- struct{})}
 	b.damage = damageRecord{b: b, noted: make(chan struct{}, 1)}
 	return b
 }

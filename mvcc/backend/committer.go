@@ -41,7 +41,7 @@ func (b *Backend) commitLoop() {
 			b.awaitReplaced(t)
 			parts, begin := 0, time.Now()
 			for rest := t; rest != nil && b.Err() == nil; parts++ {
-				b.makeRoom(rest)
+				b.trims.makeRoom(rest)
 				var part *batch
 				part, rest = b.divide(rest)
 				if b.commit(part); rest != nil && b.Err() == nil { // bbolt reuses pages only from the second commit on
@@ -53,7 +53,7 @@ func (b *Backend) commitLoop() {
 		case c := <-b.defrag.copies:
 			c.done <- b.replaceFile(c)
 		case done := <-b.trims.calls:
-			b.trim()
+			b.trims.trim()
 			close(done)
 		}
 	}

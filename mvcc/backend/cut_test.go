@@ -80,7 +80,7 @@ func fileUses() map[string]fileUse {
 			return err
 		}),
 		"trim, then commit": afterCut(func(t *testing.T, b *Backend) error {
-			_ = b.punchFreePages(b.db.Load()) // not each system has holes
+			_ = b.trims.punchFreePages(b.db.Load()) // not each system has holes
 			return write(t, b)
 		}),
 		"verify": ofImage(func(t *testing.T, s *Snapshot) error {

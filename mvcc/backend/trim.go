@@ -31,8 +31,9 @@ const (
 	trimPause = 2 * time.Second
 )
 
-// trimming is the state of trims. Except for calls, it belongs to the committer.
-type trimming struct {
+// trimmer returns the space of free pages to the file system. Except for calls, it belongs to the committer.
+type trimmer struct {
+	b              *Backend
 	calls          chan chan<- struct{} // the committer closes each channel after a trim
 	freed          int64                // upper bound of the bytes in free pages that are not holes
 	off            bool                 // the file system has no holes
@@ -81,55 +82,55 @@ func (b *Backend) freeSpace() int64 {
 // Space returns the grade of the free space of the disk. It may wait for the disk.
 func (b *Backend) Space() pace.Space { return pace.Grade(b.freeSpace(), b.inUse.Load()) }
 
-// makeRoom trims the file if the disk may be too full for t. The free pages may be too scattered for its rows.
-func (b *Backend) makeRoom(t *batch) {
-	if b.freeSpace() < 2*int64(t.bytes)+min(b.total.Load(), leafCopies) {
-		b.trim()
+// makeRoom trims the file if the disk may be too full for next. The free pages may be too scattered for its rows.
+func (t *trimmer) makeRoom(next *batch) {
+	if t.b.freeSpace() < 2*int64(next.bytes)+min(t.b.total.Load(), leafCopies) {
+		t.trim()
 	}
 }
 
-// trim implements Trim. The committer calls it, so there is no commit in progress.
-func (b *Backend) trim() {
-	total, used := b.Size()
-	if b.trims.off || time.Since(b.trims.failed) < trimPause || b.o.ReadOnly || b.o.Mlock || cmp.Or(b.Err(), b.Damage()) != nil { // mlock reads the holes, which fills them on tmpfs
+// trim implements [Backend.Trim]. The committer calls it, so there is no commit in progress.
+func (t *trimmer) trim() {
+	total, used := t.b.Size()
+	if t.off || time.Since(t.failed) < trimPause || t.b.o.ReadOnly || t.b.o.Mlock || cmp.Or(t.b.Err(), t.b.Damage()) != nil { // mlock reads the holes, which fills them on tmpfs
 		return
 	}
-	if free := b.freeSpace(); pace.Grade(free, used) == pace.Ample || min(b.trims.freed, total-used) < max(free/trimFraction, minTrim) {
+	if free := t.b.freeSpace(); pace.Grade(free, used) == pace.Ample || min(t.freed, total-used) < max(free/trimFraction, minTrim) {
 		return
 	}
-	db := b.db.Load()
-	defer b.o.Pacer.Hurry()()
+	db := t.b.db.Load()
+	defer t.b.o.Pacer.Hurry()()
 	for end := time.Now().Add(trimPatience); db.openReads() > 1; time.Sleep(readerCheck) { // one is the current view
-		if time.Since(b.trims.waited) < trimPause { // a long reader must not delay every commit
+		if time.Since(t.waited) < trimPause { // a long reader must not delay every commit
 			return
 		}
 		if time.Now().After(end) {
-			b.trims.waited = time.Now()
+			t.waited = time.Now()
 			return
 		}
 	}
-	err := twice(func() error { return b.punchFreePages(db) })
+	err := twice(func() error { return t.punchFreePages(db) })
 	if errors.Is(err, errDamaged) {
-		_ = b.Halt(err)
+		_ = t.b.Halt(err)
 	} else if err != nil {
-		if b.trims.failed.IsZero() {
-			b.o.Logger.Info("cannot return free pages of the data file to the nearly full disk; a defragmentation can",
-				zap.String("path", b.path), zap.Error(err))
+		if t.failed.IsZero() {
+			t.b.o.Logger.Info("cannot return free pages of the data file to the nearly full disk; a defragmentation can",
+				zap.String("path", t.b.path), zap.Error(err))
 		}
 		// On XFS, a hole needs some space itself, so it may fail only until the WAL has been released.
-		b.trims.off, b.trims.failed = errors.Is(err, errors.ErrUnsupported), time.Now()
+		t.off, t.failed = errors.Is(err, errors.ErrUnsupported), time.Now()
 	}
 }
 
 // punchFreePages replaces the pages that the last commit does not use by holes. No reader of an earlier commit may
 // be left.
-func (b *Backend) punchFreePages(db *dataFile) error {
+func (t *trimmer) punchFreePages(db *dataFile) error {
 	info, err := db.file.Stat()
 	if err != nil {
 		return err
 	}
 	// A failed commit may have left pages after the last one. This also tests the file system, before the long check.
-	total := b.total.Load()
+	total := t.b.total.Load()
 	if err := punchHole(db.file, total, max(info.Size()-total, 1)); err != nil {
 		return err
 	}
@@ -149,10 +150,10 @@ func (b *Backend) punchFreePages(db *dataFile) error {
 		if err := punchHole(db.file, int64(first)*size, int64(id-first)*size); err != nil {
 			return fmt.Errorf("pages %d to %d: %w", first, id-1, err)
 		}
-		if holes++; holes%holesPerLook == 0 && b.Space() == pace.Ample {
+		if holes++; holes%holesPerLook == 0 && t.b.Space() == pace.Ample {
 			return nil
 		}
 	}
-	b.trims.freed = 0
+	t.freed = 0
 	return nil
 }
