@@ -54,7 +54,7 @@ type Backend struct {
 	// Each of these parts has the state and the methods of one job.
 	defrag *defrag
 	trims  trimmer
-	index  indexFile
+	index  savedIndex
 	damage damageRecord
 
 	unchecked atomic.Pointer[unchecked] // nil if all leaves have been checked
@@ -144,6 +144,7 @@ func newBackend(path string, o Options) *Backend {
 	}
 	b.defrag = newDefrag()
 	b.trims = trimmer{b: b, calls: make(chan chan<- struct{})}
+	b.index = savedIndex{b: b}
 	b.damage = damageRecord{b: b, noted: make(chan struct{}, 1)}
 	return b
 }

@@ -41,8 +41,9 @@ var errOtherIndex = errors.New("it is incomplete or belongs to another data file
 // IndexPath returns the name of the saved index of the data file at path.
 func IndexPath(path string) string { return path + indexSuffix }
 
-// indexFile is what a backend knows about its saved index.
-type indexFile struct {
+// savedIndex reads, writes and deletes the saved index of a data file.
+type savedIndex struct {
+	b       *Backend
 	opened  uint64                      // the mark when the file was opened
 	exists  atomic.Bool                 // there may be files to delete
 	current atomic.Bool                 // the next Open can use the saved index, and its leaf sizes
@@ -78,14 +79,14 @@ func (s *indexSum) Write(p []byte) (int, error) {
 // value returns the checksum, which is never 0.
 func (s *indexSum) value() uint64 { return max(uint64(s.high)<<32|uint64(s.low), 1) }
 
-// findIndex reports whether there is a saved index, complete or not.
-func (b *Backend) findIndex() bool {
+// find reports whether there is a saved index, complete or not.
+func (x *savedIndex) find() bool {
 	for _, suffix := range []string{indexSuffix, newIndexSuffix} {
-		if _, err := os.Lstat(b.path + suffix); err == nil {
-			b.index.exists.Store(true)
+		if _, err := os.Lstat(x.b.path + suffix); err == nil {
+			x.exists.Store(true)
 		}
 	}
-	return b.index.exists.Load()
+	return x.exists.Load()
 }
 
 // openIndex opens a saved index that ends with the checksum mark. size is the number of bytes before
@@ -114,16 +115,16 @@ func openIndex(path string, mark uint64) (f *os.File, size int64, err error) {
 
 // readSizes returns the leaf sizes in the saved index with the checksum mark. It does not verify
 // them, since wrong ones do no harm. limit is the number of pages of the data file.
-func (b *Backend) readSizes(mark, limit uint64) (pages.Sizes, error) {
-	if f, _, err := openIndex(b.path+newIndexSuffix, mark); err == nil { // the process has ended before InstallIndex
-		if err := errors.Join(f.Close(), b.InstallIndex()); err != nil {
+func (x *savedIndex) readSizes(mark, limit uint64) (pages.Sizes, error) {
+	if f, _, err := openIndex(x.b.path+newIndexSuffix, mark); err == nil { // the process has ended before InstallIndex
+		if err := errors.Join(f.Close(), x.install()); err != nil {
 			return nil, err
 		}
 	}
-	if err := removeFile(b.path + newIndexSuffix); err != nil {
+	if err := removeFile(x.b.path + newIndexSuffix); err != nil {
 		return nil, err
 	}
-	f, _, err := openIndex(b.path+indexSuffix, mark)
+	f, _, err := openIndex(x.b.path+indexSuffix, mark)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +138,7 @@ func (b *Backend) readSizes(mark, limit uint64) (pages.Sizes, error) {
 	if err := binary.Read(r, binary.BigEndian, []uint64(sizes)); err != nil {
 		return nil, err
 	}
-	b.index.current.Store(true)
+	x.current.Store(true)
 	return sizes, nil
 }
 
@@ -159,16 +160,18 @@ func readIndexHead(r io.Reader) (sizes uint64, err error) {
 // decode must expect any bytes, and its result is valid only if ReadIndex returns nil. After
 // another error than [ErrNoIndex], the reason is logged and the saved index is deleted. Only the
 // writer may call ReadIndex, before its first commit.
-func (b *Backend) ReadIndex(decode func(r *bufio.Reader) error) error {
-	if !b.HasIndex() {
+func (b *Backend) ReadIndex(decode func(r *bufio.Reader) error) error { return b.index.read(decode) }
+
+func (x *savedIndex) read(decode func(r *bufio.Reader) error) error {
+	if !x.current.Load() {
 		return ErrNoIndex
 	}
-	err := readIndex(b.path+indexSuffix, b.index.opened, decode)
+	err := readIndex(x.b.path+indexSuffix, x.opened, decode)
 	if err != nil {
-		b.refuseIndex(err)
+		x.refuse(err)
 		return err
 	}
-	b.o.Logger.Info("loaded the saved index", zap.String("path", b.path+indexSuffix))
+	x.b.o.Logger.Info("loaded the saved index", zap.String("path", x.b.path+indexSuffix))
 	return nil
 }
 
@@ -196,10 +199,10 @@ func readIndex(path string, mark uint64, decode func(r *bufio.Reader) error) err
 	return nil
 }
 
-// refuseIndex deletes a saved index that cannot be used.
-func (b *Backend) refuseIndex(reason error) {
-	b.o.Logger.Info("cannot use the saved index; reading all rows instead",
-		zap.String("path", b.path+indexSuffix), zap.NamedError("reason", errors.Join(reason, b.RemoveIndex())))
+// refuse deletes a saved index that cannot be used.
+func (x *savedIndex) refuse(reason error) {
+	x.b.o.Logger.Info("cannot use the saved index; reading all rows instead",
+		zap.String("path", x.b.path+indexSuffix), zap.NamedError("reason", errors.Join(reason, x.remove())))
 }
 
 // HasIndex reports whether there is a saved index for the current data file. It is false after a
@@ -216,11 +219,11 @@ func (b *Backend) LookForIndex() {
 
 // RoomForIndex reports whether the disk has so much free space that a saved index takes nothing
 // from the reserve.
-func (b *Backend) RoomForIndex() bool { return b.roomForIndex(0) == nil }
+func (b *Backend) RoomForIndex() bool { return b.index.checkRoom(0) == nil }
 
-// roomForIndex returns an error unless the disk has room for a saved index and for more bytes.
-func (b *Backend) roomForIndex(more int64) error {
-	return vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), more+pace.Margin(b.inUse.Load()))
+// checkRoom returns an error unless the disk has room for a saved index and for more bytes.
+func (x *savedIndex) checkRoom(more int64) error {
+	return vfs.CheckFree(x.b.o.FreeSpace, filepath.Dir(x.b.path), more+pace.Margin(x.b.inUse.Load()))
 }
 
 // WriteIndex writes a new saved index, and returns its checksum. encode writes the index. The caller
@@ -229,30 +232,34 @@ func (b *Backend) roomForIndex(more int64) error {
 // Only one goroutine at a time may save an index. Damage of the data file is a [DamagedError], and sets
 // [Backend.Err].
 func (b *Backend) WriteIndex(ctx context.Context, encode func(w io.Writer) error) (mark uint64, err error) {
-	ctx = b.Background(ctx)
-	w := &indexWriter{ctx: ctx, b: b}
-	w.flusher.Sync = func() error { return syncFile(w.f, b.o.NoSync) }
+	return b.index.write(ctx, encode)
+}
+
+func (x *savedIndex) write(ctx context.Context, encode func(w io.Writer) error) (mark uint64, err error) {
+	ctx = x.b.Background(ctx)
+	w := &indexWriter{ctx: ctx, index: x}
+	w.flusher.Sync = func() error { return syncFile(w.f, x.b.o.NoSync) }
 	var known pages.Sizes
-	if s := b.index.sizes.Load(); s != nil {
+	if s := x.sizes.Load(); s != nil {
 		known = *s
 	}
-	b.index.of = b.db.Load()
+	x.of = x.b.db.Load()
 	var sizes pages.Sizes
-	err = twice(func() (err error) { sizes, err = b.surveyNow(ctx, known); return err })
+	err = twice(func() (err error) { sizes, err = x.survey(ctx, known); return err })
 	if errors.Is(err, errDamaged) {
-		return 0, b.Halt(err)
+		return 0, x.b.Halt(err)
 	}
 	if err == nil {
-		b.index.sizes.Store(&sizes)
-		b.index.exists.Store(true)
-		w.f, err = os.OpenFile(b.path+newIndexSuffix, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+		x.sizes.Store(&sizes)
+		x.exists.Store(true)
+		w.f, err = os.OpenFile(x.b.path+newIndexSuffix, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	}
 	if err == nil {
 		mark, err = w.write(sizes, encode)
 		err = errors.Join(err, w.flusher.Wait(), w.f.Close())
 	}
 	if err != nil {
-		return 0, fmt.Errorf("cannot save the index of data file %s: %w", b.path, errors.Join(err, removeFile(b.path+newIndexSuffix)))
+		return 0, fmt.Errorf("cannot save the index of data file %s: %w", x.b.path, errors.Join(err, removeFile(x.b.path+newIndexSuffix)))
 	}
 	return mark, nil
 }
@@ -260,7 +267,7 @@ func (b *Backend) WriteIndex(ctx context.Context, encode func(w io.Writer) error
 // indexWriter writes a saved index with pauses, and stops before the disk gets full.
 type indexWriter struct {
 	ctx     context.Context
-	b       *Backend
+	index   *savedIndex
 	f       *os.File
 	sum     indexSum
 	flusher pace.Flusher
@@ -291,7 +298,7 @@ func (w *indexWriter) Write(p []byte) (int, error) {
 	if err := pace.Yield(w.ctx); err != nil {
 		return 0, err
 	}
-	if err := w.b.roomForIndex(int64(len(p))); err != nil {
+	if err := w.index.checkRoom(int64(len(p))); err != nil {
 		return 0, err
 	}
 	n, err := io.MultiWriter(w.f, &w.sum).Write(p)
@@ -308,22 +315,26 @@ func (b *Backend) MarkIndex(mark uint64) { b.active.mark = mark }
 
 // InstallIndex replaces the previous saved index by the new one. The rename need not be durable,
 // since Open looks at both names.
-func (b *Backend) InstallIndex() error {
-	if err := os.Rename(b.path+newIndexSuffix, b.path+indexSuffix); err != nil {
-		b.index.current.Store(false) // the mark names the new one
-		return fmt.Errorf("cannot save the index of data file %s: %w", b.path, err)
+func (b *Backend) InstallIndex() error { return b.index.install() }
+
+func (x *savedIndex) install() error {
+	if err := os.Rename(x.b.path+newIndexSuffix, x.b.path+indexSuffix); err != nil {
+		x.current.Store(false) // the mark names the new one
+		return fmt.Errorf("cannot save the index of data file %s: %w", x.b.path, err)
 	}
-	b.index.current.Store(b.index.of == b.db.Load())
+	x.current.Store(x.of == x.b.db.Load())
 	return nil
 }
 
 // RemoveIndex deletes the saved index, if there is one. Any goroutine.
-func (b *Backend) RemoveIndex() error {
-	b.index.current.Store(false)
-	if !b.index.exists.Swap(false) {
+func (b *Backend) RemoveIndex() error { return b.index.remove() }
+
+func (x *savedIndex) remove() error {
+	x.current.Store(false)
+	if !x.exists.Swap(false) {
 		return nil
 	}
-	return errors.Join(removeFile(b.path+indexSuffix), removeFile(b.path+newIndexSuffix))
+	return errors.Join(removeFile(x.b.path+indexSuffix), removeFile(x.b.path+newIndexSuffix))
 }
 
 // removeFile deletes a file if it exists.

@@ -12,9 +12,9 @@ import (
 // denseRatio is the size of a dense file divided by the most free space in it. A start may take that space for used.
 const denseRatio = 128
 
-// surveyNow returns the sizes of the leaves as of the last commit.
-func (b *Backend) surveyNow(ctx context.Context, known pages.Sizes) (pages.Sizes, error) {
-	db, tx, err := b.beginRead()
+// survey returns the sizes of the leaves as of the last commit.
+func (x *savedIndex) survey(ctx context.Context, known pages.Sizes) (pages.Sizes, error) {
+	db, tx, err := x.b.beginRead()
 	if err != nil {
 		return nil, err
 	}
@@ -23,8 +23,8 @@ func (b *Backend) surveyNow(ctx context.Context, known pages.Sizes) (pages.Sizes
 	if err != nil {
 		return nil, err
 	}
-	s, stats := b.newSurvey(file), db.Stats()
-	s.Dense = b.index.defragmented.Swap(false) && uint64(stats.FreePageN+stats.PendingPageN)*denseRatio < s.End
+	s, stats := x.b.newSurvey(file), db.Stats()
+	s.Dense = x.defragmented.Swap(false) && uint64(stats.FreePageN+stats.PendingPageN)*denseRatio < s.End
 	s.Known, s.SizesOnly = known, true
 	if err := s.Check(); err != nil {
 		return nil, err

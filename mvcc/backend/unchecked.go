@@ -28,7 +28,7 @@ type unchecked struct {
 // checkAtOpen checks the structure of the locked file f. With a saved index, it skips most leaves, unless
 // the file is small.
 func (b *Backend) checkAtOpen(f *os.File, size int64) error {
-	indexed, small := b.o.CheckRow != nil && !b.o.ReadOnly && !b.o.Adopt && b.findIndex(), size < b.o.SweepBelow
+	indexed, small := b.o.CheckRow != nil && !b.o.ReadOnly && !b.o.Adopt && b.index.find(), size < b.o.SweepBelow
 	if indexed && !small {
 		if used, err := b.useIndex(f, size); used || err != nil {
 			return err
@@ -58,7 +58,7 @@ func (b *Backend) useIndex(f *os.File, size int64) (used bool, err error) {
 	if err == nil || errors.Is(err, errSync) {
 		return err == nil, err
 	}
-	b.refuseIndex(err) // the sweep names the damage, if that was the reason
+	b.index.refuse(err) // the sweep names the damage, if that was the reason
 	return false, nil
 }
 
@@ -81,7 +81,7 @@ func (b *Backend) skipLeaves(f *os.File, size int64) (err error) {
 	if err := found.checkTables(b.o, &file); err != nil {
 		return err
 	}
-	if s.Known, err = b.readSizes(found.seal.mark, s.End); err != nil {
+	if s.Known, err = b.index.readSizes(found.seal.mark, s.End); err != nil {
 		return err
 	}
 	rows, err := s.Leaves(func(int) error { return nil })
