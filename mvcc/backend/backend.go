@@ -52,7 +52,7 @@ type Backend struct {
 	takenTime atomic.Int64 // nanoseconds that TakeRemovalTime has returned
 
 	// Each of these parts has the state and the methods of one job.
-	defrag *defrag
+	defrag *defragmenter
 	trims  trimmer
 	index  savedIndex
 	damage damageRecord
@@ -142,7 +142,7 @@ func newBackend(path string, o Options) *Backend {
 		path: path, o: o, active: newBatch(0), window: window{member: o.Member},
 		jobs: make(chan *batch, 1), stopped: make(chan struct{}), fatal: make(chan struct{}),
 	}
-	b.defrag = newDefrag()
+	b.defrag = newDefragmenter(b)
 	b.trims = trimmer{b: b, calls: make(chan chan<- struct{})}
 	b.index = savedIndex{b: b}
 	b.damage = damageRecord{b: b, noted: make(chan struct{}, 1)}

@@ -38,7 +38,7 @@ func (b *Backend) commitLoop() {
 			if len(t.removed) > 0 { // bbolt may read and move any leaf to remove a row
 				_ = b.CheckLeaves(context.Background()) // damage sets Err
 			}
-			b.awaitReplaced(t)
+			b.defrag.awaitReplaced(t)
 			parts, begin := 0, time.Now()
 			for rest := t; rest != nil && b.Err() == nil; parts++ {
 				b.trims.makeRoom(rest)
@@ -51,7 +51,7 @@ func (b *Backend) commitLoop() {
 			b.recordRemovals(t, parts, time.Since(begin))
 			close(t.done)
 		case c := <-b.defrag.copies:
-			c.done <- b.replaceFile(c)
+			c.done <- b.defrag.replaceFile(c)
 		case done := <-b.trims.calls:
 			b.trims.trim()
 			close(done)

@@ -82,13 +82,13 @@ type fileCopy struct {
 }
 
 // newCopy creates an empty copy.
-func (b *Backend) newCopy() (c *fileCopy, err error) {
-	_, used := b.Size()
-	if err := b.checkSpace(used); err != nil {
+func (d *defragmenter) newCopy() (c *fileCopy, err error) {
+	_, used := d.b.Size()
+	if err := d.checkSpace(used); err != nil {
 		return nil, err
 	}
-	c = &fileCopy{log: new(changeLog), done: make(chan error, 1), room: b.checkSpace, mapped: mapSize(max(int64(b.o.InitialMmap), 4*used))}
-	db, tx, err := b.beginRead()
+	c = &fileCopy{log: new(changeLog), done: make(chan error, 1), room: d.checkSpace, mapped: mapSize(max(int64(d.b.o.InitialMmap), 4*used))}
+	db, tx, err := d.b.beginRead()
 	if err != nil {
 		return nil, err
 	}
@@ -105,14 +105,14 @@ func (b *Backend) newCopy() (c *fileCopy, err error) {
 		return nil, err
 	}
 	c.buckets = append(c.buckets, []byte(BucketKey.String())) // new rows are found at the end
-	f, err := os.OpenFile(b.path+copySuffix, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := os.OpenFile(d.b.path+copySuffix, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	o := b.o
+	o := d.b.o
 	o.NoSync = true // the copy is synced before it replaces the file
 	if c.to, err = openBolt(f, o, int(c.mapped)); err != nil {
-		return nil, errors.Join(err, removeCopy(b.path))
+		return nil, errors.Join(err, removeCopy(d.b.path))
 	}
 	c.to.AllocSize = growth(used)
 	err = c.to.update(func(tx *bbolt.Tx) error {
@@ -125,7 +125,7 @@ func (b *Backend) newCopy() (c *fileCopy, err error) {
 	})
 	if err != nil {
 		_ = c.to.Close() // it is deleted
-		return nil, errors.Join(err, removeCopy(b.path))
+		return nil, errors.Join(err, removeCopy(d.b.path))
 	}
 	return c, nil
 }

@@ -96,10 +96,10 @@ func fileUses() map[string]fileUse {
 			return v.SweepRows(t.Context(), func(_, _ []byte) { cut() })
 		},
 		"within a defragmentation": func(t *testing.T, b *Backend, cut func()) error {
-			c := must.Get(b.newCopy())(t)
+			c := must.Get(b.defrag.newCopy())(t)
 			defer func() { must.OK(t, c.to.Close()) }()
 			c.room = func(int64) error { cut(); return nil } // the step has taken rows of the file, and not written them yet
-			_, err := b.copyStep(c, math.MaxInt)
+			_, err := b.defrag.copyStep(c, math.MaxInt)
 			return b.Damaged(err)
 		},
 		"within a commit": func(_ *testing.T, b *Backend, cut func()) error {
@@ -182,11 +182,11 @@ func TestCutDuringOpen(t *testing.T) {
 func TestCutCopy(t *testing.T) {
 	for _, within := range []bool{false, true} {
 		b := memberWithRows(t, Options{})
-		c := must.Get(b.newCopy())(t)
+		c := must.Get(b.defrag.newCopy())(t)
 		if c.room = func(int64) error { return os.Truncate(b.Path()+copySuffix, 0) }; !within {
 			must.OK(t, c.room(0))
 		}
-		if _, err := b.copyStep(c, math.MaxInt); err == nil {
+		if _, err := b.defrag.copyStep(c, math.MaxInt); err == nil {
 			t.Errorf("a step has succeeded; the copy was cut within it: %t", within)
 		}
 		must.OK(t, c.to.Close(), b.Damage(), advance(b))

@@ -25,8 +25,9 @@ const copyStep = 1 << 20
 // ErrDefragStopped is the error of Defragment after StopDefragment was called.
 var ErrDefragStopped = errors.New("the file is being closed or replaced")
 
-// defrag is the state that the callers of Defragment share with the committer.
-type defrag struct {
+// defragmenter replaces the data file by a copy without free pages. The callers of Defragment share it with the committer.
+type defragmenter struct {
+	b        *Backend
 	turn     chan struct{}                 // contains a value while a defragmentation runs, and after StopDefragment
 	copies   chan *fileCopy                // complete except for the last step; to the committer
 	log      atomic.Pointer[changeLog]     // not nil while a defragmentation runs
@@ -37,8 +38,8 @@ type defrag struct {
 	once sync.Once
 }
 
-func newDefrag() *defrag {
-	d := &defrag{turn: make(chan struct{}, 1), copies: make(chan *fileCopy), halt: make(chan struct{})}
+func newDefragmenter(b *Backend) *defragmenter {
+	d := &defragmenter{b: b, turn: make(chan struct{}, 1), copies: make(chan *fileCopy), halt: make(chan struct{})}
 	closed := make(chan struct{})
 	close(closed)
 	d.replaced.Store(&closed)
@@ -57,7 +58,7 @@ func (b *Backend) Defragment(ctx context.Context) error { return b.DefragmentWit
 // DefragmentWith is like Defragment, but calls hooks.Pace and hooks.Progress between its steps. The progress is the
 // size of the copy, and that of the live data.
 func (b *Backend) DefragmentWith(ctx context.Context, hooks Sweep) error {
-	err := b.defragment(ctx, hooks)
+	err := b.defrag.run(ctx, hooks)
 	if isDamage(err) {
 		return b.damage.confirm(ctx, err)
 	}
@@ -67,8 +68,8 @@ func (b *Backend) DefragmentWith(ctx context.Context, hooks Sweep) error {
 	return err
 }
 
-func (b *Backend) defragment(ctx context.Context, hooks Sweep) error {
-	d := b.defrag
+// run waits for its turn, fills a copy, and lets the committer replace the file by it.
+func (d *defragmenter) run(ctx context.Context, hooks Sweep) error {
 	select {
 	case d.turn <- struct{}{}:
 	case <-d.halt:
@@ -78,21 +79,21 @@ func (b *Backend) defragment(ctx context.Context, hooks Sweep) error {
 	}
 	defer func() { <-d.turn }()
 	select { // readers may still use the file before the last one
-	case <-b.Replaced():
+	case <-d.b.Replaced():
 	case <-d.halt:
 		return ErrDefragStopped
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if err := b.CheckLeaves(ctx); err != nil {
+	if err := d.b.CheckLeaves(ctx); err != nil {
 		return err
 	}
-	c, err := b.newCopy()
+	c, err := d.newCopy()
 	if err != nil {
 		return err
 	}
 	d.log.Store(c.log) // before anything is copied
-	err = b.fillCopy(ctx, c, hooks)
+	err = d.fillCopy(ctx, c, hooks)
 	if err == nil {
 		select {
 		case d.copies <- c:
@@ -107,24 +108,26 @@ func (b *Backend) defragment(ctx context.Context, hooks Sweep) error {
 	d.copied.Store(0)
 	if !c.installed {
 		_ = c.to.Close() // it is deleted
-		err = errors.Join(err, removeCopy(b.path))
+		err = errors.Join(err, removeCopy(d.b.path))
 	}
 	return err
 }
 
 // StopDefragment stops a running defragmentation and waits for its end. Later ones fail. The caller may then
 // replace the file at Path.
-func (b *Backend) StopDefragment() {
-	b.defrag.once.Do(func() {
-		close(b.defrag.halt)
-		b.defrag.turn <- struct{}{}
+func (b *Backend) StopDefragment() { b.defrag.stop() }
+
+func (d *defragmenter) stop() {
+	d.once.Do(func() {
+		close(d.halt)
+		d.turn <- struct{}{}
 	})
 }
 
 // fillCopy copies everything except for a small remainder to c, and syncs c.
-func (b *Backend) fillCopy(ctx context.Context, c *fileCopy, hooks Sweep) (err error) {
+func (d *defragmenter) fillCopy(ctx context.Context, c *fileCopy, hooks Sweep) (err error) {
 	flusher := pace.Flusher{Sync: c.to.Sync}
-	if b.o.NoSync {
+	if d.b.o.NoSync {
 		flusher.Sync = func() error { return nil }
 	}
 	defer func() {
@@ -133,25 +136,25 @@ func (b *Backend) fillCopy(ctx context.Context, c *fileCopy, hooks Sweep) (err e
 		}
 	}()
 	for {
-		_, used := b.Size()
-		if err := b.checkSpace(max(used-c.copied, 0)); err != nil {
+		_, used := d.b.Size()
+		if err := d.checkSpace(max(used-c.copied, 0)); err != nil {
 			return err
 		}
 		select {
-		case <-b.defrag.halt:
+		case <-d.halt:
 			return ErrDefragStopped
-		case <-b.fatal:
-			return b.Err()
+		case <-d.b.fatal:
+			return d.b.Err()
 		case <-ctx.Done():
 			return ctx.Err()
 		default:
 		}
 		before := c.written()
-		complete, err := b.copyStep(c, copyStep)
+		complete, err := d.copyStep(c, copyStep)
 		if err != nil || complete { // only what was written during this step is missing
 			return err
 		}
-		b.defrag.copied.Store(c.copied)
+		d.copied.Store(c.copied)
 		n := c.written() - before
 		if err := flusher.Wrote(n); err != nil {
 			return err
@@ -169,8 +172,8 @@ func (b *Backend) fillCopy(ctx context.Context, c *fileCopy, hooks Sweep) (err e
 
 // copyStep copies up to limit bytes to c, and repeats the changes since the last step. complete reports
 // whether everything was copied that the file contained when the step began.
-func (b *Backend) copyStep(c *fileCopy, limit int) (complete bool, err error) {
-	db := b.db.Load()
+func (d *defragmenter) copyStep(c *fileCopy, limit int) (complete bool, err error) {
+	db := d.b.db.Load()
 	from, err := db.begin()
 	if err != nil {
 		return false, err
@@ -180,8 +183,8 @@ func (b *Backend) copyStep(c *fileCopy, limit int) (complete bool, err error) {
 }
 
 // finishCopy does the last step of c, and syncs it. Committer only.
-func (b *Backend) finishCopy(c *fileCopy) (last lastCommit, err error) {
-	db := b.db.Load()
+func (d *defragmenter) finishCopy(c *fileCopy) (last lastCommit, err error) {
+	db := d.b.db.Load()
 	from, err := db.begin()
 	if err != nil {
 		return last, err
@@ -190,51 +193,51 @@ func (b *Backend) finishCopy(c *fileCopy) (last lastCommit, err error) {
 	if _, err := c.step(from, math.MaxInt); err != nil {
 		return last, err
 	}
-	c.to.NoSync = b.o.NoSync
-	return c.seal(from, b.sums)
+	c.to.NoSync = d.b.o.NoSync
+	return c.seal(from, d.b.sums)
 }
 
 // checkSpace returns an error if the disk has not enough free space for more bytes of a copy, and for the reserve.
-func (b *Backend) checkSpace(more int64) error {
-	_, used := b.Size()
-	return vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), more+vfs.Reserve(used))
+func (d *defragmenter) checkSpace(more int64) error {
+	_, used := d.b.Size()
+	return vfs.CheckFree(d.b.o.FreeSpace, filepath.Dir(d.b.path), more+vfs.Reserve(used))
 }
 
 // awaitReplaced waits until the file that a defragmentation has replaced is closed, if the disk is too full for t
 // until then. The writes in t were admitted with the free pages of that file, which the copy does not have. The wait is
 // limited for the same reason as that of awaitReaders.
-func (b *Backend) awaitReplaced(t *batch) {
-	done := b.await(func() bool {
+func (d *defragmenter) awaitReplaced(t *batch) {
+	done := d.b.await(func() bool {
 		select {
-		case <-b.Replaced():
+		case <-d.b.Replaced():
 			return true
 		default:
-			return vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), 2*int64(t.bytes)+vfs.Reserve(b.inUse.Load())/2) == nil
+			return vfs.CheckFree(d.b.o.FreeSpace, filepath.Dir(d.b.path), 2*int64(t.bytes)+vfs.Reserve(d.b.inUse.Load())/2) == nil
 		}
 	})
 	if !done {
-		b.o.Logger.Warn("a long read, such as a snapshot, keeps the space of a defragmented file, and holds up all writes on a nearly full disk: " +
+		d.b.o.Logger.Warn("a long read, such as a snapshot, keeps the space of a defragmented file, and holds up all writes on a nearly full disk: " +
 			"end it, or make room on the disk")
 	}
 }
 
 // replaceFile completes c, replaces the file by it and publishes a state that reads from it. The committer
 // calls it, so there is no commit in progress.
-func (b *Backend) replaceFile(c *fileCopy) error {
-	if err := b.Err(); err != nil {
+func (d *defragmenter) replaceFile(c *fileCopy) error {
+	if err := d.b.Err(); err != nil {
 		return err
 	}
-	renamed, space := false, pace.Pin(b.path)
+	renamed, space := false, pace.Pin(d.b.path)
 	var last lastCommit
-	err := b.o.CommitBy(func() (err error) {
-		if last, err = b.finishCopy(c); err != nil {
+	err := d.b.o.CommitBy(func() (err error) {
+		if last, err = d.finishCopy(c); err != nil {
 			return err
 		}
-		if err := os.Rename(b.path+copySuffix, b.path); err != nil {
+		if err := os.Rename(d.b.path+copySuffix, d.b.path); err != nil {
 			return err
 		}
 		renamed = true
-		return vfs.OS().SyncDir(filepath.Dir(b.path))
+		return vfs.OS().SyncDir(filepath.Dir(d.b.path))
 	})
 	if !renamed {
 		space.Drop()
@@ -242,24 +245,24 @@ func (b *Backend) replaceFile(c *fileCopy) error {
 	}
 	c.installed = true
 	c.to.last.Store(&last)
-	old, closed := b.db.Swap(c.to), make(chan struct{})
-	b.defrag.replaced.Store(&closed)
-	b.mapped = c.mapped
-	b.index.defragmented.Store(true)
-	b.index.current.Store(false) // it has the sizes of other pages
-	err = errors.Join(err, b.renew(false))
+	old, closed := d.b.db.Swap(c.to), make(chan struct{})
+	d.replaced.Store(&closed)
+	d.b.mapped = c.mapped
+	d.b.index.defragmented.Store(true)
+	d.b.index.current.Store(false) // it has the sizes of other pages
+	err = errors.Join(err, d.b.renew(false))
 	if err != nil {
-		b.poison(err) // it is unknown which file will have the name after a power failure
+		d.b.poison(err) // it is unknown which file will have the name after a power failure
 	}
 	go func() { // ends with the last reader
 		defer close(closed)
 		if err := old.close(); err != nil {
-			b.o.Logger.Warn("failed to close the data file that a defragmentation has replaced", zap.Error(err))
+			d.b.o.Logger.Warn("failed to close the data file that a defragmentation has replaced", zap.Error(err))
 		}
-		if err != nil || b.o.NoSync { // after an error, a power failure may bring the old file back
+		if err != nil || d.b.o.NoSync { // after an error, a power failure may bring the old file back
 			space.Drop()
 		} else {
-			space.Free(b.defrag.halt, b.o.FreeSpace)
+			space.Free(d.halt, d.b.o.FreeSpace)
 		}
 	}()
 	return err

@@ -308,10 +308,10 @@ func TestDefragmentBesideCompactionOnFullDisk(t *testing.T) {
 			}
 		}
 		must.OK(t, b.Commit(Position{Index: 1}, true))
-		c, err := b.newCopy()
+		c, err := b.defrag.newCopy()
 		must.OK(t, err)
 		b.defrag.log.Store(c.log)
-		_, err = b.copyStep(c, math.MaxInt)
+		_, err = b.defrag.copyStep(c, math.MaxInt)
 		must.OK(t, err)
 		half := len(doomed) / 2
 		for _, compaction := range [][]RowID{doomed[half:], doomed[:half]} {
@@ -320,7 +320,7 @@ func TestDefragmentBesideCompactionOnFullDisk(t *testing.T) {
 		}
 		_, used := b.Size()
 		free = vfs.Reserve(used) + 1<<20
-		if _, err := b.copyStep(c, math.MaxInt); errors.Is(err, syscall.ENOSPC) != (every == 2) {
+		if _, err := b.defrag.copyStep(c, math.MaxInt); errors.Is(err, syscall.ENOSPC) != (every == 2) {
 			t.Errorf("a step that removes %d rows: %v", len(doomed), err)
 		}
 		must.OK(t, c.to.Close())

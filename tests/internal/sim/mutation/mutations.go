@@ -54,7 +54,7 @@ func storageMutations() []Mutation {
 			""},
 		{"defragment-without-the-last-batch", "mvcc/backend/defrag.go",
 			"	if _, err := c.step(from, math.MaxInt); err != nil {\n		return last, err\n	}\n",
-			"	if c.sums = b.sums; math.MaxInt == 0 {\n		return last, err\n	}\n"},
+			"	if c.sums = d.b.sums; math.MaxInt == 0 {\n		return last, err\n	}\n"},
 		{"defragment-without-removals", "mvcc/backend/copy.go",
 			"replay(to, removed, changes, &c.sums)",
 			"replay(to, removed[:0], changes[:0], &c.sums)"},
