@@ -21,14 +21,14 @@ func withoutLeader(endpoints []string) string {
 }
 
 // advise adds advice that depends on the flags, unless err has advice already.
-func (s *settings) advise(err error) error {
+func (cn *connection) advise(err error) error {
 	var done *exit.Advised
 	var call *client.CallError
 	if errors.As(err, &done) {
 		return err
 	}
 	// The client makes only one attempt of some calls, and then does not call permanent.
-	if errors.As(err, &call) && status.Code(call.Err) == codes.Unavailable && errors.As(s.permanent(call.Endpoint, call.Err), &done) {
+	if errors.As(err, &call) && status.Code(call.Err) == codes.Unavailable && errors.As(cn.permanent(call.Endpoint, call.Err), &done) {
 		if err == call {
 			return done
 		}
@@ -36,38 +36,38 @@ func (s *settings) advise(err error) error {
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded) && (!errors.As(err, &call) || call.Endpoint == ""):
-		return exit.Advise(err, fmt.Sprintf("check that a server runs at %s, as --endpoints says, or increase --command-timeout", strings.Join(s.endpoints, ",")))
-	case errors.Is(err, errs.ErrNoLeader) && s.user != "":
-		return exit.Advise(err, withoutLeader(s.endpoints)+"; a login with a password needs a leader, even for a serializable read")
+		return exit.Advise(err, fmt.Sprintf("check that a server runs at %s, as --endpoints says, or increase --command-timeout", strings.Join(cn.endpoints, ",")))
+	case errors.Is(err, errs.ErrNoLeader) && cn.user != "":
+		return exit.Advise(err, withoutLeader(cn.endpoints)+"; a login with a password needs a leader, even for a serializable read")
 	case errors.Is(err, errs.ErrNoLeader):
-		return exit.Advise(err, withoutLeader(s.endpoints))
-	case errors.Is(err, errs.ErrUserEmpty) && s.credentials != "":
+		return exit.Advise(err, withoutLeader(cn.endpoints))
+	case errors.Is(err, errs.ErrUserEmpty) && cn.credentials != "":
 		return exit.Advise(err, "--credentials are no login if they are those of a proxy, or if the endpoint is a proxy: add --user name:password")
-	case errors.Is(err, errs.ErrUserEmpty) && s.cert != "":
+	case errors.Is(err, errs.ErrUserEmpty) && cn.cert != "":
 		return exit.Advise(err, "authentication is enabled, and the member took no user name from --cert: set --user name:password, or start the member with --client-cert-auth")
 	case errors.Is(err, errs.ErrUserEmpty):
 		return exit.Advise(err, "authentication is enabled: set --user name:password")
-	case errors.Is(err, errs.ErrAuthFailed) && terminal.FromWindows(s.user+s.password):
+	case errors.Is(err, errs.ErrAuthFailed) && terminal.FromWindows(cn.user+cn.password):
 		return exit.Advise(err, "--user or --password contains a carriage return or a byte order mark: remove it")
-	case errors.Is(err, errs.ErrAuthFailed) && strings.Contains(s.user, ":"):
+	case errors.Is(err, errs.ErrAuthFailed) && strings.Contains(cn.user, ":"):
 		return exit.Advise(err, "with --password, all of --user is the name, including its colon: check both")
 	case !errors.Is(err, errs.ErrPermissionDenied):
 		return err
-	case s.user != "":
-		return exit.Advise(err, fmt.Sprintf("user %q has no role that permits this: see `user get %s --detail`", s.user, s.user))
-	case s.token != "":
+	case cn.user != "":
+		return exit.Advise(err, fmt.Sprintf("user %q has no role that permits this: see `user get %s --detail`", cn.user, cn.user))
+	case cn.token != "":
 		return exit.Advise(err, "the user of the token has no role that permits this, or does not exist")
-	case s.credentials != "":
-		return exit.Advise(err, fmt.Sprintf("--credentials are those of user %q, who has no role that permits this: see `user get %[1]s --detail`", s.commonName()))
-	case s.cert != "":
-		return exit.Advise(err, fmt.Sprintf("--cert names the user %q, who has no role that permits this, or does not exist: grant a role, or set --user", s.commonName()))
+	case cn.credentials != "":
+		return exit.Advise(err, fmt.Sprintf("--credentials are those of user %q, who has no role that permits this: see `user get %[1]s --detail`", cn.commonName()))
+	case cn.cert != "":
+		return exit.Advise(err, fmt.Sprintf("--cert names the user %q, who has no role that permits this, or does not exist: grant a role, or set --user", cn.commonName()))
 	}
 	return err
 }
 
 // commonName returns the common name in --cert, or "" if it cannot be read.
-func (s *settings) commonName() string {
-	files, err := transport.TLSOptions{CertFile: s.cert, KeyFile: s.key, Files: &s.files}.Client()
+func (cn *connection) commonName() string {
+	files, err := transport.TLSOptions{CertFile: cn.cert, KeyFile: cn.key, Files: &cn.files}.Client()
 	if err != nil || files.Certificate() == nil {
 		return ""
 	}

@@ -26,7 +26,7 @@ func TestChecks(t *testing.T) {
 	if err := n.WaitReady(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	s := &settings{endpoints: n.ClientURLs(), insecure: true, dialTimeout: time.Minute, commandTimeout: time.Minute, keepAlive: time.Minute, keepAliveWait: time.Minute}
+	s := &settings{connection: connection{endpoints: n.ClientURLs(), insecure: true, dialTimeout: time.Minute, commandTimeout: time.Minute, keepAlive: time.Minute, keepAliveWait: time.Minute}}
 	f := &loadFlags{prefix: "check/", compact: true, defrag: true}
 	c, err := s.connect()
 	if err != nil {

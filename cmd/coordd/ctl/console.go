@@ -87,20 +87,20 @@ func (s *settings) tryConsole(ctx context.Context, c *client.Client) error {
 }
 
 // userName returns the user of the credentials, or "" if it is unknown.
-func (s *settings) userName() string {
-	if s.token != "" {
+func (cn *connection) userName() string {
+	if cn.token != "" {
 		claims := jwt.MapClaims{}
-		_, _, _ = jwt.NewParser().ParseUnverified(s.fixedToken(), claims) // fails for a simple token; members verify it
+		_, _, _ = jwt.NewParser().ParseUnverified(cn.fixedToken(), claims) // fails for a simple token; members verify it
 		name, _ := claims["username"].(string)
 		return name
 	}
-	if s.user == "" && s.secret != nil {
+	if cn.user == "" && cn.secret != nil {
 		return root
 	}
-	if s.user != "" || s.cert == "" {
-		return s.user
+	if cn.user != "" || cn.cert == "" {
+		return cn.user
 	}
-	rest, _ := s.files.Read(s.cert) // connect has reported errors
+	rest, _ := cn.files.Read(cn.cert) // connect has reported errors
 	for block, rest := pem.Decode(usertext.Decode(rest)); block != nil; block, rest = pem.Decode(rest) {
 		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
 			return cert.Subject.CommonName
@@ -110,8 +110,8 @@ func (s *settings) userName() string {
 }
 
 // fixedToken returns the token of --auth-jwt-token.
-func (s *settings) fixedToken() string {
-	return strings.TrimSpace(string(usertext.Decode([]byte(s.token))))
+func (cn *connection) fixedToken() string {
+	return strings.TrimSpace(string(usertext.Decode([]byte(cn.token))))
 }
 
 // credentialedConn adds the credentials of the command line to the calls on the connection of a client.
@@ -122,10 +122,10 @@ type credentialedConn struct {
 }
 
 // consoleConn returns the connection for the console. bare is that of [client.Client.Conn].
-func (s *settings) consoleConn(bare grpc.ClientConnInterface) grpc.ClientConnInterface {
+func (cn *connection) consoleConn(bare grpc.ClientConnInterface) grpc.ClientConnInterface {
 	c := &credentialedConn{bare: bare}
-	if c.token.Store(s.fixedToken()); s.token == "" {
-		c.user, c.password = s.user, s.password
+	if c.token.Store(cn.fixedToken()); cn.token == "" {
+		c.user, c.password = cn.user, cn.password
 	}
 	return c
 }

@@ -22,7 +22,7 @@ func TestConsoleLogsIn(t *testing.T) {
 	c, err := client.New([]string{"member:2379"}, client.WithDialer(tl.dial))
 	must.OK(t, err)
 	defer c.Close()
-	conn := (&settings{user: "root", password: "secret"}).consoleConn(c.Conn())
+	conn := (&connection{user: "root", password: "secret"}).consoleConn(c.Conn())
 	auth := services.NewAuthClient(tl.node.Conn())
 	for i, change := range []func() (any, error){
 		func() (any, error) {
@@ -54,7 +54,7 @@ func TestConsoleUserName(t *testing.T) {
 	cert := testcert.New(t).Issue(t.TempDir(), "carol").CertFile
 	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"username": "bob"}).SignedString([]byte("key"))
 	must.OK(t, err)
-	for want, s := range map[string]*settings{
+	for want, s := range map[string]*connection{
 		"alice": {user: "alice", cert: cert}, "bob": {user: "alice", token: token}, "carol": {cert: cert}, "": {token: "simple.1"},
 		"root": {secret: new(secret.Source)}, "dave": {user: "dave", secret: new(secret.Source)},
 	} {

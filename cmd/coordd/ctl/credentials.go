@@ -265,7 +265,7 @@ func (i *issuing) try(ctx context.Context, f credfiles.Folder) error {
 	if err != nil {
 		return err
 	}
-	program := &settings{
+	program := &connection{
 		endpoints: i.s.endpoints, dialTimeout: i.s.dialTimeout, keepAlive: i.s.keepAlive, keepAliveWait: i.s.keepAliveWait,
 		extra: append(slices.Clip(i.s.extra), client.WithTLS(config)),
 	}

@@ -3,54 +3,28 @@ package ctl
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net"
-	"net/http"
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/discovery"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/spelling"
-	"github.com/coordd/coordd/internal/secret"
-	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // settings has the flags that all commands share.
 type settings struct {
 	output.Flags
-	endpoints      []string
-	dialTimeout    time.Duration
-	commandTimeout time.Duration
-	keepAlive      time.Duration
-	keepAliveWait  time.Duration
-	insecure       bool
-	skipVerify     bool
-	cert, key, ca  string
-	credentials    string
-	secretFile     string
-	user, password string
-	token          string
-	srv, srvName   string
-	insecureSRV    bool
-	maxRequest     int
-	maxResponse    int
-	debug          bool
+	connection
 
-	secret *secret.Source                   // of secretFile, or nil
 	issues bool                             // the command needs the secret itself
-	files  usertext.Files                   // reads cert, key and ca
 	lookup func(name string) (string, bool) // returns an environment variable
-	extra  []client.Option                  // for tests
 }
 
 // Commands returns new sub-commands for a root command.
@@ -176,29 +150,9 @@ Flags:
 
 // register adds the shared flags to f.
 func (s *settings) register(f *pflag.FlagSet) {
-	f.StringSliceVar(&s.endpoints, "endpoints", []string{"127.0.0.1:2379"}, "addresses of members, separated by commas")
-	f.StringVarP(&s.srv, "discovery-srv", "d", "", "DNS domain whose SRV records _etcd-client-ssl._tcp and _etcd-client._tcp replace --endpoints")
-	f.StringVar(&s.srvName, "discovery-srv-name", "", "suffix of the service names in the SRV records, after a hyphen")
-	f.BoolVar(&s.insecureSRV, "insecure-discovery", true, "also use SRV records of members without TLS")
+	s.registerConnection(f)
 	s.registerOutput(f)
 	f.BoolVar(&s.Hex, "hex", false, `print bytes as \xNN and ids in hexadecimal`)
-	f.DurationVar(&s.dialTimeout, "dial-timeout", 2*time.Second, "timeout for connecting to a member; 0 for 20s")
-	f.DurationVar(&s.commandTimeout, "command-timeout", 5*time.Second, "timeout of the command, unless it runs until it is interrupted")
-	f.DurationVar(&s.keepAlive, "keepalive-time", client.DefaultKeepAliveTime, "idle time after which the connection is pinged; at least 10s, or 0 for never")
-	f.DurationVar(&s.keepAliveWait, "keepalive-timeout", 6*time.Second, "timeout for the response to a ping")
-	f.BoolVar(&s.insecure, "insecure-transport", true, "connect without TLS, unless an endpoint or another flag requires TLS")
-	f.BoolVar(&s.skipVerify, "insecure-skip-tls-verify", false, "accept any server certificate, for tests only")
-	f.StringVar(&s.credentials, "credentials", "", "folder that the command credentials has written, for a cluster with a secret")
-	f.StringVar(&s.secretFile, "secret-file", "", "file with the secret of the cluster, to connect as root")
-	f.StringVar(&s.cert, "cert", "", "client certificate file in PEM format")
-	f.StringVar(&s.key, "key", "", "key file of the client certificate in PEM format")
-	f.StringVar(&s.ca, "cacert", "", "CA file for server certificates in PEM format")
-	f.StringVar(&s.user, "user", "", "user name, or name:password; without a password, the terminal asks for it")
-	f.StringVar(&s.password, "password", "", "password of --user")
-	f.StringVar(&s.token, "auth-jwt-token", "", "token to use instead of a user name and password")
-	f.IntVar(&s.maxRequest, "max-request-bytes", 0, "maximum size of a request; 0 for 2 MiB")
-	f.IntVar(&s.maxResponse, "max-recv-bytes", 0, "maximum size of a response; 0 for no limit")
-	f.BoolVar(&s.debug, "debug", false, "print the flags that are set, and each call with its duration, on the standard error")
 }
 
 func (s *settings) registerOutput(f *pflag.FlagSet) {
@@ -249,88 +203,6 @@ func (s *settings) fromEnvironment(f *pflag.FlagSet) error {
 		return exit.Errorf(exit.Feature, "unknown output format %q; use simple, json, fields, table or protobuf", s.Format)
 	}
 	return cliargs.TrimLists(f)
-}
-
-// never is a duration that does not end while a command runs.
-const never = 10 * 365 * 24 * time.Hour
-
-// checkTimes returns an error if a shared flag has a duration that cannot work. It replaces 0 by what that means
-// for etcdctl.
-func (s *settings) checkTimes() error {
-	if s.commandTimeout <= 0 {
-		return exit.Errorf(exit.Arguments, "--command-timeout is %v: it must be greater than 0, such as 5s", s.commandTimeout)
-	}
-	const grpcDefault = 20 * time.Second
-	if s.dialTimeout <= 0 {
-		s.dialTimeout = grpcDefault
-	}
-	if s.keepAlive <= 0 {
-		s.keepAlive = never
-	}
-	if s.keepAliveWait <= 0 {
-		s.keepAliveWait = grpcDefault
-	}
-	return nil
-}
-
-// discover sets the endpoints to those in the SRV records of --discovery-srv, if it is set.
-func (s *settings) discover(ctx context.Context, r discovery.Resolver) error {
-	if s.srv == "" {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
-	defer cancel()
-	found, err := discovery.Endpoints(ctx, r, s.srv, s.srvName, s.insecureSRV)
-	if err != nil {
-		return exit.Errorf(exit.Arguments, "--discovery-srv: %w", err)
-	}
-	s.endpoints = found
-	return nil
-}
-
-// connect returns a client of the given endpoints, or of those in --endpoints if there are none.
-func (s *settings) connect(endpoints ...string) (*client.Client, error) {
-	if len(endpoints) == 0 {
-		endpoints = s.endpoints
-	}
-	opts := []client.Option{
-		client.WithDialTimeout(s.dialTimeout), client.WithHTTPProxy(http.ProxyFromEnvironment),
-		client.WithKeepAlive(s.keepAlive, s.keepAliveWait),
-		client.WithPermanentErrors(s.permanent), client.WithIdleChecks(time.Second),
-	}
-	if s.maxRequest > 0 {
-		opts = append(opts, client.WithMaxSendBytes(s.maxRequest))
-	}
-	if s.maxResponse > 0 {
-		opts = append(opts, client.WithMaxReceiveBytes(s.maxResponse))
-	}
-	if s.debug {
-		opts = append(opts, debugCalls(os.Stderr))
-	}
-	tls, err := s.tls()
-	if err != nil {
-		return nil, err
-	}
-	if tls != nil {
-		opts = append(opts, tls)
-	}
-	if s.user != "" && s.token == "" {
-		opts = append(opts, client.WithCredentials(s.user, s.password))
-	}
-	if s.token != "" {
-		opts = append(opts, client.WithToken(s.fixedToken()))
-	}
-	if endpoints, err = spelling.Endpoints(endpoints); err != nil {
-		return nil, exit.With(exit.Arguments, err)
-	}
-	c, err := client.New(endpoints, append(opts, s.extra...)...)
-	if errors.Is(err, client.ErrNoEndpoints) {
-		err = exit.Advise(err, "set --endpoints to the addresses of members")
-	}
-	if err != nil {
-		return nil, exit.With(exit.Arguments, err)
-	}
-	return c, nil
 }
 
 // run calls do with a client and a context that ends after --command-timeout.

@@ -71,8 +71,8 @@ func (tl *tool) run(ctx context.Context, stdin string, args ...string) (stdout, 
 	root.SetErr(&errOut)
 	root.SetIn(strings.NewReader(stdin))
 	root.AddCommand(commands(&settings{
-		lookup: func(name string) (string, bool) { v, ok := tl.env[name]; return v, ok },
-		extra:  []client.Option{client.WithDialer(tl.dial)},
+		lookup:     func(name string) (string, bool) { v, ok := tl.env[name]; return v, ok },
+		connection: connection{extra: []client.Option{client.WithDialer(tl.dial)}},
 	})...)
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SetArgs(args)
@@ -262,8 +262,8 @@ func (tl *tool) runUntil(ctx context.Context, stop func(), want string, args ...
 	root.SetOut(out)
 	root.SetErr(&errOut)
 	root.AddCommand(commands(&settings{
-		lookup: func(name string) (string, bool) { v, ok := tl.env[name]; return v, ok },
-		extra:  []client.Option{client.WithDialer(tl.dial)},
+		lookup:     func(name string) (string, bool) { v, ok := tl.env[name]; return v, ok },
+		connection: connection{extra: []client.Option{client.WithDialer(tl.dial)}},
 	})...)
 	root.SetArgs(args)
 	code = Report(&errOut, root.ExecuteContext(ctx))
@@ -333,7 +333,7 @@ func (domain) LookupSRV(_ context.Context, service, _, _ string) (string, []*net
 }
 
 func TestDiscoverySRV(t *testing.T) {
-	s := &settings{srv: "example.com", srvName: "blue", insecureSRV: true, commandTimeout: time.Second, endpoints: []string{"127.0.0.1:2379"}}
+	s := &connection{srv: "example.com", srvName: "blue", insecureSRV: true, commandTimeout: time.Second, endpoints: []string{"127.0.0.1:2379"}}
 	if err := s.discover(t.Context(), domain{}); err != nil || s.endpoints[0] != "https://m1.example.com:2379" || len(s.endpoints) != 1 {
 		t.Errorf("%v, %v", s.endpoints, err)
 	}

@@ -101,23 +101,23 @@ func (s *settings) summarize(ctx context.Context, target time.Duration) (sum doc
 
 // connectionFlags returns the flags with which another command connects like this one, without
 // endpoints and secrets.
-func (s *settings) connectionFlags() (flags []string) {
-	files := [][2]string{{"--secret-file", s.secretFile}, {"--cacert", s.ca}, {"--cert", s.cert}, {"--key", s.key}}
-	if s.credentials != "" {
-		files = [][2]string{{"--credentials", s.credentials}}
+func (cn *connection) connectionFlags() (flags []string) {
+	files := [][2]string{{"--secret-file", cn.secretFile}, {"--cacert", cn.ca}, {"--cert", cn.cert}, {"--key", cn.key}}
+	if cn.credentials != "" {
+		files = [][2]string{{"--credentials", cn.credentials}}
 	}
 	for _, f := range files {
 		if f[1] != "" {
 			flags = append(flags, f[:]...)
 		}
 	}
-	if s.user != "" && !strings.Contains(s.user, ":") {
-		flags = append(flags, "--user", s.user)
+	if cn.user != "" && !strings.Contains(cn.user, ":") {
+		flags = append(flags, "--user", cn.user)
 	}
-	if !s.insecure {
+	if !cn.insecure {
 		flags = append(flags, "--insecure-transport=false")
 	}
-	if s.skipVerify {
+	if cn.skipVerify {
 		flags = append(flags, "--insecure-skip-tls-verify")
 	}
 	return flags

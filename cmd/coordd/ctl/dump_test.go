@@ -41,8 +41,8 @@ func (tl *tool) runIntercepted(ctx context.Context, line string, before func(met
 	root.SetOut(tl.t.Output())
 	root.SetErr(tl.t.Output())
 	root.AddCommand(commands(&settings{
-		lookup: func(string) (string, bool) { return "", false },
-		extra:  []client.Option{client.WithDialer(tl.dial), client.WithGRPC(grpc.WithChainUnaryInterceptor(unary), grpc.WithChainStreamInterceptor(stream))},
+		lookup:     func(string) (string, bool) { return "", false },
+		connection: connection{extra: []client.Option{client.WithDialer(tl.dial), client.WithGRPC(grpc.WithChainUnaryInterceptor(unary), grpc.WithChainStreamInterceptor(stream))}},
 	})...)
 	root.SetArgs(strings.Fields(line + " --command-timeout 1m"))
 	return root.ExecuteContext(ctx)

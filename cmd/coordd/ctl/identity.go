@@ -46,17 +46,17 @@ func (s *settings) overruled(f *pflag.FlagSet) (names []string) {
 
 // readIdentity opens --secret-file, and sets the files of --credentials as if their own flags named
 // them. The names of the flags begin with prefix.
-func (s *settings) readIdentity(prefix string) error {
-	err := cmp.Or(secret.CheckPath(s.secretFile), secret.CheckPath(s.credentials))
+func (cn *connection) readIdentity(prefix string) error {
+	err := cmp.Or(secret.CheckPath(cn.secretFile), secret.CheckPath(cn.credentials))
 	switch {
 	case err != nil:
-	case s.credentials != "" && cmp.Or(s.secretFile, s.ca, s.cert, s.key) != "":
+	case cn.credentials != "" && cmp.Or(cn.secretFile, cn.ca, cn.cert, cn.key) != "":
 		return exit.Errorf(exit.Arguments, "%[1]scredentials takes the place of %[1]ssecret-file, %[1]scacert, %[1]scert and %[1]skey: omit them", prefix)
-	case s.credentials != "":
-		s.ca = filepath.Join(s.credentials, secret.CAFile)
-		s.cert, s.key = filepath.Join(s.credentials, secret.CertFile), filepath.Join(s.credentials, secret.KeyFile)
-	case s.secretFile != "":
-		s.secret, err = secret.Open(s.secretFile, nil)
+	case cn.credentials != "":
+		cn.ca = filepath.Join(cn.credentials, secret.CAFile)
+		cn.cert, cn.key = filepath.Join(cn.credentials, secret.CertFile), filepath.Join(cn.credentials, secret.KeyFile)
+	case cn.secretFile != "":
+		cn.secret, err = secret.Open(cn.secretFile, nil)
 	}
 	if err != nil {
 		return exit.With(exit.Arguments, err)
@@ -66,12 +66,12 @@ func (s *settings) readIdentity(prefix string) error {
 
 // askPassword splits the password from --user, unless --password is set. If there is none, it reads it from the
 // standard input. The names of the two flags begin with prefix.
-func (s *settings) askPassword(cmd *cobra.Command, prefix string) (err error) {
-	if s.user == "" || s.password != "" || s.token != "" {
+func (cn *connection) askPassword(cmd *cobra.Command, prefix string) (err error) {
+	if cn.user == "" || cn.password != "" || cn.token != "" {
 		return nil
 	}
 	var found bool
-	if s.user, s.password, found = strings.Cut(s.user, ":"); found {
+	if cn.user, cn.password, found = strings.Cut(cn.user, ":"); found {
 		return nil
 	}
 	if f := terminal.Stdin(cmd); f != nil {
@@ -79,11 +79,11 @@ func (s *settings) askPassword(cmd *cobra.Command, prefix string) (err error) {
 		if prefix != "--" {
 			question = "Destination Password: "
 		}
-		s.password, err = terminal.ReadHidden(cmd, f, question)
+		cn.password, err = terminal.ReadHidden(cmd, f, question)
 		return err
 	}
-	if s.password, err = terminal.ReadLine(cmd); err == nil && s.password == "" {
-		return exit.Errorf(exit.Arguments, "no password for user %[1]q: set %[2]spassword, or %[2]suser %[1]s:PASSWORD", s.user, prefix)
+	if cn.password, err = terminal.ReadLine(cmd); err == nil && cn.password == "" {
+		return exit.Errorf(exit.Arguments, "no password for user %[1]q: set %[2]spassword, or %[2]suser %[1]s:PASSWORD", cn.user, prefix)
 	}
 	return err
 }

@@ -193,8 +193,8 @@ func (l *lab) runTo(out, errOut io.Writer, line string) int {
 	root.SetErr(errOut)
 	root.SetIn(strings.NewReader(""))
 	root.AddCommand(commands(&settings{
-		lookup: func(name string) (string, bool) { v, ok := l.env[name]; return v, ok },
-		extra:  []client.Option{client.WithDialer(l.dialClient)},
+		lookup:     func(name string) (string, bool) { v, ok := l.env[name]; return v, ok },
+		connection: connection{extra: []client.Option{client.WithDialer(l.dialClient)}},
 	})...)
 	root.SetArgs(strings.Fields(strings.TrimPrefix(line, "coordd ")))
 	return Report(errOut, root.ExecuteContext(l.t.Context()))

@@ -36,7 +36,7 @@ type mirrorFlags struct {
 	maxOps             uint
 	progress           string
 	deleteExtra        bool
-	dest               settings // connection flags of the destination
+	dest               connection
 }
 
 func newMakeMirror(s *settings) *cobra.Command {

@@ -139,8 +139,8 @@ func (tl *tool) runWith(ctx context.Context, dial func(ctx context.Context, netw
 	root.SetErr(&errOut)
 	root.SetIn(strings.NewReader(tl.stdin))
 	root.AddCommand(commands(&settings{
-		lookup: func(name string) (string, bool) { v, ok := tl.env[name]; return v, ok },
-		extra:  []client.Option{client.WithDialer(dial)},
+		lookup:     func(name string) (string, bool) { v, ok := tl.env[name]; return v, ok },
+		connection: connection{extra: []client.Option{client.WithDialer(dial)}},
 	})...)
 	root.SetArgs(args)
 	code = Report(&errOut, root.ExecuteContext(ctx))

@@ -22,7 +22,7 @@ func TestCAFromPipe(t *testing.T) {
 	if _, err := fmt.Fprintf(w, "\ufeff%s", ca); err != nil || w.Close() != nil {
 		t.Fatal(err)
 	}
-	s := &settings{ca: fmt.Sprint("/dev/fd/", r.Fd())}
+	s := &connection{ca: fmt.Sprint("/dev/fd/", r.Fd())}
 	for range 2 {
 		if _, err := s.tlsFiles(); err != nil {
 			t.Fatal(err)

@@ -87,8 +87,8 @@ func (tl *tool) revertWith(ctx context.Context, in *os.File, onError func(text s
 	root.SetOut(new(bytes.Buffer))
 	root.SetErr(noting(onError))
 	root.AddCommand(commands(&settings{
-		lookup: func(string) (string, bool) { return "", false },
-		extra:  []client.Option{client.WithDialer(tl.dial)},
+		lookup:     func(string) (string, bool) { return "", false },
+		connection: connection{extra: []client.Option{client.WithDialer(tl.dial)}},
 	})...)
 	root.SetArgs(append([]string{"revert"}, args...))
 	return root.ExecuteContext(ctx)

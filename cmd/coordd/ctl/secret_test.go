@@ -84,7 +84,7 @@ func TestGenerationsBelowTheirLevel(t *testing.T) {
 
 func TestReasonOfAWaitingMemberStaysWhole(t *testing.T) {
 	err := errors.New(errs.NotReady + `m3 does not answer: connection error: desc = "x509: unknown authority"`)
-	if got := exit.Reason(err); got != err.Error() || new(settings).permanent("m1:2379", err) != nil {
+	if got := exit.Reason(err); got != err.Error() || new(connection).permanent("m1:2379", err) != nil {
 		t.Errorf("the error of m3 is taken for that of the endpoint: %s", got)
 	}
 }

@@ -37,8 +37,8 @@ func (s *settings) stream(cmd *cobra.Command, do func(ctx context.Context, c *cl
 }
 
 // reach returns an error if no member of a cluster with a quorum responds within --command-timeout.
-func (s *settings) reach(ctx context.Context, c *client.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
+func (cn *connection) reach(ctx context.Context, c *client.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, cn.commandTimeout)
 	defer cancel()
 	_, err := c.MemberList(ctx)
 	switch {
@@ -52,9 +52,9 @@ func (s *settings) reach(ctx context.Context, c *client.Client) error {
 
 // reportConnection writes to the standard error when no member responds, and when one responds
 // again, until ctx ends.
-func (s *settings) reportConnection(ctx context.Context, c *client.Client, p *output.Printer) {
+func (cn *connection) reportConnection(ctx context.Context, c *client.Client, p *output.Printer) {
 	for lost := false; backoff.Sleep(ctx, connectionCheckInterval) == nil; {
-		err := s.reach(ctx, c)
+		err := cn.reach(ctx, c)
 		if ctx.Err() != nil {
 			return
 		}

@@ -47,7 +47,7 @@ func TestStreamReportsLostConnection(t *testing.T) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			(&settings{commandTimeout: 5 * time.Second}).reportConnection(ctx, c, &output.Printer{ErrOut: &out})
+			(&connection{commandTimeout: 5 * time.Second}).reportConnection(ctx, c, &output.Printer{ErrOut: &out})
 		}()
 		time.Sleep(10 * time.Minute)
 		synctest.Wait()

@@ -14,11 +14,11 @@ import (
 )
 
 // tls returns the option for TLS that the flags require, or nil for connections without TLS.
-func (s *settings) tls() (client.Option, error) {
-	if s.credentials != "" {
-		return client.WithCredentialsDir(s.credentials), nil
+func (cn *connection) tls() (client.Option, error) {
+	if cn.credentials != "" {
+		return client.WithCredentialsDir(cn.credentials), nil
 	}
-	files, err := s.tlsFiles()
+	files, err := cn.tlsFiles()
 	if files == nil || err != nil {
 		return nil, err
 	}
@@ -26,20 +26,20 @@ func (s *settings) tls() (client.Option, error) {
 }
 
 // tlsFiles returns the TLS that the flags require, or nil for connections without TLS.
-func (s *settings) tlsFiles() (*transport.TLSOptions, error) {
-	wanted := !s.insecure || s.skipVerify || s.ca != "" || s.cert != "" || s.key != "" || s.secret != nil
-	for _, e := range s.endpoints {
+func (cn *connection) tlsFiles() (*transport.TLSOptions, error) {
+	wanted := !cn.insecure || cn.skipVerify || cn.ca != "" || cn.cert != "" || cn.key != "" || cn.secret != nil
+	for _, e := range cn.endpoints {
 		wanted = wanted || strings.HasPrefix(strings.ToLower(e), "https:") || strings.HasPrefix(e, "unixs:")
 	}
 	if !wanted {
 		return nil, nil
 	}
-	if (s.cert == "") != (s.key == "") {
+	if (cn.cert == "") != (cn.key == "") {
 		return nil, exit.Errorf(exit.Arguments, "set both --cert and --key, or neither")
 	}
-	files := &transport.TLSOptions{TrustedCAFile: s.ca, CertFile: s.cert, KeyFile: s.key, InsecureSkipVerify: s.skipVerify, Files: &s.files}
-	if s.secret != nil {
-		files.Issuer = &secret.Dialer{Source: s.secret, Port: secret.ClientPort}
+	files := &transport.TLSOptions{TrustedCAFile: cn.ca, CertFile: cn.cert, KeyFile: cn.key, InsecureSkipVerify: cn.skipVerify, Files: &cn.files}
+	if cn.secret != nil {
+		files.Issuer = &secret.Dialer{Source: cn.secret, Port: secret.ClientPort}
 	}
 	if _, err := files.Client(); err != nil {
 		return nil, exit.Errorf(exit.Arguments, "cannot use --cacert, --cert and --key: %w", err)
@@ -54,17 +54,17 @@ type tlsError string
 func (e tlsError) Error() string { return string(e) }
 
 // permanent returns an error that wraps a tlsError if that is the reason for a failed connection, and nil otherwise.
-func (s *settings) permanent(endpoint string, err error) error {
+func (cn *connection) permanent(endpoint string, err error) error {
 	text := exit.Reason(err)
 	switch {
 	case strings.Contains(text, "remote error: tls: internal error"), errtext.QuotesRefusal(err): // the server may recover
 		return nil
 	case strings.Contains(text, "x509: "), strings.Contains(text, "remote error: tls: "),
 		strings.Contains(text, "first record does not look like a TLS handshake"):
-		return s.adviseTLS(endpoint, text)
-	case strings.Contains(text, "error reading server preface") && s.credentials == "" && s.secret == nil && !strings.HasPrefix(endpoint, "https://"):
+		return cn.adviseTLS(endpoint, text)
+	case strings.Contains(text, "error reading server preface") && cn.credentials == "" && cn.secret == nil && !strings.HasPrefix(endpoint, "https://"):
 		refusal := &client.CallError{Endpoint: endpoint, Err: tlsError("the server requires TLS")}
-		if hasTLS, hasSecret := s.probeTLS(endpoint); hasSecret {
+		if hasTLS, hasSecret := cn.probeTLS(endpoint); hasSecret {
 			return exit.Advise(refusal, secretStep)
 		} else if hasTLS {
 			return exit.Advise(refusal, "set --endpoints to https:// addresses, and --cacert to the CA file")
@@ -76,16 +76,16 @@ func (s *settings) permanent(endpoint string, err error) error {
 const secretStep = "the cluster has a secret: set --credentials to a folder from `coordd credentials`, or --secret-file to act as root"
 
 // adviseTLS returns the error for a failed handshake, with advice if a secret is involved.
-func (s *settings) adviseTLS(endpoint, text string) error {
+func (cn *connection) adviseTLS(endpoint, text string) error {
 	text, step := errtext.CutCredentials(text)
 	err := &client.CallError{Endpoint: endpoint, Err: tlsError(text)}
 	switch {
 	case step != "":
 		return exit.Advise(err, step)
-	case s.secret != nil:
-		return exit.Advise(err, "the command has used the secret in "+s.secretFile+": check --endpoints, and --secret-file or COORDD_SECRET_FILE")
-	case s.credentials == "":
-		if _, hasSecret := s.probeTLS(endpoint); hasSecret {
+	case cn.secret != nil:
+		return exit.Advise(err, "the command has used the secret in "+cn.secretFile+": check --endpoints, and --secret-file or COORDD_SECRET_FILE")
+	case cn.credentials == "":
+		if _, hasSecret := cn.probeTLS(endpoint); hasSecret {
 			return exit.Advise(err, secretStep)
 		}
 	}
@@ -94,8 +94,8 @@ func (s *settings) adviseTLS(endpoint, text string) error {
 
 // probeTLS reports whether the server at an endpoint responds to a TLS handshake, and whether a secret
 // has issued its certificate.
-func (s *settings) probeTLS(endpoint string) (hasTLS, hasSecret bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), s.dialTimeout)
+func (cn *connection) probeTLS(endpoint string) (hasTLS, hasSecret bool) {
+	ctx, cancel := context.WithTimeout(context.Background(), cn.dialTimeout)
 	defer cancel()
 	if strings.HasPrefix(endpoint, "unix:") || strings.HasPrefix(endpoint, "unixs:") {
 		return false, false

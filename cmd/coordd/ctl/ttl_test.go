@@ -57,8 +57,8 @@ func TestExpiryIsMarked(t *testing.T) {
 		out := &stopAt{text: last, stop: cancel}
 		root := &cobra.Command{Use: "coordd", SilenceErrors: true}
 		root.AddCommand(commands(&settings{
-			lookup: func(string) (string, bool) { return "", false },
-			extra:  []client.Option{client.WithDialer(tl.dial)},
+			lookup:     func(string) (string, bool) { return "", false },
+			connection: connection{extra: []client.Option{client.WithDialer(tl.dial)}},
 		})...)
 		root.SetOut(out)
 		root.SetArgs(append([]string{"watch", "--rev", "1", "--prefix", "k/"}, args...))
