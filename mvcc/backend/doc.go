@@ -17,6 +17,10 @@
 // same bbolt transaction as the batch that it belongs to. So the file never holds a position without its
 // data, nor data without its position.
 //
+// # Parts
+//
+// [Backend] itself commits. Its other jobs have a type each: defragmenter, trimmer, savedIndex and damageRecord.
+//
 // # Goroutines
 //
 // The writer is one goroutine, the apply loop. It calls AppendChecked, Put, Delete, DeleteChecked, EndWindow, Publish,
