@@ -167,8 +167,8 @@ func leaseMutations() []Mutation {
 func lockMutations() []Mutation {
 	return []Mutation{
 		{"unlock-without-token", "server/lock/owner.go",
-			"	if create != 0 {\n		conditions = append(conditions, ifCreate(key, create))\n	}\n	if lease != 0 && lease != id {",
-			"	if lease != 0 && lease != id {"},
+			"	if create != 0 {\n		conditions = append(conditions, ifCreate(key, create))\n	}\n	if mod != 0 {",
+			"	if mod != 0 {"},
 		{"hold-without-waiting", "server/lock/owner.go",
 			"	alone = len(resp.GetResponses()[1].GetResponseRange().GetKvs()) == 1\n",
 			"	alone = len(resp.GetResponses()[1].GetResponseRange().GetKvs()) >= 1\n"},
