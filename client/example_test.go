@@ -34,6 +34,47 @@ func ExampleNew() {
 	}
 }
 
+func ExampleClient_Put() {
+	c, err := client.New(endpoints)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	if _, err := c.Put(ctx, "/example/greeting", "hello"); err != nil {
+		log.Fatal(err)
+	}
+	r, err := c.Put(ctx, "/example/greeting", "good morning", client.WithPrevKV())
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("the old value was %s\n", r.PrevKv.GetValue())
+	// Output: the old value was hello
+}
+
+// Delete all keys with a prefix.
+func ExampleClient_Delete() {
+	c, err := client.New(endpoints)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	for _, key := range []string{"/example/drafts/1", "/example/drafts/2"} {
+		if _, err := c.Put(ctx, key, "text"); err != nil {
+			log.Fatal(err)
+		}
+	}
+	r, err := c.Delete(ctx, "/example/drafts/", client.WithPrefix())
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(r.Deleted, "keys deleted")
+	// Output: 2 keys deleted
+}
+
 func ExampleClient_Get() {
 	c, err := client.New(endpoints)
 	if err != nil {
@@ -85,6 +126,33 @@ func ExampleClient_Txn() {
 	// Output:
 	// ann leads
 	// bob follows ann
+}
+
+// Compare-and-swap: write a key only if nobody has changed it since a known revision.
+func ExampleClient_Txn_compareAndSwap() {
+	c, err := client.New(endpoints)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	const key = "/example/color"
+	put, err := c.Put(ctx, key, "red")
+	if err != nil {
+		log.Fatal(err)
+	}
+	seen := put.Header.Revision // after a Get, use the ModRevision of the key
+	for _, color := range []string{"green", "blue"} {
+		r, err := c.Txn(ctx).If(client.ModRevision(key).Equal(seen)).Then(client.OpPut(key, color)).Commit()
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(color, "written:", r.Succeeded)
+	}
+	// Output:
+	// green written: true
+	// blue written: false
 }
 
 // Read the current state, and then follow its changes without a gap.

@@ -62,6 +62,30 @@ func ExampleEvery() {
 	// context canceled
 }
 
+// Run a job once a day, although cron starts the program on several machines.
+func ExampleOncePer() {
+	c, err := client.New(endpoints)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+	ctx := context.Background()
+	for _, machine := range []string{"first", "second"} {
+		ran, err := concurrency.OncePer(ctx, c, "jobs/invoices", 24*time.Hour, func(context.Context) error {
+			fmt.Println("the job runs")
+			return nil
+		}, concurrency.WithJobTimeout(time.Hour))
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(machine, "machine has run it:", ran)
+	}
+	// Output:
+	// the job runs
+	// first machine has run it: true
+	// second machine has run it: false
+}
+
 // Run a job that must not run twice at the same time.
 func ExampleWithLock() {
 	c, err := client.New(endpoints)
