@@ -16,6 +16,44 @@ import (
 
 // Client is a client of one cluster. Any number of goroutines may use it. Create it with [New] or
 // [NewFromConn] and end it with Close.
+//
+// # Endpoints and failover
+//
+// The client has one connection to each endpoint. A call goes to the next healthy endpoint in turn. It does not
+// wait for one that is still connecting for long if another one is connected.
+// An endpoint is set aside when connections fail, or when it has no leader, is a learner, is silent
+// or is slow. It returns when it serves probes again. If all endpoints are set aside, the client
+// uses them anyway.
+//
+// A probe is a linearizable read of the list of members, without a token. When a call is late or
+// the next event of a watch is overdue, the client probes that endpoint, and then another one. The
+// first is slow if its probe takes four times as long, and 50 ms more. Then its watches and renewals
+// move. So do its reads, and small writes that run exactly once, up to a tenth of all calls. If it
+// serves no probe for 2 s, all calls move that can be repeated, including waits for locks. If the
+// other endpoint is no better, nothing moves. [WithIdleChecks] is about watches without events.
+//
+// A slow endpoint returns after four quick probes in a row, or up to 32 after relapses. A client that only watches
+// sends a probe when the next event is a second overdue. While nothing arrives, that interval doubles up to a
+// minute. The CLI and the gRPC proxy limit it to a second. Pings find a dead machine within 13 s.
+// With authentication, members count probes as refused calls.
+//
+// Waits of concurrency.Mutex and concurrency.Election leave a slow endpoint with the watches. Those of
+// concurrency.Semaphore and [Client.Lock] leave a silent one, and keep their place if they have a lease. Where
+// writes cannot be sent again, a Lock with a lease leaves only an endpoint that is silent or has no leader, and may
+// lose its place. Only such an endpoint loses the Hold streams and snapshots that pass through the gRPC proxy.
+//
+// A single response may also get lost. So an attempt that can be repeated ends after
+// [RetryPolicy].PerTry. Pings close a dead connection that has calls in flight ([WithKeepAlive]).
+//
+// # Goroutines
+//
+// [Client.Close] waits for all goroutines of the client. These are:
+//
+//   - a sender and a receiver for the watch stream while there are watchers, for the keepalive stream while there are
+//     leases, and for each stream of batches
+//   - two for each endpoint that is being checked
+//   - up to two for each request of [Client.Lock]
+//   - one for [WithAutoSync]
 type Client struct {
 	opts   options
 	pool   *pool
@@ -35,6 +73,8 @@ type Client struct {
 	stop context.CancelFunc
 	wg   sync.WaitGroup // all goroutines of the client
 
+	// Client.mu, tracked.mu and pool.mu are taken last. watchMux.mu is taken before Watcher.mu, and leaseMux.mu
+	// before Keeper.mu.
 	mu     sync.Mutex
 	closed bool // start starts no more goroutines; guarded by mu
 }

@@ -9,11 +9,33 @@ import (
 	"github.com/coordd/coordd/internal/base/errtext"
 )
 
+// ErrUnknownOutcome is the error of a write that may or may not have been applied. Test for it with errors.Is.
+//
+// Put, Delete and every Txn that can write run exactly once. Each has an id, and the cluster remembers its outcome.
+// So the client repeats an interrupted write like a read, and gets the first result. That is not possible in these
+// cases:
+//
+//   - The context ends, [RetryPolicy].MaxAttempts is reached, or the client is closed.
+//   - The endpoint is etcd, coordd grpc-proxy or a cluster below format level 3, or the client uses [NewFromConn]
+//     with a connection of the program.
+//   - The program has set an idempotency key, and so repeats the write itself.
+//   - Between two attempts, the cluster was restored or recovered, or the response was compacted
+//     (errs.ErrResponseGone).
+//   - A member refuses the second attempt.
+//   - The cluster has dropped the result. It keeps the last result of each of about 60,000 writers.
+//
+// Then these writes run at most once, as Compact and membership changes always do. They are repeated only if the
+// server certainly did not run them: the request was never written to a connection, or the server refused it.
+// Otherwise the error satisfies
+//
+//	errors.Is(err, client.ErrUnknownOutcome)
+//
+// Then the write may have been applied, or may still be applied later. To find out, read the key,
+// or make the write a Txn with a condition on the ModRevision. After any other error, the write was
+// not applied and will not be.
+var ErrUnknownOutcome = errors.New("client: write may or may not have been applied")
+
 var (
-	// ErrUnknownOutcome is the error of a write that may or may not have been applied; see the
-	// package comment. Test for it with errors.Is. ErrUnknownOutcome is what errors.Is finds in the
-	// error of a write that may or may not have been applied; see the package comment.
-	ErrUnknownOutcome = errors.New("client: write may or may not have been applied")
 	// ErrClosed is returned after Close of a client, a watcher or a keeper.
 	ErrClosed = errors.New("client: closed")
 	// ErrNoEndpoints is returned for an empty list of endpoints.

@@ -42,9 +42,10 @@ func EndWhenUnconfirmed(ttl time.Duration) KeepAliveOption {
 //   - when ctx ends or Close is called,
 //   - when the lease does not exist (errs.ErrLeaseNotFound) or the server refuses to renew it, for
 //     example with errs.ErrPermissionDenied,
-//   - when [EndWhenUnconfirmed] ends it.
+//   - with [EndWhenUnconfirmed], as soon as the lease may have expired, which is what the holder of
+//     a lock needs.
 //
-// Several keepers of one lease send one renewal.
+// All leases of a client share one stream. Several keepers of one lease send one renewal.
 func (c *Client) KeepAlive(ctx context.Context, id LeaseID, opts ...KeepAliveOption) *Keeper {
 	var cfg keepAliveConfig
 	for _, o := range opts {

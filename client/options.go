@@ -117,7 +117,8 @@ func WithTLSFiles(files transport.TLSOptions) Option {
 
 // WithCredentials sets a user name and a password. The client fetches a token for the first call,
 // and a new one when the server refuses the token. If authentication is disabled, calls are sent
-// without a token.
+// without a token. Watches, keepers and waits for locks continue across a new login.
+// [WithCredentialsFrom] is for passwords that change while the program runs.
 func WithCredentials(user, password string) Option {
 	return func(o *options) error {
 		if user == "" {
@@ -237,8 +238,24 @@ func WithGRPC(opts ...grpc.DialOption) Option {
 }
 
 // WithoutBatches makes each call a gRPC call of its own. By default a busy client sends its small reads and writes over
-// one stream to each member, which takes less processor time. Use the option if a proxy must see each call, for example
-// to count or balance them. Writes still run exactly once.
+// one stream to each member, which takes less CPU time on both sides. Use the option if a proxy must see each call, for
+// example to count or balance them. Writes still run exactly once.
+//
+// # Batches
+//
+// No call waits for a batch to fill, or for another call. Writes in batches go to the leader, and reads in batches go
+// to the endpoints in turns of 256.
+//
+// These calls are always plain ones: requests above 16 KiB, reads of ranges, and writes that return pairs. A read whose
+// response exceeds 16 KiB is sent again as a plain call. Reads then stay plain until none has been that large
+// for 10 s. If a proxy cuts the stream, the client sends its calls again as plain ones in the same attempt.
+//
+// Calls are also plain ones with [WithGRPC], with lower limits of sizes than 512 KiB for requests or the default for
+// responses, with gRPC metadata in their context, and at servers without batches.
+//
+// Writes and batches use the gRPC service coordd.Calls. If a proxy refuses that service, or drops the metadata
+// coordd-write-bin, the client uses the service KV. A proxy sees batches as one long call, and the client adapts to
+// its limits.
 func WithoutBatches() Option {
 	return func(o *options) error { o.noBatches = true; return nil }
 }

@@ -8,6 +8,14 @@ import (
 )
 
 // RetryPolicy configures how calls are repeated.
+//
+// Reads, and writes that may safely run twice, are repeated until they get a response or their
+// context ends. The waits between attempts increase. By default there is no other limit, so use a
+// context with a deadline for every call. Its error then also names the last failure. While no endpoint serves the
+// client, the logger of [WithLogger] gets a warning with the reason after 5 s, and then every minute. If an error can
+// also have its cause in the request, such as HTTP 500 from a proxy, each endpoint is tried once.
+//
+// [ErrUnknownOutcome] describes when all other writes are repeated.
 type RetryPolicy struct {
 	// Base is the wait after an attempt has failed at each endpoint. Before that, the next attempt
 	// is immediate. The wait doubles with each further attempt.

@@ -80,6 +80,13 @@ func (r *WatchResponse) IsProgress() bool { return len(r.Events) == 0 && !r.Crea
 
 // Watcher receives the events of keys; see [Client.Watch]. Only one goroutine at a time may use
 // Next and All. Any number may use the other methods.
+//
+// After an interruption, a watcher resumes from the next revision, so it returns every event exactly once. The events
+// of one revision are always in one response.
+//
+// All watchers of a client share one stream, except those with [WithOwnStream]. A slow reader does not delay other
+// watchers. When its buffer is full, the client cancels the watch on the server, and resumes it when the reader has
+// emptied the buffer.
 type Watcher struct {
 	mux   *watchMux
 	cfg   watchConfig

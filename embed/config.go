@@ -21,6 +21,19 @@ import (
 //
 // The fields before Logger belong to flags, which "coordd --help" describes. The fields from Logger on can only be set in Go. Fields without an
 // effect exist for flags of etcd.
+//
+// Config has a field for each setting. A table (table.go) connects each field with a flag, an
+// environment variable, a key in the configuration file, and a help text. Names and defaults are
+// those of etcd. [Load], [WriteHelp] and [WriteSample] use this table.
+//
+// Only settings that people type are translated. Load accepts the flags of earlier releases of etcd, replaces
+// values that etcd tolerates, and then validates. A Config that is written in Go is only validated.
+//
+// With a secret and Config.Join, Name defaults to the host name, and the member listens for peers on all addresses.
+//
+// Some settings of etcd have no effect, because coordd does not need them. The node warns if they are set.
+//
+// Each node of a program needs its own data directory and, if the configuration has one, its own Registerer.
 type Config struct {
 	Name   string // name of this member, unique in the cluster
 	Dir    string // data directory; "" stands for Name + ".etcd"
@@ -333,7 +346,8 @@ func NewConfig() *Config {
 
 // NewTestConfig returns a configuration for tests, which trades durability for speed. It is that of
 // [NewConfig] without fsync, with heartbeats of 10 ms and an election timeout of 100 ms. dir is the
-// data directory, such as t.TempDir().
+// data directory, such as t.TempDir(). A node is then ready after about ten milliseconds, and a put
+// takes microseconds.
 //
 // On a busy machine, heartbeats can be late and cause additional elections. They delay requests but
 // do no other harm.

@@ -29,13 +29,34 @@ import (
 	"github.com/coordd/coordd/server/rpc"
 )
 
-// Version is the version of coordd, in the form major.minor.patch. It changes with each release.
-const Version = server.Version
-
-// APIVersion is the etcd release whose API a node serves.
-const APIVersion = server.APIVersion
-
 // Node is a running member. Create one with [Start]. Any goroutine may call its methods.
+//
+// # Lifecycle
+//
+// [Start] binds the listeners and opens the member. The node serves clients when the member is ready. Before that, it
+// answers health checks, Status and metrics, and refuses other calls with the reason. Those calls first wait until the
+// member has opened its data, and for two election timeouts more.
+//
+// The node ends when [Node.Close] or [Node.Leave] is called. It also ends when the member is removed from the cluster,
+// or cannot continue because of an error, such as a failed disk. It ends in this order:
+//
+//  1. The health service reports NOT_SERVING.
+//  2. The calls of Lead and WithLock with [Node.Client] are canceled, and have 5 s to release their locks.
+//  3. Streams end, and their clients get the error that the server has stopped.
+//  4. The listeners close, and calls in progress have 2 s to finish.
+//  5. The member transfers leadership and closes.
+//  6. The remaining connections are closed.
+//
+// Without a quorum, no lock can be released, and the node gives up on that after a second.
+//
+// When the channel of [Node.Done] is closed, no goroutine, file or port of the node is in use.
+//
+// # Goroutines
+//
+// One goroutine waits until the member is ready and serves it to clients. There is one more for each listener and
+// protocol, which ends with its server. Other goroutines call Config.OnState, write each output of the text log, close
+// the connections of revoked credentials, read the certificates for a report, and wait for a network address to
+// advertise.
 type Node struct {
 	cfg   *Config
 	lg    *zap.Logger
@@ -100,6 +121,16 @@ func Open(ctx context.Context, dir string) (*Node, error) {
 // for the other members. So a program that starts several of them must do that concurrently. The same holds
 // for the first start on data directories of etcd, which the members take over together. A member with damaged
 // files waits until the others have admitted it with a new id, see Config.KeepDamagedMember.
+//
+// These names replace those of etcd's package embed:
+//
+//	ConfigFromFile                  Load with --config-file
+//	StartEtcd                       Start
+//	Server.ReadyNotify, StopNotify  Node.WaitReady, Done
+//	Server.MemberID, Leader         Node.ID, Leader
+//	v3client.New                    Node.Client or Node.Dialer
+//	UserHandlers                    Config.Handlers
+//	ServiceRegister                 none: use another port
 func Start(ctx context.Context, cfg *Config) (*Node, error) {
 	n, err := prepare(ctx, cfg)
 	if err != nil {
@@ -389,7 +420,7 @@ func (n *Node) wait() error {
 	}
 }
 
-// shutdown ends the node in the order that the package comment describes.
+// shutdown ends the node in the order that the comment of [Node] describes.
 func (n *Node) shutdown() error {
 	n.services.SetServing(false)
 	n.warnOfLocks(n.releaseLocks(context.Background()))

@@ -33,6 +33,8 @@ const (
 )
 
 // IsDiskFull reports whether err, of [Node.Err] or [Start], means that a disk or a quota of the system was full.
+// A node ends then, and the other members continue. After [AwaitSpace], the program can start the member again, with
+// all its data.
 func IsDiskFull(err error) bool { return diskfull.Is(err) }
 
 // AwaitSpace waits until there is space on the disks of a member that has ended with cause because one was full.

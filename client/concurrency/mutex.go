@@ -14,6 +14,40 @@ import (
 // Any number of goroutines may use a Mutex, but a session counts as one holder: a second Lock
 // returns ErrInUse, also through another Mutex with the same name. After a loss, call Unlock before
 // the session locks again.
+//
+// # What a lock guarantees
+//
+// A holder can be paused or disconnected for longer than its lease lives. Another session gets the
+// lock then, and no lock service can prevent what the first holder does when it continues. So:
+//
+//   - Stop when the session is Done, or use the context of [Mutex.WhileHeld], [Lead] or [WithLock].
+//     The session ends an eighth of its time to live before the lease could end on the server, by
+//     the clock of this process, even if no server answers.
+//   - Protect what must never happen twice at the resource itself. For keys of the cluster, make
+//     [Mutex.IsOwner] or [Holds] a condition of the transaction. For other resources, send the
+//     fencing token along, and have the resource refuse a token that is smaller than the largest it
+//     has seen.
+//   - If a resource cannot check tokens, [WithLockDelay] gives a lost holder time to stop. That
+//     makes an overlap unlikely, not impossible.
+//
+// # Keys
+//
+// All sessions that want a lock or an election named n form a queue. Each writes the owner key n/ +
+// the id of its lease in hex, without leading zeros. The key with the lowest create revision
+// belongs to the holder, and that revision is its fencing token. Etcd's concurrency package and the
+// services Lock and Election use the same keys, so they all exclude each other.
+//
+// The value of an owner key is empty for an exclusive lock, the proclaimed value for a candidate,
+// and lockpb.ModeShared for a reader. Readers do not wait for readers. All others wait for all
+// older keys. Package lockpb defines the values of semaphores and lock delays.
+//
+// The owner keys of n/x are below n/ too, but do not belong to the queue of n. Etcd's clients do
+// count them, so do not use n/x where etcd's clients use n. Any other key below n/ counts as an
+// owner key, and blocks the queue. A waiter names such a key to [WithReport] after two seconds.
+//
+// A waiter watches the closest older key that it has to wait for, so one release wakes one waiter.
+// It also watches its own key, so it fails as soon as its lease ends. A waiter that gives up
+// deletes its key.
 type Mutex struct {
 	holder
 	queue queue

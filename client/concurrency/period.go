@@ -44,6 +44,23 @@ func WithJobTimeout(d time.Duration) SessionOption {
 //
 // The user needs permission to read and write all keys that begin with the name. A key without
 // a lease below name + "/", such as the record of another job, would block the lock, and is an error.
+//
+// # Consequences for the schedule
+//
+// The command coordd lock --once-per follows the same rules. They have these consequences:
+//
+//   - A run that is over half a period late sets a new rhythm. The next run of cron can be skipped.
+//   - The repetition of a failed run does not replace the next run, unless it starts in the last eighth of the
+//     period. If it starts in the eighth before that, it delays [Every] by up to an eighth.
+//   - If a run outlasts the period, the callers that waited for it skip theirs. With --try, they do not pile up.
+//   - If cron fires more often, the job runs once per period on average.
+//   - A run soon after a long outage or a restore of the cluster can be skipped.
+//   - When summer time begins or ends, a daily job in cron still runs once a day. [Every] keeps 24 hours.
+//   - If the clock of a caller is wrong, the job may run when that machine fires, instead of when the others do.
+//   - If the clock of the leader jumps, one run can be skipped, or come a quarter of a period after the last.
+//   - A changed period counts from the last start.
+//
+// A job fails at once if its name ends with a slash.
 func OncePer(ctx context.Context, c *client.Client, name string, period time.Duration, f func(ctx context.Context) error, opts ...SessionOption) (ran bool, err error) {
 	j, err := newJob(period, f)
 	if err != nil {

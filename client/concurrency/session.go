@@ -85,6 +85,30 @@ func WithContext(ctx context.Context) SessionOption { return func(c *sessionConf
 // Session is a lease that is kept alive. Locks and leaderships belong to a session and are lost
 // when it ends. Any number of goroutines may use it. A session lives until Close, Orphan, the end
 // of the context of [WithContext], or the end of the client.
+//
+// # Lost replies
+//
+// When the reply to a write is lost, the write is repeated. The first request can still arrive at
+// any later time, so each request has a condition that makes a late arrival harmless. An owner key
+// is only deleted if it has the expected create revision, and only changed if it has the expected
+// mod revision.
+//
+// An owner key is only created if no newer attempt has begun. After a lost reply, the session
+// writes the attempt key n.attempts/ + lease id, which ends all earlier attempts. Without
+// permission for that key, it uses n/attempts/ + lease id, for which etcd's clients wait. Attempt
+// keys exist until the lease ends.
+//
+// The requests of a Semaphore to the Lock service have the same condition.
+//
+// When Lock or Campaign fails, the session deletes its owner key. If no server can be reached, it
+// tries until it succeeds or the session ends. The next call for the same name waits for that.
+//
+// # Goroutines and locks
+//
+// Each session has one goroutine, and another one for each owner key that could not be deleted after
+// an error. They end with the session. A waiter of a Mutex or an Election
+// has one goroutine, and so does each context of WhileHeld and WhileLeader. A long wait has another one if
+// problems are reported. No mutex of this package is held during a call to a server, and no two are held together.
 type Session struct {
 	c       *client.Client
 	id      client.LeaseID
@@ -107,6 +131,26 @@ type Session struct {
 
 // NewSession starts a session. The context only bounds the call. NewSession returns the errors of
 // [client.Client.Grant], or errs.ErrLeaseNotFound if the lease of [WithLease] does not exist.
+//
+// # Migrating from etcd's package
+//
+// Locks and elections have the same keys, so programs can change one by one. These names differ:
+//
+//	etcd                                  here
+//	NewSession(c, WithTTL(10))            NewSession(ctx, c, WithTTL(10*time.Second))
+//	Lock again with one session: nil      ErrInUse
+//	ErrLockReleased                       ErrNotHeld
+//	ErrElectionNotLeader                  ErrNotLeader
+//	ErrElectionNoLeader                   ErrNoLeader
+//	Election.Rev                          Election.FencingToken
+//	Election.Leader: *GetResponse         Leader
+//	Election.Observe: a channel           an Observer, which also reports vacancies
+//	ResumeElection(s, name, key, rev)     ResumeElection(ctx, s, name, rev)
+//	NewSTM(c, f, WithAbortContext(ctx))   Transact(ctx, c, f)
+//	recipe.Barrier: Hold, Release         Close, Open
+//
+// The RWMutex of etcd's recipes has other keys and does not exclude the one here. Change all its
+// users at the same time.
 func NewSession(ctx context.Context, c *client.Client, opts ...SessionOption) (*Session, error) {
 	cfg := newSessionConfig(c, opts)
 	s := &Session{

@@ -20,7 +20,7 @@ const pipeBytes = 256 << 10
 // Network connects dialers with listeners. The zero value has no listeners. Any goroutine may
 // call its methods.
 type Network struct {
-	mu        sync.Mutex
+	mu        sync.Mutex           // guards listeners; no other lock is taken while it is held
 	listeners map[string]*listener // by address
 }
 
