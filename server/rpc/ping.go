@@ -40,11 +40,7 @@ type pingConn struct {
 
 // newPingConn returns a pingConn for a connection on which nothing was sent.
 func newPingConn(c net.Conn) *pingConn {
-	below := c
-	if watched, ok := c.(*hangup.Conn); ok {
-		below = watched.Conn
-	}
-	p := &pingConn{Conn: c, share: connshare.Of(below), received: frames{payload: len(clientPreface)}}
+	p := &pingConn{Conn: c, share: connshare.Of(c), received: frames{payload: len(clientPreface)}}
 	p.share.SetFarewell(p)
 	return p
 }
