@@ -15,9 +15,10 @@ const minRounds = 2
 
 // caller is an address that a calling member has given as its own.
 type caller struct {
-	accepted, verified bool // see answer
+	accepted, verified bool // see answer.Accepted and answer.Verified
 	seen               time.Time
-	rounds             int // that have begun since then
+	// rounds is the number of rounds that have begun since the last call.
+	rounds int
 }
 
 // callers is the set of recent callers.

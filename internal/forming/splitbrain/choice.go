@@ -23,9 +23,9 @@ const choicePrefix = overruleFile + "-"
 
 // Choice is an order of Overrule against a successor. It never changes.
 type Choice struct {
-	Successor uint64   `json:"successor"` // its origin
-	UnixMs    int64    `json:"unixMs"`    // of the order
-	Archive   string   `json:"archive"`   // its location
+	Successor uint64   `json:"successor"` // the origin of the successor
+	UnixMs    int64    `json:"unixMs"`    // the time of the order
+	Archive   string   `json:"archive"`   // the location of the archive
 	Outcome   *Outcome `json:"outcome,omitempty"`
 }
 
@@ -37,8 +37,8 @@ type Outcome struct {
 
 // Omitted describes the writes to a later cluster, which a restore omits after a Choice.
 type Omitted struct {
-	Position string    `json:"position"`    // of their end
-	To       time.Time `json:"to,omitzero"` // of the last change
+	Position string    `json:"position"`    // the position at which they end
+	To       time.Time `json:"to,omitzero"` // the time of the last change
 }
 
 // restoredRival returns the origin of the restored or recovered cluster to which the member has yielded, or 0. It also
@@ -79,7 +79,8 @@ func takeChoiceTime(files vfs.FS, dir string) (unixMs int64, _ error) {
 
 // choose makes an order a Choice, if the rival is a successor. It must be called before the record forgets the rival.
 func (k *Keeper) choose() {
-	unixMs, _ := takeChoiceTime(k.o.FS, k.o.Dir) // the command reports a missing choice, and deletes files that are left
+	// An error can be ignored: the command reports a missing choice, and deletes files that are left.
+	unixMs, _ := takeChoiceTime(k.o.FS, k.o.Dir)
 	if rival := k.rec.restoredRival(); unixMs != 0 && rival != 0 && k.o.Archive != "" && succeeds(k.rec.Rival.Card, k.o.Self()) {
 		k.choice.Store(&Choice{Successor: rival, UnixMs: unixMs, Archive: k.o.Archive})
 		wakeup.Send(k.chosen)

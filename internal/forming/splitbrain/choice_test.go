@@ -19,7 +19,7 @@ func restarted(t *testing.T, files vfs.FS, archive string) (*Keeper, *Choice) {
 		FS: files, Dir: "/", Archive: archive, Logger: zaptest.NewLogger(t),
 		Self: func() *card { return cardOf(1, "good", "starting") }, Chosen: func() {},
 	}))(t)
-	k.obey()
+	k.applyOverrule()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	return k, k.AwaitChoice(ctx)

@@ -9,8 +9,8 @@ import (
 // This file decides whether another cluster is a rival. Addresses and names are reused, so a former address or a name
 // alone makes no rival.
 
-// concerns reports whether a member of another side claims our place.
-func (f facts) concerns(a answer, id sideID) bool {
+// claimsOurPlace reports whether a member of another side claims our place.
+func (f facts) claimsOurPlace(a answer, id sideID) bool {
 	c := a.Card
 	if c.Blank && !succeeds(c, f.self) {
 		return false
@@ -33,7 +33,7 @@ func (f facts) listedBy(a answer) bool {
 	listed := slices.DeleteFunc(slices.Clone(f.self.Members), func(m *rpcpb.Member) bool {
 		return m.GetID() != f.self.MemberId && !lists(c.Members, m)
 	})
-	servesWithoutUs := follows(a) && 2*len(listed) < len(f.self.Members)
+	servesWithoutUs := hasLeader(a) && 2*len(listed) < len(f.self.Members)
 	return a.Known || related(f.self, c) || len(f.self.Members) == 1 || f.fresh && f.self.Unused && !servesWithoutUs
 }
 

@@ -12,30 +12,31 @@ import (
 
 // This file decides which of two processes with the same member id is the member.
 
-// maxTwins limits the twins that a member remembers. Those that it has not seen for the longest time are dropped.
-const maxTwins = 16
+// maxDuplicates limits the duplicates that a member remembers. Those that it has not seen for the longest time are
+// dropped.
+const maxDuplicates = 16
 
-// watchTwins is how long a member asks whether a silent twin runs. Copies that have formed a cluster of their own
-// do not call.
-const watchTwins = 24 * time.Hour
+// watchDuplicates is how long a member asks whether a silent duplicate runs. Copies that have formed a cluster of their
+// own do not call.
+const watchDuplicates = 24 * time.Hour
 
-// twin is another process with the data of this member, which this member has met as the original.
-type twin struct {
+// duplicate is another process with the data of this member, which this member has met as the original.
+type duplicate struct {
 	URLs []string `json:"urls"`
 	Dir  string   `json:"dir,omitempty"` // its data directory, if it knows that it is a copy
 	Seen int64    `json:"seen"`          // Unix time of the last meeting, rounded down to the hour to save writes
 }
 
-// isTwin reports whether an answer comes from another process with a copy of our data. A wiped machine can have the
-// same ids, but has no entries.
-func (f facts) isTwin(a answer) bool {
+// isDuplicate reports whether an answer comes from another process with a copy of our data. A wiped machine can have
+// the same ids, but has no entries.
+func (f facts) isDuplicate(a answer) bool {
 	c := a.Card
 	return c != nil && c.Process != f.self.Process && c.ClusterId == f.self.ClusterId && c.MemberId == f.self.MemberId &&
 		!c.Blank && (c.Origin == f.self.Origin || c.Process == 0)
 }
 
-// storedURLs returns the peer URLs that the cluster has stored for this member, according to the kin that knows the
-// most changes. It returns nil for a lone member, whose copies reach no cluster.
+// storedURLs returns the peer URLs that the cluster has stored for this member, according to the member of our side
+// that knows the most changes. It returns nil for a lone member, whose copies reach no cluster.
 func (f facts) storedURLs(own side) []string {
 	latest := f.self
 	for _, a := range own[1:] {
@@ -61,33 +62,34 @@ func (f facts) original(own side) (url string, presumed bool) {
 		if a.Card == nil || !slices.Contains(stored, a.URL) {
 			continue
 		}
-		// If twins have the same flags, the address may lead to both. The leader calls only one.
-		if silent = false; f.isTwin(a) && !a.Card.Copy && (!overlap(a.Card.PeerUrls, f.self.PeerUrls) || follows(a) && f.self.Leader == 0) {
+		// If duplicates have the same flags, the address may lead to both. The leader calls only one.
+		if silent = false; f.isDuplicate(a) && !a.Card.Copy && (!overlap(a.Card.PeerUrls, f.self.PeerUrls) || hasLeader(a) && f.self.Leader == 0) {
 			return a.URL, false
 		}
 	}
-	// The cluster has chosen a twin since this member met it.
-	if silent && !f.self.Served && !overlap(stored, f.self.PeerUrls) && slices.ContainsFunc(f.twins, func(t twin) bool { return overlap(t.URLs, stored) }) {
+	// The cluster has chosen a duplicate since this member met it.
+	if silent && !f.self.Served && !overlap(stored, f.self.PeerUrls) && slices.ContainsFunc(f.duplicates, func(t duplicate) bool { return overlap(t.URLs, stored) }) {
 		return stored[0], true
 	}
 	return "", false
 }
 
-// meet returns the twins after a round at the time now, the latest first. The first answering ones have answered in it.
-func (f facts) meet(now time.Time) (all []twin, answering int) {
-	add := func(t twin) {
-		known := slices.ContainsFunc(all, func(o twin) bool { return overlap(o.URLs, t.URLs) })
-		if !known && !overlap(t.URLs, f.self.PeerUrls) && len(all) < maxTwins {
+// updateDuplicates returns the duplicates after a round at the time now, the latest first. answering is the number of
+// those at the start of the list that have answered in the round.
+func (f facts) updateDuplicates(now time.Time) (all []duplicate, answering int) {
+	add := func(t duplicate) {
+		known := slices.ContainsFunc(all, func(o duplicate) bool { return overlap(o.URLs, t.URLs) })
+		if !known && !overlap(t.URLs, f.self.PeerUrls) && len(all) < maxDuplicates {
 			all = append(all, t)
 		}
 	}
 	for _, a := range f.answers {
-		if f.isTwin(a) && len(a.Card.PeerUrls) > 0 {
-			add(twin{URLs: a.Card.PeerUrls, Dir: a.Card.CopyDir, Seen: now.Truncate(time.Hour).Unix()})
+		if f.isDuplicate(a) && len(a.Card.PeerUrls) > 0 {
+			add(duplicate{URLs: a.Card.PeerUrls, Dir: a.Card.CopyDir, Seen: now.Truncate(time.Hour).Unix()})
 		}
 	}
 	answering = len(all)
-	for _, t := range f.twins {
+	for _, t := range f.duplicates {
 		add(t)
 	}
 	return all, answering
@@ -99,7 +101,7 @@ func (k *Keeper) Original() string { return k.state.Load().original }
 // Copies returns the other processes with the data of this member that it has met.
 func (k *Keeper) Copies() (all []*coorddpb.MemberCopy) {
 	s := k.state.Load()
-	for i, t := range s.twins {
+	for i, t := range s.duplicates {
 		all = append(all, &coorddpb.MemberCopy{PeerUrls: slices.Clone(t.URLs), DataDir: t.Dir, SeenUnix: t.Seen, Runs: i < s.answering})
 	}
 	return all

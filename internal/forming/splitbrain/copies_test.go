@@ -14,8 +14,8 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// twinAt returns the answer of a process with the id of member 1 on a machine.
-func twinAt(machine uint64, disk, phase string) answer {
+// duplicateAt returns the answer of a process with the id of member 1 on a machine.
+func duplicateAt(machine uint64, disk, phase string) answer {
 	c := cardOf(1, disk, phase)
 	c.Process, c.PeerUrls = 100+machine, []string{urlOf(machine)}
 	return answer{URL: urlOf(machine), Known: true, Card: c}
@@ -23,48 +23,48 @@ func twinAt(machine uint64, disk, phase string) answer {
 
 func TestWhichTwinIsTheCopy(t *testing.T) {
 	at := func(machine uint64, answers ...answer) facts {
-		return facts{self: twinAt(machine, "good", "starting").Card, dir: "dir", answers: answers}
+		return facts{self: duplicateAt(machine, "good", "starting").Card, dir: "dir", answers: answers}
 	}
 	with := func(f facts, change func(*facts)) facts {
 		f.self = proto.CloneOf(f.self)
 		change(&f)
 		return f
 	}
-	held := twinAt(1, "good", "aside")
+	held := duplicateAt(1, "good", "aside")
 	held.Card.Copy = true
 	moved := answerOf(2, "good", "led", true) // it knows that member 1 has moved to machine 4
 	moved.Card.Changes++
 	moved.Card.Members[0].PeerURLs = []string{urlOf(4)}
 	silent := answer{URL: urlOf(4), Known: true, Err: errors.New("down")}
-	sameFlags := twinAt(1, "good", "led")
+	sameFlags := duplicateAt(1, "good", "led")
 	sameFlags.Card.Process++
-	undecided := twinAt(1, "good", "leaderless")
+	undecided := duplicateAt(1, "good", "leaderless")
 	undecided.Card.Process++
-	refounded := twinAt(1, "good", "led")
+	refounded := duplicateAt(1, "good", "led")
 	refounded.Card.Origin++
 	for name, x := range map[string]struct {
 		f        facts
 		original uint64
 	}{
-		"clone":                           {at(4, twinAt(1, "good", "led")), 1},
-		"both have just started":          {at(4, twinAt(1, "good", "starting")), 1},
-		"the original has forked":         {at(4, twinAt(1, "forked", "led")), 1},
-		"clone that serves":               {with(at(4, twinAt(1, "good", "starting")), func(f *facts) { f.self.Served, f.self.Leader = true, 1 }), 1},
+		"clone":                           {at(4, duplicateAt(1, "good", "led")), 1},
+		"both have just started":          {at(4, duplicateAt(1, "good", "starting")), 1},
+		"the original has forked":         {at(4, duplicateAt(1, "forked", "led")), 1},
+		"clone that serves":               {with(at(4, duplicateAt(1, "good", "starting")), func(f *facts) { f.self.Served, f.self.Leader = true, 1 }), 1},
 		"clone with the same flags":       {at(1, sameFlags), 1},
 		"the address leads to both":       {at(1, undecided), 0},
 		"moved as the operator has said":  {with(at(4), func(f *facts) { f.copyOf, f.presumed = urlOf(4), true }), 0},
 		"copy at the original's address":  {with(at(1), func(f *facts) { f.copyOf = urlOf(1) }), 1},
 		"met before":                      {with(at(4), func(f *facts) { f.copyOf = urlOf(1) }), 1},
-		"original beside its clone":       {at(1, twinAt(4, "good", "starting")), 0},
-		"the clone has taken its place":   {at(1, moved, twinAt(4, "good", "led")), 4},
+		"original beside its clone":       {at(1, duplicateAt(4, "good", "starting")), 0},
+		"the clone has taken its place":   {at(1, moved, duplicateAt(4, "good", "led")), 4},
 		"the moved member is down":        {at(1, moved, silent), 0},
-		"the chosen twin is down":         {with(at(1, moved, silent), func(f *facts) { f.twins = []twin{{URLs: []string{urlOf(4)}}} }), 4},
+		"the chosen duplicate is down":    {with(at(1, moved, silent), func(f *facts) { f.duplicates = []duplicate{{URLs: []string{urlOf(4)}}} }), 4},
 		"a copy at the stored address":    {at(4, held), 0},
-		"wiped machine at the address":    {at(4, twinAt(1, "wiped", "starting")), 0},
+		"wiped machine at the address":    {at(4, duplicateAt(1, "wiped", "starting")), 0},
 		"other origin at the address":     {at(4, refounded), 0},
 		"members swap their addresses":    {at(2, answer{URL: urlOf(1), Known: true, Card: cardOf(2, "good", "led")}), 0},
-		"lone member":                     {with(at(4, twinAt(1, "sole copy", "led")), func(f *facts) { f.self.Members, f.self.Changes = listOf(1), 0 }), 0},
-		"clone from before it was joined": {with(at(4, twinAt(1, "good", "led")), func(f *facts) { f.self.Members, f.self.Changes = listOf(1), 0 }), 1},
+		"lone member":                     {with(at(4, duplicateAt(1, "sole copy", "led")), func(f *facts) { f.self.Members, f.self.Changes = listOf(1), 0 }), 0},
+		"clone from before it was joined": {with(at(4, duplicateAt(1, "good", "led")), func(f *facts) { f.self.Members, f.self.Changes = listOf(1), 0 }), 1},
 	} {
 		want := ""
 		if x.original != 0 {
@@ -78,15 +78,15 @@ func TestWhichTwinIsTheCopy(t *testing.T) {
 
 func TestTwinsAreBounded(t *testing.T) {
 	f := factsOf(1, "good", "led")
-	for machine := range uint64(2 * maxTwins) {
-		f.answers = []answer{twinAt(10+machine, "good", "aside")}
+	for machine := range uint64(2 * maxDuplicates) {
+		f.answers = []answer{duplicateAt(10+machine, "good", "aside")}
 		var answering int
-		if f.twins, answering = f.meet(time.Now()); answering != 1 || f.twins[0].URLs[0] != urlOf(10+machine) {
-			t.Fatalf("%d answer, of %v", answering, f.twins)
+		if f.duplicates, answering = f.updateDuplicates(time.Now()); answering != 1 || f.duplicates[0].URLs[0] != urlOf(10+machine) {
+			t.Fatalf("%d answer, of %v", answering, f.duplicates)
 		}
 	}
-	if len(f.twins) != maxTwins {
-		t.Errorf("%d twins", len(f.twins))
+	if len(f.duplicates) != maxDuplicates {
+		t.Errorf("%d duplicates", len(f.duplicates))
 	}
 }
 
@@ -111,14 +111,14 @@ func TestTwinIsStoredBeforeItIsReported(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		go func() { _ = k.conclude([]answer{twinAt(4, "good", "aside")}) }() // an error leaves no twin
+		go func() { _ = k.conclude([]answer{duplicateAt(4, "good", "aside")}) }() // an error leaves no duplicate
 		if synctest.Wait(); len(k.Copies()) != 0 {
 			t.Errorf("reported before it is stored: %v", k.Copies())
 		}
 		close(disk.ready)
 		synctest.Wait()
-		if r, err := load(disk, "/"); len(r.Twins) != 1 || len(k.Copies()) != 1 {
-			t.Errorf("stored: %v, %v; reported: %v", r.Twins, err, k.Copies())
+		if r, err := load(disk, "/"); len(r.Duplicates) != 1 || len(k.Copies()) != 1 {
+			t.Errorf("stored: %v, %v; reported: %v", r.Duplicates, err, k.Copies())
 		}
 	})
 }

@@ -23,33 +23,33 @@ const (
 
 // facts is all that a decision depends on.
 type facts struct {
-	self      *card
-	name, dir string // of this member, for messages
-	fresh     bool   // the member had no log at its start, and has not taken part since
-	ownID     bool   // its id was made together with its directory, so it cannot have taken part with other files
-	floor     uint64
-	rival     *answer // to which it has yielded before
-	copyOf    string  // where it has met its original before
-	presumed  bool    // see original
-	twins     []twin
-	overruled []sideID
-	answers   []answer
+	self       *card
+	name, dir  string // of this member, for messages
+	fresh      bool   // the member had no log at its start, and has not taken part since
+	ownID      bool   // its id was made together with its directory, so it cannot have taken part with other files
+	floor      uint64
+	rival      *answer // the rival to which it has yielded before
+	copyOf     string  // where it has met its original before
+	presumed   bool    // see facts.original
+	duplicates []duplicate
+	overruled  []sideID
+	answers    []answer
 
-	archive    string // its location, for messages
+	archive    string // the location of the archive, for messages
 	successors []Successor
 }
 
 // decision is the result of decide.
 type decision struct {
 	verdict   Verdict
-	reason    string  // of a verdict other than Serve
+	reason    string  // explains a verdict other than Serve
 	rival     *answer // the cause of Aside, unless original is set
 	original  string  // the address of the member of which this one is a copy
 	presumed  bool    // see facts.original
 	floor     uint64  // the cause of Join
 	split     string  // set if a rival serves beside our side
 	contested bool    // the rival of notice is known for sure, and takes part in its cluster
-	notice    string  // about a rival that changes nothing
+	notice    string  // describes a rival that does not change the verdict
 }
 
 // add merges the result of another rule.
@@ -131,7 +131,7 @@ func (f facts) withoutLog(own side) decision {
 	return decision{}
 }
 
-// withLog decides by the kin of a member that has a log.
+// withLog decides for a member that has a log, by the answers of its side.
 func (f facts) withLog(own side) (d decision) {
 	self, floor := f.self, f.floor
 	for _, a := range own[1:] {
@@ -146,7 +146,7 @@ func (f facts) withLog(own side) (d decision) {
 		case c.MemberId != self.MemberId:
 			floor = max(floor, committed(c))
 		case len(self.Members) > 1 && c.Served:
-			// The twin is moving. It stores its address, or it meets this member at the stored one.
+			// The duplicate is moving. It stores its address, or it meets this member at the stored one.
 			d.add(decision{verdict: Wait, reason: fmt.Sprintf("member %v already runs at %s, with a copy of %s: stop one of the two",
 				member.ID(c.MemberId), a.URL, f.dir)})
 		}

@@ -120,7 +120,7 @@ func brokenBy(f facts, d decision) string {
 	}
 	self, reversed := f.self, f
 	reversed.answers = []answer{f.answers[1], f.answers[0]}
-	kin := func(a answer) bool { _, is := f.sideOf(a.Card); return is && len(a.Card.Members) == 3 }
+	sameSide := func(a answer) bool { _, is := f.sideOf(a.Card); return is && len(a.Card.Members) == 3 }
 	intruder := len(self.Members) == 1 && self.Predecessor == nil && self.Members[0].Name == "m1" &&
 		some(func(a answer) bool { return len(a.Card.Members) == 3 && a.Card.Members[0].Name == "m1" })
 	switch {
@@ -136,8 +136,8 @@ func brokenBy(f facts, d decision) string {
 		return "a side that serves never yields, unless it is an intruder"
 	case !self.Unused && (d.verdict != Serve || d.split != "") && !intruder && !some(func(a answer) bool { return a.Known || a.Card.Origin == self.Origin }):
 		return "without evidence, nothing changes"
-	case d.verdict >= Wait && len(self.Members) == 3 && !self.Unused && !some(ofSuccessor) && !some(func(a answer) bool { return len(a.Card.Members) > 1 && !kin(a) }) &&
-		some(kin) && !some(func(a answer) bool { return len(a.Card.Removed) > 0 }):
+	case d.verdict >= Wait && len(self.Members) == 3 && !self.Unused && !some(ofSuccessor) && !some(func(a answer) bool { return len(a.Card.Members) > 1 && !sameSide(a) }) &&
+		some(sameSide) && !some(func(a answer) bool { return len(a.Card.Removed) > 0 }):
 		return "a majority never yields to a lone member that is no successor"
 	case d.verdict < Wait && d.split == "" && !some(func(a answer) bool { return sameIdentity(a.Card, self) }) &&
 		some(func(a answer) bool { return a.Known && a.Confirmed && !a.Card.Unused && claims(a.Card, self) }):

@@ -1,16 +1,15 @@
 // Package splitbrain detects a split brain, in which two clusters claim to be the same one, and decides whether a
 // member must stand aside (quarantine itself).
 //
-// Raft assumes that no member forgets anything, and that a cluster is founded once. Operators break both
+// Raft assumes that no member forgets anything, and that a cluster is bootstrapped once. Operators break both
 // assumptions: they wipe disks, return old copies, and recover a cluster whose other members boot later. So a
 // member asks the others who they are, before its Raft runs and for as long as it runs. One pure function,
-// decide, turns its own state and their answers into a [Verdict]. The table rules decides about a rival.
+// decide, turns its own state and their answers into a [Verdict]. The table named rules decides about a rival.
 //
 // # Terms
 //
-//   - Card: what a member answers about itself.
-//   - Kin: a member with our cluster id and origin, whose committed entries agree with ours. A member and its
-//     kin are a side.
+//   - Card: what a member answers about itself, a peerpb.InfoResponse.
+//   - Side: the members with the same cluster id and origin whose committed entries agree.
 //   - Fork: a side with our cluster id and origin that has committed other entries. See [History].
 //   - Related: two clusters with the same cluster id, a descent, or a common predecessor.
 //   - Rival: another side that claims our place. It is a fork, lists our present address, is a related cluster at the
@@ -24,13 +23,14 @@
 //   - Noted: a successor that has recorded one of our addresses in our archive. It is a rival without answering.
 //     Staging is a successor, too, and may be further behind or ahead. Only the addresses tell the two apart.
 //   - Intruder: a side that is no successor, and consists of a minority of the members of its rival.
-//   - Twin: another process with our cluster id, origin and member id. Of two twins, the one at the stored
-//     address is the original, and the other one is a copy. The kin with the most changes knows that address.
+//   - Duplicate: another process with our cluster id, origin and member id. Of two duplicates, the one at the stored
+//     address is the original, and the other one is a copy. The member of our side with the most changes knows that
+//     address.
 //   - Evidence: an answer from an address in our settings or data, or from a caller with a verified
 //     certificate. A caller with our id and origin counts, too, since Raft accepts its messages anyway. So does
 //     a caller in whose cluster we are an intruder.
-//   - Floor: the highest index that kin had committed when this member started. With a shorter log, the
-//     member votes but does not campaign.
+//   - Floor: the highest index that other members of our side had committed when this member started. With a shorter
+//     log, the member votes but does not campaign.
 //
 // # Invariants
 //
@@ -40,9 +40,9 @@
 //     or our settings list it.
 //   - A directory that has met its original is a copy until an operator overrules that. It sends and receives no
 //     messages of Raft, and its card counts for no decision of others.
-//   - A member stores a twin before it reports it, so it remembers each twin that an operator has seen.
+//   - A member stores a duplicate before it reports it, so it remembers each duplicate that an operator has seen.
 //   - An answer that is no evidence holds back only a cluster that clients have never changed.
-//   - A member is removed only if kin list its id among the removed ones.
+//   - A member is removed only if members of its side list its id among the removed ones.
 //   - A rival has a leader only if it has confirmed that with its quorum during the question.
 //   - A member answers questions before it asks its own. So of two sides that start together and know the
 //     other's addresses, at least one sees the other.
@@ -51,8 +51,8 @@
 //     answer in each later decision.
 //   - No verdict changes the WAL or the data file.
 //
-// Sides that cannot reach each other cannot know of each other, and neither can twins. So a copy that has never met
-// its original acts as a member that has moved.
+// Sides that cannot reach each other cannot know of each other, and neither can duplicates. So a copy that has never
+// met its original acts as a member that has moved.
 //
 // # Files
 //
@@ -71,14 +71,14 @@
 //     member stands aside.
 //   - address shared: The other cluster is a noted successor. The member serves, with the alarm SPLIT until the
 //     archive shows that an operator has chosen its cluster, or has deleted the other one.
-//   - unwritten: Its cluster is empty, or an old image of a lone founder without writes since its start. The member
-//     stands aside.
+//   - unwritten: Its cluster is empty, or an old image of a single-member cluster without writes since its start. The
+//     member stands aside.
 //   - outnumbered: It has no leader, and the other cluster serves at half of its voters' addresses or more. The
 //     member stands aside.
 //   - intruder: Its cluster is no successor, and is a minority of the members of one that serves. The member stands
 //     aside, even after writes.
 //   - rival unwritten: The other cluster is "unwritten". The member serves, without the alarm.
-//   - no successor: The other cluster is an intruder, or was founded anew. The member serves.
+//   - no successor: The other cluster is an intruder, or was bootstrapped anew. The member serves.
 //   - starts late: Its whole cluster has just started. The other serves, or is its successor. The member stands
 //     aside. A successor does so until most old members are restored.
 //   - replaced: It has no quorum, and its successor serves. The member stands aside.
@@ -90,12 +90,12 @@
 //
 // A member from an old disk image that only lacks entries catches up. One with committed entries that the leader
 // lacks stands aside, since it may have their only copy. Members compare the last 256 terms, but after a crash they
-// can miss the very last entries. A founder of --initial-cluster with an empty disk stops with has already been
-// bootstrapped. A member with a data file but no WAL stops, too: check --wal-dir. A cluster that was restored at
-// other addresses affects nobody, unless --join leads there.
+// can miss the very last entries. An initial member with an empty disk stops with "has already been bootstrapped". A
+// member with a data file but no WAL stops, too: check --wal-dir. A cluster that was restored at other addresses
+// affects nobody, unless --join leads there.
 //
-// Before they start, the founders of an empty cluster and a single member with a peer listener wait for callers, for
-// three heartbeats and at least 0.3 s.
+// Before they start, the initial members of an empty cluster and a single member with a peer listener wait for callers,
+// for three heartbeats and at least 0.3 s.
 //
 // # Goroutines and locks
 //

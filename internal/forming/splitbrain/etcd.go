@@ -12,7 +12,7 @@ import (
 // ErrEtcd is wrapped by the error of a question to a member whose last answer showed data of etcd.
 var ErrEtcd = errors.New("it has data of etcd")
 
-// besideEtcd returns why an empty member must not found a cluster beside one of etcd, or "".
+// besideEtcd returns why an empty member must not bootstrap a cluster beside one of etcd, or "".
 func (f facts) besideEtcd() string {
 	for _, a := range f.answers {
 		if f.self.Unused && a.Known && (errors.Is(a.Err, ErrEtcd) || len(a.Card.GetTakeover()) > 0) {
@@ -27,7 +27,7 @@ func (f facts) besideEtcd() string {
 func Spans(committed []*raftpb.Entry) []*peerpb.Span {
 	var h History
 	h.Commit(committed)
-	return h.wire()
+	return h.toProto()
 }
 
 // Forked reports whether no log can contain the entries of both descriptions.

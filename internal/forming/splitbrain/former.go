@@ -49,8 +49,8 @@ func Recall(files vfs.FS, dir string) (Former, error) {
 	return f, err
 }
 
-// Kin returns an error unless a card is that of another member of the same side.
-func (f Former) Kin(c *peerpb.InfoResponse) error {
+// CheckSameSide returns an error unless a card is that of another member of the same side.
+func (f Former) CheckSameSide(c *peerpb.InfoResponse) error {
 	switch {
 	case c.ClusterId != f.Cluster:
 		return fmt.Errorf("it belongs to cluster %v, and not to %v", member.ID(c.ClusterId), member.ID(f.Cluster))

@@ -79,9 +79,9 @@ func (k *Keeper) Filter(msgs []*raftpb.Message, term func() uint64) []*raftpb.Me
 	})
 }
 
-// trusts returns false for the messages of a leader if this member is its own only voter, until examine has compared
-// both histories. Such a member may be an old copy that has elected itself in a term that had another leader. Indexes
-// and terms do not show such a fork.
+// trusts returns false for the messages of a leader if this member is its own only voter, until verifyLeader has
+// compared both histories. Such a member may be an old copy that has elected itself in a term that had another leader.
+// Indexes and terms do not show such a fork.
 func (k *Keeper) trusts(m *raftpb.Message) bool {
 	if t := m.GetType(); t != raftpb.MsgApp && t != raftpb.MsgHeartbeat && t != raftpb.MsgSnap {
 		return true
@@ -91,7 +91,7 @@ func (k *Keeper) trusts(m *raftpb.Message) bool {
 	}
 	self, leader := k.o.Self(), &leadership{m.GetFrom(), m.GetTerm()}
 	if all := voters(self); len(all) == 1 && all[0].ID == self.MemberId {
-		k.doubted.Store(leader)
+		k.unverified.Store(leader)
 		k.Wake()
 		return false
 	}
@@ -99,9 +99,9 @@ func (k *Keeper) trusts(m *raftpb.Message) bool {
 	return true
 }
 
-// examine compares the history of a doubted leader with ours.
-func (k *Keeper) examine(ctx context.Context) {
-	if leader := k.doubted.Swap(nil); leader != nil && k.Vouch(ctx, leader.member) == nil {
+// verifyLeader compares the history of an unverified leader with ours.
+func (k *Keeper) verifyLeader(ctx context.Context) {
+	if leader := k.unverified.Swap(nil); leader != nil && k.Vouch(ctx, leader.member) == nil {
 		k.trusted.Store(leader)
 	}
 }
@@ -117,7 +117,8 @@ func (k *Keeper) contradicts(m *raftpb.Message) bool {
 		if k.refutes(index, term) {
 			return true
 		}
-		for _, e := range m.GetEntries() { // the ends of each term decide
+		// It is enough to check the entries at which a term begins or ends.
+		for _, e := range m.GetEntries() {
 			if e.GetTerm() != term && (k.refutes(index, term) || k.refutes(e.GetIndex(), e.GetTerm())) {
 				return true
 			}
@@ -135,7 +136,8 @@ func (k *Keeper) Vouch(ctx context.Context, leader uint64) error {
 		return errors.New("this member takes no part in the cluster: " + reason)
 	}
 	self := k.Card()
-	if committed(self) <= 1 { // it has nothing to lose
+	// A member that has committed no entry beyond index 1 has nothing to lose.
+	if committed(self) <= 1 {
 		return nil
 	}
 	if leader == 0 || leader == self.MemberId {

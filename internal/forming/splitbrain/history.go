@@ -102,7 +102,7 @@ func (h *History) learn(spans []span, index uint64) {
 	}
 }
 
-// complete fills gaps, which snapshots leave, with the spans of kin whose log contains our last entry.
+// complete fills gaps, which snapshots leave, with the spans of a member of our side whose log contains our last entry.
 func (h *History) complete(spans []span) {
 	tip := h.tip()
 	if slices.ContainsFunc(spans, func(s span) bool { return s.Term == tip.Term }) {
@@ -157,7 +157,7 @@ func (h *History) list() []span {
 	return slices.Clone(h.spans)
 }
 
-func (h *History) wire() (spans []*peerpb.Span) {
+func (h *History) toProto() (spans []*peerpb.Span) {
 	for _, s := range h.list() {
 		spans = append(spans, &peerpb.Span{Term: s.Term, First: s.First, Last: s.Last, Sample: s.Sample, Sum: s.Sum})
 	}

@@ -38,7 +38,7 @@ func TestForksAgainstLogs(t *testing.T) {
 					h.Commit(batch)
 				}
 			}
-			return &card{Spans: h.wire()}
+			return &card{Spans: h.toProto()}
 		}
 		common := extend(t, nil, "")
 		a, b := extend(t, common, "a"), extend(t, common[:rapid.IntRange(0, len(common)).Draw(t, "copy")], "b")

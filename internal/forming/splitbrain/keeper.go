@@ -25,13 +25,13 @@ const (
 	// listenTime is the least time for which a member that could serve without others first listens for callers. The
 	// members of a running cluster call a missing one ten times a second.
 	listenTime = 300 * time.Millisecond
-	// quietPauses is the number of election timeouts between two rounds while all is well.
-	quietPauses = 10
-	// farewell is the number of election timeouts for which a member that has applied its removal waits until
+	// idleTimeouts is the number of election timeouts between two rounds while all is well.
+	idleTimeouts = 10
+	// removalGrace is the number of election timeouts for which a member that has applied its removal waits until
 	// others confirm it. It may be the only one that knows of it, and then they need its vote.
-	farewell = 20
-	// patience is the time after the start from which a member reports what it waits for.
-	patience = 5 * time.Second
+	removalGrace = 20
+	// startupGrace is the time after the start from which a member reports what it waits for.
+	startupGrace = 5 * time.Second
 	// maxOverruled limits the overruled rivals that a member remembers. The oldest are dropped.
 	maxOverruled = 16
 )
@@ -58,7 +58,7 @@ type Options struct {
 	Configured func(ctx context.Context) []Address
 	// Ask returns the card of the member at an address.
 	Ask func(ctx context.Context, to Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
-	// Found is called with the peer URLs of kin that have answered, by id.
+	// Found is called with the peer URLs of the members of our side that have answered, by id.
 	Found func(urls map[uint64][]string)
 	// Chosen is called when an operator has made this copy the member.
 	Chosen func()
@@ -70,20 +70,20 @@ type Options struct {
 // Keeper repeats the decision for a running member. Any goroutine may call its methods.
 type Keeper struct {
 	History
-	o       Options
-	process uint64
-	callers callers
-	state   atomic.Pointer[state]
-	refuted atomic.Pointer[leadership] // the last leader whose log has contradicted the History
-	doubted atomic.Pointer[leadership] // the leader whose History the next round compares with ours, see trusts
-	trusted atomic.Pointer[leadership] // the last leader that needs no such comparison
-	removed atomic.Bool
-	noted   atomic.Pointer[[]Successor]
-	choice  atomic.Pointer[Choice] // the last one; save copies it into the record
-	chosen  chan struct{}          // holds a token if choice has been replaced
-	looked  chan struct{}          // closed when noted is set
-	wake    chan struct{}          // holds a token if a round is due
-	open    chan struct{}          // closed when admitted is set
+	o             Options
+	process       uint64
+	callers       callers
+	state         atomic.Pointer[state]
+	refuted       atomic.Pointer[leadership] // the last leader whose log has contradicted the History
+	unverified    atomic.Pointer[leadership] // the leader whose History the next round compares with ours, see trusts
+	trusted       atomic.Pointer[leadership] // the last leader that needs no such comparison
+	removed       atomic.Bool
+	noted         atomic.Pointer[[]Successor]
+	choice        atomic.Pointer[Choice] // the last choice; save copies it into the record
+	chosen        chan struct{}          // holds a token if choice has been replaced
+	archiveListed chan struct{}          // closed when noted is set
+	wake          chan struct{}          // holds a token if a round is due
+	open          chan struct{}          // closed when admitted is set
 
 	// The fields below belong to the goroutine of Run.
 	rec, stored record
@@ -106,8 +106,8 @@ type state struct {
 	configured  []string
 	predecessor *peerpb.Predecessor
 	overruled   []sideID
-	twins       []twin
-	answering   int // the first twins, which have answered in the last round
+	duplicates  []duplicate
+	answering   int // how many of the first duplicates have answered in the last round
 }
 
 // New returns a Keeper with the record in o.Dir. It calls no function of o before Run or Card.
@@ -117,7 +117,7 @@ func New(o Options) (*Keeper, error) {
 		return nil, err
 	}
 	k := &Keeper{
-		o: o, process: rand.Uint64() | 1, wake: make(chan struct{}, 1), open: make(chan struct{}), looked: make(chan struct{}),
+		o: o, process: rand.Uint64() | 1, wake: make(chan struct{}, 1), open: make(chan struct{}), archiveListed: make(chan struct{}),
 		chosen: make(chan struct{}, 1), rec: rec, stored: rec, floor: rec.Floor, began: time.Now(),
 	}
 	k.choice.Store(rec.Choice)
@@ -129,10 +129,10 @@ func New(o Options) (*Keeper, error) {
 		k.learn(rec.Spans, k.tip().Last)
 	}
 	first := decision{verdict: Wait, reason: "it asks the other members to which cluster they belong"}
-	if (rec.Rival != nil || rec.Original != "") && !k.ordered() {
+	if (rec.Rival != nil || rec.Original != "") && !k.overrulePending() {
 		first = decision{verdict: Aside, reason: rec.Reason, original: rec.Original}
 	}
-	k.state.Store(&state{decision: first, predecessor: rec.Predecessor, overruled: rec.Overruled, twins: rec.Twins})
+	k.state.Store(&state{decision: first, predecessor: rec.Predecessor, overruled: rec.Overruled, duplicates: rec.Duplicates})
 	return k, nil
 }
 
@@ -159,8 +159,8 @@ func (k *Keeper) Contested() string {
 
 // Foreign reports whether a card is that of a member of another side.
 func (k *Keeper) Foreign(c *peerpb.InfoResponse) bool {
-	_, kin := facts{self: k.Card()}.sideOf(c)
-	return !kin
+	_, sameSide := facts{self: k.Card()}.sideOf(c)
+	return !sameSide
 }
 
 // Removed reports whether Run has ended because the cluster has removed this member.
@@ -172,7 +172,7 @@ func (k *Keeper) Admitted() <-chan struct{} { return k.open }
 // Card returns what this member answers about itself.
 func (k *Keeper) Card() *peerpb.InfoResponse {
 	c, s := k.o.Self(), k.state.Load()
-	c.Process, c.Configured, c.Predecessor, c.Spans = k.process, s.configured, s.predecessor, k.wire()
+	c.Process, c.Configured, c.Predecessor, c.Spans = k.process, s.configured, s.predecessor, k.toProto()
 	c.Aside, c.Split, c.Unused = s.verdict == Aside, s.split != "", c.Unused && s.predecessor == nil
 	if c.Aside || s.forked[c.Leader] {
 		c.Leader = 0
@@ -208,10 +208,12 @@ func (k *Keeper) Run(ctx context.Context) error {
 		wakeup.Sleep(ctx, max(listenTime, 3*k.o.Tick)-k.o.Quiet(), nil)
 	}
 	for ctx.Err() == nil {
-		k.obey()
-		k.examine(ctx)
+		k.applyOverrule()
+		k.verifyLeader(ctx)
 		answers := k.round(ctx)
-		if k.follow(answers) || listens && k.missed(answers) { // a round with a silent address takes seconds
+		if k.updateListed(answers) || listens && k.hasUnaskedCaller(answers) {
+			// Ask the addresses that the round has missed. A round with a silent address takes seconds, so callers may
+			// have appeared meanwhile.
 			answers = k.round(ctx)
 		}
 		listens = false
@@ -227,8 +229,9 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return nil
 }
 
-// follow notes the address that the cluster has stored for this member, and reports whether the round has missed it.
-func (k *Keeper) follow(answers []answer) bool {
+// updateListed updates k.listed, the addresses that the cluster has stored for this member, and reports whether the
+// round has missed one of them.
+func (k *Keeper) updateListed(answers []answer) bool {
 	f := k.facts(answers)
 	own, _ := f.sides()
 	k.listed = f.storedURLs(own)
@@ -237,8 +240,8 @@ func (k *Keeper) follow(answers []answer) bool {
 	})
 }
 
-// missed reports whether there is a caller without one of the answers.
-func (k *Keeper) missed(answers []answer) bool {
+// hasUnaskedCaller reports whether there is a caller for which answers has no entry.
+func (k *Keeper) hasUnaskedCaller(answers []answer) bool {
 	unasked := k.callers.all()
 	for _, a := range answers {
 		delete(unasked, a.URL)
@@ -249,7 +252,7 @@ func (k *Keeper) missed(answers []answer) bool {
 func (k *Keeper) facts(answers []answer) facts {
 	f := facts{
 		self: k.Card(), name: k.o.Name, dir: k.o.DataDir, archive: k.o.Archive, fresh: k.o.Fresh && !k.admitted, ownID: k.o.OwnID,
-		floor: k.floor, rival: k.rec.Rival, copyOf: k.rec.Original, presumed: k.rec.Presumed, twins: k.rec.Twins, overruled: k.rec.Overruled, answers: answers,
+		floor: k.floor, rival: k.rec.Rival, copyOf: k.rec.Original, presumed: k.rec.Presumed, duplicates: k.rec.Duplicates, overruled: k.rec.Overruled, answers: answers,
 	}
 	if noted := k.noted.Load(); noted != nil {
 		return f.withSuccessors(*noted)
@@ -259,7 +262,7 @@ func (k *Keeper) facts(answers []answer) facts {
 
 // conclude decides, and publishes and stores the result.
 func (k *Keeper) conclude(answers []answer) error {
-	k.learnFromKin(k.facts(answers))
+	k.learnFromOwnSide(k.facts(answers))
 	f := k.facts(answers)
 	d := decide(f)
 	if d.verdict == Leave {
@@ -269,7 +272,7 @@ func (k *Keeper) conclude(answers []answer) error {
 	if slices.Contains(f.self.Removed, f.self.MemberId) {
 		if k.removedAt.IsZero() {
 			k.removedAt = time.Now()
-		} else if time.Since(k.removedAt) > farewell*k.o.ElectionTimeout {
+		} else if time.Since(k.removedAt) > removalGrace*k.o.ElectionTimeout {
 			k.removed.Store(true)
 			return errors.New(f.removed())
 		}
@@ -280,16 +283,18 @@ func (k *Keeper) conclude(answers []answer) error {
 	old := k.state.Load()
 	next := &state{decision: d, forked: f.forked(old.forked), configured: old.configured, predecessor: k.rec.Predecessor, overruled: k.rec.Overruled}
 	next.onlyNoted = f.onlyNoted(d)
-	if f.self.Served || d.original != "" { // the member must stop taking part even if its disk hangs
+	// Publish before storing the record, because the member must stop taking part even if its disk hangs.
+	if f.self.Served || d.original != "" {
 		early := *next
-		early.twins, early.answering = old.twins, old.answering // an operator may stop the member as soon as it reports a twin
+		// New duplicates are reported only after they are stored, because an operator may then stop the member.
+		early.duplicates, early.answering = old.duplicates, old.answering
 		k.state.Store(&early)
 	}
 	if k.floor = d.floor; d.original == "" {
-		next.twins, next.answering = f.meet(time.Now())
+		next.duplicates, next.answering = f.updateDuplicates(time.Now())
 	}
-	k.rec.Twins = next.twins
-	k.remember(f, d)
+	k.rec.Duplicates = next.duplicates
+	k.updateRecord(f, d)
 	k.state.Store(next)
 	if d.verdict < Wait && !k.admitted {
 		k.admitted = true
@@ -299,8 +304,8 @@ func (k *Keeper) conclude(answers []answer) error {
 	return nil
 }
 
-// learnFromKin adopts what other members of our side know, and this one may have missed.
-func (k *Keeper) learnFromKin(f facts) {
+// learnFromOwnSide adopts what other members of our side know, and this one may have missed.
+func (k *Keeper) learnFromOwnSide(f facts) {
 	own, _ := f.sides()
 	found := map[uint64][]string{}
 	for _, a := range own[1:] {
@@ -333,7 +338,7 @@ func (f facts) forked(before map[uint64]bool) map[uint64]bool {
 		if a.Card == nil || a.Card.Copy || a.Watched || !f.evidence(a) || a.Card.MemberId == f.self.MemberId {
 			continue
 		}
-		if id, kin := f.sideOf(a.Card); kin {
+		if id, sameSide := f.sideOf(a.Card); sameSide {
 			delete(now, a.Card.MemberId)
 		} else if id.Fork != 0 && len(now) < maxCallers {
 			now[a.Card.MemberId] = true
@@ -342,9 +347,9 @@ func (f facts) forked(before map[uint64]bool) map[uint64]bool {
 	return now
 }
 
-// remember updates the record, and stores it if something important has changed. After a failure, the next round
+// updateRecord updates the record, and stores it if something important has changed. After a failure, the next round
 // tries again.
-func (k *Keeper) remember(f facts, d decision) {
+func (k *Keeper) updateRecord(f facts, d decision) {
 	r := &k.rec
 	if k.admitted || d.verdict < Wait {
 		r.Self = identityOf(f.self)
@@ -360,7 +365,7 @@ func (k *Keeper) remember(f facts, d decision) {
 		if r.Rival == nil || d.rival.Confirmed && (!r.Rival.Confirmed || r.Rival.Card.Changes != d.rival.Card.Changes || !sameIdentity(r.Rival.Card, d.rival.Card)) {
 			r.Rival, r.Reason = d.rival, d.reason
 		}
-	case d.verdict == Join && (r.Floor != 0 || len(voters(f.self)) == 1 || f.self.Leader == 0 && time.Since(k.began) > patience):
+	case d.verdict == Join && (r.Floor != 0 || len(voters(f.self)) == 1 || f.self.Leader == 0 && time.Since(k.began) > startupGrace):
 		if r.Floor == 0 || r.Rival != nil || r.Reason == "" {
 			r.Rival, r.Floor, r.Reason = nil, d.floor, d.reason
 		}
@@ -395,15 +400,16 @@ func (k *Keeper) save() bool {
 	return true
 }
 
-// ordered reports whether Overrule has left an order.
-func (k *Keeper) ordered() bool {
+// overrulePending reports whether Overrule has left an order.
+func (k *Keeper) overrulePending() bool {
 	_, err := k.o.FS.Stat(filepath.Join(k.o.Dir, overruleFile))
 	return err == nil
 }
 
-// obey carries out an order of Overrule. It deletes the order first, so that it never applies to a later rival.
-func (k *Keeper) obey() {
-	if k.admitted && !k.rec.holds() || !k.ordered() {
+// applyOverrule carries out an order of Overrule. It deletes the order first, so that it never applies to a later
+// rival.
+func (k *Keeper) applyOverrule() {
+	if k.admitted && !k.rec.holdsBack() || !k.overrulePending() {
 		return
 	}
 	if err := k.o.FS.Remove(filepath.Join(k.o.Dir, overruleFile)); err != nil {
@@ -412,7 +418,8 @@ func (k *Keeper) obey() {
 	}
 	k.o.Logger.Warn("an operator has overruled this member", zap.String("reason", k.rec.Reason))
 	k.choose()
-	if k.rec.Original != "" { // the order is not about a rival or a floor
+	// The order makes this copy the member. It overrules neither a rival nor a floor.
+	if k.rec.Original != "" {
 		if k.rec.Original = ""; k.rec.Rival == nil {
 			k.rec.Reason = ""
 		}
@@ -454,7 +461,7 @@ func (k *Keeper) report(old, d decision) {
 		k.reminders.Do(func() { lg.Error("this member stands aside", zap.String("reason", d.reason), zap.Error(mismatch)) })
 	case d.split != "":
 		k.reminders.Do(func() { lg.Error("alarm SPLIT", zap.String("reason", d.split)) })
-	case d.verdict != Serve && time.Since(k.began) > patience && k.o.Self().Leader == 0:
+	case d.verdict != Serve && time.Since(k.began) > startupGrace && k.o.Self().Leader == 0:
 		k.reminders.Do(func() { lg.Warn("this member waits for the others", zap.String("reason", d.reason)) })
 	case d.notice != "":
 		k.notices.Do(func() {
@@ -466,16 +473,19 @@ func (k *Keeper) report(old, d decision) {
 // pause waits until the next round is due.
 func (k *Keeper) pause(ctx context.Context) {
 	begin, s := time.Now(), k.state.Load()
-	wakeup.Sleep(ctx, k.o.Tick, nil) // limits the rounds that callers cause
+	// Waiting at least one tick limits the rate of the rounds that callers cause.
+	wakeup.Sleep(ctx, k.o.Tick, nil)
 	for tick := wakeup.Ticks(ctx, k.o.Tick); s.verdict != Wait; {
-		settled, due := k.o.Settled(), quietPauses*k.o.ElectionTimeout
+		settled, due := k.o.Settled(), idleTimeouts*k.o.ElectionTimeout
 		if settled {
 			k.settledAt = time.Now()
 		}
 		newTerm := len(k.stored.Spans) == 0 || k.stored.Spans[len(k.stored.Spans)-1].Term != k.tip().Term
 		switch {
 		case !settled && time.Since(k.settledAt) < k.o.ElectionTimeout:
-			return // a removed member may only notice that its connections end, and its clients wait until it has asked why
+			// Ask at once. A removed member may notice only that its connections end, and its clients wait until it
+			// knows why.
+			return
 		case !settled || newTerm || s.decision != (decision{}) || s.answering > 0 || !k.removedAt.IsZero():
 			due = k.o.ElectionTimeout
 		}

@@ -28,8 +28,8 @@ func describe(c *card) string {
 	return fmt.Sprintf("cluster %v (%s)", member.ID(c.ClusterId), text)
 }
 
-// both describes our side and another one.
-func (f facts) both(a answer, id sideID) string {
+// describeBoth describes our side and another one.
+func (f facts) describeBoth(a answer, id sideID) string {
 	relation := "a different cluster"
 	switch {
 	case id.Fork != 0:
@@ -44,14 +44,14 @@ func (f facts) both(a answer, id sideID) string {
 	return fmt.Sprintf("this member has data of %s, but the member at %s answered for %s, %s", describe(f.self), a.URL, describe(a.Card), relation)
 }
 
-// succeeded describes our side and a successor in the archive.
-func (f facts) succeeded(a answer) string {
+// describeSuccessor describes our side and a successor in the archive.
+func (f facts) describeSuccessor(a answer) string {
 	return fmt.Sprintf("this member has data of %s, but the archive %s shows that a later cluster (origin %016x) was restored or recovered, "+
 		"and %s", describe(f.self), a.URL, a.Card.Origin, errtext.NotedSuccessor)
 }
 
 func (f facts) sharedWith(a answer) string {
-	return f.succeeded(a) + ". If clients have used that cluster, this one has undone their writes, and its fencing tokens are too low: " +
+	return f.describeSuccessor(a) + ". If clients have used that cluster, this one has undone their writes, and its fencing tokens are too low: " +
 		"stop it, and follow docs/recovery.md#old-disks-return. If that cluster was only a drill, stop it, and name the position of this one in coordd backup choose"
 }
 
@@ -59,14 +59,14 @@ func (f facts) yielded(a answer, id sideID) string {
 	if a.Noted {
 		return fmt.Sprintf("%s. This member keeps its files. Compare both with coordd backup list. If clients have used the later cluster, "+
 			"go on with its data, which a volume at %s may hide now (docs/recovery.md#old-disks-return). If it was only a drill, run %s",
-			f.succeeded(a), f.dir, f.overrule())
+			f.describeSuccessor(a), f.dir, f.overrule())
 	}
 	kept := "This member keeps its files, which may have writes that the other cluster lacks"
 	if f.self.Unused {
 		kept = "This member has started empty, and has no writes"
 	}
 	return fmt.Sprintf("%s. %s. Compare both clusters, and choose one. To use the other cluster, check that it is healthy, move %s to a safe place, and add this machine to it as a new member. "+
-		"To use the data of this member, stop the other cluster and run %s", f.both(a, id), kept, f.dir, f.overrule())
+		"To use the data of this member, stop the other cluster and run %s", f.describeBoth(a, id), kept, f.dir, f.overrule())
 }
 
 func (f facts) copied(url string, presumed bool) string {
@@ -80,11 +80,12 @@ func (f facts) copied(url string, presumed bool) string {
 }
 
 func (f facts) splitBy(a answer, id sideID) string {
-	return "two clusters serve clients: " + f.both(a, id) + ". Save a snapshot of each, choose one, and stop all members of the other"
+	return "two clusters serve clients: " + f.describeBoth(a, id) + ". Save a snapshot of each, choose one, and stop all members of the other"
 }
 
 func (f facts) behind(floor uint64) string {
-	if find(f.self.Members, f.self.MemberId).GetIsLearner() { // it never campaigns, so an order would change nothing
+	// A learner never campaigns, so coordd overrule would change nothing.
+	if find(f.self.Members, f.self.MemberId).GetIsLearner() {
 		return fmt.Sprintf("another member has committed the entries up to %d, and this one only those up to %d, "+
 			"so it waits for a leader that has them. If the voters work and this lasts, run coordd doctor", floor, committed(f.self))
 	}

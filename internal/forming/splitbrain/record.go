@@ -24,14 +24,14 @@ const (
 // record is what a member remembers across restarts.
 type record struct {
 	Predecessor *peerpb.Predecessor `json:"predecessor,omitempty"`
-	Rival       *answer             `json:"rival,omitempty"` // to which this member has yielded
+	Rival       *answer             `json:"rival,omitempty"` // the rival to which this member has yielded
 	Floor       uint64              `json:"floor,omitempty"`
-	Reason      string              `json:"reason,omitempty"` // of Original, Rival or Floor
+	Reason      string              `json:"reason,omitempty"` // explains Original, Rival or Floor
 	Overruled   []sideID            `json:"overruled,omitempty"`
 	Choice      *Choice             `json:"choice,omitempty"`
 	Original    string              `json:"original,omitempty"` // the address of the member of which this one is a copy
 	Presumed    bool                `json:"presumed,omitempty"` // the original has not answered there
-	Twins       []twin              `json:"twins,omitempty"`
+	Duplicates  []duplicate         `json:"twins,omitempty"`
 	Spans       []span              `json:"spans,omitempty"`
 	Self        Identity            `json:"self,omitzero"`
 }
@@ -44,8 +44,8 @@ func (r record) Check() error {
 	return nil
 }
 
-// holds reports whether the record holds its member back.
-func (r record) holds() bool { return r.Original != "" || r.Rival != nil || r.Floor != 0 }
+// holdsBack reports whether the record holds its member back.
+func (r record) holdsBack() bool { return r.Original != "" || r.Rival != nil || r.Floor != 0 }
 
 // load returns the record in a member's directory, or the zero value if there is none.
 func load(files vfs.FS, dir string) (record, error) {
@@ -110,13 +110,14 @@ func Overrule(files vfs.FS, dir string) (reason string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if !r.holds() {
+	if !r.holdsBack() {
 		return "", ErrNotHeld
 	}
 	if err := askForChoice(files, dir, r); err != nil {
 		return "", err
 	}
-	reason, _, _ = strings.Cut(r.Reason, ". ") // without the advice
+	// Only the first sentence is the reason. The rest is advice.
+	reason, _, _ = strings.Cut(r.Reason, ". ")
 	return reason, createEmpty(files, dir, overruleFile)
 }
 
@@ -147,5 +148,5 @@ func HeldBack(files vfs.FS, dir string) bool {
 	if _, missing := files.Stat(filepath.Join(dir, overruleFile)); err == nil && missing == nil {
 		return false
 	}
-	return err != nil || r.holds()
+	return err != nil || r.holdsBack()
 }

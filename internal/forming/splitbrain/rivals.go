@@ -13,13 +13,13 @@ type contest struct {
 	facts
 	own   side
 	other rival
-	them  answer // the speaker of the rival
+	them  answer // the representative of the rival
 	empty bool   // clients have changed the rival, and never our side
 }
 
 // rule is one way to end a contest.
 type rule struct {
-	name    string // of its item in the package comment
+	name    string // the title of its item in the package comment
 	applies func(contest) bool
 	result  func(contest) decision
 }
@@ -48,7 +48,7 @@ var rules = []rule{
 	// The rival sits at so many of our addresses that our side cannot have a quorum.
 	{"outnumbered", func(c contest) bool {
 		ours := voters(c.self)
-		return c.rivalServes() && !c.own.has(follows) && 2*c.other.count(ours, occupies) >= len(ours)
+		return c.rivalServes() && !c.own.has(hasLeader) && 2*c.other.count(ours, occupies) >= len(ours)
 	}, contest.yields},
 
 	// Our side has begun in the place of a few members of the rival, which works without them.
@@ -57,12 +57,12 @@ var rules = []rule{
 	// The rival yields by the rule "unwritten".
 	{"rival unwritten", func(c contest) bool {
 		return !c.other.has(used) && c.own.has(used) || stale(c.them.Card, c.self, c.other.id)
-	}, contest.notes},
+	}, contest.warns},
 
 	// Nobody has ordered the rival to replace our side, so it must not win by booting first.
 	{"no successor", func(c contest) bool {
-		founded := c.other.id.Fork == 0 && !c.other.has(ofSuccessor) && !succeeds(c.self, c.them.Card)
-		return intrudes(c.them.Card, c.self, c.other.id) || founded && !within(c.self, c.them.Card, anyName)
+		bootstrappedAnew := c.other.id.Fork == 0 && !c.other.has(ofSuccessor) && !succeeds(c.self, c.them.Card)
+		return intrudes(c.them.Card, c.self, c.other.id) || bootstrappedAnew && !within(c.self, c.them.Card, anyName)
 	}, contest.continues},
 
 	// No client depends on our side yet.
@@ -71,14 +71,14 @@ var rules = []rule{
 	// An operator has replaced our side, which has not worked since. During the alarm, an election must not choose
 	// a side.
 	{"replaced", func(c contest) bool {
-		works := c.own.has(follows) || c.own.quorum(served)
+		works := c.own.has(hasLeader) || c.own.quorum(served)
 		return c.rivalServes() && c.successor() && !works && !c.own.has(func(a answer) bool { return a.Card.Split })
 	}, contest.yields},
 
 	// Of two sides that start together, one waits.
 	{"start together", func(c contest) bool {
-		canServe := c.other.has(follows) || c.other.quorum(takesPart)
-		first := c.other.has(follows) || c.other.has(served) || succeeds(c.self, c.them.Card) || precedes(c.them.Card, c.self)
+		canServe := c.other.has(hasLeader) || c.other.quorum(takesPart)
+		first := c.other.has(hasLeader) || c.other.has(served) || succeeds(c.self, c.them.Card) || precedes(c.them.Card, c.self)
 		return c.starting() && canServe && first
 	}, waits("this member waits to see whether the other cluster serves")},
 
@@ -89,17 +89,17 @@ var rules = []rule{
 // against decides between our side and a rival.
 func (f facts) against(own side, r rival) decision {
 	c := contest{facts: f, own: own, other: r, empty: !own.has(used) && r.has(used)}
-	notice := decision{notice: f.both(r.speaker(), r.id)}
+	notice := decision{notice: f.describeBoth(r.representative(), r.id)}
 	c.other.side = slices.DeleteFunc(slices.Clone(r.side), func(a answer) bool { return a.Card.Aside || !c.empty && !f.evidence(a) })
 	if len(c.other.side) == 0 {
 		return notice
 	}
-	c.them = c.other.speaker()
+	c.them = c.other.representative()
 	return rules[slices.IndexFunc(rules, func(r rule) bool { return r.applies(c) })].result(c)
 }
 
 // starting reports whether no member of our side has had a leader since its start.
-func (c contest) starting() bool { return !c.own.has(follows) && !c.own.has(served) }
+func (c contest) starting() bool { return !c.own.has(hasLeader) && !c.own.has(served) }
 
 // rivalServes reports whether the rival has confirmed a leader.
 func (c contest) rivalServes() bool { return c.other.has(confirmed) }
@@ -127,8 +127,9 @@ func (c contest) yields() decision {
 	return decision{verdict: Aside, rival: &c.them, reason: c.yielded(c.them, c.other.id)}
 }
 
-func (c contest) notes() decision {
-	return decision{notice: c.both(c.them, c.other.id), contested: true}
+// warns lets our side serve, with a warning in the log but without the alarm.
+func (c contest) warns() decision {
+	return decision{notice: c.describeBoth(c.them, c.other.id), contested: true}
 }
 
 // continues lets our side serve, with the alarm if the rival serves, too. An election of the rival does not end the
@@ -137,12 +138,12 @@ func (c contest) continues() decision {
 	if c.own.has(served) && (c.rivalServes() || c.self.Split && c.other.quorum(served)) {
 		return decision{split: c.splitBy(c.them, c.other.id)}
 	}
-	return c.notes()
+	return c.warns()
 }
 
 func waits(why string) func(contest) decision {
 	return func(c contest) decision {
-		return decision{verdict: Wait, reason: c.both(c.them, c.other.id) + "; " + why}
+		return decision{verdict: Wait, reason: c.describeBoth(c.them, c.other.id) + "; " + why}
 	}
 }
 
@@ -152,7 +153,7 @@ func stale(a, b *card, id sideID) bool {
 }
 
 // intrudes reports whether the cluster of a consists of a minority of the voters of b, by names and addresses, and
-// is no successor. That happens if their machines were wiped and founded anew, or have returned to a time before b
+// is no successor. That happens if their machines were wiped and bootstrapped anew, or have returned to a time before b
 // had grown.
 func intrudes(a, b *card, id sideID) bool {
 	if id.Fork != 0 && a.Changes >= b.Changes || id.Fork == 0 && (isSuccessor(a) || succeeds(b, a)) {
@@ -208,7 +209,7 @@ func (f facts) remembered(own side) decision {
 	case f.overrules(id):
 	case id.Fork == 0 && 2*replaced > len(theirs): // our side has replaced most of its voters
 	case !f.evidence(*f.rival) && own.has(used):
-	case (own.has(served) || own.has(follows)) && f.against(own, rival{id, side{*f.rival}}).verdict != Aside: // our side has not just started
+	case (own.has(served) || own.has(hasLeader)) && f.against(own, rival{id, side{*f.rival}}).verdict != Aside: // our side has not just started
 	default:
 		return decision{verdict: Aside, rival: f.rival, reason: f.yielded(*f.rival, id)}
 	}

@@ -33,9 +33,9 @@ func (k *Keeper) timeout() time.Duration { return max(2*k.o.ElectionTimeout, 500
 // questions returns one question for each address in the data, in the settings, and of a caller.
 func (k *Keeper) questions(self *card, configured []Address) []question {
 	all := map[string]question{}
-	for _, t := range k.rec.Twins {
+	for _, t := range k.rec.Duplicates {
 		for _, url := range t.URLs {
-			if self.Served && time.Since(time.Unix(t.Seen, 0)) < watchTwins {
+			if self.Served && time.Since(time.Unix(t.Seen, 0)) < watchDuplicates {
 				all[url] = question{Address{URL: url}, answer{URL: url, Watched: true}}
 			}
 		}
@@ -97,8 +97,9 @@ func (k *Keeper) round(ctx context.Context) []answer {
 		}
 		now := k.facts(answers)
 		own, _ := now.sides()
-		moved := !overlap(now.storedURLs(own), now.self.PeerUrls) // it may be a copy
-		if decide(now).verdict < Wait && !moved && own.has(served) && (own.has(follows) || k.rec.Rival == nil) {
+		// A member that is not at its stored address may be a copy, so it waits for all answers.
+		moved := !overlap(now.storedURLs(own), now.self.PeerUrls)
+		if decide(now).verdict < Wait && !moved && own.has(served) && (own.has(hasLeader) || k.rec.Rival == nil) {
 			break
 		}
 	}
@@ -132,12 +133,13 @@ func (k *Keeper) ask(ctx context.Context, f facts, q question) answer {
 	if a.Card == nil || a.Watched {
 		return a
 	}
-	id, kin := f.sideOf(a.Card)
-	if !a.Known && !a.Card.Copy && claims(a.Card, f.self) && a.Card.Process != f.self.Process { // an accepted caller calls only once
+	id, sameSide := f.sideOf(a.Card)
+	// An accepted caller calls only once, so it stays among the callers for as long as it lists our address.
+	if !a.Known && !a.Card.Copy && claims(a.Card, f.self) && a.Card.Process != f.self.Process {
 		k.callers.add(a.URL, false, false)
 	}
-	matters := kin && (f.fresh || slices.Contains(a.Card.Removed, f.self.MemberId)) || !kin && f.concerns(f.completed(a), id)
-	if matters && follows(a) {
+	matters := sameSide && (f.fresh || slices.Contains(a.Card.Removed, f.self.MemberId)) || !sameSide && f.claimsOurPlace(f.withLineage(a), id)
+	if matters && hasLeader(a) {
 		if c, err := k.askOnce(ctx, q.to, &peerpb.InfoRequest{Confirmed: true}); err == nil {
 			a.Card, a.Confirmed = c, true
 		}

@@ -21,8 +21,8 @@ type answer struct {
 	Accepted  bool   `json:"accepted,omitempty"`  // a caller with the ids of our cluster has given the address
 	Confirmed bool   `json:"confirmed,omitempty"` // a leader has confirmed Card with its quorum
 	Card      *card  `json:"card"`                // nil without an answer
-	Watched   bool   `json:"-"`                   // the address is only that of a twin, so the answer counts for no decision
-	Sibling   bool   `json:"-"`                   // its cluster has our predecessor, which completed has replaced in Card
+	Watched   bool   `json:"-"`                   // the address is only that of a duplicate, so the answer counts for no decision
+	Sibling   bool   `json:"-"`                   // its cluster has our predecessor, which withLineage has replaced in Card
 	Err       error  `json:"-"`                   // why there is no Card
 }
 
@@ -46,7 +46,7 @@ func (s side) has(f func(answer) bool) bool { return slices.ContainsFunc(s, f) }
 
 func takesPart(a answer) bool { return !a.Card.Aside }
 func served(a answer) bool    { return a.Card.Served }
-func follows(a answer) bool   { return a.Card.Leader != 0 && !a.Card.Aside }
+func hasLeader(a answer) bool { return a.Card.Leader != 0 && !a.Card.Aside }
 func confirmed(a answer) bool { return a.Confirmed }
 func used(a answer) bool      { return !a.Card.Unused }
 
@@ -61,8 +61,8 @@ func isSuccessor(c *card) bool {
 
 func ofSuccessor(a answer) bool { return isSuccessor(a.Card) }
 
-// speaker returns the answer that describes the side best: a confirmed one, or else the most advanced one.
-func (s side) speaker() answer {
+// representative returns the answer that describes the side best: a confirmed one, or else the most advanced one.
+func (s side) representative() answer {
 	best := s[0]
 	for _, a := range s[1:] {
 		ahead := cmp.Or(cmp.Compare(a.Card.Changes, best.Card.Changes), cmp.Compare(a.Card.AppliedIndex, best.Card.AppliedIndex), cmp.Compare(best.URL, a.URL))
@@ -75,7 +75,7 @@ func (s side) speaker() answer {
 
 // quorum reports whether f holds for a majority of the side's voters.
 func (s side) quorum(f func(answer) bool) bool {
-	all := voters(s.speaker().Card)
+	all := voters(s.representative().Card)
 	return 2*s.count(all, func(m *rpcpb.Member, a answer) bool { return a.Card.MemberId == m.GetID() && f(a) }) > len(all)
 }
 
@@ -135,9 +135,10 @@ func claims(a, b *card) bool {
 }
 
 // sideOf returns the side of another member, and whether that is our own.
-func (f facts) sideOf(c *card) (id sideID, kin bool) {
+func (f facts) sideOf(c *card) (id sideID, sameSide bool) {
 	id = sideID{Cluster: c.ClusterId, Origin: c.Origin}
-	// A lone founder without a log has admitted nobody, so a member with its ids comes from an earlier founding.
+	// A sole initial member without a log has admitted nobody, so a member with its ids comes from an earlier
+	// bootstrap.
 	if !sameIdentity(f.self, c) || f.fresh && len(f.self.Members) == 1 {
 		return id, false
 	}
@@ -161,16 +162,16 @@ func (f facts) sides() (own side, rivals []rival) {
 		if a.Card == nil || a.Card.Process == f.self.Process || a.Card.Copy || a.Watched {
 			continue
 		}
-		id, kin := f.sideOf(a.Card)
+		id, sameSide := f.sideOf(a.Card)
 		if id.Fork != 0 {
 			forked = append(forked, a.Card.MemberId)
 		}
 		switch i := slices.IndexFunc(rivals, func(r rival) bool { return r.id == id }); {
-		case kin:
+		case sameSide:
 			if f.evidence(a) || f.fresh {
 				own = append(own, a)
 			}
-		case !f.concerns(a, id):
+		case !f.claimsOurPlace(a, id):
 		case i < 0:
 			rivals = append(rivals, rival{id, side{a}})
 		default:

@@ -28,7 +28,7 @@ type Successor struct {
 func (k *Keeper) Noted(successors []Successor) {
 	switch old := k.noted.Swap(&successors); {
 	case old == nil:
-		close(k.looked)
+		close(k.archiveListed)
 		if len(successors) > 0 {
 			k.Wake()
 		}
@@ -40,10 +40,10 @@ func (k *Keeper) Noted(successors []Successor) {
 // awaitArchive waits for the first call of Noted, unless the cluster of this member already has a leader.
 func (k *Keeper) awaitArchive(ctx context.Context, answers []answer) {
 	rest := archiveWait - time.Since(k.began)
-	if own, _ := k.facts(answers).sides(); k.o.Archive == "" || k.admitted || rest <= 0 || own.has(follows) {
+	if own, _ := k.facts(answers).sides(); k.o.Archive == "" || k.admitted || rest <= 0 || own.has(hasLeader) {
 		return
 	}
-	if wakeup.Sleep(ctx, rest, k.looked) && k.noted.Load() == nil {
+	if wakeup.Sleep(ctx, rest, k.archiveListed) && k.noted.Load() == nil {
 		k.o.Logger.Warn("the archive does not answer, so this member starts without knowing whether a restored cluster has taken its place",
 			zap.String("backup-url", k.o.Archive))
 	}
@@ -53,14 +53,14 @@ func (k *Keeper) awaitArchive(ctx context.Context, answers []answer) {
 func (f facts) withSuccessors(successors []Successor) facts {
 	f.successors, f.answers = successors, slices.Clone(f.answers)
 	for i, a := range f.answers {
-		f.answers[i] = f.completed(a)
+		f.answers[i] = f.withLineage(a)
 	}
 	return f
 }
 
-// completed makes an answer from our own addresses and settings show what the archive knows: that its cluster is our
+// withLineage makes an answer from our own addresses and settings show what the archive knows: that its cluster is our
 // successor. A card names only the last predecessor.
-func (f facts) completed(a answer) answer {
+func (f facts) withLineage(a answer) answer {
 	if _, noted := f.noted(a.Card.GetOrigin()); noted && a.Known && !succeeds(a.Card, f.self) {
 		a.Sibling, a.Card = samePredecessor(f.self, a.Card), proto.CloneOf(a.Card)
 		a.Card.Predecessor = &peerpb.Predecessor{Origin: f.self.Origin, Members: a.Card.Predecessor.GetMembers()}

@@ -97,10 +97,10 @@ func TestAlarmFromANoteAlone(t *testing.T) {
 		f    facts
 		want bool
 	}{
-		"a note":                        {factsOf(1, "good", "led").withSuccessors(here), true},
-		"a note, and kin with an alarm": {factsOf(1, "good", "starting", alarmed(answerOf(2, "good", "led", true))).withSuccessors(here), true},
-		"a successor that serves":       {factsOf(1, "good", "led", serving), false},
-		"both":                          {factsOf(1, "good", "led", serving).withSuccessors(here), false},
+		"a note":                             {factsOf(1, "good", "led").withSuccessors(here), true},
+		"a note, and our side with an alarm": {factsOf(1, "good", "starting", alarmed(answerOf(2, "good", "led", true))).withSuccessors(here), true},
+		"a successor that serves":            {factsOf(1, "good", "led", serving), false},
+		"both":                               {factsOf(1, "good", "led", serving).withSuccessors(here), false},
 	} {
 		if d := decide(x.f); d.split == "" || x.f.onlyNoted(d) != x.want {
 			t.Errorf("%s: %+v, want an alarm for which onlyNoted is %t", name, d, x.want)

@@ -159,7 +159,7 @@ func (a *applicant) confirmed(ctx context.Context, others []ask.Address) (*peerp
 	}) {
 		err := got.Err
 		if err == nil {
-			err = a.former.Kin(got.Value)
+			err = a.former.CheckSameSide(got.Value)
 		}
 		if err == nil {
 			return got.Value, nil
