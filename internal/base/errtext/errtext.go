@@ -5,6 +5,7 @@ package errtext
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -25,6 +26,7 @@ const (
 	ReadsArchive     = "it has no data yet, and reads its archive"
 	NotedSuccessor   = "has served at the same addresses"
 	RunningSuccessor = "which was recovered or restored to take its place"
+	Predecessor      = "from which the first was recovered or restored"
 )
 
 // TooLarge reports whether a call has failed because of the size of a message, at a limit of the server or of gRPC.
@@ -65,6 +67,17 @@ func NamesNotedSuccessor(reason string) bool { return strings.Contains(reason, N
 
 // NamesRunningSuccessor reports whether a member stands aside because a cluster that was restored from its own has answered.
 func NamesRunningSuccessor(reason string) bool { return strings.Contains(reason, RunningSuccessor) }
+
+// NamesPredecessor reports whether a member stands aside for the cluster from which its own was restored.
+func NamesPredecessor(reason string) bool { return strings.Contains(reason, Predecessor) }
+
+var twoClusters = regexp.MustCompile(`of cluster (\w+) (?:called|answered at the peer URL of) member \w+ of cluster (\w+)`)
+
+// OtherCluster reports whether the error of a peer connection says that a member of another cluster has answered.
+func OtherCluster(message string) bool {
+	ids := twoClusters.FindStringSubmatch(message)
+	return ids != nil && ids[1] != ids[2] || OtherOrigin(message) != 0
+}
 
 // OtherOrigin returns the origin of a member that has refused a peer of another origin with a message, or 0.
 func OtherOrigin(message string) (origin uint64) {

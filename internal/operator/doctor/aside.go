@@ -20,20 +20,23 @@ func (e *exam) asideSteps(m *member) []Step {
 	}
 	if noted {
 		return append(e.laterDataSteps(m), Step{"Only if the later cluster was a drill, and you want none of its writes: stop it, and run this on the machine of " +
-			m.name + ". The rest of this cluster follows, and the archive records the choice:", overrule})
+			m.name + ". One member is enough: the rest of this cluster follows, and the archive records the choice:", overrule})
 	}
 	compare := "Either cluster can be the right one. Compare their members and their keys. docs/recovery.md#split-brain shows how to read those of a member that stands aside."
 	if restored {
 		compare = "The other cluster was restored or recovered from this one. If clients have used it, it has the later writes, so keep it (docs/recovery.md#old-disks-return)."
 	}
-	return []Step{
+	next := []Step{
 		{Text: compare},
 		{Text: "To keep the other cluster, check that it is healthy, stop " + m.name +
 			", move its data directory and its WAL to a safe place, and add it to that cluster as a new member. If that cluster still lists it, remove it first (docs/recovery.md#split-brain)."},
-		{Text: "If the other cluster was restored from this one, and clients have used it, the revisions and fencing tokens of " + m.name +
-			" are too low. To return to its data, follow docs/backup.md#undo-a-restore instead of the next step."},
-		{"To keep the data of " + m.name + ", save a snapshot of the other cluster, stop all its members, and run on the machine of " + m.name + ":", overrule},
 	}
+	if !errtext.NamesPredecessor(why) {
+		next = append(next, Step{Text: "If the other cluster was restored from this one, and clients have used it, the revisions and fencing tokens of " + m.name +
+			" are too low. To return to its data, follow docs/backup.md#undo-a-restore instead of the next step."})
+	}
+	return append(next, Step{"To keep the data of " + m.name + ", save a snapshot of the other cluster, stop all its members, and run this on the machine of " +
+		m.name + ". One member is enough, because the rest of its cluster follows:", overrule})
 }
 
 // laterDataSteps returns the steps that lead to the data of a restored cluster which only the archive of m shows.

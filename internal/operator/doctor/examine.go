@@ -77,13 +77,10 @@ var checks = []func(*exam){
 // the findings get the flags, which are those for TLS and the user.
 func Examine(answers []Answer, flags []string) []Finding {
 	e := &exam{cluster: newCluster(nil), flags: flags, findings: []Finding{}}
-	switch sides := groupByCluster(answers); len(sides) {
+	switch sides := e.withoutAside(groupByCluster(answers)); len(sides) {
 	case 0:
 	case 1:
-		e.cluster, e.answers = newCluster(merge(sides[0]).Description), sides[0]
-		for _, a := range sides[0] {
-			e.endpoints = append(e.endpoints, a.Endpoint)
-		}
+		e.adopt(sides[0])
 		for _, check := range checks {
 			check(e)
 		}
@@ -94,6 +91,31 @@ func Examine(answers []Answer, flags []string) []Finding {
 	e.findings = visible(e.findings)
 	slices.SortStableFunc(e.findings, func(a, b Finding) int { return cmp.Compare(a.Severity.rank(), b.Severity.rank()) })
 	return e.findings
+}
+
+// adopt makes the cluster with these answers the subject of e.
+func (e *exam) adopt(side []Answer) {
+	e.cluster, e.answers = newCluster(merge(side).Description), side
+	for _, a := range side {
+		e.endpoints = append(e.endpoints, a.Endpoint)
+	}
+}
+
+// withoutAside reports those of several clusters whose endpoints all stand aside, and returns the others. Such
+// endpoints serve nobody, so they cannot split the writes of a client.
+func (e *exam) withoutAside(sides [][]Answer) (rest [][]Answer) {
+	for _, side := range sides {
+		if len(sides) == 1 || slices.ContainsFunc(side, func(a Answer) bool { return newCluster(a.Description).self.Report.GetAside() == "" }) {
+			rest = append(rest, side)
+			continue
+		}
+		aside := &exam{flags: e.flags}
+		aside.adopt(side)
+		aside.sides()
+		aside.copies()
+		e.findings = append(e.findings, aside.findings...)
+	}
+	return rest
 }
 
 // groupByCluster returns the answers with a description, in one list for each cluster.
@@ -177,7 +199,7 @@ func (e *exam) differentClusters(sides [][]Answer) {
 			endpoints = append(endpoints, a.Endpoint)
 		}
 		c := newCluster(side[0].Description)
-		seen = append(seen, fmt.Sprintf("%s: cluster %x of origin %x with %s, at revision %d",
+		seen = append(seen, fmt.Sprintf("%s: cluster %x of origin %016x with %s, at revision %d",
 			strings.Join(endpoints, ", "), c.GetHeader().GetClusterId(), c.Origin, names(c.members), c.GetHeader().GetRevision()))
 		next = append(next, Step{"Examine the cluster of " + endpoints[0] + " alone:", e.at(endpoints, "doctor")})
 	}

@@ -172,10 +172,22 @@ func (e *exam) silentMembers() {
 			e.add("member-waits", severity, seen+e.held(m), paragraph(e.moved(m), means), waitStep([]*member{m}), e.again())
 			continue
 		}
-		e.add("member-down", severity, seen+e.held(m), paragraph(e.moved(m), means),
-			Step{Text: "Start " + m.name + ". If it stops again, the last lines of its log say why. If it runs, check the network to its address."},
-			Step{"If its machine or disk is lost for good, remove it, and then add a new member (docs/members.md):", remove})
+		e.add("member-down", severity, seen+e.held(m), paragraph(e.moved(m), means), append(e.startSteps(m),
+			Step{"If its machine or disk is lost for good, remove it, and then add a new member (docs/members.md):", remove})...)
 	}
+}
+
+// startSteps returns the steps that bring back a member which does not answer.
+func (e *exam) startSteps(m *member) []Step {
+	if !errtext.OtherCluster(e.silence(m)) {
+		return []Step{{Text: "Start " + m.name + ". If it stops again, the last lines of its log say why. If it runs, check the network to its address."}}
+	}
+	ask := Step{Text: "A member of another cluster runs at the address of " + m.name + ", for example from an old disk. Its log says whether it stands aside."}
+	if urls := m.Member.GetClientURLs(); len(urls) > 0 {
+		ask.Text, ask.Command = ask.Text+" To examine it:", e.at(urls, "doctor")
+	}
+	return []Step{ask, {Text: "To keep this cluster, stop that process, and move its data directory and its WAL to a safe place. Then start " + m.name +
+		" with the files that it had in this cluster (docs/recovery.md#split-brain)."}}
 }
 
 // progress reports members that are connected, but do not keep up or do not serve.

@@ -43,6 +43,14 @@ func TestSteps(t *testing.T) {
 		"old replica": {3, "", "stands-aside", func(d *described, m2 *report) {
 			d.Members[1].Member.IsLearner, d.Members[1].Member.IsReplica, m2.Aside = true, true, errtext.RunningSuccessor
 		}, []string{"start it as a new replica"}, "overrule"},
+		"restored from the other": {3, "", "stands-aside", func(_ *described, m2 *report) { m2.Aside = errtext.Predecessor },
+			[]string{"One member is enough", "coordd overrule"}, "restored from this one"},
+		"other cluster at the address": {3, "", "member-down", func(d *described, _ *report) {
+			d.Members[2].Report, d.Members[2].Member.ClientURLs = nil, []string{"m3"}
+			for _, m := range d.Members[:2] {
+				m.Report.Links[1] = &coorddpb.Link{To: 3, Error: "peer: member 1 of cluster 7 called member a of cluster 8: check"}
+			}
+		}, []string{"another cluster runs", "coordd doctor --endpoints m3", "safe place", "member remove m3"}, "check the network"},
 		"split by a note": {3, "", "split", func(d *described, m2 *report) {
 			archive(d, "/archive")
 			m2.Split = errtext.NotedSuccessor
@@ -103,5 +111,19 @@ func TestSteps(t *testing.T) {
 		if !ok {
 			t.Errorf("%s: want %q in this order and no %q, got %s", name, c.inOrder, c.lacks, steps)
 		}
+	}
+}
+
+// An endpoint of another cluster splits the writes of a client only if it does not stand aside.
+func TestOldDiskAmongTheEndpoints(t *testing.T) {
+	old := healthy(1)
+	old.Header.ClusterId, old.Origin = 8, 0xab
+	answers := []Answer{{Endpoint: "old", Description: old}, {Endpoint: "m1", Description: healthy(3)}}
+	if found := Examine(answers, nil); len(found) != 1 || found[0].Check != "different-clusters" || !strings.Contains(found[0].Seen, "origin 00000000000000ab") {
+		t.Errorf("while it serves: %+v", found)
+	}
+	old.Members[0].Report.Aside = errtext.RunningSuccessor
+	if found := Examine(answers, nil); len(found) != 1 || found[0].Check != "stands-aside" {
+		t.Errorf("while it stands aside: %+v", found)
 	}
 }
