@@ -133,6 +133,9 @@ func (c *cluster) stays(i int, reason string) (waited bool) {
 	if !strings.Contains(err.Error(), reason) {
 		c.t.Errorf("the error lacks %q: %v", reason, err)
 	}
+	if text := err.Error(); strings.Contains(text, "damaged before") && strings.Contains(text, "add it again") {
+		c.t.Errorf("the error gives two instructions: %v", err)
+	}
 	if now := c.files(i); !maps.Equal(now, files) {
 		c.t.Errorf("the files were %v, and are %v", files, now)
 	}

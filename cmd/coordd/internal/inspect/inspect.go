@@ -14,6 +14,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
@@ -153,20 +154,23 @@ func (in *inspection) readData(ctx context.Context) error {
 // judge adds the findings for the errors of the two files.
 func (in *inspection) judge(walErr, dataErr error) {
 	replace := doctor.Step{Text: "If the other members have a quorum, move the directory to a safe place, and replace the member (docs/members.md)."}
+	if (walErr == nil || Damaged(walErr)) && (dataErr == nil || Damaged(dataErr)) {
+		replace = Rejoin(in.dir)
+	}
 	rescue := doctor.Step{
 		Text:    "If this is the only copy, make a new cluster of the data file. The writes of the last moments are missing:",
 		Command: keytext.Command("coordd", "snapshot", "restore", in.dir.Data(), "--skip-hash-check", "--data-dir", "rescued"),
 	}
 	if dataErr != nil {
 		rescue = doctor.Step{Text: "Otherwise use the data of another member (docs/recovery.md), or restore a backup (docs/backup.md)."}
-		in.add("data-damaged", doctor.Broken, "The data file is not whole: "+dataErr.Error(), "The member may not start, or may fail the damaged keys.", replace, rescue)
+		in.add("data-damaged", doctor.Broken, "The data file is not whole: "+errtext.WithoutReplacement(dataErr).Error(), "The member may not start, or may fail the damaged keys.", replace, rescue)
 	}
 	switch {
 	case errors.As(walErr, new(otherWAL)):
 		in.add("wal-missing", doctor.Broken, "The WAL of the member was not found: "+walErr.Error(), "The member does not start without its votes and its latest writes.",
 			doctor.Step{Text: "If the member has the flag --wal-dir, add it to this command, and check that its disk is mounted."}, replace, rescue)
 	case walErr != nil:
-		in.add("wal-damaged", doctor.Broken, "The WAL is not whole: "+walErr.Error(), "The member does not start.", replace, rescue)
+		in.add("wal-damaged", doctor.Broken, "The WAL is not whole: "+errtext.WithoutReplacement(walErr).Error(), "The member cannot use these files.", replace, rescue)
 	}
 	if splitbrain.HeldBack(vfs.OS(), in.dir.Member()) {
 		in.add("held-back", doctor.Urgent, "The member has stopped voting, because it has met another cluster or a leader with entries that it has lost.",

@@ -19,9 +19,11 @@ import (
 
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/inspect"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/snapshot"
@@ -135,11 +137,21 @@ func NewCheckData(s *Settings) *cobra.Command {
 	walDir := data.Flags().String("wal-dir", "", "directory of the WAL (default within the data directory)")
 	data.RunE = func(cmd *cobra.Command, args []string) error {
 		if info, err := os.Stat(args[0]); err == nil && info.IsDir() {
-			return s.checkMember(cmd, datadir.Dir{Root: args[0], WAL: *walDir})
+			d := datadir.Dir{Root: args[0], WAL: *walDir}
+			return adviseRejoin(d, s.checkMember(cmd, d))
 		}
 		return onSnapshot(s.check)(cmd, args)
 	}
 	return data
+}
+
+// adviseRejoin returns err, with the next step if it shows that the files of the member in d are damaged.
+func adviseRejoin(d datadir.Dir, err error) error {
+	if !inspect.Damaged(err) {
+		return err
+	}
+	next := inspect.Rejoin(d)
+	return fmt.Errorf("%w. %s", errtext.WithoutReplacement(err), strings.TrimSpace(next.Text+" "+next.Command))
 }
 
 // checkMember is check for a data directory. It also reads the WAL. Meanwhile the data file is open, so the member

@@ -29,7 +29,7 @@ func NewOverrule(s *Settings) *cobra.Command {
 			"A member also stands aside if it is a copy of one that runs at another address. Stop that one, and run the command on the\n" +
 			"machine of the copy, which then takes its place.",
 		Example: "  coordd overrule --data-dir /var/lib/coordd",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments (name the data directory with --data-dir)"),
 	}
 	c.Flags().StringVar(&dir.Root, "data-dir", "", "data directory of the member")
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -46,7 +46,8 @@ func NewOverrule(s *Settings) *cobra.Command {
 		}
 		reason, err := splitbrain.Overrule(vfs.OS(), dir.Member())
 		if errors.Is(err, splitbrain.ErrNotHeld) {
-			return fmt.Errorf("nothing to overrule in %s: %w; its /readyz shows what it waits for", dir.Root, err)
+			return fmt.Errorf("nothing to overrule in %s: %w; if it has the alarm SPLIT, stop the other cluster, and if they share an archive, "+
+				"record your choice with coordd backup choose (docs/recovery.md#the-alarm-split); otherwise run coordd doctor", dir.Root, err)
 		}
 		if err != nil {
 			return err

@@ -26,7 +26,7 @@ func NewRemoveDamaged(s *Settings) *cobra.Command {
 			"them, and no other file. It refuses until the member has caught up, because the old files may be the last copy until then.\n\n" +
 			"Check the disk first. Then run the command on the machine of the member, which may be running. It needs no credentials.",
 		Example: "  coordd remove-damaged --data-dir /var/lib/coordd",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
+		Args:    cliargs.Arguments(0, 0, "no arguments (name the data directory with --data-dir)"),
 	}
 	c.Flags().StringVar(&dir.Root, "data-dir", "", "data directory of the member")
 	c.Flags().StringVar(&dir.WAL, "wal-dir", "", "directory of the member's WAL, if it has a separate one")

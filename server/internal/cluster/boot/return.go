@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/internal/disk/statefile"
@@ -78,6 +79,9 @@ func (s *Storage) reopenOrReturn(ctx context.Context, cfg Config, p Plan) error 
 		if err == nil {
 			c, err = newApplicant(cfg, former, c, damage).run(ctx)
 		}
+		if errors.Is(err, errDamagedBefore) {
+			damage = errtext.WithoutReplacement(damage)
+		}
 		if err != nil {
 			return fmt.Errorf("%w. This member does not return by itself: %w", damage, err)
 		}
@@ -93,7 +97,7 @@ func (s *Storage) reopenOrReturn(ctx context.Context, cfg Config, p Plan) error 
 func (s *Storage) examine(cfg Config) (former splitbrain.Former, err error) {
 	for range 2 {
 		if err != nil {
-			cfg.Logger.Warn("a file of this member seems to be damaged; reading it again", zap.Error(err))
+			cfg.Logger.Warn("a file of this member seems to be damaged; reading it again", zap.Error(errtext.WithoutReplacement(err)))
 		}
 		var recalled error
 		former, recalled = splitbrain.Recall(cfg.Dir.FS, s.Dir)
@@ -128,6 +132,9 @@ func (s *Storage) identify(f *splitbrain.Former) {
 	}
 }
 
+// errDamagedBefore keeps a member from returning while it has the old files of an earlier return.
+var errDamagedBefore = errors.New("its files were damaged before")
+
 // mayReturn returns the reason why a damaged member must not ask to be replaced, or nil.
 func mayReturn(cfg Config, p Plan, f splitbrain.Former, damage error) error {
 	kept, err := oldfiles.Of(cfg.Dir.FS, cfg.Dir).Summarize()
@@ -146,9 +153,10 @@ func mayReturn(cfg Config, p Plan, f splitbrain.Former, damage error) error {
 			"if it is not needed any more, delete its line from /etc/fstab, or add the option noauto", unmounted)
 	case errors.As(damage, new(replacedFiles)): // no disk has failed, so earlier old files are no warning
 	case kept.Files > 0 && kept.CaughtUp:
-		return fmt.Errorf("its files were damaged before; replace the disk, or run `%s` to let it return once more", removeCommand(cfg.Dir))
+		return fmt.Errorf("%w; replace the disk, or run `%s`, which removes the old files *.damaged, and start the member again",
+			errDamagedBefore, removeCommand(cfg.Dir))
 	case kept.Files > 0:
-		return fmt.Errorf("its files were damaged before; replace the disk, or move %s away to let it return once more", strings.Join(kept.Patterns, " and "))
+		return fmt.Errorf("%w; replace the disk, or move %s away and start the member again", errDamagedBefore, strings.Join(kept.Patterns, " and "))
 	}
 	return err
 }
