@@ -129,7 +129,7 @@ func (s *settings) examineDirectory(cmd *cobra.Command, dir datadir.Dir) error {
 			w.Line("WAL:        up to entry %d of term %d", d.LastIndex, d.LastTerm)
 		}
 		if d.Origin != "" {
-			w.Line("Data file:  up to entry %d, revision %d; origin %s, format level %d", d.Applied, d.Revision, d.Origin, d.FormatLevel)
+			w.Line("Data file:  up to entry %d, revision %d; origin %016s, format level %d", d.Applied, d.Revision, d.Origin, d.FormatLevel)
 			w.Line("Members:    %s", keytext.Printable(strings.Join(d.Members, ",")))
 		}
 		if d.Whole {

@@ -75,7 +75,7 @@ func TestDoctorLostMembers(t *testing.T) {
 		l.start("m2") // a lost machine boots
 		l.settle()
 		l.findings("--endpoints m2:2379", "stands-aside")
-		l.follow(l.findings("--endpoints m1:2379,m2:2379", "different-clusters")[0], "doctor --endpoints m1:2379")
+		l.findings("--endpoints m1:2379,m2:2379", "stands-aside")
 		l.stop("m2")
 		l.findings("--data-dir "+filepath.Join(l.dir, "m2"), "held-back")
 		l.rejoin("m2", "m1")

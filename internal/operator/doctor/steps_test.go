@@ -119,7 +119,8 @@ func TestOldDiskAmongTheEndpoints(t *testing.T) {
 	old := healthy(1)
 	old.Header.ClusterId, old.Origin = 8, 0xab
 	answers := []Answer{{Endpoint: "old", Description: old}, {Endpoint: "m1", Description: healthy(3)}}
-	if found := Examine(answers, nil); len(found) != 1 || found[0].Check != "different-clusters" || !strings.Contains(found[0].Seen, "origin 00000000000000ab") {
+	if found := Examine(answers, nil); len(found) != 1 || found[0].Check != "different-clusters" || !strings.Contains(found[0].Seen, "origin 00000000000000ab") ||
+		!strings.Contains(fmt.Sprint(found[0].Next), "coordd doctor --endpoints m1") {
 		t.Errorf("while it serves: %+v", found)
 	}
 	old.Members[0].Report.Aside = errtext.RunningSuccessor
