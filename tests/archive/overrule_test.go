@@ -45,11 +45,17 @@ func wantChosen(t *testing.T, c *cluster.Cluster, dir string) {
 	awaitArchived(t, c)
 	awaitOutput(t, "is healthy", "status", "--endpoints", m.ClientURL)
 	c.Kill()
+	wantRestored(t, dir, "chosen")
+}
+
+// wantRestored checks the value of the key k after a restore without options.
+func wantRestored(t *testing.T, dir, want string) {
+	t.Helper()
 	restored := cluster.NewMember(t, "restored")
 	run(t, nil, "backup", "restore", dir, "--data-dir", restored.Dir, "--name", restored.Name, "--initial-advertise-peer-urls", restored.PeerURL)
 	restored.Restart(t)
-	if got := run(t, nil, "get", "k", "--print-value-only", "--endpoints", restored.ClientURL); got != "chosen\n" {
-		t.Errorf("restored %q", got)
+	if got := run(t, nil, "get", "k", "--print-value-only", "--endpoints", restored.ClientURL); got != want+"\n" {
+		t.Errorf("restored %q, want %q", got, want)
 	}
 }
 
@@ -81,5 +87,45 @@ func TestOverruleWhileTheArchiveIsDown(t *testing.T) {
 	m.Kill()
 	must.OK(t, os.Remove(dir), os.Rename(dir+".away", dir))
 	c.Start(t)
+	wantChosen(t, c, dir)
+}
+
+// One old disk is back beside a restored cluster that serves. A restore must keep the writes of that cluster.
+func TestOverruleWhileTheSuccessorServes(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := cluster.New(t, 3, "--backup-url", dir)
+	later, old := c.Members[0], c.Members[2]
+	run(t, nil, "put", "k", "old", "--endpoints", later.ClientURL)
+	awaitArchived(t, c)
+	c.Kill()
+	must.OK(t, os.RemoveAll(later.Dir))
+	run(t, nil, "backup", "restore", dir, "--data-dir", later.Dir, "--name", later.Name, "--initial-advertise-peer-urls", later.PeerURL)
+	later.Restart(t)
+	run(t, nil, "put", "k", "later", "--endpoints", later.ClientURL)
+	awaitArchived(t, c)
+	must.OK(t, old.Start())
+	awaitLog(t, "this member stands aside", old)
+	out := run(t, nil, "overrule", "--data-dir", old.Dir)
+	t.Log(out)
+	awaitLog(t, "the other cluster still has a leader", old)
+	if !strings.Contains(out, "stop this member now") && !strings.Contains(out, "To undo a recorded choice") { // the member may be slow
+		t.Error("the output has no next step")
+	}
+	c.Kill()
+	wantRestored(t, dir, "later")
+}
+
+// A member without a quorum records no choice, even if the other cluster is down.
+func TestOverruleWithoutAQuorum(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c, _ := afterDrill(t, 3, dir)
+	c.Members[0].Kill()
+	c.Members[1].Kill()
+	t.Log(run(t, nil, "overrule", "--data-dir", c.Members[2].Dir))
+	awaitLog(t, "this cluster has no quorum", c.Members[2])
+	wantRestored(t, dir, "drill")
+	must.OK(t, c.Members[0].Start(), c.Members[1].Start())
 	wantChosen(t, c, dir)
 }

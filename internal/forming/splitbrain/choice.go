@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -32,6 +34,7 @@ type Choice struct {
 // Outcome is what has become of a Choice in the archive.
 type Outcome struct {
 	Declined string    `json:"declined,omitempty"` // why it was not recorded
+	Serves   bool      `json:"serves,omitempty"`   // it was declined because the successor still has a leader
 	Omitted  []Omitted `json:"omitted,omitempty"`
 }
 
@@ -83,15 +86,44 @@ func (k *Keeper) choose() {
 	unixMs, _ := takeChoiceTime(k.o.FS, k.o.Dir)
 	if rival := k.rec.restoredRival(); unixMs != 0 && rival != 0 && k.o.Archive != "" && succeeds(k.rec.Rival.Card, k.o.Self()) {
 		k.choice.Store(&Choice{Successor: rival, UnixMs: unixMs, Archive: k.o.Archive})
-		wakeup.Send(k.chosen)
 	}
 }
 
-// AwaitChoice returns the Choice that has no outcome yet. It waits for one, and returns nil when ctx ends. Only one
-// goroutine may call it.
+// pendingChoice returns the Choice that has no outcome yet, or nil.
+func (k *Keeper) pendingChoice() *Choice {
+	if c := k.choice.Load(); c != nil && c.Outcome == nil {
+		return c
+	}
+	return nil
+}
+
+// reviewChoice declines the pending Choice if the successor has answered with a leader, because a restore would omit
+// the writes of a cluster that still serves. Otherwise it releases the Choice to AwaitChoice.
+func (k *Keeper) reviewChoice(answers []answer) {
+	c := k.pendingChoice()
+	if c == nil {
+		return
+	}
+	for _, a := range answers {
+		if a.Card.GetOrigin() == c.Successor && hasLeader(a) {
+			declined := *c
+			declined.Outcome = &Outcome{Declined: "the other cluster still has a leader, and answers at " + a.URL, Serves: true}
+			if k.choice.CompareAndSwap(c, &declined) {
+				k.o.Logger.Warn("the choice of coordd overrule is not recorded in the archive; stop one of the two clusters, and see `coordd backup list`",
+					zap.String("backup-url", c.Archive), zap.String("reason", declined.Outcome.Declined))
+			}
+			return
+		}
+	}
+	k.reviewed.Store(c)
+	wakeup.Send(k.chosen)
+}
+
+// AwaitChoice returns the Choice that has no outcome yet, after a round in which the successor had no leader. It waits
+// for one, and returns nil when ctx ends. Only one goroutine may call it.
 func (k *Keeper) AwaitChoice(ctx context.Context) *Choice {
 	for ctx.Err() == nil {
-		if c := k.choice.Load(); c != nil && c.Outcome == nil {
+		if c := k.pendingChoice(); c != nil && c == k.reviewed.Load() {
 			return c
 		}
 		select {
@@ -106,6 +138,9 @@ func (k *Keeper) AwaitChoice(ctx context.Context) *Choice {
 func (k *Keeper) Settle(c *Choice, outcome Outcome) {
 	settled := *c
 	settled.Outcome = &outcome
-	k.choice.CompareAndSwap(c, &settled)
+	// The archive has the last word, also if reviewChoice has declined c in the meantime.
+	for now := k.choice.Load(); now.UnixMs == c.UnixMs && !k.choice.CompareAndSwap(now, &settled); {
+		now = k.choice.Load()
+	}
 	k.Wake()
 }

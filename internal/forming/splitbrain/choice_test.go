@@ -13,13 +13,15 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// restarted returns a Keeper that has followed any order in files, and its choice without an outcome, or nil.
-func restarted(t *testing.T, files vfs.FS, archive string) (*Keeper, *Choice) {
+// restarted returns a Keeper that has followed any order in files and has seen some answers, and its choice without an
+// outcome, or nil.
+func restarted(t *testing.T, files vfs.FS, archive string, answers ...answer) (*Keeper, *Choice) {
 	k := must.Get(New(Options{
 		FS: files, Dir: "/", Archive: archive, Logger: zaptest.NewLogger(t),
 		Self: func() *card { return cardOf(1, "good", "starting") }, Chosen: func() {},
 	}))(t)
 	k.applyOverrule()
+	k.reviewChoice(answers)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	return k, k.AwaitChoice(ctx)
@@ -79,4 +81,29 @@ func TestChoiceOutlastsRestartsUntilItIsSettled(t *testing.T) {
 			t.Errorf("got %+v, %d, %v", last, rival, err)
 		}
 	})
+}
+
+func TestNoChoiceWhileTheSuccessorHasALeader(t *testing.T) {
+	for _, phase := range []string{"led", "leaderless", "aside"} {
+		synctest.Test(t, func(t *testing.T) {
+			files := vfs.NewMem()
+			must.OK(t, store(files, "/", record{Rival: rivalFrom(70)}))
+			must.Get(Overrule(files, "/"))(t)
+			k, c := restarted(t, files, "/archive", answer{URL: "silent"}, answerOf(2, "good", "led", true), answerOf(4, "successor", phase, true))
+			if (c == nil) != (phase == "led") {
+				t.Errorf("%s: got the choice %+v", phase, c)
+			}
+			k.reviewChoice([]answer{answerOf(4, "successor", "led", true)}) // the choice is not in the archive yet
+			k.save()
+			if k, c := restarted(t, files, "/archive"); c != nil || !k.choice.Load().Outcome.Serves {
+				t.Errorf("%s: got the choice %+v after the successor has served", phase, k.choice.Load())
+			}
+		})
+	}
+}
+
+func TestOriginHasTheDigitsOfAPosition(t *testing.T) {
+	if text := describe(cardOf(1, "good", "led")); !strings.Contains(text, "origin 0000000000000046") {
+		t.Error(text)
+	}
 }

@@ -80,7 +80,8 @@ type Keeper struct {
 	removed       atomic.Bool
 	noted         atomic.Pointer[[]Successor]
 	choice        atomic.Pointer[Choice] // the last choice; save copies it into the record
-	chosen        chan struct{}          // holds a token if choice has been replaced
+	chosen        chan struct{}          // holds a token if reviewed has been set
+	reviewed      atomic.Pointer[Choice] // the last choice that reviewChoice has released
 	archiveListed chan struct{}          // closed when noted is set
 	wake          chan struct{}          // holds a token if a round is due
 	open          chan struct{}          // closed when admitted is set
@@ -221,6 +222,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
+		k.reviewChoice(answers)
 		if err := k.conclude(answers); err != nil {
 			return err
 		}

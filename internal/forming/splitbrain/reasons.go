@@ -20,7 +20,7 @@ func describe(c *card) string {
 	slices.Sort(members)
 	text := "members " + strings.Join(members, ",")
 	if c.Origin != 0 {
-		text += fmt.Sprintf(", origin %x", c.Origin)
+		text += fmt.Sprintf(", origin %016x", c.Origin)
 	}
 	if c.Revision != 0 {
 		text += fmt.Sprintf(", revision %d", c.Revision)
@@ -37,7 +37,7 @@ func (f facts) describeBoth(a answer, id sideID) string {
 	case succeeds(a.Card, f.self):
 		relation = errtext.RunningSuccessor
 	case succeeds(f.self, a.Card):
-		relation = "from which the first was recovered or restored"
+		relation = errtext.Predecessor
 	case a.Card.ClusterId == f.self.ClusterId:
 		relation = "which was founded separately with the same ids"
 	}

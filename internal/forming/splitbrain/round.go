@@ -92,7 +92,7 @@ func (k *Keeper) round(ctx context.Context) []answer {
 	var answers []answer
 	for range questions {
 		answers = append(answers, <-results)
-		if k.admitted {
+		if k.admitted || k.pendingChoice() != nil { // a choice needs the answers of the successor
 			continue
 		}
 		now := k.facts(answers)

@@ -24,8 +24,9 @@ func NewOverrule(s *Settings) *cobra.Command {
 		Long: "A member stands aside if another cluster has taken the place of its own. This command chooses the cluster of the member\n" +
 			"instead. Stop all members of the other cluster first, or both serve clients. Writes that only they have are not taken over.\n\n" +
 			"Run the command on the machine of one member, which may be running. The other members of its cluster follow.\n\n" +
-			"If the other cluster was restored from this one into the same archive, the member also records the choice there. A restore\n" +
-			"then omits the writes to that cluster. The command waits up to 10 s for the member, and lists them.\n\n" +
+			"If the other cluster was restored from this one into the same archive, the member also records the choice there, once its\n" +
+			"cluster has a quorum. A restore then omits the writes to the other cluster. The command waits up to 10 s for the member, and\n" +
+			"lists them. If the other cluster still answers with a leader, the choice is not recorded.\n\n" +
 			"A member also stands aside if it is a copy of one that runs at another address. Stop that one, and run the command on the\n" +
 			"machine of the copy, which then takes its place.",
 		Example: "  coordd overrule --data-dir /var/lib/coordd",
@@ -65,7 +66,9 @@ func NewOverrule(s *Settings) *cobra.Command {
 					return
 				}
 				w.Line("The member follows within seconds, or at its next start. It serves when its cluster has a quorum")
-				w.Line("If too few members are left for that, stop it and use coordd recover")
+				if choice == nil || !choice.serves {
+					w.Line("If too few members are left for that, stop it and use coordd recover")
+				}
 				if choice != nil {
 					choice.write(w)
 				}

@@ -3,10 +3,12 @@ package offline
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/pkg/backoff"
@@ -30,6 +32,8 @@ type archivedChoice struct {
 	Location  string               `json:"location,omitempty"` // empty until the member has taken the order
 	Reason    string               `json:"reason,omitempty"`   // of choiceDeclined
 	Omitted   []splitbrain.Omitted `json:"omitted,omitempty"`
+
+	serves bool // the choice was declined because the successor still has a leader
 }
 
 // awaitChoice waits until the member has carried out an order against the cluster rival. earlier is the choice from
@@ -57,14 +61,15 @@ func (c *archivedChoice) adopt(from *splitbrain.Choice) {
 	switch {
 	case from.Outcome == nil:
 	case from.Outcome.Declined != "":
-		c.State, c.Reason = choiceDeclined, from.Outcome.Declined
+		c.State, c.Reason, c.serves = choiceDeclined, from.Outcome.Declined, from.Outcome.Serves
 	default:
 		c.State, c.Omitted = choiceRecorded, from.Outcome.Omitted
 	}
 }
 
 func (c *archivedChoice) write(w *output.Lines) {
-	const whenRecorded = "A restore then omits all writes to the other cluster (origin %s), and to those restored in between. The log of the member names them"
+	const whenRecorded = "A restore then omits all writes to the other cluster (origin %s), and to those restored in between. The log of the member names them. " +
+		"To undo a recorded choice, stop this cluster, and give coordd backup choose the --position of the other one"
 	switch {
 	case c.State == choiceRecorded:
 		w.Line("The choice is recorded in the archive %s. A restore now takes this cluster, and omits all writes to these later ones:", c.Location)
@@ -72,16 +77,36 @@ func (c *archivedChoice) write(w *output.Lines) {
 			w.Line("  --position %s%s", o.Position, lastChange(o.To))
 		}
 		w.Line("Nothing was deleted. To restore one of them, give coordd backup restore its --position")
+		w.Line("To undo the choice, stop this cluster, and run: %s", c.undo())
+	case c.serves:
+		w.Line("The choice is not recorded in the archive: %s", c.Reason)
+		w.Line("To keep the other cluster, stop this member now, and move its data directory and its WAL to a safe place. Start no other member of this cluster")
+		w.Line("To keep this cluster, save a snapshot of the other one, and stop all its members. Then see coordd backup list, and decide with coordd backup choose")
 	case c.State == choiceDeclined:
 		w.Line("The choice is not recorded in the archive: %s", c.Reason)
 		w.Line("If both clusters have written to one archive, compare them with coordd backup list, and decide with coordd backup choose")
 	case c.Location != "":
-		w.Line("The choice is not in the archive %s yet. The member keeps trying, also after a restart", c.Location)
+		w.Line("The choice is not in the archive %s yet. The member records it when its cluster has a quorum and the archive answers, also after a restart", c.Location)
 		w.Line(whenRecorded, c.Successor)
 	default:
-		w.Line("The member has not answered yet. If its archive has the other cluster, it records the choice there when it runs")
+		w.Line("The member has not answered yet. If its archive has the other cluster, it records the choice there when its cluster has a quorum")
 		w.Line(whenRecorded, c.Successor)
 	}
+}
+
+// undo returns the command that makes restores take the successor again.
+func (c *archivedChoice) undo() string {
+	position := "POSITION"
+	for _, o := range c.Omitted {
+		if strings.HasPrefix(o.Position, c.Successor) {
+			position = o.Position
+		}
+	}
+	location := c.Location
+	if strings.HasPrefix(location, "s3://") { // it lacks the parameters of the bucket
+		location = "BACKUP_URL"
+	}
+	return keytext.Command("coordd", "backup", "choose", location, "--position", position)
 }
 
 // lastChange returns the remark about the last change of a cluster, or "" if its time is unknown.

@@ -20,7 +20,11 @@ type Choice struct {
 	Settle func(omitted []*archive.Period, declined string)
 }
 
-// recordChoices records the choices of operators in the archive, until ctx ends. The member need not lead.
+// errNoQuorum delays a choice. A cluster that cannot serve must not displace the writes of its successor.
+var errNoQuorum = errors.New("this cluster has no quorum")
+
+// recordChoices records the choices of operators in the archive, until ctx ends. The member need not lead, but its
+// cluster must have a quorum.
 func (a *Archiver) recordChoices(ctx context.Context) {
 	warnings := rate.Sometimes{Interval: repeatLog}
 	for pause := time.Duration(0); wakeup.Sleep(ctx, pause, nil); {
@@ -32,6 +36,9 @@ func (a *Archiver) recordChoices(ctx context.Context) {
 		if pause = min(max(2*pause, minRetry), a.Policy.Review); err == nil {
 			pause = 0
 		} else if ctx.Err() == nil {
+			if errors.Is(err, errNoQuorum) { // the command waits for the election
+				pause = 2 * minRetry
+			}
 			warnings.Do(func() {
 				a.Logger.Warn("cannot record the choice of coordd overrule in the archive yet; will retry",
 					zap.String("backup-url", a.Archive.Location), zap.Error(err))
@@ -42,6 +49,9 @@ func (a *Archiver) recordChoices(ctx context.Context) {
 
 // record settles a choice, or returns an error after which it must be repeated.
 func (a *Archiver) record(ctx context.Context, c Choice) error {
+	if !a.hasQuorum(ctx, maxRetry) {
+		return errNoQuorum
+	}
 	if err := a.mayWrite(ctx); err != nil {
 		return err
 	}

@@ -28,7 +28,7 @@
 // its addresses. A member with a quorum notes that its cluster has outlived the successors that it finds.
 //
 // The member at which an operator has overruled a successor records that choice in the archive (choice.go). It retries
-// until the archive answers, also after a restart.
+// until its cluster has a quorum and the archive answers, also after a restart.
 //
 // # Invariants
 //
