@@ -149,6 +149,21 @@ func TestDoctorDamage(t *testing.T) {
 	})
 }
 
+// A member that is down misses the entry with its removal, and learns of it only by asking the others.
+func TestDoctorDirectoryOfMemberThatMissedItsRemoval(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = compacting
+		l.found("m1", "m2", "m3")
+		l.stop("m3")
+		l.settle()
+		l.want("member remove m3", 0)
+		l.start("m3")
+		l.settle()
+		l.stop("m3")
+		l.findings("--data-dir "+l.path("m3"), "member-removed")
+	})
+}
+
 // The advice for the directory of one of three members leads to a whole directory and a healthy cluster.
 func TestDoctorDirectoryOfMember(t *testing.T) {
 	inLab(t, func(l *lab) {

@@ -268,7 +268,11 @@ func (k *Keeper) conclude(answers []answer) error {
 	f := k.facts(answers)
 	d := decide(f)
 	if d.verdict == Leave {
-		k.removed.Store(!f.fresh)
+		if !f.fresh { // the others may have closed its connections before it got the entry with its removal
+			k.rec.Removed = true
+			k.save()
+			k.removed.Store(true)
+		}
 		return errors.New(d.reason)
 	}
 	if slices.Contains(f.self.Removed, f.self.MemberId) {

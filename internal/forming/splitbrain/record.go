@@ -32,6 +32,7 @@ type record struct {
 	Original    string              `json:"original,omitempty"` // the address of the member of which this one is a copy
 	Presumed    bool                `json:"presumed,omitempty"` // the original has not answered there
 	Duplicates  []duplicate         `json:"twins,omitempty"`
+	Removed     bool                `json:"removed,omitempty"` // only for WasRemoved; no decision depends on it
 	Spans       []span              `json:"spans,omitempty"`
 	Self        Identity            `json:"self,omitzero"`
 }
@@ -134,6 +135,12 @@ func createEmpty(files vfs.FS, dir, name string) error {
 func IsCopy(files vfs.FS, dir string) bool {
 	r, _ := load(files, dir) // a record that cannot be read shows nothing
 	return r.Original != ""
+}
+
+// WasRemoved reports whether the record in dir shows that the cluster has confirmed the removal of its member.
+func WasRemoved(files vfs.FS, dir string) bool {
+	r, _ := load(files, dir) // a record that cannot be read shows nothing
+	return r.Removed
 }
 
 // Succeeds reports whether the record in dir shows that its cluster has begun with the data of a cluster with this origin.

@@ -140,7 +140,7 @@ func (in *inspection) readData(ctx context.Context) error {
 			"That is normal before a new cluster has its first leader. If the member had data before, they are not here.",
 			doctor.Step{Text: "Check that the disk with its data is mounted. If the data are lost, replace the member (docs/members.md)."})
 	}
-	if slices.Contains(m.Members.RemovedIDs(), in.id) {
+	if slices.Contains(m.Members.RemovedIDs(), in.id) || splitbrain.WasRemoved(vfs.OS(), in.dir.Member()) {
 		in.add("member-removed", doctor.Broken, "The member was removed from its cluster.", "It cannot start with these data, which are old.",
 			doctor.Step{Text: "Move the directory to a safe place, and add a new member (docs/members.md)."})
 	}
