@@ -88,8 +88,9 @@ func putRaw(t *testing.T, path, bucket, key, value string) {
 	}), db.Close())
 }
 
-// fileWith returns the data file of member 1, of a cluster of two, with some more fields. Its checksums confirm them, so
-// only their decoding can fail. A commit replaces the position and the checksum, so these fields are changed afterwards.
+// fileWith returns the data file of member 1, of a cluster of two, with some more fields. Its checksums confirm them,
+// so only their decoding can fail. A commit replaces the position and the checksum, so these fields are changed
+// afterwards.
 func fileWith(t *testing.T, fields ...field) string {
 	path, o := filepath.Join(t.TempDir(), "db"), backend.Options{Member: 1, NoSync: true}
 	m := must.Get(apply.Open(path, apply.Options{Backend: o}))(t)

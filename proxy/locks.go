@@ -45,7 +45,8 @@ type owner struct {
 	session int64  // the lease that a member has created for the key, or 0
 }
 
-// asRelayed returns ctx with the metadata that keeps a member from releasing a lock when the call or its connection ends.
+// asRelayed returns ctx with the metadata that keeps a member from releasing a lock when the call or its connection
+// ends.
 func asRelayed(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, hangup.Relayed, "true")
 }
@@ -142,7 +143,8 @@ func (c *connection) noteLock(ctx context.Context, req, resp any) {
 	}
 }
 
-// release deletes the owner keys of a client that has hung up or lost them, in the background and with the client's credentials.
+// release deletes the owner keys of a client that has hung up or lost them, in the background and with the client's
+// credentials.
 func (p *Proxy) release(owners ...owner) {
 	p.wg.Go(func() {
 		ctx, cancel := context.WithTimeout(p.ctx, releasePatience)

@@ -63,8 +63,8 @@ func TestPowerCutDuringReturn(t *testing.T) {
 	})
 }
 
-// A return continues under another leader, after the first one has made only some of its changes. It also continues if the
-// files are intact again, since the cluster may have removed the old id.
+// A return continues under another leader, after the first one has made only some of its changes. It also continues if
+// the files are intact again, since the cluster may have removed the old id.
 func TestReturnUnderAnotherLeader(t *testing.T) {
 	t.Parallel()
 	for name, members := range map[string]int{

@@ -16,8 +16,8 @@ const (
 	bboltPath  = "go.etcd.io/bbolt"
 )
 
-// stubs declare what guardRule must know of other modules. That of bbolt has the methods and fields that do not read the
-// memory map. Any other one counts as an access.
+// stubs declare what guardRule must know of other modules. That of bbolt has the methods and fields that do not read
+// the memory map. Any other one counts as an access.
 var stubs = map[string]string{
 	bboltPath: `package bbolt
 		type DB struct{ AllocSize int; NoSync bool }
@@ -58,9 +58,9 @@ const guardReason = "if the data file is cut or the disk fails, a read of its me
 
 // guardRule reports reads of the data file's memory map that may run outside pages.Guard.
 //
-// A function needs a guard if it calls bbolt, reads a page, or refers to a function that needs a guard. References in an
-// argument of Guard do not count. Nor do those in an argument of a function that passes it only to Guard. No goroutine
-// and no exported function of package backend may need a guard.
+// A function needs a guard if it calls bbolt, reads a page, or refers to a function that needs a guard. References in
+// an argument of Guard do not count. Nor do those in an argument of a function that passes it only to Guard. No
+// goroutine and no exported function of package backend may need a guard.
 func guardRule(exceptions map[string]string) rule {
 	return func(t *Tree, report func(Finding)) {
 		reportOtherMaps(t, report)
@@ -194,7 +194,8 @@ func (g *guardGraph) caller(o types.Object) *caller {
 	return g.callers[o]
 }
 
-// access returns the names on a path from c to an access of the memory map, or nil. It notes the exceptions that it used.
+// access returns the names on a path from c to an access of the memory map, or nil. It notes the exceptions that it
+// used.
 func (g *guardGraph) access(c *caller, used map[string]bool, seen map[*caller]bool) (chain []string) {
 	if c == nil || seen[c] {
 		return nil

@@ -339,7 +339,8 @@ func (b *Backend) Err() error {
 func (b *Backend) Fatal() <-chan struct{} { return b.fatal }
 
 // ForEach calls f for each key and value of a bucket in the file, in key order. It does not see the tail.
-// The slices are valid during the call only, and only on its goroutine. ForEach stops at the first error of f and returns it.
+// The slices are valid during the call only, and only on its goroutine. ForEach stops at the first error of f and
+// returns it.
 func (b *Backend) ForEach(bucket Bucket, f func(k, v []byte) error) error {
 	return b.readBucket(bucket, func(rows *pages.Bucket) error { return rows.ForEach(f) })
 }

@@ -54,9 +54,9 @@ func openBolt(f *os.File, o Options, mapped int) (*dataFile, error) {
 
 // beginTx is db.Begin under a guard.
 //
-// Begin reads the meta pages in the memory map while it holds locks, and keeps them if it faults or finds no valid page.
-// Then no other transaction could end, and the file could not be closed. No check beforehand prevents that, since the
-// file can be cut at any moment. So beginTx releases these locks.
+// Begin reads the meta pages in the memory map while it holds locks, and keeps them if it faults or finds no valid
+// page. Then no other transaction could end, and the file could not be closed. No check beforehand prevents that, since
+// the file can be cut at any moment. So beginTx releases these locks.
 func beginTx(db *bbolt.DB, writable bool) (tx *bbolt.Tx, err error) {
 	returned := false
 	err = pages.Guard(func() (err error) {

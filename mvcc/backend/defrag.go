@@ -25,7 +25,8 @@ const copyStep = 1 << 20
 // ErrDefragStopped is the error of Defragment after StopDefragment was called.
 var ErrDefragStopped = errors.New("the file is being closed or replaced")
 
-// defragmenter replaces the data file by a copy without free pages. The callers of Defragment share it with the committer.
+// defragmenter replaces the data file by a copy without free pages. The callers of Defragment share it with the
+// committer.
 type defragmenter struct {
 	b        *Backend
 	turn     chan struct{}                 // contains a value while a defragmentation runs, and after StopDefragment

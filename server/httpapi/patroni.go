@@ -36,8 +36,8 @@ func isOldPatroni(userAgent string) bool {
 // withPatroni returns a handler that adapts the errors of the API to Patroni before 4.0.6. All other clients get the
 // responses of next unchanged. alarmed reports whether the cluster has an alarm.
 //
-// Such a Patroni tries another member only after a timeout or a broken connection. After any complete response it stays,
-// and if that response is an error for the renewal of its lease, it demotes its primary at once. So:
+// Such a Patroni tries another member only after a timeout or a broken connection. After any complete response it
+// stays, and if that response is an error for the renewal of its lease, it demotes its primary at once. So:
 //
 //   - If another member may serve the call, the error has its usual status and text, but Content-Length promises one
 //     more byte, and the connection ends. Patroni takes that for a broken connection. Unlike a connection without any

@@ -168,8 +168,8 @@ func TestClientEndsHold(t *testing.T) {
 	}
 }
 
-// A member that cannot watch the queue tells a new holder its key before it ends the stream. A new waiter has not learned
-// its key, and so leaves none.
+// A member that cannot watch the queue tells a new holder its key before it ends the stream. A new waiter has not
+// learned its key, and so leaves none.
 func TestHoldWhileHubIsSuspended(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -286,7 +286,8 @@ func TestHoldFailsBeforeItsFirstMessage(t *testing.T) {
 	})
 }
 
-// The end of a stream can reach the member after the next call with its lease. It does not release the lock of that call.
+// The end of a stream can reach the member after the next call with its lease. It does not release the lock of that
+// call.
 func TestLateEndOfHold(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

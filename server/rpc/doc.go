@@ -73,7 +73,8 @@
 //
 // Near the limit of open files, package connshare chooses idle connections. Their clients get a GOAWAY frame (ping.go).
 // Calls that cross it are served, except Lock and Campaign with the lease 0. Their session would belong to a connection
-// that its client is about to close. The session of a Hold stream belongs to the stream, which keeps the connection open.
+// that its client is about to close. The session of a Hold stream belongs to the stream, which keeps the connection
+// open.
 //
 // # A member that is slow
 //

@@ -28,8 +28,8 @@ import (
 // victim is the index of the member that refuses calls.
 const victim = 2
 
-// TestPatroniStore points Patroni's store layer at a member that refuses calls, in one state after another. Patroni must
-// keep its lease and write its position each time.
+// TestPatroniStore points Patroni's store layer at a member that refuses calls, in one state after another. Patroni
+// must keep its lease and write its position each time.
 func TestPatroniStore(t *testing.T) {
 	t.Parallel()
 	needPatroni(t)
@@ -270,7 +270,8 @@ func awaitAnswer(t *testing.T, m *cluster.Member, path, key, text string) {
 	cluster.Eventually(t, limit, func() error { return expectAnswer(t, m, path, body, text) })
 }
 
-// expectAnswer calls m as an ordinary HTTP client. It returns an error unless the response is complete and contains text.
+// expectAnswer calls m as an ordinary HTTP client. It returns an error unless the response is complete and contains
+// text.
 func expectAnswer(t *testing.T, m *cluster.Member, path, body, text string) error {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
@@ -311,8 +312,8 @@ func fillWithOtherFiles(t *testing.T, disk *faults.SmallDisk, m *cluster.Member)
 	must.OK(t, disk.Fill())
 }
 
-// damageableKey writes some megabytes, and a key with a value that is easy to find. It returns that key when it is in the
-// data file of the victim.
+// damageableKey writes some megabytes, and a key with a value that is easy to find. It returns that key when it is in
+// the data file of the victim.
 func damageableKey(t *testing.T, store *cluster.Cluster) string {
 	t.Helper()
 	c, key, value := store.Native(t), rand.Text(), make([]byte, 1<<20)

@@ -17,7 +17,8 @@ import (
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
-// connection describes how to reach one cluster, and as which user. It creates clients, and adds advice to their errors.
+// connection describes how to reach one cluster, and as which user. It creates clients, and adds advice to their
+// errors.
 type connection struct {
 	endpoints      []string
 	dialTimeout    time.Duration

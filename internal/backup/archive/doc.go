@@ -25,8 +25,8 @@
 //
 //   - Before its first log, a restored cluster records where its parent ends, and the lines that came after the parent
 //     ([Archive.NoteBeginning]). They yield to it.
-//   - If the archive lacks the parent, the restore is a refresh, as of staging. The lines that yield to it are the earlier
-//     copies: those of the same parent, and restored clusters that have served at one of its addresses.
+//   - If the archive lacks the parent, the restore is a refresh, as of staging. The lines that yield to it are the
+//     earlier copies: those of the same parent, and restored clusters that have served at one of its addresses.
 //   - An operator can make all other lines yield to one ([Catalog.Prefer]). That ends the earlier claims against it.
 //     A member does the same when an operator has overruled its successor ([Catalog.Overrule]).
 //   - A line stops yielding when it archives a write of a client after the recorded end ([Header.LastWrite]).

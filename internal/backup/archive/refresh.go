@@ -45,6 +45,6 @@ type Moment struct {
 // has gone back, nobody knows how much time has passed.
 func (m Moment) late() bool { return m.Ago > clockSlack || m.Ago < 0 }
 
-// precedes reports whether a line has changed after the moment. It compares the clocks of different machines only if the
-// moment is recorded late, so a prompt record does not depend on them.
+// precedes reports whether a line has changed after the moment. It compares the clocks of different machines only if
+// the moment is recorded late, so a prompt record does not depend on them.
 func (m Moment) precedes(p *Period) bool { return m.late() && p.LastChange().After(m.Time) }

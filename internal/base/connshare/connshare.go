@@ -19,8 +19,8 @@
 // connection first is [Conn.Leaving], and still serves calls. Its [Farewell] asks the client to close it, which gRPC
 // clients do as soon as their calls have ended. The table itself closes it only after [notice] without a call.
 //
-// HTTP/1 has no farewell, so its server can only announce the end in a response. A request that crosses the end of such a
-// connection fails, but it has not run.
+// HTTP/1 has no farewell, so its server can only announce the end in a response. A request that crosses the end of such
+// a connection fails, but it has not run.
 //
 // A timer of each chosen connection does all this in its own goroutine, because a farewell may block. Table.mu is not
 // held while a connection is closed or the log is written. A short call takes no lock.

@@ -2,8 +2,8 @@ package connshare
 
 import "time"
 
-// Farewell tells a client in its protocol that its connection ends. Its methods may block until the write deadline of the
-// connection, or until the connection is closed.
+// Farewell tells a client in its protocol that its connection ends. Its methods may block until the write deadline of
+// the connection, or until the connection is closed.
 type Farewell interface {
 	// Ask asks the client to send new calls on another connection, and to close this one. Calls are still served.
 	Ask()
@@ -61,7 +61,8 @@ func (c *Conn) ask(f Farewell) {
 	f.Ask()
 }
 
-// end closes the connection as soon as it has been unused for notice. It keeps a connection that has a call. f may be nil.
+// end closes the connection as soon as it has been unused for notice. It keeps a connection that has a call. f may be
+// nil.
 func (c *Conn) end(f Farewell) {
 	busy := c.calls.Load() != 0 // before used is read, so that a call that ends now can still send its response
 	if rest := time.Duration(c.used.Load()) + notice - time.Since(c.t.began); !busy && rest > 0 {

@@ -65,7 +65,8 @@ func WaitsForLevel(problem string) bool { return strings.Contains(problem, Archi
 // only its archive shows.
 func NamesNotedSuccessor(reason string) bool { return strings.Contains(reason, NotedSuccessor) }
 
-// NamesRunningSuccessor reports whether a member stands aside because a cluster that was restored from its own has answered.
+// NamesRunningSuccessor reports whether a member stands aside because a cluster that was restored from its own has
+// answered.
 func NamesRunningSuccessor(reason string) bool { return strings.Contains(reason, RunningSuccessor) }
 
 // NamesPredecessor reports whether a member stands aside for the cluster from which its own was restored.

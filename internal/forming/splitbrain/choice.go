@@ -16,11 +16,12 @@ import (
 )
 
 // This file carries an operator's choice against a successor to the archive. Only the member can write there, because
-// the command lacks its settings and credentials. The choice is part of the record, so it outlasts a crash and an outage
-// of the archive.
+// the command lacks its settings and credentials. The choice is part of the record, so it outlasts a crash and an
+// outage of the archive.
 
 // choicePrefix begins the name of an empty file that asks the member to record an order in its archive. The time of the
-// order follows, in milliseconds since 1970. A member may be unable to read the contents of a file that root has written.
+// order follows, in milliseconds since 1970. A member may be unable to read the contents of a file that root has
+// written.
 const choicePrefix = overruleFile + "-"
 
 // Choice is an order of Overrule against a successor. It never changes.

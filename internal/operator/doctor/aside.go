@@ -8,7 +8,8 @@ import (
 )
 
 // This file has the steps for a member that knows of another cluster in the place of its own. If that cluster was
-// restored from this one, it has the newer data, so the steps that keep them come first and those that give them up last.
+// restored from this one, it has the newer data, so the steps that keep them come first and those that give them up
+// last.
 
 // asideSteps returns the steps for a member that stands aside.
 func (e *exam) asideSteps(m *member) []Step {

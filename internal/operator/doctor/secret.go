@@ -118,8 +118,8 @@ func credentialsExpiry(u secret.Use) string {
 	return fmt.Sprintf("A client has connected%s with credentials of %q that %s.", lastUse(u), u.User, when)
 }
 
-// expirySeverity returns the severity for credentials that are due. Only a connection or an attempt proves that a program
-// still needs them. An idle one may have ended for good, so it causes only advice.
+// expirySeverity returns the severity for credentials that are due. Only a connection or an attempt proves that a
+// program still needs them. An idle one may have ended for good, so it causes only advice.
 func expirySeverity(u secret.Use) Severity {
 	switch {
 	case u.Renewed:

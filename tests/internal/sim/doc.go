@@ -170,16 +170,16 @@
 //   - The reports name the sick member or link, nothing else, and the move. After the cure they
 //     name nobody, and the voter of the highest priority leads again.
 //
-// An eighth drill, [Innocent], is the counterpart of the careless operators. Its operator draws only operations that the
-// manual allows, over three generations of production: restore, recover, add replicas, replace and move members, restart
-// all, run restore drills, and refresh staging. Drills and unrelated clusters take freed addresses and the same names.
-// After each step, every member of every cluster serves, none stands aside, and none has the alarm SPLIT. In the end,
-// each archive can be restored without a choice. The operator keeps these limits:
+// An eighth drill, [Innocent], is the counterpart of the careless operators. Its operator draws only operations that
+// the manual allows, over three generations of production: restore, recover, add replicas, replace and move members,
+// restart all, run restore drills, and refresh staging. Drills and unrelated clusters take freed addresses and the same
+// names. After each step, every member of every cluster serves, none stands aside, and none has the alarm SPLIT. In the
+// end, each archive can be restored without a choice. The operator keeps these limits:
 //
 //   - An address is freed when no running cluster lists it in its members or settings.
 //   - Replaced disks never return, and clusters share no archive.
-//   - At most one running cluster has begun at an address of the cluster whose data it has. A second one would look like
-//     a restore that was run twice.
+//   - At most one running cluster has begun at an address of the cluster whose data it has. A second one would look
+//     like a restore that was run twice.
 //
 // TestWrongGuesses holds faults against which a move hardly helps, for 15 minutes each. The leader
 // may change twice, and never without a fault.

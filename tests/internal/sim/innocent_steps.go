@@ -280,7 +280,8 @@ func (u *innocent) moveMembers(x *installation, moved []*host) {
 	u.updateSettings(x)
 }
 
-// awaitStored waits until each member of x has exactly the present hosts as its members, and none still waits for a vote.
+// awaitStored waits until each member of x has exactly the present hosts as its members, and none still waits for a
+// vote.
 func (u *innocent) awaitStored(x *installation) {
 	want := slices.Sorted(slices.Values(x.urls()))
 	for _, h := range x.hosts {

@@ -51,16 +51,17 @@
 //
 // # A missing volume
 //
-// A WAL that ends before the data file may also be an old copy that a volume usually hides. So may an outdated data file
-// beside a separate WAL. The files cannot show the difference. If /etc/fstab lists that volume, the member exits, and
-// keeps its id. Otherwise it returns, and creates its new files below the mount point.
+// A WAL that ends before the data file may also be an old copy that a volume usually hides. So may an outdated data
+// file beside a separate WAL. The files cannot show the difference. If /etc/fstab lists that volume, the member exits,
+// and keeps its id. Otherwise it returns, and creates its new files below the mount point.
 //
 // With the volume back, one directory belongs to the old id and the other one to the new id. The file returned proves
-// that. Neither id can run, since the cluster has removed the first, and half of the files of the second are hidden. So the
-// member returns once more, although it has old files, and replaces these. Each such change of the mounts costs one id.
+// that. Neither id can run, since the cluster has removed the first, and half of the files of the second are hidden. So
+// the member returns once more, although it has old files, and replaces these. Each such change of the mounts costs one
+// id.
 //
-// If the volume appears between steps 3 and 4, the files are intact. The member then asks its cluster once, and continues
-// the return if the new id is listed.
+// If the volume appears between steps 3 and 4, the files are intact. The member then asks its cluster once, and
+// continues the return if the new id is listed.
 //
 // # Goroutines and locks
 //

@@ -178,8 +178,8 @@ func (s *session) noteBeginning(ctx context.Context) error {
 	})
 }
 
-// firstTime returns the time of the first dated entry of the cluster, or the present if there is none yet. It returns the
-// zero time if the first entries are gone.
+// firstTime returns the time of the first dated entry of the cluster, or the present if there is none yet. It returns
+// the zero time if the first entries are gone.
 func (s *session) firstTime(ctx context.Context) (time.Time, error) {
 	entries, _, err := s.next(ctx, raftnode.FoundingIndex)
 	if errors.Is(err, raftnode.ErrGone) {
