@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/tables/formatlevel"
-	"github.com/coordd/coordd/server/internal/data/archiver"
+	"github.com/coordd/coordd/server/internal/archiver"
 )
 
 const (

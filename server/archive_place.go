@@ -12,7 +12,7 @@ import (
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
-	"github.com/coordd/coordd/server/internal/data/archiver"
+	"github.com/coordd/coordd/server/internal/archiver"
 )
 
 // archivedPlace implements [archiver.Place].

@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/server/internal/observe/health"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // muting names the members whose messages of Raft are lost.

@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/server/internal/data/quotacount"
 	"github.com/coordd/coordd/server/internal/data/space"
-	"github.com/coordd/coordd/server/internal/observe/health"
+	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/request/applyloop"
 	"github.com/coordd/coordd/server/internal/request/cost"
 	"github.com/coordd/coordd/server/internal/request/futurerev"

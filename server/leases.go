@@ -18,7 +18,7 @@ import (
 	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/internal/data/space"
-	"github.com/coordd/coordd/server/internal/observe/health"
+	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/lessor"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply/check"
 	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/server/internal/observe/health"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // cutoff sends clients away while no leader answers this member. The package comment has the rules.

@@ -19,8 +19,8 @@ import (
 	"github.com/coordd/coordd/internal/base/connshare"
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/server/audit"
+	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/observe/activity"
-	"github.com/coordd/coordd/server/internal/observe/health"
 	"github.com/coordd/coordd/server/internal/request/methods"
 )
 

@@ -1,5 +1,5 @@
 // Package archive defines the continuous backup of a cluster, the archive: its objects, and what can be restored from
-// them. The leader writes it (server/internal/data/archiver), and package internal/backup/replay reads it.
+// them. The leader writes it (server/internal/archiver), and package internal/backup/replay reads it.
 //
 // The archive has committed entries, not events. So a replay computes the same revisions, leases and users.
 //

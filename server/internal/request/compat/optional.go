@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/server/internal/observe/health"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // Or returns part if it implements the interface T, and otherwise fallback.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/server/internal/observe/health"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // partial has some optional methods of a node and of a transport.

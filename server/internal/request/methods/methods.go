@@ -7,7 +7,7 @@ import (
 	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
 
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/server/internal/observe/health"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // Row describes a method.

@@ -20,7 +20,7 @@ import (
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/pkg/wait"
 	"github.com/coordd/coordd/raftnode"
-	"github.com/coordd/coordd/server/internal/observe/health"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // maxApplyLag is the number of committed entries that may wait to be applied before new requests

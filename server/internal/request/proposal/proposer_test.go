@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/pkg/idutil"
 	"github.com/coordd/coordd/pkg/wait"
 	"github.com/coordd/coordd/raftnode"
-	"github.com/coordd/coordd/server/internal/observe/health"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // newProposer returns the Proposer of the healthy member 1, which has applied an entry of term 5.

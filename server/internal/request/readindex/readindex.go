@@ -28,7 +28,7 @@ import (
 	"github.com/coordd/coordd/pkg/idutil"
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/pkg/wait"
-	"github.com/coordd/coordd/server/internal/observe/health"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // readRetry is the time without an answer after which a ReadIndex request is sent again. A message

@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/idutil"
 	"github.com/coordd/coordd/pkg/wait"
-	"github.com/coordd/coordd/server/internal/observe/health"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 const timeout = 1200 * time.Millisecond

@@ -2,8 +2,8 @@ package mutation
 
 // archiveMutations returns bugs of the archive. The drills must find each of them.
 func archiveMutations() []Mutation {
-	const session, catalog = "server/internal/data/archiver/session.go", "internal/backup/archive/catalog.go"
-	const judge, verdict = "server/internal/data/archiver/verdict.go", "internal/backup/archive/verdict.go"
+	const session, catalog = "server/internal/archiver/session.go", "internal/backup/archive/catalog.go"
+	const judge, verdict = "server/internal/archiver/verdict.go", "internal/backup/archive/verdict.go"
 	return []Mutation{
 		{"drill-archive-hold-nothing", "raftnode/reader.go",
 			"	return m.need\n",
@@ -17,7 +17,7 @@ func archiveMutations() []Mutation {
 		{"drill-archive-upload-late", session,
 			"s.Policy.Interval-time.Since(began)",
 			"3*s.Policy.Interval-time.Since(began)"},
-		{"drill-archive-overlook-lost-objects", "server/internal/data/archiver/bases.go",
+		{"drill-archive-overlook-lost-objects", "server/internal/archiver/bases.go",
 			"s.based, s.restorable = nil, time.Time{}",
 			"s.restorable = time.Time{}"},
 		{"drill-archive-take-an-overlap-for-a-fork", "internal/backup/archive/period.go",
@@ -32,7 +32,7 @@ func archiveMutations() []Mutation {
 		{"drill-archive-date-no-leases", "apply/times.go",
 			"fieldnum.InternalRaftRequestLeaseGrant, ",
 			""},
-		{"drill-archive-delete-within-the-retention", "server/internal/data/archiver/tidy.go",
+		{"drill-archive-delete-within-the-retention", "server/internal/archiver/tidy.go",
 			"now.Add(-retention - tolerance)",
 			"now.Add(-retention / 4)"},
 		{"drill-archive-delete-the-log-of-the-first-base", "internal/backup/archive/tidy.go",

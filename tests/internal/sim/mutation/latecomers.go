@@ -3,7 +3,7 @@ package mutation
 // latecomerMutations returns bugs that show when old disks return after a restore. The drills must find each of them.
 func latecomerMutations() []Mutation {
 	const rivals, noted = "internal/forming/splitbrain/rivals.go", "internal/forming/splitbrain/successors.go"
-	const watch, notes = "server/internal/data/archiver/successors.go", "internal/backup/archive/successors.go"
+	const watch, notes = "server/internal/archiver/successors.go", "internal/backup/archive/successors.go"
 	const descent = "internal/backup/archive/descent.go"
 	return []Mutation{
 		{"drill-late-ignore-the-note", rivals,
