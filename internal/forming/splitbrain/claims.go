@@ -62,7 +62,7 @@ func (f facts) sharesPast(a answer) bool {
 	}
 	former := f.self.Predecessor.GetMembers()
 	listsUs := slices.ContainsFunc(f.self.Members, func(m *rpcpb.Member) bool { return lists(place, m) })
-	unchanged := !slices.ContainsFunc(former, func(m *rpcpb.Member) bool { return !m.GetIsLearner() && !lists(place, m) })
+	unchanged := !slices.ContainsFunc(former, func(m *rpcpb.Member) bool { return !lists(place, m) })
 	return (listsUs || unchanged) && slices.ContainsFunc(former, func(m *rpcpb.Member) bool { return occupies(m, a) })
 }
 

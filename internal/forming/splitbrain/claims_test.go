@@ -54,19 +54,20 @@ func TestOnlyProofMakesARival(t *testing.T) {
 		self, other *card
 		rival       bool
 	}{
-		"drill on a retired machine":              {moved(second, 1, 2, 4), restoredAt(moved(second, 1, 2, 4), 3, 3), false},
-		"the same from an older snapshot":         {moved(second, 1, 2, 4), restoredAt(second, 3, 3), false},
-		"that drill finds production":             {restoredAt(second, 3, 3), moved(second, 1, 2, 4), false},
-		"production still lists the drill":        {restoredAt(first, 3, 3), stillJoins, true},
-		"restored beside an earlier drill":        {restoredAt(first, 2, 1, 2, 4), restoredAt(moved(first, 1, 2, 4), 3, 3), false},
-		"equal cluster id at former addresses":    {moved(second, 4, 5, 6), withID(clusterAt(9, 1, 2, 3), 2), false},
-		"namesake at a lost member's address":     {first, clusterAt(9, 3, 4, 5), false},
-		"restored on one machine of three":        {restoredAt(first, 2, 3), first, true},
-		"restored separately on two machines":     {restoredAt(first, 2, 1), restoredAt(first, 3, 2), true},
-		"the predecessor returns after a move":    {moved(second, 4, 5, 6), first, true},
-		"old disks meet their second successor":   {moved(first, 2, 1, 3), restoredAt(second, 3, 1), true},
-		"the same at the address of a replica":    {withReplica, restoredAt(restoredAt(withReplica, 2, 4), 3, 4), true},
-		"unrelated cluster lists our own address": {first, clusterAt(9, 2, 1, 4), true},
+		"drill on a retired machine":                {moved(second, 1, 2, 4), restoredAt(moved(second, 1, 2, 4), 3, 3), false},
+		"the same from an older snapshot":           {moved(second, 1, 2, 4), restoredAt(second, 3, 3), false},
+		"that drill finds production":               {restoredAt(second, 3, 3), moved(second, 1, 2, 4), false},
+		"drill on the machine of a retired replica": {restoredAt(withReplica, 3, 4), first, false},
+		"production still lists the drill":          {restoredAt(first, 3, 3), stillJoins, true},
+		"restored beside an earlier drill":          {restoredAt(first, 2, 1, 2, 4), restoredAt(moved(first, 1, 2, 4), 3, 3), false},
+		"equal cluster id at former addresses":      {moved(second, 4, 5, 6), withID(clusterAt(9, 1, 2, 3), 2), false},
+		"namesake at a lost member's address":       {first, clusterAt(9, 3, 4, 5), false},
+		"restored on one machine of three":          {restoredAt(first, 2, 3), first, true},
+		"restored separately on two machines":       {restoredAt(first, 2, 1), restoredAt(first, 3, 2), true},
+		"the predecessor returns after a move":      {moved(second, 4, 5, 6), first, true},
+		"old disks meet their second successor":     {moved(first, 2, 1, 3), restoredAt(second, 3, 1), true},
+		"the same at the address of a replica":      {withReplica, restoredAt(restoredAt(withReplica, 2, 4), 3, 4), true},
+		"unrelated cluster lists our own address":   {first, clusterAt(9, 2, 1, 4), true},
 	} {
 		a := answer{URL: x.other.PeerUrls[0], Known: true, Confirmed: true, Card: x.other}
 		if d := decide(facts{self: x.self, answers: []answer{a}}); (d.split != "") != x.rival {
