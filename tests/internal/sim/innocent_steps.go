@@ -246,6 +246,9 @@ func (u *innocent) replaceMember(x *installation) {
 	} else {
 		next.title = fmt.Sprint("node", next.id)
 		u.addMember(x, next)
+		// An operator needs a moment for the next command. A member that replaces the only one must have asked it for the
+		// cluster's predecessor by then, or the next refresh of staging may need a choice.
+		time.Sleep(time.Second)
 	}
 	u.call(x, "remove a member", func(ctx context.Context, n *server.Node) error {
 		if _, err := n.MemberRemove(ctx, id); !errors.Is(err, errs.ErrMemberNotFound) {
