@@ -98,7 +98,7 @@ func (m Mutation) catch(t *testing.T, dir string, simulated bool, undo func()) r
 	}
 	if !caught {
 		t.Errorf("not caught: %s", r.saw)
-		r.by = "nothing"
+		r.by = nobody
 	}
 	return r
 }
@@ -244,6 +244,9 @@ func runTests(t *testing.T, dir, pkg, pattern string) (failed string, took time.
 	return failed, time.Since(begin)
 }
 
+// nobody stands in the table for a bug that was not caught.
+const nobody = "nothing"
+
 // row is the result of one mutation.
 type row struct {
 	bug, by, seed, saw string
@@ -267,12 +270,18 @@ func (r row) String() string {
 	return fmt.Sprintf("| `%s` | %s | %s | %.1f | %s |", r.bug, r.by, r.seed, r.took.Seconds(), string(saw))
 }
 
-// table returns the results as a Markdown table.
+// table returns the results as a Markdown table, and how many bugs each kind of test has caught.
 func table(rows []row) string {
 	var b strings.Builder
 	b.WriteString("\n| bug | caught by | seed | seconds | what was seen first |\n|---|---|---|---|---|\n")
+	caught := map[string]int{}
 	for _, r := range rows {
 		fmt.Fprintln(&b, r)
+		caught[r.by]++
 	}
+	bySeeds := caught[string(simulation)] + caught[string(drills)] + caught[string(whole)]
+	fmt.Fprintf(&b, "\n%d bugs: %d caught by the simulation, %d by its drills, %d by whole members, "+
+		"%d by tests of their packages, and %d not caught\n", len(rows), caught[string(simulation)],
+		caught[string(drills)], caught[string(whole)], len(rows)-bySeeds-caught[nobody], caught[nobody])
 	return b.String()
 }
