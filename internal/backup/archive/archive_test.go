@@ -105,8 +105,9 @@ func (s side) want(t Target, base, until uint64) {
 	}
 }
 
-// The beginning that is printed for a restore window can be restored, even if the window has only a base before a gap.
-func TestPrintedBeginningIsRestorable(t *testing.T) {
+// A window that has only a base stands for a single moment. Any later time may lack changes that are in the gap, so it
+// is refused, and the error names the restore point of the base.
+func TestTimeAfterALoneBaseIsInTheGap(t *testing.T) {
 	for _, shift := range []time.Duration{0, time.Millisecond, 999 * time.Millisecond} {
 		s := newSide(t)
 		s.shift = shift
@@ -117,13 +118,14 @@ func TestPrintedBeginningIsRestorable(t *testing.T) {
 		if len(periods) != 2 {
 			t.Fatalf("got %d periods", len(periods))
 		}
-		for _, p := range periods {
-			printed := must.Get(time.ParseInLocation(spelling.TimeLayout, text(p.from()), time.Local))(t)
-			s.want(Target{At: printed}, p.First(), p.First())
-			s.want(Target{At: p.Since()}, p.First(), p.First())
-		}
-		_, err := s.choose(Target{At: periods[0].from().Truncate(time.Second).Add(time.Second)})
+		lone, long := periods[0], periods[1]
+		s.want(Target{At: lone.Since()}, 10, 10)
+		_, err := s.choose(Target{At: lone.Since().Add(time.Millisecond)})
 		wantError(t, err, "in a gap")
+		wantError(t, err, fmt.Sprint("--position ", lone.End()))
+		s.want(Target{Position: lone.End()}, 10, 10)
+		printed := must.Get(time.ParseInLocation(spelling.TimeLayout, text(long.from()), time.Local))(t)
+		s.want(Target{At: printed}, 20, 20)
 	}
 }
 

@@ -205,8 +205,8 @@ func (c *Catalog) periodAt(at time.Time) (*Period, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The beginning that is printed for a period is rounded up, so it can be after the end of a short one.
-	last := Later(p.Until().Add(timeline.Span), p.from().Truncate(time.Second))
+	// The gap may have changes from any time after Until, and a restore may lack only those of the last Span.
+	last := p.Until().Add(timeline.Span)
 	if next := c.next[p]; next != nil && !p.Fork && next.End().Origin == p.End().Origin && at.After(last) {
 		return nil, c.refusal(fmt.Sprintf("%s is in a gap of the archive, which lacks the entries from %d to %d",
 			text(at), p.End().Index+1, next.First()), c.restorable())
