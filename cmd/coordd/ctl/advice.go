@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -22,6 +23,21 @@ func withoutLeader(endpoints []string) string {
 		subject = "the cluster at " + subject
 	}
 	return subject + " has no leader: check with `doctor` that a majority runs"
+}
+
+// memberDown matches the errors of connections to a member whose process or machine is down.
+var memberDown = regexp.MustCompile(`connection refused|no route to host|dial tcp .*: i/o timeout`)
+
+// suspectQuorum adds advice to the error of a call that had several endpoints, and whose last attempt has met a member
+// that is down. The error names only that attempt, although the cause may be that the other members have no leader.
+func (cn *connection) suspectQuorum(err error) error {
+	call, ok := errors.AsType[*client.CallError](err)
+	if !ok || len(cn.endpoints) < 2 || call.Last == nil || !memberDown.MatchString(exit.Reason(call.Last)) ||
+		errors.As(err, new(*exit.Advised)) {
+		return err
+	}
+	return exit.Advise(err, fmt.Sprintf("none of the %d endpoints has served the call, so the cluster may be down or "+
+		"have lost its quorum: run `doctor` with the same --endpoints", len(cn.endpoints)))
 }
 
 // advise adds advice that depends on the flags, unless err has advice already.

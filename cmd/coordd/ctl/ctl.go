@@ -257,5 +257,5 @@ func (s *settings) with(cmd *cobra.Command, do func(ctx context.Context, c *clie
 		return err
 	}
 	defer c.Close() //nolint:errcheck // always returns nil
-	return s.advise(do(cmd.Context(), c, s.Printer(cmd)))
+	return s.advise(s.suspectQuorum(do(cmd.Context(), c, s.Printer(cmd))))
 }

@@ -87,7 +87,8 @@ func undescribed(answers []doctor.Answer) error {
 	if len(answers) == 1 || slices.ContainsFunc(answers, answered) {
 		return err
 	}
-	step := fmt.Sprintf("none of the %d endpoints answers: check --endpoints, and start the members. "+
+	step := fmt.Sprintf("none of the %d endpoints answers: check --endpoints. "+
+		"Unless somebody has restored or recovered the cluster at other addresses, start the members. "+
 		"If all their disks are lost, see docs/restore.md#restore-a-cluster", len(answers))
 	if first, ok := errors.AsType[*exit.Advised](err); ok {
 		step = first.Step + "\n  " + step

@@ -92,6 +92,9 @@ func writeStatus(w *output.Lines, s doctor.Summary) {
 	}
 	w.Line("")
 	w.Line("Voters:       %d of %d work", s.Working, s.Voters)
+	if s.Condition == doctor.Unavailable { // Without a leader, a voter that runs does not count as working.
+		w.Line("Answering:    %d of %d voters; a quorum needs %d", answeringVoters(s.Members), s.Voters, s.Voters/2+1)
+	}
 	w.Line("Tolerates:    %s", english.Plural(s.Tolerates, "more failure", ""))
 	w.Line("May restart:  %s", restart)
 	writePriorities(w, s.Members)
@@ -114,6 +117,16 @@ func writeStatus(w *output.Lines, s doctor.Summary) {
 		w.Wrapped("Findings:     ", strings.Join(s.DegradedBy, ", "))
 		w.Line("\nThis is the view of %s. For causes and next steps, run coordd doctor with the same flags.", s.SeenBy)
 	}
+}
+
+// answeringVoters returns the number of voters that have answered.
+func answeringVoters(members []doctor.Member) (n int) {
+	for _, m := range members {
+		if m.Answers && (m.Role == "voter" || m.Role == "leader") {
+			n++
+		}
+	}
+	return n
 }
 
 // shortVerdict returns the verdict on an archive. If an operator must choose among diverged timelines, the member's

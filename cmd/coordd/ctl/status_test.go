@@ -54,7 +54,8 @@ func TestStatus(t *testing.T) {
 		status("--endpoints m3:2379,m1:2379", 2, "m3 voter does not answer", "2 of 3 work", "May restart: m3 Alarms")
 		l.stop("m2")
 		l.settle()
-		status("", 1, "is unavailable: m1 sees no leader", "m1 voter has no leader -")
+		status("", 1, "is unavailable: m1 sees no leader", "m1 voter has no leader -",
+			"0 of 3 work", "Answering: 1 of 3 voters; a quorum needs 2")
 		status("-w json", 1, `"condition":"unavailable"`, `"tolerated_failures":0`)
 		status("--endpoints m3:2379", 1, "connection refused")
 	})

@@ -9,11 +9,13 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/must"
@@ -164,6 +166,18 @@ func TestDoctorWithoutAnswers(t *testing.T) {
 	for _, want := range []string{"--endpoints", "none of the 2 endpoints answers", "docs/restore.md#restore-a-cluster"} {
 		if code != exit.Failed || !strings.Contains(output, want) {
 			t.Errorf("want %q, got exit %d:\n%s", want, code, output)
+		}
+	}
+}
+
+// With several endpoints, the one of the last attempt does not explain the failure, so the advice names the quorum.
+func TestSeveralEndpointsFail(t *testing.T) {
+	refused := &client.CallError{Endpoint: "b:1", Err: context.DeadlineExceeded, Last: syscall.ECONNREFUSED}
+	for endpoints, want := range map[string]string{"a:1,b:1": "lost its quorum", "b:1": "no server listens"} {
+		cn := &connection{endpoints: strings.Split(endpoints, ",")}
+		_, steps := exit.Explain(cn.advise(cn.suspectQuorum(refused)))
+		if len(steps) != 2 || !strings.Contains(steps[0], "at b:1") || !strings.Contains(steps[1], want) {
+			t.Errorf("%s: want the last attempt and %q, got %q", endpoints, want, steps)
 		}
 	}
 }

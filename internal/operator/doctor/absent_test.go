@@ -78,7 +78,7 @@ func TestWaitingMembers(t *testing.T) {
 	}
 
 	d.Members[1].Report = nil
-	if text := fmt.Sprint(Examine(answers, nil)); !strings.Contains(text, "Start m2 with the same data directory") {
+	if text := fmt.Sprint(Examine(answers, nil)); !strings.Contains(text, "start m2 with the same data directory") {
 		t.Errorf("with a member that is down: %s", text)
 	}
 	d.Members[1].Waiting = &coorddpb.Waiting{Reason: "it has no data"}

@@ -44,7 +44,9 @@ func (e *exam) leadership() {
 	const means = "Nobody can write here, and most reads fail. If the missing members reach each other, they may still serve."
 	if i := slices.IndexFunc(silent, e.refuses); i >= 0 { // it runs, so a recovery would make a second cluster
 		e.add("quorum-lost", Broken, seen, means, Step{Text: linkAdvice(e.silence(silent[i]), e.self, silent[i])},
-			Step{"Start the members that are down. To ask the others for their view:", e.at(endpoints, "doctor")})
+			Step{"Check that no other cluster has replaced this one, for example by a restore at other addresses. " +
+				"Only then start the members that are down. To ask the others for their view:",
+				e.at(endpoints, "doctor")})
 		return
 	}
 	if restored := e.those(func(m *member) bool { return errtext.WaitsForFounders(m.waitsFor()) }); len(restored) > 0 { // a recovery would undo that
@@ -53,12 +55,15 @@ func (e *exam) leadership() {
 			Step{Text: "To give up the restore instead, stop " + names(restored) + ", and put their old files back."})
 		return
 	}
-	var next []Step
-	if waiting := e.those((*member).waits); len(waiting) > 0 {
+	next := []Step{notReplacedYet(answering)}
+	waiting := e.those((*member).waits)
+	if len(waiting) > 0 {
 		next = append(next, waitStep(waiting))
 	}
-	if down := slices.DeleteFunc(silent, (*member).waits); len(down) > 0 || next == nil {
-		next = append(next, Step{"Start " + names(down) + " with the same data directory as before. Nothing is lost then. A member that runs already is cut off, so ask it, too:", e.at(endpoints, "doctor")})
+	if down := slices.DeleteFunc(silent, (*member).waits); len(down) > 0 || len(waiting) == 0 {
+		next = append(next, Step{"If no such cluster exists, start " + names(down) + " with the same data directory " +
+			"as before. Nothing is lost then. A member that runs already is cut off, so ask it, too:",
+			e.at(endpoints, "doctor")})
 	}
 	useless := func(m *member) bool {
 		return m.Report.Repairing || m.Report.Damage != "" || !m.votes() && m.now().GetAppliedIndex() == 0
@@ -69,25 +74,26 @@ func (e *exam) leadership() {
 	e.add("quorum-lost", Broken, seen, means, next...)
 }
 
-// notReplacedYet returns the sentences that must precede the advice to recover. Members that were away during a restore
-// at other addresses do not stand aside, and their reports do not show the restored cluster.
-func notReplacedYet(left []*member) string {
-	text := "Before a recovery, check that nobody has restored or recovered this cluster already, perhaps at other " +
-		"addresses: ask the other operators, and check which endpoints the clients use. "
+// notReplacedYet returns the step that must precede the advice to start or to recover members. Members that were away
+// during a restore at other addresses do not stand aside, and their reports do not show the restored cluster.
+func notReplacedYet(left []*member) Step {
+	const text = "Before you start or recover any member, check that nobody has restored or recovered this cluster " +
+		"already, perhaps at other addresses. Ask the other operators, and check which endpoints the clients use. " +
+		"If such a cluster exists, stop the old members and keep them stopped, or you can get two clusters " +
+		"(docs/recovery.md#lost-quorum)."
 	if i := slices.IndexFunc(left, func(m *member) bool { return m.archive() != nil }); i >= 0 {
-		text += "Also run `" + left[i].listArchive().Command + "`, and look for a window with \"restored from\" that " +
-			"begins after the failure. "
+		return left[i].archiveStep(text+` In the archive, look for a window with "restored from" that begins after `+
+			"the failure", "backup", "list")
 	}
-	return text + "If such a cluster exists, keep it and stop the old members, " +
-		"because a recovery would create a second one. "
+	return Step{Text: text}
 }
 
 // recovery returns the step that makes a new cluster of the data of some members. The applied index
 // does not show which of them has the longest Raft log, so the command gets all their directories.
 func (e *exam) recovery(left []*member) Step {
 	at := mostAdvanced(left)
-	text := notReplacedYet(left) +
-		"Otherwise, and only if the disks of the missing members are permanently lost: stop all members. "
+	text := "Only if nobody has restored or recovered the cluster, and the disks of the missing members are " +
+		"permanently lost: stop all members. "
 	var from, wals []string
 	if others := without(left, at); len(others) > 0 {
 		text += fmt.Sprintf("Copy the data directories of %s to the machine of %s, so that the command can choose the newest data. ", names(others), at.name)

@@ -160,8 +160,12 @@ func (e *exam) credentials() {
 		renewed := slices.ContainsFunc(used, func(u secret.Use) bool { return u.User == r.User && u.First > r.Last })
 		reported := r.Refusal == "expired" && slices.ContainsFunc(expiring, func(u secret.Use) bool { return u.User == r.User })
 		if r.Idle < refusalCounts && !renewed && !reported {
+			means := "A program with these files cannot connect. The member's log has its address."
+			if r.Refusal == "revoked" {
+				means += " If you have revoked them after a leak, this may be the thief, and the refusal is correct."
+			}
 			e.add("credentials-refused", Advice, fmt.Sprintf("A member has refused credentials of %q %s ago (%s).", r.User, Span(r.Idle), r.Refusal),
-				"A program with these files cannot connect. The member's log has its address.",
+				means,
 				Step{Text: "Stop the program if it should have no access. This finding ends a day after the last refusal."},
 				Step{Text: "Otherwise, issue new credentials with \"coordd credentials\" and --secret-file, and give the folder to the program (docs/secret.md#renew-credentials)."})
 		}

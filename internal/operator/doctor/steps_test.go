@@ -73,12 +73,18 @@ func TestSteps(t *testing.T) {
 			a.Fork, a.Url = true, "s3://b/p?endpoint=https://minio:9000&region=r"
 		}, []string{"backup choose 's3://b/p?endpoint=https://minio:9000&region=r' --position " + position}, "add them"},
 		"recovery": {3, "", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) }, []string{"coordd recover --data-dir /data"}, "--secret-file"},
-		"check before a recovery": {3, "", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) },
-			[]string{"nobody has restored or recovered"}, "backup list"},
-		"check of the archive before a recovery": {3, "", "quorum-lost", func(d *described, _ *report) {
+		"check before a start or a recovery": {3, "", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) },
+			[]string{"check that nobody has restored or recovered", "start m2 and m3", "coordd recover"}, "backup list"},
+		"check of the archive before a start": {3, "", "quorum-lost", func(d *described, _ *report) {
 			archive(d, "/archive")
 			loseQuorum(d)
-		}, []string{"nobody has restored or recovered", "coordd backup list /archive"}, "COPY_OF"},
+		}, []string{"nobody has restored or recovered", "coordd backup list /archive", "start m2 and m3"}, "COPY_OF"},
+		"full store with a retention": {3, "", "alarm-nospace", func(d *described, m2 *report) {
+			d.Alarms = []*coorddpb.StoredAlarm{{Type: "NOSPACE", MemberId: 2}}
+			m2.Space.AutoCompaction = true
+			m2.Samples[len(m2.Samples)-1].UsedBytes = m2.Space.QuotaBytes
+		}, []string{"compaction --now --physical --command-timeout 10m", "Wait a few seconds", "coordd alarm list",
+			"compact again"}, "disarm"},
 		"recovery with the secret": {3, "--secret-file s", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) },
 			[]string{"coordd recover --data-dir /data --secret-file s"}, "SECRET_FILE"},
 		"recovery with credentials": {3, "--credentials c", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) },

@@ -42,20 +42,32 @@ func (e *exam) compact(alternative Step) []Step {
 	return []Step{
 		alternative,
 		{"Or remove the history. A revert needs it, so first save it, on another disk:", e.save("before-compaction.db")},
-		{"Then compact. Deleted keys free their space only if they were deleted before the compaction:",
-			e.command("compaction", "--now")},
+		{"Then compact. Deleted keys free their space only if they were deleted before the compaction:", e.compaction()},
+	}
+}
+
+// compaction returns the command that discards the whole history. It is that of docs/recovery.md.
+func (e *exam) compaction() string {
+	return e.command("compaction", "--now", "--physical", "--command-timeout", "10m")
+}
+
+// awaitWrites returns the steps that follow the compaction of a full store.
+func (e *exam) awaitWrites() []Step {
+	return []Step{
+		{"Wait a few seconds, because writes fail until the alarm NOSPACE has ended. Then check that this prints " +
+			"nothing:", e.command("alarm", "list")},
+		{Text: "If the alarm stays, delete keys that you do not need, and compact again to free their space."},
 	}
 }
 
 // compactFirst is like compact, but begins with the removal of the history, as docs/recovery.md does.
 func (e *exam) compactFirst(alternative Step) []Step {
-	alternative.Text = "If the alarm stays, or to keep the history: " + alternative.Text
-	return []Step{
+	alternative.Text = "Instead of giving up keys or the history: " + alternative.Text
+	return slices.Concat([]Step{
 		{"Compact the history (docs/recovery.md#out-of-space). That discards all old revisions, which a revert needs, " +
 			"so first save them, on another disk:", e.save("before-compaction.db")},
-		{"Then compact. Current values stay:", e.command("compaction", "--now", "--physical", "--command-timeout", "10m")},
-		alternative,
-	}
+		{"Then compact. Current values stay:", e.compaction()},
+	}, e.awaitWrites(), []Step{alternative})
 }
 
 // quota returns the quota of m, or 0 if it has none, or if that is unknown.
@@ -74,8 +86,10 @@ func (m *member) crowdedOut() bool {
 func (e *exam) space() {
 	full := e.those(func(m *member) bool { return m.Report.GetFullDisk() != "" })
 	for _, m := range full {
+		room := Step{"Make room on that disk, without touching the data directory:",
+			keytext.Command("df", "-h", m.dataDir())}
 		e.add("disk-full", Broken, fmt.Sprintf("On %s, %s", m.name, sentence(m.Report.FullDisk))+m.oldFiles(), "The cluster refuses writes that need space. Deletions work while they fit.",
-			m.withOldFiles(e.compact(Step{"Make room on that disk, without touching the data directory:", keytext.Command("df", "-h", m.dataDir())})...)...)
+			m.withOldFiles(append(e.compact(room), e.awaitWrites()...)...)...)
 	}
 	near := e.those(func(m *member) bool {
 		return m.quota() > 0 && float64(m.now().GetUsedBytes()) >= nearQuota*float64(m.quota())
@@ -103,6 +117,9 @@ func (e *exam) space() {
 		lower := e.those(func(m *member) bool { return m.Report.GetSpace() == nil || 0 < m.quota() && m.quota() < enough })
 		raise := e.restart(lower, fmt.Sprintf("with --quota-backend-bytes %d if you need all the data", enough))
 		next := e.compact(raise)
+		if severity == Broken {
+			next = append(next, e.awaitWrites()...)
+		}
 		compacts := func(m *member) bool { return m.Report.GetSpace().GetAutoCompaction() }
 		if len(roomy) == 0 && !slices.ContainsFunc(e.members, compacts) {
 			means += " A likely cause is that --auto-compaction-retention is not set: " +

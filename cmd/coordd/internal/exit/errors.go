@@ -213,7 +213,8 @@ var hints = []struct {
 	step string
 }{
 	{errs.ErrPrefixQuota, "`quota list` shows the usage; a deletion frees keys at once, and their bytes with the next `compaction`"},
-	{errs.ErrNoSpace, "the data quota is reached, or a disk is full: `compaction --now` frees the history and deleted keys; `doctor` has the commands"},
+	{errs.ErrNoSpace, "the data quota is reached, or a disk is full: `compaction --now` frees the history and " +
+		"deleted keys; if you have just compacted, wait a few seconds and retry; `doctor` has the commands"},
 	{errs.ErrTimeTooEarly, "times begin with the first write after a restore or an upgrade, and compactions remove old ones: use a later time, or a revision"},
 	{errs.ErrTimeAmbiguous, "`history --to-rev` shows the changes up to each of them"},
 	{errs.ErrCompacted, "the revision is compacted: use a newer one; the current one is in `endpoint status -w json`"},
