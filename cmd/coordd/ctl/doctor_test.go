@@ -191,7 +191,8 @@ func TestDoctorPartitions(t *testing.T) {
 		l.sever("m1", "m2", true)
 		l.settle()
 		// m1 cannot know that the others serve. Its advice finds that out.
-		l.want(l.findings("", "quorum-lost")[0].Next[1].Command, 1, "m1 runs, but m2 and m3 cannot reach it", "0 broken")
+		l.want(l.findings("", "quorum-lost")[0].Next[1].Command, 1,
+			"m1 runs, but m2 and m3 cannot reach it", "0 broken")
 		l.sever("m2", "m3", true)
 		l.settle()
 		l.findings(allEndpoints, "no-leader", "member-unreachable", "member-unreachable")

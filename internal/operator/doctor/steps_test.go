@@ -74,7 +74,8 @@ func TestSteps(t *testing.T) {
 		}, []string{"backup choose 's3://b/p?endpoint=https://minio:9000&region=r' --position " + position}, "add them"},
 		"recovery": {3, "", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) }, []string{"coordd recover --data-dir /data"}, "--secret-file"},
 		"check before a start or a recovery": {3, "", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) },
-			[]string{"check that nobody has restored or recovered", "start m2 and m3", "coordd recover"}, "backup list"},
+			[]string{"check that nobody has restored or recovered", "start m2 and m3", "coordd recover"},
+			"backup list"},
 		"check of the archive before a start": {3, "", "quorum-lost", func(d *described, _ *report) {
 			archive(d, "/archive")
 			loseQuorum(d)

@@ -42,7 +42,8 @@ func (e *exam) compact(alternative Step) []Step {
 	return []Step{
 		alternative,
 		{"Or remove the history. A revert needs it, so first save it, on another disk:", e.save("before-compaction.db")},
-		{"Then compact. Deleted keys free their space only if they were deleted before the compaction:", e.compaction()},
+		{"Then compact. Deleted keys free their space only if they were deleted before the compaction:",
+			e.compaction()},
 	}
 }
 
