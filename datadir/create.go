@@ -152,7 +152,10 @@ func (d Dir) createData(n New, o apply.Options) error {
 	for _, m := range n.Members {
 		urls = append(urls, m.PeerURLs...)
 	}
-	err = splitbrain.Begin(d.fs(), d.Member(), data.Members.Origin(), data.Members.Members(), urls)
+	recovered, err := restored.TakeRecoveryMark(d.Member())
+	if err == nil {
+		err = splitbrain.Begin(d.fs(), d.Member(), data.Members.Origin(), data.Members.Members(), urls, recovered)
+	}
 	if err == nil && n.Successor {
 		err = restored.NoteReplicas(d.fs(), d.Member(), data.Members.Members(), urls)
 	}

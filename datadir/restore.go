@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )
@@ -110,6 +111,9 @@ func (d Dir) createAside(describe func(dir string) (New, error), o Options, make
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
+	if _, err := restored.TakeRecoveryMark(temp.Member()); err != nil {
+		return fmt.Errorf("cannot delete what an earlier attempt has left: %w", err)
+	}
 	n, err := describe(temp.Member())
 	if err == nil {
 		err = temp.restore(n, o)

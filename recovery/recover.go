@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/forming/ask"
+	heritage "github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -141,10 +142,8 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 			if err := c.admit(ctx, port, members, data, mistake); err != nil {
 				return n, err
 			}
-			if mistake != nil {
-				if err := mistake.overtake(data); err != nil {
-					return n, err
-				}
+			if err := relate(dir, data, mistake); err != nil {
+				return n, err
 			}
 			self = c.describe(members, data)
 			urls, err := member.ParsePeerURLs(self.PeerURLs)
@@ -160,6 +159,15 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 		}, datadir.Options{})
 	})
 	return r, self, err
+}
+
+// relate sets how the new member in dir relates to other successors of its cluster. The operator knows of them only if
+// there is a mistake to undo. Their writes are then given up, as with a second restore.
+func relate(dir string, data *data, mistake *restored) error {
+	if mistake != nil {
+		return mistake.overtake(data)
+	}
+	return heritage.MarkRecovery(dir)
 }
 
 // anyMemberAt reports whether a member has one of the peer URLs.

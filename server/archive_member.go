@@ -37,6 +37,10 @@ func (m archivedMember) Origins() (own, parent uint64) {
 	return m.n.Origin(), m.n.place.Keeper.Card().GetPredecessor().GetOrigin()
 }
 
+func (m archivedMember) Recovered() bool {
+	return m.n.place.Keeper.Card().GetPredecessor().GetRecovered()
+}
+
 func (m archivedMember) CatchUp(ctx context.Context) error { return m.n.reads.Wait(ctx) }
 
 func (m archivedMember) AppliedIndex() uint64 { return m.n.data.AppliedIndex() }

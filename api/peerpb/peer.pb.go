@@ -994,7 +994,10 @@ type Predecessor struct {
 	// origin is its origin, or 0 if it had none.
 	Origin uint64 `protobuf:"fixed64,1,opt,name=origin,proto3" json:"origin,omitempty"`
 	// members contains the ids and peer URLs of its members.
-	Members       []*rpcpb.Member `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
+	Members []*rpcpb.Member `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
+	// recovered is set if the data were taken from the disk of a member, by an operator who may not know of other
+	// successors. Release 0.6 never sets it.
+	Recovered     bool `protobuf:"varint,3,opt,name=recovered,proto3" json:"recovered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1041,6 +1044,13 @@ func (x *Predecessor) GetMembers() []*rpcpb.Member {
 		return x.Members
 	}
 	return nil
+}
+
+func (x *Predecessor) GetRecovered() bool {
+	if x != nil {
+		return x.Recovered
+	}
+	return false
 }
 
 // Span describes committed entries of one term. The term may have more entries.
@@ -2358,10 +2368,11 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x04copy\x18\x1d \x01(\bR\x04copy\x12\x19\n" +
 	"\bcopy_dir\x18\x1e \x01(\tR\acopyDir\x12\x1a\n" +
 	"\bpriority\x18\x1f \x01(\x03R\bpriority\x12\x10\n" +
-	"\x03fit\x18  \x01(\bR\x03fit\"S\n" +
+	"\x03fit\x18  \x01(\bR\x03fit\"q\n" +
 	"\vPredecessor\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12,\n" +
-	"\amembers\x18\x02 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"n\n" +
+	"\amembers\x18\x02 \x03(\v2\x12.coordd.rpc.MemberR\amembers\x12\x1c\n" +
+	"\trecovered\x18\x03 \x01(\bR\trecovered\"n\n" +
 	"\x04Span\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x12\n" +

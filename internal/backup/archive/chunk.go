@@ -49,7 +49,7 @@ type Header struct {
 	Prints []byte   `json:"prints,omitempty"` // of each entry, in 4 bytes
 	Marks  []Mark   `json:"marks,omitempty"`
 	// LastWrite is an index after which no entry up to the end of the chunk is a write of a client. It is 0 for releases
-	// 0.4 and 0.5.
+	// 0.4 and 0.5. See also [NoWrite].
 	LastWrite uint64 `json:"lastWrite,omitempty"`
 	// Windows are the leader's checksums of what entries have changed, computed as of WindowVersion.
 	Windows       []Window `json:"windows,omitempty"`

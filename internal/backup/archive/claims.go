@@ -19,6 +19,7 @@ type Beginning struct {
 	Parent    uint64   // the origin with whose data it has begun, or 0
 	Addresses []string // as for [Succession.NoteAddresses]
 	Began     Moment   // when it had its first leader
+	Recovered bool     // it has the data of a stopped member of Parent, and not those of a backup
 }
 
 // NoteBeginning must be called before the first log of a cluster is written.
@@ -26,13 +27,17 @@ type Beginning struct {
 // A restored cluster takes the place of its parent and of the lines that came after the parent: a restore to a wrong
 // time, or an empty start by mistake. Older lines remain rivals. If the archive lacks the parent, the cluster takes the
 // place of the earlier copies instead.
+//
+// The operator of a recovery may not know of those lines. So they remain rivals of a recovered cluster, unless they
+// have no data of their own.
 func (a *Archive) NoteBeginning(ctx context.Context, b Beginning) error {
 	c, err := a.Load(ctx)
 	if err != nil || len(c.Clusters) == 0 || c.cluster(b.Origin) != nil {
 		return err
 	}
 	var passed []*Period
-	if from := c.cluster(b.Parent); from != nil {
+	from := c.cluster(b.Parent)
+	if from != nil {
 		var heirs []*Period
 		for p := from.last(); p != nil && !slices.Contains(heirs, p); p = c.next[p] {
 			heirs = append(heirs, p)
@@ -44,7 +49,21 @@ func (a *Archive) NoteBeginning(ctx context.Context, b Beginning) error {
 	} else if b.Parent != 0 {
 		passed = c.earlierCopies(b)
 	}
+	if b.Recovered {
+		passed = slices.DeleteFunc(passed, func(p *Period) bool { return c.hasOwnData(ctx, p, b.Parent) })
+		if from != nil && !slices.Contains(passed, from.last()) { // it must still yield when the rival is deleted
+			passed = append(passed, from.last())
+		}
+	}
 	return c.writeTurn(ctx, claim{kind: begins, at: Position{Origin: b.Origin}}, passed)
+}
+
+// hasOwnData reports whether a line may have data that the cluster parent has never had. It has none if it has begun
+// empty or with the data of parent, and no client has written to it. Only a base shows how a line has begun.
+func (c *Catalog) hasOwnData(ctx context.Context, p *Period, parent uint64) bool {
+	own := c.cluster(p.End().Origin)
+	return own.Origin != parent &&
+		(len(p.Bases) == 0 || own.Parent != parent && own.Parent != 0 || c.lastWrite(ctx, p) != write{NoWrite, true})
 }
 
 // lines returns the last period of each cluster, and the sides of forks.
@@ -83,6 +102,10 @@ func (c *Catalog) writeTurn(ctx context.Context, winner claim, losers []*Period)
 	}
 	return err
 }
+
+// NoWrite is the [Header.LastWrite] of a cluster to which no client has ever written. A higher index does not prove a
+// write: release 0.6 assumes one before the first log, and so does a leader that lacks the first entries.
+const NoWrite = 1
 
 // write is the last write of a client in a period.
 type write struct {

@@ -24,8 +24,9 @@
 // A restore without options takes the only line that does not yield. Claims decide that, and clocks do not:
 //
 //   - Before its first log, a restored cluster records where its parent ends, and the lines that came after the parent
-//     ([Archive.NoteBeginning]). They yield to it. Nothing here tells a recovery from a restore, so this also holds
-//     for a cluster that was recovered from an old disk.
+//     ([Archive.NoteBeginning]). They yield to it.
+//   - A recovered cluster does the same, but its operator has not chosen among the lines. So only its parent yields,
+//     and those lines that have begun empty or with the data of the parent, and have no write of a client ([NoWrite]).
 //   - If the archive lacks the parent, the restore is a refresh, as of staging. The lines that yield to it are the
 //     earlier copies: those of the same parent, and restored clusters that have served at one of its addresses.
 //   - An operator can make all other lines yield to one ([Catalog.Prefer]). That ends the earlier claims against it.

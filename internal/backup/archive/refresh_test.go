@@ -15,7 +15,7 @@ func (s side) refresh(origin, parent uint64, address string, began Moment) *line
 	s.origin, s.parent = origin, parent
 	ctx, at := s.t.Context(), []string{address}
 	must.OK(s.t, must.Get(s.a.Succession(ctx))(s.t).NoteAddresses(ctx, origin, parent, at))
-	must.OK(s.t, s.a.NoteBeginning(ctx, Beginning{origin, parent, at, began}))
+	must.OK(s.t, s.a.NoteBeginning(ctx, Beginning{Origin: origin, Parent: parent, Addresses: at, Began: began}))
 	return (&line{s, 1, 1}).add(false)
 }
 

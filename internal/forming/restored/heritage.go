@@ -6,11 +6,13 @@
 //
 // [Replicas] lists the replicas of the earlier cluster, which a restore and a recovery do not take over.
 //
-// Both are files of package statefile in the member's directory. The package has no goroutines and no locks.
+// Both are files of package statefile in the member's directory. [MarkRecovery] adds an empty file while a recovery
+// creates that directory. The package has no goroutines and no locks.
 package restored
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -24,6 +26,7 @@ import (
 const (
 	SeedFile     = "seed"
 	replicasFile = "former-replicas"
+	recoveryFile = "recovery"
 )
 
 // SeedPrefix begins the name of each [Seed], and no position in an archive.
@@ -77,4 +80,19 @@ func NoteReplicas(files vfs.FS, dir string, old []*member.Member, urls []string)
 func ReadReplicas(files vfs.FS, dir string) (Replicas, error) {
 	r, _, err := statefile.Read[Replicas](files, filepath.Join(dir, replicasFile))
 	return r, err
+}
+
+// MarkRecovery marks the incomplete directory of a member whose data come from a recovery. In an archive, its cluster
+// then does not take the place of the writes to other successors.
+func MarkRecovery(dir string) error {
+	return os.WriteFile(filepath.Join(dir, recoveryFile), nil, 0o600)
+}
+
+// TakeRecoveryMark deletes the mark of [MarkRecovery], and reports whether there was one.
+func TakeRecoveryMark(dir string) (bool, error) {
+	err := os.Remove(filepath.Join(dir, recoveryFile))
+	if errors.Is(err, os.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
 }

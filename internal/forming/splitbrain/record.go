@@ -66,8 +66,8 @@ func store(files vfs.FS, dir string, r record) error {
 
 // Begin replaces the record in dir, the directory of a member that begins a new cluster or joins one. old are the
 // members of the cluster whose data it begins with, if any, and origin is that cluster's. urls are the peer URLs
-// of the new cluster.
-func Begin(files vfs.FS, dir string, origin uint64, old []*member.Member, urls []string) error {
+// of the new cluster. recovered is the field of [peerpb.Predecessor].
+func Begin(files vfs.FS, dir string, origin uint64, old []*member.Member, urls []string, recovered bool) error {
 	if len(old) == 0 {
 		err := files.Remove(filepath.Join(dir, recordFile))
 		if errors.Is(err, fs.ErrNotExist) {
@@ -76,7 +76,7 @@ func Begin(files vfs.FS, dir string, origin uint64, old []*member.Member, urls [
 		return errors.Join(err, files.SyncDir(dir))
 	}
 	inPlace := slices.ContainsFunc(old, func(m *member.Member) bool { return overlap(m.PeerURLs, urls) })
-	p := &peerpb.Predecessor{Origin: origin}
+	p := &peerpb.Predecessor{Origin: origin, Recovered: recovered}
 	for _, m := range old {
 		was := &rpcpb.Member{ID: uint64(m.ID), IsLearner: m.IsLearner}
 		if inPlace { // a copy at other addresses never calls the original

@@ -231,10 +231,10 @@ func (d dir) installed() error {
 // beginStanding records the predecessor, so that its members stand aside if they boot.
 func (d dir) beginStanding(c *choice) error {
 	if c == nil || c.Predecessor == 0 {
-		return splitbrain.Begin(d.FS, d.Member(), 0, nil, nil)
+		return splitbrain.Begin(d.FS, d.Member(), 0, nil, nil, false)
 	}
 	// etcdutl drops the old members. The origin alone identifies them, so any member can stand for them.
-	return splitbrain.Begin(d.FS, d.Member(), c.Predecessor, []*member.Member{&c.Parties[0]}, nil)
+	return splitbrain.Begin(d.FS, d.Member(), c.Predecessor, []*member.Member{&c.Parties[0]}, nil, false)
 }
 
 // installWAL creates the WAL, which begins after the copy. That of a latecomer is empty.

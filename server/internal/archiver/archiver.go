@@ -36,6 +36,8 @@ type Member interface {
 	LeaderArchive(ctx context.Context) (*coorddpb.Archive, error)
 	// Origins returns the origin of the data, and that of the cluster with whose data they have begun, or 0.
 	Origins() (own, parent uint64)
+	// Recovered reports whether the data have begun with a recovery of that cluster, and not with a restore.
+	Recovered() bool
 	// CatchUp returns when this member has applied all that was committed before the call.
 	CatchUp(ctx context.Context) error
 	AppliedIndex() uint64

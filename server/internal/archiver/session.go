@@ -134,7 +134,8 @@ func (s *session) resume(ctx context.Context) error {
 			s.parent = cmp.Or(s.parent, b.Parent) // a member that has joined later may not know it
 		}
 	})
-	if len(periods) == 0 && len(bases) == 0 {
+	first := len(periods) == 0 && len(bases) == 0
+	if first {
 		if err := s.noteBeginning(ctx); err != nil {
 			return err
 		}
@@ -161,10 +162,10 @@ func (s *session) resume(ctx context.Context) error {
 	if len(periods) > 0 && !fork {
 		s.noteGap(periods[len(periods)-1].End().Index)
 	}
-	if err := s.begin(ctx, from); !errors.Is(err, raftnode.ErrGone) {
+	if err := s.begin(ctx, from, first && s.unwritten(ctx, from)); !errors.Is(err, raftnode.ErrGone) {
 		return err
 	}
-	return s.begin(ctx, s.Member.AppliedIndex())
+	return s.begin(ctx, s.Member.AppliedIndex(), false)
 }
 
 // noteBeginning records which lines this cluster replaces.
@@ -175,6 +176,7 @@ func (s *session) noteBeginning(ctx context.Context) error {
 	}
 	return s.Archive.NoteBeginning(ctx, archive.Beginning{
 		Origin: s.origin, Parent: s.parent, Addresses: s.Place.Addresses(), Began: s.moment(began),
+		Recovered: s.Member.Recovered(),
 	})
 }
 
@@ -229,8 +231,9 @@ func (s *session) take(ctx context.Context, p *archive.Period) error {
 	return s.enter(ctx, next)
 }
 
-// begin begins a period with the last entry up to an applied index that has data.
-func (s *session) begin(ctx context.Context, index uint64) error {
+// begin begins a period with the last entry up to an applied index that has data. It assumes a write of a client
+// directly before that entry, unless unwritten is set.
+func (s *session) begin(ctx context.Context, index uint64, unwritten bool) error {
 	for ; ; index-- {
 		entries, err := s.Member.ReadApplied(ctx, index, 0)
 		if err != nil {
@@ -238,9 +241,21 @@ func (s *session) begin(ctx context.Context, index uint64) error {
 		}
 		if len(entries) > 0 && len(entries[0].GetData()) > 0 {
 			s.Logger.Info("beginning a new restore window in the archive", zap.String("backup-url", s.Archive.Location), zap.Uint64("index", index))
-			return s.enter(ctx, progress{end: archive.Position{Origin: s.origin, Index: index - 1}, seen: index - 1, wrote: index - 1})
+			before := index - 1
+			next := progress{end: archive.Position{Origin: s.origin, Index: before}, seen: before, wrote: before}
+			if unwritten {
+				next.wrote = archive.NoWrite
+			}
+			return s.enter(ctx, next)
 		}
 	}
+}
+
+// unwritten reports whether it is certain that no client has written up to an applied index. It reads at most as many
+// entries as a log has.
+func (s *session) unwritten(ctx context.Context, index uint64) bool {
+	entries, seen, err := s.next(ctx, raftnode.FoundingIndex)
+	return err == nil && seen >= index && !slices.ContainsFunc(entries, apply.IsClientWrite)
 }
 
 func (s *session) enter(ctx context.Context, next progress) error {
@@ -298,7 +313,7 @@ func (s *session) writeLog(ctx context.Context) error {
 			return err
 		}
 		s.noteGap(p.end.Index)
-		return s.begin(ctx, s.Member.AppliedIndex())
+		return s.begin(ctx, s.Member.AppliedIndex(), false)
 	}
 	if err != nil {
 		return err
@@ -355,7 +370,7 @@ func (s *session) next(ctx context.Context, after uint64) (entries []*raftpb.Ent
 // header returns the header of the log with the entries that follow.
 func (s *session) header(p progress, entries []*raftpb.Entry) archive.Header {
 	from := p.end
-	h := archive.Header{From: from, LastWrite: max(p.wrote, 1), WindowVersion: backend.WindowVersion}
+	h := archive.Header{From: from, LastWrite: max(p.wrote, archive.NoWrite), WindowVersion: backend.WindowVersion}
 	for _, e := range slices.Backward(entries) {
 		if apply.IsClientWrite(e) {
 			h.LastWrite = e.GetIndex()

@@ -85,7 +85,7 @@ func (s *Storage) removeOthers(ctx context.Context, cfg Config) error {
 	}
 	origin := s.Machine.OriginAfter(rest)
 	if len(members) > 1 {
-		if err := splitbrain.Begin(cfg.Dir.FS, s.Dir, origin, members, cfg.PeerURLs); err != nil {
+		if err := splitbrain.Begin(cfg.Dir.FS, s.Dir, origin, members, cfg.PeerURLs, true); err != nil {
 			return err
 		}
 	}

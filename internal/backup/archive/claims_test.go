@@ -1,0 +1,86 @@
+package archive
+
+import (
+	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
+)
+
+// recover is like begin, for a recovered cluster.
+func (s side) recover(origin, parent uint64) *line {
+	s.origin, s.parent = origin, parent
+	must.OK(s.t, s.a.NoteBeginning(s.t.Context(), Beginning{Origin: origin, Parent: parent, Recovered: true}))
+	l := &line{s, 1, NoWrite}
+	l.add(false).base(2)
+	return l
+}
+
+func TestRecoveryReplacesNoWritesOfOtherSuccessors(t *testing.T) {
+	// Each case returns a line that has begun after the lost cluster, whose origin is 1.
+	for name, x := range map[string]struct {
+		rival bool
+		begin func(s side, lost *line) *line
+	}{
+		"a restore":                   {false, func(s side, _ *line) *line { return s.begin(2, 1, 0).add(false) }},
+		"a restore with a write":      {true, func(s side, _ *line) *line { return s.begin(2, 1, 0).add(true) }},
+		"a recovery":                  {false, func(s side, _ *line) *line { return s.recover(2, 1) }},
+		"a recovery with a write":     {true, func(s side, _ *line) *line { return s.recover(2, 1).add(true) }},
+		"an empty start":              {false, func(s side, _ *line) *line { return s.begin(2, 0, 0) }},
+		"an empty start with a write": {true, func(s side, _ *line) *line { return s.begin(2, 0, 0).add(true) }},
+		"a corrected restore": {false, func(s side, _ *line) *line {
+			s.begin(2, 1, 0).add(true)
+			return s.begin(3, 1, 0)
+		}},
+		"a restore of a restore with a write": {true, func(s side, _ *line) *line {
+			s.begin(2, 1, 0).add(true)
+			return s.begin(3, 2, 0)
+		}},
+		"a restore whose parent was deleted": {true, func(s side, lost *line) *line {
+			restored := s.begin(2, 1, 0).add(true)
+			lost.discard()
+			return restored
+		}},
+		"a restore that may have a write before its first log": {true, func(s side, _ *line) *line {
+			s.origin, s.parent = 2, 1
+			must.OK(s.t, s.a.NoteBeginning(s.t.Context(), Beginning{Origin: 2, Parent: 1}))
+			l := &line{s, 5, 5}
+			l.add(false).base(l.end)
+			return l
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, _, _ := surveyed(t)
+			other := x.begin(s, s.begin(1, 0, 0).add(true))
+			recovered := s.recover(9, 1)
+			if !x.rival {
+				wantNewest(t, recovered)
+				other.add(true)
+			}
+			wantNewest(t, other, recovered)
+			other.prefer()
+			wantNewest(t, other)
+		})
+	}
+}
+
+func TestRecoveriesNeedNoChoice(t *testing.T) {
+	s, _, _ := surveyed(t)
+	s.begin(1, 0, 0).add(true)
+	wantNewest(t, s.recover(2, 1).add(true))
+	kept := s.recover(3, 2).add(true)
+	wantNewest(t, kept)
+
+	s.begin(4, 3, 0).add(true)
+	kept.prefer()
+	wantNewest(t, s.recover(5, 3).add(true))
+	wantNewest(t, s.begin(6, 3, 0))
+}
+
+func TestDeletingTheRivalOfARecovery(t *testing.T) {
+	s, _, _ := surveyed(t)
+	s.begin(1, 0, 0).add(true)
+	restored := s.begin(2, 1, 0).add(true)
+	recovered := s.recover(3, 1)
+	restored.discard()
+	wantNewest(t, recovered)
+}
