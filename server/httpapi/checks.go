@@ -28,7 +28,8 @@ var (
 	errLearner = errors.New("not supported for learner")
 )
 
-const withoutLeader = "this member has no leader: start the other members, or see in the log why it does not reach them"
+const withoutLeader = "this member has no leader: start the other members, unless the cluster was restored or " +
+	"recovered elsewhere; if they run, see in the log why it does not reach them"
 
 // livez returns the checks for whether the process is alive. A member that refuses reads on purpose is alive, since a
 // restart would not help.

@@ -106,7 +106,8 @@ func TestAnswers(t *testing.T) {
 	corrupt := condition{alarm: rpcpb.AlarmType_CORRUPT}
 	alone := condition{noLeader: true, confirm: errs.ErrLeaderChanged}
 	const sick = `{"health":"false","reason":"%s"}` + "\n"
-	const noLeader = "etcdserver: leader changed: this member has no leader: start the other members, or see in the log why it does not reach them"
+	const noLeader = "etcdserver: leader changed: this member has no leader: start the other members, unless the " +
+		"cluster was restored or recovered elsewhere; if they run, see in the log why it does not reach them"
 	ready := "[+]data_corruption ok\n[+]serializable_read ok\n[+]linearizable_read ok\n[+]non_learner ok\n"
 	for _, c := range []struct {
 		state condition

@@ -167,7 +167,8 @@ func (a *applicant) confirmed(ctx context.Context, others []ask.Address) (*peerp
 		reasons = append(reasons, got.To.URL+": "+status.Convert(err).Message())
 	}
 	slices.Sort(reasons)
-	return nil, fmt.Errorf("no member of its cluster has a quorum (%s); start the other members, and keep the files of this one, which may be the last copy",
+	return nil, fmt.Errorf("no member of its cluster has a quorum (%s); start the other members, unless the cluster "+
+		"was restored or recovered elsewhere, and keep the files of this one, which may be the last copy",
 		strings.Join(reasons, "; "))
 }
 
