@@ -193,7 +193,7 @@ func maintenanceSettings(t *table, c *Config) {
 	t.add("auto-compaction-mode", text(&c.AutoCompactionMode).suggest("periodic", "revision"), "unit of auto-compaction-retention: periodic for time, revision for revisions")
 	t.add("auto-compaction-retention", text(&c.AutoCompactionRetention), "history to keep: hours or a duration if periodic, otherwise a number of revisions; 0 keeps all until a client compacts it").
 		shared("Each leader compacts by its own setting, and 0 keeps everything. So a new leader can delete history that watchers and reverts need, or let it fill the quota.")
-	t.add("compaction-batch-limit", signed(&c.CompactionBatch), "maximum number of rows that one step of a compaction deletes; 0 means 1000")
+	t.add("compaction-batch-limit", signed(&c.CompactionBatch), "maximum number of rows (old versions of keys, and records of deletions) that one step of a compaction deletes; 0 means 1000")
 	t.add("compaction-sleep-interval", duration(&c.CompactionSleep), "pause between the steps of a compaction").noEffect("writes have priority over compactions")
 	t.add("corrupt-check-time", duration(&c.CorruptCheckTime), "interval between comparisons of all keys of all members, which read the whole data files; 0 disables them")
 	t.add("compact-hash-check-time", duration(&c.CompactHashCheckTime), "interval at which the keys of all members are compared, if there was a compaction; the member lengthens it if it has much data")
@@ -206,7 +206,7 @@ func maintenanceSettings(t *table, c *Config) {
 }
 
 func unsafeSettings(t *table, c *Config) {
-	t.add("force-new-cluster", boolean(&c.ForceNewCluster), "whether to turn this member into a cluster of its own, for example because the others have lost their disks; it takes effect once, and again only after a start without the flag")
+	t.add("force-new-cluster", boolean(&c.ForceNewCluster), "whether to turn this member into a cluster of its own, for example because the others have lost their disks; it takes effect once, but remove it afterwards, because it acts again if the member starts on another data directory")
 	t.add("unsafe-no-fsync", boolean(&c.UnsafeNoFsync), "whether to skip fsync; a power failure then loses acknowledged writes")
 }
 
