@@ -67,7 +67,9 @@ func clusterSettings(t *table, c *Config) {
 	t.add("leader-priority", signed(&c.LeaderPriority), "priority of this member for leadership, which may be negative; the leader transfers leadership to a healthy voter with a higher priority")
 	t.add("keep-slow-leader", boolean(&c.KeepSlowLeader), "whether to turn off early failover: a slow leader then stays, and a silent one is replaced only after the election timeout; set it on all members").
 		shared("Whether a slow leader is replaced depends on which member leads.")
-	t.add("refuse-when-slow", boolean(&c.RefuseWhenSlow), "whether this member refuses clients on other machines while it is slow and the others are not; set it only if each of those clients knows all members")
+	t.add("refuse-when-slow", boolean(&c.RefuseWhenSlow), "whether this member refuses clients on other machines "+
+		"while it is slow and the others are not; set it only if each of those clients knows all members "+
+		"and retries refused calls (Unavailable, or HTTP status 503) at another member")
 	t.add("takeover-without", list(&c.TakeoverWithout), "names, ids or peer URLs of voters of etcd that are lost for good; the takeover of etcd's data directory continues without them if a majority remains")
 	t.add("strict-reconfig-check", boolean(&c.StrictReconfigCheck), "whether to refuse membership changes that would lose the quorum")
 	t.add("max-learners", signed(&c.MaxLearners), "maximum number of learners in the cluster, not counting read replicas and new voters that are still catching up")
