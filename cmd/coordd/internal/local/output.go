@@ -1,7 +1,10 @@
 package local
 
 import (
+	"fmt"
 	"io"
+	"strings"
+	"sync"
 	"time"
 )
 
@@ -12,15 +15,27 @@ const (
 	flushLimit = 2 * time.Second
 )
 
-// queueOutput returns a function that writes a text to out without waiting, so that a pipe which nobody reads cannot
-// block the cluster. It drops the text if the queue is full. flush waits for the queue, but at most for flushLimit.
+// queuedText is a text that waits for the reader of the output.
+type queuedText struct {
+	text    string
+	dropped int // the number of lines after the text for which the queue had no room
+}
+
+// queueOutput returns a function that writes whole lines to out without waiting, so that a pipe which nobody reads
+// cannot block the cluster. It drops the lines if the queue is full, and the output shows their number in their place.
+// flush waits for the queue, but at most for flushLimit.
 func queueOutput(out io.Writer) (write func(string), flush func()) {
-	texts, ending, done := make(chan string, queuedTexts), make(chan struct{}), make(chan struct{})
+	texts, ending, done := make(chan *queuedText, queuedTexts), make(chan struct{}), make(chan struct{})
+	var mu sync.Mutex // guards last, and the field dropped of all texts
+	var last *queuedText
 	go func() {
 		defer close(done)
 		for {
 			select {
-			case text := <-texts:
+			case next := <-texts:
+				mu.Lock()
+				text := next.text + droppedNotice(next.dropped)
+				mu.Unlock()
 				_, _ = io.WriteString(out, text) // The cluster runs without a reader, too.
 			case <-ending:
 				if len(texts) == 0 {
@@ -30,9 +45,14 @@ func queueOutput(out io.Writer) (write func(string), flush func()) {
 		}
 	}()
 	write = func(text string) {
+		mu.Lock()
+		defer mu.Unlock()
+		next := &queuedText{text: text}
 		select {
-		case texts <- text:
+		case texts <- next:
+			last = next
 		default:
+			last.dropped += strings.Count(text, "\n")
 		}
 	}
 	return write, func() {
@@ -42,4 +62,15 @@ func queueOutput(out io.Writer) (write func(string), flush func()) {
 		case <-time.After(flushLimit):
 		}
 	}
+}
+
+// droppedNotice returns the line that replaces a number of dropped lines, or "" if the number is 0.
+func droppedNotice(lines int) string {
+	switch lines {
+	case 0:
+		return ""
+	case 1:
+		return "Dropped 1 line here, because the output was not read in time.\n"
+	}
+	return fmt.Sprintf("Dropped %d lines here, because the output was not read in time.\n", lines)
 }

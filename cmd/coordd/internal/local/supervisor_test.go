@@ -24,10 +24,40 @@ func TestOutputDoesNotWaitForItsReader(t *testing.T) {
 				fmt.Fprintln(&want, i)
 			}
 		}
+		want.WriteString(droppedNotice(queuedTexts - 1))
 		flush()
 		time.AfterFunc(time.Second, func() { _ = w.Close() })
 		if got := string(must.Get(io.ReadAll(r))(t)); got != want.String() {
-			t.Errorf("got %d lines, want the first %d in order", strings.Count(got, "\n"), queuedTexts+1)
+			t.Errorf("got %d lines, want the first %d in order, and a notice", strings.Count(got, "\n"), queuedTexts+1)
+		}
+	})
+}
+
+// Each gap in the output has its own notice, which counts lines and not texts.
+func TestOutputCountsDroppedLines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, w := io.Pipe()
+		write, flush := queueOutput(w)
+		write("first\n")
+		synctest.Wait() // The first text has left the queue, and waits for the reader.
+		for range queuedTexts {
+			write("queued\n")
+		}
+		write("lost\n")
+		write("lost\nlost\n")
+
+		must.Get(io.ReadFull(r, make([]byte, len("first\n"))))(t)
+		synctest.Wait() // The queue has room for one text.
+		write("between\n")
+		write("lost\n")
+
+		flush()
+		time.AfterFunc(time.Second, func() { _ = w.Close() })
+		got, whole := strings.CutPrefix(string(must.Get(io.ReadAll(r))(t)), strings.Repeat("queued\n", queuedTexts))
+		want := "Dropped 3 lines here, because the output was not read in time.\nbetween\n" +
+			"Dropped 1 line here, because the output was not read in time.\n"
+		if !whole || got != want {
+			t.Errorf("got %q, want %q after all queued lines", got, want)
 		}
 	})
 }
