@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -20,7 +21,6 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -41,8 +41,9 @@ func (l *late) Invoke(ctx context.Context, method string, args, reply any, opts 
 }
 
 // An Unlock that was given up and arrives late does not release the next lock of the session.
-func TestLateUnlock(t *testing.T) {
-	testlong.Skip(t)
+func TestLateUnlock(t *testing.T) { synctest.Test(t, testLateUnlock) }
+
+func testLateUnlock(t *testing.T) {
 	n := testnode.Start(t)
 	conn := &late{ClientConnInterface: n.Conn()}
 	l := concurrency.NewLocker(session(t, fresh(t, conn), concurrency.WithTTL(2*time.Second)), "m")

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -412,8 +412,9 @@ func TestRepeatedLock(t *testing.T) {
 }
 
 // A session that cannot renew its lease ends before another session gets its lock.
-func TestSessionCutOff(t *testing.T) {
-	testlong.Skip(t)
+func TestSessionCutOff(t *testing.T) { synctest.Test(t, testSessionCutOff) }
+
+func testSessionCutOff(t *testing.T) {
 	n := testnode.Start(t)
 	ctx := testnode.Context(t)
 	f, c := over(t, n)

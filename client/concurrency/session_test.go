@@ -13,7 +13,9 @@ import (
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
-func TestSession(t *testing.T) {
+func TestSession(t *testing.T) { synctest.Test(t, testSession) }
+
+func testSession(t *testing.T) {
 	c := testnode.Start(t).Client()
 	ctx := testnode.Context(t)
 	begin := time.Now()
@@ -56,7 +58,9 @@ func TestSessionOrphan(t *testing.T) {
 	wantIs(t, "lease that is gone", err, errs.ErrLeaseNotFound)
 }
 
-func TestSessionEnds(t *testing.T) {
+func TestSessionEnds(t *testing.T) { synctest.Test(t, testSessionEnds) }
+
+func testSessionEnds(t *testing.T) {
 	c := testnode.Start(t).Client()
 	life, end := context.WithCancel(testnode.Context(t))
 	s := session(t, c, concurrency.WithContext(life))
@@ -91,7 +95,8 @@ func TestSessionCloseCutOff(t *testing.T) {
 			f.mute.Store(true)
 			s, err := concurrency.NewSession(context.Background(), c, concurrency.WithTTL(time.Minute))
 			must.OK(t, err)
-			start := time.Now() // the grant may have taken some time
+			// The grant has a name, so it may have waited for the new cluster to raise its format level.
+			start := time.Now()
 			f.cut.Store(true)
 			<-time.After(wait)
 			wantIs(t, "close", s.Close(), context.DeadlineExceeded)
