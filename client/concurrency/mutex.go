@@ -113,9 +113,9 @@ func orNotHeld(held bool, err error) error {
 func (m *Mutex) IsOwner() client.Cmp { return m.isHolder() }
 
 // WhileHeld returns a context that ends with ctx, or as soon as the lock is lost or released. The
-// cause is then ErrSessionExpired and, if the owner key was deleted, also ErrLost. If the lock is
-// not held, the context has ended with the cause ErrNotHeld. Call the returned function when the
-// context is no longer needed.
+// cause is then ErrSessionExpired and, if the owner key was deleted, also ErrLost. If the session is
+// closed, the cause is ErrSessionClosed. If the lock is not held, the context has ended with the
+// cause ErrNotHeld. Call the returned function when the context is no longer needed.
 func (m *Mutex) WhileHeld(ctx context.Context) (context.Context, context.CancelFunc) {
 	return m.whileHeld(ctx, ErrNotHeld)
 }

@@ -221,7 +221,7 @@ func (h *holder) whileHeld(ctx context.Context, notHeld error) (context.Context,
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if err := k.waitLost(bound, k.rev); err != nil {
-			cancel(err)
+			cancel(h.s.closedOr(err))
 		}
 	})
 	return bound, func() {

@@ -90,7 +90,7 @@ func (q *queue) acquire(ctx context.Context, value string, try bool) (*ownerKey,
 	searched(err)
 	if err != nil {
 		q.s.cleanUp(ctx, sl, k.remove)
-		return nil, causeOr(bound, err)
+		return nil, q.s.closedOr(causeOr(bound, err))
 	}
 	return k, nil
 }

@@ -77,7 +77,7 @@ func (m *Semaphore) lock(ctx context.Context, h *holder, try bool) error {
 	} else {
 		m.s.cleanUp(ctx, sl, func(ctx context.Context) error { return m.remove(ctx, sl) })
 	}
-	return causeOr(bound, err)
+	return m.s.closedOr(causeOr(bound, err))
 }
 
 // acquire has the Lock service write the owner key and wait. It repeats a request with an unknown

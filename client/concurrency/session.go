@@ -222,6 +222,16 @@ func (s *Session) endError(err error) error {
 	return fmt.Errorf("%w: %w", ErrSessionClosed, err)
 }
 
+// closedOr returns the error of a closed session in place of an error that says that its lease or
+// key is gone, and err otherwise. The contexts of Bind end a moment after the session, so a call can
+// notice the revoke of Close first.
+func (s *Session) closedOr(err error) error {
+	if end := s.Err(); errors.Is(err, ErrSessionExpired) && errors.Is(end, ErrSessionClosed) {
+		return end
+	}
+	return err
+}
+
 // Client returns the client of the session.
 func (s *Session) Client() *client.Client { return s.c }
 

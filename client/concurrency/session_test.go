@@ -2,9 +2,13 @@ package concurrency_test
 
 import (
 	"context"
+	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
@@ -85,6 +89,39 @@ func TestSessionOfClosedClient(t *testing.T) {
 	must.OK(t, c.Close())
 	<-s.Done()
 	wantIs(t, "session", s.Err(), client.ErrClosed)
+}
+
+// overtaken is a connection that calls before ahead of its second transaction. That transaction gets its response even
+// if its context has ended.
+type overtaken struct {
+	grpc.ClientConnInterface
+	before func()
+	txns   atomic.Int64
+}
+
+func (o *overtaken) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	if method == txnMethod && o.txns.Add(1) == 2 {
+		o.before()
+		ctx = context.WithoutCancel(ctx)
+	}
+	return o.ClientConnInterface.Invoke(ctx, method, args, reply, opts...)
+}
+
+// A waiter reports that its session is closed, even if it first notices that Close has deleted its key.
+func TestCloseOvertakesWaiter(t *testing.T) {
+	n, ctx := testnode.Start(t), testnode.Context(t)
+	must.OK(t, concurrency.NewMutex(session(t, n.Client()), "m").Lock(ctx))
+	conn := &overtaken{ClientConnInterface: n.Conn()}
+	s := session(t, fresh(t, conn))
+	conn.before = func() { // the waiter has written its key, and is about to read the queue
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+	err := concurrency.NewMutex(s, "m").Lock(ctx)
+	if !errors.Is(err, concurrency.ErrSessionClosed) || errors.Is(err, concurrency.ErrSessionExpired) {
+		t.Errorf("got %v, want only %v", err, concurrency.ErrSessionClosed)
+	}
 }
 
 // Without a connection, Close returns when the lease must have expired.
