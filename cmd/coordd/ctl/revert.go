@@ -158,7 +158,7 @@ func (r *reverting) fromBackup() error {
 	}
 	return r.archive.Build(r.cmd, a, plan, "", func(path string, state replay.State) error {
 		if r.at.Given && state.Revision == 1 {
-			return errBeforeFirstChange()
+			return r.errBeforeFirstChange()
 		}
 		r.cmd.PrintErrln(fmt.Sprintf("Replayed the archive up to %v.", offline.NewReplayed(state)))
 		r.at.Given = false
@@ -170,7 +170,12 @@ func (r *reverting) fromBackup() error {
 	})
 }
 
-func errBeforeFirstChange() error {
+// errBeforeFirstChange returns the error for a time of --at at which the cluster had no keys yet.
+func (r *reverting) errBeforeFirstChange() error {
+	if r.request.OnlyMissing {
+		return exit.Advise(errors.New("that time is before the first change, so there are no keys to bring back"),
+			"nothing was written; check the zone and the date")
+	}
 	return exit.Advise(errors.New("that time is before the first change, so the revert would delete all these keys"),
 		"nothing was written; check the zone and the date, or use --rev 1")
 }
@@ -254,7 +259,7 @@ func (r *reverting) findRevision(ctx context.Context, c *client.Client, p *outpu
 		return err
 	}
 	if r.request.Revision == 1 {
-		return errBeforeFirstChange()
+		return r.errBeforeFirstChange()
 	}
 	if file := r.request.Snapshot; file != nil {
 		if last, at := file.LastChange(); last == r.request.Revision && !at.IsZero() {

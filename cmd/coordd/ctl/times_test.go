@@ -54,7 +54,8 @@ func TestCommandsByTime(t *testing.T) {
 			l.t.Error(out)
 		}
 		l.want("get k/a --at now", 0, "is revision 5.")
-		l.want("revert k/a --yes --at 1h", exit.Failed, "before the first change")
+		l.want("revert k/a --yes --at 1h", exit.Failed, "before the first change", "would delete")
+		l.want("revert k/a --yes --at 1h --only-missing", exit.Failed, "before the first change", "no keys to bring")
 		l.want("compaction 5", 0)
 		l.want("history k/a --since 1h", 0, "all versions that are left", "revision 5 ")
 		l.want("revert k/a --yes --at "+after(90*time.Second), exit.Failed, "does not reach back", "up to revision 5", "--at=2000-", "--from-snapshot=FILE")
