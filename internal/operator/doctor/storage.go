@@ -136,6 +136,11 @@ func (e *exam) space() {
 		e.add("alarm-nospace", Broken, "The alarm NOSPACE is active, but no member that answers lacks space.", "The cluster refuses writes that need space.",
 			Step{"The alarm clears automatically within seconds. Otherwise:", e.command("alarm", "disarm")})
 	}
+	e.freeSpace()
+}
+
+// freeSpace reports disks with little free space, unless their members have reported them as full.
+func (e *exam) freeSpace() {
 	for _, m := range e.members {
 		s := m.Report.GetSpace()
 		if s.GetDiskBytes() == 0 || m.Report.FullDisk != "" {

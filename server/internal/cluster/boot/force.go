@@ -23,7 +23,7 @@ import (
 
 // forcedFile is a file in the member's directory. It exists from the moment when Config.ForceNewCluster
 // has taken effect until a start without this setting. Until then, the setting has no further effect. So
-// it may remain in a service's configuration, and does not remove members that were added since.
+// if it is forgotten in a service's configuration, it does not remove members that were added since.
 const forcedFile = "forced-new-cluster"
 
 // force carries out the part of a plan that is about Config.ForceNewCluster.
