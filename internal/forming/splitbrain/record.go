@@ -149,7 +149,8 @@ func Succeeds(files vfs.FS, dir string, origin uint64) (bool, error) {
 	return origin != 0 && r.Predecessor.GetOrigin() == origin, err
 }
 
-// HeldBack reports whether the record in dir keeps its member from voting. So does a record that cannot be read.
+// HeldBack reports whether the record in dir keeps its member from voting or from leading. So does a record that
+// cannot be read.
 func HeldBack(files vfs.FS, dir string) bool {
 	r, err := load(files, dir)
 	if _, missing := files.Stat(filepath.Join(dir, overruleFile)); err == nil && missing == nil {

@@ -187,9 +187,12 @@ var Checks = []Check{
 	// Security.
 	{Name: "certificate-expires", Severities: of(Broken, Urgent, Advice), Section: "tls.md#rotate-certificates", Alerts: "CertificateExpires",
 		Meaning: "A certificate of a member or of a CA expires within 30 days. " +
-			"It is urgent within 7 days, and broken afterwards."},
+			"It is urgent within 7 days, and broken once it has expired."},
 	{Name: "credentials-expire", Severities: of(Broken, Urgent, Advice), Section: "secret.md#renew-credentials", Alerts: "CredentialsExpire",
-		Meaning: "Credentials that a client has used expire within 30 days, and within a quarter of their lifetime. It is urgent within 7 days and a tenth, while a client is connected with them. It is broken for ten minutes after a client has tried them although they have expired."},
+		Meaning: "Credentials that a client has used expire within 30 days, and within a quarter of their " +
+			"lifetime. It is urgent if they expire within 7 days and within a tenth of their lifetime, and a client " +
+			"is connected with them. It is broken for ten minutes after a client has tried them although they " +
+			"have expired."},
 	{Name: "credentials-refused", Severities: of(Advice), Section: "secret.md#find-out-what-is-wrong",
 		Meaning: "A member has refused credentials of a user within the last 25 hours, and the user has not connected with new ones since."},
 	{Name: "secrets-differ", Severities: of(Urgent), Degrades: Urgent, Section: "secret.md#rotate-the-secret", Hides: "old-secret",
@@ -244,7 +247,8 @@ var Checks = []Check{
 	{Name: "never-served", Severities: of(Urgent), Section: "members.md#replace-a-member",
 		Meaning: "A stopped member was created empty, and has never received an entry."},
 	{Name: "held-back", Severities: of(Urgent), Section: "split.md#split-brain",
-		Meaning: "A stopped member does not vote, because it has met another cluster, or has lost entries."},
+		Meaning: "A stopped member stands aside because it has met another cluster, or it must not lead because it " +
+			"lacks committed entries."},
 	{Name: "restored", Severities: of(Advice), Section: "restore.md#the-settings-of-the-member",
 		Meaning: "A stopped member has restored data, and has not bootstrapped its cluster yet."},
 	{Name: "etcd-directory", Severities: of(Advice), Section: "migration.md#take-over-a-cluster",

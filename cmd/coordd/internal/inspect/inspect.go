@@ -175,8 +175,9 @@ func (in *inspection) judge(walErr, dataErr error) {
 		in.add("wal-damaged", doctor.Broken, "The WAL is damaged or incomplete: "+errtext.WithoutReplacement(walErr).Error(), "The member cannot use these files.", replace, rescue)
 	}
 	if splitbrain.HeldBack(vfs.OS(), in.dir.Member()) {
-		in.add("held-back", doctor.Urgent, "The member has stopped voting, because it has met another cluster or a leader with entries that it has lost.",
-			"It does not vote after its next start either. Its files may have the only copy of some writes.",
+		in.add("held-back", doctor.Urgent, "The member stands aside because it has met another cluster, or it must "+
+			"not lead because it lacks committed entries.",
+			"That still holds after its next start. Its files may have the only copy of some writes.",
 			doctor.Step{Text: "Start it, and read the reason in its log or with coordd doctor. docs/split.md#split-brain has the choices."})
 	}
 }
