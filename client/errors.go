@@ -30,9 +30,10 @@ import (
 //
 //	errors.Is(err, client.ErrUnknownOutcome)
 //
-// Then the write may have been applied, or may still be applied later. To find out, read the key,
-// or make the write a Txn with a condition on the ModRevision. After any other error, the write was
-// not applied and will not be.
+// Then the write may have been applied, or may still be applied later. So a read that does not show
+// the write proves nothing. A repetition is safe if the write is a Txn with a condition on the
+// ModRevision, and keeps its original condition. After any other error, the write was not applied
+// and will not be.
 var ErrUnknownOutcome = errors.New("client: write may or may not have been applied")
 
 var (

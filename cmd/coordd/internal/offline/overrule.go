@@ -28,7 +28,10 @@ func NewOverrule(s *Settings) *cobra.Command {
 			"cluster has a quorum. A restore then omits the writes to the other cluster. The command waits up to 10 s for the member, and\n" +
 			"lists them. If the other cluster still answers with a leader, the choice is not recorded.\n\n" +
 			"A member also stands aside if it is a copy of one that runs at another address. Stop that one, and run the command on the\n" +
-			"machine of the copy, which then takes its place.",
+			"machine of the copy, which then takes its place.\n\n" +
+			"If a member logs that it waits for a leader with entries that it lacks, this command gives up those " +
+			"entries instead,\nwhich can include acknowledged writes. It does not ask, so first read\n" +
+			"docs/troubleshooting.md#a-member-waits-for-a-leader.",
 		Example: "  coordd overrule --data-dir /var/lib/coordd",
 		Args:    cliargs.Arguments(0, 0, "no arguments (name the data directory with --data-dir)"),
 	}
