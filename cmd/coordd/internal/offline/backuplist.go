@@ -147,7 +147,7 @@ func periodsView(all []listedPeriod) output.View {
 	rows := [][]string{{"FROM", "TO", "SIZE", "POSITION", "NOTES"}}
 	for _, p := range all {
 		from, to := "-", "-"
-		if !p.From.IsZero() { // rounding down would name a time that cannot be restored
+		if !p.From.IsZero() { // rounding down would name a time before the window
 			from = p.From.Add(time.Second - 1).Local().Format(spelling.TimeLayout)
 		}
 		if !p.To.IsZero() {
