@@ -26,7 +26,7 @@ var (
 
 const (
 	root        = "../.."
-	lastRelease = "064a7dbe"
+	lastRelease = "5f84c670"
 	// patience is the time for one script. The processor is emulated.
 	patience = 15 * time.Minute
 	// prelude begins each script. retry repeats a command for up to five minutes.

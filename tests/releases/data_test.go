@@ -174,7 +174,7 @@ func (r *release) write(t *testing.T, c *cluster.Cluster, dir string) {
 
 // provide fills the folder of a cluster from clusterIn with the data of the release.
 func (r *release) provide(t *testing.T, c *cluster.Cluster, dir string) (a answers) {
-	if r.built() {
+	if r.writesData() {
 		r.write(t, c, dir)
 	} else {
 		unpack(t, r.number, dir)

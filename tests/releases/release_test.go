@@ -35,7 +35,7 @@ type release struct {
 	number, commit string
 
 	level   string // its highest format level
-	stored  bool   // whether its data are in testdata, so that only -all builds it
+	stored  bool   // whether its data are in testdata
 	users   bool   // whether it has authentication
 	archive bool   // whether it has the archive; those that it has written are in testdata
 	secret  bool   // whether it has secrets; one that it has made is in testdata, with credentials and data
@@ -64,14 +64,18 @@ var releases = []*release{
 	{number: "0.3", commit: "1d9e69f", level: "3", stored: true, users: true, clock: "short", tooOld: tooOld},
 	{number: "0.4.0", commit: "ff970483", level: "4", stored: true, users: true, archive: true, clock: "short", tooOld: tooOld},
 	{number: "0.5.0", commit: "1e9b829f", level: "5", stored: true, users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
-	{number: "0.6.0", commit: "064a7dbe", level: "5", users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
+	{number: "0.6.0", commit: "064a7dbe", level: "5", stored: true, users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
+	{number: "0.7.0", commit: "5f84c670", level: "5", stored: true, users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
 }
 
 // previous is the last release.
 var previous = releases[len(releases)-1]
 
 // built reports whether the tests run the program of the release.
-func (r *release) built() bool { return !r.stored || *buildAll || *rewrite }
+func (r *release) built() bool { return r == previous || r.writesData() }
+
+// writesData reports whether the release writes its data during the test, instead of having them in testdata.
+func (r *release) writesData() bool { return !r.stored || *buildAll || *rewrite }
 
 // eachLower is like eachBelow, for the highest format level.
 func eachLower(t *testing.T, test func(*testing.T, *release)) { eachBelow(t, member.MaxLevel, test) }
