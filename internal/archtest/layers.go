@@ -25,6 +25,7 @@ var layers = []layer{
 	{"internal/base/protocol", 0, "names, limits and formats on which clients, proxies and members agree"},
 	{"internal/base/hangup", 0, "whether the client has ended a call or a connection"},
 	{"internal/base/slowness", 0, "when one member is slower than another"},
+	{"internal/base/patience", 0, "look-ups, dials and time limits that tell slow from dead"},
 	{"internal/base/errtext", 1, "recognizes errors of which only the text crosses the wire"},
 	{"internal/disk/diskfull", 0, "recognizes the errors of a full disk"},
 	{"internal/disk/watchdog", 0, "abandons an operation on a disk or store that hangs"},
@@ -112,6 +113,7 @@ type edge struct {
 // alsoAllowed are the permitted imports within a layer.
 var alsoAllowed = []edge{
 	{from: []string{"internal/base/errtext"}, to: []string{"api/errs"}, exact: true, why: "it recognizes the texts of these errors"},
+	{from: []string{"pkg/transport"}, to: []string{"internal/base/patience"}, exact: true, why: "it looks up the names in certificates"},
 	{from: []string{"internal/secret"}, to: []string{"api/coorddpb"}, exact: true, why: "members and doctor draw the same conclusions from reports of used credentials"},
 	{from: []string{"internal/forming/ask"}, to: []string{"peer"}, exact: true, why: "the real network makes its calls with package peer"},
 	{from: []string{"datadir"}, to: []string{"apply"}, exact: true, why: "a new member begins with a machine"},
@@ -160,8 +162,8 @@ var never = []edge{
 
 // only are packages that may import no packages of the product except these.
 var only = []edge{
-	{from: []string{"pkg"}, to: []string{"pkg"}, why: "pkg does not depend on coordd, so other programs can use it"},
-	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/base/batch", "internal/base/errtext", "internal/services/groupkeys", "internal/services/period", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"}, why: "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server"},
+	{from: []string{"pkg"}, to: []string{"pkg", "internal/base/patience"}, why: "pkg does not depend on coordd, so other programs can use it; patience needs only the standard library"},
+	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/base/batch", "internal/base/errtext", "internal/services/groupkeys", "internal/services/period", "internal/base/patience", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"}, why: "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server"},
 }
 
 // foreign are prefixes of modules that the root module must not import, with the reason.
