@@ -2515,6 +2515,10 @@ type Setup struct {
 	Credentials []*UsedCredentials `protobuf:"bytes,14,rep,name=credentials,proto3" json:"credentials,omitempty"`
 	// refused_credentials contains the certificate that the member has refused last, for each user.
 	RefusedCredentials []*UsedCredentials `protobuf:"bytes,15,rep,name=refused_credentials,json=refusedCredentials,proto3" json:"refused_credentials,omitempty"`
+	// caller_certificates are the certificates and authorities that expire soon, among those with
+	// which clients have recently connected. The list has at most 100 items. Only those from the
+	// member's CA file have a file.
+	CallerCertificates []*Certificate `protobuf:"bytes,20,rep,name=caller_certificates,json=callerCertificates,proto3" json:"caller_certificates,omitempty"`
 	// shared contains the settings that should be equal on all voters. It is empty for a release that
 	// does not report them.
 	Shared []*Setting `protobuf:"bytes,30,rep,name=shared,proto3" json:"shared,omitempty"`
@@ -2655,6 +2659,13 @@ func (x *Setup) GetCredentials() []*UsedCredentials {
 func (x *Setup) GetRefusedCredentials() []*UsedCredentials {
 	if x != nil {
 		return x.RefusedCredentials
+	}
+	return nil
+}
+
+func (x *Setup) GetCallerCertificates() []*Certificate {
+	if x != nil {
+		return x.CallerCertificates
 	}
 	return nil
 }
@@ -2868,7 +2879,10 @@ type Certificate struct {
 	// authority is true for the certificate of a trusted authority.
 	Authority bool `protobuf:"varint,4,opt,name=authority,proto3" json:"authority,omitempty"`
 	// generated is true if the member has made the certificate itself.
-	Generated     bool `protobuf:"varint,5,opt,name=generated,proto3" json:"generated,omitempty"`
+	Generated bool `protobuf:"varint,5,opt,name=generated,proto3" json:"generated,omitempty"`
+	// needed is true if the member's own connections depend on the certificate. Releases before 0.8
+	// do not set it, and also report the unused authorities of a file.
+	Needed        bool `protobuf:"varint,6,opt,name=needed,proto3" json:"needed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2934,6 +2948,13 @@ func (x *Certificate) GetAuthority() bool {
 func (x *Certificate) GetGenerated() bool {
 	if x != nil {
 		return x.Generated
+	}
+	return false
+}
+
+func (x *Certificate) GetNeeded() bool {
+	if x != nil {
+		return x.Needed
 	}
 	return false
 }
@@ -3484,7 +3505,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"plainParts\"5\n" +
 	"\aRefusal\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
-	"\x04flag\x18\x02 \x01(\tR\x04flag\"\xac\x05\n" +
+	"\x04flag\x18\x02 \x01(\tR\x04flag\"\xf9\x05\n" +
 	"\x05Setup\x12\x19\n" +
 	"\bdata_dir\x18\x01 \x01(\tR\adataDir\x12\x17\n" +
 	"\awal_dir\x18\x02 \x01(\tR\x06walDir\x12\x1d\n" +
@@ -3502,7 +3523,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x17clients_pass_as_members\x18\f \x01(\bR\x14clientsPassAsMembers\x12\x18\n" +
 	"\asecrets\x18\r \x03(\tR\asecrets\x12@\n" +
 	"\vcredentials\x18\x0e \x03(\v2\x1e.coordd.native.UsedCredentialsR\vcredentials\x12O\n" +
-	"\x13refused_credentials\x18\x0f \x03(\v2\x1e.coordd.native.UsedCredentialsR\x12refusedCredentials\x12.\n" +
+	"\x13refused_credentials\x18\x0f \x03(\v2\x1e.coordd.native.UsedCredentialsR\x12refusedCredentials\x12K\n" +
+	"\x13caller_certificates\x18\x14 \x03(\v2\x1a.coordd.native.CertificateR\x12callerCertificates\x12.\n" +
 	"\x06shared\x18\x1e \x03(\v2\x16.coordd.native.SettingR\x06shared\x12\x12\n" +
 	"\x04join\x18\x1f \x03(\tR\x04join\"K\n" +
 	"\aSetting\x12\x12\n" +
@@ -3519,13 +3541,14 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vused_for_ms\x18\x06 \x01(\x03R\tusedForMs\x12\x1e\n" +
 	"\vopen_for_ms\x18\a \x01(\x03R\topenForMs\x12\x19\n" +
 	"\bpause_ms\x18\b \x01(\x03R\apauseMs\x12\x18\n" +
-	"\arefusal\x18\t \x01(\tR\arefusal\"\x9d\x01\n" +
+	"\arefusal\x18\t \x01(\tR\arefusal\"\xb5\x01\n" +
 	"\vCertificate\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12$\n" +
 	"\x0eexpiry_unix_ms\x18\x03 \x01(\x03R\fexpiryUnixMs\x12\x1c\n" +
 	"\tauthority\x18\x04 \x01(\bR\tauthority\x12\x1c\n" +
-	"\tgenerated\x18\x05 \x01(\bR\tgenerated\"U\n" +
+	"\tgenerated\x18\x05 \x01(\bR\tgenerated\x12\x16\n" +
+	"\x06needed\x18\x06 \x01(\bR\x06needed\"U\n" +
 	"\x0fActivityRequest\x12\x1f\n" +
 	"\vduration_ms\x18\x01 \x01(\x03R\n" +
 	"durationMs\x12!\n" +
@@ -3634,20 +3657,21 @@ var file_coordd_native_diagnostics_proto_depIdxs = []int32{
 	27, // 28: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
 	26, // 29: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
 	26, // 30: coordd.native.Setup.refused_credentials:type_name -> coordd.native.UsedCredentials
-	25, // 31: coordd.native.Setup.shared:type_name -> coordd.native.Setting
-	32, // 32: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	30, // 33: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	31, // 34: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	31, // 35: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	31, // 36: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	31, // 37: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	31, // 38: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	31, // 39: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
-	40, // [40:40] is the sub-list for method output_type
-	40, // [40:40] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	27, // 31: coordd.native.Setup.caller_certificates:type_name -> coordd.native.Certificate
+	25, // 32: coordd.native.Setup.shared:type_name -> coordd.native.Setting
+	32, // 33: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	30, // 34: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	31, // 35: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	31, // 36: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	31, // 37: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	31, // 38: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	31, // 39: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	31, // 40: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	41, // [41:41] is the sub-list for method output_type
+	41, // [41:41] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
