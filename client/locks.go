@@ -29,9 +29,9 @@ func (c *Client) QueryLocks(ctx context.Context, r *coorddpb.ListLocksRequest) (
 // its connection fails, Lock repeats the request, at another member if there is one. That is safe,
 // because a lease has at most one key in a queue. The next request uses that key. If the failed
 // member has deleted it, as it does during an orderly stop, the next request writes a new key at
-// the end of the queue. A lock with lease 0 lives as long as the connection, but only for its TTL if
-// the server answers less than a second before the deadline of ctx. If the member closes the connection,
-// such a lock stays until its lease expires.
+// the end of the queue. A lock with lease 0 is renewed while the connection to the member lasts, unless
+// the server answers less than a second before the deadline of ctx. Closing the client does not release it.
+// Behind a proxy, rely only on RemainingTtlMs, and use your own lease for longer work.
 //
 // If the request has a ConditionKey, Lock does not repeat it. After an error that is
 // ErrUnknownOutcome, change that key, so that the request cannot succeed any more.

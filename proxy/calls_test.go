@@ -19,7 +19,6 @@ import (
 	"github.com/coordd/coordd/api/electionpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
-	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
@@ -168,38 +167,6 @@ func TestRenewals(t *testing.T) {
 			t.Errorf("missing lease: %v", err)
 		}
 	}
-}
-
-// A lock without a lease ends with the connection of its client. Waiting for a lock ends when the proxy closes.
-func TestLocks(t *testing.T) {
-	n := testnode.Start(t)
-	address := serve(t, []*embed.Node{n}, nil)
-	ctx := testnode.Context(t)
-	holder, err := client.New([]string{address})
-	must.OK(t, err)
-	request := &lockpb.LockRequest{Name: []byte("l")}
-	_, err = holder.Lock(ctx, request)
-	must.OK(t, err)
-	next := make(chan error, 1)
-	c := connect(t, address)
-	go func() {
-		_, err := c.Lock(ctx, request)
-		next <- err
-	}()
-	for {
-		list, err := c.ListLocks(ctx, "l", 0)
-		must.OK(t, err)
-		if len(list.Waiters) > 0 {
-			break
-		}
-	}
-	select {
-	case err := <-next:
-		t.Errorf("two holders: %v", err)
-	default:
-	}
-	must.OK(t, holder.Close())
-	must.OK(t, <-next)
 }
 
 // Clients in a namespace use keys without the prefix, and get no others.

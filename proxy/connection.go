@@ -25,10 +25,9 @@ type connection struct {
 	// seen is the greatest revision that the client may have seen.
 	seen atomic.Int64
 
-	mu       sync.Mutex
-	own      *client.Client // connections to the cluster for this client alone; nil until it needs them
-	sessions []owner        // of its locks without a lease, oldest first
-	closed   bool
+	mu     sync.Mutex
+	own    *client.Client // connections to the cluster for this client alone; nil until it needs them
+	closed bool
 }
 
 // connectionKey is the key of the connection in the context of a call.
@@ -59,15 +58,11 @@ func (c *connection) ownConn() (grpc.ClientConnInterface, error) {
 	return c.p.within(c.own.Conn()), nil
 }
 
-// close ends the connections for this client. If the client has hung up, close releases its locks without a lease.
+// close ends the connections for this client. Its locks without a lease then expire.
 func (c *connection) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
-	if len(c.sessions) > 0 && hangup.ByClient(c.alive) {
-		c.p.release(c.sessions...)
-		c.sessions = nil
-	}
 	if own := c.own; own != nil {
 		c.p.wg.Go(func() { _ = own.Close() }) // returns nil
 	}

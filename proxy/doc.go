@@ -41,7 +41,9 @@
 //
 // # Locks
 //
-// A member cannot see whether the proxy or its client has ended a call. So the proxy marks calls whose end would
+// After Lock or Campaign without a lease, the end of the client's connection only stops the renewals, as at a member.
+//
+// A member cannot see whether the proxy or its client has ended a Hold stream. So the proxy marks those whose end would
 // release a lock (hangup.Relayed), and the member leaves their keys to their leases. If the client hangs up, or was
 // told of a loss, the proxy releases the lock with a request that has the credentials of the call. If those have
 // expired, a session ends after its TTL. A lock with the client's own lease would have no such end, so a Hold stream
@@ -69,7 +71,7 @@
 //
 // Each call has the goroutine of its handler. Those of watches and renewals have a second one, which receives. In
 // addition, there are a pump for each feed, two for each caller with renewals, one for each question for the
-// current revision, one for each client or stream whose locks are being released, one that keeps the registration,
+// current revision, one for each stream whose lock is being released, one that keeps the registration,
 // one that checks the cluster (pages.go), and one while streams of clients require a leader (leader.go). Close
 // waits for all of them.
 //

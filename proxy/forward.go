@@ -105,6 +105,7 @@ func (p *Proxy) unary(g grpc.ServerStream, name string, m *method) error {
 		defer end(nil)
 		defer context.AfterFunc(p.draining, func() { end(errs.ErrStopped) })()
 		if lease == 0 { // the session is renewed as long as the connection to the member lives
+			// Without the mark, a member of release 0.7 would release the lock at the end of that connection.
 			ctx = asRelayed(ctx)
 			var err error
 			if conn, err = connectionOf(ctx).ownConn(); err != nil {
@@ -118,7 +119,6 @@ func (p *Proxy) unary(g grpc.ServerStream, name string, m *method) error {
 		}
 		return err
 	}
-	connectionOf(ctx).noteLock(ctx, req, resp)
 	if t, ok := req.(*rpcpb.TxnRequest); ok && t.ReadOnly() && resp.(*rpcpb.TxnResponse).GetHeader().GetRevision() < seen {
 		t, resp = proto.CloneOf(t), new(rpcpb.TxnResponse) // this member is behind the one that has answered before
 		linearize(t)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -16,7 +15,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/api/electionpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/lockpb"
@@ -30,13 +28,11 @@ import (
 const (
 	// keyPatience is how long the proxy waits for the first message of a Hold stream whose client has hung up.
 	keyPatience = 5 * time.Second
-	// releasePatience is how long it tries to release locks. After that, they end with their leases.
+	// releasePatience is how long it tries to release a lock. After that, the lock ends with its lease.
 	releasePatience = time.Minute
-	// maxSessions is the number of sessions that it remembers for one connection. Older ones end with their TTL.
-	maxSessions = 1024
 )
 
-// owner is the owner key of a client, which the proxy deletes when the client hangs up.
+// owner is the owner key of a Hold stream, which the proxy deletes when the client hangs up.
 type owner struct {
 	caller  caller
 	key     string
@@ -113,51 +109,19 @@ func (p *Proxy) hold(ctx context.Context, g grpc.ServerStream) error {
 	return err
 }
 
-// noteLock remembers the session that a unary call has created, or forgets the one that it has released.
-func (c *connection) noteLock(ctx context.Context, req, resp any) {
-	var created owner
-	var released []byte
-	switch r := req.(type) {
-	case *lockpb.LockRequest:
-		if l := resp.(*lockpb.LockResponse); r.GetLease() == 0 {
-			created = owner{caller: callerOf(ctx), key: string(l.GetKey()), session: l.GetLease()}
-		}
-	case *electionpb.CampaignRequest:
-		if l := resp.(*electionpb.CampaignResponse).GetLeader(); r.GetLease() == 0 {
-			created = owner{caller: callerOf(ctx), key: string(l.GetKey()), session: l.GetLease()}
-		}
-	case *lockpb.UnlockRequest:
-		released = r.GetKey()
-	case *electionpb.ResignRequest:
-		released = r.GetLeader().GetKey()
-	default:
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if released != nil {
-		c.sessions = slices.DeleteFunc(c.sessions, func(o owner) bool { return o.key == string(released) })
-	}
-	if created.session != 0 {
-		c.sessions = append(c.sessions[max(0, len(c.sessions)+1-maxSessions):], created)
-	}
-}
-
-// release deletes the owner keys of a client that has hung up or lost them, in the background and with the client's
+// release deletes the owner key of a client that has hung up or lost it, in the background and with the client's
 // credentials.
-func (p *Proxy) release(owners ...owner) {
+func (p *Proxy) release(o owner) {
 	p.wg.Go(func() {
 		ctx, cancel := context.WithTimeout(p.ctx, releasePatience)
 		defer cancel()
-		for _, o := range owners {
-			err := p.releaseOnce(ctx, o)
-			for attempt := 0; mayPass(err) && releaseRetries.Wait(ctx, attempt) == nil; attempt++ {
-				err = p.releaseOnce(ctx, o)
-			}
-			if err != nil && !errors.Is(err, errs.ErrLeaseNotFound) {
-				p.cfg.Logger.Info("could not release the lock of a closed stream or connection; it is released when its lease ends",
-					zap.String("key", o.key), zap.Error(err))
-			}
+		err := p.releaseOnce(ctx, o)
+		for attempt := 0; mayPass(err) && releaseRetries.Wait(ctx, attempt) == nil; attempt++ {
+			err = p.releaseOnce(ctx, o)
+		}
+		if err != nil && !errors.Is(err, errs.ErrLeaseNotFound) {
+			p.cfg.Logger.Info("could not release the lock of a closed stream; it is released when its lease ends",
+				zap.String("key", o.key), zap.Error(err))
 		}
 	})
 }

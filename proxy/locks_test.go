@@ -59,7 +59,7 @@ func (c *lockClient) keys(t *testing.T) int64 {
 	return r.Count
 }
 
-// A lock stays for its TTL if the proxy ends its stream or connection, and is free at once if the client does.
+// The lock of a stream is free at once if the client ends the stream. In all other cases, a lock stays for its TTL.
 func TestWhoEndsALock(t *testing.T) {
 	const ttl, streams, calls = 20, 3, 2
 	for name, tc := range map[string]struct {
@@ -67,7 +67,7 @@ func TestWhoEndsALock(t *testing.T) {
 		left int64
 	}{
 		"the client cancels its streams":   {func(_ *testing.T, _ *lockClient, cancel func()) { cancel() }, calls},
-		"the client closes its connection": {func(_ *testing.T, c *lockClient, _ func()) { _ = c.Close() }, 0},
+		"the client closes its connection": {func(_ *testing.T, c *lockClient, _ func()) { _ = c.Close() }, calls},
 		"the proxy stops":                  {func(_ *testing.T, c *lockClient, _ func()) { c.stop() }, streams + calls},
 		"the proxy leaves the member": {func(t *testing.T, c *lockClient, _ func()) {
 			must.OK(t, c.proxy.SetEndpoints("http://other:2379"))
@@ -203,5 +203,24 @@ func TestReleaseSparesOtherCalls(t *testing.T) {
 		end("a holder before another stream", first, 2)
 		end("the last holder", second, 1)
 		must.OK(t, <-waiting)
+	})
+}
+
+// A lock without a lease is renewed while its client is connected. Then it lasts for the rest of its TTL.
+func TestLockWithoutLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ttl = 20
+		c := newLockClient(t)
+		must.Get(services.NewLockClient(c).Lock(t.Context(), &lockpb.LockRequest{Name: []byte("l"), Ttl: ttl}))(t)
+		time.Sleep(2 * ttl * time.Second)
+		must.OK(t, c.Close())
+		time.Sleep(ttl / 2 * time.Second)
+		if c.keys(t) != 1 {
+			t.Fatal("the lock has ended before its TTL")
+		}
+		time.Sleep(ttl * time.Second)
+		if c.keys(t) != 0 {
+			t.Error("the lock is renewed without its client")
+		}
 	})
 }

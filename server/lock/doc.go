@@ -70,9 +70,8 @@
 //
 // A session is a lease that the service creates for a call with lease 0. Each such call has its
 // own, since two calls with one lease share a key. A timer renews the session four times in its
-// TTL. The service revokes the lease, which deletes the key, when the caller closes its connection,
-// when the lock is released, and when the call fails. After a release at another member, that happens
-// at the next renewal. If the connection ends in another way, the lease expires.
+// TTL. The service revokes the lease, which deletes the key, when the lock is released, and when the
+// call fails. After a release at another member, that happens at the next renewal.
 //
 // A connection can outlive the program that uses it, for example while that is suspended. So before
 // each renewal, the service asks the client for a sign of life (Connection.Ping). Without one, the
@@ -96,11 +95,17 @@
 //
 // # Who ends a stream or a connection
 //
-// Each response promises a time, and the holder works until then unless it hears otherwise. News of an
-// end needs time to arrive, and the holder of a session may get none. So the end of a Hold stream or of
-// a connection releases a lock only if the client has caused it (package hangup). The service does not
-// list the other ends. Among them are a stop, a suspended hub (a repair, a hanging disk, standing
-// aside), lost permissions, a missing leader, and each connection that the member closes.
+// Each response promises a time, and the holder works until then unless it hears otherwise.
+//
+// After Lock or Campaign has returned, the holder cannot hear anything. Nor can the member tell who
+// closes a connection: the holder, a proxy that trims its pool, or a load balancer that restarts. So the
+// end of the connection only stops the renewals of a session. The price is that a program which exits
+// without Unlock blocks the queue for the rest of the TTL.
+//
+// The holder of a Hold stream sees its end, but that news needs time to arrive. So the end of a stream
+// releases a lock only if the client has caused it (package hangup). The service does not list the
+// other ends. Among them are a stop, a suspended hub (a repair, a hanging disk, standing aside), lost
+// permissions, a missing leader, and each connection that the member closes.
 //
 // After such an end, the key stays until its lease ends or its owner unlocks it, as after a crash of
 // the member. The holder can follow the key at another member, and renew the lease there. That also

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/coordd/coordd/api/electionpb"
 	"github.com/coordd/coordd/api/errs"
@@ -257,7 +258,7 @@ func TestObserveDelayed(t *testing.T) {
 	})
 }
 
-// Without a lease, a candidate and a leader lose their key when their connection ends.
+// Without a lease, a candidate loses its key when its connection ends. A leader keeps it for the promised time.
 func TestCampaignOfConnection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -271,11 +272,12 @@ func TestCampaignOfConnection(t *testing.T) {
 			t.Cleanup(hangUp)
 			c := make(chan ended, 1)
 			go func() {
-				r, err := m.Campaign(bg(t), Connection{Alive: conn}, &electionpb.CampaignRequest{Name: []byte("e"), Value: []byte(value), Ttl: 600})
+				r, err := m.Campaign(conn, Connection{Alive: conn}, &electionpb.CampaignRequest{Name: []byte("e"), Value: []byte(value), Ttl: 10})
 				c <- ended{r, err}
 			}()
 			return c, hangUp
 		}
+		promised := time.Now().Add(10 * time.Second)
 		leads, leave := stand("a")
 		if e := testbed.Await(t, leads); e.err != nil || e.r.GetLeader().GetLease() == 0 || e.r.GetRemainingTtlMs() <= 0 {
 			t.Fatalf("%+v", e)
@@ -285,12 +287,16 @@ func TestCampaignOfConnection(t *testing.T) {
 		last, _ := stand("c")
 		m.untilQueue("e", 3)
 		quit()
-		if e := testbed.Await(t, waits); !errors.Is(e.err, errs.ErrSessionExpired) {
+		if e := testbed.Await(t, waits); !errors.Is(e.err, context.Canceled) {
 			t.Errorf("a candidate without its connection: %+v", e)
 		}
+		m.untilQueue("e", 2)
 		leave()
 		if e := testbed.Await(t, last); e.err != nil {
 			t.Error(e.err)
+		}
+		if early := time.Until(promised); early > 0 {
+			t.Errorf("a second leader %v before the promised time", early)
 		}
 	})
 }

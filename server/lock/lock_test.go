@@ -152,8 +152,8 @@ func TestCanceledTwin(t *testing.T) {
 	})
 }
 
-// A session for lease 0 is renewed while the connection exists, and ends with the connection or
-// with Unlock.
+// A session for lease 0 is renewed while the connection exists, and lasts for the promised time
+// without it. Unlock ends it at once.
 func TestSessionOfConnection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -167,15 +167,19 @@ func TestSessionOfConnection(t *testing.T) {
 		if r.Lease == 0 || r.RemainingTtlMs <= 0 || r.RemainingTtlMs > 3000 {
 			t.Errorf("%v", r)
 		}
-		long, err := m.Lock(bg(t), Connection{Alive: conn}, &lockpb.LockRequest{Name: []byte("long"), Ttl: 600})
+		long, err := m.Lock(bg(t), Connection{Alive: conn}, &lockpb.LockRequest{Name: []byte("long"), Ttl: 10})
 		if err != nil {
 			t.Fatal(err)
 		}
+		promised := time.Now().Add(time.Duration(long.RemainingTtlMs) * time.Millisecond)
 		throughout(t, 4*time.Second, "held", func() bool { return len(m.keys("l")) == 1 })
 		next := m.later(bg(t), &lockpb.LockRequest{Name: []byte("long")})
 		m.untilQueue("long", 2)
 		hangUp()
-		o := testbed.Await(t, next) // long before the holder's lease expires
+		o := testbed.Await(t, next)
+		if early := time.Until(promised); early > 0 {
+			t.Errorf("a second holder %v before the promised time", early)
+		}
 		if o.err != nil {
 			t.Fatal(o.err)
 		}

@@ -112,11 +112,11 @@ func (s *Service) bind(ctx context.Context) (context.Context, func()) {
 	}
 }
 
-// Connection is the connection of a caller. A session ends with the connection that it was created
-// for.
+// Connection is the connection of a caller. A session is renewed while the connection that it was created
+// for lasts.
 type Connection struct {
-	// Alive ends when the connection does. If it ends without a cause, the client has hung up, and its
-	// sessions are revoked. With a cause, they expire. If Alive is nil, nobody can observe the
+	// Alive ends when the connection does, and its sessions then expire. An end without a cause means that the
+	// client has hung up, which matters only to [Service.Hold]. If Alive is nil, nobody can observe the
 	// connection: a session is not renewed then, and ends after its time to live.
 	Alive context.Context
 	// Ping asks the client for a sign of life. The returned channel is closed when there is one.

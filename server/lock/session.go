@@ -14,11 +14,10 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/base/hangup"
 )
 
 // session is a lease that the service created and renews. It has no goroutine of its own: a timer
-// renews it, and the end of its connection ends it.
+// renews it until its connection ends.
 type session struct {
 	s       *Service
 	id      int64
@@ -44,7 +43,7 @@ type session struct {
 // renewals is how often a session is renewed in its time to live.
 const renewals = 4
 
-// createSession creates a session that ends with a connection. ttl is in seconds; 0 stands for
+// createSession creates a session that is renewed while a connection lasts. ttl is in seconds; 0 stands for
 // defaultTTL. The caller of ctx owns the lease, and the caller of renewing renews it.
 func (s *Service) createSession(ctx, renewing context.Context, ttl int64, conn Connection) (*session, error) {
 	if ttl == 0 {
@@ -70,13 +69,8 @@ func (s *Service) createSession(ctx, renewing context.Context, ttl int64, conn C
 		return n, nil
 	}
 	n.timer = time.AfterFunc(n.ttl/renewals, func() { s.start(n.renew) })
-	n.unbind = context.AfterFunc(conn.Alive, func() {
-		if hangup.ByClient(conn.Alive) {
-			n.revoke(false)
-		} else {
-			n.abandon() // the holder relies on the time that it was promised
-		}
-	})
+	// A proxy may close the connection while the holder relies on the time that it was promised.
+	n.unbind = context.AfterFunc(conn.Alive, n.abandon)
 	return n, nil
 }
 

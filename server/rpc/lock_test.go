@@ -24,7 +24,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 )
 
-// A lock without a lease is held until the connection of its holder ends.
+// A lock without a lease outlasts the connection of its holder, and can be released over another one.
 func TestLockOfConnection(t *testing.T) {
 	m := serve(t, choosesIDs)
 	defer m.Services.Close()
@@ -64,16 +64,19 @@ func TestLockOfConnection(t *testing.T) {
 	default:
 	}
 	holder.Close()
+	if _, err := services.NewLockClient(next).Unlock(with(t), &lockpb.UnlockRequest{Key: r.Key}); err != nil {
+		t.Fatal(err)
+	}
 	select {
 	case err := <-got:
 		if err != nil {
 			t.Error(err)
 		}
 	case <-time.After(testPatience):
-		t.Fatal("the lock outlives the connection")
+		t.Fatal("the lock was not released")
 	}
 	next.Close()
-	waitForKeys(t, m, "l/", 0)
+	waitForKeys(t, m, "l/", 1)
 }
 
 // granting is a test member that chooses the ids of leases, as a node does.

@@ -23,8 +23,8 @@ import (
 // Connections are transport credentials for one gRPC server that also track its connections. They
 // serve two purposes.
 //
-// First, a lock session that belongs to a connection must end with it, and must not be renewed for
-// a frozen client. Its lock is released at once only if the client has hung up (package hangup).
+// First, a lock session must not be renewed after the end of its connection, or for a frozen client.
+// And the lock of a Hold stream is released at once only if the client has hung up (package hangup).
 // gRPC does not show the connection to a handler, only the address that the connection returns
 // (peer.Peer). But credentials may replace a connection. So ServerHandshake
 // returns a connection that can ping the client (pingConn), and whose address refers to it. A stats
@@ -174,9 +174,6 @@ func connectionOf(ctx context.Context, binds bool) (lock.Connection, error) {
 		}
 		if a.conn.fate.CompareAndSwap(0, withLocks); binds && a.conn.fate.Load() == dismissed {
 			return lock.Connection{}, errs.Refusal("it has asked this client to connect again")
-		}
-		if relayed(ctx) {
-			a.conn.ends.Doubt()
 		}
 		return lock.Connection{Alive: a.conn.ends.Alive(), Ping: a.conn.ping, Name: a.String()}, nil
 	}

@@ -75,7 +75,7 @@ func (c deafConn) Read(p []byte) (int, error) {
 	}
 }
 
-// Locks are released at once only if their client ends the stream or the connection. The leases of the test member
+// Only the locks of streams are released at once, and only if their client ends them. The leases of the test member
 // never expire, so each key that the member has not deleted is left.
 func TestWhoEndsALock(t *testing.T) {
 	const streams, calls, all = 3, 2, 5
@@ -91,7 +91,7 @@ func TestWhoEndsALock(t *testing.T) {
 		left      int64
 	}{
 		"the client cancels its streams":   {end: cancel, left: calls},
-		"the client closes its connection": {end: hangUp, left: 0},
+		"the client closes its connection": {end: hangUp, left: calls},
 		"a proxy cancels its streams":      {md: []string{hangup.Relayed, "true"}, end: cancel, left: all},
 		"a proxy closes its connection":    {md: []string{hangup.Relayed, "true"}, end: hangUp, left: all},
 		"the member cuts its connections":  {end: func(l *holderLink) { l.conns.Cut() }, left: all},

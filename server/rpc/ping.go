@@ -107,7 +107,7 @@ func (c *pingConn) writeGoAway() {
 		c.left = true
 		write := c.Conn.Write
 		if ends, ok := c.Conn.(*hangup.Conn); ok {
-			write = ends.WriteHarmless // a connection with sessions is neither dismissed nor idle
+			write = ends.WriteHarmless
 		}
 		_, _ = write([]byte(goAwayFrame)) // as in writePing
 	}

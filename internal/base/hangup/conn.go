@@ -44,9 +44,6 @@ func (c *Conn) Alive() context.Context { return c.alive }
 // NetConn returns the connection below, as tls.Conn.NetConn does.
 func (c *Conn) NetConn() net.Conn { return c.Conn }
 
-// Doubt makes each later end of the connection count as the server's.
-func (c *Conn) Doubt() { c.doubtful.Store(true) }
-
 // Read implements net.Conn.
 func (c *Conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
@@ -65,14 +62,14 @@ func (c *Conn) Write(p []byte) (int, error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	if c.beginsGoAway(p) {
-		c.Doubt()
+		c.doubtful.Store(true)
 	}
 	return c.write(p)
 }
 
 // WriteHarmless writes a whole GOAWAY frame, after which an end by the client is still proof. The frame must let open
-// calls continue, and no lock may belong to the connection itself. Then the client's library closes the connection only
-// after its program has ended all streams, or has seen their end.
+// calls continue. Then the client's library closes the connection only after its program has ended all streams, or has
+// seen their end.
 func (c *Conn) WriteHarmless(goAway []byte) (int, error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
@@ -84,7 +81,7 @@ func (c *Conn) write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	// A socket reports a timeout only once. If a write gets it, then the reader sees an ordinary end.
 	if err != nil && !closedByPeer(err) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, io.ErrClosedPipe) {
-		c.Doubt()
+		c.doubtful.Store(true)
 	}
 	return n, err
 }

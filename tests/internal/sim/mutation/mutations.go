@@ -179,8 +179,8 @@ func lockMutations() []Mutation {
 			"	case !lost && !endedByCaller():\n",
 			"	case !lost && !endedByCaller() && k.create == 0:\n"},
 		{"release-whoever-ends-the-connection", "server/lock/session.go",
-			"		if hangup.ByClient(conn.Alive) {\n",
-			"		if hangup.ByClient(conn.Alive) || n.id != 0 {\n"},
+			"context.AfterFunc(conn.Alive, n.abandon)\n",
+			"context.AfterFunc(conn.Alive, func() { n.revoke(false) })\n"},
 	}
 }
 
