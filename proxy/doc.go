@@ -16,7 +16,7 @@
 // errs.ErrUnreachable was not applied. Watches resume when the members return.
 //
 // The command refuses the credentials of a user, which it would lend to every client. After SIGTERM, it ends within
-// 10 s.
+// 2 s, so that the sessions of its clients outlast a restart.
 //
 // # Terms
 //

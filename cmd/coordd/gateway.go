@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,9 +21,6 @@ import (
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/proxy/tcp"
 )
-
-// drainTimeout is the time that a proxy has for its last responses after a signal.
-const drainTimeout = 10 * time.Second
 
 // gatewayFlags are the flags of coordd gateway start.
 type gatewayFlags struct {
@@ -113,11 +111,7 @@ func (o *gatewayFlags) run(ctx context.Context, lg *zap.Logger) error {
 	if err != nil {
 		return fmt.Errorf("--endpoints: %w", err)
 	}
-	stop := func() {
-		ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
-		defer cancel()
-		forwarder.Close(ctx)
-	}
+	stop := sync.OnceFunc(func() { stopProxy(forwarder.Close) })
 	defer stop()
 	var limit *transport.Limit
 	if files, known := transport.OpenFilesLimit(); known { // a client needs two connections
@@ -224,7 +218,7 @@ func (o *gatewayFlags) verify(ctx context.Context, url string) error {
 	if err != nil {
 		return fmt.Errorf("--trusted-ca-file: %w", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {

@@ -193,11 +193,7 @@ func (o *grpcProxyFlags) run(ctx context.Context, lg *zap.Logger) error {
 	if err != nil {
 		return err
 	}
-	defer func() {
-		ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
-		defer cancel()
-		p.Close(ctx)
-	}()
+	defer stopProxy(p.Close)
 	failed := make(chan error, 2)
 	scheme := "http://"
 	if server != nil {

@@ -15,7 +15,7 @@
 //
 // With [Config].ProbeInterval, the forwarder sends a linearizable read to all targets at once, while
 // it has clients. A target that is much slower than the best one is sick, and gets no new clients.
-// It keeps its connections, because closing one fails its writes and ends its locks without a lease.
+// It keeps its connections, because closing one fails its writes and ends its Hold streams.
 // Only a target that serves nothing for three rounds, while another is quick, loses them. A target
 // that cannot be probed, for example for lack of a certificate, takes its turns. One that has not
 // responded to any probe keeps its connections.
@@ -27,7 +27,7 @@
 //
 // [Forwarder.Close] accepts no more clients. A TCP connection has no message that asks a client to leave, so it
 // closes each connection at the first pause, when no response is on its way. After SIGTERM, the command
-// ends within 10 s.
+// ends within 2 s, so that the sessions of its clients outlast a restart.
 //
 // # Goroutines and bounds
 //
