@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
@@ -62,4 +63,32 @@ func TestCrash(t *testing.T) {
 	if err := cluster.Crash(`{"level":"info","msg":"ready"}`); err != nil {
 		t.Error(err)
 	}
+}
+
+// TestSelfChecks checks that the members of tests get their self-checks, and measured members do not.
+func TestSelfChecks(t *testing.T) {
+	expect := func(of testing.TB, want string) {
+		m := cluster.NewMember(of, "m")
+		m.Launch = func(cmd *exec.Cmd) (func(), error) {
+			cmd.Path, cmd.Args = "/bin/sh", []string{"sh", "-c", "printf %s $COORDD_VERIFY"}
+			return func() {}, nil
+		}
+		if err := m.Start(); err != nil {
+			t.Error(err)
+		}
+		m.AwaitEnd(cluster.StartLimit)
+		if got := m.Log(); got != want {
+			t.Errorf("a member of a %T has COORDD_VERIFY=%s, want %s", of, got, want)
+		}
+	}
+	for _, inherited := range []string{"", "all"} {
+		t.Setenv("COORDD_VERIFY", inherited)
+		expect(t, "all")
+	}
+	testing.Benchmark(func(b *testing.B) {
+		expect(b, "cheap")
+		b.SkipNow() // one round is enough
+	})
+	cluster.WithoutSelfChecks(t)
+	expect(t, "cheap")
 }

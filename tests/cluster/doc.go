@@ -11,6 +11,8 @@
 // prints the end of each log and keeps the logs (see [Artifacts]). [Run] runs the program until it
 // ends, for tests of failures.
 //
+// The processes of a test check their own state ([SelfChecks]). Those of a benchmark do not.
+//
 // [Main] builds the program once for each test binary, from the module in the parent directory. If
 // the environment variable COORDD_BINARY is set, the tests use that program instead.
 //

@@ -39,6 +39,8 @@ type Member struct {
 	args    []string
 	extra   []string // see Use
 	logPath string
+	// selfChecks is the assignment of COORDD_VERIFY.
+	selfChecks string
 
 	mu      sync.Mutex
 	cmd     *exec.Cmd     // nil if no process is running
@@ -58,6 +60,7 @@ func NewMember(t testing.TB, name string, args ...string) *Member {
 		ClientURL: fmt.Sprintf("http://127.0.0.1:%d", ports[0]), PeerURL: fmt.Sprintf("http://127.0.0.1:%d", ports[1]),
 	}
 	m.args = args
+	m.selfChecks = selfChecksOf(t)
 	t.Cleanup(func() {
 		m.Kill()
 		if t.Failed() {
@@ -104,7 +107,7 @@ func (m *Member) Start() error {
 		return err
 	}
 	cmd := exec.Command(m.program, m.Args()...)
-	cmd.Stdout, cmd.Stderr, cmd.Env = file, file, environment()
+	cmd.Stdout, cmd.Stderr, cmd.Env = file, file, environment(m.selfChecks)
 	// The kernel sends this signal when the thread that started the process ends. The Go runtime
 	// only ends threads to which a goroutine is locked.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

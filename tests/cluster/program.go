@@ -110,7 +110,7 @@ func RunCommand(t testing.TB, limit time.Duration, name string, args ...string) 
 	defer cancel()
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Stdout, cmd.Stderr, cmd.Env = &stdout, &stderr, environment()
+	cmd.Stdout, cmd.Stderr, cmd.Env = &stdout, &stderr, environment(selfChecksOf(t))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	err := cmd.Run()
 	if ctx.Err() != nil {
@@ -123,9 +123,10 @@ func RunCommand(t testing.TB, limit time.Duration, name string, args ...string) 
 	return programResult{cmd.ProcessState.ExitCode(), stdout.String(), stderr.String()}
 }
 
-// environment returns the environment of the test without variables that configure the program.
-func environment() []string {
-	var env []string
+// environment returns the environment of the test without variables that configure the program,
+// except for the assignment selfChecks.
+func environment(selfChecks string) []string {
+	env := []string{selfChecks}
 	for _, e := range os.Environ() {
 		if !strings.HasPrefix(e, "ETCD_") && !strings.HasPrefix(e, "COORDD_") {
 			env = append(env, e)

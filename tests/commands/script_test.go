@@ -126,6 +126,7 @@ func run(t *testing.T, c *cluster.Cluster, bin string, steps []step) []result {
 		"COORDD=" + cluster.Program(t), fmt.Sprintf("NEW_PEER_URL=http://127.0.0.1:%d", ports[0]), fmt.Sprintf("NEW_URL=http://127.0.0.1:%d", ports[1]),
 		"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + dir, "TMPDIR=" + dir, "ETCDCTL_COMMAND_TIMEOUT=60s", "ETCDCTL_DIAL_TIMEOUT=60s",
 		"ETCDCTL_ENDPOINTS=" + c.Members[0].ClientURL, "ALL=" + strings.Join(c.Endpoints(), ","), "URL=" + c.Members[0].ClientURL,
+		cluster.SelfChecks(),
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	end := func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // also what runs in the background

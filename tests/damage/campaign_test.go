@@ -88,6 +88,8 @@ func TestCampaign(t *testing.T) {
 		!slices.Contains([]int{0, 1, 3}, *membersFlag) || *clustersFlag < 1 {
 		t.Fatal("invalid value of -kind, -moment, -file, -members or -clusters; see -args -help")
 	}
+	// The self-checks read all rows at each start, so they would find damage that a member in production overlooks.
+	cluster.WithoutSelfChecks(t)
 	seed, began := testseed.Or(t, *seedFlag), time.Now()
 	end := *firstFlag + cmp.Or(*faultsFlag, shortFaults)
 	inTime := func() bool { return *faultsFlag > 0 || time.Since(began) < shortTime }

@@ -220,7 +220,7 @@ func (k *kubelet) command(ctx context.Context, p pod, c container) (*exec.Cmd, e
 			return nil, err
 		}
 	}
-	cmd.SysProcAttr, cmd.Env = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}, []string{"COORDD_VERIFY=" + os.Getenv("COORDD_VERIFY")}
+	cmd.SysProcAttr, cmd.Env = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}, []string{cluster.SelfChecks()}
 	cmd.Env = append(cmd.Env, "TMPDIR="+paths.Replace("/tmp"))
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, 30*time.Second
 	variables := []string{"$$", "$"}

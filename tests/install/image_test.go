@@ -114,7 +114,8 @@ func (i image) unpack(t *testing.T, user string) container {
 func (c container) command(args ...string) *exec.Cmd {
 	path := c.Config.Env[slices.IndexFunc(c.Config.Env, func(e string) bool { return strings.HasPrefix(e, "PATH=") })]
 	return &exec.Cmd{
-		Path: filepath.Join(strings.TrimPrefix(path, "PATH="), args[0]), Args: args, Env: slices.Clone(c.Config.Env), Dir: c.Config.WorkingDir,
+		Path: filepath.Join(strings.TrimPrefix(path, "PATH="), args[0]), Args: args, Dir: c.Config.WorkingDir,
+		Env:         append(slices.Clone(c.Config.Env), cluster.SelfChecks()),
 		SysProcAttr: &syscall.SysProcAttr{Chroot: c.dir, Credential: &syscall.Credential{Uid: c.uid, Gid: c.gid}, Pdeathsig: syscall.SIGKILL},
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/tests/cluster"
 )
 
 // machine is a mount namespace with a copy-on-write view of this system. It has its own /run, so
@@ -79,7 +80,7 @@ func (m machine) mount(args ...string) {
 // command returns a command that runs in the machine, as root.
 func (m machine) command(args ...string) *exec.Cmd {
 	cmd := command("nsenter", slices.Concat([]string{"--target", m.pid, "--mount", "chroot", m.dir}, args)...)
-	cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}
+	cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", cluster.SelfChecks()}
 	return cmd
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/tests/cluster"
 )
 
 const (
@@ -66,13 +67,14 @@ func needsRoot(t *testing.T, programs ...string) {
 	}
 }
 
-// command returns a command that ends with the tests. It has no variables that configure coordd or git.
+// command returns a command that ends with the tests. It has no variables that configure coordd or git,
+// except for the self-checks.
 func command(name string, args ...string) *exec.Cmd {
 	cmd := exec.Command(name, args...)
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(e string) bool {
 		return strings.HasPrefix(e, "ETCD") || strings.HasPrefix(e, "COORDD_") || strings.HasPrefix(e, "GIT_")
 	})
-	cmd.Env = append(cmd.Env, "GIT_CONFIG_GLOBAL="+os.DevNull, "GIT_CONFIG_NOSYSTEM=1", "GOWORK=off")
+	cmd.Env = append(cmd.Env, "GIT_CONFIG_GLOBAL="+os.DevNull, "GIT_CONFIG_NOSYSTEM=1", "GOWORK=off", cluster.SelfChecks())
 	if name == "go" {
 		cmd.Env = append(cmd.Env, "GOGC=400") // saves time of the compiler
 	}

@@ -37,6 +37,9 @@ const (
 // the other two. It prints how long the interrupted writes took, and how many failed. No write to
 // coordd may fail, no acknowledged write may be lost, and none may be carried out twice.
 func TestKilledLeader(t *testing.T) {
+	if *etcdFlag != "" { // the run is a comparison of speed
+		cluster.WithoutSelfChecks(t)
+	}
 	systems := []*killed{{name: "coordd", c: cluster.New(t, 3)}}
 	if *etcdFlag != "" {
 		t.Setenv("COORDD_BINARY", *etcdFlag)

@@ -30,6 +30,7 @@ const putters = 64
 // TestPutsWithTLS measures the puts per second of three members with TLS and client certificates, in
 // turn with members without TLS and, with -etcd, with etcd. It prints the medians. No put may fail.
 func TestPutsWithTLS(t *testing.T) {
+	cluster.WithoutSelfChecks(t)
 	ca := testcert.New(t)
 	own := ca.Issue(t.TempDir(), "all", "127.0.0.1")
 	type system struct {

@@ -71,9 +71,9 @@ func newTerminal(t *testing.T, endpoint string, oldnew ...string) *terminal {
 		t.Fatal(err)
 	}
 	env := slices.DeleteFunc(os.Environ(), func(v string) bool {
-		return strings.HasPrefix(v, "ETCD") || strings.HasPrefix(v, "COORDD_") && !strings.HasPrefix(v, "COORDD_VERIFY=")
+		return strings.HasPrefix(v, "ETCD") || strings.HasPrefix(v, "COORDD_")
 	})
-	env = append(env, "PATH="+bin+":"+os.Getenv("PATH"), "no_proxy=*",
+	env = append(env, "PATH="+bin+":"+os.Getenv("PATH"), "no_proxy=*", cluster.SelfChecks(),
 		"COORDD_ENDPOINTS="+endpoint, "COORDD_DIAL_TIMEOUT=1m", "COORDD_COMMAND_TIMEOUT=1m")
 	return &terminal{t: t, dir: dir, env: env, replace: strings.NewReplacer(oldnew...)}
 }

@@ -52,11 +52,12 @@ func Etcdutl(t testing.TB) string {
 }
 
 // environment returns the environment of the test without variables that set flags, followed by
-// more.
+// the self-checks and more.
 func environment(more []string) []string {
-	return append(slices.DeleteFunc(os.Environ(), func(e string) bool {
-		return strings.HasPrefix(e, "ETCD") || strings.HasPrefix(e, "COORDD_") && !strings.HasPrefix(e, "COORDD_VERIFY=")
-	}), more...)
+	env := slices.DeleteFunc(os.Environ(), func(e string) bool {
+		return strings.HasPrefix(e, "ETCD") || strings.HasPrefix(e, "COORDD_")
+	})
+	return slices.Concat(env, []string{cluster.SelfChecks()}, more)
 }
 
 // Exec runs the server with additional environment variables until it ends, and returns its exit

@@ -48,6 +48,7 @@ func TestGreedyClients(t *testing.T) {
 }
 
 func run(t *testing.T, k kind) {
+	cluster.WithoutSelfChecks(t)
 	c := cluster.New(t, 3)
 	fillRange(t, c.Etcd(t))
 	lease := keepLease(t, c.Etcd(t))

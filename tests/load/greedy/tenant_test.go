@@ -68,6 +68,7 @@ func TestGreedyTenant(t *testing.T) {
 	if !*measure {
 		t.Skip("a measurement, which takes a minute: set -measure")
 	}
+	cluster.WithoutSelfChecks(t)
 	c := cluster.New(t, 3)
 	c.AwaitLevel(t)
 	addTenants(t, c)

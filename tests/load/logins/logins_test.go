@@ -48,6 +48,7 @@ func TestCompare(t *testing.T) {
 	if *peer == "" {
 		t.Skip("set -peer to the program of another server")
 	}
+	cluster.WithoutSelfChecks(t)
 	own := cluster.New(t, 3)
 	other := cluster.PrepareWith(t, 3, func(m *cluster.Member) {
 		m.Launch = func(cmd *exec.Cmd) (func(), error) {
