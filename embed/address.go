@@ -1,81 +1,32 @@
 package embed
 
+// A member that listens on all addresses, and has no URLs to advertise, guesses the address of its machine. This file
+// passes the settings to package ownaddr, which has the rules.
+
 import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"net/url"
 	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/forming/ownaddr"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
-// A member that listens at all addresses, and has no URLs to advertise, advertises the address of its machine. This
-// file is for a member that starts before the machine has one.
-
 const (
 	noAddress   = "localhost"
-	addressLook = time.Second // interval at which the address is read until it is final
+	addressLook = time.Second // interval at which a member without an address looks for one
+	// firstLookUp is the time for which the listeners of a member with Config.Join wait for DNS. Later answers
+	// correct the guess.
+	firstLookUp = 2 * time.Second
 )
-
-// findAddress is the type of machineAddress.
-type findAddress func() (host string, final bool)
-
-// routed returns the local address for the route to a remote one, or "". It connects a UDP socket, which sends nothing.
-func routed(remote string) string {
-	c, err := net.Dial("udp", remote)
-	if err != nil {
-		return ""
-	}
-	defer c.Close()
-	if a, ok := c.LocalAddr().(*net.UDPAddr); ok && !a.IP.IsUnspecified() && (a.IP.To4() != nil || a.IP.IsGlobalUnicast()) {
-		return a.IP.String()
-	}
-	return ""
-}
-
-// machineAddress returns the address of the default route of IPv4, which is final. Without one, it guesses from
-// the running interfaces. The remote addresses are reserved for documentation.
-func machineAddress() (host string, final bool) {
-	if host := routed("192.0.2.1:9"); host != "" {
-		return host, true
-	}
-	var found, v6 []string
-	interfaces, _ := net.Interfaces() // none after an error
-	for _, i := range interfaces {
-		if i.Flags&net.FlagRunning == 0 || i.Flags&net.FlagLoopback != 0 {
-			continue
-		}
-		addrs, _ := i.Addrs() // likewise
-		for _, a := range addrs {
-			switch n, ok := a.(*net.IPNet); {
-			case !ok || !n.IP.IsGlobalUnicast():
-			case n.IP.To4() != nil:
-				found = append(found, n.IP.String())
-			default:
-				v6 = append(v6, n.IP.String())
-			}
-		}
-	}
-	return guessAddress(found, v6, routed("[2001:db8::1]:9")), false
-}
-
-// guessAddress selects among the addresses of a machine without a default route of IPv4. routed6 is the address of the
-// default route of IPv6, or "".
-func guessAddress(v4, v6 []string, routed6 string) string {
-	switch {
-	case len(v4) == 1:
-		return v4[0]
-	case routed6 != "":
-		return routed6
-	case len(v4) == 0 && len(v6) == 1:
-		return v6[0]
-	}
-	return noAddress
-}
 
 // listensAtAll reports whether the host of a URL stands for all addresses.
 func listensAtAll(raw string) bool {
@@ -83,73 +34,132 @@ func listensAtAll(raw string) bool {
 	return err == nil && net.ParseIP(u.Hostname()).IsUnspecified()
 }
 
-// isRemote reports whether an element of Config.Join may be on another machine.
+// isRemote reports whether a URL or an element of Config.Join may be on another machine.
 func isRemote(address string) bool {
 	host, _ := hostPort(address)
 	return host != "" && host != "localhost" && !net.ParseIP(host).IsLoopback()
 }
 
-// awaitAddress waits until the machine has an address, if a new member would otherwise ask other machines to
-// call it at localhost. c must be resolved, and the caller must resolve it again.
-func (c *Config) awaitAddress(ctx context.Context, find findAddress, lg *zap.Logger) error {
-	if c.derivedPeerURLs == nil || !slices.ContainsFunc(c.ListenPeerURLs, listensAtAll) ||
-		c.DiscoverySRV == "" && !slices.ContainsFunc(slices.Concat(c.Join, c.Discovery.Endpoints), isRemote) ||
-		c.hasWAL() {
-		return nil
+// hostOf returns the host for a guess, which may be the zero value.
+func hostOf(ip netip.Addr) string {
+	if !ip.IsValid() {
+		return noAddress
+	}
+	return ip.String()
+}
+
+// localAddress returns the address of this machine in its network, or localhost if it has none.
+func localAddress() string { return new(Config).ownAddress() }
+
+// newGuesser returns a guesser for the hosts in Config.Join, or else for this member's entry in Config.InitialCluster.
+func (c *Config) newGuesser() *ownaddr.Guesser {
+	listed := c.Join
+	// With a peer URL in the settings, the entry says nothing about the network of the clients.
+	if len(listed) == 0 && (len(c.AdvertisePeerURLs) == 0 || c.derivedPeerURLs != nil) && slices.ContainsFunc(c.ListenPeerURLs, listensAtAll) {
+		members, _ := member.ParseInitialCluster(c.InitialCluster, "") // Validate reports the error
+		if i := slices.IndexFunc(members, func(m member.Member) bool { return m.Name == c.Name }); i >= 0 {
+			listed = members[i].PeerURLs
+		}
+	}
+	g := &ownaddr.Guesser{Machine: ownaddr.ThisMachine, LookupHost: patience.LookupHost}
+	g.ClientsOnDefaultRoute = !c.hasSecret() || len(c.Join) == 0
+	for _, address := range listed {
+		if host, _ := hostPort(address); isRemote(address) {
+			g.Listed = append(g.Listed, host)
+		}
+	}
+	return g
+}
+
+// joinedLoopback returns the loopback address of a member with a secret whose Config.Join stays on this machine.
+// Such a member need not guess. For other members, it returns the zero value.
+func (c *Config) joinedLoopback() netip.Addr {
+	if !c.hasSecret() || slices.ContainsFunc(c.Join, isRemote) {
+		return netip.Addr{}
+	}
+	for _, address := range c.Join {
+		host, _ := hostPort(address)
+		if ip, err := netip.ParseAddr(host); err == nil {
+			return ownaddr.ThisMachine().Source(ip)
+		}
+	}
+	return netip.Addr{}
+}
+
+// ownAddress returns the host that stands for this machine in derived URLs. It resolves no names.
+func (c *Config) ownAddress() string {
+	if c.firstGuess != "" {
+		return c.firstGuess
+	}
+	if ip := c.joinedLoopback(); ip.IsValid() {
+		return ip.String()
+	}
+	return hostOf(c.newGuesser().Guess())
+}
+
+// guessedURLs returns the advertised URLs, and which of them have a guessed host. c must be resolved.
+func (c *Config) guessedURLs() (peer, client ownaddr.URLs) {
+	peer.All, client.All = c.AdvertisePeerURLs, c.AdvertiseClientURLs
+	if c.joinedLoopback().IsValid() {
+		return peer, client
+	}
+	// Discovery may have replaced the derived URLs by those under which the others know this member.
+	if c.DiscoverySRV == "" && slices.Equal(c.AdvertisePeerURLs, c.derivedPeerURLs) {
+		peer.Guessed = wildcards(c.ListenPeerURLs)
+	}
+	if c.derivedClientURLs != nil {
+		client.Guessed = wildcards(c.ListenClientURLs)
+	}
+	return peer, client
+}
+
+// wildcards returns the indexes of the listen URLs that stand for all addresses.
+func wildcards(listen []string) (indexes []int) {
+	for i, u := range listen {
+		if listensAtAll(u) {
+			indexes = append(indexes, i)
+		}
+	}
+	return indexes
+}
+
+// withGuesser returns the context for opening the member, which then keeps its guessed URLs up to date. c must have
+// its final ports.
+func (c *Config) withGuesser(ctx context.Context, g *ownaddr.Guesser) context.Context {
+	g.Peer, g.Client = c.guessedURLs()
+	if len(g.Peer.Guessed)+len(g.Client.Guessed) == 0 {
+		return ctx
+	}
+	return ownaddr.NewContext(ctx, g)
+}
+
+// awaitAddress returns the first guess, or "" if the member needs none. It waits until the machine has an address,
+// if a new member would otherwise ask other machines to contact it at localhost. c must be resolved.
+func (c *Config) awaitAddress(ctx context.Context, g *ownaddr.Guesser, lg *zap.Logger) (string, error) {
+	forPeers := c.derivedPeerURLs != nil && slices.ContainsFunc(c.ListenPeerURLs, listensAtAll)
+	forClients := c.derivedClientURLs != nil && slices.ContainsFunc(c.ListenClientURLs, listensAtAll)
+	if !forPeers && !forClients || c.joinedLoopback().IsValid() {
+		return "", nil
+	}
+	hasOthers := len(g.Listed) > 0 || c.DiscoverySRV != "" || slices.ContainsFunc(c.Discovery.Endpoints, isRemote)
+	required := forPeers && hasOthers && !c.hasWAL()
+	limit := firstLookUp
+	if required && len(c.Join) == 0 { // the guess must match Config.InitialCluster at once
+		limit = patience.Longest
 	}
 	const step = "start the network, or set --initial-advertise-peer-urls and --advertise-client-urls"
 	for looks := 0; ; looks++ {
-		if host, _ := find(); host != noAddress {
-			return nil
+		limited, cancel := context.WithTimeout(ctx, limit)
+		g.LookUp(limited)
+		cancel()
+		if ip := g.Guess(); ip.IsValid() || !required {
+			return hostOf(ip), nil
 		}
 		if looks%30 == 0 {
 			lg.Warn("this machine has neither a default route nor a single address to advertise; waiting", zap.String("next-step", step))
 		}
 		if err := backoff.Sleep(ctx, addressLook); err != nil {
-			return fmt.Errorf("embed: this machine has no address to advertise: %s: %w", step, err)
+			return "", fmt.Errorf("embed: this machine has no address to advertise: %s: %w", step, err)
 		}
 	}
-}
-
-// followAddress calls advertise whenever the address of the machine changes the derived URLs. It returns when the
-// address is final, or when stop is closed. c must be resolved.
-func (c *Config) followAddress(stop <-chan struct{}, find findAddress, advertise func(peer, client []string)) {
-	var listenPeer, listenClient []string
-	if c.derivedPeerURLs != nil && c.DiscoverySRV == "" {
-		listenPeer = c.ListenPeerURLs
-	}
-	if c.derivedClientURLs != nil {
-		listenClient = c.ListenClientURLs
-	}
-	if !slices.ContainsFunc(slices.Concat(listenPeer, listenClient), listensAtAll) {
-		return
-	}
-	for peer, client := c.AdvertisePeerURLs, c.AdvertiseClientURLs; ; {
-		host, final := find()
-		p, cl := withHost(peer, listenPeer, host), withHost(client, listenClient, host)
-		if host != noAddress && (!slices.Equal(p, peer) || !slices.Equal(cl, client)) {
-			peer, client = p, cl
-			advertise(peer, client)
-		}
-		if final {
-			return
-		}
-		select {
-		case <-time.After(addressLook):
-		case <-stop:
-			return
-		}
-	}
-}
-
-// withHost returns the advertised URLs, with host in those whose listen URL is for all addresses.
-func withHost(advertised, listen []string, host string) []string {
-	all := slices.Clone(advertised)
-	for i := range min(len(all), len(listen)) {
-		if u, err := url.Parse(all[i]); err == nil && listensAtAll(listen[i]) {
-			u.Host = net.JoinHostPort(host, u.Port())
-			all[i] = u.String()
-		}
-	}
-	return all
 }

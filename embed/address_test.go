@@ -72,19 +72,3 @@ func TestMembersMove(t *testing.T) {
 		}
 	}
 }
-
-func TestGuessAddress(t *testing.T) {
-	for _, c := range []struct{ v4, v6, routed6, want string }{
-		{"10.0.0.1", "fd00::1", "fd00::1", "10.0.0.1"},
-		{"", "fd00::1 fd00::2", "fd00::2", "fd00::2"},
-		{"10.0.0.1 10.0.0.2", "fd00::1", "fd00::1", "fd00::1"},
-		{"", "fd00::1", "", "fd00::1"},
-		{"", "fd00::1 fd00::2", "", noAddress},
-		{"10.0.0.1 10.0.0.2", "fd00::1", "", noAddress},
-		{"", "", "", noAddress},
-	} {
-		if got := guessAddress(strings.Fields(c.v4), strings.Fields(c.v6), c.routed6); got != c.want {
-			t.Errorf("%+v: got %q", c, got)
-		}
-	}
-}

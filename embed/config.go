@@ -229,7 +229,7 @@ type Config struct {
 
 	derivedPeerURLs   []string // AdvertisePeerURLs if they follow from the listen URLs, see address.go
 	derivedClientURLs []string // the same for AdvertiseClientURLs
-	towardsNames      string   // the local address on the route to the host names in Join, or ""
+	firstGuess        string   // the host in derived URLs with which the node starts, or "" before its start
 }
 
 // DiscoveryOptions describe a discovery service: a running cluster with the help of which the

@@ -1,49 +1,48 @@
 package embed
 
 import (
-	"fmt"
+	"context"
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/forming/ownaddr"
 )
 
-// The machine gets an address after 5 s, and a default route with another one after 10 s.
+// The machine gets two addresses after 5 s, and never a default route. The name m1 stands for the second address.
 func TestLateNetwork(t *testing.T) {
 	for name, x := range map[string]struct {
-		join         string
-		peer, client bool // whether the URLs are derived
-		waits        time.Duration
-		want         string
+		join       []string
+		cluster    string
+		advertised []string
+		waits      time.Duration
+		want       string
 	}{
-		"new member":     {"m1:2380", true, true, 5 * time.Second, "[http://b:1] [http://b:2]"},
-		"on one machine": {"127.0.0.1:2380", true, false, 0, "[http://b:1] [http://localhost:2]"},
-		"URLs are set":   {"m1:2380", false, false, 0, ""},
+		"new member":      {join: []string{"m1:1"}, waits: 5 * time.Second, want: "10.2.0.1"},
+		"initial cluster": {cluster: "m1=http://10.1.0.1:1", waits: 5 * time.Second, want: "10.1.0.1"},
+		"on one machine":  {join: []string{"127.0.0.1:1"}, want: noAddress},
+		"URLs are set":    {join: []string{"m1:1"}, advertised: []string{"http://m1:1"}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := NewTestConfig(t.TempDir())
-			c.Join = []string{x.join}
-			c.ListenPeerURLs, c.AdvertisePeerURLs = []string{"http://0.0.0.0:1"}, []string{"http://localhost:1"}
-			c.ListenClientURLs, c.AdvertiseClientURLs = []string{"http://[::]:0"}, []string{"http://localhost:2"}
-			if x.peer {
-				c.derivedPeerURLs = c.AdvertisePeerURLs
-			}
-			if x.client {
-				c.derivedClientURLs = c.AdvertiseClientURLs
-			}
+			c.Name, c.Join, c.InitialCluster = "m1", x.join, x.cluster
+			c.ListenPeerURLs, c.AdvertisePeerURLs = []string{"http://0.0.0.0:1"}, x.advertised
 			begun := time.Now()
-			find := func() (string, bool) {
-				step := time.Since(begun) / (5 * time.Second)
-				return []string{noAddress, "a", "b"}[step], step == 2
+			g := c.newGuesser()
+			g.LookupHost = func(context.Context, string) ([]string, error) { return []string{"10.2.0.1"}, nil }
+			g.Machine = func() ownaddr.Machine {
+				m := ownaddr.Machine{Source: func(netip.Addr) netip.Addr { return netip.Addr{} }}
+				if time.Since(begun) >= 5*time.Second {
+					m.Addresses = []ownaddr.Address{{Prefix: netip.MustParsePrefix("10.1.0.1/24")}, {Prefix: netip.MustParsePrefix("10.2.0.1/24")}}
+				}
+				return m
 			}
-			if err := c.awaitAddress(t.Context(), find, zap.NewNop()); err != nil || time.Since(begun) != x.waits {
-				t.Errorf("%s: waited for %v: %v", name, time.Since(begun), err)
-			}
-			got := ""
-			c.followAddress(nil, find, func(peer, client []string) { got = fmt.Sprint(peer, client) })
-			if got != x.want {
-				t.Errorf("%s: advertises %q, want %q", name, got, x.want)
+			got, err := c.resolved().awaitAddress(t.Context(), g, zap.NewNop())
+			if err != nil || got != x.want || time.Since(begun) != x.waits {
+				t.Errorf("%s: got %q, %v after %v, want %q after %v", name, got, err, time.Since(begun), x.want, x.waits)
 			}
 		})
 	}

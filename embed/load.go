@@ -313,6 +313,7 @@ func (l *loader) finish() error {
 	}
 	follows := c.InitialCluster == "" || slices.ContainsFunc(c.ListenPeerURLs, listensAtAll) && !strings.Contains(c.InitialCluster, DefaultPeerURL) && !c.resolved().hasWAL()
 	if !l.given["initial-advertise-peer-urls"] && follows && l.given["listen-peer-urls"] {
+		c.AdvertisePeerURLs = nil // the default is no setting
 		c.AdvertisePeerURLs, c.derivedPeerURLs = c.derive(nil, nil, c.ListenPeerURLs)
 	}
 	if c.Dir == "" {

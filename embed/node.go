@@ -20,6 +20,7 @@ import (
 	"github.com/coordd/coordd/embed/inproc"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/verify"
 	"github.com/coordd/coordd/server"
@@ -55,8 +56,7 @@ import (
 //
 // One goroutine waits until the member is ready and serves it to clients. There is one more for each listener and
 // protocol, which ends with its server. Other goroutines call Config.OnState, write each output of the text log, close
-// the connections of revoked credentials, read the certificates for a report, warn of a long start, and wait for a
-// network address to advertise.
+// the connections of revoked credentials, read the certificates for a report, and warn of a long start.
 type Node struct {
 	cfg   *Config
 	lg    *zap.Logger
@@ -149,7 +149,6 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	cfg = cfg.withJoinRoute(ctx)
 	n := &Node{
 		cfg: cfg.resolved(), lg: cfg.Logger, closeLog: func() error { return nil }, drain: &drain{}, memory: bufconn.Listen(pipeBytes),
 		dialed:   make(chan struct{}, 1),
@@ -165,10 +164,12 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 			_ = n.closeLog() // the caller gets err
 		}
 	}()
-	if err := n.cfg.awaitAddress(ctx, n.cfg.ownAddress, n.lg); err != nil {
+	given, _ := cfg.mergeGroups() // Validate has reported the error
+	guesser := given.newGuesser()
+	if given.firstGuess, err = n.cfg.awaitAddress(ctx, guesser, n.lg); err != nil {
 		return nil, err
 	}
-	n.cfg = cfg.resolved()
+	n.cfg = given.resolved()
 	if err := n.openAudit(); err != nil {
 		return nil, err
 	}
@@ -178,7 +179,7 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 	n.metrics = &registrations{Registerer: n.cfg.Registerer, grpcPrefix: n.cfg.GRPCMetricsPrefix}
 	n.cfg.Registerer = n.metrics
 	Log(n.lg, n.cfg.warnings())
-	if err := n.open(ctx); err != nil {
+	if err := n.open(ctx, guesser); err != nil {
 		n.release()
 		return nil, err
 	}
@@ -196,7 +197,7 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 }
 
 // open binds the listeners, answers there, and opens the member.
-func (n *Node) open(ctx context.Context) (err error) {
+func (n *Node) open(ctx context.Context, guesser *ownaddr.Guesser) (err error) {
 	c := n.cfg
 	n.warnOfOpenDir()
 	n.warnOfRoot()
@@ -246,7 +247,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 	if member.AutoCompaction, err = c.autoCompaction(); err != nil {
 		return err
 	}
-	if n.member, err = server.Open(ctx, member); err != nil {
+	if n.member, err = server.Open(c.withGuesser(ctx, guesser), member); err != nil {
 		return err
 	}
 	n.front.waitFor(n.member.Waiting)
@@ -381,7 +382,6 @@ func (n *Node) run() {
 	defer func() { _ = n.closeLog() }() // fails only if nobody reads the standard error
 	var following sync.WaitGroup
 	defer following.Wait()
-	following.Go(func() { n.cfg.followAddress(n.member.Ending(), n.cfg.ownAddress, n.member.Advertise) })
 	following.Go(func() { n.tls.secret.closeRevoked(n.member.Ending(), n.tls.clients) })
 	following.Go(n.keepRecord)
 	life, end := context.WithCancel(context.Background())

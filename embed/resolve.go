@@ -66,8 +66,7 @@ func (c *Config) reachable(listen []string) []string {
 			continue // Validate reports it
 		}
 		if ip := net.ParseIP(u.Hostname()); ip != nil && ip.IsUnspecified() {
-			host, _ := c.ownAddress()
-			u.Host = net.JoinHostPort(host, u.Port())
+			u.Host = net.JoinHostPort(c.ownAddress(), u.Port())
 		}
 		all = append(all, u.String())
 	}
@@ -82,12 +81,6 @@ func (c *Config) derive(advertised, earlier, listen []string) (urls, derived []s
 	}
 	urls = c.reachable(listen)
 	return urls, slices.Clone(urls)
-}
-
-// localAddress returns the address of this machine in its network, or localhost if it has none.
-func localAddress() string {
-	host, _ := machineAddress()
-	return host
 }
 
 // withPort returns a listen URL. If its port is 0, withPort replaces it by that of addr, which the

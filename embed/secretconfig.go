@@ -4,17 +4,16 @@ package embed
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"net"
+	"net/netip"
 	"net/url"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
+	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/internal/secret"
 )
 
@@ -46,59 +45,20 @@ func hostPort(address string) (host, port string) {
 	return u.Hostname(), u.Port()
 }
 
-// towardsJoin returns the address of this machine in the network of Config.Join, or "", and the port for
-// members there. It prefers the element that is this machine, and resolves no names.
-func (c *Config) towardsJoin() (host, port string) {
+// joinedPeerURL returns the peer listener for the port in Config.Join. It prefers the element that is this machine,
+// and resolves no names.
+func (c *Config) joinedPeerURL() string {
+	machine := ownaddr.ThisMachine()
+	var port string
 	for _, address := range c.Join {
 		h, p := hostPort(address)
+		if ip, err := netip.ParseAddr(h); err == nil && p != "" && machine.Has(ip.Unmap()) { // validation names a missing port
+			port = p
+			break
+		}
 		port = cmp.Or(port, p)
-		if ip := net.ParseIP(h); ip != nil && p != "" { // validation names a missing port
-			local := routed(net.JoinHostPort(h, p))
-			if local == ip.String() {
-				return local, p
-			}
-			host = cmp.Or(host, local)
-		}
 	}
-	return cmp.Or(host, c.towardsNames), cmp.Or(port, "2380")
-}
-
-// lookUpLimit bounds the time for resolving all names in Config.Join.
-const lookUpLimit = 2 * time.Second
-
-// withJoinRoute returns a copy that knows the route to the host names in Config.Join, if it needs that.
-func (c *Config) withJoinRoute(ctx context.Context) *Config {
-	if !c.hasSecret() || c.resolved().derivedPeerURLs == nil {
-		return c
-	}
-	ctx, cancel := context.WithTimeout(ctx, lookUpLimit)
-	defer cancel()
-	known := *c
-	for _, address := range c.Join {
-		host, port := hostPort(address)
-		ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", host) // without any, the default route counts
-		for _, ip := range ips {
-			if ip.IsGlobalUnicast() { // the name of this machine may stand for loopback
-				known.towardsNames = cmp.Or(known.towardsNames, routed(net.JoinHostPort(ip.String(), port)))
-			}
-		}
-	}
-	return &known
-}
-
-// ownAddress is the findAddress of a configuration. Without a secret, it keeps the choice of etcd.
-func (c *Config) ownAddress() (host string, final bool) {
-	if c.hasSecret() {
-		if host, _ := c.towardsJoin(); host != "" {
-			return host, true
-		}
-	}
-	return machineAddress()
-}
-
-func (c *Config) joinedPeerURL() string {
-	_, port := c.towardsJoin()
-	return "https://0.0.0.0:" + port
+	return "https://0.0.0.0:" + cmp.Or(port, "2380")
 }
 
 // fillJoined sets the name and the peer listener of a member with a secret and Config.Join. The data

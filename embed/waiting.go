@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/server/httpapi/gateway"
 )
 
-// A front answers health checks and metrics at once. While its member starts, clients of the API wait for patience,
+// A front answers health checks and metrics at once. While its member starts, clients of the API wait for startWait,
 // because most members are ready soon. Then they get the reason why the member is not.
 //
 // A gRPC client with several endpoints uses all to which it is connected, also one that refuses all calls. So a refused
@@ -24,7 +24,7 @@ import (
 // For most of the time it waits for the next connection, and uses the other members. If the member is not about to
 // serve, that wait is headStart, which is longer than a client waits before it tries its next address.
 const (
-	patience    = 1500 * time.Millisecond
+	startWait   = 1500 * time.Millisecond
 	headStart   = 400 * time.Millisecond
 	refusalTime = 50 * time.Millisecond
 )
@@ -91,7 +91,7 @@ func (f *front) awaitStart(done <-chan struct{}) bool {
 		return true
 	default:
 	}
-	tick := time.NewTicker(patience)
+	tick := time.NewTicker(startWait)
 	defer tick.Stop()
 	for {
 		select {
@@ -135,7 +135,7 @@ func (f *front) patient(next http.Handler) http.Handler {
 func (f *front) newRefusing() *grpc.Server {
 	return grpc.NewServer(
 		grpc.Creds(transport.Credentials()),
-		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionAge: refusalTime, MaxConnectionAgeGrace: patience}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionAge: refusalTime, MaxConnectionAgeGrace: startWait}),
 		grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return status.Error(codes.Unavailable, f.notReady()) }),
 	)
 }

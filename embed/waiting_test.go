@@ -143,7 +143,7 @@ func TestBecomesReady(t *testing.T) {
 	wantNoError(t, <-checked, "/livez")
 }
 
-// A member delays a connection for at most patience, also if its start ends meanwhile without a member that serves.
+// A member delays a connection for at most startWait, also if its start ends meanwhile without a member that serves.
 // coordd status depends on that.
 func TestAdmissionTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -21,7 +21,7 @@ func (n *Node) newPlace() (*admission.Place, error) {
 		PreVote: c.PreVote, InitialTickAdvance: c.InitialTickAdvance, Tick: c.Tick, ElectionTicks: c.ElectionTicks, Timeout: c.requestTimeout(),
 		Archive: c.Archive.location(), FS: c.FS, Store: n.store, Data: n.data,
 		Network: c.network.cards, LookupHost: c.LookupHost, Listeners: c.network.relays, Listens: c.network.listens,
-		Leader: n.Leader, Logger: n.lg,
+		Guesser: c.guesser, Leader: n.Leader, Logger: n.lg,
 	})
 }
 
@@ -48,6 +48,8 @@ func (s ownSide) Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*p
 
 // Advertise replaces Config.PeerURLs and Config.ClientURLs. It returns at once. The member stores the URLs in the
 // cluster as it does after a start.
+//
+// Deprecated: A member of package embed keeps its guessed addresses up to date itself.
 func (n *Node) Advertise(peerURLs, clientURLs []string) { n.place.Advertise(peerURLs, clientURLs) }
 
 // Waiting returns the reason why this member is not ready, or "" if it has only just started.

@@ -13,8 +13,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/peer"
@@ -179,6 +181,7 @@ type Config struct {
 	Registerer prometheus.Registerer // nil = metrics are kept but not registered
 
 	tuning  tuning
+	guesser *ownaddr.Guesser     // set by Open; nil if no URL is a guess
 	network peerNetwork          // set by Open
 	flushes *grayfailure.Flushes // of the WAL; set by withDefaults
 	pacer   *pace.Pacer          // of bulk work; set by withDefaults
@@ -217,7 +220,7 @@ func (c Config) withDefaults() Config {
 		c.WallClock = time.Now
 	}
 	if c.LookupHost == nil {
-		c.LookupHost = net.DefaultResolver.LookupHost
+		c.LookupHost = patience.LookupHost
 	}
 	if c.FS == nil {
 		c.FS = vfs.OS()

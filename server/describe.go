@@ -54,7 +54,7 @@ func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 		d.Members = append(d.Members, described)
 	}
 	if n.members.Get(n.id) == nil { // a new member before its first snapshot
-		self := &rpcpb.Member{ID: n.id, Name: n.cfg.Name, PeerURLs: n.cfg.PeerURLs, IsLearner: true, IsReplica: n.cfg.Replica}
+		self := &rpcpb.Member{ID: n.id, Name: n.cfg.Name, PeerURLs: n.place.Advertised(), IsLearner: true, IsReplica: n.cfg.Replica}
 		d.Members = append(d.Members, &coorddpb.MemberDescription{Member: self, Report: n.report(report.IsRoutine(ctx))})
 	}
 	for _, a := range n.data.Alarms().List() {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/membership"
@@ -17,7 +18,7 @@ import (
 
 // blank returns the id of the member without data at a peer URL.
 func (n *Node) blank(ctx context.Context, url string) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.requestTimeout())
+	ctx, cancel := patience.WithTimeout(ctx, n.cfg.requestTimeout())
 	defer cancel()
 	r, err := n.cfg.network.Found(ctx, ask.Address{URL: url}, &peerpb.FoundRequest{})
 	switch {
@@ -37,7 +38,7 @@ func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.F
 	if s.n.place.Aside() != "" { // the caller may join the other cluster, but must not found a third
 		return nil, status.Error(codes.Unavailable, "it has data, and stands aside for another cluster")
 	}
-	r := &peerpb.FoundResponse{Member: &peerpb.FoundingMember{Id: s.n.id, PeerUrls: s.n.cfg.PeerURLs}, ClusterId: s.n.clusterID}
+	r := &peerpb.FoundResponse{Member: &peerpb.FoundingMember{Id: s.n.id, PeerUrls: s.n.place.Advertised()}, ClusterId: s.n.clusterID}
 	r.ClusterLevel = uint32(s.n.FormatLevel())
 	if leader := s.n.members.Get(s.n.Leader()); leader != nil {
 		r.LeaderUrls = leader.PeerURLs

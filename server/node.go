@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/idutil"
@@ -122,6 +123,7 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	}
 	cfg, disks := cfg.withDefaults().watchDisks()
 	cfg = cfg.withNetwork()
+	cfg.guesser = ownaddr.FromContext(ctx)
 	m, reg := newMetrics(cfg.Registerer)
 	store, err := openStorage(ctx, cfg, m)
 	if err != nil {
@@ -232,7 +234,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	})
 	n.Keys = n.newKeys()
 	n.members = membership.New(membership.Options{
-		ID: n.id, Name: n.cfg.Name, ClientURLs: n.cfg.ClientURLs, Version: n.cfg.release().Release(),
+		ID: n.id, Name: n.cfg.Name, ClientURLs: n.place.ClientURLs(), Version: n.cfg.release().Release(),
 		State: n.data.Members, Revision: n.data.Revision, Begun: n.data.Applied().Wait(raftnode.FoundingIndex + 1),
 		Log: replicatedLog{n}, Peers: n.transport, Timeout: n.cfg.requestTimeout(), Pause: n.cfg.Tick, Logger: n.lg,
 		Prepare: accessMember{n}.prepareCluster,

@@ -58,6 +58,7 @@ var layers = []layer{
 	{"watch", 4, "event streams, from the history in mvcc and the results of apply"},
 	{"internal/tables/formatlevel", 4, "the format level that each feature needs"},
 	{"internal/forming/restored", 4, "what a restore or a recovery leaves for the first members of the new cluster"},
+	{"internal/forming/ownaddr", 4, "guesses the address that a member advertises"},
 	{"internal/forming/ownurls", 4, "the entry of a new member in the list of members"},
 	{"raftnode", 4, "Raft over wal and snap, without interpreting entries"},
 	{"peer", 4, "transport of messages and snapshots, without interpreting them"},

@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// patience is the number of rounds without an answer of the proposer after which another holder
+	// patientRounds is the number of rounds without an answer of the proposer after which another holder
 	// looks for the outcome. Each following member of the record waits for another stagger rounds, so
 	// that they do not overtake each other.
-	patience, stagger = 10, 5
+	patientRounds, stagger = 10, 5
 	// collectRounds is the number of rounds after which the proposer gives up a record that not all
 	// members have accepted.
 	collectRounds = 50
@@ -123,7 +123,7 @@ func (f *founder) decide() error {
 		return f.collect()
 	case x == nil:
 		f.problem = fmt.Sprintf("it waits for the members at %s to finish bootstrapping", urlsOf(members))
-		if f.quiet > patience+stagger*f.state.Record.rank(f.state.ID) {
+		if f.quiet > patientRounds+stagger*f.state.Record.rank(f.state.ID) {
 			return f.openBallot()
 		}
 	case x.overtaken || f.state.Promised != x.ballot:

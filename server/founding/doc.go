@@ -48,6 +48,11 @@
 //
 // After a recovery, the caller sends invitations. A member joins an inviter if none of its own addresses has a cluster.
 //
+// # Guessed addresses
+//
+// If the context of [Formation.Run] has a guesser of package internal/forming/ownaddr, a member that is no holder
+// corrects its peer URLs after each round. It accepts no record with its former URLs.
+//
 // # Giving up
 //
 // The proposer can give up its record before it has voted. All other members are bound until they learn

@@ -17,6 +17,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -116,6 +117,9 @@ func (f *Formation) Run(ctx context.Context) (*Result, error) {
 		}
 		was := f.founder.state
 		if err := f.round(ctx, &wg); err != nil {
+			return nil, err
+		}
+		if err := f.guessAgain(ctx, &wg); err != nil {
 			return nil, err
 		}
 		if c := f.founder.join(); c != nil {
@@ -234,7 +238,7 @@ func (f *Formation) ask(ctx context.Context, to place, q question) (answer, erro
 	if to.err != nil {
 		return answer{}, to.err
 	}
-	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
+	ctx, cancel := patience.WithTimeout(ctx, f.Timeout)
 	defer cancel()
 	resp, err := f.Ask(ctx, to.Address, q.toWire())
 	if status.Code(err) == codes.Unimplemented {
@@ -262,7 +266,7 @@ func (f *Formation) joinCluster(ctx context.Context, wg *sync.WaitGroup, c *runn
 	f.leader++
 	url, me := c.Leader[f.leader%len(c.Leader)], f.founder.self()
 	err := f.do(ctx, wg, func(ctx context.Context) func() error {
-		ctx, cancel := context.WithTimeout(ctx, f.JoinTimeout)
+		ctx, cancel := patience.WithTimeout(ctx, f.JoinTimeout)
 		defer cancel()
 		resp, err := f.AskToJoin(ctx, url, &peerpb.JoinRequest{
 			Id: uint64(me.ID), PeerUrls: me.PeerURLs, Level: uint32(member.MaxLevel), Replica: f.Replica,

@@ -3,6 +3,9 @@ package founding
 import (
 	"context"
 	"errors"
+	"net"
+	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +14,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -46,4 +51,68 @@ func TestReasonSurvivesTheDeadline(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	})
+}
+
+// slowDNS answers each question after 5 s, with the address 10.1.0.2.
+type slowDNS struct{ patience.Resolver }
+
+func (slowDNS) LookupIPAddr(context.Context, string) ([]net.IPAddr, error) {
+	time.Sleep(5 * time.Second)
+	return []net.IPAddr{{IP: net.IPv4(10, 1, 0, 2)}}, nil
+}
+
+func TestResolveWithSlowDNS(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		names := &patience.Names{Resolver: slowDNS{}}
+		got := Resolve(t.Context(), Config{
+			PeerURLs: []string{"http://a:1"}, Join: []string{"dns://all:1"}, LookupHost: names.LookupHost, Timeout: time.Second,
+		})
+		if got["http://10.1.0.2:1"].Dial != "10.1.0.2:1" {
+			t.Errorf("got %v", got)
+		}
+	})
+}
+
+// A member has started before its network, and joins with a corrected guess. Its machine has two addresses.
+func TestJoinCorrectsGuess(t *testing.T) {
+	const listed, second, leader = "http://10.1.0.1:1", "http://10.2.0.1:1", "http://10.1.0.2:1"
+	for name, x := range map[string]struct{ stored, answering, want string }{
+		"new member":                       {"http://10.1.0.3:1", leader, listed},
+		"lost its disk":                    {second, leader, second},
+		"a running member has the address": {second, second, listed},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			guesser := &ownaddr.Guesser{
+				Listed: []string{"10.1.0.1", "10.1.0.2"},
+				Peer:   ownaddr.URLs{All: []string{"http://localhost:1"}, Guessed: []int{0}},
+				Machine: func() ownaddr.Machine {
+					return ownaddr.Machine{
+						Addresses: []ownaddr.Address{{Prefix: netip.MustParsePrefix("10.1.0.1/24")}, {Prefix: netip.MustParsePrefix("10.2.0.1/24")}},
+						Source:    func(netip.Addr) netip.Addr { return netip.Addr{} },
+					}
+				},
+			}
+			var got []string
+			f, err := New(Config{
+				PeerURLs: guesser.Peer.All, Join: []string{leader}, FS: vfs.NewMem(), Dir: "/",
+				Ask: func(context.Context, Address, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+					return &peerpb.FoundResponse{
+						Member:    &peerpb.FoundingMember{Id: 2, PeerUrls: []string{x.answering}},
+						ClusterId: 9, LeaderUrls: []string{leader}, ServedUrls: []string{leader, x.stored},
+					}, nil
+				},
+				AskToJoin: func(_ context.Context, _ string, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
+					got = r.PeerUrls
+					return &peerpb.JoinResponse{ClusterId: 9}, nil
+				},
+				Pause: time.Second, Timeout: time.Second, JoinTimeout: time.Second, Logger: zap.NewNop(),
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := f.Run(ownaddr.NewContext(t.Context(), guesser)); err != nil || !slices.Equal(got, []string{x.want}) {
+				t.Errorf("%s: joins at %v, want %s; error: %v", name, got, x.want, err)
+			}
+		})
+	}
 }

@@ -14,11 +14,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
-// lookupTime is the time within which a host name must resolve. The name of a new pod appears with a delay.
+// lookupTime is the time for which failed look-ups are repeated. The name of a new pod appears with a delay.
 const lookupTime = 30 * time.Second
 
 // Resolver returns the addresses of a host. *net.Resolver implements it.
@@ -47,8 +48,7 @@ func Respell(ctx context.Context, r Resolver, name, cluster string, advertised [
 	if slices.Equal(listed, slices.Sorted(slices.Values(advertised))) || !MayMatch(listed, advertised) {
 		return advertised, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTime)
-	defer cancel()
+	end := time.Now().Add(lookupTime)
 	for {
 		var failed error
 		if match(listed, advertised, func(x, y string) bool {
@@ -61,7 +61,7 @@ func Respell(ctx context.Context, r Resolver, name, cluster string, advertised [
 		if failed == nil {
 			return advertised, nil
 		}
-		if backoff.Sleep(ctx, time.Second) != nil {
+		if time.Now().After(end) || backoff.Sleep(ctx, time.Second) != nil {
 			return nil, fmt.Errorf("--initial-cluster has %s=%s but --initial-advertise-peer-urls is %s: %w: make them the same",
 				name, strings.Join(listed, ","), strings.Join(advertised, ","), failed)
 		}
@@ -70,6 +70,8 @@ func Respell(ctx context.Context, r Resolver, name, cluster string, advertised [
 
 // sameHost reports whether two hosts have an address in common.
 func sameHost(ctx context.Context, r Resolver, x, y string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*patience.Longest)
+	defer cancel()
 	a, errA := r.LookupNetIP(ctx, "ip", x)
 	b, errB := r.LookupNetIP(ctx, "ip", y)
 	return slices.ContainsFunc(a, func(p netip.Addr) bool {

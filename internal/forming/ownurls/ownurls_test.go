@@ -44,3 +44,24 @@ func TestRespell(t *testing.T) {
 		})
 	}
 }
+
+// slowDNS answers each question after 20 s, with the same address.
+type slowDNS struct{}
+
+func (slowDNS) LookupNetIP(ctx context.Context, _, _ string) ([]netip.Addr, error) {
+	select {
+	case <-time.After(20 * time.Second):
+		return []netip.Addr{netip.MustParseAddr("10.0.0.1")}, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func TestRespellWithSlowDNS(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		got, err := Respell(t.Context(), slowDNS{}, "m", "m=http://pod:1", []string{"http://alias:1"})
+		if fmt.Sprint(got) != "[http://pod:1]" {
+			t.Errorf("got %v, %v", got, err)
+		}
+	})
+}

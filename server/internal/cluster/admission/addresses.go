@@ -16,7 +16,10 @@ import (
 	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 )
@@ -24,8 +27,14 @@ import (
 // maxAdvertisePause is the longest time between two tries to store the addresses of this member.
 const maxAdvertisePause = time.Minute
 
+// remoteLookUp is the additional time for an answer that depends on a look-up by the other member.
+const remoteLookUp = 30 * time.Second
+
 // addresses are the URLs that a member advertises. They never change.
-type addresses struct{ peer, client []string }
+type addresses struct {
+	peer, client []string
+	choice       ownaddr.Choice // from which they come, if they are guessed
+}
 
 func newAddresses(peerURLs, clientURLs []string) *addresses {
 	peer, _ := member.ParsePeerURLs(peerURLs) // a member with data runs without valid ones
@@ -41,6 +50,9 @@ func (p *Place) Advertise(peerURLs, clientURLs []string) {
 
 // Advertised returns the peer URLs in the settings of this member, or those of the last Advertise.
 func (p *Place) Advertised() []string { return slices.Clone(p.advertised.Load().peer) }
+
+// ClientURLs returns the client URLs that this member advertises.
+func (p *Place) ClientURLs() []string { return slices.Clone(p.advertised.Load().client) }
 
 // PeerURLs returns the peer URLs at which the others know this member, and those in the configuration.
 func (p *Place) PeerURLs() (urls []string) {
@@ -71,8 +83,12 @@ func (p *Place) advertise(ctx context.Context) error {
 	p.Keeper.Wake()
 	for pause := p.o.electionTimeout(); ; {
 		var retry <-chan time.Time
+		select {
+		case <-p.readvertised: // this try covers it
+		default:
+		}
 		a := p.advertised.Load()
-		if err := errors.Join(p.storePeerURLs(ctx, a.peer), p.storeClientURLs(ctx, a.client)); err != nil && ctx.Err() == nil {
+		if err := errors.Join(p.storeClientURLs(ctx, a.client), p.storePeerURLs(ctx, a)); err != nil && ctx.Err() == nil {
 			p.o.Logger.Warn("cannot store the addresses of this member; trying again", zap.Strings("peer-urls", a.peer), zap.Error(err))
 			retry, pause = time.After(pause), min(2*pause, maxAdvertisePause)
 		}
@@ -95,9 +111,10 @@ func (p *Place) storeClientURLs(ctx context.Context, urls []string) error {
 	return err
 }
 
-// storePeerURLs replaces the stored peer URLs of this member by urls, if these are better. Stored URLs that work
+// storePeerURLs replaces the stored peer URLs of this member by those of a, if these are better. Stored URLs that work
 // remain, since an operator may have set them. The default of a forgotten flag never replaces a real address.
-func (p *Place) storePeerURLs(ctx context.Context, urls []string) error {
+func (p *Place) storePeerURLs(ctx context.Context, a *addresses) error {
+	urls := a.peer
 	me := p.parts.Members.Get(p.id)
 	if me == nil || len(urls) == 0 || slices.Equal(me.PeerURLs, urls) {
 		return nil
@@ -106,6 +123,8 @@ func (p *Place) storePeerURLs(ctx context.Context, urls []string) error {
 	switch stored, given := reachOf(me.PeerURLs), reachOf(urls); {
 	case p.o.PeerOnlyTLS && !p.o.KeepPeerURLs && given >= stored && slices.ContainsFunc(me.PeerURLs, plain) && !slices.ContainsFunc(urls, plain):
 		// The stored URLs work only because members ignore the scheme. A member that replaces this one would not match them.
+	case !p.o.KeepPeerURLs && a.choice.Replaces(me.PeerURLs):
+		// A member reaches itself at each address of its machine, so that proves nothing about a guess.
 	case p.o.KeepPeerURLs, given < stored, given == noReach, given == stored && p.answersAt(ctx, me.PeerURLs) == nil, p.reachedByOthers(ctx):
 		p.o.Logger.Info("keeping the stored peer URLs, which differ from --initial-advertise-peer-urls; to change them, use coordd member update",
 			zap.Strings("stored", me.PeerURLs), zap.Strings("peer-urls", urls))
@@ -113,6 +132,9 @@ func (p *Place) storePeerURLs(ctx context.Context, urls []string) error {
 	}
 	if err := p.answersAt(ctx, urls); err != nil {
 		return fmt.Errorf("%w; correct --initial-advertise-peer-urls, or use coordd member update", err)
+	}
+	if p.advertised.Load() != a { // the checks have taken time, and the next try follows at once
+		return nil
 	}
 	_, err := p.parts.Update(ctx, p.id, urls)
 	if errors.Is(err, errs.ErrPeerURLExist) {
@@ -130,22 +152,40 @@ func (p *Place) storePeerURLs(ctx context.Context, urls []string) error {
 
 // reachedByOthers reports whether all members that can check it, and at least one, reach this process at its stored
 // peer URLs. Behind a NAT or a tunnel, a member does not reach itself there.
-func (p *Place) reachedByOthers(ctx context.Context) (reached bool) {
-	for _, m := range p.o.Data.Members().Members() {
-		if uint64(m.ID) == p.id {
-			continue
+func (p *Place) reachedByOthers(ctx context.Context) bool {
+	reached, missed := p.askForProbes(ctx)
+	return reached > 0 && missed == 0
+}
+
+// askForProbes returns how many members reach this process at its stored peer URLs, and how many try that in vain.
+func (p *Place) askForProbes(ctx context.Context) (reached, missed int) {
+	limit := p.o.Timeout
+	if me := p.parts.Members.Get(p.id); me != nil && slices.ContainsFunc(me.PeerURLs, needsDNS) {
+		limit += remoteLookUp
+	}
+	for _, a := range ask.All(ctx, limit, p.others(), func(ctx context.Context, m *member.Member) (*peerpb.InfoResponse, error) {
+		if !p.Connected(uint64(m.ID)) { // it must not delay a move by remoteLookUp
+			limited, cancel := patience.WithTimeout(ctx, p.o.Timeout)
+			defer cancel()
+			ctx = limited
 		}
-		limited, cancel := context.WithTimeout(ctx, p.o.Timeout)
-		c, err := p.parts.Peers.Info(limited, uint64(m.ID), &peerpb.InfoRequest{Probe: p.id})
-		cancel()
-		if err != nil || c.Process == 0 { // it is down, or a release of level 1
-			continue
-		}
-		if reached = slices.Contains(c.Probed, p.Keeper.Card().Process); !reached {
-			break
+		return p.parts.Peers.Info(ctx, uint64(m.ID), &peerpb.InfoRequest{Probe: p.id})
+	}) {
+		switch {
+		case a.Err != nil || a.Value.Process == 0: // it is down, or a release of level 1
+		case slices.Contains(a.Value.Probed, p.Keeper.Card().Process):
+			reached++
+		default:
+			missed++
 		}
 	}
-	return reached
+	return reached, missed
+}
+
+// needsDNS reports whether the host of a valid URL is the name of a machine in the network.
+func needsDNS(raw string) bool {
+	u, err := url.Parse(raw)
+	return err == nil && net.ParseIP(u.Hostname()) == nil && reachOf([]string{raw}) == networkReach
 }
 
 // probe returns the processes that answer at the stored peer URLs of a member.
@@ -155,7 +195,7 @@ func (p *Place) probe(ctx context.Context, id uint64) (processes []uint64) {
 		return nil
 	}
 	for _, u := range m.PeerURLs {
-		limited, cancel := context.WithTimeout(ctx, p.o.Timeout/time.Duration(2*len(m.PeerURLs)))
+		limited, cancel := patience.WithTimeout(ctx, p.o.Timeout/time.Duration(2*len(m.PeerURLs)))
 		if c, err := p.ask(limited, splitbrain.Address{URL: u}, &peerpb.InfoRequest{}); err == nil {
 			processes = append(processes, c.Process)
 		}
@@ -167,7 +207,7 @@ func (p *Place) probe(ctx context.Context, id uint64) (processes []uint64) {
 // answersAt returns nil if this process answers at one of the peer URLs.
 func (p *Place) answersAt(ctx context.Context, urls []string) (err error) {
 	for _, u := range urls {
-		limited, cancel := context.WithTimeout(ctx, p.o.Timeout)
+		limited, cancel := patience.WithTimeout(ctx, p.o.Timeout)
 		c, failed := p.ask(limited, splitbrain.Address{URL: u}, &peerpb.InfoRequest{})
 		cancel()
 		switch {

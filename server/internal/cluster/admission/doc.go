@@ -21,9 +21,10 @@
 //
 // A member that starts at a new address stores it in the cluster. The stored address stays if the others still reach
 // it there, if the member cannot reach itself at the new one, or if a local address would replace one in the network.
+// For a guessed address, package internal/forming/ownaddr decides when the member gives up the stored one.
 //
 // # Goroutines and locks
 //
-// The package starts no goroutines. The member runs each of [Place.Loops] and [Failover.Run] on one of its own.
-// There are no locks: the fields that change are atomic, or are channels.
+// Only questions have goroutines in this package. The member runs each of [Place.Loops]
+// and [Failover.Run] on one of its own. There are no locks: the fields that change are atomic, or are channels.
 package admission

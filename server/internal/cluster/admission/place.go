@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/transport"
@@ -44,7 +45,8 @@ type Options struct {
 	Network    ask.Network
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	Listeners  []*transport.Relay
-	Listens    bool // other members can call this one
+	Listens    bool             // other members can call this one
+	Guesser    *ownaddr.Guesser // nil if no URL is a guess
 
 	Leader func() uint64 // returns the leader, or 0 if there is none or this member is withdrawn
 	Logger *zap.Logger
@@ -86,7 +88,8 @@ type Place struct {
 	gone          chan struct{} // closed when this member has applied its own removal
 
 	advertised   atomic.Pointer[addresses]
-	readvertised chan struct{} // holds a token if advertised has changed
+	readvertised chan struct{}     // holds a token if advertised has changed
+	follower     *ownaddr.Follower // nil without a Guesser; after New, only followMachine uses it
 }
 
 // New returns the place of a member at its start.
@@ -97,6 +100,10 @@ func New(o Options) (_ *Place, err error) {
 		gone: make(chan struct{}), readvertised: make(chan struct{}, 1),
 	}
 	p.advertised.Store(newAddresses(o.PeerURLs, o.ClientURLs))
+	if o.Guesser != nil {
+		p.follower = o.Guesser.Follow(o.Data.Members().Get(member.ID(p.id)))
+		p.chooseAddresses()
+	}
 	if p.Keeper, err = p.newKeeper(); err != nil {
 		return nil, err
 	}
@@ -187,7 +194,11 @@ func (p *Place) Loops() []func(context.Context) error {
 	case !alone && p.o.InitialTickAdvance:
 		_ = p.parts.Raft.FastForward() // fails only if Raft has stopped
 	}
-	return []func(context.Context) error{p.Keeper.Run, p.runRaft, p.firstElection, p.advertise}
+	loops := []func(context.Context) error{p.Keeper.Run, p.runRaft, p.firstElection, p.advertise}
+	if p.follower != nil {
+		loops = append(loops, p.followMachine, p.followNames)
+	}
+	return loops
 }
 
 // card returns what this member answers about itself, without the fields that the keeper adds.

@@ -1,0 +1,53 @@
+package founding
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/forming/ownaddr"
+	"github.com/coordd/coordd/member"
+)
+
+// guessAgain corrects guessed peer URLs after a round. The machine may have got an address, a route or DNS, and the
+// round may have shown a cluster. A holder keeps the URLs that its record has.
+func (f *Formation) guessAgain(ctx context.Context, wg *sync.WaitGroup) error {
+	guesser := ownaddr.FromContext(ctx)
+	if guesser == nil || len(guesser.Peer.Guessed) == 0 || f.founder.state.Record != nil {
+		return nil
+	}
+	leader, silent := f.founder.clusterURLs()
+	return f.do(ctx, wg, func(ctx context.Context) func() error {
+		guesser.Refresh(ctx)
+		ip := guesser.GuessFor(leader, silent)
+		urls, err := member.ParsePeerURLs(guesser.Peer.At(ip))
+		return func() error {
+			if err == nil && ip.IsValid() && f.founder.state.Record == nil && !slices.Equal(urls, f.founder.PeerURLs) {
+				f.Logger.Info("advertising another address of this machine; to choose one, set --initial-advertise-peer-urls",
+					zap.Strings("peer-urls", urls))
+				f.founder.PeerURLs = urls
+			}
+			return nil
+		}
+	})
+}
+
+// clusterURLs returns peer URLs in the cluster that this member should join: those of its leader, and those of the
+// members that have not answered in the last round.
+func (f *founder) clusterURLs() (leader, silent []string) {
+	c := f.join()
+	if c == nil {
+		return nil, nil
+	}
+	var all []string
+	running := slices.Clone(c.Leader)
+	for _, s := range slices.Concat(f.sights, f.inviters()) {
+		if s.answer.Cluster == c.ID {
+			all = append(all, s.answer.Served...)
+			running = append(running, s.answer.Member.PeerURLs...)
+		}
+	}
+	return c.Leader, slices.DeleteFunc(all, func(url string) bool { return slices.Contains(running, url) })
+}

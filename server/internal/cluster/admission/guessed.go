@@ -1,0 +1,87 @@
+package admission
+
+// This file keeps guessed addresses up to date. Package ownaddr has the rules.
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/forming/ownaddr"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
+)
+
+const (
+	// guessPause is the time between two looks at the addresses of the machine.
+	guessPause = time.Second
+	// settledPause replaces guessPause while the member is at its usual address.
+	settledPause = 5 * time.Second
+	// maxLookUpPause is the longest time between two look-ups of the names in the settings.
+	maxLookUpPause = time.Minute
+)
+
+// others returns all members but this one.
+func (p *Place) others() []*member.Member {
+	return slices.DeleteFunc(slices.Clone(p.o.Data.Members().Members()), func(m *member.Member) bool { return uint64(m.ID) == p.id })
+}
+
+// chooseAddresses advertises the follower's present choice, and returns it.
+func (p *Place) chooseAddresses() ownaddr.Choice {
+	var stored []string
+	if me := p.o.Data.Members().Get(member.ID(p.id)); me != nil {
+		stored = me.PeerURLs
+	}
+	choice := p.follower.Choose(stored, p.others())
+	before := p.advertised.Load()
+	if choice.Equal(before.choice) {
+		return choice
+	}
+	next := newAddresses(choice.Peer, choice.Client)
+	next.choice = choice
+	if !slices.Equal(next.peer, before.peer) || !slices.Equal(next.client, before.client) {
+		p.o.Logger.Info("advertising another address of this machine; to choose one, set --initial-advertise-peer-urls and --advertise-client-urls",
+			zap.Strings("peer-urls", next.peer), zap.Strings("client-urls", next.client))
+	}
+	p.advertised.Store(next)
+	p.readvertise()
+	return choice
+}
+
+// followMachine chooses the addresses again and again, until ctx ends.
+func (p *Place) followMachine(ctx context.Context) error {
+	for {
+		choice := p.chooseAddresses()
+		if choice.Test {
+			p.follower.Tested(p.testStoredURLs(ctx))
+		}
+		pause := guessPause
+		if choice.Settled {
+			pause = settledPause
+		}
+		if backoff.Sleep(ctx, pause) != nil {
+			return nil
+		}
+	}
+}
+
+// followNames looks up the names in the settings until ctx ends, so that followMachine never waits for DNS.
+func (p *Place) followNames(ctx context.Context) error {
+	for pause := guessPause; backoff.Sleep(ctx, pause) == nil; pause = min(pause+guessPause, maxLookUpPause) {
+		p.o.Guesser.LookUp(ctx)
+	}
+	return nil
+}
+
+// testStoredURLs returns whether any other member reaches this process at its stored peer URLs.
+func (p *Place) testStoredURLs(ctx context.Context) ownaddr.Reach {
+	switch reached, missed := p.askForProbes(ctx); {
+	case reached > 0:
+		return ownaddr.Reached
+	case missed > 0:
+		return ownaddr.Unreached
+	}
+	return ownaddr.Unanswered
+}
