@@ -13,10 +13,15 @@ var errExpired = errors.New("patience: the time is over")
 // clockKey is the key of the innermost clock in a context.
 type clockKey struct{}
 
+// expiring is a context that ends with [context.DeadlineExceeded] at a time that is not known in advance.
+type expiring struct {
+	context.Context                 // the parent, for the deadline and the values
+	inner           context.Context // is canceled with errExpired at that time
+}
+
 // clock is a context with a timer that can be stopped.
 type clock struct {
-	context.Context                 // the parent, for the deadline and the values
-	inner           context.Context // ends with the clock
+	expiring
 
 	mu     sync.Mutex
 	timer  *time.Timer
@@ -29,7 +34,7 @@ type clock struct {
 // does not count. The Deadline of the result is that of ctx.
 func WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	inner, cancel := context.WithCancelCause(ctx)
-	c := &clock{Context: ctx, inner: inner, left: d, since: time.Now()}
+	c := &clock{expiring: expiring{ctx, inner}, left: d, since: time.Now()}
 	c.timer = time.AfterFunc(d, func() { cancel(errExpired) })
 	return c, func() {
 		cancel(nil)
@@ -38,10 +43,10 @@ func WithTimeout(ctx context.Context, d time.Duration) (context.Context, context
 }
 
 // Done implements context.Context.
-func (c *clock) Done() <-chan struct{} { return c.inner.Done() }
+func (c *expiring) Done() <-chan struct{} { return c.inner.Done() }
 
 // Err implements context.Context.
-func (c *clock) Err() error {
+func (c *expiring) Err() error {
 	err := c.inner.Err()
 	if err != nil && errors.Is(context.Cause(c.inner), errExpired) {
 		return context.DeadlineExceeded
@@ -58,7 +63,7 @@ func (c *clock) Value(key any) any {
 }
 
 // AfterFunc saves package context a goroutine for each derived context.
-func (c *clock) AfterFunc(f func()) (stop func() bool) { return context.AfterFunc(c.inner, f) }
+func (c *expiring) AfterFunc(f func()) (stop func() bool) { return context.AfterFunc(c.inner, f) }
 
 // pause stops all clocks of ctx. The caller calls resume once.
 func pause(ctx context.Context) (resume func()) {

@@ -16,11 +16,15 @@ const ConnectTimeout = 24 * time.Hour
 // Connector opens the network connections of one gRPC connection, and limits their handshakes. A dial that times out
 // continues as in [Attempts]. gRPC runs only one handshake at a time, so the limit for handshakes grows instead.
 type Connector struct {
+	// HandshakeLimit is the limit for the handshakes of the first attempt. It may be changed before the first Dial.
+	HandshakeLimit time.Duration
+
 	life  context.Context
 	limit time.Duration
 	dial  func(context.Context) (net.Conn, error)
 
 	dials      Attempts[net.Conn]
+	slowDial   atomic.Bool // the latest dial has timed out
 	handshakes Limit
 	current    atomic.Pointer[context.Context] // the limit of the latest handshake
 }
@@ -28,14 +32,15 @@ type Connector struct {
 // NewConnector returns a Connector with a limit for one attempt. life must end when the gRPC connection is closed.
 // If life is from [WithTimeout], its clock stops whenever that of an attempt does.
 func NewConnector(life context.Context, limit time.Duration, dial func(context.Context) (net.Conn, error)) *Connector {
-	c := &Connector{life: life, limit: limit, dial: dial}
+	c := &Connector{HandshakeLimit: limit, life: life, limit: limit, dial: dial}
 	context.AfterFunc(life, c.dials.Drop)
 	return c
 }
 
 // Dial is the function for grpc.WithContextDialer. gRPC ends ctx when the handshakes have succeeded or failed.
 func (c *Connector) Dial(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := c.dials.Try(c.within(ctx, c.limit), c.dial)
+	conn, err := c.dials.Try(c.within(ctx, c.limit), c.dialOnce)
+	c.slowDial.Store(os.IsTimeout(err))
 	if c.life.Err() != nil {
 		c.dials.Drop()
 	}
@@ -46,7 +51,7 @@ func (c *Connector) Dial(ctx context.Context, address string) (net.Conn, error) 
 		c.handshakes.Reset()
 		return nil, err
 	}
-	handshake := c.within(ctx, c.handshakes.Of(c.limit))
+	handshake := c.within(ctx, c.handshakes.Of(c.HandshakeLimit))
 	c.current.Store(&handshake)
 	context.AfterFunc(handshake, func() {
 		if ctx.Err() != nil {
@@ -58,6 +63,21 @@ func (c *Connector) Dial(ctx context.Context, address string) (net.Conn, error) 
 	})
 	return conn, nil
 }
+
+// dialOnce gives a deadline to an attempt that runs beside a slow one. A custom net.Dialer needs that to divide the
+// time among the addresses of a name.
+func (c *Connector) dialOnce(ctx context.Context) (net.Conn, error) {
+	if _, ok := ctx.Deadline(); ok {
+		return c.dial(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.limit)
+	defer cancel()
+	return c.dial(ctx)
+}
+
+// TimedOut reports whether a dial or a handshake of the latest attempts has timed out. Then the next attempt of this
+// Connector has better chances than that of a new one.
+func (c *Connector) TimedOut() bool { return c.slowDial.Load() || c.handshakes.timeouts.Load() > 0 }
 
 // within returns a context that ends after d, or with ctx.
 func (c *Connector) within(ctx context.Context, d time.Duration) context.Context {

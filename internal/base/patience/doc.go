@@ -7,10 +7,13 @@
 //   - [Dial] and [LookupHost] replace those of package net. A look-up outlives its caller, and while the next look-up
 //     of that name is slow, callers get the last result. So only the first caller waits for a slow name server.
 //   - [WithTimeout] replaces that of package context. Its clock stops while such a caller waits, because that time
-//     says nothing about the server. Use it wherever silence is taken for an answer.
+//     says nothing about the server. Use it wherever silence is taken for an answer, or [WithTimeoutFor] around
+//     the calls of a client.
 //   - [Attempts] lets one attempt continue after its limit, beside the next ones.
 //   - [Limit] grows after a timeout. It is for work that cannot continue beside its repetition.
 //   - [Connector] combines them for a gRPC connection.
+//
+// [Names.Slowest] and [Names.Measure] let errors and doctor name DNS as the cause.
 //
 // A deadline of package context, such as that of a user, is never extended.
 //

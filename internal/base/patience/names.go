@@ -40,7 +40,11 @@ type Names struct {
 var System = new(Names)
 
 // history has the latest look-ups of a name. Each may be nil.
-type history struct{ running, last *lookup }
+type history struct {
+	running *lookup
+	last    *lookup // has finished
+	awaited *lookup // had no recent result to stand in for it
+}
 
 // lookup is one question to the resolver.
 type lookup struct {
@@ -112,6 +116,9 @@ func (n *Names) begin(name string) history {
 		return h
 	}
 	h.running = &lookup{began: time.Now(), done: make(chan struct{})}
+	if !h.last.recent() {
+		h.awaited = h.running
+	}
 	n.storeLocked(name, h)
 	resolver := n.Resolver
 	if resolver == nil {
@@ -141,7 +148,7 @@ func (n *Names) run(r Resolver, name string, l *lookup) {
 	l.ended = time.Now()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.storeLocked(name, history{last: l})
+	n.storeLocked(name, history{last: l, awaited: n.known[name].awaited})
 	close(l.done)
 }
 
