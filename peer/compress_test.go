@@ -146,7 +146,7 @@ func TestNoCompressionForEarlierReleases(t *testing.T) {
 		t.Errorf("the snapshot did not arrive whole: %v", a.logs.All())
 	}
 
-	conn, err := Dialing{}.connect(a.url())
+	conn, err := Dialing{}.connect(t.Context(), a.url(), dialTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -39,8 +40,10 @@ const (
 	// redialRate is the number of tries to connect per second. redialBurst broken streams in a row are
 	// opened again at once.
 	redialRate, redialBurst = 10, 2
-	// dialTimeout limits one try to connect.
+	// dialTimeout limits one try to connect. Package patience reaches a member that needs longer.
 	dialTimeout = 3 * time.Second
+	// onlyHandshake limits the handshakes for a single call, which gets no second try. Most callers give up earlier.
+	onlyHandshake = 20 * time.Second
 	// keepaliveTimeout is how long sent data may stay unacknowledged before a connection is closed.
 	keepaliveTimeout = 4 * time.Second
 	// requestTimeout is how long a new connection may take to send its request. It may delay Close
@@ -226,5 +229,5 @@ func (d Dialing) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if path, ok := strings.CutPrefix(addr, "unix:"); ok {
 		network, addr = "unix", path
 	}
-	return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, addr)
+	return patience.Dial(ctx, network, addr)
 }

@@ -87,6 +87,9 @@
 // use Config.ClientTLS. Listeners bring their own TLS. Package transport tells streams from gRPC by
 // their first bytes or, with TLS, by the negotiated protocol.
 //
+// A try has failed after dialTimeout, but one such try for each URL continues beside the next ones
+// (package patience). So slow DNS at either end delays a stream, and does not prevent it.
+//
 // A stream's header also carries the peer URLs of the caller. A member that was down does not know
 // new members, and new addresses of others, but it must be able to answer them (Transport.meet).
 //
@@ -133,6 +136,6 @@
 // Readers do not need it, because they load the table from an atomic pointer. Transport.logMu
 // guards what was last logged for each kind of failure. queue.mu, acks.mu and moment.mu guard
 // their structs, and no lock is taken below them. remote.mu guards
-// the addresses, the gRPC connection and the status of a remote. link.mu guards the network
+// the addresses, the gRPC connection and the status of a remote. callConn.mu guards the network
 // connection below a gRPC connection. None is held during a call to another package that may block.
 package peer

@@ -4,6 +4,9 @@ import (
 	"context"
 	"net"
 	"slices"
+	"strings"
+
+	"github.com/coordd/coordd/internal/base/patience"
 )
 
 // atHome reports whether a URL of this member names an address of this machine. A cloned machine
@@ -14,7 +17,9 @@ func (t *Transport) atHome(ctx context.Context) bool {
 		return true
 	}
 	own, _ := net.InterfaceAddrs() // without them, only loopback counts
-	local := func(ip net.IP) bool {
+	local := func(address string) bool {
+		address, _, _ = strings.Cut(address, "%") // without the zone
+		ip := net.ParseIP(address)
 		return ip.IsLoopback() || slices.ContainsFunc(own, func(a net.Addr) bool {
 			n, ok := a.(*net.IPNet)
 			return ok && n.IP.Equal(ip)
@@ -23,7 +28,7 @@ func (t *Transport) atHome(ctx context.Context) bool {
 	return slices.ContainsFunc(t.cfg.URLs(), func(url string) bool {
 		to, _ := parseURL(url)
 		host, _, _ := net.SplitHostPort(to.addr)
-		ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", host) // a failure proves no address
+		ips, _ := patience.LookupHost(ctx, host) // a failure proves no address
 		return slices.ContainsFunc(ips, local)
 	})
 }

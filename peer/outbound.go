@@ -39,6 +39,9 @@ type outbound struct {
 	err    error
 }
 
+// Close closes a stream that was never used.
+func (s *outbound) Close() error { return s.conn.Close() }
+
 // open connects to the member to at url. It returns when the member has accepted the stream.
 func (t *Transport) open(ctx context.Context, d Dialing, url string, to uint64) (*outbound, error) {
 	if err := t.muted(); err != nil {
@@ -48,13 +51,17 @@ func (t *Transport) open(ctx context.Context, d Dialing, url string, to uint64) 
 	if err != nil {
 		return nil, err
 	}
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	keep := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	s := &outbound{
 		route: route{url: url}, conn: conn, w: bufio.NewWriterSize(conn, streamBuffer), r: bufio.NewReaderSize(conn, 512),
 		pings: make(chan time.Time, 2*deadAfter/pingInterval), ended: make(chan error, 1),
 		retire: make(chan struct{}), done: make(chan struct{}),
 	}
-	if s.process, err = t.upgrade(conn, s.r, to, streamPath, streamProtocol); err != nil {
+	s.process, err = t.upgrade(conn, s.r, to, streamPath, streamProtocol)
+	if !keep() {
+		return nil, ctx.Err()
+	}
+	if err != nil {
 		return nil, errors.Join(t.cfg.explain(ctx, url, err), conn.Close())
 	}
 	return s, nil
@@ -68,14 +75,12 @@ func (t *Transport) muted() error {
 	return t.cfg.Mute()
 }
 
-// dialStream opens a connection for HTTP/1.1.
+// dialStream opens a connection for HTTP/1.1. Only ctx limits that.
 func (d Dialing) dialStream(ctx context.Context, url string) (net.Conn, error) {
 	to, err := d.target(url)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
 	conn, err := d.dial(ctx, to.addr)
 	if err != nil {
 		return nil, err
@@ -95,7 +100,7 @@ func (d Dialing) dialStream(ctx context.Context, url string) (net.Conn, error) {
 }
 
 // upgrade asks the member to for another protocol on an HTTP connection, which r reads. It returns
-// the process that has agreed.
+// the process that has agreed. The caller closes conn to end the wait.
 func (t *Transport) upgrade(conn net.Conn, r *bufio.Reader, to uint64, path, protocol string) (process uint64, err error) {
 	req, err := http.NewRequest(http.MethodGet, "http://member"+path, nil)
 	if err != nil {
@@ -105,7 +110,7 @@ func (t *Transport) upgrade(conn net.Conn, r *bufio.Reader, to uint64, path, pro
 	if t.cfg.URLs != nil {
 		req.Header.Set(keyURLs, strings.Join(t.cfg.URLs(), ","))
 	}
-	if err := errors.Join(conn.SetDeadline(time.Now().Add(dialTimeout)), req.Write(conn)); err != nil {
+	if err := req.Write(conn); err != nil {
 		return 0, err
 	}
 	resp, err := http.ReadResponse(r, req)
@@ -114,7 +119,7 @@ func (t *Transport) upgrade(conn net.Conn, r *bufio.Reader, to uint64, path, pro
 	}
 	switch resp.StatusCode {
 	case http.StatusSwitchingProtocols:
-		return processOf(resp.Header.Values), errors.Join(t.checkServer(resp.Header.Values, to), conn.SetDeadline(time.Time{}))
+		return processOf(resp.Header.Values), t.checkServer(resp.Header.Values, to)
 	case http.StatusForbidden, http.StatusUpgradeRequired, http.StatusServiceUnavailable: // the text is the whole error
 		text, err := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
 		return 0, errors.Join(err, errors.New(strings.TrimSpace(string(text))))

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/base/patience"
 )
 
 // restartTime is the time for which a member may be unreachable without a warning. Members start one
@@ -32,6 +33,10 @@ type remote struct {
 	returned    chan struct{}
 	callingBack chan struct{} // holds a token for each callback that is being opened
 	heard       moment        // when the last byte of a stream from the member arrived
+	// tries has the tries to open a stream, by URL. Only the goroutine of run uses it.
+	tries map[string]*patience.Attempts[*outbound]
+	// linkLimit is the limit for connecting a link. It grows only while a stream proves that the member runs.
+	linkLimit patience.Limit
 
 	mu        sync.Mutex              // guards the fields below
 	urls      []string                // as SetMembers has given them; empty for a stranger
@@ -55,6 +60,7 @@ type remote struct {
 func newRemote(t *Transport, id uint64, urls, told []string) *remote {
 	r := &remote{t: t, id: id, urls: urls, told: told, queue: newQueue(t.cfg.QueueBytes), returned: make(chan struct{}, 1)}
 	r.callingBack = make(chan struct{}, maxCallbacks)
+	r.tries = map[string]*patience.Attempts[*outbound]{}
 	r.ctx, r.cancel = context.WithCancel(t.ctx)
 	r.queue.setOpen(true)
 	return r
@@ -91,6 +97,7 @@ func (r *remote) setURLs(urls []string) {
 
 // run keeps a stream open and sends the queued messages, until stop.
 func (r *remote) run() {
+	defer r.dropTries()
 	limiter := rate.NewLimiter(redialRate, redialBurst)
 	hasty := hastyTries // number of hasty tries since the last stream
 	down := time.Now()  // the end of the last stream, or the start
@@ -190,6 +197,7 @@ func (r *remote) disconnected() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.active, r.route = time.Time{}, route{}
+	r.linkLimit.Reset()
 }
 
 func (r *remote) activeSince() time.Time {
@@ -211,7 +219,7 @@ func (r *remote) client() (services.PeerClient, *link, error) {
 		if to.via == 0 {
 			to.url = r.addressLocked(r.bulkAt)
 		}
-		l, err := newLink(r.dialingCalls(to), to)
+		l, err := newLink(r.dialingCalls(to), to, r.linkLimit.Of(dialTimeout))
 		if err != nil {
 			return nil, nil, err
 		}
@@ -230,6 +238,9 @@ func (r *remote) failed(l *link) {
 	if r.bulk == l && l.GetState() == connectivity.TransientFailure {
 		r.dropBulkLocked()
 		r.bulkAt++
+		if l.connector.TimedOut() && !r.active.IsZero() {
+			r.linkLimit.Grow()
+		}
 	}
 }
 

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"os"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -17,6 +19,8 @@ const (
 	stalledAfter = 400 * time.Millisecond
 	// directPause is the pause between tries to replace a reversed stream by a direct one.
 	directPause = time.Second
+	// maxSlowTries is the number of URLs of a member at which a slow try to connect can continue.
+	maxSlowTries = 16
 )
 
 // stream opens a stream to one of the URLs and sends messages, until a stream breaks that has no
@@ -61,8 +65,48 @@ func (r *remote) stream() (opened bool, lost int, err error) {
 	return true, s.lost, s.err
 }
 
-// connect opens a stream at url. If reversible is true, the stream may run on a callback.
+// connect opens a stream at url. If reversible is true, the stream may run on a callback. It returns after
+// dialTimeout, but a slow try continues, and a later call for that URL gets its stream.
 func (r *remote) connect(ctx context.Context, url string, reversible bool) (*outbound, error) {
+	if r.tries[url] == nil {
+		if len(r.tries) >= maxSlowTries {
+			r.dropTries()
+		}
+		r.tries[url] = new(patience.Attempts[*outbound])
+	}
+	limited, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	s, err := r.tries[url].Try(limited, func(ctx context.Context) (*outbound, error) {
+		return r.connectOnce(ctx, url, reversible)
+	})
+	switch {
+	case err == nil:
+		r.dropTries()
+	case isTimeout(err):
+		r.dialed(url, err)
+		err = timeoutError(url)
+	}
+	return s, err
+}
+
+// timeoutError returns the error for a try to connect to url that has timed out.
+func timeoutError(url string) error {
+	if d := patience.System.Slowest(url); d.Unanswered && d.Took >= patience.Slow {
+		return fmt.Errorf("lookup %s: DNS is slow or down: %w", d.Name, os.ErrDeadlineExceeded)
+	}
+	return fmt.Errorf("no answer within %v: %w", dialTimeout, os.ErrDeadlineExceeded)
+}
+
+// dropTries ends the slow tries to connect.
+func (r *remote) dropTries() {
+	for _, t := range r.tries {
+		t.Drop()
+	}
+	clear(r.tries)
+}
+
+// connectOnce makes one try for connect.
+func (r *remote) connectOnce(ctx context.Context, url string, reversible bool) (*outbound, error) {
 	d := r.t.cfg.Dialing
 	var got dialResult
 	if reversible {
@@ -130,6 +174,8 @@ func (r *remote) successor(s *outbound) *outbound {
 			if pause = directPause; s.ctx.Err() == nil && url == s.url {
 				r.cannotDial(url, err, levelAfter(begin))
 			}
+		default:
+			r.dropTries() // the stream works
 		}
 	}
 	return nil

@@ -192,7 +192,7 @@ func TestOneSnapshotAtATime(t *testing.T) {
 // is being stored. The member may delete the file when the context ends.
 func TestSenderVanishesDuringStore(t *testing.T) {
 	a, b := newEnd(t, 1, ""), newEnd(t, 2, "")
-	conn, err := Dialing{}.connect(b.url())
+	conn, err := Dialing{}.connect(t.Context(), b.url(), dialTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -259,7 +259,7 @@ func TestDamagedSnapshot(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b.note(func() { b.got, b.files = nil, map[uint64][]byte{} })
-			conn, err := Dialing{}.connect(b.url())
+			conn, err := Dialing{}.connect(t.Context(), b.url(), dialTimeout)
 			if err != nil {
 				t.Fatal(err)
 			}

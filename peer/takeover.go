@@ -31,7 +31,7 @@ type Takeover struct {
 func (t *Takeover) Info(ctx context.Context, url string) (_ *peerpb.InfoResponse, err error) {
 	conn := t.open.take(url)
 	if conn == nil {
-		if conn, err = t.Dialing.connect(url); err != nil {
+		if conn, err = t.Dialing.connectOnce(ctx, url); err != nil {
 			return nil, err
 		}
 	}
@@ -44,7 +44,7 @@ func (t *Takeover) Info(ctx context.Context, url string) (_ *peerpb.InfoResponse
 
 // Fetch calls write with each piece of the converted data file of the member at url. The caller verifies the file.
 func (t *Takeover) Fetch(ctx context.Context, url string, origin uint64, write func([]byte) error) error {
-	conn, err := t.Dialing.connect(url)
+	conn, err := t.Dialing.connectOnce(ctx, url)
 	if err != nil {
 		return err
 	}

@@ -82,7 +82,7 @@ func TestURLsOfCalls(t *testing.T) {
 		if _, err := parseURL(url); err != nil {
 			t.Error(err)
 		}
-		conn, err := Dialing{}.connect(url)
+		conn, err := Dialing{}.connect(t.Context(), url, dialTimeout)
 		if err != nil {
 			t.Errorf("%s: %v", url, err)
 			continue

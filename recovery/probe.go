@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/url"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/member"
@@ -26,7 +28,7 @@ type presence int
 
 const (
 	gone      presence = iota // nothing listens, or a member that cannot vote for the cluster
-	unclear                   // something listens and does not describe itself, for example because it needs TLS
+	unclear                   // something listens and does not describe itself, for example because it needs TLS; or DNS is silent
 	available                 // a member with data of the cluster
 	ahead                     // such a member with committed entries that the recovered data lack
 )
@@ -82,7 +84,11 @@ func presenceAt(ctx context.Context, port *ask.Port, peerURL string, newest *sou
 	if u.Scheme == "unix" || u.Scheme == "unixs" {
 		network, u.Host = "unix", u.Host+u.Path
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, network, u.Host)
+	conn, err := patience.Dial(ctx, network, u.Host)
+	if lookup, ok := errors.AsType[*net.DNSError](err); ok && lookup.IsTimeout {
+		// The silence of a name server says nothing about the member.
+		return unclear, fmt.Errorf("%w; fix DNS, or add the address of that member to /etc/hosts", lookup)
+	}
 	if err != nil {
 		return gone, nil
 	}

@@ -10,7 +10,7 @@ import (
 // them. Create it with [NewAdopter].
 type Adopter struct {
 	addr   net.Addr
-	secure func(net.Conn) (net.Conn, error) // nil without TLS
+	secure func(context.Context, net.Conn) (net.Conn, error) // nil without TLS
 	conns  chan net.Conn
 	end    sync.Once
 	closed chan struct{}
@@ -36,7 +36,7 @@ func (a *Adopter) Secure() bool { return a.secure != nil }
 // earlier ends the handshake.
 func (a *Adopter) Adopt(ctx context.Context, conn net.Conn) (err error) {
 	if a.secure != nil {
-		if conn, err = a.secure(conn); err != nil {
+		if conn, err = a.secure(ctx, conn); err != nil {
 			return err
 		}
 	}

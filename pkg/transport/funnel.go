@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"errors"
 	"net"
 	"slices"
@@ -17,6 +18,9 @@ type funnel struct {
 	// prepare prepares a connection and chooses its outlet. If it returns an error, the connection
 	// is closed.
 	prepare func(net.Conn) (net.Conn, *outlet, error)
+	// preparing ends when the connections that were not passed on are closed.
+	preparing    context.Context
+	endPreparing context.CancelFunc
 
 	start sync.Once
 	wg    sync.WaitGroup // for the accepting goroutine and one for each connection in conns
@@ -39,7 +43,9 @@ type outlet struct {
 }
 
 func newFunnel(ln net.Listener) *funnel {
-	return &funnel{ln: ln, stop: make(chan struct{}), ended: make(chan struct{}), conns: make(map[net.Conn]struct{})}
+	f := &funnel{ln: ln, stop: make(chan struct{}), ended: make(chan struct{}), conns: make(map[net.Conn]struct{})}
+	f.preparing, f.endPreparing = context.WithCancel(context.Background())
+	return f
 }
 
 // outlet adds an outlet. It must be called before the first Accept.
@@ -186,6 +192,7 @@ func (f *funnel) closeConns() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.closed = true
+	f.endPreparing()
 	for c := range f.conns {
 		c.Close()
 	}

@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"net"
 	"time"
+
+	"github.com/coordd/coordd/internal/base/patience"
 )
 
 // handshakeRecord is the first byte of a TLS client (RFC 8446, section 5.1).
@@ -23,7 +25,7 @@ func handshakes(ln net.Listener, o options) net.Listener {
 	f := newFunnel(ln)
 	out := f.outlet()
 	f.prepare = func(conn net.Conn) (net.Conn, *outlet, error) {
-		ready, err := o.secure(conn)
+		ready, err := o.secure(f.preparing, conn)
 		return ready, out, err
 	}
 	return tlsListener{out, &o}
@@ -36,8 +38,8 @@ type tlsListener struct {
 }
 
 // secure makes conn a TLS connection. With WithClear, it returns conn if the client does not use
-// TLS.
-func (o options) secure(conn net.Conn) (net.Conn, error) {
+// TLS. ctx ends the wait for DNS.
+func (o options) secure(ctx context.Context, conn net.Conn) (net.Conn, error) {
 	raw := conn
 	if o.clear {
 		var isTLS bool
@@ -61,7 +63,7 @@ func (o options) secure(conn net.Conn) (net.Conn, error) {
 	tc = tls.Server(conn, o.tls.config)
 	err := o.handshake(tc)
 	if err == nil && o.clientSAN {
-		err = o.checkClient(tc)
+		err = checkClient(ctx, tc)
 	}
 	if err != nil {
 		return nil, o.refuse(raw, identity(tc), err)
@@ -83,14 +85,14 @@ func (o options) handshake(tc *tls.Conn) error {
 }
 
 // checkClient checks that the client's certificate, if there is one, fits the client's address.
-func (o options) checkClient(tc *tls.Conn) error {
+func checkClient(ctx context.Context, tc *tls.Conn) error {
 	certs := tc.ConnectionState().PeerCertificates
 	if len(certs) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), o.timeout)
+	ctx, cancel := context.WithTimeout(ctx, patience.Longest)
 	defer cancel()
-	return checkSAN(ctx, new(net.Resolver), certs[0], tc.RemoteAddr())
+	return checkSAN(ctx, patience.System, certs[0], tc.RemoteAddr())
 }
 
 // withDeadline calls f with a deadline on the connection, and then removes the deadline.

@@ -52,8 +52,8 @@ func WithTLS(t *ServerTLS) Option { return func(o *options) { o.tls = t } }
 func WithClear(on bool) Option { return func(o *options) { o.clear = on } }
 
 // WithClientSAN makes a TLS listener refuse a client whose certificate names hosts, unless one of
-// them is the client's address. So a stolen certificate cannot be used elsewhere. The limit for
-// resolving names is that of [WithTimeout]. For [Listen].
+// them is the client's address. So a stolen certificate cannot be used elsewhere. Resolving the
+// names may take a minute. While DNS is slow, its answers of the last minute count. For [Listen].
 func WithClientSAN(on bool) Option { return func(o *options) { o.clientSAN = on } }
 
 // WithSilence closes a TCP connection whose other end has been silent for d, for example because a

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/patience"
 )
 
 // Address is where a question goes.
@@ -47,15 +48,16 @@ type Answer[To, V any] struct {
 }
 
 // All calls question for all elements of to at the same time, and returns the answers in the order
-// of to. The context of the questions ends after limit, or with ctx. All waits until each call has
+// of to. The context of a question ends with ctx, or after limit. Waiting for DNS does not count,
+// because callers take silence to mean that a member is down. All waits until each call has
 // returned, so question must respect its context.
 func All[To, V any](ctx context.Context, limit time.Duration, to []To, question func(context.Context, To) (V, error)) []Answer[To, V] {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
 	answers := make([]Answer[To, V], len(to))
 	var asking sync.WaitGroup
 	for i, one := range to {
 		asking.Go(func() {
+			ctx, cancel := patience.WithTimeout(ctx, limit)
+			defer cancel()
 			value, err := question(ctx, one)
 			answers[i] = Answer[To, V]{one, value, err}
 		})

@@ -1,14 +1,17 @@
 package remote
 
 import (
+	"context"
 	"crypto/x509"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 
 	"github.com/minio/minio-go/v7"
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
@@ -17,7 +20,16 @@ func newTransport() *http.Transport {
 	transport, _ := minio.DefaultTransport(true) // never fails
 	transport.ResponseHeaderTimeout = 0          // the limit depends on the request
 	transport.TLSClientConfig.RootCAs = publicAuthorities()
+	transport.TLSHandshakeTimeout = patience.Longest
+	transport.DialContext = dial
 	return transport
+}
+
+// dial connects to a server. Package http lets it continue after its request, and gives the connection to the next one.
+func dial(ctx context.Context, network, address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience.Longest)
+	defer cancel()
+	return patience.Dial(ctx, network, address)
 }
 
 // publicAuthorities returns the system's list, or Mozilla's for a system that has none, such as the image.
