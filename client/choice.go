@@ -33,8 +33,8 @@ const (
 	relapseTime      = time.Minute
 )
 
-// patience returns the time after which a call is late.
-func patience(usual time.Duration) time.Duration { return min(leastPatience+2*usual, mostPatience) }
+// lateAfter returns the time after which a call is late.
+func lateAfter(usual time.Duration) time.Duration { return min(leastPatience+2*usual, mostPatience) }
 
 // nextUsual returns the usual latency after a call. It falls quickly and rises slowly, so it follows quick endpoints
 // and small calls.
@@ -93,7 +93,7 @@ func (s standing) afterCheck(begin, end time.Time, usual time.Duration, serves, 
 	took := end.Sub(begin)
 	switch {
 	case !s.aside:
-	case serves && (s.owed == 0 || took < patience(usual)):
+	case serves && (s.owed == 0 || took < lateAfter(usual)):
 		s.pause = probeFirst
 		if s.owed--; s.owed <= 0 {
 			s = s.admitted(end)

@@ -8,14 +8,17 @@ import (
 	"net"
 	"net/url"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/coordd/coordd/api/codec"
+	"github.com/coordd/coordd/internal/base/patience"
 )
 
 // defaultPort is the port of endpoints that contain only a host.
@@ -105,6 +108,15 @@ func (o *options) refuses(name string) bool {
 	return o.onlyTLS && a.security == plaintext
 }
 
+// outerTimeout returns gRPC's own limit for an attempt to connect. The dialer has the real limits, but WithGRPC may
+// replace it. Then gRPC's default must end an attempt that hangs.
+func (o *options) outerTimeout() time.Duration {
+	if len(o.dialOptions) > 0 {
+		return max(o.dialTimeout, 20*time.Second)
+	}
+	return patience.ConnectTimeout
+}
+
 // connect returns the gRPC connection of an endpoint. It does not dial.
 func (o *options) connect(name string) (*grpc.ClientConn, error) {
 	a, err := parseEndpoint(name)
@@ -121,15 +133,17 @@ func (o *options) connect(name string) (*grpc.ClientConn, error) {
 	default:
 		creds = credentials.NewTLS(&tls.Config{MinVersion: tls.VersionTLS12})
 	}
+	life, end := context.WithCancel(context.Background())
+	connector := patience.NewConnector(life, o.dialTimeout, func(ctx context.Context) (net.Conn, error) {
+		return o.dial(ctx, a.network, a.dial)
+	})
 	opts := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds),
 		grpc.WithAuthority(a.authority),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-			return o.dial(ctx, a.network, a.dial)
-		}),
+		grpc.WithContextDialer(connector.Dial),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: o.retry.Base * 2, Multiplier: 1.6, Jitter: 0.2, MaxDelay: o.retry.Max},
-			MinConnectTimeout: o.dialTimeout,
+			MinConnectTimeout: o.outerTimeout(),
 		}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: o.keepAliveTime, Timeout: o.keepAliveTimeout}),
 		grpc.WithDefaultCallOptions(
@@ -144,7 +158,14 @@ func (o *options) connect(name string) (*grpc.ClientConn, error) {
 	// With passthrough, the dialer resolves the name at each attempt.
 	conn, err := grpc.NewClient("passthrough:///"+a.dial, opts...)
 	if err != nil {
+		end()
 		return nil, fmt.Errorf("client: endpoint %q: %w", name, err)
 	}
+	go func() {
+		defer end()
+		for state := conn.GetState(); state != connectivity.Shutdown; state = conn.GetState() {
+			conn.WaitForStateChange(life, state)
+		}
+	}()
 	return conn, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -52,7 +53,8 @@ func (a identity) String() string {
 
 // CheckEndpoints asks all endpoints for their cluster. If they belong to different ones, it returns an error that
 // wraps [ErrDifferentClusters] and names them. Then writes are spread over both, and a lock can have two holders.
-// It ignores endpoints that fail, or do not answer within five seconds or before ctx ends. It returns no other error.
+// It ignores endpoints that fail, or do not answer within five seconds or before ctx ends. Waiting for DNS does
+// not count toward the five seconds. It returns no other error.
 //
 // A client with [WithLogger] does this by itself every 30 seconds, and logs the error.
 func (c *Client) CheckEndpoints(ctx context.Context) error {
@@ -60,7 +62,7 @@ func (c *Client) CheckEndpoints(ctx context.Context) error {
 	if len(names) < 2 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
+	ctx, cancel := patience.WithTimeoutFor(ctx, time.Now(), compareTimeout, names...)
 	defer cancel()
 	all := make([]identity, len(names))
 	var wg sync.WaitGroup

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -69,7 +70,7 @@ func newOptions(list []Option) (options, error) {
 		watchBuffer:      DefaultWatchBufferBytes,
 		idleChecks:       time.Minute,
 		retry:            DefaultRetryPolicy(),
-		dialer:           (&net.Dialer{}).DialContext,
+		dialer:           patience.Dial,
 		log:              zap.NewNop(),
 	}
 	for _, set := range list {
@@ -152,8 +153,10 @@ func WithToken(token string) Option {
 	return func(o *options) error { o.token = token; return nil }
 }
 
-// WithDialTimeout sets the time limit of one attempt to connect, including handshakes. The default
-// is [DefaultDialTimeout].
+// WithDialTimeout sets the time limit for a dial, and for the handshakes after it. The default is
+// [DefaultDialTimeout]. When it passes, calls prefer other endpoints and the client tries again. A slow endpoint is
+// still reached: waiting for DNS does not count, a slow dial continues beside the next ones, and the limit for
+// handshakes triples after each timeout, up to 30 s.
 func WithDialTimeout(d time.Duration) Option {
 	return func(o *options) error { return positive(&o.dialTimeout, d, "WithDialTimeout") }
 }
@@ -232,7 +235,7 @@ func WithPermanentErrors(permanent func(endpoint string, err error) error) Optio
 }
 
 // WithGRPC adds options for gRPC connections, such as interceptors. They override the options that
-// the client sets.
+// the client sets. Prefer [WithDialer] to a dialer of gRPC, whose attempts get at least 20 s.
 func WithGRPC(opts ...grpc.DialOption) Option {
 	return func(o *options) error { o.dialOptions = append(o.dialOptions, opts...); return nil }
 }

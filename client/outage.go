@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/patience"
 )
 
 // Times of the warnings about an outage.
@@ -55,8 +56,11 @@ func (o *outage) failed(endpoint string, err error) {
 }
 
 // waited records that the context of a call ended while the call waited for its endpoint. It returns the failure of
-// the calls before it, which is the reason, or nil if there is none.
+// DNS or of the calls before it, which is the reason, or nil if there is none.
 func (o *outage) waited(method, endpoint string, err error) *CallError {
+	if d := patience.System.Slowest(endpoint); d.Unanswered && d.Took >= patience.Slow {
+		o.failed(endpoint, status.Errorf(codes.Unavailable, "lookup %s: DNS is slow or down", d.Name))
+	}
 	if f := o.last.Load(); f != nil {
 		o.failed(f.endpoint, f.err)
 		return &CallError{Method: method, Endpoint: f.endpoint, Err: f.err}

@@ -174,28 +174,44 @@ func (p *pool) pick(avoid ...*endpoint) (*endpoint, error) {
 // endpoint that is connected.
 const connectPatience = 200 * time.Millisecond
 
-// connected returns an endpoint like pick. If that is not connected after connectPatience, connected picks again, and
-// so prefers an endpoint that is connected by then. A member that waits for space or for the others, or a machine
-// that drops packets, delays the connection for long.
+// connected returns an endpoint like pick. If that is still connecting after connectPatience, connected picks again,
+// and so prefers an endpoint that is connected by then. While none is, it keeps looking. Slow DNS, a member that waits
+// for space or for the others, or a machine that drops packets, delays the connection for long.
 func (p *pool) connected(ctx context.Context, avoid ...*endpoint) (*endpoint, error) {
-	e, err := p.pick(avoid...)
-	if err != nil || e.dialled == nil || p.size() < 2 {
-		return e, err
+	for {
+		e, err := p.pick(avoid...)
+		if err != nil || e.dialled == nil || p.size() < 2 || !e.staysConnecting(ctx) {
+			return e, err
+		}
+		p.release(e)
+		if ctx.Err() != nil || p.anyReady() {
+			return p.pick(avoid...)
+		}
 	}
+}
+
+// staysConnecting reports whether the attempt to connect has no result within connectPatience, or before ctx ends.
+func (e *endpoint) staysConnecting(ctx context.Context) bool {
 	state := e.dialled.GetState()
 	if state == connectivity.Ready { // as for almost all calls
-		return e, nil
+		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, connectPatience)
 	defer cancel()
 	for ; state == connectivity.Idle || state == connectivity.Connecting; state = e.dialled.GetState() {
 		e.dialled.Connect() // if it is idle
 		if !e.dialled.WaitForStateChange(ctx, state) {
-			p.release(e)
-			return p.pick(avoid...)
+			return true
 		}
 	}
-	return e, nil
+	return false
+}
+
+// anyReady reports whether an endpoint is connected.
+func (p *pool) anyReady() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(p.eps, func(e *endpoint) bool { return e.dialled == nil || e.dialled.GetState() == connectivity.Ready })
 }
 
 // use reports whether an endpoint is in the pool, healthy and connected. Then the caller must call release.

@@ -43,7 +43,7 @@ func (p *pool) reconnect(old *endpoint) bool {
 	if err != nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(old.ctx, p.opts.dialTimeout)
+	ctx, cancel := context.WithTimeout(old.ctx, max(p.opts.dialTimeout, renewInterval))
 	defer cancel()
 	conn.Connect()
 	state := conn.GetState()

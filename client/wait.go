@@ -75,7 +75,7 @@ func (p *pool) enter(e *endpoint, w *wait) {
 	defer p.mu.Unlock()
 	w.index, e.waits = len(e.waits), append(e.waits, w)
 	if w.due.IsZero() {
-		w.due = w.since.Add(patience(p.usual))
+		w.due = w.since.Add(lateAfter(p.usual))
 	}
 	if e.removed {
 		p.moveLocked(e, errRemoved)
@@ -96,7 +96,7 @@ func (p *pool) leave(e *endpoint, w *wait, served bool) {
 	if !served {
 		return
 	}
-	if took < patience(p.usual) {
+	if took < lateAfter(p.usual) {
 		e.served = w.since
 		if p.weary {
 			p.refreshLocked()

@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/patience"
 )
 
 // ErrFull is wrapped by the error for a member that is not one of the first members with its token.
@@ -21,7 +22,7 @@ var ErrFull = errors.New("discovery: cluster is full")
 // Registration is a founding member of a new cluster, which registers with another cluster.
 type Registration struct {
 	Service *client.Client // of the other cluster
-	Timeout time.Duration  // of one request
+	Timeout time.Duration  // of one request, not counting DNS
 	Token   string         // names the new cluster
 	ID      string         // identifies the member, which may register again with the same id
 	Member  string         // the part of the member in the list of all, in the form name=url,name=url
@@ -59,9 +60,14 @@ func (r *Registration) key() string { return r.prefix() + "/members/" + r.ID }
 
 func (r *Registration) isSelf(kv *kvpb.KeyValue) bool { return string(kv.Key) == r.key() }
 
+// limit returns the context for one request.
+func (r *Registration) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	return patience.WithTimeoutFor(ctx, time.Now(), r.Timeout, r.Service.Endpoints()...)
+}
+
 // size returns the number of members of the new cluster.
 func (r *Registration) size(ctx context.Context) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	ctx, cancel := r.limit(ctx)
 	defer cancel()
 	key := r.prefix() + "/_config/size"
 	resp, err := r.Service.Get(ctx, key)
@@ -80,7 +86,7 @@ func (r *Registration) size(ctx context.Context) (int, error) {
 
 // members returns the members that have registered, in this order, and the revision.
 func (r *Registration) members(ctx context.Context) ([]*kvpb.KeyValue, int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	ctx, cancel := r.limit(ctx)
 	defer cancel()
 	resp, err := r.Service.Get(ctx, r.prefix()+"/members/", client.WithPrefix())
 	if err != nil {
@@ -92,7 +98,7 @@ func (r *Registration) members(ctx context.Context) ([]*kvpb.KeyValue, int64, er
 
 // add registers the member, unless an earlier attempt has done it.
 func (r *Registration) add(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	ctx, cancel := r.limit(ctx)
 	defer cancel()
 	if _, err := r.Service.Txn(ctx).If(client.KeyMissing(r.key())).Then(client.OpPut(r.key(), r.Member)).Commit(); err != nil {
 		return fmt.Errorf("cannot register with the discovery service: %w", err)
