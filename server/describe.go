@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
@@ -75,7 +76,9 @@ func (n *Node) AddToReports(add func(*coorddpb.MemberReport)) {
 
 // report returns what this member says about itself.
 func (n *Node) report(routine bool) *coorddpb.MemberReport {
-	failures := n.reporting.handshakes.Failures(routine) // first, because it may wait
+	// These two come first, because they may wait.
+	lookup := n.slowLookup()
+	failures := n.reporting.handshakes.Failures(routine)
 	h := n.Health()
 	r := &coorddpb.MemberReport{
 		Release: Version, MaxFormatLevel: uint32(max(n.cfg.acceptedLevel(), n.FormatLevel())), SupportedFormatLevel: uint32(member.MaxLevel),
@@ -86,6 +89,7 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 		Space:   &coorddpb.Space{QuotaBytes: max(n.cfg.QuotaBytes, 0), AutoCompaction: n.cfg.AutoCompaction != retention.Policy{}},
 		Backups: n.backups(), ClientsAhead: n.Keys.ahead.Report(), CatchUps: n.reporting.catchUps.Report(), Holds: n.holds(),
 		LeaderPriority: int64(n.cfg.LeaderPriority), ElectionTimeoutMs: n.cfg.electionTimeout().Milliseconds(), Lagging: h.Lagging,
+		SlowLookup: lookup,
 		Setup: &coorddpb.Setup{
 			DataDir: absolute(n.cfg.DataDir), WalDir: absolute(n.cfg.WALDir), BackupDir: absolute(n.cfg.Backup.Dir),
 			PeerUrls: n.place.Advertised(), Joins: len(n.cfg.Join) > 0, Founders: uint32(n.cfg.founders()),
@@ -120,6 +124,25 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 	}
 	report.Clean(r)
 	return r
+}
+
+// slowLookup tries the host names of the other members, and returns the slowest look-up, or nil if all are quick.
+// Open connections need no DNS, so a dead name server would otherwise show only after a restart.
+func (n *Node) slowLookup() *coorddpb.SlowLookup {
+	if n.cfg.PeerDialer != nil || n.cfg.NewTransport != nil { // the names may be unknown to DNS
+		return nil
+	}
+	var urls []string
+	for _, m := range n.data.Members().Members() {
+		if uint64(m.ID) != n.id {
+			urls = append(urls, m.PeerURLs...)
+		}
+	}
+	d := patience.System.Measure(urls...)
+	if d.Name == "" {
+		return nil
+	}
+	return &coorddpb.SlowLookup{Name: d.Name, TookMs: d.Took.Milliseconds(), Unanswered: d.Unanswered}
 }
 
 // detectClientsAhead looks for clients with revisions far ahead of the cluster, until ctx ends.

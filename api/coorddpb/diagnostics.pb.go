@@ -601,7 +601,9 @@ type MemberReport struct {
 	// returns to 0 when the member has run for five minutes.
 	Crashes uint32 `protobuf:"varint,100,opt,name=crashes,proto3" json:"crashes,omitempty"`
 	// crowding is set if the member has lacked room for connections of clients in the last ten minutes.
-	Crowding      *Crowding `protobuf:"bytes,101,opt,name=crowding,proto3" json:"crowding,omitempty"`
+	Crowding *Crowding `protobuf:"bytes,101,opt,name=crowding,proto3" json:"crowding,omitempty"`
+	// slow_lookup is its slowest look-up of the name of another member, if that took 100 ms or more.
+	SlowLookup    *SlowLookup `protobuf:"bytes,110,opt,name=slow_lookup,json=slowLookup,proto3" json:"slow_lookup,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -905,6 +907,13 @@ func (x *MemberReport) GetCrashes() uint32 {
 func (x *MemberReport) GetCrowding() *Crowding {
 	if x != nil {
 		return x.Crowding
+	}
+	return nil
+}
+
+func (x *MemberReport) GetSlowLookup() *SlowLookup {
+	if x != nil {
+		return x.SlowLookup
 	}
 	return nil
 }
@@ -3273,6 +3282,70 @@ func (x *Tally) GetCount() int64 {
 	return 0
 }
 
+// SlowLookup is a slow look-up of a host name.
+type SlowLookup struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is the host name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// took_ms is the duration of the look-up so far.
+	TookMs int64 `protobuf:"varint,2,opt,name=took_ms,json=tookMs,proto3" json:"took_ms,omitempty"`
+	// unanswered is true if the look-up is still running, or has failed.
+	Unanswered    bool `protobuf:"varint,3,opt,name=unanswered,proto3" json:"unanswered,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SlowLookup) Reset() {
+	*x = SlowLookup{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SlowLookup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SlowLookup) ProtoMessage() {}
+
+func (x *SlowLookup) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SlowLookup.ProtoReflect.Descriptor instead.
+func (*SlowLookup) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *SlowLookup) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SlowLookup) GetTookMs() int64 {
+	if x != nil {
+		return x.TookMs
+	}
+	return 0
+}
+
+func (x *SlowLookup) GetUnanswered() bool {
+	if x != nil {
+		return x.Unanswered
+	}
+	return false
+}
+
 var File_coordd_native_diagnostics_proto protoreflect.FileDescriptor
 
 const file_coordd_native_diagnostics_proto_rawDesc = "" +
@@ -3302,7 +3375,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xf3\v\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xaf\f\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -3344,7 +3417,9 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vleft_behind\x18P \x03(\v2\x1c.coordd.native.FormerReplicaR\n" +
 	"leftBehind\x12\x18\n" +
 	"\acrashes\x18d \x01(\rR\acrashes\x123\n" +
-	"\bcrowding\x18e \x01(\v2\x17.coordd.native.CrowdingR\bcrowding\"\x90\x01\n" +
+	"\bcrowding\x18e \x01(\v2\x17.coordd.native.CrowdingR\bcrowding\x12:\n" +
+	"\vslow_lookup\x18n \x01(\v2\x19.coordd.native.SlowLookupR\n" +
+	"slowLookup\"\x90\x01\n" +
 	"\bCrowding\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12 \n" +
 	"\vconnections\x18\x02 \x01(\x03R\vconnections\x12\x14\n" +
@@ -3572,7 +3647,14 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x06p99_us\x18\x05 \x01(\x03R\x05p99Us\"1\n" +
 	"\x05Tally\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05countB'Z%github.com/coordd/coordd/api/coorddpbb\x06proto3"
+	"\x05count\x18\x02 \x01(\x03R\x05count\"Y\n" +
+	"\n" +
+	"SlowLookup\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
+	"\atook_ms\x18\x02 \x01(\x03R\x06tookMs\x12\x1e\n" +
+	"\n" +
+	"unanswered\x18\x03 \x01(\bR\n" +
+	"unansweredB'Z%github.com/coordd/coordd/api/coorddpbb\x06proto3"
 
 var (
 	file_coordd_native_diagnostics_proto_rawDescOnce sync.Once
@@ -3587,7 +3669,7 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(Symptom_Kind)(0),            // 0: coordd.native.Symptom.Kind
 	(CatchUp_Phase)(0),           // 1: coordd.native.CatchUp.Phase
@@ -3621,16 +3703,17 @@ var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(*ActivityResponse)(nil),     // 29: coordd.native.ActivityResponse
 	(*MethodActivity)(nil),       // 30: coordd.native.MethodActivity
 	(*Tally)(nil),                // 31: coordd.native.Tally
-	(*rpcpb.ResponseHeader)(nil), // 32: coordd.rpc.ResponseHeader
-	(*Quota)(nil),                // 33: coordd.native.Quota
-	(*rpcpb.Member)(nil),         // 34: coordd.rpc.Member
+	(*SlowLookup)(nil),           // 32: coordd.native.SlowLookup
+	(*rpcpb.ResponseHeader)(nil), // 33: coordd.rpc.ResponseHeader
+	(*Quota)(nil),                // 34: coordd.native.Quota
+	(*rpcpb.Member)(nil),         // 35: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	32, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	33, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
 	4,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
 	6,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	33, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
-	34, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	34, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
+	35, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
 	7,  // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
 	5,  // 6: coordd.native.MemberDescription.waiting:type_name -> coordd.native.Waiting
 	17, // 7: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
@@ -3647,31 +3730,32 @@ var file_coordd_native_diagnostics_proto_depIdxs = []int32{
 	10, // 18: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
 	9,  // 19: coordd.native.MemberReport.left_behind:type_name -> coordd.native.FormerReplica
 	8,  // 20: coordd.native.MemberReport.crowding:type_name -> coordd.native.Crowding
-	11, // 21: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
-	12, // 22: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
-	0,  // 23: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
-	11, // 24: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
-	1,  // 25: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
-	21, // 26: coordd.native.Backups.archive:type_name -> coordd.native.Archive
-	22, // 27: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
-	27, // 28: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	26, // 29: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
-	26, // 30: coordd.native.Setup.refused_credentials:type_name -> coordd.native.UsedCredentials
-	27, // 31: coordd.native.Setup.caller_certificates:type_name -> coordd.native.Certificate
-	25, // 32: coordd.native.Setup.shared:type_name -> coordd.native.Setting
-	32, // 33: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	30, // 34: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	31, // 35: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	31, // 36: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	31, // 37: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	31, // 38: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	31, // 39: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	31, // 40: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
-	41, // [41:41] is the sub-list for method output_type
-	41, // [41:41] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	32, // 21: coordd.native.MemberReport.slow_lookup:type_name -> coordd.native.SlowLookup
+	11, // 22: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
+	12, // 23: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
+	0,  // 24: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
+	11, // 25: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
+	1,  // 26: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
+	21, // 27: coordd.native.Backups.archive:type_name -> coordd.native.Archive
+	22, // 28: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
+	27, // 29: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	26, // 30: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
+	26, // 31: coordd.native.Setup.refused_credentials:type_name -> coordd.native.UsedCredentials
+	27, // 32: coordd.native.Setup.caller_certificates:type_name -> coordd.native.Certificate
+	25, // 33: coordd.native.Setup.shared:type_name -> coordd.native.Setting
+	33, // 34: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	30, // 35: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	31, // 36: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	31, // 37: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	31, // 38: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	31, // 39: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	31, // 40: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	31, // 41: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	42, // [42:42] is the sub-list for method output_type
+	42, // [42:42] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -3686,7 +3770,7 @@ func file_coordd_native_diagnostics_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -14,6 +14,8 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -40,12 +42,31 @@ func (cn *connection) suspectQuorum(err error) error {
 		"have lost its quorum: run `doctor` with the same --endpoints", len(cn.endpoints)))
 }
 
+// blameDNS returns advice if err is a timeout or a failed connection that slow DNS explains, and otherwise "".
+func (cn *connection) blameDNS(err error) string {
+	endpoints, unanswered := cn.endpoints, errors.Is(err, context.DeadlineExceeded)
+	if call, ok := errors.AsType[*client.CallError](err); ok && call.Endpoint != "" {
+		endpoints = []string{call.Endpoint}
+		unanswered = unanswered || status.Code(call.Err) == codes.Unavailable
+	}
+	d := patience.System.Slowest(endpoints...)
+	tookMost := d.Took >= cn.commandTimeout*9/10
+	if !unanswered || d.Name == "" || !tookMost && (!d.Unanswered || d.Took < patience.Slow) {
+		return ""
+	}
+	return "DNS is slow on this machine: " + doctor.DescribeLookup(d) +
+		". Check the name and the name servers in /etc/resolv.conf, or increase --command-timeout"
+}
+
 // advise adds advice that depends on the flags, unless err has advice already.
 func (cn *connection) advise(err error) error {
 	var done *exit.Advised
 	var call *client.CallError
 	if errors.As(err, &done) {
 		return err
+	}
+	if step := cn.blameDNS(err); step != "" {
+		return exit.Advise(err, step)
 	}
 	// The client makes only one attempt of some calls, and then does not call permanent.
 	if errors.As(err, &call) && status.Code(call.Err) == codes.Unavailable && errors.As(cn.permanent(call.Endpoint, call.Err), &done) {

@@ -49,7 +49,7 @@ func (cn *connection) registerConnection(f *pflag.FlagSet) {
 	f.StringVarP(&cn.srv, "discovery-srv", "d", "", "DNS domain whose SRV records _etcd-client-ssl._tcp and _etcd-client._tcp replace --endpoints")
 	f.StringVar(&cn.srvName, "discovery-srv-name", "", "suffix of the service names in the SRV records, after a hyphen")
 	f.BoolVar(&cn.insecureSRV, "insecure-discovery", true, "also use SRV records of members without TLS")
-	f.DurationVar(&cn.dialTimeout, "dial-timeout", 2*time.Second, "timeout for connecting to a member; 0 for 20s")
+	f.DurationVar(&cn.dialTimeout, "dial-timeout", 2*time.Second, "timeout of one attempt to connect to a member, not counting DNS; 0 for 20s")
 	f.DurationVar(&cn.commandTimeout, "command-timeout", 5*time.Second, "timeout of the command, unless it runs until it is interrupted")
 	f.DurationVar(&cn.keepAlive, "keepalive-time", client.DefaultKeepAliveTime, "idle time after which the connection is pinged; at least 10s, or 0 for never")
 	f.DurationVar(&cn.keepAliveWait, "keepalive-timeout", 6*time.Second, "timeout for the response to a ping")

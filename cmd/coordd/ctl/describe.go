@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/internal/operator/doctor"
 )
 
@@ -41,9 +42,10 @@ func describe(ctx context.Context, c *client.Client, target time.Duration) (*coo
 }
 
 // describeAll asks all endpoints at once, and returns when all have answered. After a description, it waits for the
-// others at most as long as wait returns for it. The error is that of the first endpoint if there is no description.
-// For target, see describe.
+// others at most as long as wait returns for it, besides the wait for DNS. The error is that of the first endpoint if
+// there is no description. For target, see describe.
 func (s *settings) describeAll(ctx context.Context, target time.Duration, wait func(*coorddpb.DescribeResponse) time.Duration) ([]doctor.Answer, error) {
+	begin := time.Now()
 	asking, stop := context.WithTimeout(ctx, s.commandTimeout)
 	defer stop()
 	answers := make([]doctor.Answer, len(s.endpoints))
@@ -57,6 +59,7 @@ func (s *settings) describeAll(ctx context.Context, target time.Duration, wait f
 		go func() {
 			d, err := describe(asking, c, target)
 			answers[i] = doctor.Answer{Endpoint: endpoint, Description: d, Err: s.diagnosticError(err)}
+			answers[i].Lookup = patience.System.Slowest(endpoint)
 			done <- i
 		}()
 	}
@@ -66,7 +69,9 @@ func (s *settings) describeAll(ctx context.Context, target time.Duration, wait f
 	described := false
 	for range answers {
 		if d := answers[<-done].Description; d != nil {
-			defer time.AfterFunc(wait(d), stop).Stop()
+			waiting, cancel := patience.WithTimeoutFor(asking, begin, time.Since(begin)+wait(d), s.endpoints...)
+			defer cancel()
+			context.AfterFunc(waiting, stop)
 			described = true
 		}
 	}
@@ -84,7 +89,8 @@ func undescribed(answers []doctor.Answer) error {
 		return !errors.Is(a.Err, context.DeadlineExceeded) && !strings.Contains(fmt.Sprint(a.Err), "dial tcp")
 	}
 	err := answers[0].Err
-	if len(answers) == 1 || slices.ContainsFunc(answers, answered) {
+	lacksDNS := answers[0].Lookup.Unanswered && answers[0].Lookup.Took >= patience.Slow // then the members may all run
+	if len(answers) == 1 || lacksDNS || slices.ContainsFunc(answers, answered) {
 		return err
 	}
 	step := fmt.Sprintf("none of the %d endpoints answers: check --endpoints. "+

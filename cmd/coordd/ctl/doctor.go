@@ -21,8 +21,10 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/operator/servicelist"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // doctorPatience is the time for which doctor waits for further endpoints. A starting member needs
@@ -66,9 +68,17 @@ func newDoctor(s *settings) *cobra.Command {
 	return c
 }
 
-func (s *settings) examineCluster(cmd *cobra.Command, prefix string) error {
+// describeForDoctor returns the answers of all endpoints.
+func (s *settings) describeForDoctor(ctx context.Context) ([]doctor.Answer, error) {
 	deadline := time.Now().Add(doctorPatience)
-	answers, err := s.describeAll(cmd.Context(), 0, func(*coorddpb.DescribeResponse) time.Duration { return time.Until(deadline) })
+	return s.describeAll(ctx, 0, func(*coorddpb.DescribeResponse) time.Duration { return time.Until(deadline) })
+}
+
+func (s *settings) examineCluster(cmd *cobra.Command, prefix string) error {
+	answers, err := s.describeForDoctor(cmd.Context())
+	if doctor.AwaitsLookup(answers) && backoff.Sleep(cmd.Context(), patience.Slow) == nil {
+		answers, err = s.describeForDoctor(cmd.Context())
+	}
 	if err != nil {
 		return err
 	}

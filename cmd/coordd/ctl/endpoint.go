@@ -97,7 +97,7 @@ func newEndpointHealth(s *settings) *cobra.Command {
 	}
 	cluster := clusterFlag(c)
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
-		results, err := each(s, cmd, *cluster, health)
+		results, err := each(s, cmd, *cluster, s.health)
 		if err != nil {
 			return err
 		}
@@ -149,11 +149,14 @@ func (s *settings) sameCluster(ctx context.Context, results []healthResult) erro
 }
 
 // health checks one endpoint. A server that denies permission is healthy.
-func health(ctx context.Context, c *client.Client, endpoint string) healthResult {
+func (s *settings) health(ctx context.Context, c *client.Client, endpoint string) healthResult {
 	start := time.Now()
 	_, err := c.Get(ctx, "health")
 	r := healthResult{Endpoint: endpoint, Took: time.Since(start).String()}
 	if err != nil && !errors.Is(err, errs.ErrPermissionDenied) {
+		if step := s.blameDNS(err); step != "" {
+			err = exit.Advise(err, step)
+		}
 		text, steps := exit.Explain(err)
 		r.Error = strings.Join(append([]string{text}, steps...), "; ")
 		return r

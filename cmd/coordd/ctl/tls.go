@@ -9,6 +9,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -95,7 +96,7 @@ func (cn *connection) adviseTLS(endpoint, text string) error {
 // probeTLS reports whether the server at an endpoint responds to a TLS handshake, and whether a secret
 // has issued its certificate.
 func (cn *connection) probeTLS(endpoint string) (hasTLS, hasSecret bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), cn.dialTimeout)
+	ctx, cancel := patience.WithTimeout(context.Background(), cn.dialTimeout)
 	defer cancel()
 	if strings.HasPrefix(endpoint, "unix:") || strings.HasPrefix(endpoint, "unixs:") {
 		return false, false
@@ -104,17 +105,22 @@ func (cn *connection) probeTLS(endpoint string) (hasTLS, hasSecret bool) {
 	if _, _, err := net.SplitHostPort(address); err != nil {
 		address = net.JoinHostPort(strings.Trim(address, "[]"), "2379")
 	}
-	d := tls.Dialer{Config: &tls.Config{
+	raw, err := patience.Dial(ctx, "tcp", address)
+	if err != nil {
+		return false, false
+	}
+	host, _, _ := net.SplitHostPort(address) // the dial has checked it
+	conn := tls.Client(raw, &tls.Config{
+		ServerName:         host,
 		InsecureSkipVerify: true, //nolint:gosec // nothing is sent over this connection
 		VerifyConnection: func(state tls.ConnectionState) error {
 			hasSecret = secret.ServerSecret(state.PeerCertificates[0]) != ""
 			return nil
 		},
-	}}
-	conn, err := d.DialContext(ctx, "tcp", address)
-	if err != nil {
+	})
+	defer conn.Close() //nolint:errcheck // nothing was written
+	if err := conn.HandshakeContext(ctx); err != nil {
 		return strings.Contains(err.Error(), "remote error: tls: "), hasSecret // a server that requires a client certificate
 	}
-	_ = conn.Close() // nothing was written
 	return true, hasSecret
 }

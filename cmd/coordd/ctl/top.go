@@ -20,6 +20,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/cmd/coordd/internal/top"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/internal/operator/doctor"
 )
 
@@ -73,8 +74,6 @@ func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
 		return top.Frame{}, err
 	}
 	measurements := make([]top.Measurement, len(summary.Members))
-	limited, cancel := context.WithTimeout(ctx, m.interval+m.dialTimeout)
-	defer cancel()
 	var asking sync.WaitGroup
 	var used []string
 	var own *top.Measurement
@@ -95,7 +94,11 @@ func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
 			continue
 		}
 		used, clients[i] = append(used, strings.Join(endpoints, ",")), c
-		asking.Go(func() { result.Activity, result.Err = m.ask(limited, c, member, depth) })
+		asking.Go(func() {
+			limited, cancel := patience.WithTimeoutFor(ctx, time.Now(), m.interval+m.dialTimeout, endpoints...)
+			defer cancel()
+			result.Activity, result.Err = m.ask(limited, c, member, depth)
+		})
 	}
 	asking.Wait()
 	m.keepClients(used)

@@ -56,6 +56,8 @@ var Checks = []Check{
 		Meaning: "All links of a voter have been slow for 5 s."},
 	{Name: "link-slow", Severities: of(Urgent), Degrades: Urgent, Section: "failover.md#gray-failures", Alerts: "LinkSick SlowNetwork MemberSick",
 		Meaning: "A link between two voters has been slow for 5 s."},
+	{Name: "dns-slow", Severities: of(Advice), Section: "troubleshooting.md#slow-dns",
+		Meaning: "A member needs a second or more to look up the name of another member, or `doctor` needs as long for an endpoint."},
 	{Name: "leader-moved", Severities: of(Advice), Section: "failover.md#gray-failures", Alerts: "LeaderMoved",
 		Meaning: "The cluster has replaced a slow or unresponsive leader in the last hour, and no other finding " +
 			"describes that."},

@@ -132,6 +132,10 @@ func TestFindings(t *testing.T) {
 		{"urgent connections-near-limit: m2 was near its limit of 512 open files 3 s ago. Of 362 connections, user bank had the most: 360.", func(d described) {
 			d.Members[1].Report.Crowding = &coorddpb.Crowding{Client: "user bank", Connections: 360, Total: 362, FileLimit: 512, AgeMs: 3000}
 		}},
+		{"advice dns-slow: DNS is slow for m2: the look-up of m1.test took 5.0 s.", func(d described) {
+			d.Members[1].Report.SlowLookup = &coorddpb.SlowLookup{Name: "m1.test", TookMs: 5003}
+		}},
+		{"", func(d described) { d.Members[1].Report.SlowLookup = &coorddpb.SlowLookup{Name: "m1.test", TookMs: 300} }},
 		{"advice clocks-differ: The clock of m2 is 5 s behind that of m1.", func(d described) { d.Members[1].ClockOffsetMs = -5000 }},
 		{"", func(d described) { d.Members[1].ClockOffsetMs = 900 }},
 		{"advice compaction-waits: A compaction on m2 has waited for", func(d described) {

@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
+	lookups "github.com/coordd/coordd/internal/base/patience"
 )
 
 // Severity is how soon a finding needs an operator.
@@ -51,6 +52,7 @@ type Answer struct {
 	Endpoint    string
 	Description *coorddpb.DescribeResponse // nil after an error
 	Err         error
+	Lookup      lookups.Delay // of the name of the endpoint, on the machine that has asked
 }
 
 // exam is the state of Examine.
@@ -64,7 +66,7 @@ type exam struct {
 
 // checks are all checks of one cluster. Findings of the same severity have this order.
 var checks = []func(*exam){
-	(*exam).sides, (*exam).copies, (*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).slowMembers,
+	(*exam).sides, (*exam).copies, (*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).slowDNS, (*exam).slowMembers,
 	(*exam).progress, (*exam).leftBehind, (*exam).voterCount, (*exam).timeouts, (*exam).priorities,
 	(*exam).disks, (*exam).returns, (*exam).space, (*exam).quotas, (*exam).history, (*exam).compactions,
 	(*exam).integrity, (*exam).backupSettings, (*exam).backups, (*exam).archive,
@@ -89,6 +91,7 @@ func Examine(answers []Answer, flags []string) []Finding {
 		e.differentClusters(sides)
 	}
 	e.silentEndpoints(answers)
+	e.slowOwnDNS(answers)
 	e.findings = visible(e.findings)
 	slices.SortStableFunc(e.findings, func(a, b Finding) int { return cmp.Compare(a.Severity.rank(), b.Severity.rank()) })
 	return e.findings
@@ -222,6 +225,8 @@ func (e *exam) silentEndpoints(answers []Answer) {
 			advice := "Start its member, or remove it from the endpoints of your clients."
 			if isNew {
 				advice = "Its member runs. Wait until it has caught up, and ask the other members for its progress."
+			} else if a.Lookup.Unanswered && a.Lookup.Took >= lookups.Slow {
+				advice = "Its member may run. Fix DNS on this machine, or increase --command-timeout."
 			} else if aboutTLS(fmt.Sprint(a.Err)) {
 				advice = "Correct --cert-file and --trusted-ca-file of its member, or the certificates of this command (docs/tls.md)."
 			}
