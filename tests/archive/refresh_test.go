@@ -24,7 +24,7 @@ func restoreAlone(t *testing.T, m *cluster.Member, snapshot string) *cluster.Clu
 	return &cluster.Cluster{Members: []*cluster.Member{m}}
 }
 
-// Staging is killed before each refresh. Before the last one, production is restored.
+// Staging is killed before each refresh. Before the last one, production is restored, so that one needs a choice.
 func TestRefreshOfStaging(t *testing.T) {
 	t.Parallel()
 	dir, production := t.TempDir(), cluster.New(t, 1)
@@ -46,6 +46,15 @@ func TestRefreshOfStaging(t *testing.T) {
 		staging.Start(t)
 		run(t, nil, "put", "night", fmt.Sprint(night), "--endpoints", staging.Members[0].ClientURL)
 		leader := awaitArchived(t, staging)
+		if snapshot == third {
+			refused(t, "several clusters in the archive have a newest state", "backup", "verify", dir, "--latest")
+			periods := list(t, dir).Periods
+			run(t, nil, "backup", "choose", dir, "--position", periods[len(periods)-1].Position)
+			// A start checks the archive at once.
+			staging.Kill()
+			staging.Start(t)
+			leader = awaitArchived(t, staging)
+		}
 		run(t, nil, "backup", "verify", dir, "--latest")
 		awaitOutput(t, "is healthy", "status", "--endpoints", leader.ClientURL)
 	}

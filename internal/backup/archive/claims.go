@@ -16,10 +16,9 @@ func (c *Catalog) nextTurn() uint64 {
 // Beginning describes a cluster that has not written to the archive yet.
 type Beginning struct {
 	Origin    uint64
-	Parent    uint64   // the origin with whose data it has begun, or 0
-	Addresses []string // as for [Succession.NoteAddresses]
-	Began     Moment   // when it had its first leader
-	Recovered bool     // it has the data of a stopped member of Parent, and not those of a backup
+	Parent    uint64 // the origin with whose data it has begun, or 0
+	Began     Moment // when it had its first leader
+	Recovered bool   // it has the data of a stopped member of Parent, and not those of a backup
 }
 
 // NoteBeginning must be called before the first log of a cluster is written.
@@ -62,9 +61,21 @@ func (a *Archive) NoteBeginning(ctx context.Context, b Beginning) error {
 // empty or with the data of parent, and no client has written to it. Only a base shows how a line has begun.
 func (c *Catalog) hasOwnData(ctx context.Context, p *Period, parent uint64) bool {
 	own := c.cluster(p.End().Origin)
-	return own.Origin != parent &&
-		(len(p.Bases) == 0 || own.Parent != parent && own.Parent != 0 || c.lastWrite(ctx, p) != write{NoWrite, true})
+	if own.Origin == parent {
+		return false
+	}
+	if len(p.Bases) == 0 || c.lastWrite(ctx, p) != (write{NoWrite, true}) {
+		return true
+	}
+	if own.Parent == 0 {
+		// The data of etcd have no origin, so only the revision tells them from an empty start.
+		return p.Bases[0].Revision > emptyRevision
+	}
+	return own.Parent != parent
 }
+
+// emptyRevision is the revision of a cluster that has never had a key.
+const emptyRevision = 1
 
 // lines returns the last period of each cluster, and the sides of forks.
 func (c *Catalog) lines() []*Period {

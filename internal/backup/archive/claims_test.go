@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
@@ -15,18 +16,30 @@ func (s side) recover(origin, parent uint64) *line {
 	return l
 }
 
+// withoutParent is like begin, for a cluster that starts empty or with data of etcd.
+func (s side) withoutParent(origin uint64, revision int64) *line {
+	s.origin, s.parent = origin, 0
+	must.OK(s.t, s.a.NoteBeginning(s.t.Context(), Beginning{Origin: origin}))
+	l := (&line{s, 1, NoWrite}).add(false)
+	b := Base{At: l.position(), Revision: revision, UnixMs: s.time(l.end).UnixMilli()}
+	must.OK(s.t, s.a.WriteBase(s.t.Context(), b, 4, strings.NewReader("data")))
+	return l
+}
+
 func TestRecoveryReplacesNoWritesOfOtherSuccessors(t *testing.T) {
 	// Each case returns a line that has begun after the lost cluster, whose origin is 1.
 	for name, x := range map[string]struct {
 		rival bool
 		begin func(s side, lost *line) *line
 	}{
-		"a restore":                   {false, func(s side, _ *line) *line { return s.begin(2, 1, 0).add(false) }},
-		"a restore with a write":      {true, func(s side, _ *line) *line { return s.begin(2, 1, 0).add(true) }},
-		"a recovery":                  {false, func(s side, _ *line) *line { return s.recover(2, 1) }},
-		"a recovery with a write":     {true, func(s side, _ *line) *line { return s.recover(2, 1).add(true) }},
-		"an empty start":              {false, func(s side, _ *line) *line { return s.begin(2, 0, 0) }},
-		"an empty start with a write": {true, func(s side, _ *line) *line { return s.begin(2, 0, 0).add(true) }},
+		"a restore":                          {false, func(s side, _ *line) *line { return s.begin(2, 1, 0).add(false) }},
+		"a restore with a write":             {true, func(s side, _ *line) *line { return s.begin(2, 1, 0).add(true) }},
+		"a recovery":                         {false, func(s side, _ *line) *line { return s.recover(2, 1) }},
+		"a recovery with a write":            {true, func(s side, _ *line) *line { return s.recover(2, 1).add(true) }},
+		"an empty start":                     {false, func(s side, _ *line) *line { return s.withoutParent(2, 1) }},
+		"an empty start with a write":        {true, func(s side, _ *line) *line { return s.withoutParent(2, 1).add(true) }},
+		"a snapshot of etcd":                 {true, func(s side, _ *line) *line { return s.withoutParent(2, 1<<50) }},
+		"one key of etcd, with its revision": {true, func(s side, _ *line) *line { return s.withoutParent(2, 2) }},
 		"a corrected restore": {false, func(s side, _ *line) *line {
 			s.begin(2, 1, 0).add(true)
 			return s.begin(3, 1, 0)

@@ -28,7 +28,7 @@
 //   - A recovered cluster does the same, but its operator has not chosen among the lines. So only its parent yields,
 //     and those lines that have begun empty or with the data of the parent, and have no write of a client ([NoWrite]).
 //   - If the archive lacks the parent, the restore is a refresh, as of staging. The lines that yield to it are the
-//     earlier copies: those of the same parent, and restored clusters that have served at one of its addresses.
+//     earlier copies of the same parent. Release 0.7 has also claimed other copies at its addresses, and those claims hold.
 //   - An operator can make all other lines yield to one ([Catalog.Prefer]). That ends the earlier claims against it.
 //     A member does the same when an operator has overruled its successor ([Catalog.Overrule]).
 //   - A line stops yielding when it archives a write of a client after the recorded end ([Header.LastWrite]).

@@ -9,15 +9,11 @@ import (
 // earlierCopies returns the lines that a refresh replaces. A refresh is a restore from a cluster that has no backups in
 // this archive, as when staging gets the data of production.
 //
-// An earlier copy was restored from the same cluster. Or it also has its data from outside this archive, and has served
-// at one of the addresses of the new one. Any other line may belong to a cluster whose URL the new one has by mistake,
-// or whose operator has restored the wrong snapshot.
+// An earlier copy was restored from the same cluster. Any other line may belong to a cluster whose URL the new one has
+// by mistake, or whose operator has restored the wrong snapshot. Equal addresses do not rule that out.
 func (c *Catalog) earlierCopies(b Beginning) []*Period {
 	return slices.DeleteFunc(c.ends(), func(p *Period) bool {
-		origin := p.End().Origin
-		inPlace := c.source(origin) != 0 &&
-			slices.ContainsFunc(c.notes, func(n note) bool { return n.origin == origin && n.servesAtAny(b.Addresses) })
-		return !inPlace && c.source(origin) != b.Parent || b.Began.precedes(p)
+		return c.source(p.End().Origin) != b.Parent || b.Began.precedes(p)
 	})
 }
 

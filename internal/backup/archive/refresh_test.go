@@ -15,7 +15,7 @@ func (s side) refresh(origin, parent uint64, address string, began Moment) *line
 	s.origin, s.parent = origin, parent
 	ctx, at := s.t.Context(), []string{address}
 	must.OK(s.t, must.Get(s.a.Succession(ctx))(s.t).NoteAddresses(ctx, origin, parent, at))
-	must.OK(s.t, s.a.NoteBeginning(ctx, Beginning{Origin: origin, Parent: parent, Addresses: at, Began: began}))
+	must.OK(s.t, s.a.NoteBeginning(ctx, Beginning{Origin: origin, Parent: parent, Began: began}))
 	return (&line{s, 1, 1}).add(false)
 }
 
@@ -33,9 +33,9 @@ func TestRefreshReplacesEarlierCopies(t *testing.T) {
 		parent  uint64
 		address string
 	}{
-		{production, "a"}, {production, "a"}, {production, "b"}, {restoredProduction, "b"},
+		{production, "a"}, {production, "a"}, {production, "b"}, {production, "b"},
 		{4, "c"}, // staging is restored from its own archive
-		{restoredProduction, "d"}, {production, "d"},
+		{production, "d"}, {production, "d"},
 	} {
 		s.shift -= time.Hour
 		l := s.copyOf(uint64(i+1), night.parent, night.address)
@@ -88,6 +88,33 @@ func TestWrongSnapshotDoesNotReplaceProduction(t *testing.T) {
 	s, _, _ := surveyed(t)
 	recovered := s.begin(1, 0, 0).copyOf(2, 1, "a")
 	wantNewest(t, recovered, s.copyOf(3, stranger, "a"))
+}
+
+// The archive cannot tell a wrong snapshot from a refresh after a restore of production.
+func TestSnapshotOfAnotherClusterNeedsOneChoice(t *testing.T) {
+	s, _, _ := surveyed(t)
+	first := s.copyOf(1, production, "a")
+	wantNewest(t, first, s.copyOf(2, stranger, "a"))
+	wantNewest(t, first, s.copyOf(3, stranger, "a"))
+	corrected := s.copyOf(4, first.origin, "a")
+	wantNewest(t, corrected)
+
+	refreshed := s.copyOf(5, restoredProduction, "a")
+	wantNewest(t, corrected, refreshed)
+	refreshed.prefer()
+	wantNewest(t, refreshed)
+	wantNewest(t, s.copyOf(6, restoredProduction, "a"))
+}
+
+// Release 0.7 lets a copy of any cluster yield to a refresh at its address. An upgrade must not change what such an
+// archive restores.
+func TestClaimOfRelease07Holds(t *testing.T) {
+	s, _, _ := surveyed(t)
+	first, second := s.copyOf(1, production, "a"), s.copyOf(2, stranger, "a")
+	must.OK(t, s.a.writeNote(t.Context(), claim{yields, first.position(), second.origin, 1}.note()))
+	wantNewest(t, second)
+	first.prefer()
+	wantNewest(t, first)
 }
 
 // The earlier copy has ended when the refresh reaches the archive, but both may have served until then.

@@ -175,7 +175,7 @@ func (s *session) noteBeginning(ctx context.Context) error {
 		return err
 	}
 	return s.Archive.NoteBeginning(ctx, archive.Beginning{
-		Origin: s.origin, Parent: s.parent, Addresses: s.Place.Addresses(), Began: s.moment(began),
+		Origin: s.origin, Parent: s.parent, Began: s.moment(began),
 		Recovered: s.Member.Recovered(),
 	})
 }
