@@ -20,7 +20,8 @@ type healthStatus struct {
 // health reports whether the member is healthy. The parameter exclude, which may be repeated,
 // ignores an alarm. With serializable=true, the member is healthy even if it knows no leader, or
 // has an alarm SPLIT that rests only on a note in the archive. Older kubelets use that form as a
-// liveness probe, and would restart a member that works.
+// liveness probe, and would restart a member that works. The alarm for a namesake fails neither
+// form, because a load balancer would drop all members of a cluster that may be intact.
 func (a *API) health(w http.ResponseWriter, r *http.Request) {
 	if !onlyGet(w, r) {
 		return
@@ -61,7 +62,9 @@ func (a *API) unhealthyReason(r *http.Request) string {
 		if !a.cfg.Node.Alarmed(alarm) || slices.Contains(excluded, alarm.String()) {
 			continue
 		}
-		if guess := alarm == rpcpb.AlarmType_SPLIT && a.node.Health().SplitNoted; !guess || !serializable {
+		state := a.node.Health()
+		guess := state.SplitNamesake || state.SplitNoted && serializable
+		if alarm != rpcpb.AlarmType_SPLIT || !guess {
 			return "ALARM " + alarm.String()
 		}
 	}

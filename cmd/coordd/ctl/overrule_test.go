@@ -27,7 +27,13 @@ func TestOverrule(t *testing.T) {
 	}
 	expect(tl.dir, exit.Failed, "cannot find a member")
 	expect(dir, exit.Failed, "nothing to overrule")
-	record := []byte(`{"floor":9,"reason":"entries are missing"}`)
-	must.OK(t, os.WriteFile(filepath.Join(dir, "member", "standing"), fmt.Appendf(nil, "%08x %s\n", crc32.ChecksumIEEE(record), record), 0o600))
+	store := func(record string) {
+		line := fmt.Appendf(nil, "%08x %s\n", crc32.ChecksumIEEE([]byte(record)), record)
+		must.OK(t, os.WriteFile(filepath.Join(dir, "member", "standing"), line, 0o600))
+	}
+	store(`{"floor":9,"reason":"entries are missing"}`)
 	expect(dir, 0, "Overruled: entries are missing")
+	expect(dir, 0, "no longer waits for the committed entries up to 9")
+	store(`{"rival":{"url":"http://m2:2380","card":{}},"floor":9,"reason":"another cluster"}`)
+	expect(dir, 0, "also waits for a leader with the entries up to 9")
 }

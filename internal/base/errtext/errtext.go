@@ -27,6 +27,7 @@ const (
 	NotedSuccessor   = "has served at the same addresses"
 	RunningSuccessor = "which was recovered or restored to take its place"
 	Predecessor      = "from which the first was recovered or restored"
+	Namesake         = "each has a member with the same name and address"
 	Removed          = "permanently removed from the cluster"
 )
 
@@ -75,6 +76,10 @@ func NamesRunningSuccessor(reason string) bool { return strings.Contains(reason,
 
 // NamesPredecessor reports whether a member stands aside for the cluster from which its own was restored.
 func NamesPredecessor(reason string) bool { return strings.Contains(reason, Predecessor) }
+
+// NamesNamesake reports whether a member has the alarm SPLIT because of an unrelated cluster, which may be a separate
+// service on a reused machine.
+func NamesNamesake(reason string) bool { return strings.Contains(reason, Namesake) }
 
 var twoClusters = regexp.MustCompile(`of cluster (\w+) (?:called|answered at the peer URL of) member \w+ of cluster (\w+)`)
 

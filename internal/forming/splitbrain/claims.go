@@ -41,10 +41,10 @@ func (f facts) listedBy(a answer) bool {
 // the last predecessor, so a restored cluster that has both the address and the name of that member counts as related.
 func (f facts) displacedBy(a answer) bool {
 	c := a.Card
-	return slices.ContainsFunc(f.self.Members, func(m *rpcpb.Member) bool {
-		namesake := m.GetName() != "" && m.GetName() == find(c.Members, c.MemberId).GetName()
-		return occupies(m, a) && (related(f.self, c) || namesake && isSuccessor(c))
-	})
+	if related(f.self, c) {
+		return slices.ContainsFunc(f.self.Members, func(m *rpcpb.Member) bool { return occupies(m, a) })
+	}
+	return isSuccessor(c) && doubledBy(f.self.Members, a) != nil
 }
 
 // sharesPast reports whether an address of our predecessor leads to that predecessor, or to another cluster that has

@@ -48,8 +48,9 @@ type decision struct {
 	presumed  bool    // see facts.original
 	floor     uint64  // the cause of Join
 	split     string  // set if a rival serves beside our side
+	namesake  string  // set if a namesake serves beside our side
 	contested bool    // the rival of notice is known for sure, and takes part in its cluster
-	notice    string  // describes a rival that does not change the verdict
+	notice    string  // describes another cluster that does not change the verdict
 }
 
 // add merges the result of another rule.
@@ -61,7 +62,11 @@ func (d *decision) add(o decision) {
 		d.notice, d.contested = o.notice, o.contested
 	}
 	d.floor, d.split = max(d.floor, o.floor), cmp.Or(d.split, o.split)
+	d.namesake = cmp.Or(d.namesake, o.namesake)
 }
+
+// alarm returns the reason for the alarm SPLIT, or "".
+func (d decision) alarm() string { return cmp.Or(d.split, d.namesake) }
 
 // decide returns what a member must do.
 func decide(f facts) (d decision) {
@@ -89,8 +94,9 @@ func decide(f facts) (d decision) {
 	if f.rival != nil {
 		d.add(f.remembered(own))
 	}
+	d.add(f.namesakes(own))
 	if d.verdict >= Wait {
-		d.split = ""
+		d.split, d.namesake = "", ""
 	}
 	return d
 }

@@ -14,10 +14,12 @@
 //   - Related: two clusters with the same cluster id, a descent, or a common predecessor.
 //   - Rival: another side that claims our place. It is a fork, lists our present address, is a related cluster at the
 //     present address of one of our members, or is a successor to which our --join leads. Our predecessor, and another
-//     successor in its place, are also rivals at the predecessor's addresses. Other clusters affect nobody. Two
+//     successor in its place, are also rivals at the predecessor's addresses. Other clusters stop nobody. Two
 //     details depend on what a card cannot show. A restored cluster with both the address and the name of one of our
 //     members counts as related, since it may be a successor's successor. An unrelated caller from an unknown address
 //     is a rival only of a lone member, or of new members that may have lost their disks.
+//   - Namesake: a cluster that is no rival, but has a member with both the name and the present address of one of ours.
+//     It may have been built to replace our cluster, or be a neighbour on a reused machine.
 //   - Successor: a cluster that recover, restore or --force-new-cluster has made of the data of its predecessor.
 //     If they share an archive, the later clusters that it shows count, too.
 //   - Noted: a successor that has recorded one of our addresses in our archive. It is a rival without answering.
@@ -38,6 +40,8 @@
 //   - A side that can have a quorum and has writes never yields to an intruder.
 //   - A former address or a name alone makes no rival, because both are reused. An address is ours while our members
 //     or our settings list it.
+//   - A namesake raises the alarm SPLIT while both clusters serve. It changes no verdict and no card.
+//   - An order that ends a quarantine keeps the floor. Only a further order gives that up.
 //   - A directory that has met its original is a copy until an operator overrules that. It sends and receives no
 //     messages of Raft, and its card counts for no decision of others.
 //   - A member stores a duplicate before it reports it, so it remembers each duplicate that an operator has seen.

@@ -43,7 +43,7 @@ type Former struct {
 func Recall(files vfs.FS, dir string) (Former, error) {
 	r, err := load(files, dir)
 	f := Former{Identity: r.Self, spans: r.Spans}
-	if r.Original != "" || r.Rival != nil {
+	if r.standsAside() {
 		f.Aside = "it stands aside: " + r.Reason
 	}
 	return f, err

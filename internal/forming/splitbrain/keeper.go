@@ -143,8 +143,14 @@ func (k *Keeper) Verdict() (Verdict, string) {
 	return s.verdict, s.reason
 }
 
-// Split returns a description of both sides while a rival serves beside ours, and otherwise "".
-func (k *Keeper) Split() string { return k.state.Load().split }
+// Split returns a description of both sides while a rival or a namesake serves beside ours, and otherwise "".
+func (k *Keeper) Split() string { return k.state.Load().alarm() }
+
+// SplitNamesake reports whether the result of Split rests only on a namesake.
+func (k *Keeper) SplitNamesake() bool {
+	s := k.state.Load()
+	return s.split == "" && s.namesake != ""
+}
 
 // SplitNoted reports whether the result of Split rests only on a note in the archive.
 func (k *Keeper) SplitNoted() bool { return k.state.Load().onlyNoted }
@@ -174,6 +180,7 @@ func (k *Keeper) Admitted() <-chan struct{} { return k.open }
 func (k *Keeper) Card() *peerpb.InfoResponse {
 	c, s := k.o.Self(), k.state.Load()
 	c.Process, c.Configured, c.Predecessor, c.Spans = k.process, s.configured, s.predecessor, k.toProto()
+	// Rules depend on Split, also those of earlier releases, so a namesake does not set it.
 	c.Aside, c.Split, c.Unused = s.verdict == Aside, s.split != "", c.Unused && s.predecessor == nil
 	if c.Aside || s.forked[c.Leader] {
 		c.Leader = 0
@@ -221,6 +228,11 @@ func (k *Keeper) Run(ctx context.Context) error {
 		k.awaitArchive(ctx, answers)
 		if ctx.Err() != nil {
 			break
+		}
+		// An order from the time of the round concerns the record as it still is. The answers may end the quarantine,
+		// and the order would then give up the floor.
+		if k.applyOverrule() {
+			continue
 		}
 		k.reviewChoice(answers)
 		if err := k.conclude(answers); err != nil {
@@ -368,6 +380,7 @@ func (k *Keeper) updateRecord(f facts, d decision) {
 	case d.original != "":
 		r.Floor, r.Reason = d.floor, d.reason
 	case d.verdict == Aside:
+		r.Floor = d.floor
 		if r.Rival == nil || d.rival.Confirmed && (!r.Rival.Confirmed || r.Rival.Card.Changes != d.rival.Card.Changes || !sameIdentity(r.Rival.Card, d.rival.Card)) {
 			r.Rival, r.Reason = d.rival, d.reason
 		}
@@ -376,7 +389,7 @@ func (k *Keeper) updateRecord(f facts, d decision) {
 			r.Rival, r.Floor, r.Reason = nil, d.floor, d.reason
 		}
 	case d.verdict == Wait:
-		r.Rival = nil
+		r.forgetRival(f)
 	default:
 		r.Rival, r.Floor, r.Reason = nil, 0, ""
 	}
@@ -412,15 +425,15 @@ func (k *Keeper) overrulePending() bool {
 	return err == nil
 }
 
-// applyOverrule carries out an order of Overrule. It deletes the order first, so that it never applies to a later
-// rival.
-func (k *Keeper) applyOverrule() {
+// applyOverrule carries out an order of Overrule, and reports whether it has done so. It deletes the order first, so
+// that it never applies to a later rival.
+func (k *Keeper) applyOverrule() bool {
 	if k.admitted && !k.rec.holdsBack() || !k.overrulePending() {
-		return
+		return false
 	}
 	if err := k.o.FS.Remove(filepath.Join(k.o.Dir, overruleFile)); err != nil {
 		k.failures.Do(func() { k.o.Logger.Warn("cannot apply coordd overrule; trying again", zap.Error(err)) })
-		return
+		return false
 	}
 	k.o.Logger.Warn("an operator has overruled this member", zap.String("reason", k.rec.Reason))
 	k.choose()
@@ -431,16 +444,19 @@ func (k *Keeper) applyOverrule() {
 		}
 		k.save()
 		k.o.Chosen()
-		return
+		return true
 	}
 	if k.rec.Rival != nil {
-		id, _ := k.facts(nil).sideOf(k.rec.Rival.Card)
+		f := k.facts(nil)
+		id, _ := f.sideOf(k.rec.Rival.Card)
 		k.overrule(id)
+		k.rec.forgetRival(f)
 	} else if k.rec.Floor != 0 {
 		k.noFloor = true
+		k.rec.Floor, k.rec.Reason, k.floor = 0, "", 0
 	}
-	k.rec.Rival, k.rec.Floor, k.rec.Reason, k.floor = nil, 0, "", 0
 	k.save()
+	return true
 }
 
 func (k *Keeper) overrule(id sideID) {
@@ -452,9 +468,9 @@ func (k *Keeper) overrule(id sideID) {
 // report logs a decision when it changes, and then from time to time.
 func (k *Keeper) report(old, d decision) {
 	lg := k.o.Logger
-	if (old.verdict == Aside) != (d.verdict == Aside) || (old.split == "") != (d.split == "") {
+	if (old.verdict == Aside) != (d.verdict == Aside) || (old.alarm() == "") != (d.alarm() == "") {
 		k.reminders = rate.Sometimes{Interval: k.reminders.Interval}
-		if d.verdict != Aside && d.split == "" {
+		if d.verdict != Aside && d.alarm() == "" {
 			lg.Info("the conflict with another cluster has ended")
 		}
 	}
@@ -465,8 +481,8 @@ func (k *Keeper) report(old, d decision) {
 			mismatch = errors.New("cluster ID mismatch")
 		}
 		k.reminders.Do(func() { lg.Error("this member stands aside", zap.String("reason", d.reason), zap.Error(mismatch)) })
-	case d.split != "":
-		k.reminders.Do(func() { lg.Error("alarm SPLIT", zap.String("reason", d.split)) })
+	case d.alarm() != "":
+		k.reminders.Do(func() { lg.Error("alarm SPLIT", zap.String("reason", d.alarm())) })
 	case d.verdict != Serve && time.Since(k.began) > startupGrace && k.o.Self().Leader == 0:
 		k.reminders.Do(func() { lg.Warn("this member waits for the others", zap.String("reason", d.reason)) })
 	case d.notice != "":

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/member"
 )
@@ -81,6 +82,26 @@ func (f facts) copied(url string, presumed bool) string {
 
 func (f facts) splitBy(a answer, id sideID) string {
 	return "two clusters serve clients: " + f.describeBoth(a, id) + ". Save a snapshot of each, choose one, and stop all members of the other"
+}
+
+// namesakeAnswers describes a namesake that runs at the address of our member m.
+func (f facts) namesakeAnswers(a answer, m *rpcpb.Member) string {
+	return f.describeNamesake(a, m, "this cluster")
+}
+
+// namesakeCalls describes a namesake that lists its member m at the address of this member.
+func (f facts) namesakeCalls(a answer, m *rpcpb.Member) string {
+	return f.describeNamesake(a, m, "the other cluster")
+}
+
+// describeNamesake describes our side and a namesake. loser is the cluster whose member m no longer runs at its address.
+// The removal comes last, because it would also end the alarm of a real split brain.
+func (f facts) describeNamesake(a answer, m *rpcpb.Member, loser string) string {
+	return fmt.Sprintf("two clusters serve, and %s, %s at %s: %s. "+
+		"If one was built to replace the other, save a snapshot of each, choose one, and stop all members of the other. "+
+		"Only if they are separate services, take that machine out of the endpoints of the clients of %s, "+
+		"and remove or move member %v in %[5]s (docs/split.md#two-clusters-list-the-same-member)",
+		errtext.Namesake, m.GetName(), strings.Join(m.GetPeerURLs(), "+"), f.describeBoth(a, sideID{}), loser, member.ID(m.GetID()))
 }
 
 func (f facts) behind(floor uint64) string {

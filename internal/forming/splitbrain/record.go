@@ -46,7 +46,18 @@ func (r record) Check() error {
 }
 
 // holdsBack reports whether the record holds its member back.
-func (r record) holdsBack() bool { return r.Original != "" || r.Rival != nil || r.Floor != 0 }
+func (r record) holdsBack() bool { return r.standsAside() || r.Floor != 0 }
+
+// standsAside reports whether the record quarantines its member. An order of Overrule then leaves the floor alone.
+func (r record) standsAside() bool { return r.Original != "" || r.Rival != nil }
+
+// forgetRival ends the quarantine for a rival. The floor remains, because it stands for writes of our own side.
+func (r *record) forgetRival(f facts) {
+	r.Rival, r.Reason = nil, ""
+	if r.Floor != 0 {
+		r.Reason = f.behind(r.Floor)
+	}
+}
 
 // load returns the record in a member's directory, or the zero value if there is none.
 func load(files vfs.FS, dir string) (record, error) {
@@ -137,6 +148,12 @@ func IsCopy(files vfs.FS, dir string) bool {
 	return r.Original != ""
 }
 
+// ReadFloor returns the floor in the record in dir, or 0. kept reports whether it outlasts an order of Overrule.
+func ReadFloor(files vfs.FS, dir string) (floor uint64, kept bool) {
+	r, _ := load(files, dir) // a record that cannot be read shows nothing
+	return r.Floor, r.standsAside()
+}
+
 // WasRemoved reports whether the record in dir shows that the cluster has confirmed the removal of its member.
 func WasRemoved(files vfs.FS, dir string) bool {
 	r, _ := load(files, dir) // a record that cannot be read shows nothing
@@ -154,7 +171,7 @@ func Succeeds(files vfs.FS, dir string, origin uint64) (bool, error) {
 func HeldBack(files vfs.FS, dir string) bool {
 	r, err := load(files, dir)
 	if _, missing := files.Stat(filepath.Join(dir, overruleFile)); err == nil && missing == nil {
-		return false
+		return r.standsAside() && r.Floor != 0
 	}
 	return err != nil || r.holdsBack()
 }

@@ -71,8 +71,7 @@ var rules = []rule{
 	// An operator has replaced our side, which has not worked since. During the alarm, an election must not choose
 	// a side.
 	{"replaced", func(c contest) bool {
-		works := c.own.has(hasLeader) || c.own.quorum(served)
-		return c.rivalServes() && c.successor() && !works && !c.own.has(func(a answer) bool { return a.Card.Split })
+		return c.rivalServes() && c.successor() && !c.own.works() && !c.own.has(func(a answer) bool { return a.Card.Split })
 	}, contest.yields},
 
 	// Of two sides that start together, one waits.

@@ -79,6 +79,9 @@ func (s side) quorum(f func(answer) bool) bool {
 	return 2*s.count(all, func(m *rpcpb.Member, a answer) bool { return a.Card.MemberId == m.GetID() && f(a) }) > len(all)
 }
 
+// works reports whether the side has a leader, or has served and can elect the next one.
+func (s side) works() bool { return s.has(hasLeader) || s.quorum(served) }
+
 // count returns the number of members for which f holds with some answer.
 func (s side) count(members []*rpcpb.Member, f func(*rpcpb.Member, answer) bool) (n int) {
 	for _, m := range members {
@@ -154,12 +157,17 @@ func (f facts) evidence(a answer) bool {
 	return a.Known || a.Verified || intrudes(f.self, a.Card, sideID{})
 }
 
+// counts reports whether an answer comes from another process that speaks for its side.
+func (f facts) counts(a answer) bool {
+	return a.Card != nil && a.Card.Process != f.self.Process && !a.Card.Copy && !a.Watched
+}
+
 // sides sorts the answers. own begins with this member.
 func (f facts) sides() (own side, rivals []rival) {
 	own = side{{Known: true, Card: f.self}}
 	var forked []uint64
 	for _, a := range f.answers {
-		if a.Card == nil || a.Card.Process == f.self.Process || a.Card.Copy || a.Watched {
+		if !f.counts(a) {
 			continue
 		}
 		id, sameSide := f.sideOf(a.Card)

@@ -71,6 +71,10 @@ func (e *exam) laterDataSteps(m *member) []Step {
 // split reports the alarm SPLIT of a member.
 func (e *exam) split(m *member) {
 	save := e.at(first(m.Member.GetClientURLs()), "snapshot", "save", "cluster-"+m.argument()+".db")
+	if m.knowsNamesake() {
+		e.namesake(m, save)
+		return
+	}
 	if errtext.NamesNotedSuccessor(m.Report.Split) {
 		next := append([]Step{{"Save a snapshot of this cluster, which may have writes that the later one lacks:", save}}, e.laterDataSteps(m)...)
 		e.add("split", Broken, fmt.Sprintf("%s serves, although a restored cluster has taken its place: %s", m.name, sentence(m.Report.Split)),
@@ -89,4 +93,20 @@ func (e *exam) split(m *member) {
 	}
 	e.add("split", Broken, fmt.Sprintf("%s knows of a second cluster that serves: %s", m.name, sentence(m.Report.Split)),
 		"Both accept writes, and a lock can have a holder in each. Neither stops automatically.", next...)
+}
+
+// knowsNamesake reports whether the member has the alarm SPLIT only because of an unrelated cluster.
+func (m *member) knowsNamesake() bool { return errtext.NamesNamesake(m.Report.GetSplit()) }
+
+// namesake reports an alarm SPLIT for an unrelated cluster. save is the command that saves a snapshot of m.
+func (e *exam) namesake(m *member, save string) {
+	e.add("split", Broken, fmt.Sprintf("%s knows of a second cluster that serves: %s", m.name, sentence(m.Report.Split)),
+		"Clients with the endpoints of both read and write different data, and a lock can have a holder in each. Neither stops automatically.",
+		Step{Text: "Find out why that machine was set up again, before you stop or remove anything. " +
+			"A removal ends the alarm even if clients still use both clusters (docs/split.md#two-clusters-list-the-same-member)."},
+		Step{"If one cluster was built to replace the other, save a snapshot of each, with only its own endpoints. " +
+			"Then choose one, stop all members of the other, and move their data directories and WALs to a safe place:", save},
+		Step{Text: "Only if they are separate services, keep both running. In the cluster that has lost the machine, " +
+			"take its address out of all clients, load balancers and --join. Then remove that member, or move it to another address. " +
+			"Give the command only endpoints of that cluster, because the name exists in both."})
 }

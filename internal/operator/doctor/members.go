@@ -196,6 +196,11 @@ func (e *exam) silentMembers() {
 			e.add("member-waits", severity, seen+e.held(m), paragraph(e.moved(m), means), waitStep([]*member{m}), e.again())
 			continue
 		}
+		if errtext.OtherCluster(e.silence(m)) && len(e.those((*member).knowsNamesake)) > 0 {
+			e.add("member-down", severity, seen+e.held(m), means,
+				Step{Text: "A member of another cluster runs at the address of " + m.name + ", and clients may depend on it. Follow the steps of the finding split."})
+			continue
+		}
 		e.add("member-down", severity, seen+e.held(m), paragraph(e.moved(m), means), append(e.startSteps(m),
 			Step{"If its machine or disk is permanently lost, remove it, and then add a new member " +
 				"(docs/members.md):", remove})...)

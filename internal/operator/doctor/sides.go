@@ -61,7 +61,9 @@ func (e *exam) sides() {
 				"(docs/split.md#split-brain)."})
 	}
 	if split := e.those(func(m *member) bool { return m.Report.GetSplit() != "" }); len(split) > 0 {
-		e.split(split[0])
+		// A namesake may be harmless, so it must not hide what another member knows.
+		proven := slices.IndexFunc(split, func(m *member) bool { return !m.knowsNamesake() })
+		e.split(split[max(proven, 0)])
 	}
 }
 

@@ -54,6 +54,17 @@ func TestSteps(t *testing.T) {
 				m.Report.Links[1] = &coorddpb.Link{To: 3, Error: "peer: member 1 of cluster 7 called member a of cluster 8: check"}
 			}
 		}, []string{"another cluster runs", "coordd doctor --endpoints m3", "safe place", "member remove m3"}, "check the network"},
+		"namesake": {3, "", "split", func(_ *described, m2 *report) { m2.Split = errtext.Namesake },
+			[]string{"before you stop or remove", "snapshot save", "Only if they are separate", "remove that member"}, "undo-a-restore"},
+		"namesake and rival": {3, "", "split", func(d *described, m2 *report) {
+			d.Members[0].Report.Split, m2.Split = errtext.Namesake, "two"
+		}, []string{"Choose one cluster"}, "separate services"},
+		"namesake at the address": {3, "", "member-down", func(d *described, m2 *report) {
+			d.Members[2].Report, m2.Split = nil, errtext.Namesake
+			for _, m := range d.Members[:2] {
+				m.Report.Links[1] = &coorddpb.Link{To: 3, Error: "peer: member 1 of cluster 7 called member a of cluster 8: check"}
+			}
+		}, []string{"the finding split"}, "stop that process"},
 		"split by a note": {3, "", "split", func(d *described, m2 *report) {
 			archive(d, "/archive")
 			m2.Split = errtext.NotedSuccessor

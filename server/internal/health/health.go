@@ -43,7 +43,8 @@ type State struct {
 	Replica  bool // it is a learner that serves
 	Lagging  bool // it is a replica that does not keep up with the leader
 
-	SplitNoted bool // Split rests only on a note in the archive, so the other cluster may be a drill or long gone
+	SplitNoted    bool // Split rests only on a note in the archive, so the other cluster may be a drill or long gone
+	SplitNamesake bool // Split rests only on the name and address of a member, so the other cluster may be a separate service
 }
 
 // Call is a class of calls.

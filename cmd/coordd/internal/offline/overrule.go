@@ -44,6 +44,7 @@ func NewOverrule(s *Settings) *cobra.Command {
 			return fmt.Errorf("cannot find a member in %s: %w; use the --data-dir and the user of the member", dir.Root, err)
 		}
 		isCopy := splitbrain.IsCopy(vfs.OS(), dir.Member())
+		floor, floorKept := splitbrain.ReadFloor(vfs.OS(), dir.Member())
 		earlier, rival, err := splitbrain.ReadChoice(vfs.OS(), dir.Member())
 		if err != nil {
 			return err
@@ -55,6 +56,9 @@ func NewOverrule(s *Settings) *cobra.Command {
 		}
 		if err != nil {
 			return err
+		}
+		if floor != 0 {
+			cmd.PrintErrln(floorWarning(floor, floorKept))
 		}
 		var choice *archivedChoice
 		if rival != 0 {
@@ -84,4 +88,15 @@ func NewOverrule(s *Settings) *cobra.Command {
 		})
 	}
 	return c
+}
+
+// floorWarning says what an order does to the committed entries for which the member waits.
+func floorWarning(floor uint64, kept bool) string {
+	if kept {
+		return fmt.Sprintf("Warning: this member also waits for a leader with the entries up to %d, so start the other members of its cluster. "+
+			"Unless they are lost for good, do not repeat this command on any member: that gives up those entries "+
+			"(docs/troubleshooting.md#a-member-waits-for-a-leader)", floor)
+	}
+	return fmt.Sprintf("Warning: this member no longer waits for the committed entries up to %d, which can include acknowledged writes. "+
+		"Keep the data directories of the members that have them", floor)
 }

@@ -1,0 +1,68 @@
+package splitbrain
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// meet runs an old image of machine 1 beside another member or alone, and checks its verdict.
+func meet(t *testing.T, files vfs.FS, other *card, want Verdict) {
+	t.Helper()
+	k, stop := run(t, files, "lagging", other)
+	defer stop()
+	if got, reason := k.Verdict(); got != want {
+		t.Fatalf("verdict %d, want %d: %s", got, want, reason)
+	}
+}
+
+func TestOverruleOfARivalKeepsTheFloor(t *testing.T) {
+	for _, floorFirst := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			files, newer := vfs.NewMem(), cardOf(2, "good", "starting")
+			if floorFirst {
+				meet(t, files, newer, Join)
+			}
+			meet(t, files, restoredAt(newer, 9, 2, 4, 5), Aside)
+			if !floorFirst {
+				meet(t, files, newer, Aside)
+			}
+
+			must.Get(Overrule(files, "/member"))(t)
+			if !HeldBack(files, "/member") {
+				t.Error("the pending order hides the floor")
+			}
+			meet(t, files, nil, Join)
+			meet(t, files, nil, Join)
+
+			if reason := must.Get(Overrule(files, "/member"))(t); !strings.Contains(reason, "entries up to 20") {
+				t.Errorf("the second order has overruled %q", reason)
+			}
+			meet(t, files, nil, Serve)
+		})
+	}
+}
+
+// An operator overrules all members at once. This one learns of the order to another member before it sees its own.
+func TestSimultaneousOrdersKeepTheFloor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		files, drill := vfs.NewMem(), cardOf(2, "successor", "led")
+		meet(t, files, cardOf(2, "good", "starting"), Join)
+		meet(t, files, drill, Aside)
+
+		chosen := cardOf(2, "lagging", "starting")
+		chosen.Overruled = []*peerpb.Side{{ClusterId: drill.ClusterId, Origin: drill.Origin}}
+		// The first round still waits for the silent machine then.
+		time.AfterFunc(time.Second, func() {
+			if _, err := Overrule(files, "/member"); err != nil {
+				t.Error(err)
+			}
+		})
+		meet(t, files, chosen, Join)
+	})
+}
