@@ -30,6 +30,7 @@ var archiveMistakes = []archiveMistake{
 	{"shares it with a new cluster", func(u *careless) { u.startOther(func(cfg *server.Config) { cfg.Archive.Restore = false }) }},
 	{"starts staging behind a firewall", func(u *careless) { u.startOther(nil) }},
 	{"starts staging beside production", (*careless).startNeighbours},
+	{"builds a new cluster on one of its machines", (*careless).rebuild},
 }
 
 // some returns one voter, or all.

@@ -144,7 +144,8 @@
 // In a fifth drill, [Careless], the operator unmounts, empties, shares and half copies the archive, changes keys and URLs,
 // and starts staging with the same flags. If the verdict is good two of its periods later, a plain restore must give the
 // cluster's state. Then all voters are lost. They must not return with less than a founder or a replica can see, and
-// they must return after a good verdict.
+// they must return after a good verdict. The operator also builds a new cluster on one machine while the old one is
+// down. Both must then serve, the old one with the alarm SPLIT.
 //
 // In a sixth drill, [Latecomers], all voters are lost once or twice, and new machines restore themselves, some with wrong
 // clocks. Then old disks return, which may be ahead of the archive. Each member has a client that writes and takes locks.
@@ -176,7 +177,9 @@
 // names. After each step, every member of every cluster serves, none stands aside, and none has the alarm SPLIT. In the
 // end, each archive can be restored without a choice. The operator keeps these limits:
 //
-//   - An address is freed when no running cluster lists it in its members or settings.
+//   - An address is freed when no running cluster lists it in its members or settings. Only a namesake takes the
+//     address of a lost member earlier. It must stop nobody, and raise the alarm until that member is removed.
+//   - After a refresh from another generation of production, the operator chooses the timeline of staging.
 //   - Replaced disks never return, and clusters share no archive.
 //   - At most one running cluster has begun at an address of the cluster whose data it has. A second one would look
 //     like a restore that was run twice.

@@ -26,6 +26,7 @@ type installation struct {
 	archive   *machine // or nil
 	hosts     []*host
 	snapshots []backup // of all its generations, the latest last
+	parent    uint64   // the origin of the snapshot from which it was last restored, or 0
 	replaces  uint64   // the origin of the cluster at one of whose addresses this generation has begun, or 0
 }
 

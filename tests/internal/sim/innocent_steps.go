@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server"
 	"github.com/coordd/coordd/snapshot"
@@ -136,6 +137,7 @@ func (u *innocent) succeed(x *installation, origin uint64) {
 // restoreAt starts the next generation of x from a snapshot, on new disks.
 func (u *innocent) restoreAt(x *installation, b backup, urls []string) {
 	u.succeed(x, b.replacedAt(urls))
+	x.parent = b.origin
 	x.hosts = u.newHosts(urls)
 	u.announce(x, "is restored from %s, of origin %x at %v; --join %t, archive %t", filepath.Base(b.path), b.origin, b.addresses, x.join, x.archive != nil)
 	join := x.join && u.rng.IntN(2) == 0
@@ -250,12 +252,19 @@ func (u *innocent) replaceMember(x *installation) {
 		// cluster's predecessor by then, or the next refresh of staging may need a choice.
 		time.Sleep(time.Second)
 	}
-	u.call(x, "remove a member", func(ctx context.Context, n *server.Node) error {
-		if _, err := n.MemberRemove(ctx, id); !errors.Is(err, errs.ErrMemberNotFound) {
-			return err
-		}
-		return nil // removed by an earlier call
-	})
+	remove := func() {
+		u.call(x, "remove a member", func(ctx context.Context, n *server.Node) error {
+			if _, err := n.MemberRemove(ctx, id); !errors.Is(err, errs.ErrMemberNotFound) {
+				return err
+			}
+			return nil // removed by an earlier call
+		})
+	}
+	if lost && u.rng.IntN(2) == 0 {
+		u.reuseEarly(x, old, remove)
+	} else {
+		remove()
+	}
 	x.hosts = slices.DeleteFunc(x.hosts, func(h *host) bool { return h == old })
 	if u.awaitStored(x); lost {
 		u.addMember(x, next)
@@ -360,5 +369,35 @@ func (u *innocent) refreshStaging() {
 	u.halt(u.staging.hosts...)
 	time.Sleep(time.Second)
 	u.reached(stagingRefreshed)
+	otherParent := b.origin != u.staging.parent
 	u.restoreAt(u.staging, b, urls)
+	if otherParent && u.staging.archive != nil && u.check() {
+		u.chooseTimeline(u.staging)
+	}
+}
+
+// chooseTimeline chooses the present generation of x in its archive. That generation is unrelated to the earlier ones,
+// so it must not have replaced them by itself.
+func (u *innocent) chooseTimeline(x *installation) {
+	origin := x.hosts[0].running().Origin()
+	chosen := u.await(recovery, func() bool {
+		c, err := sealed(mountLink{machine: x.archive}, anyKey).Load(u.stop)
+		if err != nil {
+			return false
+		}
+		i := slices.IndexFunc(c.Clusters, func(own *archive.Cluster) bool { return own.Origin == origin })
+		if i < 0 {
+			return false
+		}
+		if _, err := c.Choose(u.stop, archive.Target{}); err == nil && len(c.Clusters) > 1 {
+			u.violate("the snapshot of another cluster has replaced the timeline of %s without a choice", x.role)
+		}
+		periods := c.Clusters[i].Periods
+		_, err = c.Prefer(u.stop, periods[len(periods)-1].End())
+		return err == nil
+	})
+	if !chosen && !u.failed() {
+		u.violate("the timeline of %s cannot be chosen", x.role)
+	}
+	u.reached(stagingChosen)
 }

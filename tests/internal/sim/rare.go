@@ -47,6 +47,8 @@ const (
 	neighbourAtFreedAddress
 	drillAtAddressOfSnapshot
 	stagingRefreshed
+	stagingChosen
+	namesakeServes
 	automaticRestore
 	recoveredFromReplica
 	quotaReached
@@ -117,6 +119,8 @@ var combinationNames = [combinations]string{
 	neighbourAtFreedAddress:  "unrelated cluster takes a freed address",
 	drillAtAddressOfSnapshot: "drill at a freed address that its snapshot lists",
 	stagingRefreshed:         "staging is refreshed",
+	stagingChosen:            "refresh from another generation needs a choice",
+	namesakeServes:           "unrelated cluster has the name and address of a member",
 	automaticRestore:         "automatic restore beside other clusters",
 	recoveredFromReplica:     "recovery from a read replica",
 }

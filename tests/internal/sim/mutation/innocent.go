@@ -10,5 +10,8 @@ func innocentMutations() []Mutation {
 		{"drill-innocent-predecessor-keeps-its-former-addresses", claims,
 			"(listsUs || unchanged)",
 			"(listsUs || unchanged || succeeds(f.self, a.Card))"},
+		{"drill-innocent-namesake-is-a-rival", claims,
+			"isSuccessor(c) && doubledBy(",
+			"doubledBy("},
 	}
 }
