@@ -15,23 +15,25 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
+const overruleHelp = "A member stands aside (it quarantines itself) if another cluster has replaced its own. This command chooses its cluster\n" +
+	"instead. Stop all members of the other cluster first, or both serve clients. Writes that only they have are not taken over.\n\n" +
+	"Run the command on the machine of one member, which may be running. The other members of its cluster follow.\n\n" +
+	"If the other cluster was restored from this one into the same archive, the member also records the choice there, once its\n" +
+	"cluster has a quorum. A restore then omits the writes to the other cluster. The command waits up to 10 s for the member, and\n" +
+	"lists them. If the other cluster still answers with a leader, the choice is not recorded.\n\n" +
+	"A member also stands aside if it is a copy of one that runs at another address. Stop that one, and run the command on the\n" +
+	"machine of the copy, which then takes its place.\n\n" +
+	"If a member logs that it waits for a leader with entries that it lacks, this command gives up those " +
+	"entries instead,\nwhich can include acknowledged writes. It does not ask, so first read\n" +
+	"docs/troubleshooting.md#a-member-waits-for-a-leader."
+
 // NewOverrule returns the command overrule.
 func NewOverrule(s *Settings) *cobra.Command {
 	var dir datadir.Dir
 	c := &cobra.Command{
-		Use:   "overrule",
-		Short: "Let a member that stands aside use its data again",
-		Long: "A member stands aside (it quarantines itself) if another cluster has replaced its own. This command chooses its cluster\n" +
-			"instead. Stop all members of the other cluster first, or both serve clients. Writes that only they have are not taken over.\n\n" +
-			"Run the command on the machine of one member, which may be running. The other members of its cluster follow.\n\n" +
-			"If the other cluster was restored from this one into the same archive, the member also records the choice there, once its\n" +
-			"cluster has a quorum. A restore then omits the writes to the other cluster. The command waits up to 10 s for the member, and\n" +
-			"lists them. If the other cluster still answers with a leader, the choice is not recorded.\n\n" +
-			"A member also stands aside if it is a copy of one that runs at another address. Stop that one, and run the command on the\n" +
-			"machine of the copy, which then takes its place.\n\n" +
-			"If a member logs that it waits for a leader with entries that it lacks, this command gives up those " +
-			"entries instead,\nwhich can include acknowledged writes. It does not ask, so first read\n" +
-			"docs/troubleshooting.md#a-member-waits-for-a-leader.",
+		Use:     "overrule",
+		Short:   "Let a member that stands aside use its data again",
+		Long:    overruleHelp,
 		Example: "  coordd overrule --data-dir /var/lib/coordd",
 		Args:    cliargs.Arguments(0, 0, "no arguments (name the data directory with --data-dir)"),
 	}
