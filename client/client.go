@@ -83,6 +83,8 @@ type Client struct {
 // host (port 2379), http://host:port, https://host:port, unix:///path or unixs:///path. New returns
 // an error for a malformed endpoint. It connects in the background, so it returns no error for an
 // endpoint that is down.
+//
+// Relative paths of sockets, certificates, credentials and secrets stay with the working directory of this call.
 func New(endpoints []string, opts ...Option) (*Client, error) {
 	c, err := newClient(opts)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -70,7 +71,7 @@ func newOptions(list []Option) (options, error) {
 		watchBuffer:      DefaultWatchBufferBytes,
 		idleChecks:       time.Minute,
 		retry:            DefaultRetryPolicy(),
-		dialer:           patience.Dial,
+		dialer:           workdir.Current().Dialer(patience.Dial),
 		log:              zap.NewNop(),
 	}
 	for _, set := range list {

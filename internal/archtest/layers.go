@@ -17,6 +17,7 @@ const toolsLayer = 8
 var layers = []layer{
 	{"pkg", 0, "building blocks that do not depend on coordd"},
 	{"internal/base/wakeup", 0, "wakes a goroutine that waits for work"},
+	{"internal/base/workdir", 0, "keeps relative paths at their files when the working directory changes"},
 	{"internal/base/web", 0, "rules that the HTTP handlers of members and proxies share"},
 	{"internal/base/profiles", 0, "Go's profiles over HTTP, without the default mux"},
 	{"internal/base/keytext", 0, "keys, values and their differences as text for a terminal"},
@@ -113,6 +114,7 @@ type edge struct {
 
 // alsoAllowed are the permitted imports within a layer.
 var alsoAllowed = []edge{
+	{from: []string{"pkg/transport", "pkg/usertext"}, to: []string{"internal/base/workdir"}, exact: true, why: "they use the paths of certificates and sockets again later"},
 	{from: []string{"internal/base/errtext"}, to: []string{"api/errs"}, exact: true, why: "it recognizes the texts of these errors"},
 	{from: []string{"pkg/transport"}, to: []string{"internal/base/patience"}, exact: true, why: "it looks up the names in certificates"},
 	{from: []string{"internal/secret"}, to: []string{"api/coorddpb"}, exact: true, why: "members and doctor draw the same conclusions from reports of used credentials"},

@@ -80,7 +80,7 @@ func Listen(ctx context.Context, rawURL string, opts ...Option) (net.Listener, e
 	if err != nil {
 		return nil, explain(rawURL, network, address, err)
 	}
-	ln = socketListener{ln, o.silence, o.plain}
+	ln = socketListener{anchorSocket(ln, address), o.silence, o.plain}
 	if o.limit != nil {
 		ln = &limitedListener{Listener: ln, limit: o.limit, tracker: o.tracker, closed: make(chan struct{})}
 	}

@@ -12,6 +12,8 @@ import (
 // TLSOptions are the certificates and rules for one end of TLS connections. All files are PEM, and
 // are read again for each new connection. Replace a file with a rename, so that no reader finds a
 // part of it. A certificate and its key may be in one file. Then they are replaced together.
+//
+// Relative paths are resolved once, by [TLSOptions.Client] or [TLSOptions.Server].
 type TLSOptions struct {
 	// CertFile and KeyFile hold the certificate, with its chain, and the private key. A client uses
 	// them if it has no ClientCertFile.

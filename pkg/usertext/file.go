@@ -4,21 +4,36 @@ import (
 	"io/fs"
 	"os"
 	"sync"
+
+	"github.com/coordd/coordd/internal/base/workdir"
 )
 
 // Files reads files that a program needs repeatedly. A pipe, such as <(command) of a shell, can be read only
 // once, so Files keeps its content. The zero value is ready for use by any goroutine.
+//
+// A relative name stays with the working directory of its first Read.
 type Files struct {
+	paths sync.Map // by name, the absolute path
 	pipes sync.Map // by name, a function that returns the content
 }
 
 // Read is like os.ReadFile. The caller must not change the result.
 func (f *Files) Read(name string) ([]byte, error) {
+	name = f.path(name)
 	if !IsPipe(name) {
 		return os.ReadFile(name)
 	}
 	read, _ := f.pipes.LoadOrStore(name, sync.OnceValues(func() ([]byte, error) { return os.ReadFile(name) }))
 	return read.(func() ([]byte, error))()
+}
+
+// path returns the absolute path that a name had at its first use.
+func (f *Files) path(name string) string {
+	path, known := f.paths.Load(name)
+	if !known {
+		path, _ = f.paths.LoadOrStore(name, workdir.Current().Abs(name))
+	}
+	return path.(string)
 }
 
 // IsPipe reports whether a file is a pipe.

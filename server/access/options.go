@@ -10,6 +10,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/base/workdir"
 )
 
 // signMethods are the supported algorithms of JSON Web Tokens.
@@ -60,7 +61,8 @@ func parseJWT(list string) (o jwtOptions, err error) {
 	if !slices.Contains(signMethods, values["sign-method"]) {
 		return o, fmt.Errorf("auth: invalid auth signature method: set sign-method to one of %s", strings.Join(signMethods, ", "))
 	}
-	o = jwtOptions{method: jwt.GetSigningMethod(values["sign-method"]), publicKey: values["pub-key"], privateKey: values["priv-key"]}
+	dir := workdir.Current()
+	o = jwtOptions{method: jwt.GetSigningMethod(values["sign-method"]), publicKey: dir.Abs(values["pub-key"]), privateKey: dir.Abs(values["priv-key"])}
 	if o.ttl, err = spelling.Duration(values["ttl"]); err != nil || o.ttl < time.Second {
 		return o, fmt.Errorf("auth: invalid auth options: ttl is %q: set it to a duration of at least 1s, such as 5m", values["ttl"])
 	}

@@ -40,6 +40,7 @@ import (
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/base/workdir"
 )
 
 // Driver implements [archive.Driver].
@@ -68,6 +69,7 @@ func (Driver) Bucket(l archive.Location) (archive.Store, error) {
 // settings are a location whose empty fields have their values from the environment and the profile.
 type settings struct {
 	archive.Location
+	workDir       workdir.Dir // where the relative paths of files with keys begin
 	server        *url.URL
 	dualStack     bool   // use those names of AWS that also have IPv6 addresses
 	profileRegion string // a profile serves many buckets, so this region may be wrong
@@ -76,7 +78,8 @@ type settings struct {
 }
 
 func resolve(l archive.Location) (s settings, err error) {
-	files, _ := readProfiles() // only keys from a profile need readable files
+	dir := workdir.Current()
+	files, _ := readProfiles(dir) // only keys from a profile need readable files
 	p := files.profile(profileName())
 	if os.Getenv("AWS_PROFILE") == "" && (settings{Location: l}).ambientSource() != nil {
 		p = nil // the default profile may describe another server than the one for these keys
@@ -89,7 +92,7 @@ func resolve(l archive.Location) (s settings, err error) {
 		l.Addressing = cmp.Or(l.Addressing, p["s3.addressing_style"])
 	}
 	s = settings{
-		Location: l, profileRegion: p["region"], profileCA: spelling.Home(p["ca_bundle"]),
+		Location: l, workDir: dir, profileRegion: p["region"], profileCA: spelling.Home(p["ca_bundle"]),
 		dualStack: strings.Contains(l.Endpoint, "dualstack."), sts: cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), profileSTS),
 	}
 	if l.Endpoint == "" {

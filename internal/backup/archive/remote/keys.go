@@ -87,7 +87,7 @@ func fixed(keys credentials.Value) source {
 
 // source chooses between the cloud, the environment and the profile.
 func (s settings) source() (source, error) {
-	files, err := readProfiles()
+	files, err := readProfiles(s.workDir)
 	if get := s.ambientSource(); get != nil {
 		// The role of a named profile may build on these keys.
 		p := files.profile(os.Getenv("AWS_PROFILE"))

@@ -13,6 +13,7 @@ import (
 	"unicode"
 
 	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
@@ -53,9 +54,9 @@ func (p profiles) endpoints(profile section) (s3, sts string) {
 func (s section) hasRole() bool { return s["role_arn"] != "" && s["mfa_serial"] == "" }
 
 // readProfiles reads the shared files, which may be missing. With an error, it returns what it could read.
-func readProfiles() (profiles, error) {
-	configPath := spelling.Home(cmp.Or(os.Getenv("AWS_CONFIG_FILE"), "~/.aws/config"))
-	keysPath := spelling.Home(cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), "~/.aws/credentials"))
+func readProfiles(dir workdir.Dir) (profiles, error) {
+	configPath := dir.Abs(spelling.Home(cmp.Or(os.Getenv("AWS_CONFIG_FILE"), "~/.aws/config")))
+	keysPath := dir.Abs(spelling.Home(cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), "~/.aws/credentials")))
 	config, configErr := readSections(configPath)
 	keys, keysErr := readSections(keysPath)
 	if errors.Is(configErr, fs.ErrNotExist) {

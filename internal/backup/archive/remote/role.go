@@ -43,7 +43,7 @@ func (s settings) webIdentity(p section) source {
 	return func(c *credentials.CredContext) (credentials.Value, error) {
 		var iam credentials.IAM
 		id := &iam.EKSIdentity
-		id.TokenFile = cmp.Or(os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), spelling.Home(p["web_identity_token_file"]))
+		id.TokenFile = cmp.Or(os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), s.workDir.Abs(spelling.Home(p["web_identity_token_file"])))
 		id.RoleARN, id.RoleSessionName = cmp.Or(os.Getenv("AWS_ROLE_ARN"), p["role_arn"]), p["role_session_name"]
 		iam.Endpoint, _ = s.stsFor(id.RoleARN)
 		token, err := os.ReadFile(id.TokenFile) // without a file, the library would ask the metadata service

@@ -223,3 +223,17 @@ func TestRoles(t *testing.T) {
 		})
 	}
 }
+
+func TestKeysStayInTheirDirectory(t *testing.T) {
+	scenario(t, "relative file", func(t *testing.T, s *server) {
+		setenv(t, "AWS_ACCESS_KEY_ID= AWS_SHARED_CREDENTIALS_FILE=keys")
+		t.Chdir(t.TempDir())
+		writeFile(t, "AWS_SHARED_CREDENTIALS_FILE", "[default]\n"+ownKeys)
+		a := s.open("s3://backups/c?endpoint=http://store.test")
+		t.Chdir(t.TempDir())
+		must.OK(t, list(t.Context(), a))
+		if key, _ := signer(s.last()); key != "own" {
+			t.Errorf("the request has the key %q", key)
+		}
+	})
+}

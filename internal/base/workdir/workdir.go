@@ -1,0 +1,125 @@
+// Package workdir keeps relative paths at their files when the program changes its working directory.
+//
+// Whatever uses a path more than once takes [Current] when it is created, and resolves the path against that directory.
+// Symbolic links in the path stay, because certificates are often rotated by replacing a link. Only the directories of
+// a member's data must not follow a link that changes: see [Real].
+package workdir
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+)
+
+// maxSocketPath is the length of the longest path of a Unix socket on this system.
+const maxSocketPath = len(syscall.RawSockaddrUnix{}.Path) - 1
+
+// Dir is the working directory at one time. The zero Dir leaves all paths as they are.
+type Dir struct {
+	physical string // without symbolic links
+	logical  string // as a shell shows it
+}
+
+// Current returns the working directory. It returns the zero Dir if no absolute path leads there. For example, sudo can
+// start a program below a directory that is closed to its user, and then only relative paths work.
+func Current() Dir {
+	physical, err := syscall.Getwd()
+	if err != nil {
+		return Dir{}
+	}
+	if _, err := os.Stat(physical); err != nil {
+		return Dir{}
+	}
+	logical, err := os.Getwd()
+	if err != nil {
+		return Dir{}
+	}
+	return Dir{physical: physical, logical: logical}
+}
+
+// Abs returns an absolute path for the file that the system finds at path, starting from d. An empty path stays empty.
+func (d Dir) Abs(path string) string {
+	switch {
+	case path == "" || d.physical == "" || filepath.IsAbs(path):
+		return path
+	case filepath.VolumeName(path) != "" || os.IsPathSeparator(path[0]):
+		// On Windows, C:file and \file depend on the state of a drive.
+		if abs, err := filepath.Abs(path); err == nil {
+			return abs
+		}
+		return path
+	case strings.Contains(path, ".."):
+		// Cleaning would turn link/../file into another file.
+		const separator = string(filepath.Separator)
+		return strings.TrimSuffix(d.physical, separator) + separator + path
+	}
+	return filepath.Join(d.physical, path)
+}
+
+// Logical returns what filepath.Abs returns in d. Unlike Abs, it keeps the symbolic links by which a shell came to d.
+func (d Dir) Logical(path string) string {
+	return filepath.Clean(Dir{physical: d.logical}.Abs(path))
+}
+
+// RelativeSocket reports whether the address of a Unix socket depends on the working directory.
+func RelativeSocket(address string) bool {
+	return address != "" && !abstract(address) && !filepath.IsAbs(address)
+}
+
+// abstract reports whether an address names a socket without a file.
+func abstract(address string) bool { return address[0] == '@' || address[0] == 0 }
+
+// Socket returns the address that now leads to a Unix socket. If the absolute path is too long for an address, the
+// socket can be reached only while d is the working directory.
+func (d Dir) Socket(address string) (string, error) {
+	if !RelativeSocket(address) || d.physical == "" {
+		return address, nil
+	}
+	abs := d.Abs(address)
+	if len(abs) <= maxSocketPath {
+		return abs, nil
+	}
+	if Current().physical == d.physical {
+		return address, nil
+	}
+	return "", fmt.Errorf("the program has changed its working directory, and the path of the socket %s is longer than %d bytes: "+
+		"use a shorter, absolute path", abs, maxSocketPath)
+}
+
+// DialFunc opens a connection, like net.Dialer.DialContext.
+type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
+// Dialer returns a function like dial, which looks for relative Unix sockets in d.
+func (d Dir) Dialer(dial DialFunc) DialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		if network != "unix" {
+			return dial(ctx, network, address)
+		}
+		socket, err := d.Socket(address)
+		if err != nil {
+			return nil, err
+		}
+		return dial(ctx, network, socket)
+	}
+}
+
+// Real returns an absolute path with its symbolic links replaced by their targets. Missing directories and dangling
+// links stay in the result, and other paths are returned unchanged.
+func Real(path string) string {
+	if !filepath.IsAbs(path) {
+		return path
+	}
+	path = filepath.Clean(path)
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		return target
+	}
+	parent := filepath.Dir(path)
+	if parent == path {
+		return path
+	}
+	return filepath.Join(Real(parent), filepath.Base(path))
+}
