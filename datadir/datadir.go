@@ -66,13 +66,11 @@ func (d Dir) fs() vfs.FS {
 // Make creates the directories of a member, unless they exist, and makes their names durable. It
 // refuses a data directory in which Restore or Replace was interrupted, and one whose disk is not mounted.
 func (d Dir) Make() error {
-	if err := d.checkComplete(); err != nil {
+	if err := d.checkMounts(); err != nil {
 		return err
 	}
-	if !exists(d.Member()) {
-		if err := d.checkMounts(); err != nil {
-			return err
-		}
+	if err := d.checkComplete(); err != nil {
+		return err
 	}
 	for _, dir := range []string{d.Snap(), d.WALDir()} {
 		if _, err := os.Stat(dir); err != nil && !absent(err) && !errors.Is(err, os.ErrPermission) {

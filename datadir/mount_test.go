@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/internal/test/testmount"
 )
 
-// No member is created in the place of a disk that is not mounted. A member that is there can start.
+// No member is created, opened or recovered in the place of a disk that is not mounted.
 func TestMissingMount(t *testing.T) {
 	if !testmount.Inside(t) {
 		return
@@ -62,7 +62,10 @@ func TestMissingMount(t *testing.T) {
 	if err := os.MkdirAll(missing+"/old/member", 0o700); err != nil { // created before the disk was added to the table
 		t.Fatal(err)
 	}
-	if err := (datadir.Dir{Root: missing + "/old"}).Make(); err != nil {
-		t.Error(err)
+	old := datadir.Dir{Root: missing + "/old"}
+	for _, err := range []error{old.Make(), old.Replace(nil, datadir.Options{})} {
+		if err == nil || !strings.Contains(err.Error(), "line 5 of /etc/fstab") {
+			t.Errorf("an old copy: %v", err)
+		}
 	}
 }

@@ -41,6 +41,9 @@ func (d Dir) RestoreWith(describe func(dir string) (New, error), o Options) erro
 // After an error, the old member is unchanged. After a crash, either the old or the new member is
 // complete, or Make refuses the data directory until [Dir.Undo] is called.
 func (d Dir) Replace(describe func(dir string) (New, error), o Options) error {
+	if err := d.checkMounts(); err != nil {
+		return err
+	}
 	if d.WAL != "" {
 		return fmt.Errorf("cannot replace the member in %s, because its WAL is in %s; choose new directories for both", d.Root, d.WAL)
 	}

@@ -33,7 +33,8 @@
 // # Failed attempts
 //
 // An attempt fails after a minute without progress. With a full disk, the member tries again within ten minutes. It
-// saves nothing while it stands aside, has damaged data, or has had no leader since its start.
+// saves nothing while it stands aside, has damaged data, or has had no leader since its start. An attempt also
+// fails while /etc/fstab lists a volume for the directory that is not mounted.
 package backup
 
 import (
@@ -52,6 +53,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/backoff"
@@ -151,6 +153,9 @@ func Run(ctx context.Context, o Options) error {
 
 // attempt saves a backup if one is due, and returns the time until the next one.
 func (s *saver) attempt(ctx context.Context) (pause time.Duration, err error) {
+	if err := s.disk.do(ctx, func(*operation) error { return fstab.Check(s.Dir) }); err != nil {
+		return 0, err
+	}
 	if !s.opened {
 		if pause, err = s.open(ctx); err != nil {
 			return 0, err

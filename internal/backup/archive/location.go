@@ -42,6 +42,11 @@ var (
 	bucketName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]+$`)
 )
 
+// IsPath reports whether [ParseLocation] takes a text as a path, and not as a URL.
+func IsPath(text string) bool {
+	return text != "" && !hasScheme.MatchString(text) && !strings.Contains(text, "://") && !strings.HasPrefix(text, "s3//")
+}
+
 // ParseLocation reads a path, or a URL with the scheme file or s3. The text may contain a secret by mistake, so no
 // error repeats it.
 func ParseLocation(text string) (Location, error) {
@@ -49,7 +54,7 @@ func ParseLocation(text string) (Location, error) {
 	if stray := spelling.Stray(text); stray != "" {
 		return Location{}, fmt.Errorf("the value begins or ends with %+q: remove that", stray)
 	}
-	if text != "" && !hasScheme.MatchString(text) && !strings.Contains(text, "://") && !strings.HasPrefix(text, "s3//") {
+	if IsPath(text) {
 		dir, err := filepath.Abs(text)
 		return Location{Dir: dir}, err
 	}

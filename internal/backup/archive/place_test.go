@@ -45,10 +45,12 @@ func TestMissingVolume(t *testing.T) {
 	point, etc := t.TempDir(), t.TempDir()
 	must.OK(t, os.WriteFile(filepath.Join(etc, "fstab"), []byte("LABEL=b "+point+" ext4 nofail 0 0\n"), 0o600))
 	testmount.Bind(t, etc, "/etc", false)
+	testmount.Bind(t, point, point, false) // as systemd does for ReadWritePaths
 	a, err := Access{URL: point + "/prod"}.Open(nil)
 	must.OK(t, err)
 	_, err = a.LoadWhole(t.Context())
-	wantError(t, err, "not mounted")
+	wantError(t, err, "not mounted", "line 1 of /etc/fstab")
+	must.OK(t, syscall.Unmount(point, 0))
 	must.OK(t, os.Remove(filepath.Join(etc, "fstab"))) // a volume that was seen needs no line there
 	record := filepath.Join(t.TempDir(), "late", "volume")
 	failures := 0

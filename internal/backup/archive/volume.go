@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -51,29 +52,40 @@ func (a *Archive) CheckVolume(ctx context.Context) error {
 		return nil
 	}
 	dog := newWatchdog(ctx)
-	missing, err := do(dog.Ctx, a.volume.dir, func() (string, error) { return a.volume.missing(), nil })
+	problem, err := do(dog.Ctx, a.volume.dir, func() (string, error) { return a.volume.problem(), nil })
 	if err := dog.End(err); err != nil {
 		return fmt.Errorf("%s: %w", a.Location, err)
 	}
-	if missing == "" {
-		return nil
+	if problem != "" {
+		return errors.New(problem)
 	}
-	forget := "remove it from /etc/fstab"
-	if file := a.volume.record.Load(); file != nil {
-		forget += ", delete " + file.path
-	}
-	return fmt.Errorf("%s is on the volume of %s, which is not mounted: mount it; if that volume is gone for good, %s, and restart this member",
-		a.Location, missing, forget)
+	return nil
 }
 
-// missing returns the mount point that lacks its volume, or "".
+// problem describes why the directory lacks its volume, or returns "".
+func (v *volume) problem() string {
+	if v.point.Load() == nil {
+		if err := fstab.Check(v.dir.root); err != nil {
+			return err.Error()
+		}
+	}
+	missing := v.missing()
+	if missing == "" {
+		return ""
+	}
+	forget := "remove it from /etc/fstab"
+	if file := v.record.Load(); file != nil {
+		forget += ", delete " + file.path
+	}
+	return fmt.Sprintf("%s is on the volume of %s, which is not mounted: mount it; if that volume is gone for good, %s, and restart this member",
+		v.dir.root, missing, forget)
+}
+
+// missing returns the mount point that has lost the volume which was seen there, or "".
 func (v *volume) missing() string {
 	_, _ = os.Stat(v.dir.root + "/.") // lets an automounter act
 	file := v.record.Load()
 	if v.point.Load() == nil {
-		if point := fstab.Unmounted(v.dir.root); point != "" {
-			return point
-		}
 		v.point.CompareAndSwap(nil, new(v.recorded(file)))
 	}
 	seen := cmp.Or(v.point.Load(), new(""))

@@ -1,101 +1,104 @@
 // Package fstab finds out whether the volume of a directory is mounted. It has no state.
+//
+// # The rule
+//
+// A location is a file system and a path within it. A bind mount gives a location another name, but does not change
+// it. The volume of a line in /etc/fstab is missing if its mount point has the location of a plain subdirectory of its
+// parent. A directory lacks that volume if its location is at or below that of the mount point.
+//
+// So it does not count as a volume that systemd binds a directory onto itself for ReadWritePaths or StateDirectory, and
+// neither BindPaths nor a symbolic link hides a missing volume.
+//
+// # What is no proof
+//
+// A missing volume stops a member, so these cases pass:
+//
+//   - Something else is mounted at or below the mount point. Devices are not compared with the line, because a
+//     container or a unit may not see them, and an operator may have mounted a spare disk.
+//   - The line has the option noauto, is for memory, or binds a directory onto itself.
+//   - The line is malformed, or /etc/fstab cannot be read. [Doubt] reports both.
+//   - The mounts are unknown, as on other systems than Linux.
 package fstab
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 
+	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// Unmounted returns the mount point above dir that /etc/fstab lists, but that is not mounted, or "".
-//
-// Mounts that no program makes by itself (noauto) do not count, nor do those in memory. The directory may also be on
-// another disk that is mounted below the missing one. On other systems than Linux, and with other ways to mount
-// disks, Unmounted finds nothing.
-func Unmounted(dir string) string {
-	dir = resolve(dir)
-	mounted := Mounted()
-	for _, point := range mountPoints("/etc/fstab", 1) {
-		if len(mounted) == 0 || slices.Contains(mounted, point) { // resolve could hang on a network disk
-			continue
+const tablePath = "/etc/fstab"
+
+// Check returns an error if one of the paths is on a volume that /etc/fstab lists, but that is not mounted. The error
+// names the line. The paths need not exist. Check blocks if the disk of one of them hangs.
+func Check(paths ...string) error {
+	text, _ := os.ReadFile(tablePath) // Doubt reports the error
+	valid, _ := parse(string(text))
+	path, e, found := findMissing(valid, paths)
+	if !found {
+		return nil
+	}
+	return fmt.Errorf("%s is on the volume of %s, which is not mounted, although %v lists it; files that are there now may be an old copy. "+
+		"If the volume is still in use, mount it. If the line is outdated, and the current files are not on that volume, comment the line out",
+		path, e.point, e)
+}
+
+// Doubt returns an error if [Check] may overlook a missing volume of the paths because of a flaw in /etc/fstab.
+func Doubt(paths ...string) error {
+	text, err := os.ReadFile(tablePath)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w: make the file readable for this user", err)
+	}
+	_, malformed := parse(string(text))
+	if path, e, found := findMissing(malformed, paths); found {
+		return fmt.Errorf("%s is below %s, which is not mounted, and %v is malformed: correct the line, and check it with findmnt --verify",
+			path, e.point, e)
+	}
+	return nil
+}
+
+// findMissing returns the first path that lacks the volume of an entry, and that entry.
+func findMissing(entries []entry, paths []string) (path string, e entry, found bool) {
+	if !slices.ContainsFunc(entries, entry.required) {
+		return "", entry{}, false
+	}
+	for _, path := range paths {
+		_, _ = os.Stat(path + "/.") // lets an automounter act
+	}
+	v := ownView()
+	for _, path := range paths {
+		abs, err := filepath.Abs(workdir.Current().Abs(path))
+		if err != nil {
+			continue // the working directory is deleted, so the path cannot be used
 		}
-		point = resolve(point)
-		if within(dir, point) && !slices.ContainsFunc(mounted, func(disk string) bool { return within(disk, point) && within(dir, disk) }) {
-			return point
+		if e, found := v.missing(entries, abs); found {
+			return path, e, true
 		}
 	}
-	return ""
+	return "", entry{}, false
 }
 
 // Mounted returns the mount points of this process, except for the root. The result is empty if they are unknown.
-func Mounted() []string { return mountPoints("/proc/self/mountinfo", 4) }
-
-// MountPoint returns the directory at which the file system of dir begins, or "" for the root. dir may be missing.
-func MountPoint(dir string) string {
-	for dir = resolve(dir); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if known := vfs.SameFileSystem(dir, dir); known && !vfs.SameFileSystem(dir, filepath.Dir(dir)) {
-			return dir
-		}
-	}
-	return ""
-}
-
-// within reports whether path is dir or below it.
-func within(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
-
-// mountPoints returns the mount points in a table of the system, except for the root. They are in the field
-// with the given index. The result is empty if the table cannot be read.
-func mountPoints(table string, field int) (points []string) {
-	text, _ := os.ReadFile(table) // may be missing
-	for line := range strings.Lines(string(text)) {
-		fields := strings.Fields(line)
-		if len(fields) <= field+2 || strings.HasPrefix(fields[0], "#") || slices.Contains(strings.Split(fields[field+2], ","), "noauto") {
-			continue
-		}
-		if fields[field+1] == "tmpfs" { // only in /etc/fstab; /proc/self/mountinfo has the type in another field
-			continue
-		}
-		if point := unescape(fields[field]); filepath.IsAbs(point) && filepath.Clean(point) != "/" {
-			points = append(points, filepath.Clean(point))
+func Mounted() (points []string) {
+	for _, m := range ownView().mounts {
+		if m.point != "/" {
+			points = append(points, m.point)
 		}
 	}
 	return points
 }
 
-// unescape replaces the octal numbers for spaces and other special characters in a mount point.
-func unescape(s string) string {
-	var b strings.Builder
-	for i := 0; i < len(s); i++ {
-		if s[i] == '\\' && i+3 < len(s) {
-			if n, err := strconv.ParseUint(s[i+1:i+4], 8, 8); err == nil {
-				b.WriteByte(byte(n))
-				i += 3
-				continue
-			}
+// MountPoint returns the directory at which the file system of dir begins, or "" for the root. dir may be missing.
+func MountPoint(dir string) string {
+	for dir = workdir.Real(workdir.Current().Abs(dir)); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if known := vfs.SameFileSystem(dir, dir); known && !vfs.SameFileSystem(dir, filepath.Dir(dir)) {
+			return dir
 		}
-		b.WriteByte(s[i])
 	}
-	return b.String()
-}
-
-// resolve returns the absolute path without symbolic links. The last parts of the path may be missing.
-func resolve(path string) string {
-	path, err := filepath.Abs(path)
-	if err != nil {
-		return path
-	}
-	rest := ""
-	for dir := path; ; dir = filepath.Dir(dir) {
-		if real, err := filepath.EvalSymlinks(dir); err == nil {
-			return filepath.Join(real, rest)
-		}
-		if dir == filepath.Dir(dir) {
-			return path
-		}
-		rest = filepath.Join(filepath.Base(dir), rest)
-	}
+	return ""
 }

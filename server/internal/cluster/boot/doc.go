@@ -52,8 +52,8 @@
 // # A missing volume
 //
 // A WAL that ends before the data file may also be an old copy that a volume usually hides. So may an outdated data
-// file beside a separate WAL. The files cannot show the difference. If /etc/fstab lists that volume, the member exits,
-// and keeps its id. Otherwise it returns, and creates its new files below the mount point.
+// file beside a separate WAL. The files cannot show the difference. If /etc/fstab lists that volume, [Inspect] has
+// refused the start, and the member keeps its id. Otherwise it returns, and creates its new files below the mount point.
 //
 // With the volume back, one directory belongs to the old id and the other one to the new id. The file returned proves
 // that. Neither id can run, since the cluster has removed the first, and half of the files of the second are hidden. So

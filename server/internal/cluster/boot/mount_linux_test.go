@@ -1,19 +1,17 @@
 package boot
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testmount"
 )
 
 // A member keeps its id while /etc/fstab shows that the volume of its WAL is missing.
-func TestNoReturnBelowMissingVolume(t *testing.T) {
+func TestNoStartBelowMissingVolume(t *testing.T) {
 	if !testmount.Inside(t) {
 		return
 	}
@@ -21,10 +19,9 @@ func TestNoReturnBelowMissingVolume(t *testing.T) {
 	must.OK(t, cfg.Dir.Make())
 	must.OK(t, os.WriteFile(filepath.Join(etc, "fstab"), []byte("UUID=1 "+cfg.Dir.WALDir()+" ext4 defaults,nofail 0 2\n"), 0o600))
 	testmount.Bind(t, etc, "/etc", false)
-	former, damage := splitbrain.Former{Identity: splitbrain.Identity{Member: 1}}, lostWrites{errors.New("entries are missing")}
-	if err := mayReturn(cfg, Plan{}, former, damage); err == nil || !strings.Contains(err.Error(), "not mounted") {
+	if _, err := Inspect(cfg.Dir); err == nil || !strings.Contains(err.Error(), "not mounted") {
 		t.Errorf("without the volume: %v", err)
 	}
 	testmount.Bind(t, t.TempDir(), cfg.Dir.WALDir(), false)
-	must.OK(t, mayReturn(cfg, Plan{}, former, damage))
+	must.Get(Inspect(cfg.Dir))(t)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/internal/forming/takeover"
 )
 
@@ -18,8 +19,11 @@ type Facts struct {
 }
 
 // Inspect returns the facts of a data directory, which may be missing. It returns an error if it
-// cannot tell whether a file exists.
+// cannot tell whether a file exists, as when a volume in /etc/fstab is not mounted.
 func Inspect(d datadir.Dir) (f Facts, err error) {
+	if err := fstab.Check(d.Root, d.Snap(), d.WALDir()); err != nil {
+		return Facts{}, err
+	}
 	if f.Takeover, f.EtcdWAL, err = takeover.Traces(d); err != nil {
 		return Facts{}, err
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
@@ -138,7 +137,6 @@ var errDamagedBefore = errors.New("its files were damaged before")
 // mayReturn returns the reason why a damaged member must not ask to be replaced, or nil.
 func mayReturn(cfg Config, p Plan, f splitbrain.Former, damage error) error {
 	kept, err := oldfiles.Of(cfg.Dir.FS, cfg.Dir).Summarize()
-	unmounted := cmp.Or(fstab.Unmounted(cfg.Dir.WALDir()), fstab.Unmounted(cfg.Dir.Snap()))
 	switch {
 	case cfg.KeepDamagedMember:
 		return errors.New("it has --keep-damaged-member")
@@ -148,9 +146,6 @@ func mayReturn(cfg Config, p Plan, f splitbrain.Former, damage error) error {
 		return errors.New(f.Aside)
 	case f.Member == 0:
 		return errors.New("its files do not show its id any more")
-	case unmounted != "":
-		return fmt.Errorf("its files may be an old copy below %s, which /etc/fstab lists, but which is not mounted: mount the disk; "+
-			"if it is not needed any more, delete its line from /etc/fstab, or add the option noauto", unmounted)
 	case errors.As(damage, new(replacedFiles)): // no disk has failed, so earlier old files are no warning
 	case kept.Files > 0 && kept.CaughtUp:
 		return fmt.Errorf("%w; replace the disk, or run `%s`, which removes the old files *.damaged, and start the member again",
