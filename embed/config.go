@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/pkg/trace"
 )
 
@@ -32,6 +33,8 @@ import (
 // With a secret and Config.Join, Name defaults to the host name, and the member listens for peers on all addresses.
 //
 // Some settings of etcd have no effect, because coordd does not need them. The node warns if they are set.
+//
+// [Start] resolves relative paths once, so the program may change its working directory while the node runs.
 //
 // Each node of a program needs its own data directory and, if the configuration has one, its own Registerer.
 type Config struct {
@@ -223,6 +226,9 @@ type Config struct {
 	MaintenanceOptions MaintenanceOptions
 	// Deprecated: Use the fields of Config with the same names.
 	UnsafeOptions UnsafeOptions
+
+	workDir workdir.Dir // where relative paths begin, see paths.go; zero = the working directory at Start
+	realDir string      // Dir without symbolic links, as it was at Start
 
 	filled optionGroups  // the groups before the program has changed them
 	unused []unusedInput // what Load has ignored about backups

@@ -96,7 +96,7 @@ func bind(ctx context.Context, c *Config, tls security, lg *zap.Logger) (_ *list
 			if secureTwin {
 				continue // the listener for https serves both
 			}
-			ln, err := transport.Listen(ctx, u, append([]transport.Option{
+			ln, err := c.listen(ctx, u, append([]transport.Option{
 				transport.WithReusePort(c.ReusePort), transport.WithReuseAddress(c.ReuseAddress), transport.WithLimit(l.limit),
 				transport.WithPlainSockets(!c.enabled(directSockets)), transport.WithClear(clearTwin),
 				transport.WithSilence(c.KeepAliveTimeout), // so that the session of a vanished client ends soon

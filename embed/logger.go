@@ -14,6 +14,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 	"gopkg.in/natefinch/lumberjack.v2"
+
+	"github.com/coordd/coordd/internal/base/workdir"
 )
 
 // check returns an error if NewLogger does not support the options. It opens nothing.
@@ -134,7 +136,7 @@ func (o LogOptions) open(stdout, stderr io.Writer, reportDropped func(n int) []b
 }
 
 func (o LogOptions) openFile(name string) (io.WriteCloser, error) {
-	name = strings.TrimPrefix(name, "file://")
+	name = workdir.Current().Abs(strings.TrimPrefix(name, "file://"))
 	f, err := os.OpenFile(name, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("log file: %w: check --log-outputs", err)

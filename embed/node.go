@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"os"
 	"sync"
@@ -16,10 +15,10 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed/inproc"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/verify"
@@ -59,6 +58,7 @@ import (
 // the connections of revoked credentials, read the certificates for a report, and warn of a long start.
 type Node struct {
 	cfg   *Config
+	typed *Config // cfg with the paths as the user has written them
 	lg    *zap.Logger
 	audit *audit.Log // nil if disabled
 	// closeLog closes audit, and lg if the node has made it.
@@ -143,6 +143,8 @@ func Start(ctx context.Context, cfg *Config) (*Node, error) {
 
 // prepare does everything in Start that can fail.
 func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
+	dir := cmp.Or(cfg.workDir, workdir.Current())
+	defer func() { err = withWorkDir(err, dir) }()
 	if err := thisPlatform.check(); err != nil {
 		return nil, err
 	}
@@ -169,7 +171,14 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 	if given.firstGuess, err = n.cfg.awaitAddress(ctx, guesser, n.lg); err != nil {
 		return nil, err
 	}
-	n.cfg = given.resolved()
+	n.typed = given.resolved()
+	n.cfg = n.typed.anchored(dir)
+	if err := n.cfg.checkPaths(n.lg); err != nil {
+		for _, ln := range n.cfg.PeerListeners {
+			_ = ln.Close() // may be closed already
+		}
+		return nil, err
+	}
 	if err := n.openAudit(); err != nil {
 		return nil, err
 	}
@@ -223,7 +232,7 @@ func (n *Node) open(ctx context.Context, guesser *ownaddr.Guesser) (err error) {
 	}
 	n.front.waitFor(func() string { return "" })
 	n.lg.Info("starting an etcd server", zap.String("etcd-version", APIVersion), zap.String("coordd-version", Version),
-		zap.String("name", c.Name), zap.String("data-dir", c.Dir), zap.String("wal-dir", c.WALDir),
+		zap.String("name", c.Name), zap.String("data-dir", n.typed.Dir), zap.String("wal-dir", n.typed.WALDir),
 		zap.Duration("heartbeat-interval", c.Heartbeat), zap.Duration("election-timeout", c.ElectionTimeout),
 		zap.Strings("initial-advertise-peer-urls", c.AdvertisePeerURLs), zap.Strings("listen-peer-urls", c.ListenPeerURLs),
 		zap.Strings("advertise-client-urls", c.AdvertiseClientURLs), zap.Strings("listen-client-urls", c.ListenClientURLs),
@@ -235,7 +244,7 @@ func (n *Node) open(ctx context.Context, guesser *ownaddr.Guesser) (err error) {
 	if member.Archive, err = c.Archive.open(); err != nil {
 		return err
 	}
-	member.Mistakes, member.Archive.Withhold = c.mistakes(member.Archive.Archive)
+	member.Mistakes, member.Archive.Withhold = n.typed.mistakes(member.Archive.Archive)
 	if err := tls.registerExpiry(c.Registerer); err != nil {
 		return err
 	}
@@ -257,38 +266,6 @@ func (n *Node) open(ctx context.Context, guesser *ownaddr.Guesser) (err error) {
 	n.certificates.last.Store(n.readTLS())
 	n.member.AddToReports(n.addToReport)
 	return nil
-}
-
-// warnOfOpenDir logs a warning if other users can change the data directory, or can reach the files of
-// the member in it. Those are in a private directory, unless somebody has opened it. warnOfOpenDir
-// ignores directories without fsync, which are those of tests.
-func (n *Node) warnOfOpenDir() {
-	if n.cfg.UnsafeNoFsync {
-		return
-	}
-	open := fs.FileMode(0o022)
-	if info, err := os.Stat(datadir.Dir{Root: n.cfg.Dir}.Member()); err == nil && info.Mode()&0o077 != 0 {
-		open = 0o077
-	}
-	if info, err := os.Stat(n.cfg.Dir); err == nil && info.Mode()&open != 0 {
-		n.lg.Warn("other users have access to the data directory", zap.String("data-dir", n.cfg.Dir),
-			zap.Stringer("mode", info.Mode()), zap.String("next-step", "chmod 700"))
-	}
-}
-
-// warnOfRoot logs a warning if root runs a member whose files belong to another user, who cannot open the new ones.
-// That happens when coordd's image replaces an image of etcd that has chosen the user itself. It is no error, because
-// some file systems show the same owner for all files.
-func (n *Node) warnOfRoot() {
-	info, err := os.Stat(datadir.Dir{Root: n.cfg.Dir}.Member())
-	if err != nil || os.Geteuid() != 0 || ownerOf(info) == 0 {
-		return
-	}
-	owner := ownerOf(info)
-	n.lg.Warn("this member runs as root, but its data belong to another user, who cannot open the files that it creates",
-		zap.String("data-dir", n.cfg.Dir), zap.Uint32("owner", owner),
-		zap.String("next-step", fmt.Sprintf("stop the member, run chown -R %d on its data and WAL directories, "+
-			"and start it as that user (in a pod, set runAsUser)", owner)))
 }
 
 // serverConfig returns the configuration of the member.
@@ -316,7 +293,7 @@ func (n *Node) serverConfig() server.Config {
 		CorruptCheck: c.CorruptCheckTime, CompactCheck: c.CompactHashCheckTime,
 		NoCompactCheck: !c.enabled(compactHashCheck), InitialCheck: c.enabled(initialCorruptCheck),
 		NoLeaseCheckpoints: !c.enabled(leaseCheckpoint), PriorityRevoke: c.enabled(priorityRequest), NoWriteRetry: !c.enabled(writeRetry),
-		AuthToken: c.AuthToken, AuthTokenTTL: time.Duration(c.AuthTokenTTL) * time.Second, BcryptCost: int(c.BcryptCost),
+		AuthToken: c.anchoredTokens(), AuthTokenTTL: time.Duration(c.AuthTokenTTL) * time.Second, BcryptCost: int(c.BcryptCost),
 		CertUsers: c.ClientTLS.ClientCertAuth, FoundWithAuth: c.hasSecret(), PeerOnlyTLS: c.onlyTLS(), MemoryBytes: c.MemoryBytes,
 		Backup:   backup.Policy{Dir: c.Backup.Dir, Interval: c.Backup.Interval, Keep: int(c.Backup.Keep)},
 		OnWait:   func(reason string) { n.front.waitFor(func() string { return reason }) },
@@ -394,7 +371,7 @@ func (n *Node) run() {
 	if err != nil {
 		n.lg.Error("a listener has failed; stopping the member", zap.Error(err))
 	}
-	n.err = errors.Join(err, n.shutdown())
+	n.err = withWorkDir(errors.Join(err, n.shutdown()), n.cfg.workDir)
 }
 
 // awaitReady waits until the member is ready or ends. Clients do not wait for a member that stands aside.

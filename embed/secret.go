@@ -13,7 +13,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/transport"
@@ -125,7 +124,7 @@ func (s sharedSecret) describe(to *coorddpb.Setup) {
 // markerPath returns the path of an empty file, which exists if only the secret has protected the last
 // start. It keeps a forgotten flag from opening the member to everybody.
 func (c *Config) markerPath() string {
-	return filepath.Join(datadir.Dir{Root: c.Dir}.Member(), "needs-secret")
+	return filepath.Join(c.memberDir(), "needs-secret")
 }
 
 // checkMarker returns an error if a member without a secret must not listen.

@@ -45,14 +45,18 @@ func IsDiskFull(err error) bool { return diskfull.Is(err) }
 // space cannot be read, it returns nil after ten seconds, and Start reports what is wrong.
 //
 // The member has closed Config.PeerListeners when it ended. Set new ones before the next Start. The other fields can
-// remain as they are.
+// remain as they are. AwaitSpace notes in cfg where its relative paths began, so the next Start finds the same files,
+// even if the program has changed its working directory.
 func AwaitSpace(ctx context.Context, cfg *Config, cause error) error {
 	return awaitSpace(ctx, cfg, cause, vfs.OS().Free)
 }
 
 // awaitSpace implements AwaitSpace. free returns the free space of the disk with a directory.
 func awaitSpace(ctx context.Context, cfg *Config, cause error, free func(dir string) (int64, error)) error {
-	c := cfg.resolved()
+	if full, ok := errors.AsType[diskFullError](cause); ok {
+		cfg.workDir = full.workDir
+	}
+	c := cfg.resolved().anchored(cfg.workDir)
 	lg := cmp.Or(c.Logger, zap.NewNop())
 	first, _, _ := strings.Cut(cause.Error(), "\n") // the others repeat it
 	lg.Error("the disk of this member is full; waiting for space", zap.String("data-dir", c.Dir),

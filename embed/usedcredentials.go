@@ -11,14 +11,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
 func (c *Config) recordPath() string {
-	return filepath.Join(datadir.Dir{Root: c.Dir}.Member(), "credentials")
+	return filepath.Join(c.memberDir(), "credentials")
 }
 
 // restoreRecord reads the record of earlier runs. The gate must not have started.

@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -19,9 +20,24 @@ import (
 	"github.com/coordd/coordd/wal"
 )
 
+// anchored returns a configuration whose files depend neither on the working directory nor on symbolic links that
+// change later. The names in a custom FS stay as they are.
+func (c Config) anchored() Config {
+	if c.FS != nil {
+		return c
+	}
+	dir := workdir.Current()
+	c.DataDir = dir.Abs(c.DataDir)
+	c.WALDir = dir.Abs(c.WALDir)
+	c.Backup.Dir = dir.Abs(c.Backup.Dir)
+	c.realDataDir = workdir.Real(c.DataDir)
+	c.realWALDir = workdir.Real(c.WALDir)
+	return c
+}
+
 // dir returns the names of the member's files.
 func (c Config) dir() datadir.Dir {
-	return datadir.Dir{Root: c.DataDir, WAL: c.WALDir, FS: c.FS}
+	return datadir.Dir{Root: cmp.Or(c.realDataDir, c.DataDir), WAL: cmp.Or(c.realWALDir, c.WALDir), FS: c.FS}
 }
 
 // openStorage opens the data directory, or creates a member there.

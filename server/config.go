@@ -185,6 +185,9 @@ type Config struct {
 	network peerNetwork          // set by Open
 	flushes *grayfailure.Flushes // of the WAL; set by withDefaults
 	pacer   *pace.Pacer          // of bulk work; set by withDefaults
+
+	realDataDir string // DataDir without symbolic links; set by anchored
+	realWALDir  string // the same for WALDir
 }
 
 // tuning are settings of the parts that only tests change. Zero values stand for the defaults of the parts.

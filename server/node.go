@@ -121,7 +121,7 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	cfg, disks := cfg.withDefaults().watchDisks()
+	cfg, disks := cfg.anchored().withDefaults().watchDisks()
 	cfg = cfg.withNetwork()
 	cfg.guesser = ownaddr.FromContext(ctx)
 	m, reg := newMetrics(cfg.Registerer)
