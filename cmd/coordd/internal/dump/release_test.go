@@ -52,3 +52,20 @@ func TestDumpsOfRelease060(t *testing.T) {
 		}
 	}
 }
+
+// Release 0.7.0 has written this dump of app/, for a user who may read only app/db/ and app/name. Never edit it.
+func TestPartialDumpOfRelease070(t *testing.T) {
+	text := string(must.Get(os.ReadFile("testdata/0.7.0/partial.dump"))(t))
+	expect(t, text, Options{}, pairs{
+		"app/db/host": "of app/db/host",
+		"app/db/port": "of app/db/port",
+		"app/name":    "of app/name",
+	})
+	f := must.Get(Read(strings.NewReader(text), Options{Prefix: "app/", DeleteExtra: true}, func(int64) {}))(t)
+	defer f.Close()
+	for key, want := range map[string]bool{"app/db/extra": false, "app/name2": true, "app/secret": true} {
+		if got := f.keepExtra()([]byte(key)); got != want {
+			t.Errorf("--delete-extra keeps %s: %t", key, got)
+		}
+	}
+}
