@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/chaos"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/cmd/coordd/internal/local"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
 	"github.com/coordd/coordd/datadir"
@@ -73,7 +74,10 @@ func newCluster(stdout, stderr io.Writer) *cobra.Command {
 	c.AddCommand(newMemberActions(&want.Dir)...)
 	c.AddCommand(newChaos(&want.Dir), newClusterRestore(&want.Dir), &cobra.Command{
 		Use: "member", Hidden: true, DisableFlagParsing: true,
-		RunE: func(cmd *cobra.Command, flags []string) error { return local.RunMember(cmd.Context(), flags) },
+		RunE: func(cmd *cobra.Command, flags []string) error {
+			defer interrupt.Postpone(cmd.Context())() // as for every member
+			return local.RunMember(cmd.Context(), flags)
+		},
 	})
 	for _, sub := range c.Commands() { // The exit code 1 of cluster itself would look like a violation in chaos.
 		sub.SetFlagErrorFunc(func(at *cobra.Command, err error) error {
@@ -114,6 +118,7 @@ func runCluster(ctx context.Context, c local.Cluster, given func(string) bool, o
 			"add --cacert to their commands, as shown below.\n"+
 			"For a cluster without TLS, choose another --data-dir, or move %[1]s away.\n", c.Dir)
 	}
+	defer interrupt.Postpone(ctx)() // the members have their own time to stop
 	return local.Run(ctx, c, out)
 }
 
@@ -172,6 +177,7 @@ func newChaos(dir *string) *cobra.Command {
 	seed := c.Flags().Uint64("seed", 0, "number that determines the sequence of faults; 0 for a random one")
 	return onCluster(c, dir, func(ctx context.Context, running local.Cluster, _ []string) (string, error) {
 		defer surviveClosedPipes()()
+		defer interrupt.Postpone(ctx)() // an interrupted run must undo its fault
 		return "", chaos.Run(ctx, running, *duration, cmp.Or(*seed, 1+rand.Uint64N(999_999)), c.OutOrStdout())
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/ctl"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/embed"
 )
 
@@ -24,6 +25,7 @@ func (c exitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
 
 // command runs a sub-command and returns the exit code, or interrupted. The name is that of the program in help and errors.
 func command(ctx context.Context, name string, args []string, stdout, stderr io.Writer) int {
+	stdout, stderr = interrupt.Writer(ctx, stdout), interrupt.Writer(ctx, stderr)
 	root := newRoot(stdout, stderr)
 	root.Use = name
 	root.SetArgs(args)
@@ -92,7 +94,7 @@ func withSuggestion(c *cobra.Command, err error) error {
 
 // finish reports the error of a command, and returns the exit code, or interrupted.
 func finish(stderr io.Writer, err error) int {
-	if errors.Is(err, ctl.ErrInterrupted) {
+	if errors.Is(err, ctl.ErrInterrupted) || errors.Is(err, exit.ErrInterrupted) {
 		return interrupted
 	}
 	return ctl.Report(stderr, err)
@@ -100,6 +102,7 @@ func finish(stderr io.Writer, err error) int {
 
 // execute runs one of etcd's programs for users and returns the exit code, or interrupted.
 func execute(ctx context.Context, root *cobra.Command, args []string, stdout, stderr io.Writer) int {
+	stdout, stderr = interrupt.Writer(ctx, stdout), interrupt.Writer(ctx, stderr)
 	cobra.EnablePrefixMatching = true // as in these programs
 	root.SetOut(stdout)
 	root.SetErr(stderr)

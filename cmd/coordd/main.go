@@ -14,6 +14,7 @@ import (
 	_ "time/tzdata" // the image has no files of zones
 
 	"github.com/coordd/coordd/cmd/coordd/ctl"
+	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/cmd/coordd/internal/job"
 	"github.com/coordd/coordd/cmd/coordd/internal/manual"
 	"github.com/coordd/coordd/embed"
@@ -57,7 +58,12 @@ func main() {
 		}
 		os.Exit(dieBy(s, 0))
 	}()
-	code := run(ctx, os.Args, os.Environ(), os.Stdout, os.Stderr)
+	limited := interrupt.WithLimit(ctx, func() {
+		cause := context.Cause(ctx)
+		fail(os.Stderr, fmt.Errorf("%w, but did not stop within %v; exiting without cleanup", cause, interrupt.Limit))
+		os.Exit(dieBy(cause, interruptedCode))
+	})
+	code := run(limited, os.Args, os.Environ(), os.Stdout, os.Stderr)
 	switch code {
 	case endedBySignal:
 		code = dieBy(context.Cause(ctx), 0)

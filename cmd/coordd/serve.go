@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/checks"
 	"github.com/coordd/coordd/cmd/coordd/ctl"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
+	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	tty "github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/cmd/coordd/tracing"
 	"github.com/coordd/coordd/console"
@@ -160,6 +161,8 @@ func runOnce(
 	if err != nil {
 		return false, err
 	}
+	// A member that is killed while its disk hangs keeps its ports open, so its stop has no limit.
+	defer interrupt.Postpone(ctx)()
 	debug.FreeOSMemory() // the start needs more memory than the running member
 	var settled <-chan time.Time
 	for poll, ready := time.Tick(memoryPoll), node.Ready(); ctx.Err() == nil; {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -128,6 +129,7 @@ func (r *run) cleanUp(ctx context.Context) error {
 // Delete deletes all keys with a prefix, in steps that do not delay other clients for long. A step
 // may take as long as limit. Then Delete calls show with the number of keys that it has deleted.
 func Delete(ctx context.Context, c *client.Client, prefix string, limit time.Duration, show func(deleted int64)) error {
+	defer interrupt.Postpone(ctx)() // an interrupted run must not leave its keys
 	for deleted, done := int64(0), false; !done; {
 		err := within(ctx, limit, func(ctx context.Context) error {
 			resp, err := c.Get(ctx, prefix, client.WithPrefix(), client.WithKeysOnly(), client.WithLimit(deleteStep))

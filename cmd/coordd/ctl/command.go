@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/cmd/coordd/internal/job"
 )
 
@@ -67,9 +68,12 @@ func underLock(ctx, held context.Context, validUntil func() time.Time, cmd *cobr
 	} else if held.Err() != nil {
 		return lost(context.Cause(held))
 	}
+	defer interrupt.Postpone(ctx)() // the job has its own time to end
 	c := exec.Command(command[0], command[1:]...)
 	c.Env = append(os.Environ(), env...)
-	c.Stdin, c.Stdout, c.Stderr = cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr()
+	c.Stdin = cmd.InOrStdin()
+	c.Stdout = interrupt.Unwrap(cmd.OutOrStdout())
+	c.Stderr = interrupt.Unwrap(cmd.ErrOrStderr())
 	c.WaitDelay = stopTime
 	limits := job.Limits{ValidUntil: validUntil, Linger: linger.limit, Stop: stopTime, Kill: killTime}
 	r, err := job.Run(ctx, held, c, limits)

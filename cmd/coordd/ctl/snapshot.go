@@ -155,8 +155,8 @@ func receiveSnapshot(
 		}
 		return err
 	}
-	if path == "-" {
-		return snap.Version(), exit.OfFile(receive(cmd.OutOrStdout()))
+	if offline.IsStream(path) {
+		return snap.Version(), exit.OfFile(offline.WriteSnapshot(cmd, path, receive))
 	}
 	check := func(temp string) error { // etcd and older members send their data unchecked
 		p.End()

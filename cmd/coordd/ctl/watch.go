@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/cmd/coordd/internal/ops"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/pkg/usertext"
@@ -223,7 +224,7 @@ func (f *watchFlags) execute(ctx context.Context, p *output.Printer, command []s
 	if f.times {
 		c.Env = append(c.Env, "COORDD_WATCH_TIME="+at)
 	}
-	c.Stdout, c.Stderr = p.Out, p.ErrOut
+	c.Stdout, c.Stderr = interrupt.Unwrap(p.Out), interrupt.Unwrap(p.ErrOut)
 	if err := c.Run(); err != nil {
 		if ctx.Err() != nil {
 			return ctx.Err()

@@ -21,7 +21,6 @@ import (
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/backup/replay"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/snapshot"
 )
 
 const archiveArgument = "the URL or directory of the archive, as in --backup-url"
@@ -257,12 +256,7 @@ func (s *Settings) snapshotFromArchive(cmd *cobra.Command, from *ArchiveFlags, a
 			}
 			return replay.WriteSnapshot(w, path)
 		}
-		var err error
-		if file == "-" {
-			err = write(cmd.OutOrStdout())
-		} else {
-			err = snapshot.Write(file, write)
-		}
+		err := WriteSnapshot(cmd, file, write)
 		r := NewReplayed(state)
 		if err != nil || IsStream(file) {
 			return exit.OrInterrupted(cmd.Context(), exit.OfFile(err))

@@ -73,10 +73,7 @@ func (e *ForEtcd) Write(ctx context.Context, cmd *cobra.Command, path string, cr
 		return err
 	}
 	convert := func(w io.Writer) error { return cmp.Or(e.convert(ctx, cmd, w, scratch), context.Cause(ctx)) }
-	if path == "-" {
-		return exit.OfFile(convert(cmd.OutOrStdout()))
-	}
-	return exit.OfFile(snapshot.Write(path, convert))
+	return exit.OfFile(WriteSnapshot(cmd, path, convert))
 }
 
 // convert writes the snapshot for the data file at scratch, which it changes.
@@ -86,12 +83,6 @@ func (e *ForEtcd) convert(ctx context.Context, cmd *cobra.Command, w io.Writer, 
 		warnOfLockout(cmd, scratch)
 	}
 	return err
-}
-
-// IsStream reports whether path names the standard output, a pipe or a device.
-func IsStream(path string) bool {
-	info, err := os.Stat(path)
-	return path == "-" || err == nil && !info.Mode().IsRegular()
 }
 
 // RefuseTerminal returns an error if a snapshot for path would be written to a terminal.

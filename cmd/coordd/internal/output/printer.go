@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/internal/base/keytext"
 )
 
@@ -261,7 +262,7 @@ func (l *Lines) Key(key []byte) string {
 
 // Attended reports whether hints go to a terminal, and not to a log or the mail of cron.
 func (p *Printer) Attended() bool {
-	out, ok := p.ErrOut.(*os.File)
+	out, ok := interrupt.Unwrap(p.ErrOut).(*os.File)
 	return ok && term.IsTerminal(int(out.Fd()))
 }
 

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
@@ -22,6 +23,9 @@ func Stdin(cmd *cobra.Command) *os.File { return Of(cmd.InOrStdin()) }
 
 // Of returns a reader or a writer as a file if it is a terminal, or else nil.
 func Of(stream any) *os.File {
+	if w, ok := stream.(io.Writer); ok {
+		stream = interrupt.Unwrap(w)
+	}
 	f, ok := stream.(*os.File)
 	if !ok || !term.IsTerminal(int(f.Fd())) {
 		return nil

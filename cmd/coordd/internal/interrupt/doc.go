@@ -1,0 +1,11 @@
+// Package interrupt makes sure that a signal ends a command, whatever the command waits for.
+//
+// A signal only ends the command's context, so that the command can release its lock or remove its temporary files.
+// But a system call on a pipe or a terminal does not notice the end of a context. There are two remedies:
+//
+//   - [Writer] abandons a write that blocks. The command gets an error, and still cleans up.
+//   - [WithLimit] reports a command that does not end in time, for example because it reads a hanging file. The
+//     program then ends without a cleanup. Work that needs longer, and has its own limits, calls [Postpone].
+//
+// An abandoned write keeps its goroutine until the program ends. Each Writer has at most one.
+package interrupt
