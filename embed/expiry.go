@@ -1,51 +1,133 @@
 package embed
 
+// This file announces the expiry of certificates. The log, the metric and the report for doctor use the same list.
+
 import (
+	"cmp"
 	"crypto/x509"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/base/certexpiry"
 	"github.com/coordd/coordd/internal/secret/credfiles"
 )
 
-// expiryWarning is how long before the end of a certificate the warnings begin.
-const expiryWarning = 30 * 24 * time.Hour
+// certificateUse is the reason why connections depend on a certificate, and the label of the metric.
+type certificateUse string
 
-// certificate is a certificate that the node uses.
+const (
+	useClients  certificateUse = "clients"  // the member shows it to clients
+	useMembers  certificateUse = "members"  // the member shows it to other members
+	useOutgoing certificateUse = "outgoing" // the member shows it instead when it connects to other members
+	useCA       certificateUse = "ca"       // a CA of these, or the last one of a CA file
+	useCallers  certificateUse = "callers"  // a client has connected with it
+)
+
+// certificate is a certificate on which connections of the node depend.
 type certificate struct {
-	use     string // "clients", "members", or "outgoing" for another certificate for calls to members
-	present func() *x509.Certificate
+	*x509.Certificate
+	use  certificateUse
+	file string // empty if the node has generated it, or a client has sent it
 }
 
-// certificates returns the certificates of the node that are in files.
-func (s security) certificates() []certificate {
-	var all []certificate
-	if s.clients != nil && s.clients.Certificate() != nil {
-		all = append(all, certificate{"clients", s.clients.Certificate})
+// certificateFile is the content of a PEM file.
+type certificateFile struct {
+	name  string
+	certs []*x509.Certificate
+}
+
+// certificateSet has each certificate of each file once for each use.
+type certificateSet []certificate
+
+// addCAs adds CAs, each with the first of the files that contains it.
+func (set *certificateSet) addCAs(cas []*x509.Certificate, files ...certificateFile) {
+	for _, ca := range cas {
+		if file := fileOf(ca, files...); !set.has(ca, file) {
+			*set = append(*set, certificate{ca, useCA, file})
+		}
 	}
-	if s.peers != nil && s.peers.Certificate() != nil {
-		all = append(all, certificate{"members", s.peers.Certificate})
+}
+
+func (set certificateSet) has(cert *x509.Certificate, file string) bool {
+	return slices.ContainsFunc(set, func(c certificate) bool { return c.file == file && c.Equal(cert) })
+}
+
+// fileOf returns the name of the first file that contains a certificate, or "".
+func fileOf(cert *x509.Certificate, files ...certificateFile) string {
+	for _, f := range files {
+		if slices.ContainsFunc(f.certs, cert.Equal) {
+			return f.name
+		}
 	}
+	return ""
+}
+
+// certificates returns the certificates on which connections depend. It omits those of a secret: the certificates of
+// members do not expire, and credentials have their own report.
+func (s security) certificates(now time.Time) certificateSet {
+	var set certificateSet
+	var clientCAs, peerCAs certificateFile
 	if s.dialPeers != nil {
-		if own := s.dialPeers.Certificate(); own != nil && (s.peers == nil || !own.Equal(s.peers.Certificate())) {
-			all = append(all, certificate{"outgoing", s.dialPeers.Certificate})
+		peerCAs = s.readFile(s.peerFiles.TrustedCAFile)
+		s.addPeerCertificates(&set, peerCAs)
+	}
+	if s.clients != nil {
+		clientCAs = s.readFile(s.clientFiles.TrustedCAFile)
+		if own := s.clients.Certificate(); own != nil {
+			sent := s.readFile(s.clientFiles.CertFile)
+			set = append(set, certificate{own, useClients, sent.name})
+			cas := certexpiry.Served(own, sent.certs, slices.Concat(clientCAs.certs, peerCAs.certs))
+			set.addCAs(cas, clientCAs, peerCAs, sent)
 		}
 	}
-	return all
+	for _, f := range []certificateFile{clientCAs, peerCAs} {
+		if last := certexpiry.Last(f.certs); last != nil {
+			set.addCAs([]*x509.Certificate{last}, f)
+		}
+	}
+	for _, c := range s.callers.Expiring(clientCAs.certs, now) {
+		if !slices.ContainsFunc(set, func(known certificate) bool { return known.Equal(c) }) {
+			set = append(set, certificate{c, useCallers, fileOf(c, clientCAs)})
+		}
+	}
+	return set
 }
 
-// registerExpiry registers a metric with the end of each certificate.
+// addPeerCertificates adds the certificates that the node shows to other members, and their CAs.
+func (s security) addPeerCertificates(set *certificateSet, trusted certificateFile) {
+	add := func(own *x509.Certificate, use certificateUse, file string) {
+		sent := s.readFile(file)
+		*set = append(*set, certificate{own, use, file})
+		set.addCAs(certexpiry.Verified(own, sent.certs, trusted.certs), trusted, sent)
+	}
+	var served *x509.Certificate
+	if s.peers != nil {
+		served = s.peers.Certificate()
+	}
+	if served != nil {
+		add(served, useMembers, s.peerFiles.CertFile)
+	}
+	if own := s.dialPeers.Certificate(); own != nil && !own.Equal(served) {
+		add(own, useOutgoing, cmp.Or(s.peerFiles.ClientCertFile, s.peerFiles.CertFile))
+	}
+}
+
+// readFile returns the certificates in a file. It omits what it cannot read, which the next connection reports.
+func (s security) readFile(name string) certificateFile {
+	content, _ := s.files.Read(name)
+	return certificateFile{name, credfiles.Certificates(content)}
+}
+
+// registerExpiry registers the metrics with the expiry of certificates and credentials.
 func (s security) registerExpiry(to prometheus.Registerer) error {
-	for _, c := range s.certificates() {
-		g := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "coordd_tls_certificate_expiry_timestamp_seconds", Help: "Unix time at which the certificate for connections of clients or members expires.",
-			ConstLabels: prometheus.Labels{"use": c.use},
-		}, func() float64 { return float64(c.present().NotAfter.Unix()) })
-		if err := to.Register(g); err != nil {
-			return err
-		}
+	if s.clients == nil && s.dialPeers == nil {
+		return nil
+	}
+	if err := to.Register(&certificateCollector{s}); err != nil {
+		return err
 	}
 	if s.secret.gate != nil {
 		return to.Register(expiryCollector{s.secret})
@@ -53,28 +135,47 @@ func (s security) registerExpiry(to prometheus.Registerer) error {
 	return nil
 }
 
-// warnOfExpiry logs a warning for each certificate that expires soon, also those of authorities. Open
-// connections outlive their certificates, so operators may notice an expired one only at the next
-// restart.
-func (s security) warnOfExpiry(now time.Time, lg *zap.Logger) {
-	for _, c := range s.certificates() {
-		if end := c.present().NotAfter; end.Sub(now) < expiryWarning {
-			lg.Warn("a certificate expires soon or has expired: replace its file", zap.String("use", c.use), zap.Time("not-after", end))
+var certificateExpiry = prometheus.NewDesc("coordd_tls_certificate_expiry_timestamp_seconds",
+	"Unix time at which the first certificate expires on which connections depend: of the member, of a CA, or of a caller.",
+	[]string{"use"}, nil)
+
+// certificateCollector exports the first expiry for each use.
+type certificateCollector struct{ tls security }
+
+// Describe implements prometheus.Collector.
+func (c *certificateCollector) Describe(to chan<- *prometheus.Desc) { to <- certificateExpiry }
+
+// Collect implements prometheus.Collector.
+func (c *certificateCollector) Collect(to chan<- prometheus.Metric) {
+	first := map[certificateUse]time.Time{}
+	for _, cert := range c.tls.certificates(time.Now()) {
+		if end, ok := first[cert.use]; !ok || cert.NotAfter.Before(end) {
+			first[cert.use] = cert.NotAfter
 		}
 	}
-	for _, file := range s.authorities {
-		for _, c := range s.certificatesIn(file) {
-			if c.NotAfter.Sub(now) < expiryWarning {
-				lg.Warn("a CA certificate expires soon or has expired, after which all certificates that it has issued are refused: replace it",
-					zap.String("file", file), zap.Stringer("subject", c.Subject), zap.Time("not-after", c.NotAfter))
-			}
-		}
+	for use, end := range first {
+		to <- prometheus.MustNewConstMetric(certificateExpiry, prometheus.GaugeValue, float64(end.Unix()), string(use))
 	}
 }
 
-// certificatesIn returns the certificates in a file. It omits what it cannot read, which the next
-// connection reports.
-func (s security) certificatesIn(file string) []*x509.Certificate {
-	content, _ := s.files.Read(file)
-	return credfiles.Certificates(content)
+// warnOfExpiry logs a warning for each certificate that expires soon. Open connections outlive their certificates, so
+// operators may notice an expired one only at the next restart.
+func (s security) warnOfExpiry(now time.Time, lg *zap.Logger) {
+	for _, c := range s.certificates(now) {
+		if c.NotAfter.Sub(now) >= certexpiry.Notice {
+			continue
+		}
+		text := "a certificate expires soon or has expired: replace its file"
+		switch c.use {
+		case useCA:
+			text = "a CA certificate expires soon or has expired, after which all certificates that it has issued are refused: replace it"
+		case useCallers:
+			text = "a client depends on a certificate that expires soon or has expired: renew it, and restart the client"
+		}
+		lg.Warn(text,
+			zap.String("use", string(c.use)),
+			zap.String("file", c.file),
+			zap.Stringer("subject", c.Subject),
+			zap.Time("not-after", c.NotAfter))
+	}
 }

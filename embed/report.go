@@ -1,9 +1,9 @@
 package embed
 
 import (
-	"cmp"
 	"context"
 	"crypto/x509"
+	"fmt"
 	"net"
 	"path/filepath"
 	"slices"
@@ -68,7 +68,8 @@ func (l *certificateList) list(read func() *coorddpb.Setup) *coorddpb.Setup {
 
 // readTLS returns what the present TLS files mean for a report.
 func (n *Node) readTLS() *coorddpb.Setup {
-	s := &coorddpb.Setup{Certificates: n.readCertificates(), ClientsPassAsMembers: n.clientsPassAsMembers()}
+	s := &coorddpb.Setup{ClientsPassAsMembers: n.clientsPassAsMembers()}
+	n.describeCertificates(s)
 	if err := n.tls.readAgain(); err != nil {
 		s.TlsError = err.Error()
 	}
@@ -84,36 +85,34 @@ func (n *Node) clientsPassAsMembers() bool {
 		len(peers.AllowedCNs)+len(peers.AllowedHostnames) > 0 {
 		return false
 	}
-	trusted := n.tls.certificatesIn(peers.TrustedCAFile)
-	return slices.ContainsFunc(n.tls.certificatesIn(clients.TrustedCAFile), func(c *x509.Certificate) bool {
+	trusted := n.tls.readFile(peers.TrustedCAFile).certs
+	return slices.ContainsFunc(n.tls.readFile(clients.TrustedCAFile).certs, func(c *x509.Certificate) bool {
 		return slices.ContainsFunc(trusted, func(p *x509.Certificate) bool { return c.Equal(p) || c.CheckSignatureFrom(p) == nil })
 	})
 }
 
-// readCertificates returns the certificates of the node and of its authorities.
-func (n *Node) readCertificates() (all []*coorddpb.Certificate) {
-	c := n.cfg
-	describe := func(cert *x509.Certificate, file string, authority bool) {
+// describeCertificates adds the certificates on which connections depend to a report.
+func (n *Node) describeCertificates(s *coorddpb.Setup) {
+	for _, c := range n.tls.certificates(time.Now()) {
 		described := &coorddpb.Certificate{
-			File: file, Subject: cert.Subject.String(), ExpiryUnixMs: cert.NotAfter.UnixMilli(), Authority: authority,
+			File:         c.file,
+			Subject:      c.Subject.String(),
+			ExpiryUnixMs: c.NotAfter.UnixMilli(),
 		}
-		if file == "" {
-			described.File, described.Generated = filepath.Join(c.Dir, "fixtures"), true
+		if c.use == useCallers {
+			described.Subject = fmt.Sprintf("%.200s", described.Subject) // a client chooses its size
+			described.Authority = c.IsCA
+			s.CallerCertificates = append(s.CallerCertificates, described)
+			continue
 		}
-		all = append(all, described)
-	}
-	files := map[string]string{
-		"clients": c.ClientTLS.CertFile, "members": c.PeerTLS.CertFile, "outgoing": cmp.Or(c.PeerTLS.ClientCertFile, c.PeerTLS.CertFile),
-	}
-	for _, own := range n.tls.certificates() {
-		describe(own.present(), files[own.use], false)
-	}
-	for _, file := range n.tls.authorities {
-		for _, cert := range n.tls.certificatesIn(file) {
-			describe(cert, file, true)
+		described.Authority = c.use == useCA
+		described.Needed = true
+		if c.file == "" {
+			described.File = filepath.Join(n.cfg.Dir, "fixtures")
+			described.Generated = true
 		}
+		s.Certificates = append(s.Certificates, described)
 	}
-	return all
 }
 
 // public reports whether other machines can connect to a listener that the node has opened.

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/coordd/coordd/internal/base/certexpiry"
 	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/pkg/usertext"
@@ -61,10 +62,13 @@ type security struct {
 
 	servers, dialers []transport.TLSOptions // of the fields above, unless their certificate is generated
 
-	secret      sharedSecret
-	files       *usertext.Files
-	authorities []string      // CA files
-	reloaded    chan struct{} // contains a value when a changed file is in use
+	clientFiles TLSOptions
+	peerFiles   TLSOptions
+	callers     *certexpiry.Callers // of the client listeners
+
+	secret   sharedSecret
+	files    *usertext.Files
+	reloaded chan struct{} // contains a value when a changed file is in use
 }
 
 // notify returns a function for TLSOptions.OnReload that calls report and fills s.reloaded.
@@ -84,15 +88,16 @@ func newSecurity(c *Config, lg *zap.Logger) (s security, err error) {
 	if s.secret, err = openSecret(c, lg); err != nil {
 		return s, err
 	}
-	for _, file := range []string{c.ClientTLS.TrustedCAFile, c.PeerTLS.TrustedCAFile} {
-		if file != "" && !slices.Contains(s.authorities, file) {
-			s.authorities = append(s.authorities, file)
-		}
-	}
+	s.clientFiles = c.ClientTLS
+	s.peerFiles = c.PeerTLS
+	s.callers = new(certexpiry.Callers)
 	clients := slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs, c.ListenMetricsURLs)
 	if slices.ContainsFunc(clients, isSecure) {
 		t, err := c.tlsFiles("client", c.ClientTLS, append(clients, c.AdvertiseClientURLs...), lg)
 		t.OnReload, t.Files, t.Issuer = s.notify(t.OnReload), s.files, s.secret.clients
+		if t.TrustedCAFile != "" {
+			t.Issuer = callerObserver{s.callers, s.secret.clients}
+		}
 		if err == nil {
 			s.clients, err = t.Server()
 		}

@@ -188,7 +188,7 @@ func TestCertificateExpiry(t *testing.T) {
 			}
 		}
 	}
-	if want := map[string]bool{"clients": true, "members": true, "outgoing": true}; !maps.Equal(got, want) {
+	if want := map[string]bool{"clients": true, "members": true, "outgoing": true, "ca": true}; !maps.Equal(got, want) {
 		t.Errorf("metrics %v, want %v", got, want)
 	}
 	for before, want := range map[time.Duration]int{31 * 24 * time.Hour: 0, 29 * 24 * time.Hour: 4, -time.Hour: 4} {

@@ -18,6 +18,7 @@ var layers = []layer{
 	{"pkg", 0, "building blocks that do not depend on coordd"},
 	{"internal/base/wakeup", 0, "wakes a goroutine that waits for work"},
 	{"internal/base/workdir", 0, "keeps relative paths at their files when the working directory changes"},
+	{"internal/base/certexpiry", 0, "the certificates on which connections depend"},
 	{"internal/base/web", 0, "rules that the HTTP handlers of members and proxies share"},
 	{"internal/base/profiles", 0, "Go's profiles over HTTP, without the default mux"},
 	{"internal/base/keytext", 0, "keys, values and their differences as text for a terminal"},

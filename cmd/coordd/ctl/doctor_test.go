@@ -353,12 +353,14 @@ func TestDoctorCertificates(t *testing.T) {
 		l.advised(found[1], "(Add a new CA)")
 		next.Extend(year)
 		old.Trust(trusted, next)
+		l.settle()
+		if f := l.findings("", "certificate-expires", "certificate-expires")[1]; f.Severity != doctor.Urgent {
+			l.t.Error(f)
+		}
 		next.Validity = year
 		next.Issue(dir, "member", "m1")
 		l.settle()
-		if f := l.findings("", "certificate-expires")[0]; f.Severity != doctor.Advice {
-			l.t.Error(f)
-		}
+		l.findings("") // nothing depends on the old CA
 		next.Trust(trusted)
 		l.settle()
 		l.findings("")

@@ -188,8 +188,8 @@ var Checks = []Check{
 
 	// Security.
 	{Name: "certificate-expires", Severities: of(Broken, Urgent, Advice), Section: "tls.md#rotate-certificates", Alerts: "CertificateExpires",
-		Meaning: "A certificate of a member or of a CA expires within 30 days. " +
-			"It is urgent within 7 days, and broken once it has expired."},
+		Meaning: "Connections depend on a certificate of a member, a CA or a client that expires within 30 days. " +
+			"It is urgent within 7 days, and broken once a member's certificate or its CA has expired."},
 	{Name: "credentials-expire", Severities: of(Broken, Urgent, Advice), Section: "secret.md#renew-credentials", Alerts: "CredentialsExpire",
 		Meaning: "Credentials that a client has used expire within 30 days, and within a quarter of their " +
 			"lifetime. It is urgent if they expire within 7 days and within a tenth of their lifetime, and a client " +

@@ -166,6 +166,17 @@ func TestFindings(t *testing.T) {
 		{"", func(d described) { expire(d, 31*day, &coorddpb.Certificate{}) }},
 		{"advice certificate-expires", func(d described) { expire(d, 20*day, &coorddpb.Certificate{}) }},
 		{"broken certificate-expires", func(d described) { expire(d, -day, &coorddpb.Certificate{Authority: true}) }},
+		{"broken certificate-expires", func(d described) { // a newer CA does not help those who use the old one
+			expire(d, -day, &coorddpb.Certificate{Authority: true, Needed: true})
+			expire(d, 900*day, &coorddpb.Certificate{Authority: true, Needed: true, Subject: "new"})
+		}},
+		{"urgent certificate-expires", func(d described) { // many clients at all members give one finding
+			for _, m := range d.Members {
+				for i := range int64(2 * namedCallers) {
+					m.Report.Setup.CallerCertificates = append(m.Report.Setup.CallerCertificates, &coorddpb.Certificate{ExpiryUnixMs: m.Report.UnixMs - i})
+				}
+			}
+		}},
 		{"advice certificate-expires", func(d described) { // the old authority of a finished replacement
 			expire(d, -day, &coorddpb.Certificate{Authority: true})
 			expire(d, 900*day, &coorddpb.Certificate{Authority: true, Subject: "new"})

@@ -71,7 +71,8 @@ var checks = []func(*exam){
 	(*exam).disks, (*exam).returns, (*exam).space, (*exam).quotas, (*exam).history, (*exam).compactions,
 	(*exam).integrity, (*exam).backupSettings, (*exam).backups, (*exam).archive,
 	(*exam).addresses, (*exam).foundingFlags, (*exam).releases, (*exam).heldLevel, (*exam).sharedSettings, (*exam).clocks,
-	(*exam).certificates, (*exam).handshakes, (*exam).listeners, (*exam).sharedAuthority, (*exam).plainLinks,
+	(*exam).certificates, (*exam).callerCertificates,
+	(*exam).handshakes, (*exam).listeners, (*exam).sharedAuthority, (*exam).plainLinks,
 	(*exam).secrets, (*exam).credentials, (*exam).clients, (*exam).clientsAhead, (*exam).starts, (*exam).pastMoves,
 }
 

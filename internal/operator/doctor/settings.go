@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 const (
@@ -197,51 +196,6 @@ func (e *exam) clocks() {
 			"Raft and leases do not depend on the time of day. Certificates, JSON Web Tokens, the names of backups and the revision after a restore do.",
 			Step{"Synchronize the clocks, on each machine:", "timedatectl set-ntp true"})
 	}
-}
-
-// certificates reports certificates that expire.
-func (e *exam) certificates() {
-	for _, m := range e.members {
-		var reported []string
-		for _, c := range m.Report.GetSetup().GetCertificates() {
-			left := millis(min(c.ExpiryUnixMs-m.Report.UnixMs, expiresSoon.Milliseconds()))
-			if left >= expiresSoon || slices.Contains(reported, c.File+c.Subject) {
-				continue
-			}
-			reported = append(reported, c.File+c.Subject)
-			severity := Advice
-			switch {
-			case left <= 0:
-				severity = Broken
-			case left < expiresUrgently:
-				severity = Urgent
-			}
-			means := "Open connections stay open after that time, but new ones fail."
-			next := Step{"Replace the file and its key. The member reads them without a restart (docs/tls.md). To see the dates, on its machine:",
-				keytext.Command("openssl", "x509", "-noout", "-dates", "-in", c.File)}
-			switch {
-			case c.Generated:
-				next = e.restart([]*member{m}, "after moving "+c.File+" away, so that it makes a new certificate")
-			case c.Authority && m.hasLastingAuthority(c.File):
-				severity, means = Advice, "Certificates of this CA are refused after that time. "+
-					"The file also has a newer CA."
-				next = Step{Text: "Replace the certificates that this CA has signed, and then remove the CA from the " +
-					"file (docs/tls.md)."}
-			case c.Authority:
-				means = "All certificates of this CA are refused after that time."
-				next = Step{Text: "Add a new CA to the file on all machines, replace the certificates, and then " +
-					"remove the old CA (docs/tls.md)."}
-			}
-			e.add("certificate-expires", severity, m.expiry(c), means, next)
-		}
-	}
-}
-
-// hasLastingAuthority reports whether a file of m has an authority that does not expire soon.
-func (m *member) hasLastingAuthority(file string) bool {
-	return slices.ContainsFunc(m.Report.Setup.Certificates, func(c *coorddpb.Certificate) bool {
-		return c.Authority && c.File == file && c.ExpiryUnixMs-m.Report.UnixMs >= expiresSoon.Milliseconds()
-	})
 }
 
 // listeners reports listeners at which strangers can reach data or passwords.

@@ -3,8 +3,6 @@ package doctor
 import (
 	"fmt"
 	"slices"
-
-	"github.com/coordd/coordd/api/coorddpb"
 )
 
 const noRestart = "Open connections stay open, but a restarted member may be unable to reconnect."
@@ -44,29 +42,6 @@ func (c *cluster) restartFaults() (all []Fault) {
 		}
 	}
 	return all
-}
-
-// expiryFaults returns a fault for each member with an expired certificate that it needs.
-func (c *cluster) expiryFaults() (all []Fault) {
-	for _, m := range c.members {
-		certificates := m.Report.GetSetup().GetCertificates()
-		if i := slices.IndexFunc(certificates, func(c *coorddpb.Certificate) bool {
-			return c.ExpiryUnixMs <= m.Report.UnixMs && (!c.Authority || !m.hasLastingAuthority(c.File))
-		}); i >= 0 {
-			all = append(all, newFault("certificate-expires", []*member{m}, m.expiry(certificates[i])))
-		}
-	}
-	return all
-}
-
-// expiry returns a sentence about the end of a certificate of m.
-func (m *member) expiry(c *coorddpb.Certificate) string {
-	left := millis(c.ExpiryUnixMs - m.Report.UnixMs)
-	when := "expires in " + Span(left)
-	if left <= 0 {
-		when = "has expired " + Span(left) + " ago"
-	}
-	return fmt.Sprintf("On %s, the certificate %q in %s %s.", m.name, c.Subject, c.File, when)
 }
 
 // handshakes reports members that would not return from a restart.

@@ -1,0 +1,144 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/keytext"
+)
+
+// namedCallers is the number of clients' certificates that a finding names.
+const namedCallers = 5
+
+// certificates reports the certificates in the files of members that expire.
+func (e *exam) certificates() {
+	for _, m := range e.members {
+		var reported []string
+		for _, c := range m.Report.GetSetup().GetCertificates() {
+			left := m.timeLeft(c)
+			if left >= expiresSoon || slices.Contains(reported, c.File+c.Subject) {
+				continue
+			}
+			reported = append(reported, c.File+c.Subject)
+			severity := Advice
+			switch {
+			case left <= 0:
+				severity = Broken
+			case left < expiresUrgently:
+				severity = Urgent
+			}
+			means := "Open connections stay open after that time, but new ones fail."
+			next := Step{"Replace the file and its key. The member reads them without a restart (docs/tls.md). To see the dates, on its machine:",
+				keytext.Command("openssl", "x509", "-noout", "-dates", "-in", c.File)}
+			switch {
+			case c.Generated:
+				next = e.restart([]*member{m}, "after moving "+c.File+" away, so that it makes a new certificate")
+			case !m.needs(c):
+				severity = Advice
+				means = "Certificates of this CA are refused after that time. The file also has a newer CA, " +
+					"and the member's release does not report which ones are in use."
+				next = Step{Text: "Replace the certificates that this CA has signed, and then remove the CA from the " +
+					"file (docs/tls.md)."}
+			case c.Authority:
+				means = "All certificates of this CA are refused after that time."
+				next = Step{Text: "Add a new CA to the CA files on all machines, replace the certificates, and then " +
+					"remove the old CA (docs/tls.md#rotate-the-ca). For an intermediate CA, it is enough to get " +
+					"certificates with a new chain from the same root."}
+			}
+			e.add("certificate-expires", severity, m.expiry(c), means, next)
+		}
+	}
+}
+
+// callerCertificates reports the certificates of clients that expire. The finding is never broken, because a client
+// may already have a new certificate for its next connection.
+func (e *exam) callerCertificates() {
+	type seen struct {
+		cert *coorddpb.Certificate
+		by   *member
+	}
+	var all []seen
+	for _, m := range e.members {
+		for _, c := range m.Report.GetSetup().GetCallerCertificates() {
+			all = append(all, seen{c, m})
+		}
+	}
+	if len(all) == 0 {
+		return
+	}
+	order := func(a, b seen) int {
+		return cmp.Or(cmp.Compare(a.cert.ExpiryUnixMs, b.cert.ExpiryUnixMs), cmp.Compare(a.cert.Subject, b.cert.Subject))
+	}
+	slices.SortStableFunc(all, order)
+	all = slices.CompactFunc(all, func(a, b seen) bool { return order(a, b) == 0 })
+
+	var evidence []string
+	for _, s := range all[:min(len(all), namedCallers)] {
+		what := fmt.Sprintf("the certificate %q", s.cert.Subject)
+		if s.cert.Authority {
+			what = fmt.Sprintf("the CA %q", s.cert.Subject)
+		}
+		if s.cert.File != "" {
+			what += " in " + s.cert.File
+		}
+		evidence = append(evidence, fmt.Sprintf("A client of %s depends on %s, which %s.", s.by.name, what, s.by.expires(s.cert)))
+	}
+	if more := len(all) - namedCallers; more > 0 {
+		evidence = append(evidence, fmt.Sprintf("Further certificates follow, at least %d.", more))
+	}
+	severity := Advice
+	if all[0].by.timeLeft(all[0].cert) < expiresUrgently {
+		severity = Urgent
+	}
+	e.add("certificate-expires", severity, paragraph(evidence...),
+		"After that time, the client cannot open new connections.",
+		Step{Text: "Give the client a new certificate. If its CA expires, rotate the CA (docs/tls.md#rotate-the-ca)."},
+		Step{Text: "Restart the client. A member reports the old certificate until the client connects to it with a " +
+			"new one of the same subject, or for a day after the last connection."})
+}
+
+// expiryFaults returns a fault for each member with an expired certificate that it needs.
+func (c *cluster) expiryFaults() (all []Fault) {
+	for _, m := range c.members {
+		for _, cert := range m.Report.GetSetup().GetCertificates() {
+			if m.timeLeft(cert) <= 0 && m.needs(cert) {
+				all = append(all, newFault("certificate-expires", []*member{m}, m.expiry(cert)))
+				break
+			}
+		}
+	}
+	return all
+}
+
+// needs reports whether connections of m are known to depend on a certificate. Releases before 0.8 report all CAs of
+// a file, and then that is known only if the file has no lasting CA.
+func (m *member) needs(c *coorddpb.Certificate) bool {
+	if c.Needed || !c.Authority {
+		return true
+	}
+	return !slices.ContainsFunc(m.Report.Setup.Certificates, func(other *coorddpb.Certificate) bool {
+		return other.Authority && other.File == c.File && m.timeLeft(other) >= expiresSoon
+	})
+}
+
+// timeLeft returns the remaining validity of a certificate by the clock of m, but at most expiresSoon.
+func (m *member) timeLeft(c *coorddpb.Certificate) time.Duration {
+	return millis(min(c.ExpiryUnixMs-m.Report.UnixMs, expiresSoon.Milliseconds()))
+}
+
+// expiry returns a sentence about the end of a certificate of m.
+func (m *member) expiry(c *coorddpb.Certificate) string {
+	return fmt.Sprintf("On %s, the certificate %q in %s %s.", m.name, c.Subject, c.File, m.expires(c))
+}
+
+// expires returns a phrase such as "expires in 3 days".
+func (m *member) expires(c *coorddpb.Certificate) string {
+	left := m.timeLeft(c)
+	if left <= 0 {
+		return "has expired " + Span(left) + " ago"
+	}
+	return "expires in " + Span(left)
+}
