@@ -166,8 +166,8 @@ var never = []edge{
 
 // only are packages that may import no packages of the product except these.
 var only = []edge{
-	{from: []string{"pkg"}, to: []string{"pkg", "internal/base/patience"}, why: "pkg does not depend on coordd, so other programs can use it; patience needs only the standard library"},
-	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/base/batch", "internal/base/errtext", "internal/services/groupkeys", "internal/services/period", "internal/base/patience", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"}, why: "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server"},
+	{from: []string{"pkg"}, to: []string{"pkg", "internal/base/patience", "internal/base/workdir"}, why: "pkg does not depend on coordd, so other programs can use it; patience and workdir need only the standard library"},
+	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/base/batch", "internal/base/errtext", "internal/services/groupkeys", "internal/services/period", "internal/base/patience", "internal/base/workdir", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"}, why: "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server"},
 }
 
 // foreign are prefixes of modules that the root module must not import, with the reason.
