@@ -36,8 +36,12 @@ type Choice struct {
 	// Settled is true if the member is at home, and needs no test.
 	Settled bool
 
-	left []netip.Addr
+	left    []netip.Addr
+	missing netip.Addr // the home of the peer URLs, if the machine lacked it
 }
+
+// Current reports whether the choice still holds on m. It does not if the member's missing home has appeared.
+func (c Choice) Current(m Machine) bool { return !m.Has(c.missing) }
 
 // Replaces reports whether the member has given up the stored peer URLs, although it may still answer there.
 func (c Choice) Replaces(stored []string) bool {
@@ -46,7 +50,7 @@ func (c Choice) Replaces(stored []string) bool {
 
 // Equal reports whether two choices make the member store the same URLs.
 func (c Choice) Equal(d Choice) bool {
-	return slices.Equal(c.Peer, d.Peer) && slices.Equal(c.Client, d.Client) && slices.Equal(c.left, d.left)
+	return slices.Equal(c.Peer, d.Peer) && slices.Equal(c.Client, d.Client) && slices.Equal(c.left, d.left) && c.missing == d.missing
 }
 
 // residence is the address in one kind of URLs.
@@ -173,6 +177,9 @@ func (f *Follower) choosePeer(m Machine, stored, others []string) Choice {
 	}
 	// An address that the machine has lost may still work, through NAT. The caller checks that.
 	c := Choice{Peer: g.Peer.At(r.present), left: filter(f.left, m.Has)}
+	if !m.Has(r.home) {
+		c.missing = r.home
+	}
 	hasAlternative := guess.IsValid() && guess != r.home
 	c.Test = atHome && !alone && hasAlternative && f.reach != Reached && g.Peer.within(stored) == r.home
 	c.Settled = atHome && !c.Test

@@ -131,6 +131,22 @@ func TestIsolatedMemberTellsItsGuess(t *testing.T) {
 	})
 }
 
+// A member that has lost its address regains its quorum when the address is back. It must not store its interim guess then.
+func TestInterimGuessEndsWithOutage(t *testing.T) {
+	present := twoNetworks
+	self, others := at("10.1.0.1 10.1.0.1"), []*member.Member{at("10.1.0.2 10.1.0.2")}
+	f := guesser(&present, "10.1.0.2").Follow(self)
+	present = frontOnly
+	interim := f.Choose(self.PeerURLs, others)
+	if !interim.Current(machine(frontOnly)) || interim.Current(machine(twoNetworks)) {
+		t.Errorf("%+v must hold only during the outage", interim)
+	}
+	present = twoNetworks
+	if c := f.Choose(self.PeerURLs, others); !c.Current(machine(present)) || !c.Replaces(interim.Peer) {
+		t.Errorf("%+v must replace the interim guess", c)
+	}
+}
+
 func TestFormerAddressesAreLimited(t *testing.T) {
 	var present string
 	f := guesser(&present, "").Follow(nil)

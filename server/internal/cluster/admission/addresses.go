@@ -88,7 +88,7 @@ func (p *Place) advertise(ctx context.Context) error {
 		default:
 		}
 		a := p.advertised.Load()
-		if err := errors.Join(p.storeClientURLs(ctx, a.client), p.storePeerURLs(ctx, a)); err != nil && ctx.Err() == nil {
+		if err := p.store(ctx, a); err != nil && ctx.Err() == nil {
 			p.o.Logger.Warn("cannot store the addresses of this member; trying again", zap.Strings("peer-urls", a.peer), zap.Error(err))
 			retry, pause = time.After(pause), min(2*pause, maxAdvertisePause)
 		}
@@ -99,6 +99,20 @@ func (p *Place) advertise(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// store stores addresses in the cluster. A guess needs contact with a quorum first: a member that has lost its network
+// guesses badly, and its proposal would be committed when that network is back.
+func (p *Place) store(ctx context.Context, a *addresses) error {
+	if p.o.Guesser != nil {
+		if err := p.parts.Members.Log.LinearizableWait(ctx); err != nil {
+			return err
+		}
+		if !a.choice.Current(p.o.Guesser.Machine()) {
+			return errors.New("the addresses of this machine have just changed")
+		}
+	}
+	return errors.Join(p.storeClientURLs(ctx, a.client), p.storePeerURLs(ctx, a))
 }
 
 func (p *Place) storeClientURLs(ctx context.Context, urls []string) error {

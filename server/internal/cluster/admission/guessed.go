@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"golang.org/x/time/rate"
 
 	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/member"
@@ -19,6 +20,8 @@ const (
 	guessPause = time.Second
 	// settledPause replaces guessPause while the member is at its usual address.
 	settledPause = 5 * time.Second
+	// remindPause is the shortest time between two corrections of outdated URLs in the cluster.
+	remindPause = 10 * time.Second
 	// maxLookUpPause is the longest time between two look-ups of the names in the settings.
 	maxLookUpPause = time.Minute
 )
@@ -52,8 +55,14 @@ func (p *Place) chooseAddresses() ownaddr.Choice {
 
 // followMachine chooses the addresses again and again, until ctx ends.
 func (p *Place) followMachine(ctx context.Context) error {
+	reminders := rate.Sometimes{Interval: remindPause}
 	for {
 		choice := p.chooseAddresses()
+		// The proposal of an earlier choice may be committed after its timeout.
+		me := p.parts.Members.Get(p.id)
+		if me != nil && (choice.Replaces(me.PeerURLs) && !p.o.KeepPeerURLs || !slices.Equal(me.ClientURLs, choice.Client)) {
+			reminders.Do(p.readvertise)
+		}
 		if choice.Test {
 			p.follower.Tested(p.testStoredURLs(ctx))
 		}
