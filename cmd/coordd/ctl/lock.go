@@ -72,7 +72,7 @@ are passed on as SIGTERM, and the lock is held until the command has ended. On a
 command. While it is suspended, the lock is not renewed: continue it within half of --ttl, or it may be killed.
 Processes that the command leaves behind may finish under the lock for the time of --linger. Then they are asked to end,
 with a warning. That is an error if --linger or --once-per is set, except with --linger 0. What still runs 10 s after it
-was asked to end is killed. Daemons, which start a session of their own (setsid), are left alone.
+was asked to end is killed. Daemons, which leave both their parent and its session (setsid -f), are left alone.
 
 --once-per is for a job that cron starts on several machines. If a run has succeeded in this period, the command does not
 run, and the exit code is 0. Periods count from the first run, not from midnight, and a run may start an eighth of the

@@ -26,6 +26,8 @@ const (
 	guardFlag = "--guard-of-lock"
 	// maxPause is the longest time between two looks at a job that is ending.
 	maxPause = 100 * time.Millisecond
+	// maxReported is the number of sessions in an interim answer, which must be short enough to be sent in one piece.
+	maxReported = 128
 	// spreadTime is the time that a supervisor has for signaling the other processes after the first one.
 	spreadTime = 200 * time.Millisecond
 	// unlisted is the doubt about processes that the table does not show.
@@ -48,6 +50,10 @@ type setup struct {
 type answer struct {
 	Result
 	StartError string
+
+	// Interim means that the job still runs, and that only its inner sessions are set.
+	Interim bool
+	Inner   []int
 }
 
 var (
@@ -70,6 +76,7 @@ func Guard() {
 	holder := inherited(s.Socket)
 	g := newGuard(s, inherited(s.AnchorSocket))
 	g.job.guard, g.job.adopts = os.Getpid(), adoptOrphans()
+	g.surveyor.report = func(inner []int) { reportSessions(s.Socket, inner) }
 	g.catchSignals()
 	valid := g.catchUp(holder)
 	lost := make(chan struct{})
@@ -90,6 +97,12 @@ func Guard() {
 	syscall.Exit(0) // os.Exit would pause under the race detector
 }
 
+// reportSessions sends an interim answer. It never waits, so a holder that does not read cannot delay a kill.
+func reportSessions(socket int, inner []int) {
+	text, _ := json.Marshal(answer{Interim: true, Inner: inner[:min(len(inner), maxReported)]}) //nolint:errcheck // numbers can be encoded
+	unix.Send(socket, text, unix.MSG_DONTWAIT)                                                  //nolint:errcheck // only matters if the guard is killed
+}
+
 // inherited returns the file of a descriptor from the holder, and hides it from the command. It returns nil for 0.
 func inherited(fd int) *os.File {
 	if fd == 0 {
@@ -105,11 +118,12 @@ func warn(text string) { fmt.Fprintln(os.Stderr, "Warning:", text) } //nolint:er
 type guard struct {
 	setup
 	answer
-	job     tree
-	control control
-	anchor  *witness
-	verdict *verdict  // the last one, or nil
-	frozen  []process // were stopped because the holder is suspended; nil while it runs
+	job      tree
+	control  control
+	surveyor surveyor
+	anchor   *witness
+	verdict  *verdict  // the last one, or nil
+	frozen   []process // were stopped because the holder is suspended; nil while it runs
 
 	direct     chan os.Signal // signals for the guard, which count as interrupts: a command may signal its parent
 	interrupts chan os.Signal // the holder's requests to end the job
@@ -203,6 +217,8 @@ func (g *guard) run(c *exec.Cmd) error {
 	go g.sift(ctx)
 	g.control = newControl(g.setup, &g.job)
 	defer g.control.close()
+	g.surveyor.job = &g.job
+	g.surveyor.schedule(firstSurveyPause)
 	undisturbed := func() bool { return !g.Asked && g.lost != nil }
 	for pause := time.Millisecond; undisturbed() && g.runs() && g.job.command != 0; pause = min(2*pause, maxPause) {
 		var timer <-chan time.Time
@@ -216,6 +232,10 @@ func (g *guard) run(c *exec.Cmd) error {
 	}
 	// On a terminal, ^C does not end the background processes of a script.
 	g.Asked = g.Asked || g.Code == 128+int(syscall.SIGINT)
+	g.surveyor.due = nil
+	if undisturbed() && g.Signal == 0 && g.Code != 128+int(syscall.SIGTERM) {
+		g.job.inner = nil // the command has ended by itself, and may have started daemons
+	}
 	linger := func(d time.Duration) bool { return undisturbed() && d < g.Linger }
 	if g.poll(linger) || g.poll(g.inquire) || g.poll(g.ask) || g.poll(g.kill) {
 		g.Doubt = ""
@@ -288,6 +308,11 @@ func (g *guard) wait(exits <-chan os.Signal, timer <-chan time.Time) {
 	select {
 	case <-exits:
 	case <-timer:
+	case <-g.surveyor.due:
+		if g.frozen == nil {
+			g.surveyor.survey()
+		}
+		g.surveyor.schedule(2 * g.surveyor.pause)
 	case g.verdict = <-g.verdicts:
 		g.Asked = g.Asked || g.verdict.interrupted
 	case s := <-g.keys:
@@ -301,9 +326,10 @@ func (g *guard) wait(exits <-chan os.Signal, timer <-chan time.Time) {
 }
 
 // freeze stops the running processes of the job, or lets those go on. The guard of an inner lock must keep running.
+// So must the first process on the terminal of a wrapper: script would stop itself later, or miss its exit.
 func (g *guard) freeze(on bool) {
 	if on {
-		stopped, _ := g.job.stop(func(p process) bool { return p.stopped || p.guard })
+		stopped, _ := g.job.stop(func(p process) bool { return p.stopped || p.guard || p.ownsTerminal }, wrapperWait)
 		g.frozen = append([]process{}, stopped...)
 		return
 	}

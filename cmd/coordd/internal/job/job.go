@@ -1,7 +1,7 @@
 // Package job runs a command so that it behaves as it does without a lock, but none of its processes outlives the lock.
 //
-// A job is a command with all its descendants, whatever their process group. A descendant that has started a session
-// (setsid) is a daemon, and does not belong to the job. Three processes work together on Unix:
+// A job is a command with all its descendants, whatever their process group, except for daemons.
+// Three processes work together on Unix:
 //
 //   - The holder calls [Run]. Its process group is the home group.
 //   - The guard is a second process of the holder's program. It starts the command and, on Linux, adopts its orphans.
@@ -24,6 +24,16 @@
 // One goroutine of the guard both reaps and reads the process table. So a child that forks and exits during a reading
 // remains visible as a zombie, and the job cannot seem to have ended. The guard's other goroutines only read from the
 // holder and the anchor, and send on channels.
+//
+// # Sessions and daemons
+//
+// A wrapper, such as su -c, sudo, script or setsid -w, runs its child in a new session, and waits for it. Nobody can see
+// whether a parent waits, so each child of a process of the job belongs to the job. Its session is then an inner
+// session, whose orphans belong to the job, too. A daemon is an orphan in any other session, with its descendants.
+//
+// A signal that ends a wrapper makes its child look like a daemon. So the guard surveys the inner sessions while the
+// command runs, and forgets none once the job is interrupted. It also reports them to the holder, in case it is killed.
+// The guard looks again before each of its own signals, so only the signals of others can come too early for a survey.
 //
 // # Terminals
 //

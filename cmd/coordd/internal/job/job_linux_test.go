@@ -157,12 +157,14 @@ func TestLingeringProcessIsKilled(t *testing.T) {
 	}
 }
 
+// daemon starts a session after its parent has exited.
+const daemon = `(p=$BASHPID; { while kill -0 $p 2>&-; do sleep .01; done; exec setsid bash -c "echo begun; read <&3; echo alive"; } &)`
+
 // The bystander is a child of the holder, in its group and session.
 func TestDaemonsAndBystandersStay(t *testing.T) {
 	for _, mode := range []string{"patient", "unguarded"} {
 		for _, onTerminal := range []bool{false, true} {
-			h := hold(t, mode, onTerminal, "(read <&3; echo alive) & exec",
-				`timeout 1h bash -c "setsid bash -c 'echo begun; read <&3; echo alive' & sleep 60"; :`)
+			h := hold(t, mode, onTerminal, "(read <&3; echo alive) & exec", daemon+"; timeout 1h sleep 60; :")
 			must.OK(t, h.Process.Signal(syscall.SIGUSR1))
 			h.await(fmt.Sprint("Spared:", mode == "patient", " Killed:true Cut:false ", noDoubt))
 			must.OK(t, h.input.Close())

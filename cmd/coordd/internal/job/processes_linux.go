@@ -40,7 +40,7 @@ func dyingWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeath
 // processTable returns the ids of all processes in ascending order, and a function that returns the entry for an id.
 // It returns no ids if /proc is missing, or has those of another namespace.
 func processTable() (pids []int, read func(int) process) {
-	if self, err := os.Readlink("/proc/self"); err != nil || number(self) != os.Getpid() {
+	if !hasOwnProc() {
 		return nil, nil
 	}
 	dir, err := os.Open("/proc")
@@ -52,7 +52,9 @@ func processTable() (pids []int, read func(int) process) {
 	for _, name := range names {
 		pids = append(pids, number(name))
 	}
-	children := ownChildren()
+	// The mount option hidepid does not hide our children. That is enough to kill a hidden job, because each of its
+	// processes becomes a child of the guard when its parent is killed.
+	children := childrenOf(os.Getpid())
 	pids = append(pids, children...)
 	slices.Sort(pids)
 	return slices.Compact(pids), func(pid int) process {
@@ -66,10 +68,29 @@ func processTable() (pids []int, read func(int) process) {
 	}
 }
 
-// ownChildren returns the ids of this process's children, including those that the mount option hidepid hides. That is
-// enough to kill a hidden job, because each of its processes becomes a child of the guard when its parent is killed.
-func ownChildren() (pids []int) {
-	lists, _ := filepath.Glob("/proc/self/task/*/children") //nolint:errcheck // the pattern is correct
+// hasOwnProc reports whether /proc shows the namespace of this process.
+func hasOwnProc() bool {
+	self, err := os.Readlink("/proc/self")
+	return err == nil && number(self) == os.Getpid()
+}
+
+// descendantTable is like processTable, but has only the descendants of this process, and may miss some while others
+// exit. Its cost does not grow with the other processes of the machine.
+func descendantTable() (pids []int, read func(int) process) {
+	if !hasOwnProc() {
+		return nil, nil
+	}
+	pids = childrenOf(os.Getpid())
+	for i := 0; i < len(pids); i++ {
+		pids = append(pids, childrenOf(pids[i])...)
+	}
+	slices.Sort(pids)
+	return pids, readProcess
+}
+
+// childrenOf returns the ids of the children of a process.
+func childrenOf(parent int) (pids []int) {
+	lists, _ := filepath.Glob("/proc/" + strconv.Itoa(parent) + "/task/*/children") //nolint:errcheck // the pattern is correct
 	for _, list := range lists {
 		text, _ := os.ReadFile(list) //nolint:errcheck // see tree.runs
 		for id := range strings.FieldsSeq(string(text)) {
@@ -81,15 +102,17 @@ func ownChildren() (pids []int) {
 
 // readProcess returns the entry of a process, or zero.
 func readProcess(pid int) process {
-	// The format is "pid (name) state parent group session ...". The name may contain any character.
+	// The format is "pid (name) state parent group session terminal ...". The name may contain any character.
 	stat, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat") //nolint:errcheck // the process has ended
 	f := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 	if len(f) < 20 {
 		return process{}
 	}
+	start, _ := strconv.ParseUint(f[19], 10, 64) //nolint:errcheck // the kernel writes a number
 	return process{
-		pid: pid, parent: number(f[1]), group: number(f[2]), session: number(f[3]), start: f[19],
+		pid: pid, parent: number(f[1]), group: number(f[2]), session: number(f[3]), start: start,
 		zombie: f[0] == "Z", stopped: f[0] == "T" || f[0] == "t", guard: bytes.Contains(stat, []byte("("+guardName+")")),
+		ownsTerminal: number(f[3]) == pid && f[4] != "0",
 	}
 }
 

@@ -43,5 +43,8 @@ func processTable() (pids []int, read func(int) process) {
 	return pids, func(pid int) process { return all[pid] }
 }
 
+// descendantTable returns no processes. Surveys serve to recognize adopted orphans, and these systems have none.
+func descendantTable() (pids []int, read func(int) process) { return nil, nil }
+
 // signal reports whether it has sent s.
 func (p process) signal(s syscall.Signal) bool { return syscall.Kill(p.pid, s) == nil }

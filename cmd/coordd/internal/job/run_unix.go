@@ -50,11 +50,12 @@ func Run(ctx, held context.Context, c *exec.Cmd, limits Limits) (r Result, err e
 	end = sync.OnceFunc(end)
 	defer end()
 	if noGuard == nil {
-		if r, err = runGuarded(ctx, held, c, s, anchor, relayed); r.Unguarded && adopts {
+		a, err := runGuarded(ctx, held, c, s, anchor, relayed)
+		if a.Unguarded && adopts {
 			end()
-			r = killAdopted(held, s)
+			return killAdopted(held, s, a.Inner), nil
 		}
-		return r, err
+		return a.Result, err
 	}
 	catchStops(relayed)
 	g := newGuard(s, anchor)
@@ -65,9 +66,9 @@ func Run(ctx, held context.Context, c *exec.Cmd, limits Limits) (r Result, err e
 }
 
 // killAdopted kills the job of a guard that has died. All children of the holder must belong to that job.
-func killAdopted(held context.Context, s setup) Result {
+func killAdopted(held context.Context, s setup, inner []int) Result {
 	g := newGuard(s, nil)
-	g.job = tree{guard: s.Holder, ownSession: -1, adopts: true}
+	g.job = tree{guard: s.Holder, inner: inner, adopts: true}
 	g.job.session, _ = unix.Getsid(0) //nolint:errcheck // cannot fail for the calling process
 	if g.lost = held.Done(); g.poll(g.kill) {
 		g.Doubt = ""
@@ -83,16 +84,16 @@ func catchStops(relayed chan<- os.Signal) {
 // runGuarded is the holder's part of a job with a guard.
 func runGuarded(
 	ctx, held context.Context, c *exec.Cmd, s setup, anchor *os.File, relayed chan os.Signal,
-) (Result, error) {
+) (answer, error) {
 	socket, err := startGuard(c, s, anchor)
 	if err != nil {
-		return Result{}, err
+		return answer{}, err
 	}
 	defer socket.Close() //nolint:errcheck // the guard has ended
 	catchStops(relayed)  // not earlier, or the command would not inherit that they are ignored
 	answered := make(chan error)
 	var a answer
-	go func() { answered <- json.NewDecoder(socket).Decode(&a) }()
+	go func() { answered <- a.receive(socket) }()
 	for end, kill := ctx.Done(), held.Done(); ; {
 		var m message
 		select {
@@ -107,15 +108,25 @@ func runGuarded(
 		case err := <-answered:
 			if ended := c.Wait(); err != nil {
 				doubt := fmt.Sprintf("the process that guarded it has ended (%v)", ended)
-				return Result{Code: 1, Unguarded: true, Doubt: doubt}, nil
+				a.Result = Result{Code: 1, Unguarded: true, Doubt: doubt}
 			} else if a.StartError != "" {
-				return Result{}, errors.New(a.StartError)
+				return answer{}, errors.New(a.StartError)
 			}
-			return a.Result, nil
+			return a, nil
 		}
 		m.Until = instantOf(s.ValidUntil())
 		binary.Write(socket, binary.NativeEndian, m) //nolint:errcheck // the guard has ended, or the lock is lost
 		c.Process.Signal(syscall.SIGCONT)            //nolint:errcheck // only matters if somebody has stopped the guard
+	}
+}
+
+// receive reads answers up to the final one. After an error, a is the last interim answer.
+func (a *answer) receive(socket *os.File) error {
+	answers := json.NewDecoder(socket)
+	for {
+		if err := answers.Decode(a); err != nil || !a.Interim {
+			return err
+		}
 	}
 }
 

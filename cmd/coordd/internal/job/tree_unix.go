@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"slices"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -13,12 +14,16 @@ import (
 // maxRounds limits the attempts to stop all processes. One that cannot be stopped may start others for ever.
 const maxRounds = 20
 
+// wrapperWait is the time that wrappers have to stop. It is short, because the guard cannot kill the job meanwhile.
+const wrapperWait = 500 * time.Millisecond
+
 // process is an entry of the process table.
 type process struct {
 	pid, parent, group, session int
 	zombie, stopped             bool
 	guard                       bool   // is the guard of a lock; only on Linux
-	start                       string // distinguishes processes with the same id; only on Linux
+	ownsTerminal                bool   // leads a session that has a terminal; only on Linux
+	start                       uint64 // in clock ticks; distinguishes processes with the same id; only on Linux
 }
 
 // tree finds and signals the processes of a job.
@@ -26,7 +31,7 @@ type tree struct {
 	command       int          // 0 after it was reaped
 	guard, anchor int          // 0 without such a process
 	home, session int          // of the holder; 0 if they belong to an outer PID namespace
-	ownSession    int          // the one that the command may have started, if it has got a signal; or -1
+	inner         []int        // the known inner sessions
 	adopts        bool         // orphans become children of the guard
 	asked         map[int]bool // nil before askToEnd
 }
@@ -48,7 +53,7 @@ func (t *tree) start(c *exec.Cmd, s setup) error {
 	if err := c.Start(); err != nil {
 		return err
 	}
-	t.command, t.anchor, t.ownSession = c.Process.Pid, s.Anchor, -1
+	t.command, t.anchor = c.Process.Pid, s.Anchor
 	return nil
 }
 
@@ -65,10 +70,15 @@ func (t *tree) runs(hasChildren bool) bool {
 // walk visits the processes of the job, parents first, and reports whether it has daemons. It begins with the
 // highest id and calls visit at once, so that it catches a process that keeps forking and exiting.
 func (t *tree) walk(visit func(process)) (daemons bool) {
-	type kind struct{ descends, detached bool }
+	return t.walkTable(processTable, visit)
+}
+
+// walkTable is like walk, for the processes of the given table.
+func (t *tree) walkTable(table func() ([]int, func(int) process), visit func(process)) (daemons bool) {
+	type kind struct{ descends, detached, guard bool }
 	known := map[int]kind{t.guard: {descends: true}, t.anchor: {}}
 	known[0] = kind{}
-	pids, read := processTable()
+	pids, read := table()
 	var classify func(pid int) kind
 	classify = func(pid int) kind {
 		if k, ok := known[pid]; ok {
@@ -79,7 +89,11 @@ func (t *tree) walk(visit func(process)) (daemons bool) {
 		parent := classify(p.parent)
 		k := kind{
 			descends: parent.descends || p.pid != 0 && pid == t.command || t.anchor != 0 && p.group == t.anchor,
-			detached: p.session != t.session && p.session != t.ownSession,
+			guard:    p.guard,
+		}
+		if k.descends && pid != t.command && !t.includes(p.session) {
+			orphan := p.parent == t.guard || parent.guard && !isEldest(p, pids, read)
+			k.detached = orphan || parent.detached
 		}
 		known[pid], daemons = k, daemons || k.descends && k.detached
 		if k.descends && !k.detached && (!p.zombie || parent.descends && !parent.detached) { // others may never reap
@@ -97,14 +111,21 @@ func (t *tree) walk(visit func(process)) (daemons bool) {
 func nobody(process) bool { return false }
 
 // stop stops all processes that are not spared, and returns them, parents first. It also returns the ids of all.
-func (t *tree) stop(spare func(process) bool) (stopped []process, seen map[int]bool) {
-	if t.command != 0 {
-		t.ownSession = t.command
-	}
+// Their sessions stay in the job, because a signal may end a wrapper before its children.
+//
+// A wrapper that sees its child stop would stop itself after it is continued. So stop waits until the wrapper has
+// stopped, but for at most the given time in all.
+func (t *tree) stop(spare func(process) bool, wait time.Duration) (stopped []process, seen map[int]bool) {
+	deadline := time.Now().Add(wait)
 	seen = map[int]bool{}
-	for round, before := 0, -1; round < maxRounds && len(stopped) > before; round++ {
-		before = len(stopped)
+	found := func() int { return len(stopped) + len(t.inner) }
+	for round, before := 0, -1; round < maxRounds && found() > before; round++ {
+		before = found()
 		t.walk(func(p process) {
+			t.include(p.session)
+			if p.pid == p.session && slices.ContainsFunc(stopped, func(s process) bool { return s.pid == p.parent }) {
+				awaitStop(p.parent, deadline)
+			}
 			if !seen[p.pid] && !spare(p) && p.signal(syscall.SIGSTOP) {
 				stopped = append(stopped, p)
 			}
@@ -112,6 +133,13 @@ func (t *tree) stop(spare func(process) bool) (stopped []process, seen map[int]b
 		})
 	}
 	return stopped, seen
+}
+
+// awaitStop waits until a process is stopped, or the deadline has passed.
+func awaitStop(pid int, deadline time.Time) {
+	for time.Now().Before(deadline) && !isStopped(pid) {
+		time.Sleep(time.Millisecond)
+	}
 }
 
 // signalEach signals the result of stop. It begins with the children, so that a shell does not see them stopped.
@@ -124,7 +152,11 @@ func signalEach(stopped []process, s syscall.Signal) {
 // signal sends a signal to all processes that are not spared, and returns the ids of all. It stops them first, so that
 // none starts another one unnoticed, or takes the death of its neighbor in a pipeline for the end of its input.
 func (t *tree) signal(s syscall.Signal, spare func(process) bool) map[int]bool {
-	stopped, seen := t.stop(spare)
+	wait := wrapperWait
+	if s == syscall.SIGKILL {
+		wait = 0
+	}
+	stopped, seen := t.stop(spare, wait)
 	for _, s := range []syscall.Signal{s, syscall.SIGCONT} {
 		if signalEach(stopped, s); len(seen) > 0 {
 			continue
