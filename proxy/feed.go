@@ -93,8 +93,11 @@ func (h *hub) groupOf(t topic) *group {
 // join makes a new watcher begin after the present revision. Until then it has no feed. If the cluster compacts its
 // history meanwhile, the watcher begins later. join returns an error of the cluster, or of ctx.
 func (h *hub) join(ctx context.Context, w *watcher) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, checkTimeout, errs.ErrTimeout)
-	defer cancel()
+	limit, endLimit := withCheckTimeout(context.Background())
+	defer endLimit()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(limit, func() { cancel(errs.ErrTimeout) })()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/internal/base/protocol"
 )
 
@@ -116,6 +117,11 @@ type check struct {
 // checkTimeout is the time in which the cluster must answer a check.
 const checkTimeout = 10 * time.Second
 
+// withCheckTimeout returns a context that ends after checkTimeout, not counting the time in which the proxy waits for DNS.
+func withCheckTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return patience.WithTimeoutFor(ctx, time.Now(), checkTimeout, patience.AnyName)
+}
+
 // current returns the header of a response of the cluster. It returns an error if the caller may not read the range of
 // the topic. All calls for a topic that arrive during one check share the next one. An earlier check could be of
 // members that have lost their data since.
@@ -155,7 +161,7 @@ func (h *hub) nextCheck(t topic) *check {
 
 // run runs a check.
 func (h *hub) run(c *check, t topic) {
-	ctx, cancel := context.WithTimeout(h.ctx, checkTimeout)
+	ctx, cancel := withCheckTimeout(h.ctx)
 	defer cancel()
 	req := &rpcpb.RangeRequest{Key: []byte(t.key), RangeEnd: []byte(t.end), CountOnly: true, Serializable: true}
 	resp := new(rpcpb.RangeResponse)

@@ -15,6 +15,8 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/base/patience"
 )
 
 // Bounds for the metrics of one member.
@@ -46,14 +48,14 @@ func (p *Proxy) withMember(ctx context.Context, own prometheus.Gatherer) prometh
 
 // scrape returns the metrics of the member at an endpoint, by name.
 func (p *Proxy) scrape(ctx context.Context, endpoint string) (map[string]*dto.MetricFamily, error) {
-	ctx, cancel := context.WithTimeout(ctx, scrapeTimeout)
+	ctx, cancel := patience.WithTimeout(ctx, scrapeTimeout)
 	defer cancel()
 	network, address, url := locate(endpoint, p.cfg.MetricsTLS != nil)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/metrics", nil)
 	if err != nil {
 		return nil, err
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, network, address)
+	conn, err := patience.Dial(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/proxy/tcp"
@@ -187,9 +188,15 @@ func (o *gatewayFlags) discover(ctx context.Context, r discovery.Resolver, lg *z
 	if err != nil {
 		return nil, fmt.Errorf("--discovery-srv: %w", err)
 	}
+	failures := make([]error, len(urls))
+	var wg sync.WaitGroup
+	for i, u := range urls {
+		wg.Go(func() { failures[i] = o.verify(ctx, u) })
+	}
+	wg.Wait()
 	var addresses []string
-	for _, u := range urls {
-		if err := o.verify(ctx, u); err != nil {
+	for i, u := range urls {
+		if err := failures[i]; err != nil {
 			lg.Warn("ignoring a member from the SRV records", zap.String("endpoint", u), zap.Error(err))
 			continue
 		}
@@ -205,6 +212,9 @@ func (o *gatewayFlags) discover(ctx context.Context, r discovery.Resolver, lg *z
 	return addresses, nil
 }
 
+// verifyTimeout is the time in which a member from the SRV records must show its certificate. DNS does not count.
+const verifyTimeout = 10 * time.Second
+
 // verify returns an error if there is a CA file, and the server at a URL has no certificate from it.
 func (o *gatewayFlags) verify(ctx context.Context, url string) error {
 	if o.ca == "" {
@@ -218,9 +228,9 @@ func (o *gatewayFlags) verify(ctx context.Context, url string) error {
 	if err != nil {
 		return fmt.Errorf("--trusted-ca-file: %w", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	ctx, cancel := patience.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	conn, err := patience.Dial(ctx, "tcp", address)
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,8 @@
 // address of a member, and copies bytes in both directions until one end closes the connection.
 //
 // The targets take turns. A target to which no connection could be opened is down, and gets no clients while
-// another target is up. The checker tries all targets that are down at an interval.
+// another target is up. The checker tries all targets that are down at an interval. A client that no target accepts
+// in time keeps waiting for the slow ones, for up to a minute.
 //
 // # Probes
 //
@@ -18,7 +19,7 @@
 // It keeps its connections, because closing one fails its writes and ends its Hold streams.
 // Only a target that serves nothing for three rounds, while another is quick, loses them. A target
 // that cannot be probed, for example for lack of a certificate, takes its turns. One that has not
-// responded to any probe keeps its connections.
+// responded since the probes last connected keeps its connections.
 //
 // The command probes every second, and does not verify the certificates of the members. Without credentials for a
 // cluster with a secret, each member logs a refused connection every --retry-delay.
@@ -34,7 +35,7 @@
 // Serve has a goroutine for each connection and a second one for the opposite direction, and each has a buffer of 32
 // KiB. The caller bounds the connections with the limit of its listener. The checker is one more goroutine, and
 // starts another for each target that is down. The probes likewise have one, and one for each target.
-// Each attempt to connect has one. Close waits for all of them.
+// Each attempt to connect has up to three. Close waits for all of them.
 //
 // Forwarder.mu guards the targets and the set of open connections. It is not held during calls that may block.
 package tcp

@@ -3,8 +3,10 @@ package tcp
 import (
 	"context"
 	"errors"
+	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -34,15 +36,16 @@ type prober struct {
 	c     *client.Client // nil without a connection
 	retry time.Time      // earliest next attempt to connect
 	pause time.Duration  // before retry
-	// reached means that the member has responded to c. Until then it may only lack room for
-	// another connection, and serve those that it has.
-	reached bool
+	// reached means that the member has responded over the current connection of c. Until then, DNS may be slow, or
+	// the member may lack room for another connection, while it serves those that it has.
+	reached atomic.Bool
 }
 
 func (p *prober) close() {
 	if p.c != nil {
 		_ = p.c.Close() // returns nil
-		p.c, p.reached = nil, false
+		p.c = nil
+		p.reached.Store(false)
 	}
 }
 
@@ -90,7 +93,11 @@ func (f *Forwarder) probe(p *prober, url string) time.Duration {
 	if p.c == nil {
 		once := client.DefaultRetryPolicy()
 		once.MaxAttempts = 1
-		opts := append([]client.Option{client.WithRetry(once), client.WithDialer(f.dialer)}, f.o.ProbeOptions...)
+		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+			p.reached.Store(false)
+			return f.dialer(ctx, network, address)
+		}
+		opts := append([]client.Option{client.WithRetry(once), client.WithDialer(dial)}, f.o.ProbeOptions...)
 		if p.c, err = client.New([]string{url}, opts...); err != nil {
 			return f.cannotProbe(p, url, err)
 		}
@@ -103,10 +110,11 @@ func (f *Forwarder) probe(p *prober, url string) time.Duration {
 	case took >= probeTimeout || ctx.Err() != nil:
 		return probeTimeout
 	case err == nil, errors.Is(err, errs.ErrUserEmpty), errors.Is(err, errs.ErrPermissionDenied):
-		p.pause, p.reached = 0, true
+		p.pause = 0
+		p.reached.Store(true)
 		return took // a member refuses a stranger only after the read
 	case errors.Is(err, errs.ErrNoLeader), errors.Is(err, errs.ErrNotSupportedForLearner), errtext.QuotesRefusal(err):
-		p.reached = true
+		p.reached.Store(true)
 		return probeTimeout
 	}
 	return f.cannotProbe(p, url, err)
@@ -138,7 +146,7 @@ func (f *Forwarder) judge(targets []*target, took []time.Duration) {
 		if t.slow <<= 1; slow {
 			t.slow |= 1
 		}
-		if t.failed++; !slow || took[i] < probeTimeout || !t.prober.reached {
+		if t.failed++; !slow || took[i] < probeTimeout || !t.prober.reached.Load() {
 			t.failed = 0
 		}
 		if t.sick() && !was {

@@ -25,7 +25,8 @@ type lagging struct {
 	name string
 	ln   *bufconn.Listener
 	lag  atomic.Int64
-	off  atomic.Bool // attempts to connect get no response
+	last atomic.Value // the latest net.Conn to this member
+	off  atomic.Bool  // attempts to connect get no response
 }
 
 func (m *lagging) MemberList(ctx context.Context, r *rpcpb.MemberListRequest) (*rpcpb.MemberListResponse, error) {
@@ -54,7 +55,11 @@ func gateway(t *testing.T) (a, b *lagging, connect func() func() string) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}
-		return members[address].ln.DialContext(ctx)
+		conn, err := members[address].ln.DialContext(ctx)
+		if err == nil {
+			members[address].last.Store(conn)
+		}
+		return conn, err
 	}
 	ln := bufconn.Listen(1 << 16)
 	go func() { _ = f.Serve(ln) }()
@@ -120,6 +125,61 @@ func TestFullTargetKeepsItsClients(t *testing.T) {
 		a.off.Store(true)
 		if time.Sleep(30500 * time.Millisecond); old() != "a" {
 			t.Error("the client has lost its connection")
+		}
+	})
+}
+
+// The probes lose their connection, and need long for the next one, as with slow DNS.
+func TestSlowRedialOfProbesKeepsClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _, connect := gateway(t)
+		old := connect()
+		old()
+		time.Sleep(2500 * time.Millisecond)
+		a.off.Store(true)
+		_ = a.last.Load().(net.Conn).Close()
+		time.Sleep(30 * time.Second)
+		if old() != "a" {
+			t.Error("the client has lost its connection")
+		}
+	})
+}
+
+// Clients wait for the only target although it is slow, but not more of them than maxSlowDials.
+func TestSlowDials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, _ := New(Config{Targets: []string{"a:1"}})
+		defer f.Close(t.Context())
+		f.dialer = func(ctx context.Context, _, _ string) (net.Conn, error) {
+			conn, _ := net.Pipe()
+			return conn, backoff.Sleep(ctx, 5*dialTimeout)
+		}
+		var connected atomic.Int64
+		for range maxSlowDials + 1 {
+			go func() {
+				if _, _, err := f.connect(); err == nil {
+					connected.Add(1)
+				}
+			}()
+		}
+		time.Sleep(6 * dialTimeout)
+		if got := connected.Load(); got != maxSlowDials {
+			t.Errorf("%d clients are connected, want %d", got, maxSlowDials)
+		}
+	})
+}
+
+// A look-up of the SRV records may take longer than the interval between two of them.
+func TestSlowFind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		find := func(ctx context.Context) ([]string, error) {
+			return []string{"b:1"}, backoff.Sleep(ctx, 5*time.Second)
+		}
+		f, _ := New(Config{Targets: []string{"a:1"}, CheckInterval: time.Second, Find: find})
+		defer f.Close(t.Context())
+		time.Sleep(10 * time.Second)
+		if got := f.turn()[0].address; got != "b:1" {
+			t.Errorf("the target is still %s", got)
 		}
 	})
 }

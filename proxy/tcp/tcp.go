@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/bits"
 	"net"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,12 +16,15 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
 const (
-	// dialTimeout is the time in which a member must accept a connection.
+	// dialTimeout is the time after which a member that has not accepted a connection is down. DNS does not count.
 	dialTimeout = 3 * time.Second
+	// maxSlowDials is the number of dials that may continue after dialTimeout. Each has a file descriptor.
+	maxSlowDials = 16
 	// dialPatience is the time after which the next member is tried as well.
 	dialPatience = 200 * time.Millisecond
 	// tlsHandshake is the first byte that a server with TLS sends.
@@ -52,6 +56,8 @@ type Forwarder struct {
 	wg     sync.WaitGroup // all goroutines
 	dialer func(ctx context.Context, network, address string) (net.Conn, error)
 
+	slowDials chan struct{} // has an element for each dial that continues after dialTimeout
+
 	mu       sync.Mutex
 	closed   bool
 	listener net.Listener
@@ -82,7 +88,7 @@ func New(o Config) (*Forwarder, error) {
 	o.CheckInterval = cmp.Or(o.CheckInterval, time.Minute)
 	o.Pause = cmp.Or(o.Pause, time.Second)
 	o.Logger = cmp.Or(o.Logger, zap.NewNop())
-	f := &Forwarder{o: o, dialer: new(net.Dialer).DialContext, open: map[*link]struct{}{}}
+	f := &Forwarder{o: o, dialer: patience.Dial, open: map[*link]struct{}{}, slowDials: make(chan struct{}, maxSlowDials)}
 	f.ctx, f.stop = context.WithCancel(context.Background())
 	f.setTargets(o.Targets)
 	f.wg.Go(f.check)
@@ -197,7 +203,7 @@ func (f *Forwarder) connect() (net.Conn, *target, error) {
 			t := left[0]
 			left, running = left[1:], running+1
 			f.wg.Go(func() {
-				conn, err := f.dial(f.ctx, t)
+				conn, err := f.dial(t, returned)
 				select {
 				case results <- result{conn, t, err}:
 				case <-returned:
@@ -245,13 +251,56 @@ func (f *Forwarder) turn() []*target {
 	return slices.Concat(up, sick, down)
 }
 
-// dial connects to a target, and records whether that was possible.
-func (f *Forwarder) dial(ctx context.Context, t *target) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+// dial connects to a target, and records whether that was possible. After dialTimeout the target is down, but it may
+// be the only one, and just slow. So the dial continues until served is closed. served is nil if no client waits.
+func (f *Forwarder) dial(t *target, served <-chan struct{}) (net.Conn, error) {
+	limit, endLimit := patience.WithTimeoutFor(f.ctx, time.Now(), dialTimeout, t.address)
+	defer endLimit()
+	ctx, cancel := context.WithTimeout(f.ctx, patience.Longest)
 	defer cancel()
-	conn, err := f.dialer(ctx, "tcp", t.address)
+	var conn net.Conn
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		conn, err = f.dialer(ctx, "tcp", t.address)
+	}()
+	select {
+	case <-done:
+	case <-limit.Done():
+		timeout := fmt.Errorf("dial tcp %s: %w", t.address, os.ErrDeadlineExceeded)
+		f.record(t, timeout)
+		if served != nil {
+			f.awaitSlowDial(done, served)
+		}
+		cancel()
+		<-done
+		if err != nil {
+			return nil, timeout
+		}
+	}
+	f.record(t, err)
+	return conn, err
+}
+
+// awaitSlowDial waits until one of the channels is closed, unless maxSlowDials others wait already.
+func (f *Forwarder) awaitSlowDial(done, served <-chan struct{}) {
+	select {
+	case f.slowDials <- struct{}{}:
+		defer func() { <-f.slowDials }()
+	default:
+		return
+	}
+	select {
+	case <-done:
+	case <-served:
+	}
+}
+
+// record marks a target as up or down, after a dial with the given error.
+func (f *Forwarder) record(t *target, err error) {
 	if f.ctx.Err() != nil {
-		return conn, err
+		return
 	}
 	f.mu.Lock()
 	changed := t.down != (err != nil)
@@ -263,14 +312,13 @@ func (f *Forwarder) dial(ctx context.Context, t *target) (net.Conn, error) {
 	case changed:
 		f.o.Logger.Info("member is up again", zap.String("address", t.address))
 	}
-	return conn, err
 }
 
 // check looks for new targets, and for those that are up again, until the forwarder is closed.
 func (f *Forwarder) check() {
 	for backoff.Sleep(f.ctx, f.o.CheckInterval) == nil {
 		if f.o.Find != nil {
-			ctx, cancel := context.WithTimeout(f.ctx, f.o.CheckInterval)
+			ctx, cancel := context.WithTimeout(f.ctx, max(f.o.CheckInterval, patience.Longest))
 			found, err := f.o.Find(ctx)
 			cancel()
 			if err == nil && len(found) > 0 {
@@ -284,7 +332,7 @@ func (f *Forwarder) check() {
 		for _, t := range f.targets {
 			if t.down {
 				wg.Go(func() {
-					if conn, err := f.dial(f.ctx, t); err == nil {
+					if conn, err := f.dial(t, nil); err == nil {
 						_ = conn.Close() // nothing was sent
 					}
 				})
