@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testlong"
 )
@@ -33,7 +35,7 @@ func eachWrapper(t *testing.T, job string, test func(t *testing.T, script string
 }
 
 // stubborn has a child and an orphan, and all three end only by SIGKILL.
-const stubborn = `trap '' TERM HUP; (cat <&3 &); cat <&3 & echo begun; wait`
+const stubborn = `trap '' TERM HUP; (cat <&3 &); cat <&3 & echo begun; echo $$; wait`
 
 func TestWrappedJobEnds(t *testing.T) {
 	eachWrapper(t, stubborn, func(t *testing.T, script string) {
@@ -60,6 +62,21 @@ func TestWrappedJobPausesWithHolder(t *testing.T) {
 	})
 }
 
+// awaitSurvey reads the id of a process from the output, and waits until a survey with that process is complete. Each
+// survey opens the list of its children once.
+func (h holder) awaitSurvey() {
+	var pid int
+	must.Get(fmt.Fscan(h.out, &pid))(h.t)
+	fd := must.Get(unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK))(h.t)
+	events := os.NewFile(uintptr(fd), "inotify")
+	defer events.Close()
+	must.Get(unix.InotifyAddWatch(fd, fmt.Sprintf("/proc/%d/task/%[1]d/children", pid), unix.IN_OPEN))(h.t)
+	must.OK(h.t, events.SetReadDeadline(time.Now().Add(30*time.Second)))
+	for range 2 {
+		must.Get(events.Read(make([]byte, unix.SizeofInotifyEvent)))(h.t)
+	}
+}
+
 // The wrapper dies before the guard knows that the job must end.
 func TestJobEndsAfterItsWrapper(t *testing.T) {
 	testlong.Skip(t)
@@ -68,7 +85,8 @@ func TestJobEndsAfterItsWrapper(t *testing.T) {
 	const script = `exec setsid -f -w bash -c "$JOB"`
 	interrupted := hold(t, "hasty", true, "exec", script)
 	unguarded := hold(t, "hasty", false, "exec", script)
-	time.Sleep(5 * lastSurveyPause) // a survey has no effect that another process could wait for
+	interrupted.awaitSurvey()
+	unguarded.awaitSurvey()
 
 	must.OK(t, syscall.Kill(-interrupted.Process.Pid, syscall.SIGTERM))
 	interrupted.ends("Spared:false")
