@@ -2,25 +2,41 @@ package client
 
 import (
 	"context"
+	"errors"
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // at sends a call once to the endpoint with a name, or to any endpoint if the name is empty. If the
 // client does not have the endpoint, at opens a connection for this call.
 func (c *Client) at(ctx context.Context, name string, k call, req, resp any) error {
-	e, done, err := c.endpointNamed(name)
-	if err != nil {
-		return err
+	for {
+		e, done, err := c.endpointNamed(ctx, name)
+		if err != nil {
+			return err
+		}
+		err = c.sendTo(ctx, e, k, req, resp)
+		for name != "" && c.awaitsConnection(ctx, err) {
+			err = c.sendTo(ctx, e, k, req, resp)
+		}
+		done()
+		if !c.awaitsConnection(ctx, err) {
+			return err
+		}
 	}
-	defer done()
+}
+
+// sendTo sends a call once, apart from a repetition with a new token.
+func (c *Client) sendTo(ctx context.Context, e *endpoint, k call, req, resp any) error {
 	for renewed := false; ; renewed = true {
 		a := c.try(ctx, e, k, req, resp)
 		if a.err == nil {
 			return nil
 		}
-		if ended(ctx) {
+		if ended(ctx) && !errtext.ConnectTimedOut(a.err) {
 			return c.contextError(ctx, k, e, a, nil)
 		}
 		v := c.decide(k, a)
@@ -29,6 +45,18 @@ func (c *Client) at(ctx context.Context, name string, k call, req, resp any) err
 		}
 		c.tokens.expire(a.token)
 	}
+}
+
+// awaitsConnection pauses and reports true if a call was not sent, and should be tried again because its endpoint may
+// only be slow to connect. Only a call with a deadline waits for that.
+func (c *Client) awaitsConnection(ctx context.Context, err error) bool {
+	if failed, ok := errors.AsType[*CallError](err); ok {
+		err = failed.Err
+	}
+	if _, limited := ctx.Deadline(); !limited || c.opts.retry.MaxAttempts > 0 || !errtext.ConnectTimedOut(err) {
+		return false
+	}
+	return backoff.Sleep(ctx, connectPatience) == nil && !ended(ctx)
 }
 
 // unaryAt is like unary, but calls one endpoint.
@@ -41,9 +69,9 @@ func unaryAt[R any](ctx context.Context, c *Client, endpoint string, k call, req
 }
 
 // endpointNamed returns an endpoint, and a function that releases it.
-func (c *Client) endpointNamed(name string) (*endpoint, func(), error) {
+func (c *Client) endpointNamed(ctx context.Context, name string) (*endpoint, func(), error) {
 	if name == "" {
-		e, err := c.pool.pick(nil)
+		e, err := c.pool.connected(ctx)
 		return e, func() { c.pool.release(e) }, err
 	}
 	if e, ok := c.pool.named(name); ok {

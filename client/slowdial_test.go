@@ -8,6 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/pkg/backoff"
 )
@@ -62,4 +65,26 @@ func TestConnectsBeyondTheDialTimeout(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A call to one member is sent only once, but waits for a slow connection until its deadline.
+func TestStatusWaitsForASlowConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, "a")
+		c := n.client([]string{"a"}, client.WithDialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+			if err := backoff.Sleep(ctx, 8*time.Second); err != nil {
+				return nil, err
+			}
+			return n.dial(ctx, network, address)
+		}))
+		if _, err := c.Status(t.Context(), "a"); status.Code(err) != codes.Unavailable {
+			t.Errorf("without a deadline: %v", err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
+		defer cancel()
+		// The member of the test need not have this method.
+		if _, err := c.Status(ctx, "a"); err != nil && status.Code(err) != codes.Unimplemented {
+			t.Errorf("with a deadline: %v", err)
+		}
+	})
 }

@@ -32,7 +32,7 @@ type Snapshot struct {
 // Snapshot starts to receive the data file of the member at an endpoint, or at any endpoint if it
 // is empty. The transfer ends with ctx. It cannot be resumed after an error.
 func (c *Client) Snapshot(ctx context.Context, endpoint string) (*Snapshot, error) {
-	e, release, err := c.endpointNamed(endpoint)
+	e, release, err := c.endpointNamed(ctx, endpoint)
 	if err != nil {
 		return nil, err
 	}
@@ -51,6 +51,9 @@ func (c *Client) Snapshot(ctx context.Context, endpoint string) (*Snapshot, erro
 		return nil, fail(err)
 	}
 	stream, err := e.conn.NewStream(out, &services.Maintenance_ServiceDesc.Streams[0], k.method)
+	for (endpoint != "" || !c.pool.anyReady()) && c.awaitsConnection(ctx, err) {
+		stream, err = e.conn.NewStream(out, &services.Maintenance_ServiceDesc.Streams[0], k.method)
+	}
 	if err != nil {
 		return nil, fail(err)
 	}

@@ -19,12 +19,10 @@ import (
 	"github.com/coordd/coordd/pkg/transport"
 )
 
-// slowDNS answers 127.0.0.1 for the names in slowDomain, but only after dialTimeout.
+// slowDNS answers 127.0.0.1 for the names in slowDomain, but only after dialTimeout. TestMain installs it.
 type slowDNS struct{ *net.Resolver }
 
 const slowDomain = ".slow.test"
-
-func init() { patience.System.Resolver = slowDNS{net.DefaultResolver} }
 
 func (r slowDNS) LookupIPAddr(ctx context.Context, host string) ([]net.IPAddr, error) {
 	if !strings.HasSuffix(host, slowDomain) {

@@ -62,7 +62,7 @@ func newSnapshotSave(s *settings) *cobra.Command {
 				}
 				var version string
 				err := etcd.Write(ctx, cmd, args[0], func(path string) (err error) {
-					version, err = save(ctx, c, c.Endpoints()[0], path, force, cmd)
+					version, err = s.save(ctx, c, c.Endpoints()[0], path, force, cmd)
 					return err
 				})
 				if err != nil || offline.IsStream(args[0]) {
@@ -108,7 +108,7 @@ func (s *settings) currentEndpoint(cmd *cobra.Command) (string, error) {
 
 // save receives a snapshot into the file at path, or into the standard output if path is "-". It
 // returns the version of the server.
-func save(ctx context.Context, c *client.Client, endpoint, path string, force bool, cmd *cobra.Command) (version string, err error) {
+func (s *settings) save(ctx context.Context, c *client.Client, endpoint, path string, force bool, cmd *cobra.Command) (version string, err error) {
 	warned := false
 	accept := func(damage error) error {
 		if !force {
@@ -125,7 +125,7 @@ func save(ctx context.Context, c *client.Client, endpoint, path string, force bo
 	if force && offline.IsStream(path) {
 		first = os.DevNull
 	}
-	version, err = receiveSnapshot(ctx, c, endpoint, first, accept, cmd)
+	version, err = s.receiveSnapshot(ctx, c, endpoint, first, accept, cmd)
 	if status.Code(err) == codes.DataLoss {
 		ctx, err = metadata.AppendToOutgoingContext(ctx, headers.AcceptDamage, "true"), accept(err)
 	} else if first == path {
@@ -134,14 +134,14 @@ func save(ctx context.Context, c *client.Client, endpoint, path string, force bo
 	if err != nil {
 		return "", err
 	}
-	return receiveSnapshot(ctx, c, endpoint, path, accept, cmd)
+	return s.receiveSnapshot(ctx, c, endpoint, path, accept, cmd)
 }
 
 // receiveSnapshot is one attempt of save. It calls accept with the damage that it finds in the received file.
-func receiveSnapshot(
+func (s *settings) receiveSnapshot(
 	ctx context.Context, c *client.Client, endpoint, path string, accept func(damage error) error, cmd *cobra.Command,
 ) (version string, err error) {
-	snap, err := c.Snapshot(ctx, endpoint)
+	snap, err := s.openSnapshot(ctx, c, endpoint)
 	if err != nil {
 		return "", err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -48,6 +49,21 @@ func (cn *connection) reach(ctx context.Context, c *client.Client) error {
 		return err
 	}
 	return nil // all other errors are responses
+}
+
+// openSnapshot begins the transfer of a snapshot, which has no time limit. A slow endpoint has --command-timeout to
+// connect.
+func (cn *connection) openSnapshot(ctx context.Context, c *client.Client, endpoint string) (*client.Snapshot, error) {
+	const pause = 100 * time.Millisecond
+	connecting, cancel := context.WithTimeout(ctx, cn.commandTimeout)
+	defer cancel()
+	for {
+		snapshot, err := c.Snapshot(ctx, endpoint)
+		call, ok := errors.AsType[*client.CallError](err)
+		if !ok || !errtext.ConnectTimedOut(call.Err) || backoff.Sleep(connecting, pause) != nil {
+			return snapshot, err
+		}
+	}
 }
 
 // reportConnection writes to the standard error when no member responds, and when one responds

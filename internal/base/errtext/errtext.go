@@ -132,3 +132,10 @@ func Classify(message string) (known *errs.Error, details string) {
 	known, _ = errs.FromText(message)
 	return known, ""
 }
+
+// connectTimeout matches gRPC's errors for a dial or a handshake that has reached its limit.
+var connectTimeout = regexp.MustCompile(`^connection error: desc = "(transport: Error while dialing|` +
+	`transport: authentication handshake failed|error reading server preface): .*(i/o timeout|deadline exceeded)"$`)
+
+// ConnectTimedOut reports whether a call was not sent because the last attempt to connect has timed out.
+func ConnectTimedOut(err error) bool { return err != nil && connectTimeout.MatchString(Message(err)) }

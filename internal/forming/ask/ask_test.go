@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -97,4 +98,29 @@ func TestReplaceInfo(t *testing.T) {
 			t.Errorf("%v: got the error %v", to, err)
 		}
 	}
+}
+
+// slowDNS answers after 5 s.
+type slowDNS struct{ patience.Resolver }
+
+func (slowDNS) LookupIPAddr(ctx context.Context, _ string) ([]net.IPAddr, error) {
+	_, err := after(ctx, 5*time.Second)
+	return []net.IPAddr{{IP: net.IPv6loopback}}, err
+}
+
+// Slow DNS does not make a member look silent, and gives no other member more time.
+func TestAllDoesNotCountDNS(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		names := &patience.Names{Resolver: slowDNS{}}
+		delays := map[string]time.Duration{"name": time.Second, "::1": 3 * time.Second}
+		got := All(t.Context(), 2*time.Second, []string{"name", "::1"}, func(ctx context.Context, host string) (time.Duration, error) {
+			if _, err := names.LookupHost(ctx, host); err != nil {
+				return 0, err
+			}
+			return after(ctx, delays[host])
+		})
+		if got[0].Err != nil || !errors.Is(got[1].Err, context.DeadlineExceeded) {
+			t.Errorf("the answers are %v", got)
+		}
+	})
 }
