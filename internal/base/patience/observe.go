@@ -74,9 +74,9 @@ func (n *Names) Measure(addresses ...string) Delay {
 	return n.Slowest(addresses...)
 }
 
-// anyName stands for all names in [WithTimeoutFor].
+// AnyName stands for all names in [WithTimeoutFor] and [Names.Waited].
 // It is for work that finds out by itself which servers it needs.
-const anyName = "*"
+const AnyName = "*"
 
 // awaited returns the look-ups that have last held up the dials to the addresses, the earliest first.
 func (n *Names) awaited(addresses []string) (all []*lookup) {
@@ -87,7 +87,7 @@ func (n *Names) awaited(addresses []string) (all []*lookup) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for name, h := range n.known {
-		if h.awaited != nil && (wanted[name] || wanted[anyName]) {
+		if h.awaited != nil && (wanted[name] || wanted[AnyName]) {
 			all = append(all, h.awaited)
 		}
 	}
@@ -95,8 +95,8 @@ func (n *Names) awaited(addresses []string) (all []*lookup) {
 	return all
 }
 
-// waited returns for how long after since DNS has held up the dials to at least one of the addresses.
-func (n *Names) waited(since time.Time, addresses ...string) (sum time.Duration) {
+// Waited returns for how long after since DNS has held up the dials to at least one of the addresses.
+func (n *Names) Waited(since time.Time, addresses ...string) (sum time.Duration) {
 	for _, l := range n.awaited(addresses) {
 		end := time.Now()
 		select {
@@ -116,7 +116,7 @@ func (n *Names) waited(since time.Time, addresses ...string) (sum time.Duration)
 // d after since, plus the time for which DNS has held up the dials to the endpoints.
 func WithTimeoutFor(ctx context.Context, since time.Time, d time.Duration, endpoints ...string) (context.Context, context.CancelFunc) {
 	inner, cancel := context.WithCancelCause(ctx)
-	left := func() time.Duration { return d + System.waited(since, endpoints...) - time.Since(since) }
+	left := func() time.Duration { return d + System.Waited(since, endpoints...) - time.Since(since) }
 	go func() {
 		defer cancel(errExpired)
 		for wait := left(); wait > 0; wait = left() {

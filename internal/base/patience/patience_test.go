@@ -119,7 +119,7 @@ func TestSilentDNSEnds(t *testing.T) {
 }
 
 func TestTimeoutForCallsOfAClient(t *testing.T) {
-	for endpoint, want := range map[string]time.Duration{"https://a:1": 7, "a": 7, "c:1": 2, "[::1]:1": 2, anyName: 12} {
+	for endpoint, want := range map[string]time.Duration{"https://a:1": 7, "a": 7, "c:1": 2, "[::1]:1": 2, AnyName: 12} {
 		withSlowDNS(t, func(t *testing.T, _ *nameServer) {
 			ctx, cancel := WithTimeoutFor(t.Context(), time.Now(), 2*time.Second, endpoint)
 			defer cancel()

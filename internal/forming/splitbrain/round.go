@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/patience"
 )
 
 // Address is where a question goes.
@@ -109,7 +110,7 @@ func (k *Keeper) round(ctx context.Context) []answer {
 
 // resolve returns the addresses in the settings, and publishes them for the card.
 func (k *Keeper) resolve(ctx context.Context) []Address {
-	ctx, cancel := context.WithTimeout(ctx, k.timeout())
+	ctx, cancel := patience.WithTimeout(ctx, k.timeout())
 	defer cancel()
 	all := k.o.Configured(ctx)
 	next := *k.state.Load()
@@ -148,7 +149,7 @@ func (k *Keeper) ask(ctx context.Context, f facts, q question) answer {
 }
 
 func (k *Keeper) askOnce(ctx context.Context, to Address, r *peerpb.InfoRequest) (*card, error) {
-	ctx, cancel := context.WithTimeout(ctx, k.timeout())
+	ctx, cancel := patience.WithTimeout(ctx, k.timeout())
 	defer cancel()
 	return k.o.Ask(ctx, to, r)
 }

@@ -9,12 +9,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/internal/base/patience"
 )
 
 // This file turns what the archive shows of successors into answers.
 
 // archiveWait is the time after its start for which a member waits for the listing of its archive.
+// Waiting for DNS does not count.
 const archiveWait = 4 * time.Second
 
 // Successor is a later cluster that the archive of a member shows.
@@ -39,11 +40,17 @@ func (k *Keeper) Noted(successors []Successor) {
 
 // awaitArchive waits for the first call of Noted, unless the cluster of this member already has a leader.
 func (k *Keeper) awaitArchive(ctx context.Context, answers []answer) {
-	rest := archiveWait - time.Since(k.began)
+	rest := archiveWait - time.Since(k.began) + patience.System.Waited(k.began, patience.AnyName)
 	if own, _ := k.facts(answers).sides(); k.o.Archive == "" || k.admitted || rest <= 0 || own.has(hasLeader) {
 		return
 	}
-	if wakeup.Sleep(ctx, rest, k.archiveListed) && k.noted.Load() == nil {
+	limited, cancel := patience.WithTimeoutFor(ctx, time.Now(), rest, patience.AnyName)
+	defer cancel()
+	select {
+	case <-k.archiveListed:
+	case <-limited.Done():
+	}
+	if ctx.Err() == nil && k.noted.Load() == nil {
 		k.o.Logger.Warn("the archive does not answer, so this member starts without knowing whether a restored cluster has taken its place",
 			zap.String("backup-url", k.o.Archive))
 	}
