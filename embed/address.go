@@ -55,10 +55,10 @@ func localAddress() string { return new(Config).ownAddress() }
 func (c *Config) newGuesser() *ownaddr.Guesser {
 	listed := c.Join
 	// With a peer URL in the settings, the entry says nothing about the network of the clients.
-	if len(listed) == 0 && (len(c.AdvertisePeerURLs) == 0 || c.derivedPeerURLs != nil) && slices.ContainsFunc(c.ListenPeerURLs, listensAtAll) {
+	if len(listed) == 0 && (len(c.AdvertisePeerURLs) == 0 || c.derivedPeerURLs != nil) {
 		members, _ := member.ParseInitialCluster(c.InitialCluster, "") // Validate reports the error
 		if i := slices.IndexFunc(members, func(m member.Member) bool { return m.Name == c.Name }); i >= 0 {
-			listed = members[i].PeerURLs
+			listed = slices.DeleteFunc(members[i].PeerURLs, func(u string) bool { return !c.guessesPeerHost(u) })
 		}
 	}
 	g := &ownaddr.Guesser{Machine: ownaddr.ThisMachine, LookupHost: patience.LookupHost}
@@ -69,6 +69,15 @@ func (c *Config) newGuesser() *ownaddr.Guesser {
 		}
 	}
 	return g
+}
+
+// guessesPeerHost reports whether the peer listener for the port of a URL listens on all addresses.
+func (c *Config) guessesPeerHost(peerURL string) bool {
+	_, port := hostPort(peerURL)
+	return slices.ContainsFunc(c.ListenPeerURLs, func(listen string) bool {
+		_, own := hostPort(listen)
+		return own == port && listensAtAll(listen)
+	})
 }
 
 // joinedLoopback returns the loopback address of a member with a secret whose Config.Join stays on this machine.
@@ -125,10 +134,16 @@ func wildcards(listen []string) (indexes []int) {
 
 // withGuesser returns the context for opening the member, which then keeps its guessed URLs up to date. c must have
 // its final ports.
-func (c *Config) withGuesser(ctx context.Context, g *ownaddr.Guesser) context.Context {
+func (c *Config) withGuesser(ctx context.Context, g *ownaddr.Guesser, tls security) context.Context {
 	g.Peer, g.Client = c.guessedURLs()
 	if len(g.Peer.Guessed)+len(g.Client.Guessed) == 0 {
 		return ctx
+	}
+	if tls.peers != nil && c.PeerTLS.CertFile != "" {
+		g.Peer.Certificate = tls.peers.Certificate
+	}
+	if tls.clients != nil && c.ClientTLS.CertFile != "" {
+		g.Client.Certificate = tls.clients.Certificate
 	}
 	return ownaddr.NewContext(ctx, g)
 }

@@ -256,7 +256,7 @@ func (n *Node) open(ctx context.Context, guesser *ownaddr.Guesser) (err error) {
 	if member.AutoCompaction, err = c.autoCompaction(); err != nil {
 		return err
 	}
-	if n.member, err = server.Open(c.withGuesser(ctx, guesser), member); err != nil {
+	if n.member, err = server.Open(c.withGuesser(ctx, guesser, tls), member); err != nil {
 		return err
 	}
 	n.front.waitFor(n.member.Waiting)

@@ -2,6 +2,7 @@ package founding
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"sync"
 
@@ -22,16 +23,30 @@ func (f *Formation) guessAgain(ctx context.Context, wg *sync.WaitGroup) error {
 	return f.do(ctx, wg, func(ctx context.Context) func() error {
 		guesser.Refresh(ctx)
 		ip := guesser.GuessFor(leader, silent)
-		urls, err := member.ParsePeerURLs(guesser.Peer.At(ip))
 		return func() error {
-			if err == nil && ip.IsValid() && f.founder.state.Record == nil && !slices.Equal(urls, f.founder.PeerURLs) {
-				f.Logger.Info("advertising another address of this machine; to choose one, set --initial-advertise-peer-urls",
-					zap.Strings("peer-urls", urls))
-				f.founder.PeerURLs = urls
-			}
+			f.adopt(guesser, ip)
 			return nil
 		}
 	})
+}
+
+// guessFirst corrects guessed peer URLs before the first round, which may put them into a record. They were guessed
+// before the certificates were read.
+func (f *Formation) guessFirst(ctx context.Context) {
+	if guesser := ownaddr.FromContext(ctx); guesser != nil && len(guesser.Peer.Guessed) > 0 {
+		f.adopt(guesser, guesser.Guess())
+	}
+}
+
+// adopt makes ip the host of the guessed peer URLs, unless this member holds a record.
+func (f *Formation) adopt(guesser *ownaddr.Guesser, ip netip.Addr) {
+	urls, err := member.ParsePeerURLs(guesser.Peer.At(ip))
+	if err != nil || !ip.IsValid() || f.founder.state.Record != nil || slices.Equal(urls, f.founder.PeerURLs) {
+		return
+	}
+	f.Logger.Info("advertising another address of this machine; to choose one, set --initial-advertise-peer-urls",
+		zap.Strings("peer-urls", urls))
+	f.founder.PeerURLs = urls
 }
 
 // clusterURLs returns peer URLs in the cluster that this member should join: those of its leader, and those of the

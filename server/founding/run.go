@@ -111,6 +111,7 @@ func (f *Formation) Run(ctx context.Context) (*Result, error) {
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	f.guessFirst(ctx)
 	for {
 		if r := f.founder.founded(); r != nil {
 			return f.result(r), nil

@@ -11,6 +11,9 @@
 //  4. The address of the default route, first of IPv4 and then of IPv6.
 //  5. The only address, first of IPv4 and then of IPv6. Bridges for containers do not count.
 //
+// If the operator's certificate is valid for some of these addresses, only those count. A member does not give up such
+// an address for one that the certificate lacks, as long as the machine has it.
+//
 // The kernel prefers temporary IPv6 addresses on its routes, and drops them after some days. The guess is the stable
 // address of the same interface instead.
 //
@@ -22,9 +25,11 @@
 // A [Follower] decides for a running member. The address that the cluster has stored is the member's home. The member
 // stays at home even if the guess differs, so neither a new route nor a new release moves it. It leaves in these cases:
 //
-//   - The machine does not have the address. If the address appears within settleTime, the member returns.
+//   - The machine does not have the address. If the address appears within settleTime, or before the cluster has
+//     stored another one, the member returns.
 //   - The address is temporary.
-//   - Other members answer, but none has reached the member there since its start.
+//   - Other members answer, but none has reached the member there since its start. They can test only a stored
+//     address, so the member tries its guess, and returns if they do not reach it there either.
 //   - The member is alone, and its settings list other machines. Nobody uses its peer URL yet, and nobody could join
 //     if that URL were wrong.
 //

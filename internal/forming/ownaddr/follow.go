@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// settleTime is the time after which a member that has left its home takes its present address for its home.
+	// settleTime is the time after which a member that has left its home takes its stored address for its home.
 	settleTime = 10 * time.Minute
 	// doubtTime is the time for which all tests of an address must have failed in the same way to have an effect.
 	doubtTime = 10 * time.Second
@@ -33,7 +33,7 @@ type Choice struct {
 	Peer, Client []string
 	// Test is true if the choice depends on a test, whose result goes to [Follower.Tested].
 	Test bool
-	// Settled is true if the member is at home, and needs no test.
+	// Settled is true if the member is at home or has long been away, and needs no test.
 	Settled bool
 
 	left    []netip.Addr
@@ -61,14 +61,13 @@ type residence struct {
 
 // move makes ip the present address, unless it is the zero value.
 func (r *residence) move(ip netip.Addr) {
-	switch {
-	case !ip.IsValid():
-	case ip != r.present:
+	if ip.IsValid() && ip != r.present {
 		r.present, r.since = ip, time.Now()
-	case time.Since(r.since) >= settleTime:
-		r.home = ip
 	}
 }
+
+// steady reports whether the present address has lasted for settleTime.
+func (r *residence) steady() bool { return r.present.IsValid() && time.Since(r.since) >= settleTime }
 
 // Follower chooses the addresses of a running member, by the rules in the package comment.
 type Follower struct {
@@ -80,6 +79,7 @@ type Follower struct {
 	reachSince time.Time  // when the tests began to have this result
 	isolated   bool       // the tests have been unanswered for doubtTime
 	refuted    netip.Addr // a home at which the others did not reach this member
+	futile     netip.Addr // a guess at which they did not reach it either
 }
 
 // Follow returns a Follower for a member as its data list it. self may be nil.
@@ -110,11 +110,19 @@ func (f *Follower) Tested(r Reach) {
 	switch {
 	case r == Reached:
 		f.isolated = false
+		if f.peer.present == f.refuted {
+			f.refuted = netip.Addr{}
+		}
 	case time.Since(f.reachSince) < doubtTime:
 	case r == Unanswered:
 		f.isolated = true
-	default:
+	case f.peer.present == f.peer.home:
 		f.refuted = f.peer.home
+		f.reach = 0
+	default:
+		f.futile = f.peer.present
+		f.refuted = netip.Addr{}
+		f.reach = 0
 	}
 }
 
@@ -128,15 +136,18 @@ func (f *Follower) Choose(stored []string, others []*member.Member) Choice {
 	}
 	c := Choice{Peer: g.Peer.All, Settled: true}
 	candidates := []netip.Addr{f.client.home}
-	var fallback netip.Addr
+	fallback := g.guess(m, g.Client, addressesIn(peerURLs), f.client.present)
 	if len(g.Peer.Guessed) > 0 {
 		c = f.choosePeer(m, stored, peerURLs)
-		fallback = f.peer.present
-	} else {
-		fallback = g.guess(m, addressesIn(peerURLs), f.client.present)
-		if g.ClientsOnDefaultRoute {
-			candidates = append(candidates, m.byDefault(elsewhere4)...)
+		if !g.Client.forfeits(fallback, f.peer.present) {
+			fallback = f.peer.present
 		}
+	} else if g.ClientsOnDefaultRoute {
+		usable := func(ip netip.Addr) bool { return !g.Client.forfeits(fallback, ip) }
+		candidates = append(candidates, filter(m.byDefault(elsewhere4), usable)...)
+	}
+	if m.keeps(f.client.home) && g.Client.forfeits(f.client.home, fallback) {
+		fallback = f.client.home
 	}
 	good := filter(candidates, func(ip netip.Addr) bool { return f.suitsClients(m, ip, stored, clientURLs) })
 	if len(good) > 0 {
@@ -144,6 +155,9 @@ func (f *Follower) Choose(stored []string, others []*member.Member) Choice {
 		f.client.home = cmp.Or(f.client.home, good[0])
 	} else {
 		f.client.move(fallback)
+	}
+	if !f.client.home.IsValid() && f.client.steady() {
+		f.client.home = f.client.present
 	}
 	c.Client = g.Client.At(f.client.present)
 	c.Settled = c.Settled && m.Has(f.client.present)
@@ -153,7 +167,10 @@ func (f *Follower) Choose(stored []string, others []*member.Member) Choice {
 // choosePeer returns a Choice without client URLs. others are the peer URLs of the other members.
 func (f *Follower) choosePeer(m Machine, stored, others []string) Choice {
 	g, r := f.guesser, &f.peer
-	guess := g.guess(m, addressesIn(others), r.present)
+	guess := g.guess(m, g.Peer, addressesIn(others), r.present)
+	if m.keeps(r.present) && g.Peer.forfeits(r.present, guess) {
+		guess = r.present
+	}
 	alone := len(others) == 0
 	switch {
 	case alone && (g.listsOthers(m) || m.Has(r.home) && !m.offers(r.home)):
@@ -175,14 +192,21 @@ func (f *Follower) choosePeer(m Machine, stored, others []string) Choice {
 		f.left = filter(slices.Insert(f.left, 0, before), func(ip netip.Addr) bool { return ip != r.present })
 		f.left = f.left[:min(len(f.left), maxLeft)]
 	}
+	// During an outage, the guess may last long, but the cluster does not store it.
+	isStored := g.Peer.within(stored) == r.present
+	if isStored && r.steady() {
+		r.home = r.present
+		f.left = nil // an operator may store one of them again
+	}
 	// An address that the machine has lost may still work, through NAT. The caller checks that.
 	c := Choice{Peer: g.Peer.At(r.present), left: filter(f.left, m.Has)}
 	if !m.Has(r.home) {
 		c.missing = r.home
 	}
-	hasAlternative := guess.IsValid() && guess != r.home
-	c.Test = atHome && !alone && hasAlternative && f.reach != Reached && g.Peer.within(stored) == r.home
-	c.Settled = atHome && !c.Test
+	hasAlternative := guess.IsValid() && guess != r.home && guess != f.futile
+	onTrial := r.home.IsValid() && r.home == f.refuted
+	c.Test = (atHome && hasAlternative || onTrial) && isStored && !alone && f.reach != Reached
+	c.Settled = (atHome || r.steady()) && !c.Test
 	if c.Test && f.isolated {
 		c.Peer = g.Peer.At(guess)
 	}
@@ -193,7 +217,7 @@ func (f *Follower) choosePeer(m Machine, stored, others []string) Choice {
 // member, and others are the client URLs of the other members.
 func (f *Follower) suitsClients(m Machine, host netip.Addr, stored, others []string) bool {
 	switch {
-	case !m.keeps(host) || host == f.refuted:
+	case !m.keeps(host) || host == f.refuted && f.reach == Reached:
 		return false
 	case len(others) == 0:
 		return m.offers(host)

@@ -116,17 +116,17 @@ func filter(ips []netip.Addr, keep func(netip.Addr) bool) []netip.Addr {
 }
 
 // Guess returns the best address, or the zero value if the machine has none. It does not wait for DNS.
-func (g *Guesser) Guess() netip.Addr { return g.guess(g.Machine(), nil, netip.Addr{}) }
+func (g *Guesser) Guess() netip.Addr { return g.guess(g.Machine(), g.Peer, nil, netip.Addr{}) }
 
 // guess applies the rules in the package comment. Among equally good addresses, it prefers the present one.
-func (g *Guesser) guess(m Machine, members []netip.Addr, present netip.Addr) netip.Addr {
+func (g *Guesser) guess(m Machine, kind URLs, members []netip.Addr, present netip.Addr) netip.Addr {
 	listed := g.listed()
 	routed := m.towards(listed...)
 	// On the machine itself, its name may stand for all its addresses.
 	own := filter(listed, func(ip netip.Addr) bool {
 		return m.offers(ip) || m.keeps(ip) && slices.Contains(g.Listed, ip.String())
 	})
-	for _, candidates := range [][]netip.Addr{
+	ranks := [][]netip.Addr{
 		filter(own, func(ip netip.Addr) bool { return slices.Contains(routed, ip) }),
 		own,
 		routed,
@@ -134,7 +134,14 @@ func (g *Guesser) guess(m Machine, members []netip.Addr, present netip.Addr) net
 		m.byDefault(elsewhere4),
 		m.byDefault(elsewhere6),
 		m.only(),
-	} {
+	}
+	all := slices.Concat(ranks...)
+	slices.SortFunc(all, netip.Addr.Compare)
+	certified := filter(slices.Compact(all), kind.certifies)
+	for _, candidates := range ranks {
+		if len(certified) > 0 {
+			candidates = filter(candidates, func(ip netip.Addr) bool { return slices.Contains(certified, ip) })
+		}
 		if slices.Contains(candidates, present) {
 			return present
 		}
@@ -160,7 +167,7 @@ func (m Machine) byDefault(elsewhere netip.Addr) []netip.Addr {
 // address, because it takes the place of the member that is stored there. A new member follows the leader.
 func (g *Guesser) GuessFor(leader, silent []string) netip.Addr {
 	m := g.Machine()
-	guess := g.guess(m, addressesIn(leader), netip.Addr{})
+	guess := g.guess(m, g.Peer, addressesIn(leader), netip.Addr{})
 	if slices.ContainsFunc(g.Peer.At(guess), func(u string) bool { return slices.Contains(silent, u) }) {
 		return guess
 	}
@@ -178,7 +185,7 @@ func (g *Guesser) GuessFor(leader, silent []string) netip.Addr {
 		if adjacent(guess) || slices.Contains(g.listed(), remote) {
 			break
 		}
-		if locals := filter(m.towards(remote), adjacent); len(locals) > 0 {
+		if locals := filter(m.towards(remote), adjacent); len(locals) > 0 && !g.Peer.forfeits(guess, locals[0]) {
 			return locals[0]
 		}
 	}

@@ -1,6 +1,7 @@
 package ownaddr
 
 import (
+	"crypto/x509"
 	"net"
 	"net/netip"
 	"net/url"
@@ -11,6 +12,19 @@ import (
 type URLs struct {
 	All     []string
 	Guessed []int // the indexes of those whose host is a guess
+
+	// Certificate returns the operator's certificate for these URLs. It is nil if there is none.
+	Certificate func() *x509.Certificate
+}
+
+// certifies reports whether the operator's certificate is valid for ip.
+func (u URLs) certifies(ip netip.Addr) bool {
+	return u.Certificate != nil && ip.IsValid() && u.Certificate().VerifyHostname(ip.String()) == nil
+}
+
+// forfeits reports whether the certificate is valid for one address, but not for its replacement.
+func (u URLs) forfeits(ip, replacement netip.Addr) bool {
+	return ip != replacement && u.certifies(ip) && !u.certifies(replacement)
 }
 
 // At returns all URLs, with ip as the guessed host. For the zero ip, it returns them unchanged.
