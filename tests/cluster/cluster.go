@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,7 +16,11 @@ import (
 )
 
 // Cluster is a cluster of processes.
-type Cluster struct{ Members []*Member }
+type Cluster struct {
+	Members []*Member
+	// TLS, if set, is for the clients that the methods of the Cluster return or use.
+	TLS *tls.Config
+}
 
 // New starts a cluster of processes with additional arguments, and waits until all members are
 // ready. It ends with the test.
@@ -103,12 +108,15 @@ func (c *Cluster) Endpoints(members ...int) []string {
 // closed at the end of the test.
 func (c *Cluster) Etcd(t testing.TB, members ...int) *clientv3.Client {
 	t.Helper()
-	return etcdClient(t, clientv3.Config{Endpoints: c.Endpoints(members...)})
+	return etcdClient(t, clientv3.Config{Endpoints: c.Endpoints(members...), TLS: c.TLS})
 }
 
 // Native returns the client of package client, connected like that of Etcd.
 func (c *Cluster) Native(t testing.TB, members ...int) *client.Client {
 	t.Helper()
+	if c.TLS != nil {
+		return nativeClient(t, c.Endpoints(members...), client.WithTLS(c.TLS))
+	}
 	return nativeClient(t, c.Endpoints(members...))
 }
 
@@ -131,7 +139,7 @@ func (c *Cluster) FindLeader(ctx context.Context) (*Member, error) {
 		if !m.Running() || m.Paused() {
 			continue
 		}
-		st, err := status(ctx, m)
+		st, err := status(ctx, m, c.TLS)
 		if err != nil {
 			return nil, err
 		}
@@ -145,10 +153,10 @@ func (c *Cluster) FindLeader(ctx context.Context) (*Member, error) {
 	return leader, nil
 }
 
-func status(ctx context.Context, m *Member) (*clientv3.StatusResponse, error) {
+func status(ctx context.Context, m *Member, config *tls.Config) (*clientv3.StatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{m.ClientURL}, Logger: zap.NewNop()})
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{m.ClientURL}, TLS: config, Logger: zap.NewNop()})
 	if err != nil {
 		return nil, err
 	}

@@ -189,14 +189,14 @@ func (s *Site) links(f Fault, victims []*cluster.Member) (undo func() error) {
 		rule = Rule{Delay: f.By, Chunk: 4 << 10}
 	}
 	for _, l := range pairs {
-		s.Network.Set(l.from, l.to, rule)
+		s.setLink(l.from, l.to, rule)
 	}
 	return func() error {
 		for _, l := range pairs {
-			if f.Break {
+			if f.Break && s.Network != nil {
 				s.Network.Break(l.from, l.to)
 			}
-			s.Network.Set(l.from, l.to, Rule{})
+			s.setLink(l.from, l.to, Rule{})
 		}
 		return s.back(nil, false)
 	}

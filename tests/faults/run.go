@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os/exec"
 	"slices"
 	"sync"
 	"testing"
@@ -16,10 +17,12 @@ import (
 // Site is a cluster with the means to inject faults.
 type Site struct {
 	Cluster *cluster.Cluster
-	Network *Network
-	Disks   []*Disk // one for each member; nil if disks cannot be slow
+	Network *Network // nil for a site of NewSiteOn
+	Disks   []*Disk  // one for each member; nil if disks cannot be slow
 	Small   *SmallDisk
 	Groups  [][]string // names of clients that are cut off together
+
+	setLink func(from, to string, rule Rule)
 
 	restarts sync.Mutex // held while members are started; taken before mu
 
@@ -46,37 +49,74 @@ type Done struct {
 // test.
 func NewSite(t testing.TB, size, full int, args ...string) *Site {
 	t.Helper()
-	s := &Site{counts: map[Kind]int{}, down: map[*cluster.Member]bool{}}
+	s := newSite()
 	s.Network = NewNetwork(s.owner)
-	t.Cleanup(func() { // runs after all other cleanup functions
-		s.Network.Close()
-		for _, d := range s.Disks {
-			d.Wait()
-		}
-	})
-	slow := CanSlow()
-	if slow != nil {
-		t.Logf("cannot slow down disks, members stutter instead: %v", slow)
-	}
-	n := 0
-	s.Cluster = cluster.PrepareWith(t, size, func(m *cluster.Member) {
-		s.connect(t, m)
-		if slow == nil {
-			d := &Disk{}
-			s.Disks = append(s.Disks, d)
-			m.Launch = d.Launch
-		}
-		if n == full {
-			s.Small = NewSmallDisk(t, m)
-		}
-		n++
-	}, args...)
-	s.mu.Lock()
-	s.members = s.Cluster.Members
-	s.mu.Unlock()
-	s.Cluster.Start(t)
-	s.begin = time.Now()
+	s.setLink = s.Network.Set
+	t.Cleanup(s.Network.Close) // runs after all other cleanup functions
+	s.start(t, cluster.PrepareWith(t, size, func(m *cluster.Member) { s.connect(t, m) }, args...), full)
 	return s
+}
+
+// NewSiteOn is like NewSite for a prepared cluster on a network of the caller. setLink applies a rule to
+// one direction of a link. The site has no Network, so it breaks no connections, and cannot add members.
+func NewSiteOn(t testing.TB, c *cluster.Cluster, full int, setLink func(from, to string, rule Rule)) *Site {
+	t.Helper()
+	s := newSite()
+	s.setLink = setLink
+	s.start(t, c, full)
+	return s
+}
+
+func newSite() *Site {
+	return &Site{counts: map[Kind]int{}, down: map[*cluster.Member]bool{}}
+}
+
+// start gives the members of a prepared cluster their disks, and starts them.
+func (s *Site) start(t testing.TB, c *cluster.Cluster, full int) {
+	t.Helper()
+	if err := CanSlow(); err != nil {
+		t.Logf("cannot slow down disks, members stutter instead: %v", err)
+	} else {
+		for _, m := range c.Members {
+			s.Disks = append(s.Disks, attachDisk(t, m))
+		}
+	}
+	if full >= 0 {
+		s.Small = NewSmallDisk(t, c.Members[full])
+	}
+	s.Cluster = c
+	s.mu.Lock()
+	s.members = c.Members
+	s.mu.Unlock()
+	c.Start(t)
+	s.begin = time.Now()
+}
+
+// attachDisk returns a Disk that handles the fsyncs of a member. A Launch that the member already has
+// still runs, before that of the Disk.
+func attachDisk(t testing.TB, m *cluster.Member) *Disk {
+	d := &Disk{}
+	t.Cleanup(func() {
+		m.Kill()
+		d.Wait()
+	})
+	own := m.Launch
+	if own == nil {
+		m.Launch = d.Launch
+		return d
+	}
+	m.Launch = func(cmd *exec.Cmd) (func(), error) {
+		ownStarted, err := own(cmd)
+		if err != nil {
+			return nil, err
+		}
+		diskStarted, err := d.Launch(cmd)
+		return func() {
+			ownStarted()
+			diskStarted()
+		}, err
+	}
+	return d
 }
 
 // connect puts a member behind the Network.
