@@ -47,4 +47,5 @@
 // the owner key. The time of a deletion comes from the ledger and a [Clock]. [CheckGrants] compares
 // the answers to the holders with the owner keys: locks are granted in order of arrival.
 // [CheckLeaderReports] compares what observers of an election received with the actual leaders.
+// [CheckTenures] checks the promise in real time: a holder keeps its lock for as long as it may rely on it.
 package history
