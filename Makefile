@@ -3,13 +3,16 @@
 #   make build       build the program bin/coordd
 #   make dist        write archives, packages and images to dist/. PLATFORMS selects some, as in linux/amd64.
 #   make test        run the quick tests of each package, and one real cluster. With LONG=1, run all tests of
-#                    the packages, the manual and whole members. The next nine targets have the other suites.
+#                    the packages, the manual and whole members. The next ten targets have the other suites.
 #   make test-long   test real processes with etcd's client, and run the tests of the simulation
 #   make interop     test with other people's programs, such as etcd, Kubernetes, Prometheus and Chromium.
 #                    A test is skipped if its program is not installed. SHORT=1 leaves out the long tests.
 #   make conformance test the contract of etcd's API and flags. With ETCD=3.7, test etcd instead of coordd.
 #   make kubestorage run Kubernetes' own storage tests on one and three members. ETCD is as for make conformance.
 #   make faults      test real processes under faults, for about a minute
+#   make hosts       test secure clusters in network namespaces, with DNS and behind proxies, under faults, as
+#                    root, for about two minutes. FOR is the duration of a longer run. SEED repeats a run.
+#                    ONLY is a pattern for the names of the deployments.
 #   make power       cut the power of members on real ext4 and XFS, as root, for less than a minute.
 #                    CUTS is the number of cuts of a longer run.
 #   make damage      damage the files of real processes, for less than a minute. FAULTS is the number of
@@ -61,7 +64,7 @@ core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode pe
 # The packages of the module tests/ that have a target of their own. make test LONG=1 runs all others.
 interop := recovery archive commands front inputs interchange monitoring takeover
 long    := integration scenarios load
-apart   := $(interop) $(long) helm install arm conformance power damage releases robustness
+apart   := $(interop) $(long) helm install arm conformance power damage releases robustness hosts
 
 # Most tests wait more than they compute. So at least four packages run at once, and four tests of each.
 jobs    := $(shell n=$$(getconf _NPROCESSORS_ONLN); echo $$((n > 4 ? n : 4)))
@@ -82,7 +85,7 @@ lazy_gc := GOGC=400
 # SIGINT, because it runs in the background, so tests of that signal must be in A.
 beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 
-.PHONY: build dist test test-long test-install test-guest test-arm cross interop conformance kubestorage faults power damage releases check race race-build fuzz sim whole mutations bench bench-sick gen
+.PHONY: build dist test test-long test-install test-guest test-arm cross interop conformance kubestorage faults hosts power damage releases check race race-build fuzz sim whole mutations bench bench-sick gen
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
@@ -123,6 +126,11 @@ kubestorage: build
 
 faults: build
 	cd tests && $(test_program) ./robustness
+
+# The default of SEED is for the simulation. Each wait has its own time limit, so a run with FOR has none.
+hosts: build
+	cd tests && $(test_program) $(if $(filter 0,$(FOR)),,-timeout 0) -parallel $(jobs) -v -run '/$(ONLY)' ./hosts \
+		-duration $(FOR) $(if $(filter file,$(origin SEED)),,-seed $(SEED))
 
 # Each step has its own time limit, so a run with CUTS has none.
 power: build

@@ -1,0 +1,104 @@
+package hosts_test
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/tests/cluster"
+	"github.com/coordd/coordd/tests/faults"
+	"github.com/coordd/coordd/tests/hosts"
+)
+
+var (
+	durationFlag = flag.Duration("duration", 0, "duration of a long run, with all deployments and all faults in random order")
+	seedFlag     = flag.Uint64("seed", 0, "seed of the run; default COORDD_TEST_SEED, or a random one")
+	faultsFlag   = flag.String("faults", "", "pattern for the names of the faults")
+)
+
+const (
+	// warmUp is the time before the first fault. A proxy can also cost a lock although nothing fails.
+	warmUp = 8 * time.Second
+	// calm is the time between two faults, in which holders take new locks.
+	calm = 2 * time.Second
+)
+
+func TestMain(m *testing.M) {
+	faults.Become()
+	// Look-ups and dials outlive the clients that have begun them, so goroutines may remain.
+	os.Exit(cluster.RunTests(m))
+}
+
+func TestDeployments(t *testing.T) {
+	configs := []hosts.Config{{}, {Secret: true, IPv6: true}}
+	if *durationFlag > 0 {
+		configs = append(configs, hosts.Config{IPv6: true}, hosts.Config{Secret: true})
+	}
+	seed := testseed.Or(t, *seedFlag)
+	for i, config := range configs {
+		t.Run(config.String(), func(t *testing.T) {
+			t.Parallel()
+			if hosts.Isolated(t, fmt.Sprint("-seed=", seed), fmt.Sprint("-duration=", *durationFlag), "-faults="+*faultsFlag) {
+				t.Logf("make hosts SEED=%d FOR=%v ONLY=%v", seed, *durationFlag, config)
+				run(t, config, rand.New(rand.NewPCG(seed, uint64(i))))
+			}
+		})
+	}
+}
+
+func run(t *testing.T, config hosts.Config, rng *rand.Rand) {
+	all := selectFaults(t, config)
+	d := hosts.Deploy(t, config)
+	must.OK(t, d.AwaitService())
+	load := hosts.StartLoad(d, rng.Uint64())
+	must.OK(t, load.AwaitLocks())
+	time.Sleep(warmUp)
+	if *durationFlag == 0 {
+		for _, f := range all {
+			if !t.Failed() {
+				inject(t, d, f, rng)
+			}
+		}
+	}
+	for i := 0; d.Site.Now() < *durationFlag && !t.Failed(); i = (i + 1) % len(all) {
+		if i == 0 {
+			rng.Shuffle(len(all), func(a, b int) { all[a], all[b] = all[b], all[a] })
+		}
+		inject(t, d, all[i], rng)
+	}
+	load.Check()
+}
+
+func selectFaults(t *testing.T, config hosts.Config) []hosts.Fault {
+	pattern := must.Get(regexp.Compile(*faultsFlag))(t)
+	all := slices.DeleteFunc(hosts.Faults(config), func(f hosts.Fault) bool {
+		return !pattern.MatchString(f.Name) || f.Extra && *durationFlag == 0
+	})
+	if len(all) == 0 {
+		t.Fatalf("no fault of this run matches -faults %s; some faults need -duration or IPv6", pattern)
+	}
+	return all
+}
+
+// inject injects a fault, and checks that service resumes.
+func inject(t *testing.T, d *hosts.Deployment, f hosts.Fault, rng *rand.Rand) {
+	d.Logf("%s", f.Name)
+	if err := f.Inject(d, rng); err != nil {
+		t.Errorf("during %s:\n%v", f.Name, err)
+		return
+	}
+	over := time.Now()
+	if err := d.AwaitService(); err != nil {
+		t.Errorf("after %s:\n%v", f.Name, err)
+		return
+	}
+	d.Logf("  service has resumed after %.1fs", time.Since(over).Seconds())
+	time.Sleep(calm)
+}
