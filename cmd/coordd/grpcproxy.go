@@ -218,6 +218,9 @@ func (o *grpcProxyFlags) run(ctx context.Context, lg *zap.Logger) error {
 	if o.srv != "" {
 		go o.follow(ctx, p, lg) // ends with ctx
 	}
+	if server != nil {
+		go o.warnOfExpiry(ctx, server, lg) // ends with ctx
+	}
 	notifySystemd(ctx, lg)(embed.State{})
 	lg.Info("ready to proxy client requests", zap.Stringer("address", ln.Addr()), zap.Strings("endpoints", o.cfg.Endpoints))
 	select {

@@ -1,0 +1,47 @@
+package main
+
+import (
+	"context"
+	"crypto/x509"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/base/certexpiry"
+	"github.com/coordd/coordd/internal/secret/credfiles"
+	"github.com/coordd/coordd/pkg/transport"
+)
+
+// warnOfExpiry logs at once, and then daily, which certificates of the proxy's listener expire soon. Members cannot
+// announce these, because they see only the certificate with which the proxy connects to them.
+func (o *grpcProxyFlags) warnOfExpiry(ctx context.Context, server *transport.ServerTLS, lg *zap.Logger) {
+	for ctx.Err() == nil {
+		for _, c := range o.neededCertificates(server.Certificate()) {
+			if time.Until(c.NotAfter) < certexpiry.Notice {
+				lg.Warn("clients of this proxy depend on a certificate that expires soon or has expired: replace it",
+					zap.Stringer("subject", c.Subject),
+					zap.Time("not-after", c.NotAfter))
+			}
+		}
+		select {
+		case <-time.After(24 * time.Hour):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// neededCertificates returns the certificate of the listener, its CAs, and the last CA for clients.
+func (o *grpcProxyFlags) neededCertificates(own *x509.Certificate) []*x509.Certificate {
+	read := func(file string) []*x509.Certificate {
+		content, _ := o.files.Read(file) // the flag may be empty
+		return credfiles.Certificates(content)
+	}
+	trusted := read(o.clients.TrustedCAFile)
+	known := slices.Concat(trusted, read(o.cluster.TrustedCAFile))
+	all := append(certexpiry.Served(own, read(o.clients.CertFile), known), own)
+	if last := certexpiry.Last(trusted); last != nil && !slices.ContainsFunc(all, last.Equal) {
+		all = append(all, last)
+	}
+	return all
+}
