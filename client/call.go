@@ -42,6 +42,8 @@ type call struct {
 	// stream sends the request over a stream and returns its first response. It is nil for unary
 	// methods.
 	stream func(ctx context.Context, conn grpc.ClientConnInterface, req, resp any) error
+	// header, if set, receives the gRPC header of the last attempt. The call must not be one that waits.
+	header *metadata.MD
 	// write is set for a write that may get an id, see invokeOnce.
 	write *write
 	// locking means that the method is Lock or Unlock, whose response shows whether its member leads.

@@ -36,11 +36,17 @@ func (c *Client) Conn() grpc.ClientConnInterface { return poolConn{c} }
 // poolConn is the connection that Conn returns.
 type poolConn struct{ c *Client }
 
-// Invoke sends a unary call.
-func (p poolConn) Invoke(ctx context.Context, method string, req, resp any, _ ...grpc.CallOption) error {
+// Invoke sends a unary call. Of the options it supports only grpc.Header, and not for calls that wait for a lock, whose
+// attempts overlap.
+func (p poolConn) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
 	md, _ := metadata.FromOutgoingContext(ctx)
 	k := call{method: method, bare: true, local: len(md[protocol.RequireLeader]) == 0}
 	k.idempotent, k.waits = repeatable(req)
+	for _, opt := range opts {
+		if h, ok := opt.(grpc.HeaderCallOption); ok && !k.waits {
+			k.header = h.HeaderAddr
+		}
+	}
 	err := p.c.invoke(ctx, k, req, resp)
 	if failed, ok := errors.AsType[*CallError](err); ok && !failed.MaybeApplied && unreachable(failed.Err) {
 		return grpcerr.ToStatus(errs.ErrUnreachable)

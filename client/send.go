@@ -46,7 +46,7 @@ func (c *Client) sendAlone(l *limit, e *endpoint, k call, id *coorddpb.WriteID, 
 	if k.stream != nil {
 		a.err = k.stream(out, e.conn, req, resp)
 	} else {
-		a = sendPlain(out, e, k.method, &stamp{id: id, repeat: id != nil && k.write.doubt != nil}, req, resp)
+		a = sendPlain(out, e, k, &stamp{id: id, repeat: id != nil && k.write.doubt != nil}, req, resp)
 	}
 	if a.err != nil {
 		a.token = sentToken(out)
@@ -57,10 +57,15 @@ func (c *Client) sendAlone(l *limit, e *endpoint, k call, id *coorddpb.WriteID, 
 }
 
 // sendPlain sends a unary call. The stamp has no id unless the call is a write with one.
-func sendPlain(ctx context.Context, e *endpoint, method string, s *stamp, req, resp any) attempt {
+func sendPlain(ctx context.Context, e *endpoint, k call, s *stamp, req, resp any) attempt {
 	// gRPC sets the peer only when the request was written to a connection, and so do the connections with setsPeer.
 	var p peer.Peer
 	opts := []grpc.CallOption{grpc.Peer(&p)}
+	if k.header != nil {
+		*k.header = nil
+		opts = append(opts, grpc.Header(k.header))
+	}
+	method := k.method
 	if s.id != nil && e.dialled != nil {
 		opts = append(opts, s)
 	} else if s.id != nil {

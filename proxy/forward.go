@@ -91,6 +91,9 @@ func (p *Proxy) unary(g grpc.ServerStream, name string, m *method) error {
 		p.saw(g.Context(), found)
 		return g.SendMsg(found)
 	}
+	if name == authStatusMethod {
+		return p.authStatus(g, req, resp)
+	}
 	if name == membersMethod && p.cfg.ResolverPrefix != "" {
 		list, err := p.proxies(g.Context())
 		if err != nil {
@@ -128,6 +131,21 @@ func (p *Proxy) unary(g grpc.ServerStream, name string, m *method) error {
 	}
 	if list, ok := resp.(*rpcpb.MemberListResponse); ok { // at a member, clients would be outside of the namespace
 		list.Members = []*rpcpb.Member{p.self(ctx)}
+	}
+	p.saw(g.Context(), resp)
+	return g.SendMsg(resp)
+}
+
+// authStatus serves AuthStatus, whose header tells a client the origin of the cluster and the namespace. A client that
+// gets the origin relies on getting the namespace, too.
+func (p *Proxy) authStatus(g grpc.ServerStream, req, resp any) error {
+	var header metadata.MD
+	if err := p.conn.Invoke(p.outgoing(g.Context(), req), authStatusMethod, req, resp, grpc.Header(&header)); err != nil {
+		return err
+	}
+	announced := metadata.MD{headers.Origin: header[headers.Origin], headers.Namespace: header[headers.Namespace]}
+	if err := g.SetHeader(announced); err != nil {
+		return err
 	}
 	p.saw(g.Context(), resp)
 	return g.SendMsg(resp)

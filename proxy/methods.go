@@ -10,11 +10,12 @@ import (
 
 // Full names of the methods that the proxy does not only forward.
 const (
-	rangeMethod     = services.KV_Range_FullMethodName
-	watchMethod     = services.Watch_Watch_FullMethodName
-	keepAliveMethod = services.Lease_LeaseKeepAlive_FullMethodName
-	holdMethod      = services.Locks_Hold_FullMethodName
-	membersMethod   = services.Cluster_MemberList_FullMethodName
+	rangeMethod      = services.KV_Range_FullMethodName
+	watchMethod      = services.Watch_Watch_FullMethodName
+	keepAliveMethod  = services.Lease_LeaseKeepAlive_FullMethodName
+	holdMethod       = services.Locks_Hold_FullMethodName
+	authStatusMethod = services.Auth_AuthStatus_FullMethodName
+	membersMethod    = services.Cluster_MemberList_FullMethodName
 )
 
 // method describes a method of the API.

@@ -5,6 +5,9 @@ const (
 	// Origin is in the header of a response to Status or AuthStatus. Its value is a hexadecimal number that distinguishes
 	// clusters with the same id. It is missing if the member knows none.
 	Origin = "coordd-origin"
+	// Namespace is in the header of a response to AuthStatus that has passed through namespaces. It has one value for
+	// each of them. Joined in their order, the values are the prefix of the caller's keys in the cluster.
+	Namespace = "coordd-namespace-bin"
 	// AcceptDamage, with the value "true" in a call of Snapshot, asks for the data even if they are damaged.
 	// Without it, such a call fails with the code DataLoss.
 	AcceptDamage = "coordd-accept-damage"

@@ -6,9 +6,13 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/api/headers"
+	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/protocol"
 )
 
@@ -17,7 +21,7 @@ import (
 func Option(prefix string) client.Option {
 	s := newSpace(prefix)
 	unary := func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, next grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-		return s.unary(method, req, reply, func(req any) error { return next(ctx, method, req, reply, cc, opts...) })
+		return s.unary(method, req, reply, opts, func(req any) error { return next(ctx, method, req, reply, cc, opts...) })
 	}
 	streamed := func(ctx context.Context, d *grpc.StreamDesc, cc *grpc.ClientConn, method string, next grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 		return s.stream(method, func() (grpc.ClientStream, error) { return next(ctx, d, cc, method, opts...) })
@@ -49,7 +53,7 @@ func (w *within) Parent() *client.Client {
 
 // Invoke sends a unary call.
 func (w *within) Invoke(ctx context.Context, method string, req, reply any, opts ...grpc.CallOption) error {
-	return w.space.unary(method, req, reply, func(req any) error { return w.conn.Invoke(ctx, method, req, reply, opts...) })
+	return w.space.unary(method, req, reply, opts, func(req any) error { return w.conn.Invoke(ctx, method, req, reply, opts...) })
 }
 
 // NewStream opens a stream.
@@ -72,19 +76,32 @@ func allow(method string) error {
 			return nil
 		}
 	}
-	return status.Errorf(codes.Unimplemented, "namespace: %s is not supported in a namespace; use a client without one", method)
+	return status.Errorf(codes.Unimplemented, "namespace: %s %s; use a client without one", method, errtext.NotInNamespace)
 }
 
 // unary rewrites the messages of a unary call.
-func (s space) unary(method string, req, reply any, invoke func(req any) error) error {
+func (s space) unary(method string, req, reply any, opts []grpc.CallOption, invoke func(req any) error) error {
 	if err := allow(method); err != nil {
 		return err
 	}
-	if err := invoke(s.request(req)); err != nil {
+	err := invoke(s.request(req))
+	if method == services.Auth_AuthStatus_FullMethodName {
+		s.announce(opts)
+	}
+	if err != nil {
 		return err
 	}
 	s.reply(reply)
 	return nil
+}
+
+// announce adds the prefix to the header of a response, if the caller has asked for the header.
+func (s space) announce(opts []grpc.CallOption) {
+	for _, opt := range opts {
+		if h, ok := opt.(grpc.HeaderCallOption); ok {
+			*h.HeaderAddr = metadata.Join(*h.HeaderAddr, metadata.Pairs(headers.Namespace, string(s.prefix)))
+		}
+	}
 }
 
 // stream opens a stream whose messages are rewritten.

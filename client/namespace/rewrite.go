@@ -69,6 +69,7 @@ func (s space) request(m any) any {
 	case *lockpb.LockRequest:
 		c := proto.CloneOf(m)
 		c.Name = s.name(c.Name)
+		c.ConditionKey, _ = s.inner(c.ConditionKey, nil)
 		return c
 	case *lockpb.UnlockRequest:
 		c := proto.CloneOf(m)

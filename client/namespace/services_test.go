@@ -10,6 +10,9 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/client/namespace"
+	"github.com/coordd/coordd/internal/services/keyspace"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -88,5 +91,30 @@ func TestLocks(t *testing.T) {
 		next, err := waiting.Recv()
 		must.OK(t, err)
 		want(t, "next holder", next.State.String(), "HOLD_HELD")
+	})
+}
+
+// A session on an existing lease makes its requests for a semaphore conditional on a key.
+func TestSemaphoreOnExistingLease(t *testing.T) {
+	both(t, "app/", func(t *testing.T, ctx context.Context, in, _ *client.Client) {
+		lease, err := in.Grant(ctx, 60)
+		must.OK(t, err)
+		s, err := concurrency.NewSession(ctx, in, concurrency.WithLease(client.LeaseID(lease.ID)))
+		must.OK(t, err)
+		must.OK(t, concurrency.NewSemaphore(s, "printers", 2).Lock(ctx))
+	})
+}
+
+// Nested namespaces announce their prefixes in the order in which keys have them.
+func TestAnnounced(t *testing.T) {
+	both(t, "app/", func(t *testing.T, ctx context.Context, in, _ *client.Client) {
+		nested, err := client.NewFromConn(namespace.Conn(in.Conn(), "\xff/"))
+		must.OK(t, err)
+		defer nested.Close()
+		view, err := keyspace.Of(ctx, nested)
+		must.OK(t, err)
+		if !view.Known || view.Origin == "" || view.Namespace != "app/\xff/" {
+			t.Errorf("view: %+v", view)
+		}
 	})
 }

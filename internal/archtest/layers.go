@@ -88,6 +88,7 @@ var layers = []layer{
 	{"server/httpapi", 6, "HTTP over small interfaces of its own"},
 	{"embed", 7, "a server inside another program"},
 	{"client", 7, "the Go client, which other programs import"},
+	{"internal/services/keyspace", 7, "which cluster and which namespace a client sees"},
 	{"proxy", 7, "proxies between clients and servers"},
 	{"internal/operator/history", 7, "the versions of keys, read through the client"},
 	{"internal/operator/servicelist", 7, "periodic jobs and groups with their problems, read through the client"},
@@ -142,6 +143,8 @@ var alsoAllowed = []edge{
 	{from: []string{"internal/services/groupkeys"}, to: []string{"api/kvpb"}, why: "a group is read from its pairs"},
 	{from: []string{"console"}, to: []string{"internal/operator/console"}, why: "other programs cannot import an internal package"},
 	{from: []string{"embed"}, to: []string{"client"}, why: "embed provides a client in the same process"},
+	{from: []string{"internal/services/keyspace"}, to: []string{"client"}, exact: true, why: "it asks through the client that it describes"},
+	{from: []string{"client/mirror", "internal/operator/revert", "internal/operator/console"}, to: []string{"internal/services/keyspace"}, why: "they compare the keys of a client with keys from elsewhere"},
 	{from: []string{"proxy"}, to: []string{"client"}, why: "a proxy is a client of the servers behind it"},
 	{from: []string{"internal/operator/history"}, to: []string{"client"}, exact: true, why: "the history is read with ranges and watches"},
 	{from: []string{"internal/operator/servicelist", "internal/operator/console", "checks"}, to: []string{"client", "internal/operator/servicelist"}, exact: true, why: "the console and the metrics find jobs and groups as the commands do"},
@@ -167,7 +170,7 @@ var never = []edge{
 // only are packages that may import no packages of the product except these.
 var only = []edge{
 	{from: []string{"pkg"}, to: []string{"pkg", "internal/base/patience", "internal/base/workdir"}, why: "pkg does not depend on coordd, so other programs can use it; patience and workdir need only the standard library"},
-	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/base/batch", "internal/base/errtext", "internal/services/groupkeys", "internal/services/period", "internal/base/patience", "internal/base/workdir", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"}, why: "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server"},
+	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/base/batch", "internal/base/errtext", "internal/services/groupkeys", "internal/services/keyspace", "internal/services/period", "internal/base/patience", "internal/base/workdir", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"}, why: "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server"},
 }
 
 // foreign are prefixes of modules that the root module must not import, with the reason.
