@@ -2,9 +2,11 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"strings"
+	"time"
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
@@ -18,14 +20,11 @@ func (r *run) compare(ctx context.Context) (int64, error) {
 	if err := r.write(ctx, nil, 0); err != nil {
 		return 0, err
 	}
-	source, err := r.m.from.Scan(ctx, r.m.source, client.WithPrefix())
+	source, copied, err := r.scan(ctx, 0)
 	if err != nil {
-		return 0, fmt.Errorf("mirror: read the source: %w", err)
+		return 0, err
 	}
-	copied, err := r.m.to.Scan(ctx, *r.m.copy, client.WithPrefix())
-	if err != nil {
-		return 0, fmt.Errorf("mirror: read the copy: %w", err)
-	}
+	r.head = max(r.head, source.Revision())
 	b := r.newBatch()
 	for c, err := range r.differences(source, copied) {
 		if err == nil && b.bytes+len(c.key)+len(c.value) > batchBytes {
@@ -39,6 +38,19 @@ func (r *run) compare(ctx context.Context) (int64, error) {
 		}
 	}
 	return source.Revision(), b.flush(ctx, source.Revision())
+}
+
+// scan starts to read the source at a revision, where 0 is the current one, and the current copy.
+func (r *run) scan(ctx context.Context, rev int64) (source, copied *client.Scan, err error) {
+	source, err = r.m.from.Scan(ctx, r.m.source, client.WithPrefix(), client.WithRev(rev))
+	if err != nil {
+		return nil, nil, fmt.Errorf("mirror: read the source: %w", err)
+	}
+	copied, err = r.m.to.Scan(ctx, *r.m.copy, client.WithPrefix())
+	if err != nil {
+		return nil, nil, fmt.Errorf("mirror: read the copy: %w", err)
+	}
+	return source, copied, nil
 }
 
 // differences iterates over the changes that make the copy equal to the source. It reads both sides
@@ -67,7 +79,7 @@ func (r *run) differences(source, copied *client.Scan) iter.Seq2[change, error] 
 					return
 				}
 			} else if order < 0 || string(s.Value) != string(c.Value) {
-				if !yield(change{key: r.copied(s.Key), value: string(s.Value)}, nil) {
+				if !yield(change{key: r.copied(s.Key), value: string(s.Value), revision: s.ModRevision}, nil) {
 					return
 				}
 			}
@@ -97,7 +109,7 @@ func (r *run) pull(next func() (*kvpb.KeyValue, error, bool), side string, name 
 		if !ok {
 			return nil, nil
 		}
-		if !r.skips(kv.Key, name(kv.Key)) {
+		if !r.skips(kv, name(kv.Key)) {
 			return kv, nil
 		}
 	}
@@ -107,8 +119,20 @@ func (r *run) pull(next func() (*kvpb.KeyValue, error, bool), side string, name 
 func (r *run) follow(ctx context.Context, rev int64) error {
 	w := r.m.from.Watch(ctx, r.m.source, client.WithPrefix(), client.WithRev(rev+1), client.WithProgressNotify())
 	defer w.Close()
+	due := time.Now().Add(checkInterval)
 	for {
-		resp, err := w.Next(ctx)
+		if !time.Now().Before(due) {
+			if err := r.checkSource(ctx); err != nil {
+				return err
+			}
+			due = time.Now().Add(checkInterval)
+		}
+		wait, cancel := context.WithDeadline(ctx, due)
+		resp, err := w.Next(wait)
+		cancel()
+		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && !time.Now().Before(due) {
+			continue
+		}
 		if err != nil {
 			return fmt.Errorf("mirror: watch the source: %w", err)
 		}
@@ -122,6 +146,7 @@ func (r *run) follow(ctx context.Context, rev int64) error {
 				}
 			}
 			rev = resp.Revision
+			r.head = max(r.head, rev)
 			r.m.rev.Store(rev)
 		}
 	}
@@ -140,10 +165,10 @@ func (r *run) events(ctx context.Context, rev int64, events []*kvpb.Event) error
 		}
 		for _, e := range first {
 			key := r.copied(e.Kv.Key)
-			if r.skips(e.Kv.Key, key) {
+			if r.skips(e.Kv, key) {
 				continue
 			}
-			c := change{key, string(e.Kv.Value), e.Type == kvpb.Event_DELETE}
+			c := change{key: key, value: string(e.Kv.Value), remove: e.Type == kvpb.Event_DELETE}
 			// If one revision needs several transactions, all but the last record the revision
 			// before it.
 			if err := b.add(ctx, c, rev); err != nil {

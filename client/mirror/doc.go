@@ -31,12 +31,24 @@
 // [OnMissed] reports this.
 //
 // Without Progress, Run deletes the record at its end. The key of such a record starts with
-// "\x00mirror/". Mirrors neither copy nor delete these keys. With authentication, the user of the
-// copy needs the permission to write them.
+// "\x00mirror/". If the user may not write there, as a tenant may not, the prefix of the copy comes
+// before that. Mirrors neither copy nor delete these keys, nor their own record of Progress.
 //
 // With [WithoutRecord], the copy's cluster gets this record only after a transaction without a
 // response. Until then, nothing recognizes transactions that arrive late from a mirror that has
 // ended, nor two mirrors at the same time. Either may return a key to an older value.
+//
+// # If the source is replaced
+//
+// The record names the cluster id, the origin and the namespace of the source. A mirror checks them at
+// its start and every five seconds, and compares again if they have changed. If the revision of the
+// source has gone back, Run ends with [ErrSourceBehind] instead.
+//
+// etcd and older proxies report no origin, and records up to release 0.7.0 have none. A Run then reads
+// both sides, and follows only if the copy has what the source had at the revision of the record.
+//
+// A mirror does not notice a source that loses data and passes its former revision between two checks,
+// if it keeps its origin, as with old data directories, or reports none to a running mirror.
 //
 // # Atomicity
 //

@@ -80,6 +80,9 @@ type Mirror struct {
 
 	unrecorded bool
 
+	// followed is the source to which rev belongs. Only Run uses it.
+	followed identity
+
 	running atomic.Bool
 	rev     atomic.Int64
 	puts    atomic.Int64
@@ -88,7 +91,9 @@ type Mirror struct {
 }
 
 // New returns a mirror that copies from one cluster to another, or within one. Within one, Run refuses prefixes
-// that overlap. If two clients report the same cluster id and revision, it writes a temporary key to find out.
+// that overlap, also through namespaces. If two clients report the same cluster id and revision, it writes a
+// temporary key to find out. If a proxy hides the namespace of such a client, Run refuses all prefixes, unless
+// both clients have the same endpoints.
 func New(from, to *client.Client, opts ...Option) *Mirror {
 	m := &Mirror{from: from, to: to, maxOps: DefaultMaxOps, missed: func(int64) {}}
 	for _, o := range opts {
@@ -106,27 +111,32 @@ func (m *Mirror) Stats() Stats {
 }
 
 // Run copies until ctx ends or an error occurs that does not go away. It returns the cause of ctx,
-// ErrSuperseded, or an error of the source or the copy. After that, Run may be called again and
-// continues.
+// ErrSuperseded, ErrSourceBehind, or an error of the source or the copy. After that, Run may be
+// called again and continues.
 func (m *Mirror) Run(ctx context.Context) error {
 	if m.running.Swap(true) {
 		return errors.New("mirror: already running")
 	}
 	defer m.running.Store(false)
-	r := &run{m: m, id: fmt.Sprintf("%016x", rand.Uint64()), key: m.key, recorded: m.key != "" || !m.unrecorded}
-	err := r.all(ctx)
-	if m.key == "" {
-		r.removeRecord(ctx)
+	for {
+		r := &run{m: m, id: fmt.Sprintf("%016x", rand.Uint64()), key: m.key, recorded: m.key != "" || !m.unrecorded}
+		err := r.all(ctx)
+		if m.key == "" {
+			r.removeRecord(ctx)
+		}
+		if !errors.Is(err, errReplaced) {
+			return ended.Cause(ctx, err)
+		}
 	}
-	return ended.Cause(ctx, err)
 }
 
-// run is the state of one Run.
+// run is the state of one Run, as long as its source is not replaced.
 type run struct {
-	m       *Mirror
-	id      string
-	cluster uint64 // id of the source
-	key     string // of the progress record
+	m      *Mirror
+	id     string
+	source identity
+	head   int64  // highest revision that the source is known to have reached
+	key    string // of the progress record
 	// recorded means that each transaction replaces the progress record.
 	recorded bool
 	// modRev is the ModRevision of the progress record, or 0 if there is none.
@@ -136,22 +146,26 @@ type run struct {
 	writes   int64 // number of transactions
 	// copyExists means that a copy exists, from this run or an earlier one.
 	copyExists bool
+	// checked means that continuation has checked a record against the source.
+	checked bool
+	// around is set if the copy may surround the source; see checkChange.
+	around *overlap
 }
 
 // all implements Run.
-func (r *run) all(ctx context.Context) error {
-	head, err := r.m.from.Get(ctx, r.m.source+"\x00", client.WithCountOnly())
-	if err != nil {
-		return fmt.Errorf("mirror: read the source: %w", err)
+func (r *run) all(ctx context.Context) (err error) {
+	if r.source, r.head, err = r.identify(ctx); err != nil {
+		return err
 	}
-	r.cluster = head.Header.ClusterId
-	if err := r.checkOverlap(ctx, head.Header.Revision); err != nil {
+	if err := r.checkOverlap(ctx, r.head); err != nil {
 		return err
 	}
 	rev, err := r.resume(ctx)
 	if err != nil {
 		return err
 	}
+	r.m.followed = r.source
+	r.m.rev.Store(rev)
 	for failures := 0; ; {
 		if rev == 0 {
 			if r.copyExists && r.m.keep {

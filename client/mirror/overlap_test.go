@@ -22,7 +22,7 @@ func TestTwinClustersDoNotOverlap(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &run{m: m, cluster: head.Header.ClusterId}
+	r := &run{m: m, source: identity{Cluster: head.Header.ClusterId}}
 	if err := r.checkOverlap(t.Context(), head.Header.Revision); err != nil {
 		t.Error(err)
 	}

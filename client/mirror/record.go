@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"math"
 	"strings"
 	"time"
 
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
 )
 
@@ -16,8 +19,7 @@ import (
 // changed since the one before. So each transaction is applied at most once, and none after a newer
 // one.
 type progress struct {
-	// Cluster is the id of the source.
-	Cluster uint64 `json:"cluster"`
+	identity
 	// Revision is the revision of the source up to which the copy is complete, or 0 if it is not.
 	Revision int64 `json:"revision"`
 	// Source and Copy are the prefixes.
@@ -28,29 +30,60 @@ type progress struct {
 	Write int64  `json:"write"`
 }
 
-// temporary is the prefix of the keys of temporary progress records. Mirrors neither copy nor delete
-// keys with this prefix.
-const temporary = "\x00mirror/"
+// temporary is in the keys of temporary progress records and of probes, before an id of idLength bytes. Mirrors
+// neither copy nor delete such keys.
+const (
+	temporary = "\x00mirror/"
+	idLength  = 16
+)
 
-// temporaryKey returns the key of the progress record of a mirror without Progress. It is short,
-// because it counts for the size of transactions.
-func (r *run) temporaryKey() string {
-	h := fnv.New64a()
-	fmt.Fprintf(h, "%x %q %q", r.cluster, r.m.source, *r.m.copy) //nolint:errcheck // never fails
-	return fmt.Sprintf("%s%016x", temporary, h.Sum64())
+// isTemporary reports whether a key is a temporary one of any mirror, in any namespace.
+func isTemporary(key string) bool {
+	return strings.HasPrefix(key, temporary) || strings.HasSuffix(key[:max(len(key)-idLength, 0)], temporary)
 }
 
-// skips reports whether a key is a progress record, here or of another mirror. copied is the key of
-// its copy.
-func (r *run) skips(key []byte, copied string) bool {
-	return copied == r.key || strings.HasPrefix(copied, temporary) || strings.HasPrefix(string(key), temporary)
+// temporaryKey returns the key of the progress record of a mirror without Progress. It is short,
+// because it counts for the size of transactions. It is outside of the copy if the user may write there.
+func (r *run) temporaryKey(ctx context.Context) (string, error) {
+	h := fnv.New64a()
+	fmt.Fprintf(h, "%x %q %q", r.source.Cluster, r.m.source, *r.m.copy) //nolint:errcheck // never fails
+	key := fmt.Sprintf("%s%016x", temporary, h.Sum64())
+	// The cluster checks the permissions of a transaction even if its compare fails.
+	err := r.repeat(ctx, client.OpDelete(key), client.ModRevision(key).Equal(math.MaxInt64))
+	if errors.Is(err, errs.ErrPermissionDenied) {
+		return *r.m.copy + key, nil
+	}
+	return key, err
+}
+
+// skips reports whether a pair is the progress record of this mirror, or a temporary key of any. copied
+// is the key of its copy.
+func (r *run) skips(kv *kvpb.KeyValue, copied string) bool {
+	return copied == r.key || isTemporary(copied) || isTemporary(string(kv.Key)) || r.isOwnRecord(kv)
+}
+
+// isOwnRecord reports whether a pair is the progress record of this mirror. If the source contains the record,
+// copying it would change it again, without end. The name alone does not decide: a namespace changes the start of
+// the name, and another cluster may have data there.
+func (r *run) isOwnRecord(kv *kvpb.KeyValue) bool {
+	if key := string(kv.Key); !strings.HasSuffix(key, r.key) && !strings.HasSuffix(r.key, key) {
+		return false
+	}
+	var n progress
+	if json.Unmarshal(kv.Value, &n) != nil {
+		return false
+	}
+	return n.Run == r.id || n.Cluster == r.source.Cluster && n.Source == r.m.source && n.Copy == *r.m.copy
 }
 
 // resume replaces the progress record of an earlier run with one of this run. It returns the
 // revision after which to follow, or 0 to compare.
 func (r *run) resume(ctx context.Context) (int64, error) {
 	if r.m.key == "" {
-		r.key = r.temporaryKey()
+		var err error
+		if r.key, err = r.temporaryKey(ctx); err != nil {
+			return 0, r.recordError("write", err)
+		}
 	}
 	for {
 		rev, err := r.read(ctx)
@@ -72,7 +105,6 @@ func (r *run) resume(ctx context.Context) (int64, error) {
 
 // read reads the progress record of an earlier run, and returns the revision that resume returns.
 func (r *run) read(ctx context.Context) (int64, error) {
-	rev := max(r.m.rev.Load(), r.m.begin-1, 0)
 	found, err := r.m.to.Get(ctx, r.key)
 	if err != nil {
 		return 0, r.recordError("read", err)
@@ -86,18 +118,23 @@ func (r *run) read(ctx context.Context) (int64, error) {
 		if err := json.Unmarshal(found.Kvs[0].Value, &n); err != nil {
 			return 0, fmt.Errorf("mirror: key %q is not a progress record; use another key or delete it: %w", r.key, err)
 		}
-		rev = 0
-		if n.Cluster == r.cluster && n.Source == r.m.source && n.Copy == *r.m.copy {
-			rev, r.copyExists = n.Revision, true
+		if n.Source != r.m.source || n.Copy != *r.m.copy {
+			return 0, nil
 		}
+		r.copyExists = true
+		return r.continuation(ctx, n.identity, n.Revision)
 	}
-	return rev, nil
+	if r.m.followed.Cluster != 0 {
+		r.copyExists = true
+		return r.continuation(ctx, r.m.followed, r.m.rev.Load())
+	}
+	return max(r.m.begin-1, 0), nil
 }
 
 // recordError returns the error of the first access to the progress record.
 func (r *run) recordError(verb string, err error) error {
 	if r.m.key == "" {
-		return fmt.Errorf("mirror: %s the temporary progress record %q (Progress sets another key): %w", verb, r.key, err)
+		return fmt.Errorf("mirror: %s the temporary progress record %q (Progress or --progress-key sets another key): %w", verb, r.key, err)
 	}
 	return fmt.Errorf("mirror: %s the progress record %q: %w", verb, r.key, err)
 }
@@ -105,7 +142,7 @@ func (r *run) recordError(verb string, err error) error {
 // record returns the next progress record for a revision.
 func (r *run) record(rev int64) string {
 	r.writes++
-	b, err := json.Marshal(progress{r.cluster, rev, r.m.source, *r.m.copy, r.id, r.writes})
+	b, err := json.Marshal(progress{r.source, rev, r.m.source, *r.m.copy, r.id, r.writes})
 	if err != nil {
 		panic(err) // cannot happen with numbers and strings
 	}

@@ -15,6 +15,8 @@ import (
 
 // change is a put or a delete of a key in the copy.
 type change struct {
+	// revision is the ModRevision in the source of a key that a comparison has found to differ.
+	revision   int64
 	key, value string
 	remove     bool
 }
@@ -183,6 +185,9 @@ func (b *batch) room() int { return b.run.m.maxOps - 1 }
 // add adds a change. If it does not fit, add first writes the collected changes. The copy is then
 // complete up to rev.
 func (b *batch) add(ctx context.Context, c change, rev int64) error {
+	if err := b.run.checkChange(ctx, c.key); err != nil {
+		return err
+	}
 	if len(b.changes) >= b.room() || b.keys[c.key] {
 		if err := b.flush(ctx, rev); err != nil {
 			return err

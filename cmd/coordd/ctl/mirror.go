@@ -50,13 +50,14 @@ Later, it prints a message on the standard error, and waits.
 
 A run starts by comparing both clusters. Keys that only exist in the destination stay, or are deleted with --delete-extra.
 With --progress-key, the next run instead continues where this one ended, including deletions. If the source has compacted
-that history, the run compares both clusters, and prints a message if deletions may be missing.
+that history, the run compares both clusters, and prints a message if deletions may be missing. So it does if another cluster
+has replaced the source. If the revision of the source has gone back, the run ends, and leaves the copy as it is.
 
 Without --progress-key, the destination gets only copied keys. If it does not answer a request, it also gets a temporary key
-until the end of the run, whose name starts with "\x00mirror/".
+until the end of the run, whose name starts with "\x00mirror/". For a tenant, that key is below the prefix of the copies.
 
 A copy within its own source is refused. If both clusters have the same cluster id and revision, a temporary key shows
-whether they are one cluster.`,
+whether they are one cluster. Within one cluster, a proxy that does not report its namespace must serve both sides.`,
 		Example: "  coordd make-mirror 10.1.0.1:2379 --prefix config/ --progress-key mirrors/config\n  coordd make-mirror 10.1.0.1:2379 --prefix config/ --dest-prefix copy/ --delete-extra",
 		Args:    cliargs.Arguments(1, 1, "the endpoints of the destination"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -122,7 +123,7 @@ func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client,
 	ended, troubles := make(chan error, 1), make(chan string)
 	m := mirror.New(from, to, append(f.options(), mirror.OnMissed(func(since int64) {
 		select {
-		case troubles <- fmt.Sprintf("Keys deleted at the source after revision %d may still be in the copy: the source has compacted that history. --delete-extra removes them.", since):
+		case troubles <- missedText(since):
 		case <-ctx.Done():
 		}
 	}))...)
@@ -144,6 +145,15 @@ func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client,
 			}
 		}
 	}
+}
+
+// missedText returns the message that the copy may lack the deletions after a revision, which is 0 if it is not known.
+func missedText(since int64) string {
+	if since == 0 {
+		return "Keys that the source does not have may still be in the copy: the source was replaced, " +
+			"or the copy does not match the stored progress. --delete-extra removes them."
+	}
+	return fmt.Sprintf("Keys deleted at the source after revision %d may still be in the copy: the source has compacted that history. --delete-extra removes them.", since)
 }
 
 // reportTrouble checks a cluster once per limit until ctx ends. It sends a message when the cluster

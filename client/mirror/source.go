@@ -1,0 +1,135 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/services/keyspace"
+)
+
+// ErrSourceBehind ends a Run if the source is at a lower revision than the mirror has seen. The copy may then have the
+// only remaining data, so the mirror leaves it as it is.
+var ErrSourceBehind = errors.New("mirror: the source has lost data, or is another cluster")
+
+// errReplaced means that another source has taken the place of the one that the mirror follows.
+var errReplaced = errors.New("mirror: the source was replaced")
+
+// checkInterval is the time between two checks of the source. A watch does not notice that its source was replaced: it
+// waits until the new one reaches its revision.
+const checkInterval = 5 * time.Second
+
+// identity describes a source. A revision has a meaning only together with it.
+type identity struct {
+	// Cluster is the id of the source. Clusters that were set up with the same flags share it.
+	Cluster uint64 `json:"cluster"`
+	// Origin distinguishes such clusters. It is missing with etcd, behind older proxies, and in records up to 0.7.0.
+	Origin string `json:"origin,omitempty"`
+	// Namespace is that of the source. It counts only if there is an origin.
+	Namespace []byte `json:"namespace,omitempty"`
+}
+
+// same reports whether both are known to be the same source.
+func (a identity) same(b identity) bool {
+	return a.Origin != "" && a.Origin == b.Origin && a.Cluster == b.Cluster && string(a.Namespace) == string(b.Namespace)
+}
+
+// differs reports whether both are known to be different sources.
+func (a identity) differs(b identity) bool {
+	return a.Cluster != b.Cluster || a.Origin != "" && b.Origin != "" && !a.same(b)
+}
+
+// identify returns the identity of the source, and its current revision.
+func (r *run) identify(ctx context.Context) (identity, int64, error) {
+	head, err := r.m.from.Get(ctx, r.m.source+"\x00", client.WithCountOnly())
+	if err != nil {
+		return identity{}, 0, fmt.Errorf("mirror: read the source: %w", err)
+	}
+	view, err := keyspace.Announced(ctx, r.m.from)
+	if err != nil {
+		return identity{}, 0, fmt.Errorf("mirror: identify the source: %w", err)
+	}
+	return identity{head.Header.ClusterId, view.Origin, []byte(view.Namespace)}, head.Header.Revision, nil
+}
+
+// checkSource returns an error if the source is no longer the one that the mirror follows.
+func (r *run) checkSource(ctx context.Context) error {
+	now, head, err := r.identify(ctx)
+	switch {
+	case err != nil:
+		// The watch reports an error that lasts, and the next check tries again.
+		return nil
+	case head < r.head:
+		return r.errBehind(head, r.head)
+	case now.differs(r.source):
+		return errReplaced
+	}
+	r.head = head
+	return nil
+}
+
+// continuation returns rev if the mirror can follow from that revision of an earlier source, or 0 if it must compare.
+func (r *run) continuation(ctx context.Context, earlier identity, rev int64) (int64, error) {
+	if rev == 0 || earlier.Cluster != r.source.Cluster {
+		return 0, nil
+	}
+	// Only a run that still follows the source changes the record again. Checking each of its records would take so
+	// long that this run could never replace one.
+	if r.checked {
+		if !earlier.same(r.source) {
+			return 0, nil
+		}
+		return rev, nil
+	}
+	r.checked = true
+	// That run may also have advanced the record beyond r.head.
+	_, head, err := r.identify(ctx)
+	switch {
+	case err != nil:
+		return 0, err
+	case earlier.same(r.source) && rev == r.m.begin-1:
+		// From may name a future revision.
+		return rev, nil
+	case head < rev:
+		return 0, r.errBehind(head, rev)
+	case earlier.same(r.source):
+		return rev, nil
+	case earlier.differs(r.source):
+		return 0, nil
+	}
+	matches, err := r.matches(ctx, rev)
+	if errors.Is(err, errs.ErrCompacted) {
+		return 0, nil
+	}
+	if !matches {
+		return 0, err
+	}
+	return rev, nil
+}
+
+// matches reports whether the copy has what the source had at a revision. With From, older keys need not be copied.
+func (r *run) matches(ctx context.Context, rev int64) (bool, error) {
+	source, copied, err := r.scan(ctx, rev)
+	if err != nil {
+		return false, err
+	}
+	for c, err := range r.differences(source, copied) {
+		if err != nil || c.revision >= r.m.begin {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// errBehind returns the error for a source at revision head, of which the mirror has seen a later revision.
+func (r *run) errBehind(head, seen int64) error {
+	step := "start a new mirror"
+	if r.m.key != "" {
+		step = fmt.Sprintf("delete the progress key %q at the destination, and %s", r.m.key, step)
+	}
+	return fmt.Errorf("%w: it is at revision %d, but was at %d. Check the source, and save the copy if you need its data. "+
+		"To overwrite the copy, %s", ErrSourceBehind, head, seen, step)
+}
