@@ -3,11 +3,13 @@ package ctl
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/internal/operator/history"
 	"github.com/coordd/coordd/internal/operator/keytree"
+	"github.com/coordd/coordd/internal/services/keyspace"
 )
 
 // readablePart returns nil if the user may read all the keys. Otherwise it returns the part of them that the user's
@@ -19,6 +21,13 @@ func (cn *connection) readablePart(ctx context.Context, keys history.Keys) (keyt
 	}
 	ctx, cancel := context.WithTimeout(ctx, keys.Timeout)
 	defer cancel()
+	view, err := keyspace.Of(ctx, keys.Client)
+	if err != nil {
+		return nil, err
+	}
+	if !view.Known {
+		return nil, fmt.Errorf("%w, and the permitted keys cannot be found, because %w", refusal, keyspace.ErrUnknown)
+	}
 	user, err := keys.Client.Users().Get(ctx, cn.userName())
 	if err != nil {
 		return nil, err
@@ -32,7 +41,7 @@ func (cn *connection) readablePart(ctx context.Context, keys history.Keys) (keyt
 		all = append(all, role.Perm...)
 	}
 	sc, _ := keytree.Permitted(all)
-	if sc = sc.Within(keys.Span()); len(sc) == 0 {
+	if sc = sc.InNamespace(view.Namespace).Within(keys.Span()); len(sc) == 0 {
 		return nil, refusal
 	}
 	return sc, nil

@@ -183,7 +183,7 @@ func (r *reverting) errBeforeFirstChange() error {
 // from runs the command with the old state from a file, and closes it.
 func (r *reverting) from(file *revert.Snapshot) error {
 	defer file.Close() //nolint:errcheck // only read
-	r.request.Snapshot, r.s.extra = file, append(slices.Clip(r.s.extra), revert.ReadOrigin())
+	r.request.Snapshot = file
 	return r.s.follow(r.cmd, r.run)
 }
 

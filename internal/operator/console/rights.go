@@ -9,10 +9,14 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/internal/operator/keytree"
+	"github.com/coordd/coordd/internal/services/keyspace"
 )
 
 const (
@@ -95,7 +99,8 @@ func (c *rightsCache) put(id identity, r *rights) {
 
 // rights returns the current rights of the user.
 func (v *visit) rights(ctx context.Context) (*rights, error) {
-	state, err := v.auth.AuthStatus(ctx, &rpcpb.AuthStatusRequest{})
+	var header metadata.MD
+	state, err := v.auth.AuthStatus(ctx, &rpcpb.AuthStatusRequest{}, grpc.Header(&header))
 	if err != nil {
 		return nil, err
 	}
@@ -114,6 +119,8 @@ func (v *visit) rights(ctx context.Context) (*rights, error) {
 		if r.read, r.write, err = v.permitted(ctx, r.roles); err != nil {
 			return nil, err
 		}
+		namespace := keyspace.FromHeader(header).Namespace
+		r.read, r.write = r.read.InNamespace(namespace), r.write.InNamespace(namespace)
 	}
 	v.cache.put(v.id, r)
 	return r, nil

@@ -83,6 +83,24 @@ func (sc Scope) Within(outer Span) Scope {
 	return part
 }
 
+// InNamespace returns the keys of the scope that have a prefix, under the names that a client in that namespace uses.
+func (sc Scope) InNamespace(prefix string) Scope {
+	if prefix == "" {
+		return sc
+	}
+	all := PrefixSpan([]byte(prefix))
+	// The prefix itself would be the empty key, which no client can name.
+	all.From = After(all.From)
+	part := sc.Within(all)
+	for i, s := range part {
+		part[i] = Span{From: s.From[len(prefix):]}
+		if !bytes.Equal(s.To, all.To) {
+			part[i].To = s.To[len(prefix):]
+		}
+	}
+	return part
+}
+
 // Covers reports whether the scope contains all keys of s.
 func (sc Scope) Covers(s Span) bool {
 	first, _ := s.Bounds()

@@ -208,7 +208,7 @@ func (r Request) oldState(ctx context.Context) (state, error) {
 		return state{count: r.GivenCount, keys: r.Given}, nil
 	}
 	if r.Snapshot != nil {
-		return r.Snapshot.state(r.Keys, r.Revision)
+		return r.Snapshot.state(ctx, r.Keys, r.Revision)
 	}
 	if r.Revision <= 0 {
 		return state{}, errors.New("the revision of the old state is missing")

@@ -348,7 +348,6 @@ func TestCompacted(t *testing.T) {
 	if _, err := Prepare(c.ctx, Request{Keys: c.keys, Snapshot: snapshot, Base: base}, c.observer()); !errors.Is(err, ErrBaseCompacted) {
 		t.Errorf("base: got %v", err)
 	}
-	// Without ReadOrigin, the members decide.
 	if foreign, err := snapshot.Foreign(c.ctx, c.keys); foreign || err != nil {
 		t.Errorf("got foreign %t, %v", foreign, err)
 	}

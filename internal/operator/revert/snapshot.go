@@ -9,15 +9,11 @@ import (
 	"strconv"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
-
-	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/operator/history"
+	"github.com/coordd/coordd/internal/services/keyspace"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -64,13 +60,23 @@ func (s *Snapshot) LastChange() (revision int64, at time.Time) {
 	return revision, at
 }
 
-// state returns keys at a revision of the snapshot, where 0 is the last one.
-func (s *Snapshot) state(keys history.Keys, rev int64) (state, error) {
+// state returns keys at a revision of the snapshot, where 0 is the last one. They have the names that the client
+// of keys uses.
+func (s *Snapshot) state(ctx context.Context, keys history.Keys, rev int64) (state, error) {
 	first, last := max(s.m.KV.CompactedRevision(), 1), s.m.KV.Revision()
 	if rev = cmp.Or(rev, last); rev < first || rev > last {
 		return state{}, fmt.Errorf("the snapshot has the revisions from %d to %d, but not %d: choose one of them, or another snapshot", first, last, rev)
 	}
-	key, end := keys.Range()
+	ctx, cancel := context.WithTimeout(ctx, keys.Timeout)
+	defer cancel()
+	view, err := keyspace.Of(ctx, keys.Client)
+	if err != nil {
+		return state{}, err
+	}
+	if !view.Known {
+		return state{}, fmt.Errorf("nothing was written: cannot find these keys in the backup, because %w", keyspace.ErrUnknown)
+	}
+	key, end := fullRange(keys, view.Namespace)
 	all, err := s.m.KV.Range([]byte(key), []byte(end), mvcc.RangeOptions{Rev: rev, CountOnly: true}, nil)
 	return state{rev, all.Count, func(yield func(*kvpb.KeyValue, error) bool) {
 		stopped := errors.New("stopped")
@@ -79,6 +85,7 @@ func (s *Snapshot) state(keys history.Keys, rev int64) (state, error) {
 			if err := kv.UnmarshalVT(row); err != nil {
 				return err
 			}
+			kv.Key = kv.Key[len(view.Namespace):]
 			if !yield(kv, nil) {
 				return stopped
 			}
@@ -90,35 +97,43 @@ func (s *Snapshot) state(keys history.Keys, rev int64) (state, error) {
 	}}, err
 }
 
-// Foreign reports whether the snapshot is from another cluster than that of keys. A restored cluster
-// counts as another one. Foreign compares the origins if both are known, and otherwise looks for a
-// common member. The client needs [ReadOrigin] to learn the origin.
+// fullRange returns the range that the keys of a client in a namespace have in the cluster.
+func fullRange(keys history.Keys, namespace string) (key, end string) {
+	key, end = keys.Range()
+	switch end {
+	case "":
+	case "\x00":
+		end = string(kvpb.PrefixEnd([]byte(namespace)))
+	default:
+		end = namespace + end
+	}
+	return namespace + key, end
+}
+
+// Foreign reports whether the snapshot is from another cluster than that of keys. A restored
+// cluster counts as another one. Foreign compares the origins if both are known, and otherwise looks for a
+// common member.
 func (s *Snapshot) Foreign(ctx context.Context, keys history.Keys) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, keys.Timeout)
 	defer cancel()
-	var md metadata.MD
-	_, _ = keys.Client.Users().Status(context.WithValue(ctx, headerKey{}, &md)) // the members decide then
-	if origin := md.Get(headers.Origin); len(origin) == 1 && s.m.Members.Origin() != 0 {
-		return origin[0] != strconv.FormatUint(s.m.Members.Origin(), 16), nil
+	origin := s.m.Members.Origin()
+	// After an error, the members decide.
+	view, _ := keyspace.Announced(ctx, keys.Client)
+	if view.Origin != "" && origin != 0 {
+		return view.Origin != strconv.FormatUint(origin, 16), nil
 	}
 	list, err := keys.Client.MemberList(ctx)
 	if err != nil {
 		return false, err
 	}
-	return !slices.ContainsFunc(list.Members, func(m *rpcpb.Member) bool { return s.m.Members.Get(member.ID(m.ID)) != nil }), nil
-}
-
-// headerKey is the key of a context value: the *metadata.MD that receives the header of a response.
-type headerKey struct{}
-
-// ReadOrigin returns the option that lets [Snapshot.Foreign] read the origin of a cluster. Members send
-// it as gRPC metadata, which the client does not return.
-func ReadOrigin() client.Option {
-	return client.WithGRPC(grpc.WithChainUnaryInterceptor(
-		func(ctx context.Context, method string, req, resp any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-			if md, ok := ctx.Value(headerKey{}).(*metadata.MD); ok {
-				opts = append(slices.Clip(opts), grpc.Header(md))
-			}
-			return invoke(ctx, method, req, resp, conn, opts...)
-		}))
+	inSnapshot := func(id uint64) bool { return s.m.Members.Get(member.ID(id)) != nil }
+	if keyspace.ListsMembers(list) {
+		return !slices.ContainsFunc(list.Members, func(m *rpcpb.Member) bool { return inSnapshot(m.ID) }), nil
+	}
+	// A proxy hides the members. It passes on a description, if the user may read one.
+	if d, err := keys.Client.Describe(ctx, ""); err == nil && d.Origin != 0 && origin != 0 {
+		return d.Origin != origin, nil
+	}
+	answering := list.GetHeader().GetMemberId()
+	return answering != 0 && !inSnapshot(answering), nil
 }

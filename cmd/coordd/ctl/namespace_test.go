@@ -1,0 +1,114 @@
+package ctl
+
+import (
+	"context"
+	"net"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc"
+
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/namespace"
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/proxy"
+)
+
+// behindProxy starts a gRPC proxy, and returns a function that runs a command through it and returns all its output. The
+// endpoint member:1 bypasses the proxy. A silent proxy announces nothing, like that of release 0.7.0.
+func (tl *tool) behindProxy(prefix string, silent bool) func(line string) (string, int) {
+	cfg := proxy.Config{Endpoints: []string{"member:1"}, Namespace: prefix, Client: []client.Option{client.WithDialer(tl.dial)}}
+	if silent {
+		dropHeader := func(ctx context.Context, method string, req, resp any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, _ ...grpc.CallOption) error {
+			return invoke(ctx, method, req, resp, conn)
+		}
+		cfg.Namespace = ""
+		cfg.Client = append(cfg.Client, client.WithGRPC(grpc.WithChainUnaryInterceptor(dropHeader)))
+		if prefix != "" {
+			cfg.Client = append(cfg.Client, namespace.Option(prefix))
+		}
+	}
+	p, err := proxy.New(cfg)
+	must.OK(tl.t, err)
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	must.OK(tl.t, err)
+	served := make(chan error, 1)
+	go func() { served <- p.Serve(ln) }()
+	tl.t.Cleanup(func() {
+		p.Close(tl.t.Context())
+		must.OK(tl.t, <-served)
+	})
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		if address == "member:1" {
+			return tl.dial(ctx, network, address)
+		}
+		return new(net.Dialer).DialContext(ctx, "tcp", ln.Addr().String())
+	}
+	return func(line string) (string, int) {
+		out, errOut, code := tl.runWith(testnode.Context(tl.t), dial, strings.Fields(line)...)
+		return out + errOut, code
+	}
+}
+
+// Commands that compare a client's keys with a snapshot, another client or a role use the same names, or refuse.
+func TestNamesBehindProxy(t *testing.T) {
+	const hidden = "does not report its namespace"
+	for name, c := range map[string]struct {
+		prefix string
+		silent bool
+	}{
+		"plain":            {"", false},
+		"namespace":        {"shop/", false},
+		"silent plain":     {"", true},
+		"silent namespace": {"shop/", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tl := newTool(t)
+			run := tl.behindProxy(c.prefix, c.silent)
+			direct := func(lines ...string) {
+				t.Helper()
+				for _, line := range lines {
+					if out, code := run(line + " --endpoints member:1"); code != 0 {
+						t.Fatalf("%s: %s", line, out)
+					}
+				}
+			}
+			refused := c.silent && c.prefix != ""
+			check := func(line string, succeeds bool, part string) string {
+				t.Helper()
+				if refused {
+					succeeds, part = false, hidden
+				}
+				out, code := run(line)
+				if (code == 0) != succeeds || !strings.Contains(out, part) {
+					t.Errorf("%s: exit %d, want %q in: %s", line, code, part, out)
+				}
+				return out
+			}
+			own, file := c.prefix+"c/", filepath.Join(tl.dir, "backup.db")
+			direct("put c/host outside", "put "+own+"host db", "put "+own+"mode fast", "snapshot save "+file, "put "+own+"mode mistake")
+
+			if out := check("revert c/ --prefix --yes --from-snapshot "+file, true, "c/mode"); strings.Contains(out, "another cluster") {
+				t.Errorf("the snapshot is of this cluster: %s", out)
+			}
+			check("make-mirror member:1 --prefix c/ --dest-prefix "+own+"copy/", false, "overlap in one cluster")
+			if out, _ := run("make-mirror proxy:1 --endpoints proxy:1 --prefix c/"); !strings.Contains(out, "overlap in one cluster") {
+				t.Errorf("with the proxy on both sides: %s", out)
+			}
+			want := "db\nfast\n"
+			if refused {
+				want = "db\nmistake\n"
+			}
+			if got, _ := run("get c/ --prefix --print-value-only"); got != want {
+				t.Errorf("values %q, want %q", got, want)
+			}
+
+			direct("user add root:r", "user grant-role root root", "user add u:p", "role add u", "user grant-role u u",
+				"role grant-permission u read --prefix "+own+"m", "auth enable")
+			check("ls c/ --user u:p", true, "mode")
+			check("dump c/ --user u:p", true, "fast")
+		})
+	}
+}
