@@ -105,8 +105,11 @@ func (r *run) maybeOneCluster(ctx context.Context, before int64) (bool, error) {
 		// With From, a mirror only needs the permission to read its record.
 		to, err = r.m.to.Get(ctx, cmp.Or(r.m.key, temporary))
 	}
-	if err != nil || to.Header.ClusterId != r.source.Cluster || to.Header.Revision < before {
-		return false, err
+	if err != nil {
+		return false, fmt.Errorf("read the copy: %w", err)
+	}
+	if to.Header.ClusterId != r.source.Cluster || to.Header.Revision < before {
+		return false, nil
 	}
 	_, after, err := r.identify(ctx)
 	return after >= to.Header.Revision, err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/mirror"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
@@ -135,6 +136,10 @@ func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client,
 	for {
 		select {
 		case err := <-ended:
+			if errors.Is(err, errs.ErrPermissionDenied) {
+				return exit.Advise(err, "the user of the source must be permitted to read --prefix, "+
+					"and the user of the destination to read and write the copies and --progress-key")
+			}
 			return err
 		case t := <-troubles:
 			fmt.Fprintln(p.ErrOut, t) //nolint:errcheck // there is no other place to report it

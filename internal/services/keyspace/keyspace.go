@@ -22,6 +22,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
@@ -78,6 +79,11 @@ func Of(ctx context.Context, c *client.Client) (View, error) {
 		_, err := services.NewQuotasClient(c.Conn()).List(ctx, &coorddpb.ListQuotasRequest{Serializable: true})
 		view.Known = served(err)
 		if view.Known || errtext.RefusedByNamespace(err) {
+			return view, nil
+		}
+		// The proxy of etcd can be set up to list the real members. Unlike them, it has no health service.
+		_, err = healthpb.NewHealthClient(c.Conn()).Check(ctx, new(healthpb.HealthCheckRequest))
+		if status.Code(err) == codes.Unimplemented {
 			return view, nil
 		}
 	}
