@@ -29,7 +29,8 @@ func newDump(s *settings) *cobra.Command {
 		Use:   "dump [flags] <prefix>",
 		Short: "Print the keys with a prefix as text that load writes back",
 		Long: `Prints the keys of one revision as text that you can edit and keep in git. The prefix "" selects all keys. Keys with a
-lease are left out, and so are keys that the user may not read. docs/dump.md describes the format.`,
+lease are left out, and so are keys that the user may not read. If permissions leave the dump empty, it fails.
+docs/dump.md describes the format.`,
 		Example: "  coordd dump app/ > app.dump",
 		Args:    cliargs.Arguments(1, 1, "a prefix"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -77,6 +78,11 @@ func (s *settings) writeDump(cmd *cobra.Command, p *output.Printer, keys history
 	from := dump.Source{Prefix: keys.Key, Only: only, Keys: parts.At(ctx, rev), IncludeLeased: leased}
 	n, err := dump.Write(p.Out, from, func(done int64) { bar.Update(done, total) })
 	bar.End()
+	if errors.Is(err, dump.ErrNothingReadable) {
+		noteLeftOut(cmd, n)
+		err = fmt.Errorf("%w: user %q may not read all of %q, and %w", errs.ErrPermissionDenied, s.userName(), keys.Key, err)
+		return exit.Advise(err, "get permission for the whole prefix (`role grant-permission --prefix`), or dump a prefix that the user may read")
+	}
 	if errors.Is(err, errs.ErrCompacted) {
 		err = exit.Advise(err, "repeat the dump; if that fails again, dump a smaller prefix, or keep the history for longer")
 	}

@@ -162,3 +162,23 @@ func TestLoadWithFewRights(t *testing.T) {
 	tl.expect("load --yes "+both+user, exit.Failed, `write the key "k0" or undo its change in line 4`)
 	tl.expect("dump k/"+user, 0, "Dumped 0 keys")
 }
+
+func TestDumpThatPermissionsLeaveEmptyFails(t *testing.T) {
+	tl := newTool(t)
+	id := strings.Fields(tl.expect("lease grant 3600", 0))[1]
+	for _, line := range []string{
+		"put k/a 1", "user add root:p", "user grant-role root root", "user add app:secret", "role add app",
+		"user grant-role app app", "role grant-permission app read k/own/ --prefix", "auth enable",
+	} {
+		tl.expect(line, 0)
+	}
+	const dump = "dump k/ --user app:secret"
+	tl.expect(dump, exit.Failed, "permission denied", "no key to dump", "whole prefix")
+	if out := must.Get(os.ReadFile(tl.redirect(dump)))(t); len(out) > 0 {
+		t.Errorf("the failed dump has printed %q", out)
+	}
+	tl.expect("dump k/own/ --user app:secret", 0, "Dumped 0 keys")
+	tl.expect("put k/own/ttl 1 --user root:p --lease "+id, 0)
+	tl.expect(dump, exit.Failed, "1 key with a lease")
+	tl.expect(dump+" --include-leased", 0, "Dumped 1 key", "may not read")
+}

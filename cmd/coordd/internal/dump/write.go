@@ -2,6 +2,7 @@ package dump
 
 import (
 	"bufio"
+	"errors"
 	"io"
 	"iter"
 	"strconv"
@@ -58,6 +59,9 @@ type Source struct {
 	IncludeLeased bool
 }
 
+// ErrNothingReadable means that a partial dump would have no key. Such a file must not pass for a backup.
+var ErrNothingReadable = errors.New("the readable part of the prefix has no key to dump")
+
 // Write writes a dump. It calls progress with the number of keys that it has read.
 func Write(out io.Writer, from Source, progress func(int64)) (Counts, error) {
 	var n Counts
@@ -75,6 +79,9 @@ func Write(out io.Writer, from Source, progress func(int64)) (Counts, error) {
 			return n, err
 		}
 		progress(n.Keys + n.Leased + n.Locks)
+	}
+	if from.Only != nil && n.Keys == 0 {
+		return n, ErrNothingReadable
 	}
 	if w.beyondASCII {
 		w.line(checkLine+checkLetter, "")
