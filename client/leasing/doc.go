@@ -24,6 +24,18 @@
 // To ask for the key, others put the value "REVOKE" and keep the lease. The holder gives up the key
 // by deleting the leasing key. Etcd's package leasing uses the same keys, so both work together.
 //
+// # Full quotas
+//
+// A full store or prefix refuses the put that asks for a key, but deletions must work, because they
+// make room. So with its first leasing key, a KV also creates a bell: the key prefix + "\x00bell-" +
+// the id of its lease, attached to that lease. A write without puts that has no space to ask deletes
+// the holder's bell instead. The holder then gives up all its keys, and continues with a new lease.
+// The writer still waits until the leasing key is gone, so the guarantee does not depend on bells.
+//
+// A holder has no bell if it uses etcd's package or a release before 0.8, or may write only a part of
+// the leasing prefix. At a full quota, the deletion of its keys fails with [ErrHeld] and
+// errs.ErrNoSpace. The same happens if the writer may not delete the bell.
+//
 // # Rules
 //
 //  1. A KV starts to hold a key, or writes a key that it does not hold, in a transaction with the
@@ -79,8 +91,8 @@
 //
 // # Goroutines and locks
 //
-// Each KV has one goroutine for its lease, from New to Close, one for each key that it holds, and
-// one for each key that it tries to hold. The latter does not end with the context of a caller,
+// Each KV has one goroutine for its lease, from New to Close, one for its bell, one for each key
+// that it holds, and one for each key that it tries to hold. The latter does not end with the context of a caller,
 // which would leave the outcome unknown. All of them end with the lease at the latest, and Close
 // waits for them. KV.mu guards all state and is not held during calls to a server. Reads from
 // memory hold it for reading, and check the clock while they do.

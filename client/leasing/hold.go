@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
 )
@@ -63,9 +64,15 @@ func (kv *KV) tryHold(key string) <-chan struct{} {
 
 // acquire writes the leasing key, if it does not exist, and reads the key.
 func (kv *KV) acquire(s *session, key string) {
-	r, err := kv.c.Txn(s.ctx).
-		If(client.KeyMissing(kv.leasing(key)), client.LeaseOf(key).Equal(0)).
-		Then(client.OpPut(kv.leasing(key), "", client.WithLease(s.lease)), client.OpGet(key)).Commit()
+	free := []client.Cmp{client.KeyMissing(kv.leasing(key)), client.LeaseOf(key).Equal(0)}
+	put, get := client.OpPut(kv.leasing(key), "", client.WithLease(s.lease)), client.OpGet(key)
+	r, err := kv.c.Txn(s.ctx).If(free...).Then(put, get, kv.createBell(s)).Commit()
+	if errors.Is(err, errs.ErrPermissionDenied) {
+		// A user with rights to only a part of the leasing prefix holds keys without a bell.
+		r, err = kv.c.Txn(s.ctx).If(free...).Then(put, get).Commit()
+	} else if err == nil && r.Succeeded && r.Responses[2].GetResponseTxn().GetSucceeded() {
+		kv.wg.Go(func() { kv.answerBell(s, r.Header.Revision) })
+	}
 	if errors.Is(err, client.ErrUnknownOutcome) {
 		s.end() // see the package comment
 		return
@@ -92,7 +99,7 @@ func (kv *KV) acquire(s *session, key string) {
 // guard gives up a key when others ask for it, when it is lost, or when ctx ends.
 func (kv *KV) guard(ctx context.Context, h *hold) {
 	defer h.stop()
-	gone := kv.waitAsked(ctx, h)
+	gone := kv.waitAsked(ctx, kv.leasing(h.key), h.rev)
 	kv.mu.Lock()
 	kv.dropLocked(h)
 	kv.mu.Unlock()
@@ -105,10 +112,10 @@ func (kv *KV) guard(ctx context.Context, h *hold) {
 	}
 }
 
-// waitAsked waits until the leasing key of a hold changes or ctx ends, and reports whether the
+// waitAsked waits until a leasing key changes after revision rev or ctx ends, and reports whether the
 // leasing key was deleted.
-func (kv *KV) waitAsked(ctx context.Context, h *hold) (gone bool) {
-	w := kv.c.Watch(ctx, kv.leasing(h.key), client.WithRev(h.rev+1))
+func (kv *KV) waitAsked(ctx context.Context, leasing string, rev int64) (gone bool) {
+	w := kv.c.Watch(ctx, leasing, client.WithRev(rev+1))
 	defer w.Close()
 	for r, err := range w.All() {
 		if err != nil {

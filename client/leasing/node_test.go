@@ -92,10 +92,10 @@ func (w *world) hold(kv *leasing.KV, key string) {
 	}
 }
 
-// leasingKeys returns the number of leasing keys.
+// leasingKeys returns the number of leasing keys, without bells.
 func (w *world) leasingKeys() int64 {
 	w.Helper()
-	r, err := w.plain.Get(w.ctx, prefix, client.WithPrefix(), client.WithCountOnly())
+	r, err := w.plain.Get(w.ctx, prefix+"\x01", client.WithRange(prefix+"\xff"), client.WithCountOnly())
 	must.OK(w, err)
 	return r.Count
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/coordd/coordd/api/errs"
@@ -21,6 +22,7 @@ type attempt struct {
 	own   []*hold  // single keys that this KV holds
 	free  []string // single keys that this KV does not hold
 	spans []span   // ranges
+	full  bool     // a quota is reached, so the attempt must contain no put
 }
 
 // write runs operations that write to spans as soon as no other KV holds any of their keys. The
@@ -29,21 +31,34 @@ func (kv *KV) write(ctx context.Context, spans []span, ops ...client.Op) (*rpcpb
 	if kv.ctx.Err() != nil {
 		return nil, ErrClosed
 	}
+	var noSpace error // the refusal of a put that asks for a key
 	for {
 		a := kv.begin(spans)
+		a.full = noSpace != nil
 		r, err := kv.c.Txn(ctx).If(kv.conditions(a)...).Then(slices.Concat(ops, reread(a))...).Else(kv.asks(a)...).Commit()
 		found := kv.done(a, len(ops), r, err)
-		if err != nil {
-			return nil, err
-		}
-		if r.Succeeded {
+		switch {
+		case err != nil:
+		case r.Succeeded:
 			r.Responses = r.Responses[:len(ops)]
 			return r, nil
+		case a.full:
+			err = kv.ringAndWait(ctx, found, r.Header.Revision, noSpace)
+		default:
+			err = kv.askAndWait(ctx, found, r.Header.Revision)
 		}
-		if err := kv.wait(ctx, found, r.Header.Revision); err != nil {
+		if errors.Is(err, errs.ErrNoSpace) && !a.full && !hasPut(client.OpTxn(nil, ops, nil).Request()) {
+			noSpace = err
+		} else if err != nil {
 			return nil, err
 		}
 	}
+}
+
+// hasPut reports whether an operation is a put, or has one in any branch.
+func hasPut(op *rpcpb.RequestOp) bool {
+	txn := op.GetRequestTxn()
+	return op.GetRequestPut() != nil || slices.ContainsFunc(txn.GetSuccess(), hasPut) || slices.ContainsFunc(txn.GetFailure(), hasPut)
 }
 
 // begin starts an attempt, and marks the held keys that it writes. A single key within a written
@@ -99,7 +114,7 @@ func reread(a *attempt) []client.Op {
 }
 
 // asks returns the operations that run if a condition is false. They read the leasing keys of
-// others, and ask for single keys at once.
+// others, and ask for single keys at once unless a quota is reached.
 func (kv *KV) asks(a *attempt) []client.Op {
 	var ops []client.Op
 	for _, h := range a.own {
@@ -107,6 +122,10 @@ func (kv *KV) asks(a *attempt) []client.Op {
 	}
 	for _, key := range a.free {
 		l, read := kv.leasing(key), client.OpGet(kv.leasing(key))
+		if a.full {
+			ops = append(ops, read)
+			continue
+		}
 		ops = append(ops, client.OpTxn([]client.Cmp{client.Value(l).NotEqual(revoked)}, []client.Op{ask(l), read}, []client.Op{read}))
 	}
 	for _, s := range a.spans {
@@ -173,19 +192,10 @@ func collect(list []*rpcpb.ResponseOp, found map[string]*kvpb.KeyValue) {
 	}
 }
 
-// wait waits until the leasing keys in found, which were read at revision rev, have been deleted.
-// It asks for those that nobody has asked for.
-func (kv *KV) wait(ctx context.Context, found map[string]*kvpb.KeyValue, rev int64) error {
-	if len(found) == 0 {
-		return nil // only a lost hold of this KV made a condition false
-	}
-	first, last := "", ""
+// askAndWait asks for the leasing keys in found that nobody has asked for, and then calls wait.
+func (kv *KV) askAndWait(ctx context.Context, found map[string]*kvpb.KeyValue, rev int64) error {
 	var asks []client.Op
 	for l, pair := range found {
-		if first == "" || l < first {
-			first = l
-		}
-		last = max(last, l)
 		if string(pair.Value) != revoked {
 			same := client.CreateRevision(l).Equal(pair.CreateRevision)
 			asks = append(asks, client.OpTxn([]client.Cmp{same}, []client.Op{ask(l)}, nil))
@@ -197,10 +207,20 @@ func (kv *KV) wait(ctx context.Context, found map[string]*kvpb.KeyValue, rev int
 			return nil // the next attempt reads the leasing keys again
 		}
 		if err != nil {
-			return kv.notGivenUp(ctx, first, err)
+			return kv.notGivenUp(ctx, found, err)
 		}
 	}
+	return kv.wait(ctx, found, rev)
+}
+
+// wait waits until the leasing keys in found, which were read at revision rev, have been deleted.
+// It removes the deleted ones from found.
+func (kv *KV) wait(ctx context.Context, found map[string]*kvpb.KeyValue, rev int64) error {
+	if len(found) == 0 {
+		return nil // only a lost hold of this KV made a condition false
+	}
 	// One watch covers the range from the first to the last.
+	first, last := bounds(found)
 	w := kv.c.Watch(ctx, first, client.WithRange(last+"\x00"), client.WithRev(rev+1), client.WithoutPuts())
 	defer w.Close()
 	for r, err := range w.All() {
@@ -208,7 +228,7 @@ func (kv *KV) wait(ctx context.Context, found map[string]*kvpb.KeyValue, rev int
 			return nil // the next attempt reads the leasing keys again
 		}
 		if err != nil {
-			return kv.notGivenUp(ctx, first, err)
+			return kv.notGivenUp(ctx, found, err)
 		}
 		for _, e := range r.Events {
 			delete(found, string(e.Kv.Key))
@@ -220,10 +240,17 @@ func (kv *KV) wait(ctx context.Context, found map[string]*kvpb.KeyValue, rev int
 	return nil // not reached, since All ends with an error
 }
 
-// notGivenUp returns the error of a write that failed while it waited for a leasing key.
-func (kv *KV) notGivenUp(ctx context.Context, leasing string, err error) error {
+// bounds returns the first and the last leasing key in found, which must not be empty.
+func bounds(found map[string]*kvpb.KeyValue) (first, last string) {
+	keys := slices.Collect(maps.Keys(found))
+	return slices.Min(keys), slices.Max(keys)
+}
+
+// notGivenUp returns the error of a write that failed while it waited for the leasing keys in found.
+func (kv *KV) notGivenUp(ctx context.Context, found map[string]*kvpb.KeyValue, err error) error {
 	if ctx.Err() == nil {
 		return err
 	}
-	return fmt.Errorf("%w: %q: %w", ErrHeld, leasing[len(kv.prefix):], context.Cause(ctx))
+	first, _ := bounds(found)
+	return fmt.Errorf("%w: %q: %w", ErrHeld, first[len(kv.prefix):], context.Cause(ctx))
 }
