@@ -1,6 +1,8 @@
 package client
 
 import (
+	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -83,4 +85,22 @@ func (o *outage) answered() {
 	if f := o.last.Swap(nil); f != nil && f.warned {
 		o.log.Info("an endpoint serves this client again", zap.Duration("after", time.Since(f.since).Round(time.Second)))
 	}
+}
+
+// ErrCredentialsExpired matches the result of [Client.Outage] if a server has refused the client's certificate as expired.
+var ErrCredentialsExpired = errors.New("client: the credentials have expired")
+
+// Outage returns the last failure to reach the cluster, or nil if an endpoint has responded since. It makes no call.
+//
+// Watches, and calls without a deadline, wait during an outage and return no error. So call Outage in a health check,
+// or from a timer. Most outages end automatically, but [ErrCredentialsExpired] lasts until the credentials are renewed.
+func (c *Client) Outage() error {
+	f := c.outage.last.Load()
+	switch {
+	case f == nil:
+		return nil
+	case errtext.CertificateExpired(f.err):
+		return fmt.Errorf("%w: %s: %w", ErrCredentialsExpired, f.endpoint, f.err)
+	}
+	return fmt.Errorf("client: %s does not serve this client: %w", f.endpoint, f.err)
 }

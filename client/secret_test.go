@@ -190,3 +190,37 @@ func TestRenewalKeepsLocksAndWaiters(t *testing.T) {
 		})
 	}
 }
+
+func TestOutageNamesExpiredCredentials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newSecretFront(t)
+		f.issue(f.set, "1", time.Minute)
+		c := f.connect(client.WithCredentialsDir(f.dir), "front")
+		derived := must.Get(client.NewFromConn(c.Conn()))(t)
+		defer derived.Close()
+		for _, watching := range []*client.Client{c, derived} {
+			w := watching.Watch(t.Context(), "k", client.WithCreatedNotify())
+			began(t, w)
+			must.OK(t, watching.Outage())
+
+			time.Sleep(2 * time.Minute)
+			for conn := range f.open.Range { // as a member does at the expiry
+				_ = conn.(*tls.Conn).NetConn().Close()
+			}
+			time.Sleep(10 * time.Second)
+			for range 100 {
+				if err := watching.Outage(); !errors.Is(err, client.ErrCredentialsExpired) {
+					t.Fatalf("the outage is %v", err)
+				}
+				time.Sleep(time.Second)
+			}
+
+			f.issue(f.set, "1", 2*time.Minute)
+			time.Sleep(time.Minute)
+			must.OK(t, watching.Outage())
+			must.Get(c.Put(t.Context(), "k", "v"))(t)
+			next(t, w)
+			w.Close()
+		}
+	})
+}

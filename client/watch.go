@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"sync"
+	"time"
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -100,6 +101,7 @@ type Watcher struct {
 	// the revision of the server when it created the watch.
 	requests   int
 	createdRev int64
+	heard      time.Time // time of the last response for this watch
 
 	mu sync.Mutex // guards the fields below
 	// unbind removes the watcher from its context.
@@ -127,6 +129,7 @@ type Watcher struct {
 //
 // Failures of endpoints and connections do not end the watcher. It ends when ctx ends, when it is
 // closed, or with an error of the server, such as a [*CompactedError] or errs.ErrPermissionDenied.
+// [Client.Outage] returns the reason why a watcher waits, such as expired credentials.
 func (c *Client) Watch(ctx context.Context, key string, opts ...WatchOption) *Watcher {
 	cfg := watchConfig{key: []byte(key), leader: true, buffer: c.opts.watchBuffer}
 	for _, o := range opts {

@@ -296,6 +296,49 @@ func TestQuietWatchOutlivesCompaction(t *testing.T) {
 	})
 }
 
+// lossyProgress drops every other progress request, as a server does while a watch is behind.
+type lossyProgress struct {
+	grpc.ClientStream
+	requests int
+}
+
+func (s *lossyProgress) SendMsg(m any) error {
+	if r, _ := m.(*rpcpb.WatchRequest); r.GetProgressRequest() != nil {
+		if s.requests++; s.requests%2 == 1 {
+			return nil
+		}
+	}
+	return s.ClientStream.SendMsg(m)
+}
+
+func TestQuietWatchBesideBusyOne(t *testing.T) {
+	lossy := func(ctx context.Context, d *grpc.StreamDesc, c *grpc.ClientConn, m string, open grpc.Streamer, o ...grpc.CallOption) (grpc.ClientStream, error) {
+		s, err := open(ctx, d, c, m, o...)
+		return &lossyProgress{ClientStream: s}, err
+	}
+	synctest.Test(t, func(t *testing.T) {
+		n, h := watched(t, "a")
+		c := n.client([]string{"a"}, client.WithGRPC(grpc.WithChainStreamInterceptor(lossy)))
+		quiet := c.Watch(t.Context(), "quiet", client.WithCreatedNotify())
+		began(t, quiet)
+		busy := c.Watch(t.Context(), "busy", client.WithCreatedNotify())
+		began(t, busy)
+		var revisions []int64
+		for range 230 {
+			revisions = append(revisions, h.put("v", "busy"))
+			next(t, busy)
+			time.Sleep(time.Second)
+		}
+		h.compact(revisions[len(revisions)-80])
+		n.at("a").cut()
+		synctest.Wait()
+		rev := h.put("v", "quiet")
+		if r := next(t, quiet); r.Revision != rev {
+			t.Fatalf("got %+v", r)
+		}
+	})
+}
+
 // A watch moves away from a member that does not respond: from one that never responds to the
 // create, and from one that freezes later and is detected by pings.
 func TestWatchLeavesFrozenMember(t *testing.T) {

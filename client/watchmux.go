@@ -274,7 +274,7 @@ func (m *watchMux) detach(sess *watchSession) {
 const (
 	// watchTick is the interval at which the sender checks for overdue responses.
 	watchTick = 5 * time.Second
-	// watchProgress is the time without responses after which the sender requests a progress
+	// watchProgress is the time without responses for a watch after which the sender requests a progress
 	// notification. So the next revision of a watch without events stays ahead of compaction,
 	// whatever interval the server uses.
 	watchProgress = time.Minute
@@ -301,6 +301,7 @@ func (m *watchMux) send(ctx context.Context, g *grpc.GenericClientStream[rpcpb.W
 			return
 		case now := <-tick.C:
 			m.mu.Lock()
+			sess.refreshQuiet(now)
 			overdue := sess.overdue(now)
 			m.mu.Unlock()
 			if overdue {

@@ -114,6 +114,8 @@ func (s *watchSession) handle(resp *rpcpb.WatchResponse) {
 				w.state = watchIdle
 				s.create(w)
 			}
+		default:
+			w.heard = s.heard
 		}
 	}
 }
@@ -140,6 +142,7 @@ func (s *watchSession) handleAnswer(resp *rpcpb.WatchResponse) {
 func (s *watchSession) handleProgress(w *Watcher, resp *rpcpb.WatchResponse) {
 	_, asked := s.asked[w]
 	delete(s.asked, w)
+	w.heard = s.heard
 	w.progressed(resp.Header, asked)
 }
 
@@ -167,6 +170,7 @@ func (s *watchSession) handleCreated(resp *rpcpb.WatchResponse) {
 	}
 	w.state, w.id, w.relogin = watchLive, resp.WatchId, 0
 	w.createdRev = resp.GetHeader().GetRevision()
+	w.heard = s.heard
 	s.live[w.id] = w
 	w.created(resp.Header)
 }
@@ -195,17 +199,25 @@ func (s *watchSession) handleCanceled(w *Watcher, resp *rpcpb.WatchResponse) {
 	}
 }
 
-// overdue reports whether the response to a create is overdue, so that the stream may be dead. If
-// nothing was received for a while, overdue requests a progress notification.
+// overdue reports whether the response to a create is overdue, so that the stream may be dead.
 func (s *watchSession) overdue(now time.Time) bool {
-	if len(s.creating) > 0 {
-		return now.Sub(s.creating[0].at) >= watchTick && now.Sub(s.heard) >= watchTick
+	return len(s.creating) > 0 && now.Sub(s.creating[0].at) >= watchTick && now.Sub(s.heard) >= watchTick
+}
+
+// refreshQuiet requests a progress notification if any watch has received nothing for watchProgress.
+// A server ignores the request while another watch is behind, so a busy stream repeats it at each call.
+func (s *watchSession) refreshQuiet(now time.Time) {
+	busy := s.heard.After(s.progress)
+	if !busy && now.Sub(s.progress) < watchProgress {
+		return
 	}
-	if now.Sub(s.heard) >= watchProgress && now.Sub(s.progress) >= watchProgress {
-		s.progress = now
-		s.requestProgress()
+	for _, w := range s.live {
+		if now.Sub(w.heard) >= watchProgress {
+			s.progress = now
+			s.requestProgress()
+			return
+		}
 	}
-	return false
 }
 
 func cancelRequest(id int64) *rpcpb.WatchRequest {

@@ -96,6 +96,12 @@ func OtherOrigin(message string) (origin uint64) {
 	return origin
 }
 
+// CertificateExpired reports whether a handshake has failed because the client's certificate has expired.
+func CertificateExpired(err error) bool {
+	failure, advice := CutCredentials(err.Error())
+	return strings.Contains(failure, "remote error: tls: expired certificate") || strings.Contains(advice, " expired at ")
+}
+
 // CutCredentials divides the text of a failed handshake before the advice that client.WithCredentialsDir has added.
 func CutCredentials(text string) (failure, advice string) {
 	failure, _, _ = strings.Cut(text, ": "+Credentials)
