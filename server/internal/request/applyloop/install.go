@@ -57,6 +57,7 @@ func (l *Loop) replaceData(pos snap.Position) error {
 	}
 	l.state.replacedAt.Store(pos.Index)
 	l.state.machine.Store(m)
+	logSkippedMembers(lg.With(zap.Uint64("snapshot-index", pos.Index)), old.Members, m.Members)
 	l.releaser.released = pos.Index
 	l.compaction.state = removalState{}
 	l.state.appliedIndex.Store(pos.Index)

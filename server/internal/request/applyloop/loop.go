@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -74,6 +75,7 @@ func (l *Loop) Run(ctx context.Context) error {
 	defer tick.Stop()
 	committed := l.o.Raft.Committed()
 	l.origin, l.level = l.state.Members().Origin(), l.state.Members().Level()
+	logMembersAtStart(l.o.Logger, l.state.Members().Members())
 	l.publishTrust()
 	for resting := false; ; l.state.changed.Send() {
 		m := l.state.machine.Load()
@@ -167,9 +169,13 @@ func (l *Loop) applyRun(entries []*raftpb.Entry) error {
 	for _, e := range entries {
 		l.releaser.bytes += len(e.GetData())
 		l.state.appliedBytes.Add(int64(len(e.GetData())))
+		members := m.Members.Members()
 		a, err := l.applyEntry(m, e)
 		if err != nil {
 			return err
+		}
+		if now := m.Members.Members(); !slices.Equal(members, now) {
+			logMembers(l.o.Logger.With(zap.Uint64("index", e.GetIndex())), members, now)
 		}
 		if a.id != 0 {
 			answers = append(answers, a)
