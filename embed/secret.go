@@ -19,9 +19,6 @@ import (
 	"github.com/coordd/coordd/server"
 )
 
-// maxReportedUses bounds the credentials in a report.
-const maxReportedUses = 1000
-
 // sharedSecret is the part of a node's TLS that follows from the secret. Without one, all fields are nil.
 type sharedSecret struct {
 	source                    *secret.Source
@@ -113,10 +110,10 @@ func (s sharedSecret) describe(to *coorddpb.Setup) {
 		to.TlsError = err.Error()
 	}
 	used, refused := s.gate.Uses(set)
-	for _, u := range used[:min(len(used), maxReportedUses)] {
+	for _, u := range used[:min(len(used), secret.MaxReported)] {
 		to.Credentials = append(to.Credentials, u.Report())
 	}
-	for _, u := range refused[:min(len(refused), maxReportedUses)] {
+	for _, u := range refused[:min(len(refused), secret.MaxReported)] {
 		to.RefusedCredentials = append(to.RefusedCredentials, u.Report())
 	}
 }

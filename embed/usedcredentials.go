@@ -3,6 +3,7 @@ package embed
 // This file keeps the record of credentials in a file, and exports their next expiry.
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -92,7 +93,9 @@ func (expiryCollector) Describe(to chan<- *prometheus.Desc) { to <- credentialsE
 func (c expiryCollector) Collect(to chan<- prometheus.Metric) {
 	used, _ := c.gate.Uses(c.source.Known())
 	replaced := c.replaced.Load()
-	if i := slices.IndexFunc(used, func(u secret.Use) bool { return u.Due() && (replaced == nil || !(*replaced)[u.ID]) }); i >= 0 {
-		to <- prometheus.MustNewConstMetric(credentialsExpiry, prometheus.GaugeValue, float64(used[i].Expiry/1000))
+	due := slices.DeleteFunc(used, func(u secret.Use) bool { return !u.Due() || replaced != nil && (*replaced)[u.ID] })
+	if len(due) > 0 {
+		first := slices.MinFunc(due, func(a, b secret.Use) int { return cmp.Compare(a.Expiry, b.Expiry) })
+		to <- prometheus.MustNewConstMetric(credentialsExpiry, prometheus.GaugeValue, float64(first.Expiry/1000))
 	}
 }

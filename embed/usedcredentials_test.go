@@ -77,7 +77,7 @@ func TestReportOfCredentialsIsBounded(t *testing.T) {
 	s := n.tls.secret
 	used, _ := s.gate.Uses(s.source.Known())
 	var many secret.Saved
-	for i := range maxReportedUses + 1 {
+	for i := range secret.MaxReported + 1 {
 		u := used[0]
 		u.Expiry += int64(i)
 		many.Used = append(many.Used, u)
@@ -86,7 +86,7 @@ func TestReportOfCredentialsIsBounded(t *testing.T) {
 	}
 	s.gate.Restore(many)
 	got := n.member.Describe(testContext(t)).Members[0].Report.Setup
-	if len(got.Credentials) != maxReportedUses || len(got.RefusedCredentials) != maxReportedUses {
+	if len(got.Credentials) != secret.MaxReported || len(got.RefusedCredentials) != secret.MaxReported {
 		t.Errorf("the report has %d used and %d refused credentials", len(got.Credentials), len(got.RefusedCredentials))
 	}
 }

@@ -1,12 +1,10 @@
 package secret
 
 import (
-	"cmp"
 	"context"
 	"crypto/x509"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 )
 
@@ -29,7 +27,6 @@ func (u *Users) accept(c Claim) bool {
 // clients learn why a starting member serves nobody. Any goroutine may call its methods.
 type Gate struct {
 	Record
-	users atomic.Pointer[Users]
 }
 
 // Start begins the checks. The caller must check open connections again before it serves them.
@@ -91,15 +88,15 @@ func (g *Gate) unverified(cert *x509.Certificate, set *Set) {
 	}
 }
 
-// Uses returns the used certificates of a set that are not revoked, in the order of their expiry and with replaced
-// ones last. It also returns the refusals, newest first.
+// Uses returns the used certificates of a set that are not revoked, with those in use first, and expired or
+// replaced ones last. It also returns the refusals, newest first.
 func (g *Gate) Uses(of *Set) (used, refused []Use) {
 	users, all, now := g.users.Load(), g.content(), time.Now().UnixMilli()
 	used = judge(slices.DeleteFunc(all.Used, func(u Use) bool {
-		return users == nil || !users.accept(Claim{User: u.User, Generation: u.Generation}) || of.find(u.Secret) == nil
+		return users == nil || g.revoked(u) || of.find(u.Secret) == nil
 	}), now)
-	slices.SortStableFunc(used, func(a, b Use) int { return cmp.Or(replacedLast(a, b), cmp.Compare(a.Expiry, b.Expiry)) })
+	sortByRank(used)
 	refused = judge(all.Refused, now)
-	slices.SortStableFunc(refused, func(a, b Use) int { return cmp.Compare(b.Last, a.Last) })
+	slices.SortStableFunc(refused, newestFirst)
 	return used, refused
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -21,6 +22,8 @@ const (
 type Record struct {
 	// OnNews, if not nil, is called for a certificate that is new to the record. It must not block.
 	OnNews func()
+
+	users atomic.Pointer[Users] // nil until Gate.Start
 
 	mu      sync.Mutex
 	used    map[ID]Use
@@ -62,16 +65,21 @@ func (r *Record) refuse(c Claim, reason string) {
 	put(r, &r.refused, c.User, Use{ID: c.id(), First: now, Opened: now, Last: now, Refusal: reason}, !known)
 }
 
-// put stores an entry in a table of r, which is locked. A full table forgets its less important half.
+// put stores an entry in a table of r, which is locked. A full table forgets its least important tenth.
 func put[K comparable](r *Record, table *map[K]Use, key K, u Use, news bool) {
 	if *table == nil {
 		*table = map[K]Use{}
 	}
 	if (*table)[key], r.changed = u, true; len(*table) > maxUses {
 		all := judge(slices.Collect(maps.Values(*table)), u.Last)
-		slices.SortFunc(all, func(a, b Use) int { return cmp.Or(replacedLast(a, b), cmp.Compare(b.Last, a.Last)) })
+		if u.Refusal == "" {
+			all = slices.DeleteFunc(all, r.revoked)
+			sortByRank(all)
+		} else {
+			slices.SortFunc(all, newestFirst)
+		}
 		kept := map[ID]bool{}
-		for _, u := range all[:maxUses/2] {
+		for _, u := range all[:min(len(all), maxUses*9/10)] {
 			kept[u.ID] = true
 		}
 		maps.DeleteFunc(*table, func(_ K, u Use) bool { return !kept[u.ID] })
@@ -81,10 +89,13 @@ func put[K comparable](r *Record, table *map[K]Use, key K, u Use, news bool) {
 	}
 }
 
-func replacedLast(a, b Use) int {
-	rank := map[bool]int{true: 1}
-	return rank[a.Replaced] - rank[b.Replaced]
+// revoked reports whether a certificate is known to be revoked.
+func (r *Record) revoked(u Use) bool {
+	users := r.users.Load()
+	return users != nil && !users.accept(Claim{User: u.User, Generation: u.Generation})
 }
+
+func newestFirst(a, b Use) int { return cmp.Compare(b.Last, a.Last) }
 
 // Saved is the content of a record in a file.
 type Saved struct{ Used, Refused []Use }

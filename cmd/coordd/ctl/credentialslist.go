@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
@@ -33,10 +34,12 @@ func (i *issuing) listSeen(ctx context.Context, c *client.Client, p *output.Prin
 	} else if d.Restricted {
 		return exit.Advise(errs.ErrPermissionDenied, "the list of credentials needs the role root")
 	}
+	result := map[string]any{}
 	for _, m := range d.Members {
-		if m.Report.GetSetup() == nil {
+		if gap := credentialsGap(m.Report); gap != "" {
 			name := cmp.Or(m.Member.GetName(), fmt.Sprintf("%x", m.Member.GetID()))
-			terminal.Warn(i.cmd, "member "+keytext.Printable(name)+" did not answer, so the list lacks what only it has seen.")
+			terminal.Warn(i.cmd, "member "+keytext.Printable(name)+" "+gap+".")
+			result["incomplete"] = true
 		}
 	}
 	used, refused := secret.Reported(d.Members)
@@ -48,13 +51,28 @@ func (i *issuing) listSeen(ctx context.Context, c *client.Client, p *output.Prin
 		all = append(all, seenCredentials{u.User, u.Secret, at(u.Expiry), at(u.Last), stateOf(u)})
 	}
 	slices.SortStableFunc(all, func(a, b seenCredentials) int { return cmp.Compare(a.User, b.User) })
-	return p.Show(output.View{JSON: map[string]any{"credentials": all}, Simple: func(w *output.Lines) {
+	result["credentials"] = all
+	return p.Show(output.View{JSON: result, Simple: func(w *output.Lines) {
 		rows := [][]string{{"USER", "SECRET", "EXPIRES", "LAST USE", "STATE"}}
 		for _, s := range all {
 			rows = append(rows, []string{keytext.Printable(s.User), s.Secret, s.Expires.Format(time.RFC3339), s.LastUse.Format(time.RFC3339), s.State})
 		}
 		w.Columns(rows)
 	}})
+}
+
+// credentialsGap returns a clause about the credentials that a member's report may lack, or "" if it is complete.
+func credentialsGap(r *coorddpb.MemberReport) string {
+	limit := fmt.Sprintf("reports only %d credentials, so the list may lack ", secret.MaxReported)
+	switch {
+	case r.GetSetup() == nil:
+		return "did not answer, so the list lacks what only it has seen"
+	case secret.MayLackLive(r):
+		return limit + "some that are in use"
+	case secret.ReachedLimit(r.Setup.Credentials), secret.ReachedLimit(r.Setup.RefusedCredentials):
+		return limit + "expired, replaced or refused ones"
+	}
+	return ""
 }
 
 func stateOf(u secret.Use) string {

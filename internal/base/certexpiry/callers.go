@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/x509"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -66,12 +67,15 @@ func overdue(cert *x509.Certificate, now time.Time) bool {
 	return lifetime >= Notice && cert.NotAfter.Sub(now) < lifetime/4
 }
 
-// addLocked stores a use. If there are too many, it drops the one that has been idle for the longest time.
+// addLocked stores a use. If there are too many, it drops those that have ended, or else the idlest one.
 func (c *Callers) addLocked(u *use) {
 	if c.used == nil {
 		c.used = map[string]*use{}
 	}
 	c.used[string(u.cert.RawSubject)] = u
+	if len(c.used) > maxCallers {
+		maps.DeleteFunc(c.used, func(_ string, other *use) bool { return other.ended(u.seen) })
+	}
 	if len(c.used) <= maxCallers {
 		return
 	}

@@ -135,3 +135,14 @@ func TestCallersAreBounded(t *testing.T) {
 	note(t, &c, time.Hour, "live/R/9 R/R/900")
 	expect(t, c.Expiring(certs(t, "R/R/900"), today.Add(time.Hour))[maxCallers-1:], "live/9")
 }
+
+func TestRenewedCallersDisplaceNoIdleOne(t *testing.T) {
+	var c Callers
+	note(t, &c, 0, "job/R/5 R/R/900")
+	for i := range maxCallers - 1 {
+		note(t, &c, time.Minute, fmt.Sprintf("renewed%d/R/1 R/R/900", i))
+		note(t, &c, time.Minute, fmt.Sprintf("renewed%d/R/400 R/R/900", i))
+	}
+	note(t, &c, time.Hour, "live/R/9 R/R/900")
+	expect(t, c.Expiring(certs(t, "R/R/900"), today.Add(time.Hour)), "job/5 live/9")
+}

@@ -80,6 +80,9 @@ func (e *exam) oldSecrets(ids []string) {
 	if len(users) > 0 {
 		seen = "Its credentials are still used by " + strings.Join(slices.Compact(users), ", ") + "."
 	}
+	if cut := e.those(func(m *member) bool { return secret.MayLackLive(m.Report) }); len(cut) > 0 {
+		seen += fmt.Sprintf(" This may be incomplete: the report of %s has reached its limit of %d credentials.", names(cut), secret.MaxReported)
+	}
 	e.add("old-secret", Advice, fmt.Sprintf("The members still trust the old secret %s. %s", strings.Join(ids, " and "), seen),
 		"Whoever has it can read and change all data. Its credentials end when it is removed.",
 		Step{Text: "Renew all credentials, and then remove the old secret (docs/secret.md#rotate-the-secret)."})

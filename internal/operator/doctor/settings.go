@@ -10,6 +10,9 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 )
 
+// reportedRefusals is the number of limited clients at which a member ends its list.
+const reportedRefusals = 8
+
 const (
 	maxSkew         = time.Second // between the clocks of two members
 	expiresSoon     = 30 * day
@@ -260,7 +263,7 @@ func (e *exam) clients() {
 				"Their clients read events more slowly than they happen. A compaction cancels a watcher that is behind it.",
 				Step{"Make these clients read their events at once, or watch fewer keys. To see the busiest watches:", top})
 		}
-		for _, r := range m.Report.GetRefusals() {
+		for i, r := range m.Report.GetRefusals() {
 			who := "A client"
 			if r.Client != "" {
 				who = "The client " + r.Client
@@ -270,7 +273,11 @@ func (e *exam) clients() {
 				limit, step = "its limit of leases", Step{"Correct the client, or raise the limit with coordd lease isolate (docs/tenants.md#leases). To see the limits:",
 					e.at(m.Member.GetClientURLs(), "lease", "owners")}
 			}
-			e.add("client-limited", Advice, fmt.Sprintf("%s has reached %s on %s within the last minute.", who, limit, m.name),
+			seen := fmt.Sprintf("%s has reached %s on %s within the last minute.", who, limit, m.name)
+			if i == reportedRefusals-1 {
+				seen += fmt.Sprintf(" There may be more such clients: a member reports only the last %d.", reportedRefusals)
+			}
+			e.add("client-limited", Advice, seen,
 				"Some of its calls were refused, which protects the other clients.", step)
 		}
 	}
