@@ -2519,8 +2519,8 @@ type Setup struct {
 	// secrets contains the public ids of its secrets, oldest first.
 	Secrets []string `protobuf:"bytes,13,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	// credentials contains certificates of these secrets with which clients have connected, and which
-	// are not revoked. Replaced ones come last, and otherwise those that expire first come first. There
-	// are at most 1,000.
+	// are not revoked. Replaced ones come last. Since release 0.8, so do idle ones that have expired. There
+	// are at most 1,000, so a list of that length may be cut.
 	Credentials []*UsedCredentials `protobuf:"bytes,14,rep,name=credentials,proto3" json:"credentials,omitempty"`
 	// refused_credentials contains the certificate that the member has refused last, for each user.
 	RefusedCredentials []*UsedCredentials `protobuf:"bytes,15,rep,name=refused_credentials,json=refusedCredentials,proto3" json:"refused_credentials,omitempty"`

@@ -139,6 +139,37 @@ func TestFullRecordKeepsWhatIsInUse(t *testing.T) {
 	})
 }
 
+// A monthly job is idle, while more short-lived users connect than a record holds.
+func TestDeadCredentialsDisplaceNoLiveOnes(t *testing.T) {
+	for _, kind := range []string{"expired", "revoked"} {
+		inCluster(t, func(t *testing.T, c *gates) {
+			g, running := &c.all[0], ""
+			g.Start(Users{Generation: func(user string) string {
+				if strings.HasPrefix(user, "revoked") && user != running {
+					return ""
+				}
+				return "1"
+			}})
+			job := c.issue(365 * days)
+			c.connect(0, job)
+			for i := range maxUses + 1 {
+				run := c.issue(365 * days)
+				if kind == "expired" {
+					run = c.issue(time.Second)
+				}
+				running = fmt.Sprint(kind, i)
+				run.User = running
+				c.connect(0, run)
+				time.Sleep(2 * time.Second)
+			}
+			running = ""
+			if used, _ := g.Uses(c.set); len(used) == 0 || used[0].ID != job.id() {
+				t.Errorf("%s credentials have displaced the job", kind)
+			}
+		})
+	}
+}
+
 func TestRefusalsNameTheirUser(t *testing.T) {
 	set, other := parse(t, New()), parse(t, New())
 	real, foreign, past := set.newest().authorities[forClients], other.newest().authorities[forClients], time.Now().Add(-time.Hour)
