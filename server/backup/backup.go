@@ -38,6 +38,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -102,6 +103,8 @@ const (
 	timeFormat        = "20060102T150405Z"
 	// longestRetry is the longest time after which a failed attempt is repeated.
 	longestRetry = 10 * time.Minute
+	// volumeRetry is that time while the volume is missing, so that the failure ends soon after the mount.
+	volumeRetry = 30 * time.Second
 	// copyBuffer is the size of the writes to a file.
 	copyBuffer = 1 << 20
 )
@@ -138,7 +141,7 @@ func Run(ctx context.Context, o Options) error {
 		pause, err := s.attempt(ctx)
 		o.OnState(err)
 		if err != nil && ctx.Err() == nil {
-			pause = min(o.Interval, longestRetry)
+			pause = min(o.Interval, cmp.Or(pause, longestRetry))
 			o.Metrics.Failures.Inc()
 			o.Logger.Error("failed to save a backup; older backups remain", zap.String("directory", o.Dir), zap.Duration("retry-after", pause), zap.Error(err))
 		}
@@ -151,9 +154,12 @@ func Run(ctx context.Context, o Options) error {
 	return nil
 }
 
-// attempt saves a backup if one is due, and returns the time until the next one.
+// attempt saves a backup if one is due, and returns the time until the next one. With an error, it may return 0
+// for the usual time until a retry.
 func (s *saver) attempt(ctx context.Context) (pause time.Duration, err error) {
-	if err := s.disk.do(ctx, func(*operation) error { return fstab.Check(s.Dir) }); err != nil {
+	if err := s.disk.do(ctx, func(*operation) error { return fstab.Check(s.Dir) }); errors.Is(err, fstab.ErrNotMounted) {
+		return volumeRetry, err
+	} else if err != nil {
 		return 0, err
 	}
 	if !s.opened {

@@ -29,7 +29,7 @@ func TestLateVolume(t *testing.T) {
 				testmount.Bind(t, volume, point, false)
 			}
 		}
-		runFor(t, o, longestRetry+time.Minute)
+		runFor(t, o, time.Minute)
 		if saved := names(t, volume); len(saved) != 1 {
 			t.Errorf("the volume has the files %v", saved)
 		}

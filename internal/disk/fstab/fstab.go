@@ -34,6 +34,9 @@ import (
 
 const tablePath = "/etc/fstab"
 
+// ErrNotMounted is in each error of [Check].
+var ErrNotMounted = errors.New("not mounted")
+
 // Check returns an error if one of the paths is on a volume that /etc/fstab lists, but that is not mounted. The error
 // names the line. The paths need not exist. Check blocks if the disk of one of them hangs.
 func Check(paths ...string) error {
@@ -43,9 +46,9 @@ func Check(paths ...string) error {
 	if !found {
 		return nil
 	}
-	return fmt.Errorf("%s is on the volume of %s, which is not mounted, although %v lists it; files that are there now may be an old copy. "+
+	return fmt.Errorf("%s is on the volume of %s, which is %w, although %v lists it; files that are there now may be an old copy. "+
 		"If the volume is still in use, mount it. If the line is outdated, and the current files are not on that volume, comment the line out",
-		path, e.point, e)
+		path, e.point, ErrNotMounted, e)
 }
 
 // Doubt returns an error if [Check] may overlook a missing volume of the paths because of a flaw in /etc/fstab.
