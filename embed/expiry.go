@@ -29,8 +29,9 @@ const (
 // certificate is a certificate on which connections of the node depend.
 type certificate struct {
 	*x509.Certificate
-	use  certificateUse
-	file string // empty if the node has generated it, or a client has sent it
+	use    certificateUse
+	file   string // empty if the node has generated it, or a client has sent it
+	client string // subject of a client that depends on it; only for useCallers
 }
 
 // certificateFile is the content of a PEM file.
@@ -46,7 +47,7 @@ type certificateSet []certificate
 func (set *certificateSet) addCAs(cas []*x509.Certificate, files ...certificateFile) {
 	for _, ca := range cas {
 		if file := fileOf(ca, files...); !set.has(ca, file) {
-			*set = append(*set, certificate{ca, useCA, file})
+			*set = append(*set, certificate{Certificate: ca, use: useCA, file: file})
 		}
 	}
 }
@@ -78,7 +79,7 @@ func (s security) certificates(now time.Time) certificateSet {
 		clientCAs = s.readFile(s.clientFiles.TrustedCAFile)
 		if own := s.clients.Certificate(); own != nil {
 			sent := s.readFile(s.clientFiles.CertFile)
-			set = append(set, certificate{own, useClients, sent.name})
+			set = append(set, certificate{Certificate: own, use: useClients, file: sent.name})
 			cas := certexpiry.Served(own, sent.certs, slices.Concat(clientCAs.certs, peerCAs.certs))
 			set.addCAs(cas, clientCAs, peerCAs, sent)
 		}
@@ -89,8 +90,13 @@ func (s security) certificates(now time.Time) certificateSet {
 		}
 	}
 	for _, c := range s.callers.Expiring(clientCAs.certs, now) {
-		if !slices.ContainsFunc(set, func(known certificate) bool { return known.Equal(c) }) {
-			set = append(set, certificate{c, useCallers, fileOf(c, clientCAs)})
+		if !slices.ContainsFunc(set, func(known certificate) bool { return known.Equal(c.Certificate) }) {
+			set = append(set, certificate{
+				Certificate: c.Certificate,
+				use:         useCallers,
+				file:        fileOf(c.Certificate, clientCAs),
+				client:      c.Client.Subject.String(),
+			})
 		}
 	}
 	return set
@@ -100,7 +106,7 @@ func (s security) certificates(now time.Time) certificateSet {
 func (s security) addPeerCertificates(set *certificateSet, trusted certificateFile) {
 	add := func(own *x509.Certificate, use certificateUse, file string) {
 		sent := s.readFile(file)
-		*set = append(*set, certificate{own, use, file})
+		*set = append(*set, certificate{Certificate: own, use: use, file: file})
 		set.addCAs(certexpiry.Verified(own, sent.certs, trusted.certs), trusted, sent)
 	}
 	var served *x509.Certificate
@@ -166,16 +172,19 @@ func (s security) warnOfExpiry(now time.Time, lg *zap.Logger) {
 			continue
 		}
 		text := "a certificate expires soon or has expired: replace its file"
+		client := zap.Skip()
 		switch c.use {
 		case useCA:
 			text = "a CA certificate expires soon or has expired, after which all certificates that it has issued are refused: replace it"
 		case useCallers:
 			text = "a client depends on a certificate that expires soon or has expired: renew it, and restart the client"
+			client = zap.String("client", c.client)
 		}
 		lg.Warn(text,
 			zap.String("use", string(c.use)),
 			zap.String("file", c.file),
 			zap.Stringer("subject", c.Subject),
+			client,
 			zap.Time("not-after", c.NotAfter))
 	}
 }

@@ -101,6 +101,7 @@ func (n *Node) describeCertificates(s *coorddpb.Setup) {
 		}
 		if c.use == useCallers {
 			described.Subject = fmt.Sprintf("%.200s", described.Subject) // a client chooses its size
+			described.Client = fmt.Sprintf("%.200s", c.client)
 			described.Authority = c.IsCA
 			s.CallerCertificates = append(s.CallerCertificates, described)
 			continue

@@ -2891,7 +2891,9 @@ type Certificate struct {
 	Generated bool `protobuf:"varint,5,opt,name=generated,proto3" json:"generated,omitempty"`
 	// needed is true if the member's own connections depend on the certificate. Releases before 0.8
 	// do not set it, and also report the unused authorities of a file.
-	Needed        bool `protobuf:"varint,6,opt,name=needed,proto3" json:"needed,omitempty"`
+	Needed bool `protobuf:"varint,6,opt,name=needed,proto3" json:"needed,omitempty"`
+	// client is the subject of one client that depends on an item of caller_certificates.
+	Client        string `protobuf:"bytes,7,opt,name=client,proto3" json:"client,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2966,6 +2968,13 @@ func (x *Certificate) GetNeeded() bool {
 		return x.Needed
 	}
 	return false
+}
+
+func (x *Certificate) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
 }
 
 // ActivityRequest asks a member to count the calls of its clients for some time.
@@ -3616,14 +3625,15 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vused_for_ms\x18\x06 \x01(\x03R\tusedForMs\x12\x1e\n" +
 	"\vopen_for_ms\x18\a \x01(\x03R\topenForMs\x12\x19\n" +
 	"\bpause_ms\x18\b \x01(\x03R\apauseMs\x12\x18\n" +
-	"\arefusal\x18\t \x01(\tR\arefusal\"\xb5\x01\n" +
+	"\arefusal\x18\t \x01(\tR\arefusal\"\xcd\x01\n" +
 	"\vCertificate\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12$\n" +
 	"\x0eexpiry_unix_ms\x18\x03 \x01(\x03R\fexpiryUnixMs\x12\x1c\n" +
 	"\tauthority\x18\x04 \x01(\bR\tauthority\x12\x1c\n" +
 	"\tgenerated\x18\x05 \x01(\bR\tgenerated\x12\x16\n" +
-	"\x06needed\x18\x06 \x01(\bR\x06needed\"U\n" +
+	"\x06needed\x18\x06 \x01(\bR\x06needed\x12\x16\n" +
+	"\x06client\x18\a \x01(\tR\x06client\"U\n" +
 	"\x0fActivityRequest\x12\x1f\n" +
 	"\vduration_ms\x18\x01 \x01(\x03R\n" +
 	"durationMs\x12!\n" +

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,4 +20,25 @@ func TestProxyWarnsOfExpiringCA(t *testing.T) {
 		"--cert-file", pair.CertFile, "--key-file", pair.KeyFile, "--trusted-ca-file", ca.File)
 	defer stop()
 	out.wait(t, `replace it","subject":"CN=test authority`, 1, done)
+}
+
+// No member sees the certificate of a proxy, so doctor looks at its own connection.
+func TestDoctorSeesCertificateOfProxy(t *testing.T) {
+	args, url := serverFlags(t)
+	out, done, stopMember := background(t, args...)
+	defer stopMember()
+	out.wait(t, `"msg":"ready to serve client requests"`, 1, done)
+	ca := testcert.New(t)
+	pair := ca.Issue(t.TempDir(), "proxy", "127.0.0.1")
+	out, done, stop := background(t, "grpc-proxy", "start", "--endpoints", url, "--listen-addr", "127.0.0.1:0",
+		"--cert-file", pair.CertFile, "--key-file", pair.KeyFile)
+	defer stop()
+	out.wait(t, "ready to proxy client requests", 1, done)
+	address := regexp.MustCompile(`"address":"([^"]+)"`).FindStringSubmatch(out.String())[1]
+	var said strings.Builder
+	doctor := []string{"coordd", "doctor", "-w", "json", "--endpoints", "https://" + address, "--cacert", ca.File, "--command-timeout", "1m"}
+	code := run(t.Context(), doctor, nil, &said, &said)
+	if code != 1 || !strings.Contains(said.String(), address+` depends on the certificate \"CN=test authority`) {
+		t.Errorf("exit code %d: %s", code, &said)
+	}
 }

@@ -111,6 +111,11 @@ func (cn *connection) connect(endpoints ...string) (*client.Client, error) {
 	if len(endpoints) == 0 {
 		endpoints = cn.endpoints
 	}
+	return cn.connectWith(endpoints)
+}
+
+// connectWith returns a client of the given endpoints, with more options than those from the flags.
+func (cn *connection) connectWith(endpoints []string, more ...client.Option) (*client.Client, error) {
 	opts := []client.Option{
 		client.WithDialTimeout(cn.dialTimeout), client.WithHTTPProxy(http.ProxyFromEnvironment),
 		client.WithKeepAlive(cn.keepAlive, cn.keepAliveWait),
@@ -141,6 +146,7 @@ func (cn *connection) connect(endpoints ...string) (*client.Client, error) {
 	if endpoints, err = spelling.Endpoints(endpoints); err != nil {
 		return nil, exit.With(exit.Arguments, err)
 	}
+	opts = append(opts, more...)
 	c, err := client.New(endpoints, append(opts, cn.extra...)...)
 	if errors.Is(err, client.ErrNoEndpoints) {
 		err = exit.Advise(err, "set --endpoints to the addresses of members")

@@ -8,12 +8,17 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/internal/base/certexpiry"
 	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/internal/operator/doctor"
 )
@@ -41,6 +46,21 @@ func describe(ctx context.Context, c *client.Client, target time.Duration) (*coo
 	return c.Describe(ctx, "")
 }
 
+// noteCertificates returns an option with which Describe adds the expiring certificates of the server to an answer.
+func noteCertificates(a *doctor.Answer) client.Option {
+	return client.WithGRPC(grpc.WithChainUnaryInterceptor(func(
+		ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption,
+	) error {
+		var server peer.Peer
+		err := invoke(ctx, method, req, reply, cc, append(slices.Clip(opts), grpc.Peer(&server))...)
+		if info, ok := server.AuthInfo.(credentials.TLSInfo); ok && method == services.Diagnostics_Describe_FullMethodName {
+			a.Time = time.Now()
+			a.Expiring = certexpiry.Due(info.State.VerifiedChains, a.Time)
+		}
+		return err
+	}))
+}
+
 // describeAll asks all endpoints at once, and returns when all have answered. After a description, it waits for the
 // others at most as long as wait returns for it, besides the wait for DNS. The error is that of the first endpoint if
 // there is no description. For target, see describe.
@@ -51,14 +71,16 @@ func (s *settings) describeAll(ctx context.Context, target time.Duration, wait f
 	answers := make([]doctor.Answer, len(s.endpoints))
 	done := make(chan int, len(answers))
 	for i, endpoint := range s.endpoints {
-		c, err := s.connect(endpoint)
+		c, err := s.connectWith([]string{endpoint}, noteCertificates(&answers[i]))
 		if err != nil {
 			return nil, err
 		}
 		defer c.Close() //nolint:errcheck // always returns nil
 		go func() {
 			d, err := describe(asking, c, target)
-			answers[i] = doctor.Answer{Endpoint: endpoint, Description: d, Err: s.diagnosticError(err)}
+			answers[i].Endpoint = endpoint
+			answers[i].Description = d
+			answers[i].Err = s.diagnosticError(err)
 			answers[i].Lookup = patience.System.Slowest(endpoint)
 			done <- i
 		}()

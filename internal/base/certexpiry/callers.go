@@ -15,26 +15,32 @@ const (
 	memory = 25 * time.Hour
 	// closedAfter is the time without a call of Note after which a certificate has no open connection.
 	closedAfter = 10 * time.Second
-	// maxCallers is the number of certificates that Callers keeps.
+	// maxCallers is the number of clients that Callers keeps, and of certificates that it returns.
 	maxCallers = 100
 )
 
-// Callers keeps the certificates that expire soon, among those with which clients have recently connected. For each
-// subject, it keeps the one that expires first. The zero value is ready, and any goroutine may call its methods.
+// Callers keeps the chains that expire soon, among those with which clients have recently connected. A client is a
+// subject. If its instances have different chains, Callers keeps the one that expires first. The zero value is ready,
+// and any goroutine may call its methods.
 type Callers struct {
 	mu   sync.Mutex
-	used map[string]*use // by raw subject
+	used map[string]*use // by the raw subject of the client
 }
 
-// use is a certificate in the chain of a client.
+// Dependency is a certificate on which a client depends.
+type Dependency struct {
+	*x509.Certificate
+	Client *x509.Certificate
+}
+
+// use is the chain of a client.
 type use struct {
-	cert    *x509.Certificate
-	anchor  *x509.Certificate // the end of the chain, from the CA file
+	chain   []*x509.Certificate
 	seen    time.Time
-	renewed bool // whether a later certificate of the subject was seen after this one
+	renewed bool // whether the client was seen with a better chain after this one
 }
 
-// ended reports whether clients seem to have stopped using the certificate.
+// ended reports whether the client seems to have stopped using the chain.
 func (u *use) ended(now time.Time) bool {
 	idle := now.Sub(u.seen)
 	return idle > memory || u.renewed && idle > closedAfter
@@ -44,35 +50,50 @@ func (u *use) ended(now time.Time) bool {
 // long as the connection is open.
 func (c *Callers) Note(chains [][]*x509.Certificate, now time.Time) {
 	chain := slices.MaxFunc(chains, byLifetime)
-	anchor := chain[len(chain)-1]
+	expiring := due(chain, now)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, cert := range chain {
-		old := c.used[string(cert.RawSubject)]
-		switch {
-		case old != nil && !old.ended(now) && cert.NotAfter.After(old.cert.NotAfter):
-			// A new CA with the same name does not show that all clients have left the old one.
-			old.renewed = !old.cert.IsCA
-		case cert.NotAfter.Sub(now) >= Notice:
-		case cert == anchor || overdue(cert, now):
-			c.addLocked(&use{cert: cert, anchor: anchor, seen: now})
-		}
+	old := c.used[string(chain[0].RawSubject)]
+	switch {
+	case old != nil && !old.ended(now) && byLifetime(expiring, due(old.chain, now)) > 0:
+		old.renewed = true
+	case len(expiring) > 0:
+		c.addLocked(&use{chain: chain, seen: now})
 	}
 }
 
-// overdue reports whether a client should have renewed a certificate, because it is in the last quarter of its
+// Due returns the certificates to announce among the verified chains of the other end of a connection.
+func Due(chains [][]*x509.Certificate, now time.Time) []*x509.Certificate {
+	if len(chains) == 0 {
+		return nil
+	}
+	return due(slices.MaxFunc(chains, byLifetime), now)
+}
+
+// due returns the certificates to announce in one chain. Its last one is from a CA file, which no program renews.
+func due(chain []*x509.Certificate, now time.Time) (all []*x509.Certificate) {
+	for i, cert := range chain {
+		if cert.NotAfter.Sub(now) < Notice && (i == len(chain)-1 || overdue(cert, now)) {
+			all = append(all, cert)
+		}
+	}
+	return all
+}
+
+// overdue reports whether its owner should have renewed a certificate, because it is in the last quarter of its
 // lifetime. Short-lived certificates are never overdue: programs renew them, and connections routinely outlive them.
 func overdue(cert *x509.Certificate, now time.Time) bool {
 	lifetime := cert.NotAfter.Sub(cert.NotBefore)
 	return lifetime >= Notice && cert.NotAfter.Sub(now) < lifetime/4
 }
 
-// addLocked stores a use. If there are too many, it drops those that have ended, or else the idlest one.
+// addLocked stores a use. If there are too many, it drops those that have ended, or else the one that has been idle
+// for the longest time.
 func (c *Callers) addLocked(u *use) {
 	if c.used == nil {
 		c.used = map[string]*use{}
 	}
-	c.used[string(u.cert.RawSubject)] = u
+	c.used[string(u.chain[0].RawSubject)] = u
 	if len(c.used) > maxCallers {
 		maps.DeleteFunc(c.used, func(_ string, other *use) bool { return other.ended(u.seen) })
 	}
@@ -85,26 +106,32 @@ func (c *Callers) addLocked(u *use) {
 			idlest = other
 		}
 	}
-	delete(c.used, string(idlest.cert.RawSubject))
+	delete(c.used, string(idlest.chain[0].RawSubject))
 }
 
-// Expiring returns the used certificates that expire within [Notice], the earliest first. trusted is the present
-// content of the CA file, in which the operator may have renewed or removed a CA since the handshakes.
-func (c *Callers) Expiring(trusted []*x509.Certificate, now time.Time) (all []*x509.Certificate) {
+// Expiring returns the used certificates that expire within [Notice], the earliest first, each with one of its
+// clients. trusted is the present content of the CA file, in which the operator may have renewed or removed a CA since
+// the handshakes.
+func (c *Callers) Expiring(trusted []*x509.Certificate, now time.Time) (all []Dependency) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, u := range c.used {
-		anchor := Last(versions(u.anchor, trusted))
-		switch {
-		case anchor == nil || u.ended(now):
-		case u.cert != u.anchor:
-			all = append(all, u.cert)
-		case anchor.NotAfter.Sub(now) < Notice:
-			all = append(all, anchor)
+		chain := slices.Clone(u.chain)
+		last := len(chain) - 1
+		chain[last] = Last(versions(chain[last], trusted))
+		if chain[last] == nil || u.ended(now) {
+			continue
+		}
+		for _, cert := range due(chain, now) {
+			all = append(all, Dependency{cert, chain[0]})
 		}
 	}
-	slices.SortFunc(all, func(a, b *x509.Certificate) int {
-		return cmp.Or(byExpiry(a, b), bytes.Compare(a.RawSubject, b.RawSubject))
+	slices.SortFunc(all, func(a, b Dependency) int {
+		return cmp.Or(
+			byExpiry(a.Certificate, b.Certificate),
+			bytes.Compare(a.Raw, b.Raw),
+			bytes.Compare(a.Client.RawSubject, b.Client.RawSubject))
 	})
-	return all
+	all = slices.CompactFunc(all, func(a, b Dependency) bool { return a.Equal(b.Certificate) })
+	return all[:min(len(all), maxCallers)]
 }

@@ -97,10 +97,10 @@ func TestCAsOfCallers(t *testing.T) {
 	note(t, &c, 0, "app/I/99 I/R/9 R/R/5")
 	note(t, &c, 0, "job/N/99 N/N/2", "job/N/99 N/N/900")
 	note(t, &c, 0, "moved/R'/99 R'/R'/900")
-	expect(t, c.Expiring(trusted, today.Add(day)), "R/5 I/9")
-	expect(t, c.Expiring(trusted, today.Add(2*day)), "")
-	expect(t, c.Expiring(certs(t, "R/R/900"), today), "I/9")
-	expect(t, c.Expiring(certs(t, "N/N/900"), today), "")
+	expect(t, expiring(&c, trusted, today.Add(day)), "R/5 I/9")
+	expect(t, expiring(&c, trusted, today.Add(2*day)), "")
+	expect(t, expiring(&c, certs(t, "R/R/900"), today), "I/9")
+	expect(t, expiring(&c, certs(t, "N/N/900"), today), "")
 }
 
 func TestRenewalOfCaller(t *testing.T) {
@@ -111,9 +111,9 @@ func TestRenewalOfCaller(t *testing.T) {
 	for ; now < 30*time.Second; now += 2 * time.Second {
 		note(t, &c, now, "app/R/5 R/R/900")
 		note(t, &c, now, "app/R/365 R/R/900")
-		expect(t, c.Expiring(trusted, today.Add(now)), "app/5")
+		expect(t, expiring(&c, trusted, today.Add(now)), "app/5")
 	}
-	expect(t, c.Expiring(trusted, today.Add(now+closedAfter)), "")
+	expect(t, expiring(&c, trusted, today.Add(now+closedAfter)), "")
 }
 
 func TestCallersThatRenewInTime(t *testing.T) {
@@ -123,7 +123,7 @@ func TestCallersThatRenewInTime(t *testing.T) {
 		chain[0].NotBefore = today.Add(-x.lifetime)
 		now := today.Add(-x.left)
 		c.Note([][]*x509.Certificate{chain}, now)
-		expect(t, c.Expiring(chain[1:], now), "")
+		expect(t, expiring(&c, chain[1:], now), "")
 	}
 }
 
@@ -133,7 +133,7 @@ func TestCallersAreBounded(t *testing.T) {
 		note(t, &c, 0, fmt.Sprintf("gone%d/R/1 R/R/900", i))
 	}
 	note(t, &c, time.Hour, "live/R/9 R/R/900")
-	expect(t, c.Expiring(certs(t, "R/R/900"), today.Add(time.Hour))[maxCallers-1:], "live/9")
+	expect(t, expiring(&c, certs(t, "R/R/900"), today.Add(time.Hour))[maxCallers-1:], "live/9")
 }
 
 func TestRenewedCallersDisplaceNoIdleOne(t *testing.T) {
@@ -144,5 +144,28 @@ func TestRenewedCallersDisplaceNoIdleOne(t *testing.T) {
 		note(t, &c, time.Minute, fmt.Sprintf("renewed%d/R/400 R/R/900", i))
 	}
 	note(t, &c, time.Hour, "live/R/9 R/R/900")
-	expect(t, c.Expiring(certs(t, "R/R/900"), today.Add(time.Hour)), "job/5 live/9")
+	expect(t, expiring(&c, certs(t, "R/R/900"), today.Add(time.Hour)), "job/5 live/9")
+}
+
+func expiring(c *Callers, trusted []*x509.Certificate, now time.Time) (all []*x509.Certificate) {
+	for _, d := range c.Expiring(trusted, now) {
+		all = append(all, d.Certificate)
+	}
+	return all
+}
+
+// During a rotation, the old CA is reported with a client that still needs it, until there is none.
+func TestCallersLeaveCA(t *testing.T) {
+	var c Callers
+	trusted := certs(t, "OLD/OLD/5 NEW/NEW/900")
+	note(t, &c, 0, "a/OLD/99 OLD/OLD/5")
+	note(t, &c, 0, "b/OLD/99 OLD/OLD/5")
+	note(t, &c, time.Second, "a/NEW/99 NEW/NEW/900")
+	got := c.Expiring(trusted, today.Add(time.Minute))
+	if len(got) != 1 {
+		t.Fatalf("%d certificates", len(got))
+	}
+	expect(t, []*x509.Certificate{got[0].Certificate, got[0].Client}, "OLD/5 b/99")
+	note(t, &c, time.Minute, "b/NEW/99 NEW/NEW/900")
+	expect(t, expiring(&c, trusted, today.Add(time.Minute)), "")
 }

@@ -95,7 +95,7 @@ func (s *search) consider(chain []*x509.Certificate, trusted bool) {
 	}
 }
 
-// byLifetime orders the chains of one leaf by their first expiry, then by their second one, and so on.
+// byLifetime orders lists of certificates by their first expiry, then by their second one, and so on.
 func byLifetime(a, b []*x509.Certificate) int {
 	expiries := func(chain []*x509.Certificate) (all []time.Time) {
 		for _, c := range chain {

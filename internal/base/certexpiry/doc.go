@@ -5,7 +5,7 @@
 //
 //   - [Verified] and [Served] return the CAs of a program's own certificate, from its files.
 //   - [Last] returns the CA after whose expiry a CA file accepts nobody.
-//   - [Callers] learns from connections which certificates and CAs the clients of a listener use.
+//   - [Due] looks at the other end of one connection, and [Callers] at all recent clients of a listener.
 //
 // The first two ignore the present time, because an expired certificate must still be found. So they cannot use
 // x509.Certificate.Verify. No result of this package decides whether a connection is accepted.

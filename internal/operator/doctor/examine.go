@@ -2,9 +2,11 @@ package doctor
 
 import (
 	"cmp"
+	"crypto/x509"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -52,7 +54,9 @@ type Answer struct {
 	Endpoint    string
 	Description *coorddpb.DescribeResponse // nil after an error
 	Err         error
-	Lookup      lookups.Delay // of the name of the endpoint, on the machine that has asked
+	Lookup      lookups.Delay       // of the name of the endpoint, on the machine that has asked
+	Time        time.Time           // of the answer, on that machine
+	Expiring    []*x509.Certificate // those in the endpoint's chain that expire soon
 }
 
 // exam is the state of Examine.
@@ -93,6 +97,7 @@ func Examine(answers []Answer, flags []string) []Finding {
 	}
 	e.silentEndpoints(answers)
 	e.slowOwnDNS(answers)
+	e.endpointCertificates(answers)
 	e.findings = visible(e.findings)
 	slices.SortStableFunc(e.findings, func(a, b Finding) int { return cmp.Compare(a.Severity.rank(), b.Severity.rank()) })
 	return e.findings

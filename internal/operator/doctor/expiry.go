@@ -77,14 +77,15 @@ func (e *exam) callerCertificates() {
 
 	var evidence []string
 	for _, s := range all[:min(len(all), namedCallers)] {
-		what := fmt.Sprintf("the certificate %q", s.cert.Subject)
+		what := "its certificate"
 		if s.cert.Authority {
 			what = fmt.Sprintf("the CA %q", s.cert.Subject)
 		}
 		if s.cert.File != "" {
 			what += " in " + s.cert.File
 		}
-		evidence = append(evidence, fmt.Sprintf("A client of %s depends on %s, which %s.", s.by.name, what, s.by.expires(s.cert)))
+		evidence = append(evidence, fmt.Sprintf("The client %q of %s depends on %s, which %s.",
+			s.cert.Client, s.by.name, what, s.by.expires(s.cert)))
 	}
 	if more := len(all) - namedCallers; more > 0 {
 		evidence = append(evidence, fmt.Sprintf("Further certificates follow, at least %d.", more))
@@ -98,6 +99,36 @@ func (e *exam) callerCertificates() {
 		Step{Text: "Give the client a new certificate. If its CA expires, rotate the CA (docs/tls.md#rotate-the-ca)."},
 		Step{Text: "Restart the client. A member reports the old certificate until the client connects to it with a " +
 			"new one of the same subject, or for a day after the last connection."})
+}
+
+// endpointCertificates reports the certificates that only doctor's own connections show: those of a proxy, and roots
+// that only the clients have.
+func (e *exam) endpointCertificates(answers []Answer) {
+	var reported []*coorddpb.Certificate
+	for _, m := range e.members {
+		setup := m.Report.GetSetup()
+		reported = slices.Concat(reported, setup.GetCertificates(), setup.GetCallerCertificates())
+	}
+	for _, a := range answers {
+		for _, cert := range a.Expiring {
+			c := &coorddpb.Certificate{Subject: cert.Subject.String(), ExpiryUnixMs: cert.NotAfter.UnixMilli()}
+			same := func(o *coorddpb.Certificate) bool { return o.Subject == c.Subject && o.ExpiryUnixMs == c.ExpiryUnixMs }
+			if slices.ContainsFunc(reported, same) {
+				continue
+			}
+			reported = append(reported, c)
+			left := cert.NotAfter.Sub(a.Time)
+			severity := Advice
+			if left < expiresUrgently {
+				severity = Urgent
+			}
+			e.add("certificate-expires", severity,
+				fmt.Sprintf("The connection to %s depends on the certificate %q, which expires in %s.", a.Endpoint, c.Subject, Span(left)),
+				"After that time, clients with the same CA file cannot connect there.",
+				Step{Text: "Replace it at the member or proxy with that address. If it is a root CA, " +
+					"first add the new one to the CA files of all clients (docs/tls.md#rotate-the-ca)."})
+		}
+	}
 }
 
 // expiryFaults returns a fault for each member with an expired certificate that it needs.
