@@ -5,11 +5,13 @@ import (
 	"context"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
@@ -93,10 +95,16 @@ func TestMakeMirrorCommand(t *testing.T) {
 func TestMirrorTrouble(t *testing.T) {
 	tl := newTool(t)
 	asked := make(chan struct{}, 1)
+	// The calls are held up, because a connection that has lost bytes breaks, which is another reason to report.
+	var silent atomic.Bool
 	count := func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		select {
 		case asked <- struct{}{}:
 		default:
+		}
+		if silent.Load() {
+			<-ctx.Done()
+			return status.FromContextError(ctx.Err()).Err()
 		}
 		return invoke(ctx, method, req, reply, conn, opts...)
 	}
@@ -107,8 +115,11 @@ func TestMirrorTrouble(t *testing.T) {
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
+	if _, err := c.Get(ctx, "connect"); err != nil {
+		t.Fatal(err)
+	}
 	told, ended := make(chan string), make(chan struct{})
-	tl.mute.Store(true)
+	silent.Store(true)
 	go func() {
 		defer close(ended)
 		reportTrouble(ctx, "copy", c, 100*time.Millisecond, told)
@@ -123,7 +134,7 @@ func TestMirrorTrouble(t *testing.T) {
 		case <-asked:
 		}
 	}
-	tl.mute.Store(false)
+	silent.Store(false)
 	if got := <-told; got != "The copy responds again." {
 		t.Errorf("%q", got)
 	}
