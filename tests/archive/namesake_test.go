@@ -34,6 +34,7 @@ func TestRebuiltClusterRaisesTheAlarm(t *testing.T) {
 	awaitOutput(t, "#two-clusters-list-the-same-member", "doctor", at)
 	awaitLog(t, "the same name and address", left)
 	awaitLog(t, "the same name and address", reused)
+	awaitOutput(t, "is healthy", "endpoint", "health", at)
 	for _, path := range []string{"/livez", "/readyz", "/health", "/health?serializable=true"} {
 		cluster.Eventually(t, patience, func() error {
 			resp := must.Get(http.Get(left.ClientURL + path))(t)

@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/internal/base/errtext"
 )
 
 func newEndpoint(s *settings) *cobra.Command {
@@ -86,6 +87,8 @@ type healthResult struct {
 	Health   bool   `json:"health"`
 	Took     string `json:"took"`
 	Error    string `json:"error,omitempty"`
+
+	warning string // an alarm that does not make the endpoint unhealthy
 }
 
 func newEndpointHealth(s *settings) *cobra.Command {
@@ -104,6 +107,9 @@ func newEndpointHealth(s *settings) *cobra.Command {
 		p := s.Printer(cmd)
 		bad := false
 		for _, r := range results {
+			if r.warning != "" {
+				fmt.Fprintf(p.ErrOut, "Warning: %s: %s\n", r.Endpoint, r.warning) //nolint:errcheck // nowhere to report it
+			}
 			if bad = bad || !r.Health; !r.Health && p.Format == "simple" {
 				fmt.Fprintf(p.ErrOut, "%s is unhealthy: failed to commit proposal: %s\n", r.Endpoint, r.Error) //nolint:errcheck // the exit code reports it, too
 			}
@@ -167,6 +173,9 @@ func (s *settings) health(ctx context.Context, c *client.Client, endpoint string
 	case err != nil:
 		r.Error = "Unable to fetch the alarm list"
 	case len(alarms.Alarms) > 0:
+		if r.warning = onlyNamesake(ctx, c, alarms.Alarms); r.warning != "" {
+			break
+		}
 		r.Error = "Active Alarm(s): "
 		for _, a := range alarms.Alarms {
 			r.Error += a.Alarm.String() + " "
@@ -174,6 +183,24 @@ func (s *settings) health(ctx context.Context, c *client.Client, endpoint string
 	}
 	r.Health = r.Error == ""
 	return r
+}
+
+// onlyNamesake returns the reason of the alarm if it is the only one, and is a SPLIT for an unrelated cluster. Otherwise
+// it returns "". That alarm is a guess, and a failed health check would stop all members of a cluster that may be intact.
+func onlyNamesake(ctx context.Context, c *client.Client, alarms []*rpcpb.AlarmMember) string {
+	if len(alarms) != 1 || alarms[0].Alarm != rpcpb.AlarmType_SPLIT {
+		return ""
+	}
+	st, err := c.Status(ctx, c.Endpoints()[0])
+	if err != nil {
+		return ""
+	}
+	for _, text := range st.Errors {
+		if errtext.NamesNamesake(text) {
+			return text
+		}
+	}
+	return ""
 }
 
 func healthView(results []healthResult) output.View {
