@@ -23,6 +23,10 @@ import (
 // answerTime is the time that a member has to answer.
 const answerTime = 3 * time.Second
 
+// withoutDNS is the next step if DNS does not answer. No machine has the address in it (RFC 5737).
+const withoutDNS = "fix DNS, or list that name in /etc/hosts while this command runs: with its last address, " +
+	"or with 192.0.2.1 only if you know that the machine is destroyed or switched off"
+
 // presence is what a question to a peer URL shows about a member. Of several URLs, the highest value counts.
 type presence int
 
@@ -87,7 +91,7 @@ func presenceAt(ctx context.Context, port *ask.Port, peerURL string, newest *sou
 	conn, err := patience.Dial(ctx, network, u.Host)
 	if lookup, ok := errors.AsType[*net.DNSError](err); ok && lookup.IsTimeout {
 		// The silence of a name server says nothing about the member.
-		return unclear, fmt.Errorf("%w; fix DNS, or add the address of that member to /etc/hosts", lookup)
+		return unclear, fmt.Errorf("%w; %s", lookup, withoutDNS)
 	}
 	if err != nil {
 		return gone, nil

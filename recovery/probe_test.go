@@ -1,11 +1,13 @@
 package recovery
 
 import (
+	"context"
 	"net"
 	"strings"
 	"testing"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/patience"
 )
 
 // Members that need TLS may have lost their data. They prevent a recovery until they are stopped, but do not
@@ -31,6 +33,39 @@ func TestMembersThatDoNotAnswer(t *testing.T) {
 	if err := ln.Close(); err != nil {
 		t.Fatal(err)
 	}
+	if _, _, err := c.Run(t.Context()); err != nil {
+		t.Error(err)
+	}
+}
+
+// hostsFile knows some names. For all others, the name server times out.
+type hostsFile struct {
+	patience.Resolver
+	listed map[string]net.IP
+}
+
+func (h hostsFile) LookupIPAddr(_ context.Context, host string) ([]net.IPAddr, error) {
+	if ip := h.listed[host]; ip != nil {
+		return []net.IPAddr{{IP: ip}}, nil
+	}
+	return nil, &net.DNSError{Name: host, Err: "i/o timeout", IsTimeout: true}
+}
+
+func TestRecoveryWithoutDNS(t *testing.T) {
+	defer func(old *patience.Names) { patience.System = old }(patience.System)
+	n, err := datadir.ParseFounder("m1", "m1=http://127.0.0.1:1,m2=http://lost.test:1", "", []string{"http://127.0.0.1:1"})
+	c := Recovery{To: datadir.Dir{Root: t.TempDir()}}
+	if err == nil {
+		err = c.To.Restore(n, datadir.Options{})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	patience.System = &patience.Names{Resolver: hostsFile{}}
+	if _, _, err := c.Run(t.Context()); err == nil || !strings.Contains(err.Error(), withoutDNS) {
+		t.Fatal(err)
+	}
+	patience.System = &patience.Names{Resolver: hostsFile{listed: map[string]net.IP{"lost.test": net.IPv4(127, 0, 0, 1)}}}
 	if _, _, err := c.Run(t.Context()); err != nil {
 		t.Error(err)
 	}
