@@ -50,7 +50,7 @@ type history struct {
 type lookup struct {
 	began time.Time
 	done  chan struct{} // closed when the fields below are set
-	ended time.Time
+	ended time.Time     // may also be read earlier, under Names.mu
 	found []string
 	err   error
 }
@@ -145,9 +145,9 @@ func (n *Names) storeLocked(name string, h history) {
 // run carries out a look-up.
 func (n *Names) run(r Resolver, name string, l *lookup) {
 	l.found, l.err = resolve(r, name)
-	l.ended = time.Now()
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	l.ended = time.Now()
 	n.storeLocked(name, history{last: l, awaited: n.known[name].awaited})
 	close(l.done)
 }

@@ -1,6 +1,7 @@
 package patience
 
 import (
+	"cmp"
 	"context"
 	"net/url"
 	"slices"
@@ -78,35 +79,36 @@ func (n *Names) Measure(addresses ...string) Delay {
 // It is for work that finds out by itself which servers it needs.
 const AnyName = "*"
 
-// awaited returns the look-ups that have last held up the dials to the addresses, the earliest first.
-func (n *Names) awaited(addresses []string) (all []*lookup) {
+// awaited returns the look-ups that have last held up the dials to the addresses, the earliest first. The copies
+// have only the times, and a running look-up ends now.
+func (n *Names) awaited(addresses []string) (all []lookup) {
 	wanted := map[string]bool{}
 	for _, address := range addresses {
 		wanted[hostOf(address)] = true
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	now := time.Now()
 	for name, h := range n.known {
-		if h.awaited != nil && (wanted[name] || wanted[AnyName]) {
-			all = append(all, h.awaited)
+		if h.awaited == nil || !wanted[name] && !wanted[AnyName] {
+			continue
+		}
+		// In a test with synctest, the look-up may have another clock, and a channel that must not be touched.
+		l := lookup{began: h.awaited.began, ended: cmp.Or(h.awaited.ended, now)}
+		if !l.began.After(now) {
+			all = append(all, l)
 		}
 	}
-	slices.SortFunc(all, func(a, b *lookup) int { return a.began.Compare(b.began) })
+	slices.SortFunc(all, func(a, b lookup) int { return a.began.Compare(b.began) })
 	return all
 }
 
 // Waited returns for how long after since DNS has held up the dials to at least one of the addresses.
 func (n *Names) Waited(since time.Time, addresses ...string) (sum time.Duration) {
 	for _, l := range n.awaited(addresses) {
-		end := time.Now()
-		select {
-		case <-l.done:
-			end = l.ended
-		default:
-		}
-		if end.After(since) {
-			sum += min(end.Sub(l.began), end.Sub(since))
-			since = end
+		if l.ended.After(since) {
+			sum += min(l.ended.Sub(l.began), l.ended.Sub(since))
+			since = l.ended
 		}
 	}
 	return sum

@@ -266,3 +266,20 @@ func TestLimitForHandshakes(t *testing.T) {
 		})
 	})
 }
+
+// The tests of a program share System, whether they run in virtual or in real time.
+func TestLookupsOfOtherTestsDoNotCount(t *testing.T) {
+	s := new(nameServer)
+	n := &Names{Resolver: s}
+	synctest.Test(t, func(t *testing.T) { _, _ = n.LookupHost(t.Context(), "virtual") })
+	s.delay.Store(int64(time.Second))
+	running := n.begin("real").running
+	synctest.Test(t, func(t *testing.T) {
+		begin := time.Now()
+		time.Sleep(time.Second)
+		if d := n.Waited(begin, AnyName); d != 0 {
+			t.Errorf("waited for %v", d)
+		}
+	})
+	<-running.done
+}
