@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
@@ -192,7 +193,7 @@ func (a *applicant) apply(ctx context.Context, card *peerpb.InfoResponse) error 
 	}
 	a.asking.Store(uint64(a.state.New))
 	defer a.asking.Store(0)
-	ctx, cancel := context.WithTimeout(ctx, 2*a.RequestTimeout)
+	ctx, cancel := patience.WithTimeout(ctx, 2*a.RequestTimeout)
 	defer cancel()
 	resp, err := a.Network.Join(ctx, leader.PeerURLs[rand.IntN(len(leader.PeerURLs))], &peerpb.JoinRequest{
 		Id: uint64(a.state.New), Replaces: uint64(a.state.Old), PeerUrls: a.state.PeerURLs, Replica: a.state.Replica, Level: uint32(member.MaxLevel),
