@@ -72,7 +72,7 @@ func (p *pool) movableLocked(e *endpoint) bool {
 	})
 }
 
-// needsConnection reports whether a request asks for a lock that ends with its connection.
+// needsConnection reports whether a request asks for a lock that is renewed only while its connection lasts.
 func needsConnection(req any) bool {
 	switch r := req.(type) {
 	case *lockpb.LockRequest:
