@@ -144,7 +144,7 @@ func (c *Client) invoke(ctx context.Context, k call, req, resp any) error {
 		if errors.Is(v.err, errs.ErrTooManyRequests) {
 			n = 0 // the other members are overloaded too, so wait before the next attempt
 		}
-		if backoff.Sleep(ctx, c.opts.retry.pause(failures, n)) != nil {
+		if c.pool.pauseAfter(ctx, a, c.opts.retry.pause(failures, n)) != nil {
 			return c.contextError(ctx, k, nil, attempt{}, last)
 		}
 	}

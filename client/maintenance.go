@@ -3,27 +3,30 @@ package client
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // at sends a call once to the endpoint with a name, or to any endpoint if the name is empty. If the
 // client does not have the endpoint, at opens a connection for this call.
 func (c *Client) at(ctx context.Context, name string, k call, req, resp any) error {
+	began := time.Now()
 	for {
 		e, done, err := c.endpointNamed(ctx, name)
 		if err != nil {
 			return err
 		}
 		err = c.sendTo(ctx, e, k, req, resp)
-		for name != "" && c.awaitsConnection(ctx, err) {
+		for name != "" && c.awaitsConnection(ctx, began, err) {
 			err = c.sendTo(ctx, e, k, req, resp)
 		}
 		done()
-		if !c.awaitsConnection(ctx, err) {
+		if !c.awaitsConnection(ctx, began, err) {
 			return err
 		}
 	}
@@ -48,8 +51,12 @@ func (c *Client) sendTo(ctx context.Context, e *endpoint, k call, req, resp any)
 }
 
 // awaitsConnection pauses and reports true if a call was not sent, and should be tried again because its endpoint may
-// only be slow to connect. Only a call with a deadline waits for that.
-func (c *Client) awaitsConnection(ctx context.Context, err error) bool {
+// only be slow to connect. Only a call with a deadline waits for that. It waits no longer than a slow attempt
+// lasts, because its deadline may allow hours for a transfer or a defragmentation.
+func (c *Client) awaitsConnection(ctx context.Context, began time.Time, err error) bool {
+	if time.Since(began) >= patience.Longest {
+		return false
+	}
 	if failed, ok := errors.AsType[*CallError](err); ok {
 		err = failed.Err
 	}

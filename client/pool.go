@@ -10,6 +10,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
+
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // endpoint is an address of the cluster with its connection.
@@ -205,6 +207,21 @@ func (e *endpoint) staysConnecting(ctx context.Context) bool {
 		}
 	}
 	return false
+}
+
+// pauseAfter waits for d after an attempt has failed. If the call was not sent for lack of any connection, the pause
+// ends when an endpoint is connected. It returns an error if ctx ends.
+func (p *pool) pauseAfter(ctx context.Context, a attempt, d time.Duration) error {
+	if a.sent || p.anyReady() {
+		return backoff.Sleep(ctx, d)
+	}
+	const step = 100 * time.Millisecond
+	for ; d > 0 && !p.anyReady(); d -= step {
+		if err := backoff.Sleep(ctx, min(d, step)); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
 }
 
 // anyReady reports whether an endpoint is connected.

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"io"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -37,7 +38,9 @@ func TestConnectsBeyondTheDialTimeout(t *testing.T) {
 	for _, c := range []struct{ dial, handshake, deadline time.Duration }{
 		{dial: 5 * s, deadline: 5*s + s/2},
 		{dial: 20 * s, deadline: 22 * s},
-		{handshake: 5 * s, deadline: 10 * s},
+		{handshake: 4 * s, deadline: 4*s + s/4},
+		{handshake: 25 * s, deadline: 25*s + s/4},
+		{dial: 3 * s, handshake: 4 * s, deadline: 7*s + s/4},
 	} {
 		for _, names := range [][]string{{"a"}, {"a", "b", "c"}} {
 			synctest.Test(t, func(t *testing.T) {
@@ -56,8 +59,7 @@ func TestConnectsBeyondTheDialTimeout(t *testing.T) {
 					silence, end := context.WithTimeout(t.Context(), c.handshake)
 					return lateServer{conn, silence, end}, nil
 				}
-				// The pause between two attempts of the call may be added.
-				ctx, cancel := context.WithTimeout(t.Context(), c.deadline+client.DefaultRetryPolicy().Max)
+				ctx, cancel := context.WithTimeout(t.Context(), c.deadline)
 				defer cancel()
 				if _, err := n.client(names, client.WithDialer(dial)).Get(ctx, "k"); err != nil {
 					t.Errorf("%+v with %v: %v", c, names, err)
@@ -85,6 +87,58 @@ func TestStatusWaitsForASlowConnection(t *testing.T) {
 		// The member of the test need not have this method.
 		if _, err := c.Status(ctx, "a"); err != nil && status.Code(err) != codes.Unimplemented {
 			t.Errorf("with a deadline: %v", err)
+		}
+	})
+}
+
+// A load balancer passes the first connections to a frozen member. Each costs only the dial timeout, and at most two
+// are open at a time.
+func TestSilentHandshakesDoNotDelayTheNext(t *testing.T) {
+	for _, frozen := range []int64{1, 3, 50} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNetwork(t, "a")
+			n.at("a").onRange = ranges(new(atomic.Int64), nil)
+			var dials, silent atomic.Int64
+			c := n.client([]string{"a"}, client.WithDialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+				if dials.Add(1) > frozen {
+					return n.dial(ctx, network, address)
+				}
+				if open := silent.Add(1); open > 2 {
+					t.Errorf("%d connections are open", open)
+				}
+				near, far := net.Pipe()
+				go func() {
+					defer silent.Add(-1)
+					_, _ = io.Copy(io.Discard, far)
+				}()
+				return near, nil
+			}))
+			each := client.DefaultDialTimeout + client.DefaultRetryPolicy().Max*5/4
+			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(frozen)*each)
+			defer cancel()
+			_, err := c.Get(ctx, "k")
+			synctest.Wait()
+			if err != nil || silent.Load() != 0 {
+				t.Errorf("of %d silent connections, %d are left: %v", frozen, silent.Load(), err)
+			}
+		})
+	}
+}
+
+// A backup that may take an hour does not wait that long for a machine that is down.
+func TestLongCallsGiveUpOnASilentMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newNetwork(t, "a").client([]string{"a"}, client.WithDialer(func(ctx context.Context, _, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		begin := time.Now()
+		_, ofSnapshot := c.Snapshot(ctx, "a")
+		_, ofStatus := c.Status(ctx, "a")
+		if took := time.Since(begin); ofSnapshot == nil || ofStatus == nil || took > 2*time.Minute+time.Second {
+			t.Errorf("after %v: %v, and %v", took, ofSnapshot, ofStatus)
 		}
 	})
 }

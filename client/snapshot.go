@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -50,8 +51,9 @@ func (c *Client) Snapshot(ctx context.Context, endpoint string) (*Snapshot, erro
 	if err != nil {
 		return nil, fail(err)
 	}
+	began := time.Now()
 	stream, err := e.conn.NewStream(out, &services.Maintenance_ServiceDesc.Streams[0], k.method)
-	for (endpoint != "" || !c.pool.anyReady()) && c.awaitsConnection(ctx, err) {
+	for (endpoint != "" || !c.pool.anyReady()) && c.awaitsConnection(ctx, began, err) {
 		stream, err = e.conn.NewStream(out, &services.Maintenance_ServiceDesc.Streams[0], k.method)
 	}
 	if err != nil {

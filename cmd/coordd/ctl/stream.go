@@ -51,6 +51,13 @@ func (cn *connection) reach(ctx context.Context, c *client.Client) error {
 	return nil // all other errors are responses
 }
 
+// hiddenDeadline is a context that ends with its parent, but reports no deadline. With it, the client does not wait for
+// a slow connection by itself.
+type hiddenDeadline struct{ context.Context }
+
+// Deadline implements context.Context.
+func (hiddenDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
+
 // openSnapshot begins the transfer of a snapshot, which has no time limit. A slow endpoint has --command-timeout to
 // connect.
 func (cn *connection) openSnapshot(ctx context.Context, c *client.Client, endpoint string) (*client.Snapshot, error) {
@@ -58,7 +65,7 @@ func (cn *connection) openSnapshot(ctx context.Context, c *client.Client, endpoi
 	connecting, cancel := context.WithTimeout(ctx, cn.commandTimeout)
 	defer cancel()
 	for {
-		snapshot, err := c.Snapshot(ctx, endpoint)
+		snapshot, err := c.Snapshot(hiddenDeadline{ctx}, endpoint)
 		call, ok := errors.AsType[*client.CallError](err)
 		if !ok || !errtext.ConnectTimedOut(call.Err) || backoff.Sleep(connecting, pause) != nil {
 			return snapshot, err
