@@ -119,3 +119,23 @@ func TestBellsWithPermissions(t *testing.T) {
 		must.Get(b.Delete(w.ctx, "log1"))(w)
 	})
 }
+
+// etcd applies the write that exceeds its quota, and then returns ErrNoSpace.
+func TestWriteAppliedDespiteNoSpace(t *testing.T) {
+	run(t, func(w *world) {
+		a, cc := w.party()
+		must.Get(a.Put(w.ctx, "log", "old"))(w)
+		w.hold(a, "log")
+		cc.fates(func(method string, _ any) fate {
+			if method == txn {
+				return overQuota
+			}
+			return done
+		})
+		if _, err := a.Put(w.ctx, "log", "new"); !errors.Is(err, errs.ErrNoSpace) {
+			w.Fatalf("got %v", err)
+		}
+		cc.fates(nil)
+		w.want(a, "log", "new")
+	})
+}

@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/leasing"
 	"github.com/coordd/coordd/embed"
@@ -104,9 +106,10 @@ func (w *world) leasingKeys() int64 {
 type fate int
 
 const (
-	done fate = iota
-	lost      // applied, but the response is lost
-	late      // applied long after the caller got an error
+	done      fate = iota
+	lost           // applied, but the response is lost
+	late           // applied long after the caller got an error
+	overQuota      // applied, but the response is ErrNoSpace
 )
 
 // conn is a connection that a test can interrupt, and whose calls it can count, lose and delay.
@@ -224,6 +227,10 @@ func (c *conn) Invoke(ctx context.Context, method string, req, reply any, opts .
 		c.late = append(c.late, call)
 	}
 	c.mu.Unlock()
+	if f == overQuota {
+		call()
+		return grpcerr.ToStatus(errs.ErrNoSpace)
+	}
 	if f == lost {
 		call()
 	}

@@ -154,7 +154,8 @@ func (kv *KV) done(a *attempt, n int, r *rpcpb.TxnResponse, err error) (found ma
 		h.writing--
 		l := kv.leasing(h.key)
 		switch {
-		case errors.Is(err, client.ErrUnknownOutcome):
+		case errors.Is(err, client.ErrUnknownOutcome), errors.Is(err, errs.ErrNoSpace):
+			// etcd can apply the write that exceeds its quota, and still return ErrNoSpace.
 			kv.dropLocked(h)
 		case err != nil: // the write was not applied and will not be
 		case r.Succeeded:
