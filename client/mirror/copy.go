@@ -20,7 +20,7 @@ func (r *run) compare(ctx context.Context) (int64, error) {
 	if err := r.write(ctx, nil, 0); err != nil {
 		return 0, err
 	}
-	source, copied, err := r.scan(ctx, 0)
+	source, copied, err := r.scan(ctx, 0, 0)
 	if err != nil {
 		return 0, err
 	}
@@ -40,13 +40,13 @@ func (r *run) compare(ctx context.Context) (int64, error) {
 	return source.Revision(), b.flush(ctx, source.Revision())
 }
 
-// scan starts to read the source at a revision, where 0 is the current one, and the current copy.
-func (r *run) scan(ctx context.Context, rev int64) (source, copied *client.Scan, err error) {
+// scan starts to read the source at rev and the copy at copyRev, where 0 is the current revision.
+func (r *run) scan(ctx context.Context, rev, copyRev int64) (source, copied *client.Scan, err error) {
 	source, err = r.m.from.Scan(ctx, r.m.source, client.WithPrefix(), client.WithRev(rev))
 	if err != nil {
 		return nil, nil, fmt.Errorf("mirror: read the source: %w", err)
 	}
-	copied, err = r.m.to.Scan(ctx, *r.m.copy, client.WithPrefix())
+	copied, err = r.m.to.Scan(ctx, *r.m.copy, client.WithPrefix(), client.WithRev(copyRev))
 	if err != nil {
 		return nil, nil, fmt.Errorf("mirror: read the copy: %w", err)
 	}

@@ -45,7 +45,8 @@
 // source has gone back, Run ends with [ErrSourceBehind] instead.
 //
 // etcd and older proxies report no origin, and records up to release 0.7.0 have none. A Run then reads
-// both sides, and follows only if the copy has what the source had at the revision of the record.
+// both sides, and follows only if the copy has what the source had at the revision of the record. If the
+// user may not read the copy, the Run follows without this check.
 //
 // A mirror does not notice a source that loses data and passes its former revision between two checks,
 // if it keeps its origin, as with old data directories, or reports none to a running mirror.

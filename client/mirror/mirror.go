@@ -148,6 +148,8 @@ type run struct {
 	copyExists bool
 	// checked means that continuation has checked a record against the source.
 	checked bool
+	// accepted means that the mirror could follow from that record.
+	accepted bool
 	// around is set if the copy may surround the source; see checkChange.
 	around *overlap
 }

@@ -122,11 +122,11 @@ func (r *run) read(ctx context.Context) (int64, error) {
 			return 0, nil
 		}
 		r.copyExists = true
-		return r.continuation(ctx, n.identity, n.Revision)
+		return r.continuation(ctx, n.identity, n.Revision, found.Header.Revision)
 	}
 	if r.m.followed.Cluster != 0 {
 		r.copyExists = true
-		return r.continuation(ctx, r.m.followed, r.m.rev.Load())
+		return r.continuation(ctx, r.m.followed, r.m.rev.Load(), found.Header.Revision)
 	}
 	return max(r.m.begin-1, 0), nil
 }

@@ -72,47 +72,56 @@ func (r *run) checkSource(ctx context.Context) error {
 }
 
 // continuation returns rev if the mirror can follow from that revision of an earlier source, or 0 if it must compare.
-func (r *run) continuation(ctx context.Context, earlier identity, rev int64) (int64, error) {
+// The copy was complete up to rev when its own cluster was at copyRev.
+func (r *run) continuation(ctx context.Context, earlier identity, rev, copyRev int64) (_ int64, err error) {
 	if rev == 0 || earlier.Cluster != r.source.Cluster {
 		return 0, nil
 	}
 	// Only a run that still follows the source changes the record again. Checking each of its records would take so
 	// long that this run could never replace one.
-	if r.checked {
-		if !earlier.same(r.source) {
-			return 0, nil
+	if !r.checked {
+		r.checked = true
+		if r.accepted, err = r.canFollow(ctx, earlier, rev, copyRev); err != nil {
+			return 0, err
 		}
+	}
+	if earlier.same(r.source) || r.accepted && !earlier.differs(r.source) {
 		return rev, nil
 	}
-	r.checked = true
-	// That run may also have advanced the record beyond r.head.
+	return 0, nil
+}
+
+// canFollow reports whether a revision of an earlier source is one of the current source.
+func (r *run) canFollow(ctx context.Context, earlier identity, rev, copyRev int64) (bool, error) {
+	// Another run may have advanced the record beyond r.head.
 	_, head, err := r.identify(ctx)
 	switch {
 	case err != nil:
-		return 0, err
-	case earlier.same(r.source) && rev == r.m.begin-1:
+		return false, err
+	case !earlier.differs(r.source) && rev == r.m.begin-1:
 		// From may name a future revision.
-		return rev, nil
+		return true, nil
 	case head < rev:
-		return 0, r.errBehind(head, rev)
+		return false, r.errBehind(head, rev)
 	case earlier.same(r.source):
-		return rev, nil
+		return true, nil
 	case earlier.differs(r.source):
-		return 0, nil
+		return false, nil
 	}
-	matches, err := r.matches(ctx, rev)
-	if errors.Is(err, errs.ErrCompacted) {
-		return 0, nil
+	matches, err := r.matches(ctx, rev, copyRev)
+	switch {
+	case errors.Is(err, errs.ErrCompacted):
+		return false, nil
+	case errors.Is(err, errs.ErrPermissionDenied):
+		// Following needs no permission to read the copy.
+		return true, nil
 	}
-	if !matches {
-		return 0, err
-	}
-	return rev, nil
+	return matches, err
 }
 
-// matches reports whether the copy has what the source had at a revision. With From, older keys need not be copied.
-func (r *run) matches(ctx context.Context, rev int64) (bool, error) {
-	source, copied, err := r.scan(ctx, rev)
+// matches reports whether the copy had at copyRev what the source had at rev. With From, older keys need not be copied.
+func (r *run) matches(ctx context.Context, rev, copyRev int64) (bool, error) {
+	source, copied, err := r.scan(ctx, rev, copyRev)
 	if err != nil {
 		return false, err
 	}

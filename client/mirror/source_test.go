@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
 
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/mirror"
 	"github.com/coordd/coordd/client/namespace"
@@ -190,9 +192,8 @@ func TestProgressInSource(t *testing.T) {
 	}
 }
 
-// A user with rights to only the copy has the temporary record there.
-func TestIntoTenant(t *testing.T) {
-	p := newPair(t)
+// tenant enables authentication at the destination, and returns a client of the user shop, who owns shop/.
+func (p *pair) tenant(t *testing.T) *client.Client {
 	ok := func(_ any, err error) { must.OK(t, err) }
 	users := p.to.Client().Users()
 	for _, name := range []string{"root", "shop"} {
@@ -204,7 +205,14 @@ func TestIntoTenant(t *testing.T) {
 	ok(users.Enable(p.ctx))
 	shop, err := client.New([]string{"node:1"}, client.WithCredentials("shop", "secret"), client.WithGRPC(grpc.WithContextDialer(p.to.Dialer())))
 	must.OK(t, err)
-	defer shop.Close()
+	t.Cleanup(func() { _ = shop.Close() })
+	return shop
+}
+
+// A user with rights to only the copy has the temporary record there.
+func TestIntoTenant(t *testing.T) {
+	p := newPair(t)
+	shop := p.tenant(t)
 	p.put(t, p.from, "s/a=1")
 	p.run(t, mirror.New(p.from.Client(), shop, mirror.Keys("s/"), mirror.Into("shop/"), mirror.WithoutRecord()), "s/", "shop/")
 
@@ -215,5 +223,72 @@ func TestIntoTenant(t *testing.T) {
 	}
 	if records := p.read(t, p.to, "shop/\x00mirror/"); len(records) != 1 {
 		t.Errorf("records: %v", records)
+	}
+}
+
+// reach runs a mirror until the copy is complete up to a revision.
+func (p *pair) reach(t *testing.T, m *mirror.Mirror, rev int64) {
+	t.Helper()
+	ended := p.start(t, m)
+	for m.Stats().Revision < rev {
+		select {
+		case err := <-ended:
+			t.Fatalf("the run ended with %v", err)
+		case <-time.After(time.Millisecond):
+		}
+	}
+}
+
+// With From, a mirror needs no permission to read the copy.
+func TestRecordWithoutOriginOfWriteOnlyUser(t *testing.T) {
+	p := newPair(t)
+	shop, users := p.tenant(t), p.to.Client().Users()
+	must.Get(users.Grant(p.ctx, "shop", client.PermitWrite, "s/", client.WithPrefix()))(t)
+	must.Get(users.Grant(p.ctx, "shop", client.PermitReadWrite, "note"))(t)
+	p.put(t, p.from, "s/a=1")
+	p.put(t, p.to, "s/a=1")
+	p.putRecord070(t)
+	last := must.Get(p.from.Client().Put(p.ctx, "s/a", "2"))(t).Header.Revision
+	p.reach(t, mirror.New(p.from.Client(), shop, mirror.Keys("s/"), mirror.Progress("note"), mirror.From(2)), last)
+	p.equal(t, "s/", "s/")
+}
+
+func TestRecordWithoutOriginOfFutureRevision(t *testing.T) {
+	p := newPair(t)
+	h := must.Get(p.from.Client().Get(p.ctx, "k"))(t).Header
+	future := h.Revision + 10
+	p.put(t, p.to, fmt.Sprintf(`note={"cluster":%d,"revision":%d,"source":"s/","copy":"s/"}`, h.ClusterId, future))
+	p.reach(t, p.recorded(p.from.Client(), mirror.From(future+1)), future)
+}
+
+// afterRecordRead is a connection that calls a function after each read of the progress record.
+type afterRecordRead struct {
+	grpc.ClientConnInterface
+	then func()
+}
+
+func (c *afterRecordRead) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
+	if r, ok := req.(*rpcpb.RangeRequest); ok && string(r.Key) == "note" {
+		defer c.then()
+	}
+	return c.ClientConnInterface.Invoke(ctx, method, req, resp, opts...)
+}
+
+// A mirror that replaces a running one must follow: with KeepExtra, a comparison would miss deletions.
+func TestRecordWithoutOriginOfRunningMirror(t *testing.T) {
+	p := newPair(t)
+	p.put(t, p.from, "s/a=1", "s/b=1")
+	p.put(t, p.to, "s/a=1", "s/b=1")
+	p.putRecord070(t)
+	before := must.Get(p.from.Client().Get(p.ctx, "k"))(t).Header.Revision
+	to := &afterRecordRead{p.to.Conn(), sync.OnceFunc(func() {
+		p.put(t, p.from, "s/a=2")
+		p.put(t, p.to, "s/a=2")
+		p.putRecord070(t)
+		p.del(t, p.from, "s/b")
+	})}
+	p.reach(t, mirror.New(p.from.Client(), clientOf(t, to), mirror.Keys("s/"), mirror.Progress("note"), mirror.KeepExtra()), before+2)
+	if got := p.read(t, p.to, "s/"); len(got) != 1 || got["a"] != "2" {
+		t.Errorf("the copy has %v", got)
 	}
 }
