@@ -17,7 +17,7 @@
 // keys of pairs, events, locks, elections and leases, and omits those keys of a lease that are
 // outside of the namespace.
 //
-// Leases, members, users, compaction and maintenance concern all keys, so these calls are not
+// Leases, members, users, compaction, health checks and maintenance concern all keys, so these calls are not
 // changed. All namespaces share the revisions, and a snapshot contains all of them. Snapshots and the
 // permissions of roles have the full names of keys. Other services return Unimplemented, because their
 // calls could leave the namespace.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -72,6 +73,7 @@ func permittedMethods(t *testing.T) map[string]messages {
 		services.KV_ServiceDesc, services.Watch_ServiceDesc, services.Lease_ServiceDesc, services.Cluster_ServiceDesc,
 		services.Maintenance_ServiceDesc, services.Auth_ServiceDesc, services.Lock_ServiceDesc, services.Election_ServiceDesc,
 		services.Locks_ServiceDesc, services.Elections_ServiceDesc, services.History_ServiceDesc, services.Calls_ServiceDesc,
+		healthpb.Health_ServiceDesc,
 	}
 	all := map[string]messages{}
 	for _, prefix := range allowed {

@@ -66,7 +66,7 @@ var allowed = []string{
 	"/etcdserverpb.KV/", "/etcdserverpb.Watch/", "/etcdserverpb.Lease/",
 	"/etcdserverpb.Cluster/", "/etcdserverpb.Maintenance/", "/etcdserverpb.Auth/",
 	"/v3lockpb.Lock/", "/v3electionpb.Election/", "/coordd.Locks/", "/coordd.Elections/",
-	"/coordd.History/", "/coordd.Calls/Begin",
+	"/coordd.History/", "/coordd.Calls/Begin", "/grpc.health.v1.Health/Check",
 }
 
 // allow returns an error for methods that would leave the namespace.

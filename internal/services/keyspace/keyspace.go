@@ -81,11 +81,11 @@ func Of(ctx context.Context, c *client.Client) (View, error) {
 		if view.Known || errtext.RefusedByNamespace(err) {
 			return view, nil
 		}
-		// The proxy of etcd can be set up to list the real members. Unlike them, it has no health service.
-		_, err = healthpb.NewHealthClient(c.Conn()).Check(ctx, new(healthpb.HealthCheckRequest))
-		if status.Code(err) == codes.Unimplemented {
-			return view, nil
-		}
+	}
+	// The proxy of etcd can be set up to list the real members. Unlike them, it has no health service.
+	_, err = healthpb.NewHealthClient(c.Conn()).Check(ctx, new(healthpb.HealthCheckRequest))
+	if status.Code(err) == codes.Unimplemented {
+		return view, nil
 	}
 	list, err := c.MemberList(ctx)
 	if err != nil {

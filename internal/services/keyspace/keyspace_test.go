@@ -11,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -43,11 +44,13 @@ func TestWithoutOrigin(t *testing.T) {
 		{memberID: 1}:               false,
 		{health: true}:              false,
 	} {
-		c, err := client.NewFromConn(server)
-		must.OK(t, err)
-		if view, err := Of(t.Context(), c); err != nil || view.Known != known {
-			t.Errorf("%+v: got %+v, %v", server, view, err)
+		for _, conn := range []grpc.ClientConnInterface{server, namespace.Conn(server, "shop/")} {
+			c, err := client.NewFromConn(conn)
+			must.OK(t, err)
+			if view, err := Of(t.Context(), c); err != nil || view.Known != known {
+				t.Errorf("%+v: got %+v, %v", server, view, err)
+			}
+			must.OK(t, c.Close())
 		}
-		must.OK(t, c.Close())
 	}
 }
