@@ -62,7 +62,7 @@ docs/dump.md describes the format.`,
 // into the file, so package dump must know each of them.
 func (s *settings) writeDump(cmd *cobra.Command, p *output.Printer, keys history.Keys, rev int64, leased bool) error {
 	ctx, bar := cmd.Context(), terminal.NewKeyBar(cmd, "read")
-	only, err := s.readablePart(ctx, keys)
+	only, err := s.readablePart(ctx, cmd, keys)
 	if err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func noteFile(cmd *cobra.Command, file *dump.File) {
 // load is like run, but only for the keys that the user may read. The file must have no others.
 func (r *reverting) load(ctx context.Context, c *client.Client, p *output.Printer) (err error) {
 	r.request.Keys.Client, r.request.Keys.Timeout = c, r.s.commandTimeout
-	if r.request.Within, err = r.s.readablePart(ctx, r.request.Keys); err != nil {
+	if r.request.Within, err = r.s.readablePart(ctx, r.cmd, r.request.Keys); err != nil {
 		return err
 	}
 	if file := r.report.file; r.request.Within != nil {

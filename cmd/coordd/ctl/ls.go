@@ -46,7 +46,7 @@ or may not appear. --command-timeout limits each response, not the whole command
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
 				prefix, empty := []byte(strings.Join(args, "")), true
 				keys := history.Keys{Client: c, Key: string(prefix), Prefix: true, Timeout: s.commandTimeout}
-				only, err := s.readablePart(ctx, keys)
+				only, err := s.readablePart(ctx, cmd, keys)
 				if err != nil {
 					return err
 				}

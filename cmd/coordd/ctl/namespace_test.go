@@ -112,3 +112,36 @@ func TestNamesBehindProxy(t *testing.T) {
 		})
 	}
 }
+
+// Roles only narrow the keys that a command touches, so an unknown namespace is no reason to refuse it.
+func TestPartialRightsInUnknownNamespace(t *testing.T) {
+	tl := newTool(t)
+	run := tl.behindProxy("shop/", true)
+	check := func(line string, parts ...string) {
+		t.Helper()
+		out, code := run(line)
+		if code != 0 {
+			t.Fatalf("%s: exit %d: %s", line, code, out)
+		}
+		for _, part := range parts {
+			if !strings.Contains(out, part) {
+				t.Errorf("%s: want %q in: %s", line, part, out)
+			}
+		}
+	}
+	for _, line := range []string{
+		"put c/more outside", "put shop/c/host db", "put shop/c/mode fast", "put shop/c/more extra",
+		"user add root:r", "user grant-role root root", "user add u:p", "role add u", "user grant-role u u",
+		"role grant-permission u readwrite --prefix c/m", "role grant-permission u readwrite --prefix shop/c/m", "auth enable",
+	} {
+		check(line + " --endpoints member:1")
+	}
+	const warning = "Warning: a proxy does not report its namespace"
+	check("ls c/ --user u:p", "mode", warning)
+	check("dump c/ --user u:p", "fast", `only range "c/m" "c/n"`, warning)
+	tl.stdin = "coordd dump v1 prefix c/\nc/mode = slow\nend of dump\n"
+	check("load - --yes --delete-extra --user u:p", warning)
+	if got, _ := run("get a z --print-value-only --user root:r --endpoints member:1"); got != "outside\ndb\nslow\n" {
+		t.Errorf("the cluster has the values %q", got)
+	}
+}

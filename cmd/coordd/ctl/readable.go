@@ -3,10 +3,12 @@ package ctl
 import (
 	"context"
 	"errors"
-	"fmt"
+
+	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/internal/operator/history"
 	"github.com/coordd/coordd/internal/operator/keytree"
 	"github.com/coordd/coordd/internal/services/keyspace"
@@ -14,7 +16,10 @@ import (
 
 // readablePart returns nil if the user may read all the keys. Otherwise it returns the part of them that the user's
 // roles permit, or an error if there is none. A cluster refuses a whole range if one key of it is not permitted.
-func (cn *connection) readablePart(ctx context.Context, keys history.Keys) (keytree.Scope, error) {
+//
+// If a proxy hides a namespace, the part is a guess. A wrong guess can only leave keys out, or make the cluster refuse
+// a read. It never changes which key a command writes or deletes, so it causes only a warning.
+func (cn *connection) readablePart(ctx context.Context, cmd *cobra.Command, keys history.Keys) (keytree.Scope, error) {
 	_, _, refusal := keys.Count(ctx, 0)
 	if !errors.Is(refusal, errs.ErrPermissionDenied) || cn.userName() == "" {
 		return nil, refusal
@@ -26,7 +31,8 @@ func (cn *connection) readablePart(ctx context.Context, keys history.Keys) (keyt
 		return nil, err
 	}
 	if !view.Known {
-		return nil, fmt.Errorf("%w, and the permitted keys cannot be found, because %w", refusal, keyspace.ErrUnknown)
+		terminal.Warn(cmd, "a proxy does not report its namespace. If it has one, keys that the user may read can be left out or refused: "+
+			"name a prefix that the user may read entirely, or connect to a member.")
 	}
 	user, err := keys.Client.Users().Get(ctx, cn.userName())
 	if err != nil {
