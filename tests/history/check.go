@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -29,7 +30,7 @@ func Check(ops []porcupine.Operation, limit time.Duration) []Verdict {
 	groups := map[int][]porcupine.Operation{}
 	for _, op := range ops {
 		if out := op.Output.(Output); !out.Known {
-			op.Return = End
+			op.Return = cmp.Or(out.appliedBy, End)
 		}
 		g := op.Input.(Request).Group
 		groups[g] = append(groups[g], op)
@@ -72,6 +73,20 @@ func Resolve(ops []porcupine.Operation, events []Event) ([]porcupine.Operation, 
 		}
 	}
 	return settled, nil
+}
+
+// Bound narrows the result of [Resolve]: a request without an answer had been applied when the first watch
+// received its revision. Without that bound, each of many such requests in a row doubles the time of [Check].
+// The ledger and the requests must have the same clock.
+func (l *Ledger) Bound(resolved []porcupine.Operation) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i, op := range resolved {
+		if out := op.Output.(Output); !out.Known {
+			out.appliedBy = int64(l.revs[out.Revision].seen)
+			resolved[i].Output = out
+		}
+	}
 }
 
 // outcome returns the revision at which a request without an answer was applied, or 0 if that is

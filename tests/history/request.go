@@ -79,6 +79,9 @@ type Output struct {
 	Revision  int64
 	Succeeded bool // the condition held
 	Results   []Result
+
+	// appliedBy is a time at which a request without an answer had been applied, or 0; see Ledger.Bound.
+	appliedBy int64
 }
 
 // branch returns the executed steps of a known output.

@@ -25,7 +25,7 @@ func (l *Load) Check() {
 	if !serves {
 		return
 	}
-	must.OK(t, l.AwaitLocks())
+	must.OK(t, l.awaitLocks())
 	last := l.d.Site.Cluster.SameHash(t, ResumeLimit)
 	must.OK(t, l.awaitWatches(last))
 	l.watches.stop()
@@ -33,8 +33,8 @@ func (l *Load) Check() {
 	l.checkGrants()
 }
 
-// AwaitLocks waits until each way has taken a new lock on each route.
-func (l *Load) AwaitLocks() error {
+// awaitLocks waits until each way has taken a new lock on each route.
+func (l *Load) awaitLocks() error {
 	probes := map[string]probe{}
 	for _, c := range l.duels.contenders {
 		probes[c.String()] = func(ctx context.Context) error { return l.duels.takeBriefly(ctx, c, l.duels.newLock()) }
@@ -62,7 +62,9 @@ func (l *Load) checkRequests(last int64) {
 	}
 	events := must.Get(history.Events(l.ledger.Changes(history.Root, history.FirstRevision, last)))(t)
 	must.OK(t, history.CheckChanges(ops, events))
-	for _, v := range history.Check(must.Get(history.Resolve(ops, events))(t), ResumeLimit) {
+	resolved := must.Get(history.Resolve(ops, events))(t)
+	l.ledger.Bound(resolved)
+	for _, v := range history.Check(resolved, ResumeLimit) {
 		if v.Result != porcupine.Ok {
 			page := filepath.Join(cluster.Artifacts(t), "group"+strconv.Itoa(v.Group)+".html")
 			t.Errorf("group %d is not linearizable (%s); see %s", v.Group, v.Result, page)

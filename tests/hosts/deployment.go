@@ -23,7 +23,9 @@ type Config struct {
 	// certificates of the test's CA, and advertise their host names.
 	Secret bool
 	IPv6   bool
-	Flags  []string // further flags of the members
+	// InMemory keeps the data of all members in memory, so that a busy disk is no further fault.
+	InMemory bool
+	Flags    []string // further flags of the members
 }
 
 // String returns a name for a test.
@@ -82,7 +84,8 @@ func Deploy(t *testing.T, config Config) *Deployment {
 
 func clientURL(machine string) string { return "https://" + machine + domain + ":2379" }
 
-// startMembers starts each member on a new machine. The disk of the last one can be full.
+// startMembers starts each member on a new machine. The last one always has a disk in memory, which can
+// be full.
 func (d *Deployment) startMembers() {
 	c := cluster.Prepare(d.t, 3)
 	var join []string
@@ -93,6 +96,9 @@ func (d *Deployment) startMembers() {
 	}
 	for i, m := range c.Members {
 		host := d.network.add(m.Name, i+1)
+		if d.InMemory {
+			faults.NewSmallDisk(d.t, m)
+		}
 		flags := slices.Concat([]string{"--expect", "3", "--join", strings.Join(join, ",")}, d.securityFlags(m), d.Flags)
 		m.Launch = func(cmd *exec.Cmd) (func(), error) {
 			cmd.Args = append(host.command(cmd.Path, "--data-dir", m.Dir), flags...)

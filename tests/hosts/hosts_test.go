@@ -25,7 +25,7 @@ var (
 
 const (
 	// warmUp is the time before the first fault. A proxy can also cost a lock although nothing fails.
-	warmUp = 8 * time.Second
+	warmUp = 10 * time.Second
 	// calm is the time between two faults, in which holders take new locks.
 	calm = 2 * time.Second
 )
@@ -55,10 +55,10 @@ func TestDeployments(t *testing.T) {
 
 func run(t *testing.T, config hosts.Config, rng *rand.Rand) {
 	all := selectFaults(t, config)
+	config.InMemory = true
 	d := hosts.Deploy(t, config)
 	must.OK(t, d.AwaitService())
 	load := hosts.StartLoad(d, rng.Uint64())
-	must.OK(t, load.AwaitLocks())
 	time.Sleep(warmUp)
 	if *durationFlag == 0 {
 		for _, f := range all {

@@ -42,7 +42,7 @@ func StartLoad(d *Deployment, seed uint64) *Load {
 		for _, reader := range []bool{false, true} {
 			w := &load.Worker{
 				ID: len(l.workers), KV: r.Etcd, Reader: reader,
-				Rand: newRand(), Begin: d.Site.Begin(), Values: &values, Pause: meanPause,
+				Rand: newRand(), Begin: d.Site.Begin(), Values: &values, Pause: meanPause, Timeout: callLimit,
 			}
 			l.workers = append(l.workers, w)
 			l.clients.start(func(ctx context.Context) { work(ctx, w) })

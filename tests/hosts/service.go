@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/coordd/coordd/client"
@@ -20,7 +21,7 @@ const (
 	// attemptLimit is the deadline of a call that may have to look up a name and connect first.
 	attemptLimit = 20 * time.Second
 	// callLimit is the deadline of other calls.
-	callLimit = 3 * time.Second
+	callLimit = 5 * time.Second
 
 	probeKey = "probe"
 )
@@ -50,18 +51,21 @@ func (d *Deployment) AwaitService() error {
 // await repeats all probes side by side, each until it succeeds.
 func (d *Deployment) await(probes map[string]probe) error {
 	failures := make([]error, len(probes))
+	var last atomic.Value
 	began := time.Now()
 	var busy sync.WaitGroup
 	for i, name := range slices.Sorted(maps.Keys(probes)) {
 		busy.Go(func() {
 			if err := repeat(d.t.Context(), probes[name]); err != nil {
 				failures[i] = fmt.Errorf("no service within %v for %s: %w", ResumeLimit, name, err)
-			} else if took := time.Since(began); took > attemptLimit {
-				d.Logf("  no service for %.1fs for %s", took.Seconds(), name)
 			}
+			last.Store(name)
 		})
 	}
 	busy.Wait()
+	if took := time.Since(began); took > attemptLimit {
+		d.Logf("  waited %.1fs, longest for %s", took.Seconds(), last.Load())
+	}
 	return errors.Join(failures...)
 }
 
@@ -93,7 +97,7 @@ func (d *Deployment) putAt(ctx context.Context, url string) error {
 	if !strings.Contains(url, domain) {
 		// An address needs no look-up. It may be that of a member before its move, so give up early.
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, 2*callLimit)
+		ctx, cancel = context.WithTimeout(ctx, callLimit)
 		defer cancel()
 	}
 	c, err := client.New([]string{url}, client.WithTLS(d.Site.Cluster.TLS))

@@ -4,6 +4,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"strconv"
@@ -15,7 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// callTimeout is the time limit of a request.
+// callTimeout is the default time limit of a request.
 const callTimeout = 1500 * time.Millisecond
 
 // Worker is one client. It makes one request at a time, for the keys of one group.
@@ -27,6 +28,7 @@ type Worker struct {
 	Values    *atomic.Int64 // the last value written by any worker
 	Reader    bool          // only reads
 	Pause     time.Duration // average time between two requests
+	Timeout   time.Duration // time limit of a request; 0 means callTimeout
 
 	// Ops are the requests so far.
 	Ops []porcupine.Operation
@@ -52,7 +54,7 @@ func (w *Worker) Enter(group int) {
 
 // do makes a request and records it. It does not record reads without an answer.
 func (w *Worker) do(r history.Request) {
-	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(w.Timeout, callTimeout))
 	defer cancel()
 	call := time.Since(w.Begin)
 	out := send(ctx, w.KV, r)
