@@ -18,7 +18,6 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/coordd/coordd/api/codec"
-	"github.com/coordd/coordd/client/internal/overlap"
 	"github.com/coordd/coordd/internal/base/patience"
 )
 
@@ -138,9 +137,7 @@ func (o *options) connect(name string) (*grpc.ClientConn, error) {
 	connector := patience.NewConnector(life, o.dialTimeout, func(ctx context.Context) (net.Conn, error) {
 		return o.dial(ctx, a.network, a.dial)
 	})
-	connector.KeepSlow = overlap.KeepSlow
 	opts := []grpc.DialOption{
-		overlap.Policy(),
 		grpc.WithTransportCredentials(creds),
 		grpc.WithAuthority(a.authority),
 		grpc.WithContextDialer(connector.Dial),

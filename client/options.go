@@ -156,8 +156,8 @@ func WithToken(token string) Option {
 
 // WithDialTimeout sets the time limit for a dial, and for the handshakes after it. The default is
 // [DefaultDialTimeout]. When it passes, calls prefer other endpoints and the client tries again. A slow endpoint is
-// still reached: waiting for DNS does not count, and a slow dial or handshake continues beside the next ones, for up
-// to a minute.
+// still reached: waiting for DNS does not count, a slow dial continues beside the next ones, and the limit for
+// handshakes triples after each timeout, up to 30 s.
 func WithDialTimeout(d time.Duration) Option {
 	return func(o *options) error { return positive(&o.dialTimeout, d, "WithDialTimeout") }
 }

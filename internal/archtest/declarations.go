@@ -9,31 +9,18 @@ import (
 	"unicode"
 )
 
-// initAllowed has the files that may have an init function, with the reason.
-var initAllowed = map[string]string{
-	"client/internal/overlap/overlap.go": "gRPC's registry of balancers has no lock, so a later registration is a data race",
-}
-
 // initRule reports init functions, also in tests.
 func initRule(t *Tree, report func(Finding)) {
 	for _, f := range t.files {
 		if f.generated {
 			continue
 		}
-		_, unused := initAllowed[f.path]
 		for _, d := range f.syntax.Decls {
 			if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv == nil && fn.Name.Name == "init" {
-				if unused {
-					unused = false
-					continue
-				}
 				report(Finding{f.path, t.line(fn.Pos()), "init", "func init",
 					"an init function runs in every program that imports the package, in an order that is hard to see",
 					"use a constructor, or write the table as a literal"})
 			}
-		}
-		if unused {
-			report(Finding{f.path, 0, "init", "unneeded exception", "unneeded exceptions hide the others", "remove it from initAllowed"})
 		}
 	}
 }

@@ -14,13 +14,10 @@ import (
 const ConnectTimeout = 24 * time.Hour
 
 // Connector opens the network connections of one gRPC connection, and limits their handshakes. A dial that times out
-// continues as in [Attempts]. By default, gRPC runs one handshake at a time, so the limit for handshakes grows instead.
+// continues as in [Attempts]. gRPC runs only one handshake at a time, so the limit for handshakes grows instead.
 type Connector struct {
 	// HandshakeLimit is the limit for the handshakes of the first attempt. It may be changed before the first Dial.
 	HandshakeLimit time.Duration
-	// KeepSlow may be set before the first Dial. It gets the context of a Dial whose handshakes have reached their limit,
-	// and reports whether they continue beside the next attempts. Once they have, the limit no longer grows.
-	KeepSlow func(context.Context) bool
 
 	life  context.Context
 	limit time.Duration
@@ -28,7 +25,6 @@ type Connector struct {
 
 	dials      Attempts[net.Conn]
 	slowDial   atomic.Bool // the latest dial has timed out
-	overlaps   atomic.Bool // KeepSlow has reported true
 	handshakes Limit
 	current    atomic.Pointer[context.Context] // the limit of the latest handshake
 }
@@ -62,25 +58,10 @@ func (c *Connector) Dial(ctx context.Context, address string) (net.Conn, error) 
 			c.handshakes.Reset()
 			return
 		}
-		c.overdue(ctx, conn)
+		c.handshakes.Grow()
+		interrupt(ctx, conn)
 	})
 	return conn, nil
-}
-
-// overdue handles handshakes that have reached their limit. They run until ctx ends.
-func (c *Connector) overdue(ctx context.Context, conn net.Conn) {
-	if c.KeepSlow != nil && c.KeepSlow(ctx) {
-		c.overlaps.Store(true)
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(Longest):
-		}
-	}
-	if !c.overlaps.Load() {
-		c.handshakes.Grow()
-	}
-	interrupt(ctx, conn)
 }
 
 // dialOnce gives a deadline to an attempt that runs beside a slow one. A custom net.Dialer needs that to divide the
