@@ -21,8 +21,10 @@ import (
 	"github.com/coordd/coordd/api/codec"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/namespace"
+	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/base/web"
+	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -67,6 +69,7 @@ type Proxy struct {
 	client  *client.Client
 	keys    *client.Client           // for the keys with the addresses of proxies
 	conn    grpc.ClientConnInterface // sends calls to the cluster, in the namespace
+	dial    workdir.DialFunc         // for the metrics of members
 	methods map[string]*method
 	hub     *hub
 	leader  leaderWatch
@@ -111,6 +114,7 @@ func New(cfg Config) (*Proxy, error) {
 	}
 	p := &Proxy{cfg: cfg, client: c, keys: keys, methods: methods(), health: health.NewServer()}
 	p.conn = p.within(c.Conn())
+	p.dial = workdir.Current().Dialer(patience.Dial)
 	p.leader.p = p
 	p.draining, p.drain = context.WithCancel(context.Background())
 	p.ctx, p.stop = context.WithCancel(context.Background())

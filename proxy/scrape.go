@@ -55,7 +55,7 @@ func (p *Proxy) scrape(ctx context.Context, endpoint string) (map[string]*dto.Me
 	if err != nil {
 		return nil, err
 	}
-	conn, err := patience.Dial(ctx, network, address)
+	conn, err := p.dial(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
