@@ -40,7 +40,7 @@ type certificateFile struct {
 	certs []*x509.Certificate
 }
 
-// certificateSet has each certificate of each file once for each use.
+// certificateSet lists certificates with the reasons why connections depend on them.
 type certificateSet []certificate
 
 // addCAs adds CAs, each with the first of the files that contains it.
@@ -89,8 +89,9 @@ func (s security) certificates(now time.Time) certificateSet {
 			set.addCAs([]*x509.Certificate{last}, f)
 		}
 	}
+	own := slices.Clone(set)
 	for _, c := range s.callers.Expiring(clientCAs.certs, now) {
-		if !slices.ContainsFunc(set, func(known certificate) bool { return known.Equal(c.Certificate) }) {
+		if !slices.ContainsFunc(own, func(known certificate) bool { return known.Equal(c.Certificate) }) {
 			set = append(set, certificate{
 				Certificate: c.Certificate,
 				use:         useCallers,

@@ -15,7 +15,7 @@ const (
 	memory = 25 * time.Hour
 	// closedAfter is the time without a call of Note after which a certificate has no open connection.
 	closedAfter = 10 * time.Second
-	// maxCallers is the number of clients that Callers keeps, and of certificates that it returns.
+	// maxCallers is the number of clients that Callers keeps, and of dependencies that it returns.
 	maxCallers = 100
 )
 
@@ -109,7 +109,7 @@ func (c *Callers) addLocked(u *use) {
 	delete(c.used, string(idlest.chain[0].RawSubject))
 }
 
-// Expiring returns the used certificates that expire within [Notice], the earliest first, each with one of its
+// Expiring returns the used certificates that expire within [Notice], the earliest first, once for each of their
 // clients. trusted is the present content of the CA file, in which the operator may have renewed or removed a CA since
 // the handshakes.
 func (c *Callers) Expiring(trusted []*x509.Certificate, now time.Time) (all []Dependency) {
@@ -132,6 +132,5 @@ func (c *Callers) Expiring(trusted []*x509.Certificate, now time.Time) (all []De
 			bytes.Compare(a.Raw, b.Raw),
 			bytes.Compare(a.Client.RawSubject, b.Client.RawSubject))
 	})
-	all = slices.CompactFunc(all, func(a, b Dependency) bool { return a.Equal(b.Certificate) })
 	return all[:min(len(all), maxCallers)]
 }

@@ -160,6 +160,7 @@ func TestCallersLeaveCA(t *testing.T) {
 	trusted := certs(t, "OLD/OLD/5 NEW/NEW/900")
 	note(t, &c, 0, "a/OLD/99 OLD/OLD/5")
 	note(t, &c, 0, "b/OLD/99 OLD/OLD/5")
+	expect(t, expiring(&c, trusted, today), "OLD/5 OLD/5")
 	note(t, &c, time.Second, "a/NEW/99 NEW/NEW/900")
 	got := c.Expiring(trusted, today.Add(time.Minute))
 	if len(got) != 1 {

@@ -70,7 +70,10 @@ func (e *exam) callerCertificates() {
 		return
 	}
 	order := func(a, b seen) int {
-		return cmp.Or(cmp.Compare(a.cert.ExpiryUnixMs, b.cert.ExpiryUnixMs), cmp.Compare(a.cert.Subject, b.cert.Subject))
+		return cmp.Or(
+			cmp.Compare(a.cert.ExpiryUnixMs, b.cert.ExpiryUnixMs),
+			cmp.Compare(a.cert.Subject, b.cert.Subject),
+			cmp.Compare(a.cert.Client, b.cert.Client))
 	}
 	slices.SortStableFunc(all, order)
 	all = slices.CompactFunc(all, func(a, b seen) bool { return order(a, b) == 0 })
@@ -88,7 +91,7 @@ func (e *exam) callerCertificates() {
 			s.cert.Client, s.by.name, what, s.by.expires(s.cert)))
 	}
 	if more := len(all) - namedCallers; more > 0 {
-		evidence = append(evidence, fmt.Sprintf("Further certificates follow, at least %d.", more))
+		evidence = append(evidence, fmt.Sprintf("The list is cut: it lacks at least %d more.", more))
 	}
 	severity := Advice
 	if all[0].by.timeLeft(all[0].cert) < expiresUrgently {
