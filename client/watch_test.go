@@ -311,6 +311,45 @@ func (s *lossyProgress) SendMsg(m any) error {
 	return s.ClientStream.SendMsg(m)
 }
 
+// serverVersion makes all members report a version.
+func serverVersion(version string) client.Option {
+	report := func(ctx context.Context, m string, req, resp any, c *grpc.ClientConn, invoke grpc.UnaryInvoker, o ...grpc.CallOption) error {
+		err := invoke(ctx, m, req, resp, c, o...)
+		if r, ok := resp.(*rpcpb.StatusResponse); ok {
+			r.Version = version
+			return nil
+		}
+		return err
+	}
+	return client.WithGRPC(grpc.WithChainUnaryInterceptor(report))
+}
+
+// An old etcd may answer a progress request ahead of queued events, so it gets none on a busy stream.
+func TestBusyWatchStreamOfOldServer(t *testing.T) {
+	for version, want := range map[string]bool{
+		"": false, "3.3.40": false, "3.4.30": false, "3.5.12": false,
+		"3.4.31": true, "3.5.13": true, "3.7.0": true,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n, h := watched(t, "a")
+			c := n.client([]string{"a"}, serverVersion(version))
+			quiet := c.Watch(t.Context(), "quiet", client.WithCreatedNotify())
+			began(t, quiet)
+			busy := c.Watch(t.Context(), "busy", client.WithCreatedNotify())
+			began(t, busy)
+			start := quiet.Revision()
+			for range 20 {
+				h.put("v", "busy")
+				next(t, busy)
+				time.Sleep(10 * time.Second)
+			}
+			if got := quiet.Revision() > start; got != want {
+				t.Errorf("version %q: the quiet watch has advanced: %v, want %v", version, got, want)
+			}
+		})
+	}
+}
+
 func TestQuietWatchBesideBusyOne(t *testing.T) {
 	lossy := func(ctx context.Context, d *grpc.StreamDesc, c *grpc.ClientConn, m string, open grpc.Streamer, o ...grpc.CallOption) (grpc.ClientStream, error) {
 		s, err := open(ctx, d, c, m, o...)
@@ -318,7 +357,7 @@ func TestQuietWatchBesideBusyOne(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		n, h := watched(t, "a")
-		c := n.client([]string{"a"}, client.WithGRPC(grpc.WithChainStreamInterceptor(lossy)))
+		c := n.client([]string{"a"}, serverVersion("3.6.0"), client.WithGRPC(grpc.WithChainStreamInterceptor(lossy)))
 		quiet := c.Watch(t.Context(), "quiet", client.WithCreatedNotify())
 		began(t, quiet)
 		busy := c.Watch(t.Context(), "busy", client.WithCreatedNotify())

@@ -282,6 +282,8 @@ const (
 
 // send sends the queued requests until the stream ends.
 func (m *watchMux) send(ctx context.Context, g *grpc.GenericClientStream[rpcpb.WatchRequest, rpcpb.WatchResponse], sess *watchSession, e *endpoint) {
+	var probes sync.WaitGroup
+	defer probes.Wait()
 	tick := time.NewTicker(watchTick)
 	defer tick.Stop()
 	for {
@@ -301,7 +303,9 @@ func (m *watchMux) send(ctx context.Context, g *grpc.GenericClientStream[rpcpb.W
 			return
 		case now := <-tick.C:
 			m.mu.Lock()
-			sess.refreshQuiet(now)
+			if sess.refreshQuiet(now) {
+				probes.Go(func() { m.probeOrder(ctx, sess, e) })
+			}
 			overdue := sess.overdue(now)
 			m.mu.Unlock()
 			if overdue {

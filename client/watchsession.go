@@ -34,6 +34,9 @@ type watchSession struct {
 	out               []*rpcpb.WatchRequest
 	heard             time.Time // time of the last response, or of the start
 	progress          time.Time // time of the last progress request
+	// ordered means that the server is known to answer a progress request only after all earlier events.
+	ordered bool
+	probed  time.Time // time of the last attempt to find that out
 }
 
 // creation is a create without a response.
@@ -202,22 +205,6 @@ func (s *watchSession) handleCanceled(w *Watcher, resp *rpcpb.WatchResponse) {
 // overdue reports whether the response to a create is overdue, so that the stream may be dead.
 func (s *watchSession) overdue(now time.Time) bool {
 	return len(s.creating) > 0 && now.Sub(s.creating[0].at) >= watchTick && now.Sub(s.heard) >= watchTick
-}
-
-// refreshQuiet requests a progress notification if any watch has received nothing for watchProgress.
-// A server ignores the request while another watch is behind, so a busy stream repeats it at each call.
-func (s *watchSession) refreshQuiet(now time.Time) {
-	busy := s.heard.After(s.progress)
-	if !busy && now.Sub(s.progress) < watchProgress {
-		return
-	}
-	for _, w := range s.live {
-		if now.Sub(w.heard) >= watchProgress {
-			s.progress = now
-			s.requestProgress()
-			return
-		}
-	}
 }
 
 func cancelRequest(id int64) *rpcpb.WatchRequest {
