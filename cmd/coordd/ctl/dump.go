@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/operator/history"
+	"github.com/coordd/coordd/internal/services/keyspace"
 )
 
 func newDump(s *settings) *cobra.Command {
@@ -66,6 +67,10 @@ func (s *settings) writeDump(cmd *cobra.Command, p *output.Printer, keys history
 	if err != nil {
 		return err
 	}
+	namespace, err := s.reportedNamespace(ctx, keys.Client)
+	if err != nil {
+		return err
+	}
 	parts := keys.Within(only)
 	total, current, err := parts.Count(ctx, rev)
 	if err != nil {
@@ -75,7 +80,7 @@ func (s *settings) writeDump(cmd *cobra.Command, p *output.Printer, keys history
 		bar.Out = nil // it would overwrite lines of the dump
 	}
 	rev = cmp.Or(rev, current)
-	from := dump.Source{Prefix: keys.Key, Only: only, Keys: parts.At(ctx, rev), IncludeLeased: leased}
+	from := dump.Source{Prefix: keys.Key, Namespace: namespace, Only: only, Keys: parts.At(ctx, rev), IncludeLeased: leased}
 	n, err := dump.Write(p.Out, from, func(done int64) { bar.Update(done, total) })
 	bar.End()
 	if errors.Is(err, dump.ErrNothingReadable) {
@@ -95,6 +100,14 @@ func (s *settings) writeDump(cmd *cobra.Command, p *output.Printer, keys history
 		s.noteUnreadable(cmd)
 	}
 	return nil
+}
+
+// reportedNamespace returns the namespace of a client, or "" if it has none or a proxy hides it.
+func (s *settings) reportedNamespace(ctx context.Context, c *client.Client) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
+	defer cancel()
+	view, err := keyspace.Announced(ctx, c)
+	return view.Namespace, err
 }
 
 func (s *settings) noteUnreadable(cmd *cobra.Command) {
@@ -180,6 +193,17 @@ func (r *reverting) load(ctx context.Context, c *client.Client, p *output.Printe
 	r.request.Keys.Client, r.request.Keys.Timeout = c, r.s.commandTimeout
 	if r.request.Within, err = r.s.readablePart(ctx, r.cmd, r.request.Keys); err != nil {
 		return err
+	}
+	namespace, err := r.s.reportedNamespace(ctx, c)
+	if err != nil {
+		return err
+	}
+	warning, err := r.report.file.CheckNamespace(namespace)
+	if err != nil {
+		return fmt.Errorf("nothing was written: %w", err)
+	}
+	if warning != "" {
+		terminal.Warn(r.cmd, warning)
 	}
 	if file := r.report.file; r.request.Within != nil {
 		if err := file.CheckWithin(r.request.Within); err != nil {

@@ -145,3 +145,31 @@ func TestPartialRightsInUnknownNamespace(t *testing.T) {
 		t.Errorf("the cluster has the values %q", got)
 	}
 }
+
+func TestLoadInAnotherNamespace(t *testing.T) {
+	tl := newTool(t)
+	plain, shop, other := tl.behindProxy("", false), tl.behindProxy("shop/", false), tl.behindProxy("other/", false)
+	check := func(run func(string) (string, int), line string, want int, part string) string {
+		t.Helper()
+		out, code := run(line)
+		if code != want || !strings.Contains(out, part) {
+			t.Fatalf("%s: exit %d, want %d and %q in: %s", line, code, want, part, out)
+		}
+		return out
+	}
+	const load, mark = "load - --yes --delete-extra", "# coordd namespace \"shop/\"\n"
+	check(plain, "put c/b outside", 0, "OK")
+	check(shop, "put c/a 1", 0, "OK")
+	tl.stdin = check(shop, "dump c/", 0, "coordd dump v1 prefix c/\n"+mark+"c/a = 1\n")
+	check(plain, load+" --endpoints member:1", 1, `--dest-prefix "shop/c/"`)
+	check(other, load, 1, `reports "other/"`)
+	check(other, "load - --yes", 0, "Warning: the dump is of the namespace")
+	check(shop, "put c/extra 1", 0, "OK")
+	check(plain, load+" --dest-prefix shop/c/", 0, "Changed 1 key")
+	if out := check(shop, load, 0, ""); strings.Contains(out, "Warning") {
+		t.Errorf("in the namespace of the dump: %s", out)
+	}
+	tl.stdin = strings.Replace(tl.stdin, mark, "", 1)
+	check(shop, load, 0, "the file names none")
+	check(plain, "dump c/", 0, "coordd dump v1 prefix c/\nc/b = outside\nend of dump\n")
+}

@@ -3,8 +3,8 @@
 //
 // # Invariants
 //
-//   - A dump depends only on the prefix, the keys and the values, so equal states give equal files. A partial dump
-//     also names the ranges that its user could read, and a load deletes no key outside them.
+//   - A dump depends only on the namespace, the prefix, the keys and the values, so equal states give equal files.
+//     A partial dump also names the ranges that its user could read, and a load deletes no key outside them.
 //   - A dump contains only printable characters, tabs and line feeds. No line ends with a space or a tab.
 //   - The last line is written after all keys, and no other line begins like it. So [Read] refuses a dump that has
 //     failed or was cut at any byte.

@@ -33,10 +33,11 @@ type File struct {
 	Doubtful int64
 	Doubts   []string
 
-	in      *input
-	covered string         // prefix in the first line of a dump
-	ranges  []keytree.Span // of a partial dump
-	sorted  sorter
+	in        *input
+	covered   string         // prefix in the first line of a dump
+	ranges    []keytree.Span // of a partial dump
+	namespace string         // that the dump names
+	sorted    sorter
 }
 
 // Read reads and checks a whole file. It calls progress with the number of bytes. The caller must close the result.
@@ -121,6 +122,29 @@ func (f *File) checkScope() error {
 		return fmt.Errorf("replacing %q by %q would join or split names: end both --prefix and --dest-prefix with a separator, such as /", f.Prefix, scope)
 	}
 	return nil
+}
+
+// CheckNamespace compares the namespace of the file with the one that the endpoint reports. It returns an error if the
+// load would delete keys in another namespace. A file without a namespace causes at most a warning, because exports
+// and dumps up to 0.7.0 never name theirs.
+func (f *File) CheckNamespace(reported string) (warning string, err error) {
+	switch {
+	case f.Dest != nil, f.namespace == reported, f.namespace == "" && !f.DeleteExtra:
+		return "", nil
+	case f.namespace == "":
+		return fmt.Sprintf("the endpoint has the namespace %q, but the file names none. "+
+			"If the file was made outside this namespace, --delete-extra deletes the wrong keys.", reported), nil
+	}
+	here := "none"
+	if reported != "" {
+		here = quote(reported)
+	}
+	mismatch := fmt.Sprintf("the dump is of the namespace %q, but the endpoint reports %s", f.namespace, here)
+	if !f.DeleteExtra {
+		return mismatch + ", so the keys may get other full names.", nil
+	}
+	return "", fmt.Errorf("%s, so --delete-extra could delete the wrong keys: use a proxy with the namespace of the dump, "+
+		"or say where the keys go, such as with --dest-prefix %q at a member", mismatch, f.namespace+f.Prefix)
 }
 
 // Fill makes r the request that loads the file. Its keys lack the client and the timeout.

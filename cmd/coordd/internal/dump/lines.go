@@ -43,6 +43,8 @@ type lines struct {
 	text   string // of the current line, without the blanks around it
 	indent int    // columns before text
 
+	namespace string // of the last namespaceLine
+
 	// comment is the most indented of the comments since the previous line, or zero. The commented-out lines of a
 	// value do not count.
 	comment struct {
@@ -69,6 +71,10 @@ func (l *lines) next() error {
 		case text == "":
 		case conflictMarker.MatchString(text):
 			return errors.New("this is the marker of a merge conflict: resolve the conflict, and remove its markers")
+		case strings.HasPrefix(text, namespaceLine):
+			if l.namespace, err = parseValue(text[len(namespaceLine):]); err != nil {
+				return err
+			}
 		case text[0] != '#':
 			l.text, l.indent = text, indent
 			return nil

@@ -17,6 +17,8 @@ import (
 const (
 	firstLine = "coordd dump v1 prefix "
 	lastLine  = "end of dump"
+	// A dump from a namespace has the line namespaceLine + "PREFIX". Releases up to 0.7.0 skip it as a comment.
+	namespaceLine = "# coordd namespace "
 	// A partial dump has a line rangeLine + "FROM" "TO" for each range of keys that its user could read.
 	rangeLine = "only range "
 	// A dump with characters beyond ASCII has the line checkLine + checkLetter. A program that takes the dump for
@@ -54,6 +56,7 @@ func (c *Counts) take(kv *kvpb.KeyValue, includeLeased bool) bool {
 // Source is the keys that a dump is made of.
 type Source struct {
 	Prefix        string
+	Namespace     string        // in which Prefix and Keys are named
 	Only          keytree.Scope // the part of the prefix that Keys covers, or nil for all of it
 	Keys          iter.Seq2[*kvpb.KeyValue, error]
 	IncludeLeased bool
@@ -67,6 +70,9 @@ func Write(out io.Writer, from Source, progress func(int64)) (Counts, error) {
 	var n Counts
 	w := writer{out: bufio.NewWriterSize(out, bufferBytes)}
 	w.line(firstLine+keyText(from.Prefix), "")
+	if from.Namespace != "" {
+		w.line(namespaceLine+quote(from.Namespace), "")
+	}
 	for _, s := range from.Only {
 		w.line(rangeLine+quote(string(s.From)), quote(string(s.To)))
 	}
