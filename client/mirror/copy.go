@@ -2,11 +2,9 @@ package mirror
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"strings"
-	"time"
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
@@ -26,6 +24,7 @@ func (r *run) compare(ctx context.Context) (int64, error) {
 	}
 	r.head = max(r.head, source.Revision())
 	b := r.newBatch()
+	b.scanned = true
 	for c, err := range r.differences(source, copied) {
 		if err == nil && b.bytes+len(c.key)+len(c.value) > batchBytes {
 			err = b.flush(ctx, 0)
@@ -119,27 +118,28 @@ func (r *run) pull(next func() (*kvpb.KeyValue, error, bool), side string, name 
 func (r *run) follow(ctx context.Context, rev int64) error {
 	w := r.m.from.Watch(ctx, r.m.source, client.WithPrefix(), client.WithRev(rev+1), client.WithProgressNotify())
 	defer w.Close()
-	due := time.Now().Add(checkInterval)
 	for {
-		if !time.Now().Before(due) {
-			if err := r.checkSource(ctx); err != nil {
-				return err
-			}
-			due = time.Now().Add(checkInterval)
-		}
-		wait, cancel := context.WithDeadline(ctx, due)
-		resp, err := w.Next(wait)
-		cancel()
-		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && !time.Now().Before(due) {
-			continue
+		responses, err := receive(ctx, w)
+		// A replaced source may also be the cause of err.
+		if err := r.checkSource(ctx); err != nil {
+			return err
 		}
 		if err != nil {
 			return fmt.Errorf("mirror: watch the source: %w", err)
 		}
-		if err := r.events(ctx, rev, resp.Events); err != nil {
-			return err
+		if len(responses) == 0 {
+			if err := r.m.checkDestination(ctx); err != nil {
+				return fmt.Errorf("mirror: %w", err)
+			}
 		}
-		if resp.Revision > rev { // progress notifications keep the record ahead of compaction
+		for _, resp := range responses {
+			if err := r.events(ctx, rev, resp.Events); err != nil {
+				return err
+			}
+			if resp.Revision <= rev {
+				continue
+			}
+			// Progress notifications keep the record ahead of compaction.
 			if len(resp.Events) == 0 && r.m.key != "" {
 				if err := r.write(ctx, nil, resp.Revision); err != nil {
 					return err
@@ -150,6 +150,29 @@ func (r *run) follow(ctx context.Context, rev int64) error {
 			r.m.rev.Store(rev)
 		}
 	}
+}
+
+// maxResponses is the maximum number of responses that share one check of the source.
+const maxResponses = 32
+
+// receive waits up to checkInterval for a response, and returns it together with those that have already arrived.
+func receive(ctx context.Context, w *client.Watcher) ([]*client.WatchResponse, error) {
+	wait, cancel := context.WithTimeout(ctx, checkInterval)
+	defer cancel()
+	var responses []*client.WatchResponse
+	for len(responses) < maxResponses {
+		resp, err := w.Next(wait)
+		if err != nil && wait.Err() == nil {
+			return nil, err
+		}
+		if err != nil {
+			// If the watcher has ended, the next call returns its error.
+			break
+		}
+		responses = append(responses, resp)
+		cancel()
+	}
+	return responses, ctx.Err()
 }
 
 // events applies the events of one response, revision by revision. The copy is complete up to rev.

@@ -41,15 +41,21 @@
 // # If the source is replaced
 //
 // The record names the cluster id, the origin and the namespace of the source. A mirror checks them at
-// its start and every five seconds, and compares again if they have changed. If the revision of the
-// source has gone back, Run ends with [ErrSourceBehind] instead.
+// its start, before it writes what it has read, and every five seconds. If they have changed, or the
+// revision has gone back, Run ends with [ErrSourceReplaced] and leaves the copy as it is. So does each
+// later Run, until the old source is back or the record is deleted. Without Progress, a new Mirror
+// knows no earlier source.
 //
 // etcd and older proxies report no origin, and records up to release 0.7.0 have none. A Run then reads
-// both sides, and follows only if the copy has what the source had at the revision of the record. If the
-// user may not read the copy, the Run follows without this check.
+// both sides, and follows only if the copy has what the source had at the revision of the record.
+// Otherwise it ends with ErrSourceReplaced, or with KeepExtra calls OnMissed and compares. If the user
+// may not read the copy, the Run follows without this check. If the revision is compacted, it compares.
 //
 // A mirror does not notice a source that loses data and passes its former revision between two checks,
 // if it keeps its origin, as with old data directories, or reports none to a running mirror.
+//
+// Run also ends if the namespace of the destination changes. With WithoutRecord, one transaction can
+// still reach the new namespace, if the proxy restarts right after a check.
 //
 // # Atomicity
 //

@@ -10,6 +10,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/internal/ended"
+	"github.com/coordd/coordd/internal/services/keyspace"
 )
 
 // ErrSuperseded ends a Run after another Run has started with the same progress record. Without
@@ -82,6 +83,8 @@ type Mirror struct {
 
 	// followed is the source to which rev belongs. Only Run uses it.
 	followed identity
+	// destination is what checkDestination compares with. Only Run uses it.
+	destination *keyspace.View
 
 	running atomic.Bool
 	rev     atomic.Int64
@@ -111,26 +114,22 @@ func (m *Mirror) Stats() Stats {
 }
 
 // Run copies until ctx ends or an error occurs that does not go away. It returns the cause of ctx,
-// ErrSuperseded, ErrSourceBehind, or an error of the source or the copy. After that, Run may be
+// ErrSuperseded, ErrSourceReplaced, or an error of the source or the copy. After that, Run may be
 // called again and continues.
 func (m *Mirror) Run(ctx context.Context) error {
 	if m.running.Swap(true) {
 		return errors.New("mirror: already running")
 	}
 	defer m.running.Store(false)
-	for {
-		r := &run{m: m, id: fmt.Sprintf("%016x", rand.Uint64()), key: m.key, recorded: m.key != "" || !m.unrecorded}
-		err := r.all(ctx)
-		if m.key == "" {
-			r.removeRecord(ctx)
-		}
-		if !errors.Is(err, errReplaced) {
-			return ended.Cause(ctx, err)
-		}
+	r := &run{m: m, id: fmt.Sprintf("%016x", rand.Uint64()), key: m.key, recorded: m.key != "" || !m.unrecorded}
+	err := r.all(ctx)
+	if m.key == "" {
+		r.removeRecord(ctx)
 	}
+	return ended.Cause(ctx, err)
 }
 
-// run is the state of one Run, as long as its source is not replaced.
+// run is the state of one Run.
 type run struct {
 	m      *Mirror
 	id     string
@@ -152,12 +151,19 @@ type run struct {
 	accepted bool
 	// around is set if the copy may surround the source; see checkChange.
 	around *overlap
+	// witness is a condition that holds only in the namespace of the copy, or empty; see sendUnrecorded.
+	witness []client.Cmp
+	// writeOnly means that the user may not read the copy, so there can be no witness.
+	writeOnly bool
 }
 
 // all implements Run.
 func (r *run) all(ctx context.Context) (err error) {
 	if r.source, r.head, err = r.identify(ctx); err != nil {
 		return err
+	}
+	if err := r.m.checkDestination(ctx); err != nil {
+		return fmt.Errorf("mirror: %w", err)
 	}
 	if err := r.checkOverlap(ctx, r.head); err != nil {
 		return err

@@ -94,7 +94,7 @@ func errUnchecked(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("mirror: check whether the copy overlaps the source: %w", err)
+	return fmt.Errorf("mirror: cannot check whether the copy overlaps the source: %w", err)
 }
 
 // maybeOneCluster reports whether both clients see the same cluster id and revision. That is no proof: so do the

@@ -11,12 +11,9 @@ import (
 	"github.com/coordd/coordd/internal/services/keyspace"
 )
 
-// ErrSourceBehind ends a Run if the source is at a lower revision than the mirror has seen. The copy may then have the
-// only remaining data, so the mirror leaves it as it is.
-var ErrSourceBehind = errors.New("mirror: the source has lost data, or is another cluster")
-
-// errReplaced means that another source has taken the place of the one that the mirror follows.
-var errReplaced = errors.New("mirror: the source was replaced")
+// ErrSourceReplaced ends a Run if the source is another cluster or namespace than before, or has lost data. The copy may
+// then have the only remaining data, so the mirror leaves it as it is.
+var ErrSourceReplaced = errors.New("mirror: the source was replaced, or has lost data")
 
 // checkInterval is the time between two checks of the source. A watch does not notice that its source was replaced: it
 // waits until the new one reaches its revision.
@@ -28,7 +25,7 @@ type identity struct {
 	Cluster uint64 `json:"cluster"`
 	// Origin distinguishes such clusters. It is missing with etcd, behind older proxies, and in records up to 0.7.0.
 	Origin string `json:"origin,omitempty"`
-	// Namespace is that of the source. It counts only if there is an origin.
+	// Namespace is that of the source. Without an origin, a proxy may hide a part of it.
 	Namespace []byte `json:"namespace,omitempty"`
 }
 
@@ -37,9 +34,23 @@ func (a identity) same(b identity) bool {
 	return a.Origin != "" && a.Origin == b.Origin && a.Cluster == b.Cluster && string(a.Namespace) == string(b.Namespace)
 }
 
-// differs reports whether both are known to be different sources.
-func (a identity) differs(b identity) bool {
-	return a.Cluster != b.Cluster || a.Origin != "" && b.Origin != "" && !a.same(b)
+// view returns what the source has announced.
+func (a identity) view() keyspace.View {
+	return keyspace.View{Origin: a.Origin, Namespace: string(a.Namespace), Known: a.Origin != ""}
+}
+
+// changeTo returns the proof that b is another source, or "" if there is none.
+func (a identity) changeTo(b identity) string {
+	switch {
+	case a.Cluster != b.Cluster:
+		return fmt.Sprintf("its cluster id is %x, but was %x", b.Cluster, a.Cluster)
+	case a.Origin != "" && b.Origin != "" && a.Origin != b.Origin:
+		return "it is another cluster with the same id"
+	case a.Origin == "" && len(a.Namespace) == 0:
+		// Older records and proxies omit the namespace.
+		return ""
+	}
+	return namespaceChange(a.view(), b.view())
 }
 
 // identify returns the identity of the source, and its current revision.
@@ -55,26 +66,13 @@ func (r *run) identify(ctx context.Context) (identity, int64, error) {
 	return identity{head.Header.ClusterId, view.Origin, []byte(view.Namespace)}, head.Header.Revision, nil
 }
 
-// checkSource returns an error if the source is no longer the one that the mirror follows.
-func (r *run) checkSource(ctx context.Context) error {
-	now, head, err := r.identify(ctx)
-	switch {
-	case err != nil:
-		// The watch reports an error that lasts, and the next check tries again.
-		return nil
-	case head < r.head:
-		return r.errBehind(head, r.head)
-	case now.differs(r.source):
-		return errReplaced
-	}
-	r.head = head
-	return nil
-}
-
 // continuation returns rev if the mirror can follow from that revision of an earlier source, or 0 if it must compare.
 // The copy was complete up to rev when its own cluster was at copyRev.
 func (r *run) continuation(ctx context.Context, earlier identity, rev, copyRev int64) (_ int64, err error) {
-	if rev == 0 || earlier.Cluster != r.source.Cluster {
+	if change := earlier.changeTo(r.source); change != "" {
+		return 0, r.errReplaced(change)
+	}
+	if rev == 0 {
 		return 0, nil
 	}
 	// Only a run that still follows the source changes the record again. Checking each of its records would take so
@@ -85,7 +83,7 @@ func (r *run) continuation(ctx context.Context, earlier identity, rev, copyRev i
 			return 0, err
 		}
 	}
-	if earlier.same(r.source) || r.accepted && !earlier.differs(r.source) {
+	if earlier.same(r.source) || r.accepted {
 		return rev, nil
 	}
 	return 0, nil
@@ -98,15 +96,13 @@ func (r *run) canFollow(ctx context.Context, earlier identity, rev, copyRev int6
 	switch {
 	case err != nil:
 		return false, err
-	case !earlier.differs(r.source) && rev == r.m.begin-1:
+	case rev == r.m.begin-1:
 		// From may name a future revision.
 		return true, nil
 	case head < rev:
 		return false, r.errBehind(head, rev)
 	case earlier.same(r.source):
 		return true, nil
-	case earlier.differs(r.source):
-		return false, nil
 	}
 	matches, err := r.matches(ctx, rev, copyRev)
 	switch {
@@ -115,6 +111,9 @@ func (r *run) canFollow(ctx context.Context, earlier identity, rev, copyRev int6
 	case errors.Is(err, errs.ErrPermissionDenied):
 		// Following needs no permission to read the copy.
 		return true, nil
+	case err == nil && !matches && !r.m.keep:
+		// A comparison could empty the copy. With KeepExtra it deletes nothing, and OnMissed reports it.
+		return false, r.errReplaced(fmt.Sprintf("its keys of revision %d differ from the copy (or somebody has edited the copy)", rev))
 	}
 	return matches, err
 }
@@ -135,10 +134,15 @@ func (r *run) matches(ctx context.Context, rev, copyRev int64) (bool, error) {
 
 // errBehind returns the error for a source at revision head, of which the mirror has seen a later revision.
 func (r *run) errBehind(head, seen int64) error {
+	return r.errReplaced(fmt.Sprintf("it is at revision %d, but was at %d", head, seen))
+}
+
+// errReplaced returns ErrSourceReplaced with a reason and the next step.
+func (r *run) errReplaced(reason string) error {
 	step := "start a new mirror"
 	if r.m.key != "" {
 		step = fmt.Sprintf("delete the progress key %q at the destination, and %s", r.m.key, step)
 	}
-	return fmt.Errorf("%w: it is at revision %d, but was at %d. Check the source, and save the copy if you need its data. "+
-		"To overwrite the copy, %s", ErrSourceBehind, head, seen, step)
+	return fmt.Errorf("%w: %s. Check the source, and save the copy if you need its data. "+
+		"To overwrite the copy, %s", ErrSourceReplaced, reason, step)
 }

@@ -89,10 +89,15 @@ func TestSourceRebuiltBetweenRuns(t *testing.T) {
 		p.from = twin(t)
 		p.put(t, p.from, "s/a=new")
 		err := p.recorded(p.from.Client()).Run(p.ctx)
-		if got := p.read(t, p.to, "s/"); !errors.Is(err, mirror.ErrSourceBehind) || got["a"] != "old" || got["b"] != "old" {
+		if got := p.read(t, p.to, "s/"); !errors.Is(err, mirror.ErrSourceReplaced) || got["a"] != "old" || got["b"] != "old" {
 			t.Fatalf("got %v, and the copy %v", err, got)
 		}
 		p.put(t, p.from, "x=1", "x=2", "x=3")
+		err = p.recorded(p.from.Client()).Run(p.ctx)
+		if got := p.read(t, p.to, "s/"); !errors.Is(err, mirror.ErrSourceReplaced) || got["a"] != "old" || got["b"] != "old" {
+			t.Fatalf("past the old revision: got %v, and the copy %v", err, got)
+		}
+		p.del(t, p.to, "note")
 		p.run(t, p.recorded(p.from.Client()), "s/", "s/")
 	}
 }
@@ -100,9 +105,12 @@ func TestSourceRebuiltBetweenRuns(t *testing.T) {
 func TestRecordOfAnotherNamespace(t *testing.T) {
 	p := newPair(t)
 	p.put(t, p.from, "one/s/a=1", "two/s/b=2")
-	for _, prefix := range []string{"one/", "two/"} {
-		p.run(t, p.recorded(clientOf(t, namespace.Conn(p.from.Conn(), prefix))), prefix+"s/", "s/")
+	p.run(t, p.recorded(clientOf(t, namespace.Conn(p.from.Conn(), "one/"))), "one/s/", "s/")
+	err := p.recorded(clientOf(t, namespace.Conn(p.from.Conn(), "two/"))).Run(p.ctx)
+	if !errors.Is(err, mirror.ErrSourceReplaced) {
+		t.Errorf("got %v", err)
 	}
+	p.equal(t, "one/s/", "s/")
 }
 
 // switching is a connection whose new calls go to the node that it holds.
@@ -131,9 +139,7 @@ func TestSourceRebuiltDuringRun(t *testing.T) {
 				p.put(t, p.from, "s/a=new", "x=1", "x=2")
 			}
 			must.OK(t, conn.Swap(p.from).Close())
-			if !behind {
-				p.equal(t, "s/", "s/")
-			} else if err := <-ended; !errors.Is(err, mirror.ErrSourceBehind) || len(p.read(t, p.to, "s/")) != 2 {
+			if err := <-ended; !errors.Is(err, mirror.ErrSourceReplaced) || len(p.read(t, p.to, "s/")) != 2 {
 				t.Errorf("got %v, and the copy %v", err, p.read(t, p.to, "s/"))
 			}
 		})

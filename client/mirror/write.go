@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
@@ -89,7 +90,7 @@ func (r *run) commitUnrecorded(ctx context.Context, changes []change) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	resp, err := r.m.to.Txn(ctx).If(client.ModRevision(r.key).Equal(0)).Then(operations(changes)...).Commit()
+	resp, err := r.sendUnrecorded(ctx, changes)
 	switch {
 	case err == nil && !resp.Succeeded:
 		return fmt.Errorf("%w: %q", ErrSuperseded, r.key)
@@ -101,6 +102,36 @@ func (r *run) commitUnrecorded(ctx context.Context, changes []change) error {
 	}
 	r.recorded = true
 	return r.commit(ctx, nil, r.complete)
+}
+
+// sendUnrecorded sends the transaction of commitUnrecorded. No record ties it to the namespace of the copy, so the last
+// key that the mirror has put serves as a witness. If there is none, or it has changed, the mirror asks for the namespace.
+func (r *run) sendUnrecorded(ctx context.Context, changes []change) (*rpcpb.TxnResponse, error) {
+	if r.witness == nil {
+		if err := r.m.checkDestination(ctx); err != nil {
+			return nil, err
+		}
+	}
+	conditions := append([]client.Cmp{client.ModRevision(r.key).Equal(0)}, r.witness...)
+	resp, err := r.m.to.Txn(ctx).If(conditions...).Then(operations(changes)...).Commit()
+	denied := errors.Is(err, errs.ErrPermissionDenied)
+	if r.witness != nil && (denied || err == nil && !resp.Succeeded) {
+		r.witness, r.writeOnly = nil, denied
+		return r.sendUnrecorded(ctx, changes)
+	}
+	if err != nil || r.writeOnly {
+		return resp, err
+	}
+	unproven := r.witness == nil
+	for _, c := range changes {
+		if !c.remove {
+			r.witness = []client.Cmp{client.ModRevision(c.key).Equal(resp.Header.Revision)}
+		}
+	}
+	if unproven && r.witness != nil {
+		return resp, r.m.checkDestination(ctx)
+	}
+	return resp, nil
 }
 
 // operations returns the operations of a transaction with the changes. The caller may append one.
@@ -151,7 +182,18 @@ func (r *run) count(changes ...change) {
 func (r *run) send(ctx context.Context, ops []client.Op, otherwise ...client.Op) (*rpcpb.TxnResponse, error) {
 	unchanged := client.ModRevision(r.key).Equal(r.modRev)
 	for attempt := 0; ; attempt++ {
+		// Once the record exists, the condition fails in any other namespace.
+		if r.modRev == 0 {
+			if err := r.m.checkDestination(ctx); err != nil {
+				return nil, fmt.Errorf("mirror: write the copy: %w", err)
+			}
+		}
 		resp, err := r.m.to.Txn(ctx).If(unchanged).Then(ops...).Else(otherwise...).Commit()
+		if errors.Is(err, errs.ErrPermissionDenied) || err == nil && (r.modRev == 0 || !resp.Succeeded) {
+			if err := r.m.checkDestination(ctx); err != nil {
+				return nil, fmt.Errorf("mirror: write the copy: %w", err)
+			}
+		}
 		if err == nil {
 			return resp, nil
 		}
@@ -175,6 +217,8 @@ type batch struct {
 	changes []change
 	keys    map[string]bool
 	bytes   int
+	// scanned means that the changes come from a scan that goes on, so each flush checks the source.
+	scanned bool
 }
 
 func (r *run) newBatch() *batch { return &batch{run: r, keys: map[string]bool{}} }
@@ -217,6 +261,11 @@ func (b *batch) fits(events []*kvpb.Event) bool {
 func (b *batch) flush(ctx context.Context, rev int64) error {
 	if len(b.changes) == 0 && rev == b.run.complete {
 		return nil
+	}
+	if b.scanned {
+		if err := b.run.checkSource(ctx); err != nil {
+			return err
+		}
 	}
 	err := b.run.write(ctx, b.changes, rev)
 	b.changes, b.bytes = b.changes[:0], 0

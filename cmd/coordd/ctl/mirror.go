@@ -51,8 +51,11 @@ Later, it prints a message on the standard error, and waits.
 
 A run starts by comparing both clusters. Keys that only exist in the destination stay, or are deleted with --delete-extra.
 With --progress-key, the next run instead continues where this one ended, including deletions. If the source has compacted
-that history, the run compares both clusters, and prints a message if deletions may be missing. So it does if another cluster
-has replaced the source. If the revision of the source has gone back, the run ends, and leaves the copy as it is.
+that history, the run compares both clusters, and prints a message if deletions may be missing.
+
+If the source becomes another cluster or namespace, or its revision goes back, the run ends and leaves the copy as it is.
+With --progress-key, later runs also end, until you delete that key. Without it, the next run copies the new source.
+A run also ends if the namespace of the destination changes.
 
 Without --progress-key, the destination gets only copied keys. If it does not answer a request, it also gets a temporary key
 until the end of the run, whose name starts with "\x00mirror/". For a tenant, that key is below the prefix of the copies.
@@ -124,7 +127,7 @@ func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client,
 	ended, troubles := make(chan error, 1), make(chan string)
 	m := mirror.New(from, to, append(f.options(), mirror.OnMissed(func(since int64) {
 		select {
-		case troubles <- missedText(since):
+		case troubles <- f.missedText(since):
 		case <-ctx.Done():
 		}
 	}))...)
@@ -153,12 +156,20 @@ func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client,
 }
 
 // missedText returns the message that the copy may lack the deletions after a revision, which is 0 if it is not known.
-func missedText(since int64) string {
+func (f *mirrorFlags) missedText(since int64) string {
+	step := "To remove them, restart the mirror with --delete-extra"
+	if f.progress != "" {
+		step = fmt.Sprintf("To remove them, stop the mirror, delete the progress key %q at the destination, "+
+			"and start the mirror with --delete-extra", f.progress)
+	}
+	if f.rev != 0 {
+		step += " and without --rev"
+	}
 	if since == 0 {
 		return "Keys that the source does not have may still be in the copy: the source was replaced, " +
-			"or the copy does not match the stored progress. --delete-extra removes them."
+			"or the copy does not match the stored progress. " + step + "."
 	}
-	return fmt.Sprintf("Keys deleted at the source after revision %d may still be in the copy: the source has compacted that history. --delete-extra removes them.", since)
+	return fmt.Sprintf("Keys deleted at the source after revision %d may still be in the copy: the source has compacted that history. %s.", since, step)
 }
 
 // reportTrouble checks a cluster once per limit until ctx ends. It sends a message when the cluster

@@ -91,6 +91,21 @@ func TestMakeMirrorCommand(t *testing.T) {
 	}
 }
 
+// A run with stored progress or with --rev does not compare, so --delete-extra alone would remove nothing.
+func TestMirrorAdviceLeadsToComparison(t *testing.T) {
+	for want, f := range map[string]*mirrorFlags{
+		"restart the mirror with --delete-extra.": {},
+		`delete the progress key "note"`:          {progress: "note"},
+		"without --rev":                           {rev: 3},
+	} {
+		for _, since := range []int64{0, 7} {
+			if got := f.missedText(since); !strings.Contains(got, want) {
+				t.Errorf("want %q in: %s", want, got)
+			}
+		}
+	}
+}
+
 // That a side does not respond is told once, and that it does again.
 func TestMirrorTrouble(t *testing.T) {
 	tl := newTool(t)
