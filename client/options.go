@@ -206,6 +206,7 @@ func WithRetry(p RetryPolicy) Option {
 // waits in silence. With one second, even a watch of keys that rarely change leaves a silent member
 // within two seconds. A check is one small read. The default is a minute, and 15 s for locks, so
 // that thousands of idle clients cost little. A client with one endpoint makes no checks.
+// Every client replaces a watch stream that has not responded for 80 s.
 func WithIdleChecks(interval time.Duration) Option {
 	return func(o *options) error { return positive(&o.idleChecks, interval, "WithIdleChecks") }
 }

@@ -52,6 +52,8 @@ type watchMux struct {
 	watchers map[*Watcher]struct{}
 	sess     *watchSession // nil between streams
 	failure  *CallError    // of the last stream, until a server responds
+	// silences counts the streams that were given up since the last event or progress notification.
+	silences int
 }
 
 func newWatchMux(c *Client, leader bool) *watchMux {
@@ -278,6 +280,8 @@ const (
 	// notification. So the next revision of a watch without events stays ahead of compaction,
 	// whatever interval the server uses.
 	watchProgress = time.Minute
+	// watchSilence is the time without responses, despite that request, after which a stream is replaced.
+	watchSilence = watchProgress + 4*watchTick
 )
 
 // send sends the queued requests until the stream ends.
@@ -306,6 +310,7 @@ func (m *watchMux) send(ctx context.Context, g *grpc.GenericClientStream[rpcpb.W
 			if sess.refreshQuiet(now) {
 				probes.Go(func() { m.probeOrder(ctx, sess, e) })
 			}
+			sess.stopIfSilent(now)
 			overdue := sess.overdue(now)
 			m.mu.Unlock()
 			if overdue {

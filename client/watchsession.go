@@ -93,6 +93,9 @@ func (s *watchSession) requestProgress() {
 // handle handles a response of the server.
 func (s *watchSession) handle(resp *rpcpb.WatchResponse) {
 	s.heard = time.Now()
+	if !resp.Created {
+		s.m.silences = 0
+	}
 	switch {
 	case resp.Created:
 		s.handleCreated(resp)
@@ -199,6 +202,16 @@ func (s *watchSession) handleCanceled(w *Watcher, resp *rpcpb.WatchResponse) {
 		s.stop(errSilent) // resume all watches at another endpoint
 	default:
 		s.m.endLocked(w, known)
+	}
+}
+
+// stopIfSilent ends a stream that does not respond, so that its watches resume on a new one. Pings and checks of the
+// endpoint cannot find such a stream behind a proxy like nginx, which answers them although the stream's member has
+// vanished. The limit doubles each time, because the member may only be slow.
+func (s *watchSession) stopIfSilent(now time.Time) {
+	if now.Sub(s.heard) >= watchSilence<<s.m.silences {
+		s.m.silences++
+		s.stop(errSilent)
 	}
 }
 
