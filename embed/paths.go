@@ -98,7 +98,7 @@ func (c *Config) listen(ctx context.Context, rawURL string, options ...transport
 
 // peerDialer returns a Config.PeerDialer that looks for relative sockets in dir.
 func peerDialer(dir workdir.Dir) func(context.Context, string) (net.Conn, error) {
-	dial := dir.Dialer(patience.Dial)
+	dial := dir.Dialer(patience.DialAsMember)
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		if path, ok := strings.CutPrefix(address, "unix:"); ok {
 			return dial(ctx, "unix", path)

@@ -229,5 +229,5 @@ func (d Dialing) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if path, ok := strings.CutPrefix(addr, "unix:"); ok {
 		network, addr = "unix", path
 	}
-	return patience.Dial(ctx, network, addr)
+	return patience.DialAsMember(ctx, network, addr)
 }

@@ -36,10 +36,29 @@ func TestMain(m *testing.M) {
 	os.Exit(cluster.RunTests(m))
 }
 
+// A short run injects faults only into the main deployments.
+var (
+	mainConfigs  = []hosts.Config{{}, {Secret: true, IPv6: true}}
+	otherConfigs = []hosts.Config{{IPv6: true}, {Secret: true}}
+)
+
+// TestStart checks that the other deployments serve. With certificates, a member is rejected if it connects
+// from a temporary IPv6 address.
+func TestStart(t *testing.T) {
+	for _, config := range otherConfigs {
+		t.Run(config.String(), func(t *testing.T) {
+			t.Parallel()
+			if hosts.Isolated(t) {
+				must.OK(t, hosts.Deploy(t, config).AwaitService())
+			}
+		})
+	}
+}
+
 func TestDeployments(t *testing.T) {
-	configs := []hosts.Config{{}, {Secret: true, IPv6: true}}
+	configs := mainConfigs
 	if *durationFlag > 0 {
-		configs = append(configs, hosts.Config{IPv6: true}, hosts.Config{Secret: true})
+		configs = slices.Concat(mainConfigs, otherConfigs)
 	}
 	seed := testseed.Or(t, *seedFlag)
 	for i, config := range configs {

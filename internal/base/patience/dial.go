@@ -12,7 +12,16 @@ const nextAddressAfter = 300 * time.Millisecond
 
 // Dial is like [net.Dialer.DialContext], but looks up the host of a "tcp" address with [LookupHost].
 func Dial(ctx context.Context, network, address string) (net.Conn, error) {
-	var dialer net.Dialer
+	return dialWith(ctx, &net.Dialer{}, network, address)
+}
+
+// DialAsMember is like [Dial], but on Linux it does not connect from a temporary IPv6 address. Other members compare
+// that address with the names in the caller's certificate, and the connection must outlive a temporary address.
+func DialAsMember(ctx context.Context, network, address string) (net.Conn, error) {
+	return dialWith(ctx, &net.Dialer{Control: preferStableSource}, network, address)
+}
+
+func dialWith(ctx context.Context, dialer *net.Dialer, network, address string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(address)
 	if network != "tcp" || err != nil || host == "" || isIP(host) {
 		return dialer.DialContext(ctx, network, address)
