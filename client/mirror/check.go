@@ -9,13 +9,15 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/services/keyspace"
 )
 
 // checkSource returns an error if the source is no longer the one that the mirror follows. A client reconnects without
-// notice, so the mirror calls it between reading data and writing them.
+// notice, so the mirror calls it between reading data and writing them. For a restored source, it returns
+// ErrCompacted, which starts a comparison.
 func (r *run) checkSource(ctx context.Context) error {
 	var now identity
 	var head int64
@@ -27,7 +29,13 @@ func (r *run) checkSource(ctx context.Context) error {
 		return err
 	}
 	if change := cmp.Or(r.source.changeTo(now), namespaceChange(r.source.view(), now.view())); change != "" {
-		return r.errReplaced(change)
+		if !r.looksRestored(ctx, r.source, now, r.m.rev.Load()) {
+			return r.errReplaced(change)
+		}
+		r.source = now
+		r.m.followed = now
+		r.head = head
+		return errs.ErrCompacted
 	}
 	if head < r.head {
 		return r.errBehind(head, r.head)

@@ -46,6 +46,9 @@
 // later Run, until the old source is back or the record is deleted. Without Progress, a new Mirror
 // knows no earlier source.
 //
+// In two cases, the mirror instead compares, and so copies the new source: if that has compacted the
+// mirror's revision, as after a restore, and if a Run starts with a source of another cluster id.
+//
 // etcd and older proxies report no origin, and records up to release 0.7.0 have none. A Run then reads
 // both sides, and follows only if the copy has what the source had at the revision of the record.
 // Otherwise it ends with ErrSourceReplaced, or with KeepExtra calls OnMissed and compares. If the user

@@ -11,7 +11,7 @@ import (
 	"github.com/coordd/coordd/internal/services/keyspace"
 )
 
-// ErrSourceReplaced ends a Run if the source is another cluster or namespace than before, or has lost data. The copy may
+// ErrSourceReplaced ends a Run if the source was rebuilt, is in another namespace, or has lost data. The copy may
 // then have the only remaining data, so the mirror leaves it as it is.
 var ErrSourceReplaced = errors.New("mirror: the source was replaced, or has lost data")
 
@@ -70,6 +70,9 @@ func (r *run) identify(ctx context.Context) (identity, int64, error) {
 // The copy was complete up to rev when its own cluster was at copyRev.
 func (r *run) continuation(ctx context.Context, earlier identity, rev, copyRev int64) (_ int64, err error) {
 	if change := earlier.changeTo(r.source); change != "" {
+		if earlier.Cluster != r.source.Cluster || r.looksRestored(ctx, earlier, r.source, rev) {
+			return 0, nil
+		}
 		return 0, r.errReplaced(change)
 	}
 	if rev == 0 {
@@ -87,6 +90,16 @@ func (r *run) continuation(ctx context.Context, earlier identity, rev, copyRev i
 		return rev, nil
 	}
 	return 0, nil
+}
+
+// looksRestored reports whether a new source has the namespace of the earlier one, and has compacted its revision rev.
+// Each restore and recovery does that, and the mirror then compares as after any compaction.
+func (r *run) looksRestored(ctx context.Context, earlier, now identity, rev int64) bool {
+	if namespaceChange(earlier.view(), now.view()) != "" {
+		return false
+	}
+	_, err := r.m.from.Get(ctx, r.m.source+"\x00", client.WithCountOnly(), client.WithRev(max(rev, 1)))
+	return errors.Is(err, errs.ErrCompacted)
 }
 
 // canFollow reports whether a revision of an earlier source is one of the current source.

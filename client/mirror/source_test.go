@@ -146,6 +146,36 @@ func TestSourceRebuiltDuringRun(t *testing.T) {
 	}
 }
 
+// restoredTwin starts a twin with one key, whose early revisions are compacted, as those of a restored cluster are.
+func (p *pair) restoredTwin(t *testing.T) *embed.Node {
+	n := twin(t)
+	p.put(t, n, "s/a=restored", "x=1", "x=2", "x=3")
+	head := must.Get(n.Client().Put(p.ctx, "x", "4"))(t).Header.Revision
+	must.Get(n.Client().Compact(p.ctx, head))(t)
+	return n
+}
+
+func TestSourceRestoredDuringRun(t *testing.T) {
+	p := &pair{testnode.Context(t), twin(t), twin(t)}
+	p.put(t, p.from, "s/a=old", "s/b=old")
+	conn := new(switching)
+	conn.Store(p.from)
+	p.start(t, p.recorded(clientOf(t, conn)))
+	p.equal(t, "s/", "s/")
+	p.from = p.restoredTwin(t)
+	must.OK(t, conn.Swap(p.from).Close())
+	p.equal(t, "s/", "s/")
+}
+
+func TestNewSourceIsCompared(t *testing.T) {
+	p := &pair{testnode.Context(t), twin(t), twin(t)}
+	p.put(t, p.from, "s/a=old", "s/b=old")
+	p.put(t, p.to, `note={"cluster":1,"revision":99,"source":"s/","copy":"s/"}`)
+	p.run(t, p.recorded(p.from.Client()), "s/", "s/")
+	p.from = p.restoredTwin(t)
+	p.run(t, p.recorded(p.from.Client()), "s/", "s/")
+}
+
 func TestOverlapThroughNamespaces(t *testing.T) {
 	n := testnode.Start(t)
 	p := &pair{testnode.Context(t), n, n}

@@ -53,8 +53,9 @@ A run starts by comparing both clusters. Keys that only exist in the destination
 With --progress-key, the next run instead continues where this one ended, including deletions. If the source has compacted
 that history, the run compares both clusters, and prints a message if deletions may be missing.
 
-If the source becomes another cluster or namespace, or its revision goes back, the run ends and leaves the copy as it is.
+If the source is rebuilt, its namespace changes, or its revision goes back, the run ends and leaves the copy as it is.
 With --progress-key, later runs also end, until you delete that key. Without it, the next run copies the new source.
+A restored source is compared, as after a compaction, and so is one with another cluster id at the start of a run.
 A run also ends if the namespace of the destination changes.
 
 Without --progress-key, the destination gets only copied keys. If it does not answer a request, it also gets a temporary key
