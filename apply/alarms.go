@@ -56,7 +56,13 @@ func openAlarms(b *backend.Backend) (*Alarms, error) {
 		if err := d.UnmarshalVT(value); err != nil {
 			return fmt.Errorf("bucket alarm: value %x: %w", value, err)
 		}
-		active = append(active, Alarm{Member: m.MemberID, Type: m.Alarm, Since: d.Since, Until: d.Until, Answers: d.Answers})
+		active = append(active, Alarm{
+			Member:  m.MemberID,
+			Type:    m.Alarm,
+			Since:   d.Since,
+			Until:   d.Until,
+			Answers: d.Answers,
+		})
 		return nil
 	})
 	if err != nil {
@@ -181,7 +187,13 @@ func (x *executor) alarm(r *rpcpb.AlarmRequest) Result {
 // There is no alarm for member 0 if the members with an alarm of their own explain the difference. For example, one of
 // two members that differ has found damage in its own data file.
 func (x *executor) divergence(r *requestpb.DivergenceRequest) Result {
-	a := Alarm{Member: r.GetMember(), Type: rpcpb.AlarmType_CORRUPT, Since: r.GetSince(), Until: r.GetUntil(), Answers: r.GetAnswers()}
+	a := Alarm{
+		Member:  r.GetMember(),
+		Type:    rpcpb.AlarmType_CORRUPT,
+		Since:   r.GetSince(),
+		Until:   r.GetUntil(),
+		Answers: r.GetAnswers(),
+	}
 	before, found := x.alarms.Find(a.Member, a.Type)
 	switch {
 	case found && before.Until == 0:

@@ -31,7 +31,10 @@ func compare(src query.Source, c *rpcpb.Compare) (bool, error) {
 	var kv kvpb.KeyValue
 	if t, ok := src.(*mvcc.Txn); ok && len(c.GetRangeEnd()) > 0 && c.GetTarget() != rpcpb.Compare_VALUE {
 		holds, known := t.Every(c.GetKey(), c.GetRangeEnd(), func(create, mod, version, lease int64) bool {
-			kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease = create, mod, version, lease
+			kv.CreateRevision = create
+			kv.ModRevision = mod
+			kv.Version = version
+			kv.Lease = lease
 			return satisfies(c, &kv)
 		})
 		if known { // without encoding and decoding a row for each key

@@ -49,7 +49,8 @@ func (m *Machine) ApplyConf(e *raftpb.Entry) (raftpb.ConfChangeI, ConfInfo) {
 	}
 	m.advance(e)
 	if info.Member, err = m.Members.ApplyChange(cc); err != nil {
-		cc, info.Err = member.NewNothing(), err
+		cc = member.NewNothing()
+		info.Err = err
 	} else {
 		m.clearAlarms(info)
 	}

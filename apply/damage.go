@@ -38,7 +38,8 @@ func (m *Machine) recoverDamage(res *Result) {
 // alarms. All other entries have no effect, and nothing is published.
 func (m *Machine) Damage() error {
 	if err := m.Backend.Err(); err != nil && m.broken == nil && isDamage(err) {
-		m.damage, m.broken = err, err
+		m.damage = err
+		m.broken = err
 	}
 	return m.damage
 }

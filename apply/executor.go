@@ -43,7 +43,8 @@ func (x *executor) Apply(c *Call) Result {
 	x.caller = callerOf(c.Request)
 	res := x.run(c)
 	if x.implied != nil {
-		res.Leases, x.implied = append(res.Leases, x.implied...), nil
+		res.Leases = append(res.Leases, x.implied...)
+		x.implied = nil
 	}
 	return res
 }

@@ -75,7 +75,8 @@ func (x *executor) setVersion(r *memberpb.ClusterVersionSetRequest) Result {
 		if err := x.kv.Raise(rev); err != nil {
 			return failed(err)
 		}
-		x.rev, x.compacted = rev, rev
+		x.rev = rev
+		x.compacted = rev
 		x.quotas.Compacted(rev)
 		x.times.DropAll() // the last mark would date the raised revision
 	}

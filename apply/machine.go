@@ -135,8 +135,16 @@ func load(b *backend.Backend, o Options) (*Machine, error) {
 		m.Quotas.Flush()
 	})
 	m.exec = &executor{
-		kv: m.KV, leases: m.Leases, members: m.Members, alarms: m.Alarms, auth: m.Auth, outcomes: m.Outcomes, times: m.Times,
-		quotas: m.Quotas, rev: m.KV.Revision(), compacted: m.KV.CompactedRevision(),
+		kv:        m.KV,
+		leases:    m.Leases,
+		members:   m.Members,
+		alarms:    m.Alarms,
+		auth:      m.Auth,
+		outcomes:  m.Outcomes,
+		times:     m.Times,
+		quotas:    m.Quotas,
+		rev:       m.KV.Revision(),
+		compacted: m.KV.CompactedRevision(),
 	}
 	if !o.Backend.ReadOnly && m.Damage() == nil {
 		m.Members.FinishRaise()
@@ -186,7 +194,8 @@ func (m *Machine) Apply(e *raftpb.Entry, caller func(proposer, id uint64) contex
 	*c = Call{Index: e.GetIndex(), Term: e.GetTerm(), Request: req}
 	if h := req.GetHeader(); caller != nil {
 		if c.Caller = caller(h.GetProposer(), h.GetID()); c.Caller != nil {
-			id, c.Wanted = h.GetID(), true
+			id = h.GetID()
+			c.Wanted = true
 		}
 	}
 	if m.Damage() != nil && needsKeys(req) {
@@ -279,7 +288,10 @@ func (m *Machine) isNext(e *raftpb.Entry) bool {
 }
 
 // advance moves the position to e.
-func (m *Machine) advance(e *raftpb.Entry) { m.pos.Index, m.pos.Term = e.GetIndex(), e.GetTerm() }
+func (m *Machine) advance(e *raftpb.Entry) {
+	m.pos.Index = e.GetIndex()
+	m.pos.Term = e.GetTerm()
+}
 
 // maxKeptEvents is the number of events for which a machine keeps memory between batches.
 const maxKeptEvents = 1024
@@ -294,7 +306,8 @@ func (m *Machine) Publish() (rev int64, events []mvcc.Event) {
 	}
 	m.KV.Publish()
 	if cap(m.events) > maxKeptEvents {
-		events, m.events = m.events, nil
+		events = m.events
+		m.events = nil
 	} else { // a copy of the exact size leaves less garbage than a list that grows in each batch
 		events = append(events, m.events...)
 		clear(m.events)

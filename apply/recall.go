@@ -23,8 +23,17 @@ func (x *executor) recall(c *Call, outcome []byte) Result {
 	}
 	t := x.kv.Begin()
 	defer t.End()
-	r := &recollection{ctx: c.Caller, facts: outcome[1:], denied: guarded{auth: x.auth, leases: x.leases}.check(c.Request)}
-	r.past = past{now: t, store: x.kv, compacted: x.compacted, before: r.fact()}
+	r := &recollection{
+		ctx:    c.Caller,
+		facts:  outcome[1:],
+		denied: guarded{auth: x.auth, leases: x.leases}.check(c.Request),
+	}
+	r.past = past{
+		now:       t,
+		store:     x.kv,
+		compacted: x.compacted,
+		before:    r.fact(),
+	}
 	var resp any
 	switch req := c.Request; {
 	case req.GetPut() != nil:
@@ -33,7 +42,8 @@ func (x *executor) recall(c *Call, outcome []byte) Result {
 		resp = r.deleteRange(req.GetDeleteRange())
 	default:
 		txn := r.txn(req.GetTxn())
-		txn.Header, resp = r.header(), txn
+		txn.Header = r.header()
+		resp = txn
 	}
 	switch {
 	case r.foreign || len(r.facts) > 0:
@@ -235,7 +245,8 @@ func (p *past) Range(key, end []byte, o mvcc.RangeOptions, visit func(row []byte
 		if err != nil {
 			return all, err
 		}
-		all.Count, rest.from = all.Count+res.Count, to
+		all.Count = all.Count + res.Count
+		rest.from = to
 	}
 	all.More = o.Limit > 0 && !o.CountOnly && all.Count > o.Limit
 	return all, nil

@@ -31,7 +31,10 @@ func (s *Stamper) Stamp(term uint64, entries []*raftpb.Entry, now time.Time) (ap
 	}
 	tag := protowire.AppendTag(nil, fieldnum.InternalRaftRequestUnixMs, protowire.VarintType)
 	entries[i].Data = slices.Concat(protowire.AppendVarint(tag, uint64(ms)), entries[i].Data)
-	return func() { s.term, s.unixMs = term, ms }
+	return func() {
+		s.term = term
+		s.unixMs = ms
+	}
 }
 
 // isDated reports whether an entry may change keys, their history, leases, users or quotas, which a restore to a time must

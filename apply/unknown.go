@@ -25,7 +25,8 @@ var errMalformed = errors.New("apply: the request is malformed")
 // stopAt stops the machine before the unknown entry e, and returns the new result of [Machine.Err].
 // Unlike damage, this cannot be repaired with the data of another member.
 func (m *Machine) stopAt(e *raftpb.Entry, reason error) error {
-	m.unknown, m.damage = true, nil
+	m.unknown = true
+	m.damage = nil
 	m.broken = fmt.Errorf("%w: entry %d of term %d: %w; the entry was not applied, and the data are intact: "+
 		"start this member with the newest release that its cluster has run", ErrUnknownRequest, e.GetIndex(), e.GetTerm(), reason)
 	return m.broken
@@ -51,10 +52,14 @@ func (d *decoded) decode(data []byte) error {
 	switch number, typ, _ := protowire.ConsumeTag(data); {
 	case typ != protowire.BytesType:
 	case number == fieldnum.InternalRaftRequestPut:
-		r.Header, r.Put = &d.header, &d.put
+		r.Header = &d.header
+		r.Put = &d.put
 	case number == fieldnum.InternalRaftRequestTxn:
-		r.Header, r.Txn = &d.header, &d.txn
-		d.txn.Compare, d.txn.Success, d.txn.Failure = d.compare[:0], d.success[:0], d.failure[:0]
+		r.Header = &d.header
+		r.Txn = &d.txn
+		d.txn.Compare = d.compare[:0]
+		d.txn.Success = d.success[:0]
+		d.txn.Failure = d.failure[:0]
 	}
 	if r.UnmarshalVTUnsafe(data) != nil {
 		if changed := slices.Clone(data); pathToPuts.renumber(changed) {

@@ -97,7 +97,8 @@ func (s *Store) SetPassword(name string, hash []byte) error {
 	}
 	s.change(func(st *State) {
 		u = u.clone()
-		u.Hash, u.Since = bytes.Clone(hash), st.Revision
+		u.Hash = bytes.Clone(hash)
+		u.Since = st.Revision
 		s.putUser(st, u)
 	})
 	return nil

@@ -38,8 +38,13 @@ type User struct {
 // clone returns a copy of u that can be changed.
 func (u *User) clone() *User {
 	return &User{
-		Name: u.Name, Hash: u.Hash, NoPassword: u.NoPassword, Roles: u.Roles, Since: u.Since,
-		MaxLeases: u.MaxLeases, Generation: u.Generation,
+		Name:       u.Name,
+		Hash:       u.Hash,
+		NoPassword: u.NoPassword,
+		Roles:      u.Roles,
+		Since:      u.Since,
+		MaxLeases:  u.MaxLeases,
+		Generation: u.Generation,
 	}
 }
 
@@ -79,7 +84,8 @@ type State struct {
 // clone returns a copy of s that can be changed. It shares the users and roles, which are immutable.
 func (s *State) clone() *State {
 	c := *s
-	c.users, c.roles = slices.Clone(s.users), slices.Clone(s.roles)
+	c.users = slices.Clone(s.users)
+	c.roles = slices.Clone(s.roles)
 	return &c
 }
 

@@ -30,7 +30,9 @@ type Store struct {
 func Open(b *backend.Backend) (*Store, error) {
 	st := &State{Revision: 1}
 	for bucket, load := range map[backend.Bucket]func(key, value []byte) error{
-		backend.BucketAuth: st.load, backend.BucketAuthUsers: st.loadUser, backend.BucketAuthRoles: st.loadRole,
+		backend.BucketAuth:      st.load,
+		backend.BucketAuthUsers: st.loadUser,
+		backend.BucketAuthRoles: st.loadRole,
 	} {
 		err := b.ForEach(bucket, func(key, value []byte) error {
 			if err := load(key, value); err != nil {
@@ -73,8 +75,13 @@ func (s *State) loadUser(key, value []byte) error {
 	}
 	slices.Sort(pb.Roles)
 	s.setUser(&User{
-		Name: string(pb.Name), Hash: pb.Password, NoPassword: pb.Options.GetNoPassword(), Roles: pb.Roles, Since: pb.Since,
-		MaxLeases: pb.MaxLeases, Generation: pb.Generation,
+		Name:       string(pb.Name),
+		Hash:       pb.Password,
+		NoPassword: pb.Options.GetNoPassword(),
+		Roles:      pb.Roles,
+		Since:      pb.Since,
+		MaxLeases:  pb.MaxLeases,
+		Generation: pb.Generation,
 	})
 	return nil
 }
@@ -122,8 +129,12 @@ func (s *Store) change(f func(st *State)) {
 func (s *Store) putUser(st *State, u *User) {
 	st.setUser(u)
 	pb := authpb.User{
-		Name: []byte(u.Name), Password: u.Hash, Roles: u.Roles, Since: u.Since,
-		MaxLeases: u.MaxLeases, Generation: u.Generation,
+		Name:       []byte(u.Name),
+		Password:   u.Hash,
+		Roles:      u.Roles,
+		Since:      u.Since,
+		MaxLeases:  u.MaxLeases,
+		Generation: u.Generation,
 	}
 	pb.Options = &authpb.UserAddOptions{NoPassword: u.NoPassword}
 	s.b.Put(backend.BucketAuthUsers, []byte(u.Name), encode(&pb))
@@ -132,7 +143,10 @@ func (s *Store) putUser(st *State, u *User) {
 // putRole stores a new version of a role.
 func (s *Store) putRole(st *State, r *role) {
 	st.setRole(r)
-	s.b.Put(backend.BucketAuthRoles, []byte(r.name), encode(&authpb.Role{Name: []byte(r.name), KeyPermission: r.stored}))
+	s.b.Put(backend.BucketAuthRoles, []byte(r.name), encode(&authpb.Role{
+		Name:          []byte(r.name),
+		KeyPermission: r.stored,
+	}))
 }
 
 func encode(m interface{ MarshalVT() ([]byte, error) }) []byte {

@@ -48,7 +48,12 @@ var (
 // Metrics returns the collector of the findings, and is the value for embed.Config.Checks.
 func Metrics(describe func(context.Context) (*coorddpb.DescribeResponse, error)) prometheus.Collector {
 	// The search for jobs and groups leaves a member a minute to catch up, and to take its clients back.
-	return &collector{describe: describe, life: context.Background(), ended: time.Now(), nextSearch: time.Now().Add(interval)}
+	return &collector{
+		describe:   describe,
+		life:       context.Background(),
+		ended:      time.Now(),
+		nextSearch: time.Now().Add(interval),
+	}
 }
 
 type collector struct {
@@ -74,7 +79,8 @@ var _ protocol.Attachable[*client.Client] = (*collector)(nil)
 func (c *collector) Attach(life context.Context, cl *client.Client) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.life, c.client = life, cl
+	c.life = life
+	c.client = cl
 }
 
 // Describe implements prometheus.Collector.
@@ -88,7 +94,8 @@ func (c *collector) Describe(to chan<- *prometheus.Desc) {
 func (c *collector) Collect(to chan<- prometheus.Metric) {
 	c.mu.Lock()
 	if !c.running && time.Since(c.began) >= interval {
-		c.running, c.began = true, time.Now()
+		c.running = true
+		c.began = time.Now()
 		go c.evaluate(c.life, c.client)
 	}
 	counts, old := c.counts, time.Since(c.ended)
@@ -114,14 +121,20 @@ func (c *collector) evaluate(life context.Context, cl *client.Client) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.running = false; err == nil {
-		c.counts, c.ended = counts, time.Now()
+		c.counts = counts
+		c.ended = time.Now()
 	}
 }
 
 // search returns the counts for jobs and groups. A slow search is repeated less often.
 func (c *collector) search(ctx context.Context, cl *client.Client, now time.Time) []prometheus.Metric {
 	if begin := time.Now(); !begin.Before(c.nextSearch) {
-		s := servicelist.Search{Client: cl, Now: now, Timeout: callTime, Until: begin.Add(searchTime)}
+		s := servicelist.Search{
+			Client:  cl,
+			Now:     now,
+			Timeout: callTime,
+			Until:   begin.Add(searchTime),
+		}
 		_ = s.Prefix(ctx, "") // the report has the error
 		c.searched = count(s.Report().Findings(nil, nil), true)
 		c.nextSearch = time.Now().Add(min(restFactor*time.Since(begin), maxRest))

@@ -55,7 +55,8 @@ func (c *Client) batchStream(e *endpoint) *batchStream {
 	switch age := time.Since(b.since); {
 	case b.opening, age < 0, b.stream.Load() != nil:
 	case age > batchIdle:
-		b.calls, b.since = 1, time.Now()
+		b.calls = 1
+		b.since = time.Now()
 	case b.calls+1 < batchAfter:
 		b.calls++
 	default:
@@ -76,11 +77,19 @@ func (c *Client) runBatches(e *endpoint) {
 		patience.Stop()
 	}
 	b := &e.batcher
-	s := &batchStream{of: b, stream: stream, wake: make(chan struct{}, 1), open: map[uint64]*batchCall{}}
+	s := &batchStream{
+		of:     b,
+		stream: stream,
+		wake:   make(chan struct{}, 1),
+		open:   map[uint64]*batchCall{},
+	}
 	s.alarm = batch.NewAlarm(&s.mu, s.open)
-	s.smallAnswers, s.proxied = first.GetSmallAnswers(), err == nil && proxied(stream)
+	s.smallAnswers = first.GetSmallAnswers()
+	s.proxied = err == nil && proxied(stream)
 	b.mu.Lock()
-	b.opening, b.calls, b.since = false, 0, time.Now()
+	b.opening = false
+	b.calls = 0
+	b.since = time.Now()
 	switch status.Code(err) {
 	case codes.OK:
 		b.stream.Store(s)
@@ -290,16 +299,23 @@ func (s *batchStream) take() (m *coorddpb.BatchRequest, open int, retired bool) 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.queue) > 0 || len(s.canceled) > 0 {
-		m = &coorddpb.BatchRequest{SmallAnswers: true, Canceled: s.canceled, Calls: make([]*coorddpb.BatchCall, 0, len(s.queue))}
+		m = &coorddpb.BatchRequest{
+			SmallAnswers: true,
+			Canceled:     s.canceled,
+			Calls:        make([]*coorddpb.BatchCall, 0, len(s.queue)),
+		}
 		size := 0
 		for _, c := range s.queue {
 			if len(m.Calls) > 0 && (c.token != m.Token || size >= batch.MessageBytes) {
 				break
 			}
-			m.Token, m.Calls, c.sent = c.token, append(m.Calls, &c.BatchCall), true
+			m.Token = c.token
+			m.Calls = append(m.Calls, &c.BatchCall)
+			c.sent = true
 			size += c.SizeVT()
 		}
-		s.queue, s.canceled = slices.Delete(s.queue, 0, len(m.Calls)), nil
+		s.queue = slices.Delete(s.queue, 0, len(m.Calls))
+		s.canceled = nil
 	}
 	return m, len(s.open), s.retired
 }
@@ -343,6 +359,7 @@ func (s *batchStream) end(err error) {
 		c.wake(true)
 	}
 	clear(s.open)
-	s.queue, s.canceled = nil, nil
+	s.queue = nil
+	s.canceled = nil
 	s.alarm.Stop()
 }

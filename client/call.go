@@ -120,7 +120,11 @@ func (c *Client) invoke(ctx context.Context, k call, req, resp any) error {
 			}
 			// The first new token is used at once. If it is refused, too, users are being changed.
 			if backoff.Sleep(ctx, c.opts.retry.pause(renewals, 2)) != nil {
-				return c.contextError(ctx, k, nil, attempt{}, &CallError{Method: k.method, Endpoint: e.name, Err: v.err})
+				return c.contextError(ctx, k, nil, attempt{}, &CallError{
+					Method:   k.method,
+					Endpoint: e.name,
+					Err:      v.err,
+				})
 			}
 			continue
 		}
@@ -231,19 +235,24 @@ func (c *Client) decide(k call, a attempt) decision {
 	retriable := k.idempotent || !a.sent && a.connects
 	switch text := errtext.Message(a.err); {
 	case status.Code(a.err) == codes.Unavailable && (errtext.IsRefusal(text) || text == errs.NotSent):
-		v.setAside, v.retry = true, true
+		v.setAside = true
+		v.retry = true
 		return v
 	case a.timedOut:
-		v.setAside, v.retry = true, retriable
+		v.setAside = true
+		v.retry = retriable
 	case status.Code(a.err) == codes.Unavailable:
-		v.setAside, v.retry = true, retriable
+		v.setAside = true
+		v.retry = retriable
 	case status.Code(a.err) == codes.Canceled:
 		// The caller did not cancel it, so the server or the connection is gone.
-		v.setAside, v.retry = true, retriable
+		v.setAside = true
+		v.retry = retriable
 	case status.Code(a.err) != codes.ResourceExhausted && !refused(a.err):
 		// For example, the member ran out of time, or a proxy reset the stream or responded with
 		// HTTP 500. The reason may also be in the request, which then fails everywhere.
-		v.setAside, v.elsewhere = true, retriable
+		v.setAside = true
+		v.elsewhere = retriable
 	}
 	v.maybeApplied = !k.idempotent && a.sent && !refused(a.err)
 	return v
@@ -255,7 +264,9 @@ func (c *Client) checkPermanent(e *endpoint, a attempt, v decision) decision {
 		return v
 	}
 	if err := c.opts.permanent(e.name, v.err); err != nil {
-		v.err, v.retry, v.elsewhere = err, false, true
+		v.err = err
+		v.retry = false
+		v.elsewhere = true
 	}
 	return v
 }
@@ -267,13 +278,15 @@ func (c *Client) decideServerError(k call, v decision) decision {
 		v.newToken = c.tokens != nil && c.tokens.renewable() && !k.anonymous
 		return v
 	case errs.ErrNoLeader, errs.ErrUnreachable: // the server has not started the request
-		v.setAside, v.retry = true, true
+		v.setAside = true
+		v.retry = true
 		return v
 	case errs.ErrTooManyRequests: // the same
 		v.retry = true
 		return v
 	case errs.ErrNotSupportedForLearner: // the same
-		v.setAside, v.retry = true, c.pool.size() > 1
+		v.setAside = true
+		v.retry = c.pool.size() > 1
 		return v
 	case errs.ErrVerifyOnlyKey: // another member may have the private key
 		v.elsewhere = true
@@ -286,9 +299,13 @@ func (c *Client) decideServerError(k call, v decision) decision {
 	}
 	switch v.err.(*errs.Error).Kind() {
 	case errs.Unavailable:
-		v.setAside, v.retry, v.maybeApplied = true, k.idempotent, !k.idempotent
+		v.setAside = true
+		v.retry = k.idempotent
+		v.maybeApplied = !k.idempotent
 	case errs.Canceled, errs.DeadlineExceeded:
-		v.setAside, v.elsewhere, v.maybeApplied = true, k.idempotent, !k.idempotent
+		v.setAside = true
+		v.elsewhere = k.idempotent
+		v.maybeApplied = !k.idempotent
 	case errs.Unknown:
 		v.maybeApplied = !k.idempotent && (v.err == errs.ErrTimeoutLeaderTransfer || v.err == errs.ErrAppliedResponseTooLarge)
 	}
@@ -320,7 +337,12 @@ func callError(k call, e *endpoint, v decision) error {
 	if _, ok := status.FromError(v.err); !ok && !v.maybeApplied {
 		return v.err
 	}
-	return &CallError{Method: k.method, Endpoint: e.name, MaybeApplied: v.maybeApplied, Err: v.err}
+	return &CallError{
+		Method:       k.method,
+		Endpoint:     e.name,
+		MaybeApplied: v.maybeApplied,
+		Err:          v.err,
+	}
 }
 
 // contextError returns the error of a call whose context ended during an attempt at endpoint e, or

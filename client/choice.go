@@ -63,7 +63,9 @@ type standing struct {
 // failed returns the standing of an endpoint that new work avoids until it serves a probe.
 func (s standing) failed(now time.Time) standing {
 	if !s.aside {
-		s.aside, s.pause, s.probeAt = true, probeFirst, now.Add(probeFirst)
+		s.aside = true
+		s.pause = probeFirst
+		s.probeAt = now.Add(probeFirst)
 	}
 	return s
 }
@@ -83,7 +85,9 @@ func (s standing) demoted(now time.Time) standing {
 // admitted returns the standing of an endpoint that takes turns again.
 func (s standing) admitted(now time.Time) standing {
 	if s.aside {
-		s.aside, s.owed, s.returned = false, 0, now
+		s.aside = false
+		s.owed = 0
+		s.returned = now
 	}
 	return s
 }
@@ -113,7 +117,9 @@ func (s standing) afterCheck(begin, end time.Time, usual time.Duration, serves, 
 	default:
 		s.rest = min(2*s.rest, longestRest)
 	}
-	s.checking, s.checked, s.probeAt = false, end, end.Add(s.pause)
+	s.checking = false
+	s.checked = end
+	s.probeAt = end.Add(s.pause)
 	return s
 }
 

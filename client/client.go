@@ -144,7 +144,12 @@ func newClient(list []Option) (*Client, error) {
 	c := &Client{opts: opts, outage: outage{log: opts.log}}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.tracked.ctx, c.tracked.stop = context.WithCancel(c.ctx)
-	c.pool = &pool{opts: &c.opts, ctx: c.ctx, wg: &c.wg, probe: c.probe}
+	c.pool = &pool{
+		opts:  &c.opts,
+		ctx:   c.ctx,
+		wg:    &c.wg,
+		probe: c.probe,
+	}
 	c.tokens = c.newTokens()
 	c.watch = map[bool]*watchMux{true: newWatchMux(c, true), false: newWatchMux(c, false)}
 	c.leases = newLeaseMux(c)

@@ -114,7 +114,13 @@ func (p poolConn) NewStream(ctx context.Context, d *grpc.StreamDesc, method stri
 		cancel(err)
 		return nil, p.failed(ctx, e, err)
 	}
-	return &poolStream{ClientStream: s, p: p, e: e, ctx: ctx, cancel: cancel}, nil
+	return &poolStream{
+		ClientStream: s,
+		p:            p,
+		e:            e,
+		ctx:          ctx,
+		cancel:       cancel,
+	}, nil
 }
 
 // failed returns the error for the user of a stream, and sets the endpoint aside if that is not healthy.

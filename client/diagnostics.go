@@ -24,7 +24,10 @@ func (c *Client) Describe(ctx context.Context, endpoint string) (*coorddpb.Descr
 // Activity counts the calls at the member at an endpoint for the time d, which may be up to ten
 // seconds. Prefixes of keys have depth parts. It needs the role root. etcd does not have this call.
 func (c *Client) Activity(ctx context.Context, endpoint string, d time.Duration, depth int) (*coorddpb.ActivityResponse, error) {
-	req, resp := &coorddpb.ActivityRequest{DurationMs: d.Milliseconds(), PrefixDepth: int64(depth)}, new(coorddpb.ActivityResponse)
+	req, resp := &coorddpb.ActivityRequest{
+		DurationMs:  d.Milliseconds(),
+		PrefixDepth: int64(depth),
+	}, new(coorddpb.ActivityResponse)
 	if err := c.diagnose(ctx, endpoint, services.Diagnostics_Activity_FullMethodName, req, resp); err != nil {
 		return nil, err
 	}
@@ -40,7 +43,8 @@ func (c *Client) diagnose(ctx context.Context, endpoint, method string, req, res
 		if err != nil {
 			return err
 		}
-		ctx, k.anonymous = metadata.AppendToOutgoingContext(ctx, headers.User, user, headers.Password, password), true
+		ctx = metadata.AppendToOutgoingContext(ctx, headers.User, user, headers.Password, password)
+		k.anonymous = true
 	}
 	return c.at(ctx, endpoint, k, req, resp)
 }

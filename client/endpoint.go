@@ -50,7 +50,12 @@ func parseEndpoint(s string) (address, error) {
 		if path == "" {
 			return address{}, fmt.Errorf("client: endpoint %q has no socket path", s)
 		}
-		a := address{network: "unix", dial: path, authority: "localhost", security: plaintext}
+		a := address{
+			network:   "unix",
+			dial:      path,
+			authority: "localhost",
+			security:  plaintext,
+		}
 		if scheme == "unixs" {
 			a.security = encrypted
 		}
@@ -80,7 +85,8 @@ func parseEndpoint(s string) (address, error) {
 	if err != nil {
 		return address{}, fmt.Errorf("client: endpoint %q: %w", s, err)
 	}
-	a.dial, a.authority = hostport, hostport
+	a.dial = hostport
+	a.authority = hostport
 	return a, nil
 }
 
@@ -142,7 +148,12 @@ func (o *options) connect(name string) (*grpc.ClientConn, error) {
 		grpc.WithAuthority(a.authority),
 		grpc.WithContextDialer(connector.Dial),
 		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: o.retry.Base * 2, Multiplier: 1.6, Jitter: 0.2, MaxDelay: o.retry.Max},
+			Backoff: backoff.Config{
+				BaseDelay:  o.retry.Base * 2,
+				Multiplier: 1.6,
+				Jitter:     0.2,
+				MaxDelay:   o.retry.Max,
+			},
 			MinConnectTimeout: o.outerTimeout(),
 		}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: o.keepAliveTime, Timeout: o.keepAliveTimeout}),

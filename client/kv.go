@@ -49,7 +49,9 @@ func newPut(key, value string, opts []PutOption) *rpcpb.PutRequest {
 		if req.Lease != 0 || req.IgnoreLease {
 			req.TtlSeconds = -1 // the combination is invalid
 		}
-		req.Lease, req.IgnoreLease = 1, true // so a server that knows no TTL refuses the put
+		// These fields make a server that knows no TTL refuse the put.
+		req.Lease = 1
+		req.IgnoreLease = true
 	}
 	return req
 }

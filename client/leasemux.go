@@ -280,7 +280,8 @@ func (m *leaseMux) resetSent() {
 		if len(r.keepers) == 0 {
 			delete(m.leases, id)
 		} else if !r.sent.IsZero() {
-			r.sent, r.due = time.Time{}, now
+			r.sent = time.Time{}
+			r.due = now
 		}
 	}
 }

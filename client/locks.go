@@ -49,8 +49,10 @@ func (c *Client) QueryLocks(ctx context.Context, r *coorddpb.ListLocksRequest) (
 // that is not an owner key has the name, errs.ErrLockCondition, and errs.ErrLockRequest.
 func (c *Client) Lock(ctx context.Context, r *lockpb.LockRequest) (*lockpb.LockResponse, error) {
 	return unary[lockpb.LockResponse](ctx, c, call{
-		method: services.Lock_Lock_FullMethodName, locking: true,
-		idempotent: len(r.GetConditionKey()) == 0, waits: !r.GetTry(),
+		method:     services.Lock_Lock_FullMethodName,
+		locking:    true,
+		idempotent: len(r.GetConditionKey()) == 0,
+		waits:      !r.GetTry(),
 	}, r)
 }
 
@@ -61,6 +63,11 @@ func (c *Client) Lock(ctx context.Context, r *lockpb.LockRequest) (*lockpb.LockR
 // The next holder waits for the release. So Unlock goes to the leader if an earlier response has shown its
 // endpoint, and no member has to forward it.
 func (c *Client) Unlock(ctx context.Context, r *lockpb.UnlockRequest) (*lockpb.UnlockResponse, error) {
-	k := call{method: services.Lock_Unlock_FullMethodName, idempotent: true, locking: true, toLeader: true}
+	k := call{
+		method:     services.Lock_Unlock_FullMethodName,
+		idempotent: true,
+		locking:    true,
+		toLeader:   true,
+	}
 	return unary[lockpb.UnlockResponse](ctx, c, k, r)
 }

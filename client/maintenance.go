@@ -128,7 +128,10 @@ func (c *Client) MoveLeader(ctx context.Context, endpoint string, to uint64) (*r
 // Downgrade validates, enables or cancels a downgrade of the cluster to the previous minor release. The
 // version has the form X.Y, and is empty to cancel.
 func (c *Client) Downgrade(ctx context.Context, action rpcpb.DowngradeRequest_DowngradeAction, version string) (*rpcpb.DowngradeResponse, error) {
-	k := call{method: services.Maintenance_Downgrade_FullMethodName, idempotent: action != rpcpb.DowngradeRequest_ENABLE}
+	k := call{
+		method:     services.Maintenance_Downgrade_FullMethodName,
+		idempotent: action != rpcpb.DowngradeRequest_ENABLE,
+	}
 	return unary[rpcpb.DowngradeResponse](ctx, c, k, &rpcpb.DowngradeRequest{Action: action, Version: version})
 }
 
@@ -141,7 +144,11 @@ func (c *Client) Alarms(ctx context.Context) (*rpcpb.AlarmResponse, error) {
 // The response contains the cleared alarms.
 func (c *Client) AlarmDisarm(ctx context.Context, which *rpcpb.AlarmMember) (*rpcpb.AlarmResponse, error) {
 	if which.GetMemberID() != 0 || which.GetAlarm() != rpcpb.AlarmType_NONE {
-		return c.alarm(ctx, &rpcpb.AlarmRequest{Action: rpcpb.AlarmRequest_DEACTIVATE, MemberID: which.MemberID, Alarm: which.Alarm})
+		return c.alarm(ctx, &rpcpb.AlarmRequest{
+			Action:   rpcpb.AlarmRequest_DEACTIVATE,
+			MemberID: which.MemberID,
+			Alarm:    which.Alarm,
+		})
 	}
 	all, err := c.Alarms(ctx)
 	if err != nil {
@@ -153,7 +160,8 @@ func (c *Client) AlarmDisarm(ctx context.Context, which *rpcpb.AlarmMember) (*rp
 		if err != nil {
 			return nil, err
 		}
-		done.Header, done.Alarms = one.Header, append(done.Alarms, one.Alarms...)
+		done.Header = one.Header
+		done.Alarms = append(done.Alarms, one.Alarms...)
 	}
 	return done, nil
 }

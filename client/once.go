@@ -42,7 +42,8 @@ func (s *slots) take() *write {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.client == 0 {
-		s.client, s.next = rand.Uint64()|1, rand.Uint64()
+		s.client = rand.Uint64() | 1
+		s.next = rand.Uint64()
 	}
 	if len(s.free) == 0 {
 		s.next++
@@ -78,7 +79,12 @@ func (c *Client) invokeOnce(ctx context.Context, k call, req, resp any) error {
 	}
 	unknown, ok := err.(*CallError)
 	if !ok {
-		unknown = &CallError{Method: k.method, Endpoint: k.write.doubt.Endpoint, Err: err, Last: k.write.doubt.Err}
+		unknown = &CallError{
+			Method:   k.method,
+			Endpoint: k.write.doubt.Endpoint,
+			Err:      err,
+			Last:     k.write.doubt.Err,
+		}
 	}
 	unknown.MaybeApplied = true
 	return unknown
@@ -102,7 +108,13 @@ func (c *Client) setID(w *write, o *offer) {
 		return
 	}
 	if w.id = nil; o.origin != 0 {
-		w.id = &coorddpb.WriteID{Client: c.slots.client, Slot: w.slot, Sequence: w.sequence, Origin: o.origin, Since: o.index}
+		w.id = &coorddpb.WriteID{
+			Client:   c.slots.client,
+			Slot:     w.slot,
+			Sequence: w.sequence,
+			Origin:   o.origin,
+			Since:    o.index,
+		}
 	}
 }
 
@@ -149,7 +161,8 @@ func (c *Client) decideOnce(k call, e *endpoint, a attempt, v decision) decision
 	case status.Code(a.err) == codes.Unimplemented:
 		// Another server has taken the place of the member, or a proxy has dropped the id.
 		e.offer.Store(&offer{until: time.Now().Add(offerAge)})
-		v.retry, v.elsewhere = w.doubt == nil, true
+		v.retry = w.doubt == nil
+		v.elsewhere = true
 	case v.err == errs.ErrOutcomeDropped && w.doubt == nil: // no attempt has run, so the offer was out of date
 		e.offer.Store(nil)
 		v.retry = true

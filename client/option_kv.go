@@ -109,12 +109,18 @@ func WithCountOnly() GetOption { return getOption(func(r *rpcpb.RangeRequest) { 
 
 // WithModRevBetween selects the pairs with a mod revision from min to max. 0 means no limit.
 func WithModRevBetween(min, max int64) GetOption {
-	return getOption(func(r *rpcpb.RangeRequest) { r.MinModRevision, r.MaxModRevision = min, max })
+	return getOption(func(r *rpcpb.RangeRequest) {
+		r.MinModRevision = min
+		r.MaxModRevision = max
+	})
 }
 
 // WithCreateRevBetween selects the pairs with a create revision from min to max. 0 means no limit.
 func WithCreateRevBetween(min, max int64) GetOption {
-	return getOption(func(r *rpcpb.RangeRequest) { r.MinCreateRevision, r.MaxCreateRevision = min, max })
+	return getOption(func(r *rpcpb.RangeRequest) {
+		r.MinCreateRevision = min
+		r.MaxCreateRevision = max
+	})
 }
 
 // SortTarget is the field by which pairs are sorted.
@@ -140,7 +146,8 @@ const (
 // after sorting.
 func WithSort(by SortTarget, order SortOrder) GetOption {
 	return getOption(func(r *rpcpb.RangeRequest) {
-		r.SortTarget, r.SortOrder = by, order
+		r.SortTarget = by
+		r.SortOrder = order
 		if by == SortByKey && order == SortAscend {
 			r.SortOrder = SortNone // the default order, which the server can read page by page
 		}

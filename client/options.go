@@ -94,7 +94,8 @@ func WithTLS(config *tls.Config) Option {
 		if config == nil {
 			return fmt.Errorf("WithTLS needs a configuration; omit the option for plaintext connections")
 		}
-		o.secure, o.onlyTLS = credentials.NewTLS(config), false
+		o.secure = credentials.NewTLS(config)
+		o.onlyTLS = false
 		return nil
 	}
 }
@@ -112,7 +113,8 @@ func WithTLSFiles(files transport.TLSOptions) Option {
 		if err != nil {
 			return err
 		}
-		o.secure, o.onlyTLS = t.Credentials(), files.Issuer != nil
+		o.secure = t.Credentials()
+		o.onlyTLS = files.Issuer != nil
 		return nil
 	}
 }
@@ -143,7 +145,8 @@ func WithCredentialsFrom(credentials func(ctx context.Context) (user, password s
 		if credentials == nil {
 			return fmt.Errorf("WithCredentialsFrom needs a function")
 		}
-		o.credentials, o.credentialsChange = credentials, true
+		o.credentials = credentials
+		o.credentialsChange = true
 		return nil
 	}
 }

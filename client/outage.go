@@ -45,14 +45,22 @@ func (o *outage) failed(endpoint string, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := time.Now()
-	f := &failure{endpoint: endpoint, err: err, since: now, warn: now.Add(outagePatience)}
+	f := &failure{
+		endpoint: endpoint,
+		err:      err,
+		since:    now,
+		warn:     now.Add(outagePatience),
+	}
 	if before := o.last.Load(); before != nil {
-		f.since, f.warn, f.warned = before.since, before.warn, before.warned
+		f.since = before.since
+		f.warn = before.warn
+		f.warned = before.warned
 	}
 	if !now.Before(f.warn) {
 		o.log.Warn("no endpoint serves this client; it keeps trying", zap.String("endpoint", endpoint),
 			zap.String("reason", errtext.Message(err)), zap.Duration("for", now.Sub(f.since).Round(time.Second)))
-		f.warn, f.warned = now.Add(outageInterval), true
+		f.warn = now.Add(outageInterval)
+		f.warned = true
 	}
 	o.last.Store(f)
 }

@@ -88,7 +88,8 @@ func (p *pool) set(names []string) error {
 			return err
 		}
 		e := p.newEndpoint(name, conn)
-		e.dialled, e.setsPeer = conn, true
+		e.dialled = conn
+		e.setsPeer = true
 		next, fresh = append(next, e), append(fresh, e)
 	}
 	for _, e := range p.eps {

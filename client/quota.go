@@ -29,7 +29,11 @@ const NoLimit = -1
 // SetQuota creates the quota of a prefix, or changes its limits. Puts that do not fit then fail with an error that wraps
 // errs.ErrPrefixQuota. It needs the role root, and a client without a namespace.
 func (c *Client) SetQuota(ctx context.Context, prefix string, limits QuotaLimits) (*Quota, error) {
-	req, resp := &coorddpb.SetQuotaRequest{Prefix: []byte(prefix), MaxKeys: limits.Keys, MaxBytes: limits.Bytes}, new(coorddpb.SetQuotaResponse)
+	req, resp := &coorddpb.SetQuotaRequest{
+		Prefix:   []byte(prefix),
+		MaxKeys:  limits.Keys,
+		MaxBytes: limits.Bytes,
+	}, new(coorddpb.SetQuotaResponse)
 	if err := c.invoke(ctx, call{method: services.Quotas_Set_FullMethodName}, req, resp); err != nil {
 		return nil, ifNoService(err, errs.ErrQuotasUnsupported)
 	}

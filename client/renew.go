@@ -51,7 +51,8 @@ func (p *pool) reconnect(old *endpoint) bool {
 		state = conn.GetState()
 	}
 	e := p.newEndpoint(old.name, conn)
-	e.dialled, e.setsPeer = conn, true
+	e.dialled = conn
+	e.setsPeer = true
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if state != connectivity.Ready || !p.movableLocked(old) {

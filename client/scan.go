@@ -47,12 +47,25 @@ func (c *Client) Scan(ctx context.Context, key string, opts ...GetOption) (*Scan
 	if req.MinModRevision|req.MaxModRevision|req.MinCreateRevision|req.MaxCreateRevision != 0 {
 		return nil, errors.New("client: Scan cannot filter by revision; use Get")
 	}
-	count := &rpcpb.RangeRequest{Key: req.Key, RangeEnd: req.RangeEnd, Revision: req.Revision, Serializable: req.Serializable, CountOnly: true}
+	count := &rpcpb.RangeRequest{
+		Key:          req.Key,
+		RangeEnd:     req.RangeEnd,
+		Revision:     req.Revision,
+		Serializable: req.Serializable,
+		CountOnly:    true,
+	}
 	resp := new(rpcpb.RangeResponse)
 	if err := c.invoke(ctx, rangeCall(count), count, resp); err != nil {
 		return nil, err
 	}
-	s := &Scan{c: c, ctx: ctx, req: req, header: resp.Header, count: resp.Count, left: req.Limit}
+	s := &Scan{
+		c:      c,
+		ctx:    ctx,
+		req:    req,
+		header: resp.Header,
+		count:  resp.Count,
+		left:   req.Limit,
+	}
 	if req.Revision <= 0 {
 		req.Revision = resp.GetHeader().GetRevision()
 	}
@@ -113,7 +126,8 @@ func (s *Scan) from(e *endpoint, yield func(*kvpb.KeyValue, error) bool) error {
 	if err != nil {
 		return err
 	}
-	s.token, s.req.Limit = sentToken(ctx), s.left
+	s.token = sentToken(ctx)
+	s.req.Limit = s.left
 	stream, err := e.conn.NewStream(ctx, &services.KV_ServiceDesc.Streams[0], services.KV_RangeStream_FullMethodName)
 	if err != nil {
 		return err
@@ -214,7 +228,12 @@ func (s *Scan) failed(e *endpoint, err error, failures int) error {
 	}
 	s.c.outage.failed(e.name, v.err)
 	if backoff.Sleep(s.ctx, s.c.opts.retry.pause(failures, s.c.pool.size())) != nil {
-		return &CallError{Method: k.method, Endpoint: e.name, Err: s.ctx.Err(), Last: v.err}
+		return &CallError{
+			Method:   k.method,
+			Endpoint: e.name,
+			Err:      s.ctx.Err(),
+			Last:     v.err,
+		}
 	}
 	return nil
 }

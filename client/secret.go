@@ -36,12 +36,14 @@ func WithCredentialsDir(dir string) Option {
 		}
 		t, err := transport.TLSOptions{
 			TrustedCAFile: filepath.Join(dir, secret.CAFile),
-			CertFile:      filepath.Join(dir, secret.CertFile), KeyFile: filepath.Join(dir, secret.KeyFile),
+			CertFile:      filepath.Join(dir, secret.CertFile),
+			KeyFile:       filepath.Join(dir, secret.KeyFile),
 		}.Client()
 		if err != nil {
 			return fmt.Errorf(`%w; the credentials must be a folder from "coordd credentials" that this process may read`, err)
 		}
-		o.secure, o.onlyTLS = folder{t.Credentials(), dir, t.Certificate}, true
+		o.secure = folder{t.Credentials(), dir, t.Certificate}
+		o.onlyTLS = true
 		return nil
 	}
 }

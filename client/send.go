@@ -85,7 +85,10 @@ func (c *Client) sendBatched(l *limit, e *endpoint, k call, id *coorddpb.WriteID
 		return attempt{err: errNotBatched}
 	}
 	method, _ := batch.MethodOf(k.method)
-	call := &batchCall{BatchCall: coorddpb.BatchCall{Method: method, RequireLeader: !k.local, Write: id}, until: l.until}
+	call := &batchCall{
+		BatchCall: coorddpb.BatchCall{Method: method, RequireLeader: !k.local, Write: id},
+		until:     l.until,
+	}
 	if l.wait != nil {
 		call.done = l.wait.wake
 	}

@@ -112,11 +112,13 @@ func (s *Snapshot) Remaining() int64 { return int64(s.left) + int64(len(s.blob))
 // take adds received bytes to the sum and makes them available to Read.
 func (s *Snapshot) take(m *rpcpb.SnapshotResponse) {
 	blob := m.GetBlob()
-	s.blob, s.left = blob, m.GetRemainingBytes()
+	s.blob = blob
+	s.left = m.GetRemainingBytes()
 	if over := len(blob) - sha256.Size; over > 0 { // so that the data are not copied
 		s.sum.Write(s.tail)
 		s.sum.Write(blob[:over])
-		s.tail, blob = s.tail[:0], blob[over:]
+		s.tail = s.tail[:0]
+		blob = blob[over:]
 	}
 	s.tail = append(s.tail, blob...)
 	if over := len(s.tail) - sha256.Size; over > 0 {

@@ -31,7 +31,8 @@ type limit struct {
 func (l *limit) context() context.Context {
 	if l.cancel == nil && !l.until.IsZero() {
 		ctx, cancel := context.WithDeadline(l.ctx, l.until)
-		l.ctx, l.cancel = ctx, cancel
+		l.ctx = ctx
+		l.cancel = cancel
 		l.pool.bind(l.wait, func(error) { cancel() })
 	}
 	return l.ctx
@@ -111,7 +112,12 @@ func (c *Client) watched(ctx context.Context, e *endpoint, moves mobility, bound
 	both := &struct { // one allocation
 		limit
 		w wait
-	}{w: wait{moves: moves, since: time.Now(), longest: mostPatience, wake: make(chan bool, 1)}}
+	}{w: wait{
+		moves:   moves,
+		since:   time.Now(),
+		longest: mostPatience,
+		wake:    make(chan bool, 1),
+	}}
 	l, w := &both.limit, &both.w
 	*l = limit{ctx: ctx, pool: c.pool, wait: w}
 	defer l.release()
@@ -167,7 +173,13 @@ func (c *Client) tryWaiting(ctx context.Context, e *endpoint, k call, req, resp 
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	now, longest := time.Now(), min(lockCheckInterval, c.opts.idleChecks)
-	w := &wait{moves: moves, wake: make(chan bool, 1), since: now, due: now.Add(min(streamPatience, longest)), longest: longest}
+	w := &wait{
+		moves:   moves,
+		wake:    make(chan bool, 1),
+		since:   now,
+		due:     now.Add(min(streamPatience, longest)),
+		longest: longest,
+	}
 	c.pool.enter(e, w)
 	defer c.pool.leave(e, w, false)
 	// The request may outlive this call, so it has its own messages.

@@ -123,7 +123,10 @@ const (
 func (u Users) Grant(ctx context.Context, role string, t PermissionType, key string, opts ...KeysOption) (*rpcpb.AuthRoleGrantPermissionResponse, error) {
 	from, end := keysOf(key, opts)
 	return ask[rpcpb.AuthRoleGrantPermissionResponse](ctx, u, services.Auth_RoleGrantPermission_FullMethodName, false,
-		&rpcpb.AuthRoleGrantPermissionRequest{Name: role, Perm: &authpb.Permission{PermType: t, Key: from, RangeEnd: end}})
+		&rpcpb.AuthRoleGrantPermissionRequest{
+			Name: role,
+			Perm: &authpb.Permission{PermType: t, Key: from, RangeEnd: end},
+		})
 }
 
 // Revoke deletes the permission of a role that was granted for exactly these keys.

@@ -58,7 +58,8 @@ func (w *wait) checkedLocked(at time.Time) {
 		interval = max(interval, streamPatience)
 	}
 	if next := at.Add(min(interval, w.longest)); next.After(w.due) {
-		w.due, w.events = next, 0
+		w.due = next
+		w.events = 0
 	}
 }
 
@@ -73,7 +74,8 @@ func (w *wait) signal(v bool) {
 func (p *pool) enter(e *endpoint, w *wait) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	w.index, e.waits = len(e.waits), append(e.waits, w)
+	w.index = len(e.waits)
+	e.waits = append(e.waits, w)
 	if w.due.IsZero() {
 		w.due = w.since.Add(lateAfter(p.usual))
 	}
@@ -91,8 +93,10 @@ func (p *pool) leave(e *endpoint, w *wait, served bool) {
 	defer p.mu.Unlock()
 	n := len(e.waits) - 1
 	last := e.waits[n]
-	e.waits[w.index], last.index = last, w.index
-	e.waits[n], e.waits = nil, e.waits[:n]
+	e.waits[w.index] = last
+	last.index = w.index
+	e.waits[n] = nil
+	e.waits = e.waits[:n]
 	if !served {
 		return
 	}
@@ -108,7 +112,14 @@ func (p *pool) leave(e *endpoint, w *wait, served bool) {
 // track registers a stream, like enter. longest is wait.longest.
 func (p *pool) track(e *endpoint, moves mobility, longest time.Duration, cancel context.CancelCauseFunc) *wait {
 	now := time.Now()
-	w := &wait{moves: moves, stream: true, cancel: cancel, since: now, due: now.Add(min(streamPatience, longest)), longest: longest}
+	w := &wait{
+		moves:   moves,
+		stream:  true,
+		cancel:  cancel,
+		since:   now,
+		due:     now.Add(min(streamPatience, longest)),
+		longest: longest,
+	}
 	p.enter(e, w)
 	return w
 }
@@ -208,7 +219,15 @@ func (p *pool) vet(ctx context.Context, e *endpoint) bool {
 		return true
 	}
 	now := time.Now()
-	w := &wait{moves: ifSlow, stream: true, vetting: true, wake: make(chan bool, 1), since: now, due: now, longest: mostPatience}
+	w := &wait{
+		moves:   ifSlow,
+		stream:  true,
+		vetting: true,
+		wake:    make(chan bool, 1),
+		since:   now,
+		due:     now,
+		longest: mostPatience,
+	}
 	p.enter(e, w)
 	defer p.leave(e, w, false)
 	select {

@@ -139,7 +139,12 @@ func (c *Client) Watch(ctx context.Context, key string, opts ...WatchOption) *Wa
 	if cfg.own {
 		mux = newWatchMux(c, cfg.leader)
 	}
-	w := &Watcher{mux: mux, cfg: cfg, ready: make(chan struct{}, 1), next: cfg.rev}
+	w := &Watcher{
+		mux:   mux,
+		cfg:   cfg,
+		ready: make(chan struct{}, 1),
+		next:  cfg.rev,
+	}
 	w.mu.Lock() // the function may run before its result is stored
 	w.unbind = context.AfterFunc(ctx, func() { w.mux.drop(w, w.mux.cause(ctx)) })
 	w.mu.Unlock()
@@ -208,7 +213,8 @@ func (w *Watcher) take() (r *WatchResponse, resume bool, err error) {
 	if len(w.queue) == 0 {
 		w.queue = nil
 		if w.full && w.err == nil {
-			w.full, resume = false, true
+			w.full = false
+			resume = true
 		}
 		if r == nil {
 			err = w.err
@@ -224,7 +230,8 @@ func (w *Watcher) end(cause error) {
 	if w.err != nil {
 		return
 	}
-	w.err, w.partial = cause, nil
+	w.err = cause
+	w.partial = nil
 	w.unbind()
 	w.signal()
 }
@@ -244,7 +251,11 @@ func (w *Watcher) request(id int64) *rpcpb.WatchRequest {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return &rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{
-		Key: w.cfg.key, RangeEnd: w.cfg.end, StartRevision: w.next, Filters: w.cfg.filters, PrevKv: w.cfg.prevKV,
+		Key:           w.cfg.key,
+		RangeEnd:      w.cfg.end,
+		StartRevision: w.next,
+		Filters:       w.cfg.filters,
+		PrevKv:        w.cfg.prevKV,
 		// Without progress notifications, next of a watch without events would stay behind, and
 		// could be compacted.
 		ProgressNotify: true,
@@ -298,7 +309,8 @@ func (w *Watcher) addEvents(resp *rpcpb.WatchResponse) bool {
 		return true
 	}
 	if len(w.queue) > 0 && w.bytes+size(events) > w.cfg.buffer {
-		w.full, w.partial = true, nil
+		w.full = true
+		w.partial = nil
 		return false
 	}
 	w.seen = events[len(events)-1].GetKv().GetModRevision()

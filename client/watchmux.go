@@ -194,7 +194,12 @@ func (m *watchMux) cause(ctx context.Context) error {
 	if m.failure == nil {
 		return context.Cause(ctx)
 	}
-	return &CallError{Method: m.failure.Method, Endpoint: m.failure.Endpoint, Err: context.Cause(ctx), Last: m.failure.Err}
+	return &CallError{
+		Method:   m.failure.Method,
+		Endpoint: m.failure.Endpoint,
+		Err:      context.Cause(ctx),
+		Last:     m.failure.Err,
+	}
 }
 
 // serve runs one stream until it ends. It returns the endpoint, whether the server sent any

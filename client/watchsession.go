@@ -49,8 +49,13 @@ type creation struct {
 func newWatchSession(m *watchMux, cancel context.CancelCauseFunc) *watchSession {
 	now := time.Now()
 	return &watchSession{
-		m: m, cancel: cancel, wake: make(chan struct{}, 1),
-		live: map[int64]*Watcher{}, asked: map[*Watcher]struct{}{}, heard: now, progress: now,
+		m:        m,
+		cancel:   cancel,
+		wake:     make(chan struct{}, 1),
+		live:     map[int64]*Watcher{},
+		asked:    map[*Watcher]struct{}{},
+		heard:    now,
+		progress: now,
 	}
 }
 
@@ -69,7 +74,9 @@ func (s *watchSession) create(w *Watcher) {
 		return
 	}
 	s.lastID++
-	w.state, w.id, w.requests = watchCreating, s.lastID, s.requests
+	w.state = watchCreating
+	w.id = s.lastID
+	w.requests = s.requests
 	s.creating = append(s.creating, creation{s.lastID, w, time.Now()})
 	s.push(w.request(s.lastID))
 }
@@ -174,7 +181,9 @@ func (s *watchSession) handleCreated(resp *rpcpb.WatchResponse) {
 		s.handleCanceled(w, resp)
 		return
 	}
-	w.state, w.id, w.relogin = watchLive, resp.WatchId, 0
+	w.state = watchLive
+	w.id = resp.WatchId
+	w.relogin = 0
 	w.createdRev = resp.GetHeader().GetRevision()
 	w.heard = s.heard
 	s.live[w.id] = w

@@ -54,7 +54,8 @@ func Founder(self member.ID, members []member.Member) New {
 		ids = append(ids, m.ID)
 		voters = append(voters, uint64(m.ID))
 	}
-	n.Cluster, n.Start = member.ClusterID(ids), raftnode.Bootstrap(voters)
+	n.Cluster = member.ClusterID(ids)
+	n.Start = raftnode.Bootstrap(voters)
 	return n
 }
 
@@ -142,7 +143,12 @@ func (d Dir) createData(n New, o apply.Options) error {
 		return errors.Join(err, data.Close())
 	}
 	if n.Seed != "" { // the start of the member selects the clock again
-		seed := restored.Seed{Name: n.Seed, Successor: n.Successor, Clock: string(n.Clock), KeepLevel: n.Lowering.KeepLevel}
+		seed := restored.Seed{
+			Name:      n.Seed,
+			Successor: n.Successor,
+			Clock:     string(n.Clock),
+			KeepLevel: n.Lowering.KeepLevel,
+		}
 		if err := errors.Join(data.Close(), statefile.Write(d.fs(), filepath.Join(d.Member(), restored.SeedFile), seed)); err != nil {
 			return err
 		}

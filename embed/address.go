@@ -108,7 +108,8 @@ func (c *Config) ownAddress() string {
 
 // guessedURLs returns the advertised URLs, and which of them have a guessed host. c must be resolved.
 func (c *Config) guessedURLs() (peer, client ownaddr.URLs) {
-	peer.All, client.All = c.AdvertisePeerURLs, c.AdvertiseClientURLs
+	peer.All = c.AdvertisePeerURLs
+	client.All = c.AdvertiseClientURLs
 	if c.joinedLoopback().IsValid() {
 		return peer, client
 	}

@@ -75,7 +75,10 @@ func (o ArchiveOptions) open() (c server.ArchiveConfig, err error) {
 	if o.URL == "" {
 		return c, nil
 	}
-	c.Interval, c.Retention, c.Restore, c.RestoreRequired = o.Interval, o.Retention, o.restores(), o.RestoreRequired
+	c.Interval = o.Interval
+	c.Retention = o.Retention
+	c.Restore = o.restores()
+	c.RestoreRequired = o.RestoreRequired
 	access := archive.Access{URL: o.URL, Recipients: o.Recipients, IdentityFile: o.IdentityFile}
 	if c.Archive, err = access.Open(o.Driver); err != nil {
 		return c, fmt.Errorf("cannot use the archive of --backup-url: %w", err)

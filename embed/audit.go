@@ -26,7 +26,12 @@ func (o AuditOptions) open() (*audit.Log, func() error, error) {
 	if err := f.Close(); err != nil {
 		return nil, nil, fmt.Errorf("audit log %s: %w", o.Path, err)
 	}
-	file := &lumberjack.Logger{Filename: o.Path, MaxSize: int(o.MaxSize), MaxBackups: int(o.MaxBackups), MaxAge: int(o.MaxAge)}
+	file := &lumberjack.Logger{
+		Filename:   o.Path,
+		MaxSize:    int(o.MaxSize),
+		MaxBackups: int(o.MaxBackups),
+		MaxAge:     int(o.MaxAge),
+	}
 	buffer := newLogBuffer(file, func(dropped int) []byte {
 		return fmt.Appendf(nil, `{"time":%q,"dropped":%d}`+"\n", time.Now().UTC().Format(audit.TimeFormat), dropped)
 	})
@@ -46,6 +51,7 @@ func (n *Node) openAudit() error {
 		return err
 	}
 	closeLog := n.closeLog
-	n.audit, n.closeLog = l, func() error { return errors.Join(closeAudit(), closeLog()) }
+	n.audit = l
+	n.closeLog = func() error { return errors.Join(closeAudit(), closeLog()) }
 	return nil
 }

@@ -317,39 +317,73 @@ const (
 // without listeners. Set at least Dir. The other defaults are those of etcd.
 func NewConfig() *Config {
 	c := &Config{
-		Name: DefaultName, Heartbeat: 100 * time.Millisecond, ElectionTimeout: time.Second,
-		InitialTickAdvance: true, PreVote: true,
+		Name:               DefaultName,
+		Heartbeat:          100 * time.Millisecond,
+		ElectionTimeout:    time.Second,
+		InitialTickAdvance: true,
+		PreVote:            true,
 
 		MaxConcurrentStreams: 1<<32 - 1,
-		KeepAliveMinTime:     5 * time.Second, KeepAliveInterval: 2 * time.Hour, KeepAliveTimeout: 20 * time.Second,
-		RaftReadTimeout: 5 * time.Second, RaftWriteTimeout: 5 * time.Second, EnableGateway: true,
-		Console: consoleReadWrite,
+		KeepAliveMinTime:     5 * time.Second,
+		KeepAliveInterval:    2 * time.Hour,
+		KeepAliveTimeout:     20 * time.Second,
+		RaftReadTimeout:      5 * time.Second,
+		RaftWriteTimeout:     5 * time.Second,
+		EnableGateway:        true,
+		Console:              consoleReadWrite,
 
-		SnapshotCount: 10_000, CatchUpEntries: 5_000, MaxWALs: 5,
-		MaxTxnOps: 128, MaxTxnKeys: 500_000, MaxRequestBytes: protocol.DefaultRequestBytes, MaxAllResponseBytes: defaultResponseBytes,
-		MaxClientCalls: 30_000, MaxClientRequestRate: 128 << 20,
+		SnapshotCount:        10_000,
+		CatchUpEntries:       5_000,
+		MaxWALs:              5,
+		MaxTxnOps:            128,
+		MaxTxnKeys:           500_000,
+		MaxRequestBytes:      protocol.DefaultRequestBytes,
+		MaxAllResponseBytes:  defaultResponseBytes,
+		MaxClientCalls:       30_000,
+		MaxClientRequestRate: 128 << 20,
 
-		ClusterState: "new", ClusterToken: "etcd-cluster", StrictReconfigCheck: true, MaxLearners: 1,
+		ClusterState:        "new",
+		ClusterToken:        "etcd-cluster",
+		StrictReconfigCheck: true,
+		MaxLearners:         1,
 		Discovery: DiscoveryOptions{
-			DialTimeout: 2 * time.Second, RequestTimeout: 5 * time.Second,
-			KeepAliveTime: 2 * time.Second, KeepAliveTimeout: 6 * time.Second, InsecureTransport: true,
+			DialTimeout:       2 * time.Second,
+			RequestTimeout:    5 * time.Second,
+			KeepAliveTime:     2 * time.Second,
+			KeepAliveTimeout:  6 * time.Second,
+			InsecureTransport: true,
 		},
 		DiscoveryFallback: "exit",
 
-		SelfSignedYears: 1, TLSMinVersion: "TLS1.2", CORS: []string{"*"}, HostWhitelist: []string{"*"},
-		AuthToken: "simple", AuthTokenTTL: 300, BcryptCost: 10,
+		SelfSignedYears: 1,
+		TLSMinVersion:   "TLS1.2",
+		CORS:            []string{"*"},
+		HostWhitelist:   []string{"*"},
+		AuthToken:       "simple",
+		AuthTokenTTL:    300,
+		BcryptCost:      10,
 
 		Audit: AuditOptions{Writes: 1, MaxSize: 100, MaxBackups: 10},
 		Log: LogOptions{
-			Logger: "zap", Outputs: []string{"default"}, Level: "info", Format: "json",
-			Rotate: `{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}`,
+			Logger:  "zap",
+			Outputs: []string{"default"},
+			Level:   "info",
+			Format:  "json",
+			Rotate:  `{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}`,
 		},
-		Metrics: "basic", TracingAddress: "localhost:4317", TracingServiceName: "etcd",
+		Metrics:            "basic",
+		TracingAddress:     "localhost:4317",
+		TracingServiceName: "etcd",
 
-		Backup: BackupOptions{Interval: 24 * time.Hour, Keep: 7}, Archive: ArchiveOptions{Interval: time.Second, Retention: 7 * 24 * time.Hour},
+		Backup:  BackupOptions{Interval: 24 * time.Hour, Keep: 7},
+		Archive: ArchiveOptions{Interval: time.Second, Retention: 7 * 24 * time.Hour},
 
-		AutoCompactionMode: "periodic", AutoCompactionRetention: "0", CompactHashCheckTime: time.Minute,
-		DowngradeCheckTime: 5 * time.Second, WarnApply: 100 * time.Millisecond, WarnRequest: 300 * time.Millisecond,
+		AutoCompactionMode:      "periodic",
+		AutoCompactionRetention: "0",
+		CompactHashCheckTime:    time.Minute,
+		DowngradeCheckTime:      5 * time.Second,
+		WarnApply:               100 * time.Millisecond,
+		WarnRequest:             300 * time.Millisecond,
 	}
 	return c.fillGroups()
 }
@@ -365,14 +399,17 @@ func NewTestConfig(dir string) *Config {
 	c := NewConfig()
 	c.Dir = dir
 	c.UnsafeNoFsync = true
-	c.Heartbeat, c.ElectionTimeout = 10*time.Millisecond, 100*time.Millisecond
+	c.Heartbeat = 10 * time.Millisecond
+	c.ElectionTimeout = 100 * time.Millisecond
 	return c.fillGroups()
 }
 
 // newServerConfig returns the default configuration of the command coordd, which has listeners.
 func newServerConfig() *Config {
 	c := NewConfig()
-	c.ListenPeerURLs, c.AdvertisePeerURLs = []string{DefaultPeerURL}, []string{DefaultPeerURL}
-	c.ListenClientURLs, c.AdvertiseClientURLs = []string{DefaultClientURL}, []string{DefaultClientURL}
+	c.ListenPeerURLs = []string{DefaultPeerURL}
+	c.AdvertisePeerURLs = []string{DefaultPeerURL}
+	c.ListenClientURLs = []string{DefaultClientURL}
+	c.AdvertiseClientURLs = []string{DefaultClientURL}
 	return c
 }

@@ -63,7 +63,10 @@ func (c *Config) register(ctx context.Context, lg *zap.Logger) error {
 	}
 	if !d.InsecureTransport || d.InsecureSkipVerify || d.CAFile != "" || d.CertFile != "" {
 		opts = append(opts, client.WithTLSFiles(transport.TLSOptions{
-			TrustedCAFile: d.CAFile, CertFile: d.CertFile, KeyFile: d.KeyFile, InsecureSkipVerify: d.InsecureSkipVerify,
+			TrustedCAFile:      d.CAFile,
+			CertFile:           d.CertFile,
+			KeyFile:            d.KeyFile,
+			InsecureSkipVerify: d.InsecureSkipVerify,
 		}))
 	}
 	if d.User != "" {
@@ -81,7 +84,11 @@ func (c *Config) register(ctx context.Context, lg *zap.Logger) error {
 	self := c.Name + "=" + strings.Join(urls, ","+c.Name+"=")
 	lg.Info("waiting for the other members at the discovery service", zap.Strings("endpoints", d.Endpoints))
 	r := &discovery.Registration{
-		Service: service, Timeout: d.RequestTimeout, Token: d.Token, ID: member.BootstrapID(urls, d.Token).String(), Member: self,
+		Service: service,
+		Timeout: d.RequestTimeout,
+		Token:   d.Token,
+		ID:      member.BootstrapID(urls, d.Token).String(),
+		Member:  self,
 	}
 	c.InitialCluster, err = r.Register(ctx)
 	c.ClusterToken = d.Token // all members use it, and no other cluster

@@ -47,7 +47,12 @@ func formerFlags(current []*setting) []formerFlag {
 		gateFlag("experimental-initial-corrupt-check", initialCorruptCheck),
 		gateFlag("experimental-stop-grpc-service-on-defrag", "StopGRPCServiceOnDefrag"),
 		gateFlag("experimental-txn-mode-write-with-shared-buffer", "TxnModeWriteWithSharedBuffer"),
-		formerFlag{name: "debug", kind: kindBool, successor: "--log-level=debug", apply: (*loader).debug},
+		formerFlag{
+			name:      "debug",
+			kind:      kindBool,
+			successor: "--log-level=debug",
+			apply:     (*loader).debug,
+		},
 		formerFlag{name: "enable-v2", kind: kindBool, apply: (*loader).v2API},
 		formerFlag{name: "experimental-enable-v2v3", apply: (*loader).v2API},
 		formerFlag{name: "discovery", apply: (*loader).v2Discovery},
@@ -125,7 +130,8 @@ func (l *loader) v2Proxy(text string) error {
 // setting returns a setting that only stores the text of the flag.
 func (f formerFlag) setting() *setting {
 	v := text(new(string))
-	v.kind, v.anyScalar = f.kind, true
+	v.kind = f.kind
+	v.anyScalar = true
 	return &setting{flag: f.name, key: f.name, value: v}
 }
 

@@ -73,7 +73,12 @@ func newFront(c *Config, ls *listeners, lg *zap.Logger) (*front, error) {
 	if err != nil {
 		return nil, fmt.Errorf("embed: create log of HTTP server: %w", err)
 	}
-	f := &front{lg: lg, listeners: ls, failed: make(chan error, 1), started: make(chan struct{})}
+	f := &front{
+		lg:        lg,
+		listeners: ls,
+		failed:    make(chan error, 1),
+		started:   make(chan struct{}),
+	}
 	f.ending, f.end = context.WithCancel(context.Background())
 	f.waitFor(func() string { return "" })
 	pages, err := httpapi.NewWaiting(c.pages(lg), f.notReady)
@@ -82,7 +87,8 @@ func newFront(c *Config, ls *listeners, lg *zap.Logger) (*front, error) {
 	}
 	f.pages.set(pages.Handler())
 	f.checks.set(pages.MetricsHandler())
-	f.http, f.metrics = newHTTPServer(f.patient(&f.pages), errorLog), newHTTPServer(&f.checks, errorLog)
+	f.http = newHTTPServer(f.patient(&f.pages), errorLog)
+	f.metrics = newHTTPServer(&f.checks, errorLog)
 	f.refusing = f.newRefusing()
 	for _, l := range ls.clients {
 		f.serveClients(l)
@@ -106,8 +112,11 @@ func newFront(c *Config, ls *listeners, lg *zap.Logger) (*front, error) {
 // pages returns the settings of all HTTP pages.
 func (c *Config) pages(lg *zap.Logger) httpapi.Config {
 	return httpapi.Config{
-		Versions: httpapi.Versions{Server: APIVersion, Storage: server.StorageVersion, Coordd: Version},
-		Gatherer: c.Gatherer, HostWhitelist: c.HostWhitelist, CORS: c.CORS, Logger: lg,
+		Versions:      httpapi.Versions{Server: APIVersion, Storage: server.StorageVersion, Coordd: Version},
+		Gatherer:      c.Gatherer,
+		HostWhitelist: c.HostWhitelist,
+		CORS:          c.CORS,
+		Logger:        lg,
 	}
 }
 
@@ -150,8 +159,11 @@ func (f *front) attach(n *Node) error {
 	c := n.cfg
 	s := &service{memory: n.memory, dialed: n.dialed, drained: make(chan struct{})}
 	pages := c.pages(n.lg)
-	pages.Node, pages.Registerer, pages.Handlers = n.member, c.Registerer, map[string]http.Handler{}
-	pages.Pprof, pages.RequestTimeout = c.Pprof || c.Log.Level == "debug", protocol.RequestTimeout(c.ElectionTimeout)
+	pages.Node = n.member
+	pages.Registerer = c.Registerer
+	pages.Handlers = map[string]http.Handler{}
+	pages.Pprof = c.Pprof || c.Log.Level == "debug"
+	pages.RequestTimeout = protocol.RequestTimeout(c.ElectionTimeout)
 	for path, newHandler := range c.Handlers {
 		pages.Handlers[path] = f.afterStart(newHandler(n.conn))
 	}
@@ -185,7 +197,9 @@ func (f *front) attach(n *Node) error {
 // newGateway returns the JSON gateway.
 func (n *Node) newGateway() (*gateway.Gateway, error) {
 	return gateway.New(gateway.Config{
-		Conn: n.web, MemoryBytes: n.cfg.MemoryBytes, MaxRequestBytes: int(n.cfg.MaxRequestBytes) + protocol.RequestOverhead,
+		Conn:              n.web,
+		MemoryBytes:       n.cfg.MemoryBytes,
+		MaxRequestBytes:   int(n.cfg.MaxRequestBytes) + protocol.RequestOverhead,
 		NamedCertificates: func() bool { return n.cfg.ClientTLS.ClientCertAuth && n.member.Users().Enabled },
 		CertificateLogin:  n.cfg.HTTPCertAuth,
 	})

@@ -108,7 +108,10 @@ func registerGates(to prometheus.Registerer, settings string) error {
 	if err != nil {
 		return err
 	}
-	enabled := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "etcd_server_feature_enabled", Help: "1 if a feature gate is on, otherwise 0."}, []string{"name", "stage"})
+	enabled := prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "etcd_server_feature_enabled",
+		Help: "1 if a feature gate is on, otherwise 0.",
+	}, []string{"name", "stage"})
 	for _, s := range g.List() {
 		v := 0.0
 		if s.Enabled {

@@ -29,8 +29,12 @@ const maxHeaderBytes = 32 << 10
 // the peer, as in a gRPC call.
 func newHTTPServer(h http.Handler, errorLog *log.Logger) *http.Server {
 	return &http.Server{
-		Handler: countRequests(limitBody(h)), ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes, ErrorLog: errorLog,
-		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return peer.NewContext(ctx, rpc.HTTPPeer(c)) },
+		Handler:           countRequests(limitBody(h)),
+		ReadHeaderTimeout: headerTimeout,
+		IdleTimeout:       idleTimeout,
+		MaxHeaderBytes:    maxHeaderBytes,
+		ErrorLog:          errorLog,
+		ConnContext:       func(ctx context.Context, c net.Conn) context.Context { return peer.NewContext(ctx, rpc.HTTPPeer(c)) },
 	}
 }
 

@@ -72,7 +72,8 @@ func bind(ctx context.Context, c *Config, tls security, lg *zap.Logger) (_ *list
 	forAPI := slices.Clone(forClients)
 	if files, known := openFilesLimit(); known {
 		limit = newLimits(files, lg)
-		ls.shares, forAPI = limit.shares, append(forAPI, transport.WithTracker(limit.shares))
+		ls.shares = limit.shares
+		forAPI = append(forAPI, transport.WithTracker(limit.shares))
 	}
 	forPeers := []transport.Option{transport.WithTLS(tls.peers), transport.WithReject(logRejections("peer", lg)), transport.WithClientSAN(!c.PeerTLS.SkipClientSAN)}
 	for _, l := range []struct {

@@ -106,7 +106,8 @@ func Load(args, environ []string) (*Loaded, error) {
 	}
 	l.watchEnvironment(environ)
 	l.warnOfRootPassword(environ)
-	l.Config.unused, l.LogFormatSet = l.unused, l.given["log-format"]
+	l.Config.unused = l.unused
+	l.LogFormatSet = l.given["log-format"]
 	l.Config.fillGroups()
 	return &l.Loaded, nil
 }
@@ -138,7 +139,8 @@ type loader struct {
 
 // reset sets all settings to their defaults.
 func (l *loader) reset() {
-	l.Config, l.given = newServerConfig(), map[string]bool{}
+	l.Config = newServerConfig()
+	l.given = map[string]bool{}
 	l.all = settings(l.Config)
 	readAsTyped(l.all)
 	l.watchRecipients()

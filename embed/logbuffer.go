@@ -37,7 +37,12 @@ type logBuffer struct {
 }
 
 func newLogBuffer(out io.Writer, report func(dropped int) []byte) *logBuffer {
-	b := &logBuffer{out: out, report: report, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	b := &logBuffer{
+		out:    out,
+		report: report,
+		wake:   make(chan struct{}, 1),
+		done:   make(chan struct{}),
+	}
 	go b.run()
 	return b
 }
@@ -97,7 +102,9 @@ func (b *logBuffer) run() {
 	for range b.wake {
 		b.mu.Lock()
 		lines, dropped, flushed, closed := b.lines, b.dropped, b.flushed, b.closed
-		b.lines, b.dropped, b.flushed = nil, 0, nil
+		b.lines = nil
+		b.dropped = 0
+		b.flushed = nil
 		b.mu.Unlock()
 		if len(lines) > 0 {
 			lost = b.reportLost(lost)

@@ -64,7 +64,11 @@ func NewLogger(o LogOptions, stdout, stderr io.Writer) (*zap.Logger, func() erro
 	level, _ := zapcore.ParseLevel(o.Level) // check has parsed it
 	encoder := o.encoder()
 	reportDropped := func(n int) []byte {
-		entry := zapcore.Entry{Level: zapcore.WarnLevel, Time: time.Now(), Message: "dropped log lines that the output did not accept"}
+		entry := zapcore.Entry{
+			Level:   zapcore.WarnLevel,
+			Time:    time.Now(),
+			Message: "dropped log lines that the output did not accept",
+		}
 		line, err := encoder.Clone().EncodeEntry(entry, []zapcore.Field{zap.Int("lines", n)})
 		if err != nil {
 			return nil
@@ -82,10 +86,17 @@ func NewLogger(o LogOptions, stdout, stderr io.Writer) (*zap.Logger, func() erro
 
 func (o LogOptions) encoder() zapcore.Encoder {
 	e := zapcore.EncoderConfig{
-		LevelKey: "level", TimeKey: "ts", NameKey: "logger", CallerKey: "caller", MessageKey: "msg", StacktraceKey: "stacktrace",
-		LineEnding: zapcore.DefaultLineEnding, EncodeLevel: zapcore.LowercaseLevelEncoder,
+		LevelKey:       "level",
+		TimeKey:        "ts",
+		NameKey:        "logger",
+		CallerKey:      "caller",
+		MessageKey:     "msg",
+		StacktraceKey:  "stacktrace",
+		LineEnding:     zapcore.DefaultLineEnding,
+		EncodeLevel:    zapcore.LowercaseLevelEncoder,
 		EncodeTime:     zapcore.TimeEncoderOfLayout("2006-01-02T15:04:05.000000Z0700"),
-		EncodeDuration: zapcore.StringDurationEncoder, EncodeCaller: zapcore.ShortCallerEncoder,
+		EncodeDuration: zapcore.StringDurationEncoder,
+		EncodeCaller:   zapcore.ShortCallerEncoder,
 	}
 	if o.Format == "console" {
 		return zapcore.NewConsoleEncoder(e)

@@ -18,7 +18,8 @@ var metricsPrefix = regexp.MustCompile(`^([a-zA-Z_][a-zA-Z0-9_]*)?$`)
 func (c *Config) defaultMetrics() error {
 	if c.Registerer == nil {
 		r := prometheus.NewRegistry()
-		c.Registerer, c.Gatherer = r, r
+		c.Registerer = r
+		c.Gatherer = r
 		return errors.Join(r.Register(collectors.NewGoCollector()), r.Register(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})))
 	}
 	if g, ok := c.Registerer.(prometheus.Gatherer); ok && c.Gatherer == nil {

@@ -152,9 +152,15 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n := &Node{
-		cfg: cfg.resolved(), lg: cfg.Logger, closeLog: func() error { return nil }, drain: &drain{}, memory: bufconn.Listen(pipeBytes),
+		cfg:      cfg.resolved(),
+		lg:       cfg.Logger,
+		closeLog: func() error { return nil },
+		drain:    &drain{},
+		memory:   bufconn.Listen(pipeBytes),
 		dialed:   make(chan struct{}, 1),
-		stopping: make(chan struct{}), ready: make(chan struct{}), done: make(chan struct{}),
+		stopping: make(chan struct{}),
+		ready:    make(chan struct{}),
+		done:     make(chan struct{}),
 	}
 	if n.lg == nil {
 		if n.lg, n.closeLog, err = defaultLogger(); err != nil {
@@ -240,7 +246,8 @@ func (n *Node) open(ctx context.Context, guesser *ownaddr.Guesser) (err error) {
 		zap.String("initial-cluster-token", c.ClusterToken), zap.Strings("join", c.Join), zap.Int("expect", c.Expect), zap.Int64("quota-backend-bytes", c.QuotaBytes),
 		zap.Uint("max-request-bytes", c.MaxRequestBytes), zap.Uint64("snapshot-count", c.SnapshotCount))
 	member := n.serverConfig()
-	member.PeerClientTLS, member.OnUsers = tls.dialPeers, tls.secret.usersChanged
+	member.PeerClientTLS = tls.dialPeers
+	member.OnUsers = tls.secret.usersChanged
 	if member.Archive, err = c.Archive.open(); err != nil {
 		return err
 	}
@@ -276,28 +283,68 @@ func (n *Node) serverConfig() server.Config {
 		peers = append(peers, l.Listener)
 	}
 	return server.Config{
-		Name: c.Name, DataDir: c.Dir, WALDir: c.WALDir,
-		InitialCluster: c.InitialCluster, ClusterToken: c.ClusterToken, NewCluster: c.ClusterState == "new",
-		Join: c.Join, Expect: c.Expect, Replica: c.Replica, LeaderPriority: c.LeaderPriority, TakeoverWithout: c.TakeoverWithout,
-		PeerURLs: c.AdvertisePeerURLs, ClientURLs: c.AdvertiseClientURLs, ForceNewCluster: c.ForceNewCluster,
-		Tick: c.Heartbeat, ElectionTicks: int(c.ElectionTimeout / c.Heartbeat),
-		InitialTickAdvance: c.InitialTickAdvance, PreVote: c.PreVote,
-		SnapshotCount: c.SnapshotCount, CatchUpEntries: c.CatchUpEntries, SnapshotRate: int64(c.MaxSnapshotRate),
-		MaxTxnKeys: c.MaxTxnKeys,
-		QuotaBytes: c.QuotaBytes, MaxRequestBytes: c.MaxRequestBytes, MaxLearners: c.MaxLearners, VersionInterval: c.DowngradeCheckTime, NoStrictChanges: !c.StrictReconfigCheck,
-		MaxFormatLevel: member.Level(c.MaxFormatLevel), KeepPeerURLs: c.KeepPeerURLs, KeepSlowLeader: c.KeepSlowLeader, KeepDamagedMember: c.KeepDamagedMember,
-		RefuseWhenSlow: c.RefuseWhenSlow,
-		BatchInterval:  c.BatchInterval, BatchOps: c.BatchOps, CompactionBatch: c.CompactionBatch,
-		Mlock: c.MemoryLock, StartDefrag: int64(c.BootstrapDefragMegabyte) << 20, UnsafeNoFsync: c.UnsafeNoFsync, WatchProgressInterval: c.WatchProgressInterval, WarnApply: c.WarnApply,
-		PeerListeners: peers, PeerDialer: c.PeerDialer, PlainSockets: !c.enabled(directSockets),
-		CorruptCheck: c.CorruptCheckTime, CompactCheck: c.CompactHashCheckTime,
-		NoCompactCheck: !c.enabled(compactHashCheck), InitialCheck: c.enabled(initialCorruptCheck),
-		NoLeaseCheckpoints: !c.enabled(leaseCheckpoint), PriorityRevoke: c.enabled(priorityRequest), NoWriteRetry: !c.enabled(writeRetry),
-		AuthToken: c.anchoredTokens(), AuthTokenTTL: time.Duration(c.AuthTokenTTL) * time.Second, BcryptCost: int(c.BcryptCost),
-		CertUsers: c.ClientTLS.ClientCertAuth, FoundWithAuth: c.hasSecret(), PeerOnlyTLS: c.onlyTLS(), MemoryBytes: c.MemoryBytes,
-		Backup:   backup.Policy{Dir: c.Backup.Dir, Interval: c.Backup.Interval, Keep: int(c.Backup.Keep)},
-		OnWait:   func(reason string) { n.front.waitFor(func() string { return reason }) },
-		OnLeader: n.leaders.set, Logger: n.lg, Registerer: c.Registerer,
+		Name:                  c.Name,
+		DataDir:               c.Dir,
+		WALDir:                c.WALDir,
+		InitialCluster:        c.InitialCluster,
+		ClusterToken:          c.ClusterToken,
+		NewCluster:            c.ClusterState == "new",
+		Join:                  c.Join,
+		Expect:                c.Expect,
+		Replica:               c.Replica,
+		LeaderPriority:        c.LeaderPriority,
+		TakeoverWithout:       c.TakeoverWithout,
+		PeerURLs:              c.AdvertisePeerURLs,
+		ClientURLs:            c.AdvertiseClientURLs,
+		ForceNewCluster:       c.ForceNewCluster,
+		Tick:                  c.Heartbeat,
+		ElectionTicks:         int(c.ElectionTimeout / c.Heartbeat),
+		InitialTickAdvance:    c.InitialTickAdvance,
+		PreVote:               c.PreVote,
+		SnapshotCount:         c.SnapshotCount,
+		CatchUpEntries:        c.CatchUpEntries,
+		SnapshotRate:          int64(c.MaxSnapshotRate),
+		MaxTxnKeys:            c.MaxTxnKeys,
+		QuotaBytes:            c.QuotaBytes,
+		MaxRequestBytes:       c.MaxRequestBytes,
+		MaxLearners:           c.MaxLearners,
+		VersionInterval:       c.DowngradeCheckTime,
+		NoStrictChanges:       !c.StrictReconfigCheck,
+		MaxFormatLevel:        member.Level(c.MaxFormatLevel),
+		KeepPeerURLs:          c.KeepPeerURLs,
+		KeepSlowLeader:        c.KeepSlowLeader,
+		KeepDamagedMember:     c.KeepDamagedMember,
+		RefuseWhenSlow:        c.RefuseWhenSlow,
+		BatchInterval:         c.BatchInterval,
+		BatchOps:              c.BatchOps,
+		CompactionBatch:       c.CompactionBatch,
+		Mlock:                 c.MemoryLock,
+		StartDefrag:           int64(c.BootstrapDefragMegabyte) << 20,
+		UnsafeNoFsync:         c.UnsafeNoFsync,
+		WatchProgressInterval: c.WatchProgressInterval,
+		WarnApply:             c.WarnApply,
+		PeerListeners:         peers,
+		PeerDialer:            c.PeerDialer,
+		PlainSockets:          !c.enabled(directSockets),
+		CorruptCheck:          c.CorruptCheckTime,
+		CompactCheck:          c.CompactHashCheckTime,
+		NoCompactCheck:        !c.enabled(compactHashCheck),
+		InitialCheck:          c.enabled(initialCorruptCheck),
+		NoLeaseCheckpoints:    !c.enabled(leaseCheckpoint),
+		PriorityRevoke:        c.enabled(priorityRequest),
+		NoWriteRetry:          !c.enabled(writeRetry),
+		AuthToken:             c.anchoredTokens(),
+		AuthTokenTTL:          time.Duration(c.AuthTokenTTL) * time.Second,
+		BcryptCost:            int(c.BcryptCost),
+		CertUsers:             c.ClientTLS.ClientCertAuth,
+		FoundWithAuth:         c.hasSecret(),
+		PeerOnlyTLS:           c.onlyTLS(),
+		MemoryBytes:           c.MemoryBytes,
+		Backup:                backup.Policy{Dir: c.Backup.Dir, Interval: c.Backup.Interval, Keep: int(c.Backup.Keep)},
+		OnWait:                func(reason string) { n.front.waitFor(func() string { return reason }) },
+		OnLeader:              n.leaders.set,
+		Logger:                n.lg,
+		Registerer:            c.Registerer,
 	}
 }
 
@@ -305,14 +352,28 @@ func (n *Node) serverConfig() server.Config {
 func (n *Node) assemble() (err error) {
 	c := n.cfg
 	n.services, err = rpc.New(rpc.Config{
-		Node: n.member, Leases: n.member.Leases(), Credentials: n.member.Access(), Hub: n.member.Hub(), ElectionTimeout: c.ElectionTimeout,
-		MaxRequestBytes: c.MaxRequestBytes, MaxTxnOps: c.MaxTxnOps,
-		MaxResponseBytes: c.MaxResponseBytes, MaxAllResponseBytes: c.responseBytes(), MemoryBytes: c.MemoryBytes,
-		MaxClientCalls: c.MaxClientCalls, MaxClientRequestRate: c.MaxClientRequestRate,
+		Node:                 n.member,
+		Leases:               n.member.Leases(),
+		Credentials:          n.member.Access(),
+		Hub:                  n.member.Hub(),
+		ElectionTimeout:      c.ElectionTimeout,
+		MaxRequestBytes:      c.MaxRequestBytes,
+		MaxTxnOps:            c.MaxTxnOps,
+		MaxResponseBytes:     c.MaxResponseBytes,
+		MaxAllResponseBytes:  c.responseBytes(),
+		MemoryBytes:          c.MemoryBytes,
+		MaxClientCalls:       c.MaxClientCalls,
+		MaxClientRequestRate: c.MaxClientRequestRate,
 		MaxConcurrentStreams: c.MaxConcurrentStreams,
-		KeepaliveMinTime:     c.KeepAliveMinTime, KeepaliveInterval: forever(c.KeepAliveInterval), KeepaliveTimeout: c.KeepAliveTimeout,
-		WarnUnary: c.WarnRequest, Registerer: c.Registerer, ExtensiveMetrics: c.Metrics == "extensive", Logger: n.lg,
-		Audit: n.audit, Trace: c.Trace,
+		KeepaliveMinTime:     c.KeepAliveMinTime,
+		KeepaliveInterval:    forever(c.KeepAliveInterval),
+		KeepaliveTimeout:     c.KeepAliveTimeout,
+		WarnUnary:            c.WarnRequest,
+		Registerer:           c.Registerer,
+		ExtensiveMetrics:     c.Metrics == "extensive",
+		Logger:               n.lg,
+		Audit:                n.audit,
+		Trace:                c.Trace,
 	})
 	if err != nil {
 		return n.metrics.explain(err)
@@ -321,12 +382,16 @@ func (n *Node) assemble() (err error) {
 		return err
 	}
 	n.conn = inproc.New(inproc.Options{
-		Ready: n.front.started, Stream: n.drain.intercept, MaxRequestBytes: int(c.MaxRequestBytes) + protocol.RequestOverhead,
+		Ready:           n.front.started,
+		Stream:          n.drain.intercept,
+		MaxRequestBytes: int(c.MaxRequestBytes) + protocol.RequestOverhead,
 	})
 	n.services.RegisterTrusted(n.conn)
 	n.web = inproc.New(inproc.Options{
-		Stream: n.drain.intercept, MaxRequestBytes: int(c.MaxRequestBytes) + protocol.RequestOverhead,
-		Forwards: true, Hold: gateway.Hold,
+		Stream:          n.drain.intercept,
+		MaxRequestBytes: int(c.MaxRequestBytes) + protocol.RequestOverhead,
+		Forwards:        true,
+		Hold:            gateway.Hold,
 	})
 	n.services.Register(n.web)
 	if n.parent, err = client.NewFromConn(n.conn); err != nil {

@@ -19,7 +19,8 @@ import (
 // addToReport adds the listeners and certificates to a report of the member.
 func (n *Node) addToReport(r *coorddpb.MemberReport) {
 	c, s := n.cfg, r.Setup
-	s.Shared, s.Join = c.sharedSettings(), slices.Clone(c.Join)
+	s.Shared = c.sharedSettings()
+	s.Join = slices.Clone(c.Join)
 	r.Crowding = n.listeners.shares.Report()
 	for _, l := range n.listeners.peer {
 		switch {

@@ -43,8 +43,17 @@ func openSecret(c *Config, lg *zap.Logger) (sharedSecret, error) {
 	gate.OnNews = func() { wakeup.Send(news) }
 	lg.Info("using the secret of the cluster", zap.Strings("ids", source.Set().IDs()), zap.Strings("certified-hosts", hosts))
 	return sharedSecret{
-		source: source, gate: gate, changed: make(chan struct{}, 1), news: news, replaced: new(atomic.Pointer[map[secret.ID]bool]),
-		clients:   &secret.Server{Source: source, Port: secret.ClientPort, Hosts: hosts, Gate: gate},
+		source:   source,
+		gate:     gate,
+		changed:  make(chan struct{}, 1),
+		news:     news,
+		replaced: new(atomic.Pointer[map[secret.ID]bool]),
+		clients: &secret.Server{
+			Source: source,
+			Port:   secret.ClientPort,
+			Hosts:  hosts,
+			Gate:   gate,
+		},
 		peers:     &secret.Server{Source: source, Port: secret.PeerPort, Hosts: hosts},
 		dialPeers: &secret.Dialer{Source: source, Port: secret.PeerPort},
 	}, nil
@@ -76,12 +85,15 @@ func (s sharedSecret) guard(member *server.Node, clients *transport.ServerTLS) {
 	if s.source == nil || clients == nil {
 		return
 	}
-	s.gate.Start(secret.Users{CatchUp: member.LinearizableWait, Generation: func(name string) string {
-		if u := member.Users().User(name); u != nil {
-			return u.Generation
-		}
-		return ""
-	}})
+	s.gate.Start(secret.Users{
+		CatchUp: member.LinearizableWait,
+		Generation: func(name string) string {
+			if u := member.Users().User(name); u != nil {
+				return u.Generation
+			}
+			return ""
+		},
+	})
 	clients.Recheck()
 }
 

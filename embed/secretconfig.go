@@ -115,7 +115,9 @@ func (l *loader) secureDefaults() error {
 	if fill("listen-client-urls", &c.ListenClientURLs, joinedClientURL) { // otherwise, members may share the machine
 		fill("listen-metrics-urls", &c.ListenMetricsURLs, joinedMetricsURL)
 	}
-	l.given["listen-peer-urls"], l.given["listen-client-urls"] = true, true // the advertised URLs follow them
+	// The advertised URLs follow these flags.
+	l.given["listen-peer-urls"] = true
+	l.given["listen-client-urls"] = true
 	return nil
 }
 

@@ -74,7 +74,13 @@ func (t *table) add(flag string, v *value, help string) *setting {
 
 // nested adds a setting whose key in the file differs from its flag.
 func (t *table) nested(flag, key string, v *value, help string) *setting {
-	s := &setting{group: t.group, flag: flag, key: key, value: v, help: help}
+	s := &setting{
+		group: t.group,
+		flag:  flag,
+		key:   key,
+		value: v,
+		help:  help,
+	}
 	t.all = append(t.all, s)
 	return s
 }

@@ -80,7 +80,8 @@ func attributes(fields []zapcore.Field) []slog.Attr {
 // function that closes it.
 func defaultLogger() (*zap.Logger, func() error, error) {
 	o := NewConfig().Log
-	o.Level, o.Format = "warn", "console"
+	o.Level = "warn"
+	o.Format = "console"
 	lg, closeLog, err := NewLogger(o, os.Stdout, os.Stderr)
 	if err != nil {
 		return nil, nil, err

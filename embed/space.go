@@ -136,7 +136,9 @@ func (c *Config) refuseCalls(ctx context.Context, reason string, lg *zap.Logger)
 	}
 	clients, peers := *c, *c
 	clients.ListenPeerURLs = nil
-	peers.ListenClientURLs, peers.ListenClientHTTPURLs, peers.ListenMetricsURLs = nil, nil, nil
+	peers.ListenClientURLs = nil
+	peers.ListenClientHTTPURLs = nil
+	peers.ListenMetricsURLs = nil
 	ls, err := bind(ctx, &clients, tls, lg)
 	if err != nil {
 		return nil, err

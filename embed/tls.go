@@ -24,9 +24,15 @@ import (
 // URLs.
 func (c *Config) tlsFiles(kind string, o TLSOptions, urls []string, lg *zap.Logger) (transport.TLSOptions, error) {
 	t := transport.TLSOptions{
-		CertFile: o.CertFile, KeyFile: o.KeyFile, ClientCertFile: o.ClientCertFile, ClientKeyFile: o.ClientKeyFile,
-		TrustedCAFile: o.TrustedCAFile, ClientCertAuth: o.ClientCertAuth, CRLFile: o.CRLFile,
-		AllowedCNs: o.AllowedCNs, AllowedHostnames: o.AllowedHostnames,
+		CertFile:         o.CertFile,
+		KeyFile:          o.KeyFile,
+		ClientCertFile:   o.ClientCertFile,
+		ClientKeyFile:    o.ClientKeyFile,
+		TrustedCAFile:    o.TrustedCAFile,
+		ClientCertAuth:   o.ClientCertAuth,
+		CRLFile:          o.CRLFile,
+		AllowedCNs:       o.AllowedCNs,
+		AllowedHostnames: o.AllowedHostnames,
 		OnReload: func(files []string, err error) {
 			if err != nil {
 				lg.Error("cannot use changed TLS files; their last valid content remains in use", zap.Strings("files", files), zap.Error(err))
@@ -41,7 +47,9 @@ func (c *Config) tlsFiles(kind string, o TLSOptions, urls []string, lg *zap.Logg
 		if err != nil {
 			return t, err
 		}
-		t.CertFile, t.KeyFile, t.InsecureSkipVerify = own.CertFile, own.KeyFile, own.InsecureSkipVerify
+		t.CertFile = own.CertFile
+		t.KeyFile = own.KeyFile
+		t.InsecureSkipVerify = own.InsecureSkipVerify
 	}
 	var err error
 	if t.MinVersion, err = transport.ParseVersion(c.TLSMinVersion); err != nil {
@@ -84,7 +92,8 @@ func (s security) notify(report func([]string, error)) func([]string, error) {
 
 // newSecurity reads all TLS files.
 func newSecurity(c *Config, lg *zap.Logger) (s security, err error) {
-	s.reloaded, s.files = make(chan struct{}, 1), new(usertext.Files)
+	s.reloaded = make(chan struct{}, 1)
+	s.files = new(usertext.Files)
 	if s.secret, err = openSecret(c, lg); err != nil {
 		return s, err
 	}
@@ -94,7 +103,9 @@ func newSecurity(c *Config, lg *zap.Logger) (s security, err error) {
 	clients := slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs, c.ListenMetricsURLs)
 	if slices.ContainsFunc(clients, isSecure) {
 		t, err := c.tlsFiles("client", c.ClientTLS, append(clients, c.AdvertiseClientURLs...), lg)
-		t.OnReload, t.Files, t.Issuer = s.notify(t.OnReload), s.files, s.secret.clients
+		t.OnReload = s.notify(t.OnReload)
+		t.Files = s.files
+		t.Issuer = s.secret.clients
 		if t.TrustedCAFile != "" {
 			t.Issuer = callerObserver{s.callers, s.secret.clients}
 		}
@@ -112,7 +123,9 @@ func newSecurity(c *Config, lg *zap.Logger) (s security, err error) {
 		return s, nil
 	}
 	t, err := c.tlsFiles("peer", c.PeerTLS, slices.Concat(c.ListenPeerURLs, c.AdvertisePeerURLs), lg)
-	t.OnReload, t.Files, t.Issuer = s.notify(t.OnReload), s.files, s.secret.dialPeers
+	t.OnReload = s.notify(t.OnReload)
+	t.Files = s.files
+	t.Issuer = s.secret.dialPeers
 	if err == nil {
 		s.dialPeers, err = t.Client()
 	}
@@ -124,7 +137,8 @@ func newSecurity(c *Config, lg *zap.Logger) (s security, err error) {
 		return s, fmt.Errorf("embed: TLS for other members: %w", err)
 	}
 	if c.PeerTLS.CertFile != "" {
-		s.servers, s.dialers = append(s.servers, t), append(s.dialers, t)
+		s.servers = append(s.servers, t)
+		s.dialers = append(s.dialers, t)
 	}
 	return s, nil
 }

@@ -42,7 +42,8 @@ func (c *Config) Validate() error {
 // validate is Validate for the command, whose users know only the flags.
 func (c *Config) validate() error {
 	r := c.resolved()
-	r.Dir, r.WALDir = c.workDir.Abs(r.Dir), c.workDir.Abs(r.WALDir) // after AwaitSpace
+	r.Dir = c.workDir.Abs(r.Dir) // after AwaitSpace
+	r.WALDir = c.workDir.Abs(r.WALDir)
 	for _, check := range []func() error{
 		r.checkTimes, r.checkLimits, r.checkURLs, r.checkMaintenance, r.checkAuth, r.checkSecret, r.checkTLS, r.Log.check, r.checkCluster,
 	} {

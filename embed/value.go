@@ -123,82 +123,118 @@ func text(p *string) *value {
 
 // choice returns the value of a text field that must be one of the given texts.
 func choice(p *string, of ...string) *value {
-	return &value{field: p, of: of, get: func() string { return *p }, set: func(s string) error {
-		if !slices.Contains(of, s) {
-			return fmt.Errorf("it must be one of %s", strings.Join(of, ", "))
-		}
-		*p = s
-		return nil
-	}}
+	return &value{
+		field: p,
+		of:    of,
+		get:   func() string { return *p },
+		set: func(s string) error {
+			if !slices.Contains(of, s) {
+				return fmt.Errorf("it must be one of %s", strings.Join(of, ", "))
+			}
+			*p = s
+			return nil
+		},
+	}
 }
 
 // boolean returns the value of a boolean field.
 func boolean(p *bool) *value {
-	return &value{kind: kindBool, field: p, get: func() string { return strconv.FormatBool(*p) }, set: func(s string) (err error) {
-		b, err := strconv.ParseBool(s)
-		if err != nil {
-			return errors.New("it must be true or false")
-		}
-		*p = b
-		return nil
-	}}
+	return &value{
+		kind:  kindBool,
+		field: p,
+		get:   func() string { return strconv.FormatBool(*p) },
+		set: func(s string) (err error) {
+			b, err := strconv.ParseBool(s)
+			if err != nil {
+				return errors.New("it must be true or false")
+			}
+			*p = b
+			return nil
+		},
+	}
 }
 
 // unsigned returns the value of a field for unsigned numbers.
 func unsigned[T uint | uint32 | uint64](p *T) *value {
-	return &value{kind: kindNumber, field: p, get: func() string { return strconv.FormatUint(uint64(*p), 10) }, set: func(s string) error {
-		n, err := strconv.ParseUint(s, 0, 64)
-		if err != nil || uint64(T(n)) != n {
-			return fmt.Errorf("it must be a whole number from 0 to %d", ^T(0))
-		}
-		*p = T(n)
-		return nil
-	}}
+	return &value{
+		kind:  kindNumber,
+		field: p,
+		get:   func() string { return strconv.FormatUint(uint64(*p), 10) },
+		set: func(s string) error {
+			n, err := strconv.ParseUint(s, 0, 64)
+			if err != nil || uint64(T(n)) != n {
+				return fmt.Errorf("it must be a whole number from 0 to %d", ^T(0))
+			}
+			*p = T(n)
+			return nil
+		},
+	}
 }
 
 // signed returns the value of a field for signed numbers.
 func signed[T int | int64](p *T) *value {
-	return &value{kind: kindNumber, field: p, get: func() string { return strconv.FormatInt(int64(*p), 10) }, set: func(s string) error {
-		n, err := strconv.ParseInt(s, 0, 64)
-		if err != nil {
-			return errors.New("it must be a whole number")
-		}
-		*p = T(n)
-		return nil
-	}}
+	return &value{
+		kind:  kindNumber,
+		field: p,
+		get:   func() string { return strconv.FormatInt(int64(*p), 10) },
+		set: func(s string) error {
+			n, err := strconv.ParseInt(s, 0, 64)
+			if err != nil {
+				return errors.New("it must be a whole number")
+			}
+			*p = T(n)
+			return nil
+		},
+	}
 }
 
 // duration returns the value of a duration field whose text has a unit.
 func duration(p *time.Duration) *value {
-	return &value{kind: kindDuration, field: p, get: func() string { return p.String() }, set: func(s string) error {
-		d, err := time.ParseDuration(s)
-		if err != nil {
-			return errors.New("it must be a duration such as 100ms, 5s or 1h30m")
-		}
-		*p = d
-		return nil
-	}}
+	return &value{
+		kind:  kindDuration,
+		field: p,
+		get:   func() string { return p.String() },
+		set: func(s string) error {
+			d, err := time.ParseDuration(s)
+			if err != nil {
+				return errors.New("it must be a duration such as 100ms, 5s or 1h30m")
+			}
+			*p = d
+			return nil
+		},
+	}
 }
 
 // millis returns the value of a duration field whose text is a number of milliseconds.
 func millis(p *time.Duration) *value {
 	const most = math.MaxInt64 / int64(time.Millisecond)
-	return &value{kind: kindNumber, field: p, unit: "ms", get: func() string { return strconv.FormatInt(p.Milliseconds(), 10) }, set: func(s string) error {
-		n, err := strconv.ParseInt(s, 0, 64)
-		if err != nil || n < 0 || n > most {
-			return errors.New("it must be a whole number of milliseconds")
-		}
-		*p = time.Duration(n) * time.Millisecond
-		return nil
-	}}
+	return &value{
+		kind:  kindNumber,
+		field: p,
+		unit:  "ms",
+		get:   func() string { return strconv.FormatInt(p.Milliseconds(), 10) },
+		set: func(s string) error {
+			n, err := strconv.ParseInt(s, 0, 64)
+			if err != nil || n < 0 || n > most {
+				return errors.New("it must be a whole number of milliseconds")
+			}
+			*p = time.Duration(n) * time.Millisecond
+			return nil
+		},
+	}
 }
 
 // list returns the value of a field for several texts, which are separated by commas.
 func list(p *[]string) *value {
-	return &value{kind: kindList, field: p, get: func() string { return strings.Join(*p, ",") }, set: func(s string) error {
-		*p = split(s)
-		return nil
-	}}
+	return &value{
+		kind:  kindList,
+		field: p,
+		get:   func() string { return strings.Join(*p, ",") },
+		set: func(s string) error {
+			*p = split(s)
+			return nil
+		},
+	}
 }
 
 // commonNames returns the value of a field for names such as "Example, Inc.". In the file, each item of a list is

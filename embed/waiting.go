@@ -135,7 +135,10 @@ func (f *front) patient(next http.Handler) http.Handler {
 func (f *front) newRefusing() *grpc.Server {
 	return grpc.NewServer(
 		grpc.Creds(transport.Credentials()),
-		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionAge: refusalTime, MaxConnectionAgeGrace: startWait}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{
+			MaxConnectionAge:      refusalTime,
+			MaxConnectionAgeGrace: startWait,
+		}),
 		grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return status.Error(codes.Unavailable, f.notReady()) }),
 	)
 }

@@ -68,7 +68,8 @@ func (b *backlog) take() *item {
 		if len(rest) == 0 {
 			delete(b.overdue, p)
 		} else {
-			b.overdue[p], b.turns = rest, append(b.turns, p)
+			b.overdue[p] = rest
+			b.turns = append(b.turns, p)
 		}
 		if !it.dropped {
 			it.revoking = true

@@ -124,8 +124,10 @@ func (e *Expirer) WithoutCheckpoints() *Expirer {
 // clear forgets all leases. The mutex is held or not needed yet.
 func (e *Expirer) clear() {
 	e.items = make(map[ID]*item)
-	e.table, e.inherited = nil, inheritance{}
-	e.granted, e.implicit = backlog{}, backlog{}
+	e.table = nil
+	e.inherited = inheritance{}
+	e.granted = backlog{}
+	e.implicit = backlog{}
 	e.checkpoints = queue{which: byCheckpoint}
 	e.limit = rate.NewLimiter(revokeRate, maxRevokes)
 }
@@ -140,7 +142,8 @@ func (e *Expirer) Promote(term uint64, t *Table, extend time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.clear()
-	e.primary, e.term = true, term
+	e.primary = true
+	e.term = term
 	e.table, e.inherited = t, inheritance{since: e.clock(), extend: extend, unread: shards}
 	if e.loadShards(e.inherited.since); e.inherited.unread > 0 {
 		wakeup.Send(e.wake)

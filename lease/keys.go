@@ -40,13 +40,16 @@ func (s *keySet) add(key []byte) {
 	case s.tree != nil:
 		s.tree.ReplaceOrInsert(string(key))
 	case !s.single:
-		s.only, s.single = string(key), true
+		s.only = string(key)
+		s.single = true
 	case s.only != string(key):
 		// The default list of free nodes would be larger than a small tree.
 		tree := btree.NewWithFreeListG(keysDegree, cmp.Less[string], btree.NewFreeListG[string](0))
 		tree.ReplaceOrInsert(s.only)
 		tree.ReplaceOrInsert(string(key))
-		s.tree, s.only, s.single = tree, "", false
+		s.tree = tree
+		s.only = ""
+		s.single = false
 	}
 }
 
@@ -59,7 +62,8 @@ func (s *keySet) remove(key string) {
 			s.tree = nil
 		}
 	case s.only == key:
-		s.only, s.single = "", false
+		s.only = ""
+		s.single = false
 	}
 }
 

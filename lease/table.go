@@ -149,7 +149,12 @@ func (t *Table) GrantWith(id ID, ttl int64, d Details) (Change, error) {
 	s.mu.Lock()
 	s.leases[id] = &entry{lease: l, details: d}
 	s.mu.Unlock()
-	return Change{Op: Granted, Lease: l, Implicit: d.Implicit, Owner: d.Owner}, nil
+	return Change{
+		Op:       Granted,
+		Lease:    l,
+		Implicit: d.Implicit,
+		Owner:    d.Owner,
+	}, nil
 }
 
 // Revoke removes a lease. The caller must have deleted its keys, see [Table.Keys]. Revoke returns
@@ -308,7 +313,14 @@ func (t *Table) Len() int {
 }
 
 func (t *Table) save(l Lease, d Details) {
-	pb := leasepb.Lease{ID: int64(l.ID), TTL: l.TTL, RemainingTTL: l.Remaining, Name: d.Name, Implicit: d.Implicit, Owner: d.Owner}
+	pb := leasepb.Lease{
+		ID:           int64(l.ID),
+		TTL:          l.TTL,
+		RemainingTTL: l.Remaining,
+		Name:         d.Name,
+		Implicit:     d.Implicit,
+		Owner:        d.Owner,
+	}
 	value, err := pb.MarshalVT()
 	if err != nil {
 		panic(fmt.Sprintf("lease: encoding lease %x: %v", uint64(l.ID), err)) // cannot fail

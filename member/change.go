@@ -88,8 +88,14 @@ func NewNothing() *raftpb.ConfChange {
 
 func build(request Request, typ raftpb.ConfChangeType, id ID, c *Change) *raftpb.ConfChange {
 	node := uint64(id)
-	c.Proposer, c.Number = request.Proposer, request.Number
-	return &raftpb.ConfChange{Type: typ.Enum(), NodeId: &node, Id: &request.ID, Context: mustJSON(c)}
+	c.Proposer = request.Proposer
+	c.Number = request.Number
+	return &raftpb.ConfChange{
+		Type:    typ.Enum(),
+		NodeId:  &node,
+		Id:      &request.ID,
+		Context: mustJSON(c),
+	}
 }
 
 // RequestOf returns the request that cc was proposed for, or the zero Request if cc names no
@@ -222,7 +228,8 @@ func (s *state) added(c *Change, learner bool) (*Member, error) {
 		return nil, errs.ErrTooManyLearners
 	}
 	m := c.Member.clone()
-	m.IsLearner, m.IsReplica = learner, learner && m.IsReplica
+	m.IsLearner = learner
+	m.IsReplica = learner && m.IsReplica
 	m.AutoPromote = learner && m.AutoPromote && !m.IsReplica
 	if m.IsReplica && count(s.members, func(m *Member) bool { return m.IsReplica }) >= maxReplicas {
 		return nil, errs.ErrTooManyReplicas
@@ -241,7 +248,9 @@ func (s *state) promoted(c *Change, typ raftpb.ConfChangeType) (*Member, error) 
 		return nil, fmt.Errorf("%w: promotion of %s with type %s", ErrMalformedChange, c.ID, typ)
 	}
 	m := old.clone()
-	m.IsLearner, m.AutoPromote, m.IsReplica = false, false, false
+	m.IsLearner = false
+	m.AutoPromote = false
+	m.IsReplica = false
 	return m, nil
 }
 

@@ -113,7 +113,9 @@ func (s *Set) finishRaise(next state) {
 }
 
 func (st *state) raise(r Raise) {
-	st.level, st.version, st.raising = r.Level, r.Version, true
+	st.level = r.Level
+	st.version = r.Version
+	st.raising = true
 	if st.origin == 0 {
 		st.origin = r.Origin
 	}

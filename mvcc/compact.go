@@ -157,7 +157,8 @@ func (s *Store) Removed() int64 { return s.removed }
 func (s *Store) walk(r *removal, keys int) {
 	rows := r.buf[:0]
 	r.from = s.tree.CompactRows(r.from, r.rev, keys, func(id backend.CheckedRow) { rows = append(rows, id) })
-	r.walked, r.buf = r.from == nil, rows
+	r.walked = r.from == nil
+	r.buf = rows
 	s.changed = true
 	if len(rows) > 0 {
 		slices.SortFunc(rows, func(a, b backend.CheckedRow) int { return a.Compare(b.Revision) })
@@ -171,7 +172,8 @@ func (s *Store) finish(r *removal) {
 	s.pages.forget(r.rev)
 	s.removal = nil
 	if s.next > 0 {
-		s.removal, s.next = &removal{rev: s.next}, 0
+		s.removal = &removal{rev: s.next}
+		s.next = 0
 	}
 	w := &s.waits
 	w.mu.Lock()

@@ -21,7 +21,12 @@ func (s *Store) Fetch(reads iter.Seq2[[]byte, RangeOptions]) {
 	defer v.Release()
 	var rows []Revision
 	for key, o := range reads {
-		r := reader{index: st.index, at: o.Rev, past: o.Rev > 0, unproven: s.unproven}
+		r := reader{
+			index:    st.index,
+			at:       o.Rev,
+			past:     o.Rev > 0,
+			unproven: s.unproven,
+		}
 		if e, rev, ok := r.find(key); ok && !r.indexed(e, rev, &o) {
 			rows = append(rows, rev)
 		}

@@ -102,7 +102,10 @@ func (s *Store) newPastHash(rev int64) *pastHash {
 	if _, used := s.b.Size(); used > s.maxPastHash {
 		return nil
 	}
-	p := &pastHash{done: make(chan struct{}), hash: Hash{Rev: rev, Compacted: s.compacted}}
+	p := &pastHash{
+		done: make(chan struct{}),
+		hash: Hash{Rev: rev, Compacted: s.compacted},
+	}
 	p.ctx, p.cancel = context.WithCancelCause(context.Background())
 	return p
 }

@@ -26,7 +26,14 @@ func (s *Store) History(from, to int64, visit func(Event) bool) error {
 		return errs.ErrCompacted
 	}
 	s.lengths.extend(st)
-	h := history{index: st.index, lengths: &s.lengths, next: Revision{Main: max(from, 1)}, main: max(from, 1), to: min(to, st.rev), visit: visit}
+	h := history{
+		index:   st.index,
+		lengths: &s.lengths,
+		next:    Revision{Main: max(from, 1)},
+		main:    max(from, 1),
+		to:      min(to, st.rev),
+		visit:   visit,
+	}
 	if h.main > h.to || h.scan(&v) == nil {
 		return nil
 	}
@@ -61,7 +68,8 @@ func (h *history) scan(v *backend.View) error {
 		if bad != nil {
 			return false
 		}
-		h.next, h.rows = Revision{Main: r.Main, Sub: r.Sub + 1}, h.rows+1
+		h.next = Revision{Main: r.Main, Sub: r.Sub + 1}
+		h.rows = h.rows + 1
 		more = h.visit(e)
 		return more
 	})
@@ -77,8 +85,14 @@ func (h *history) check(r backend.CheckedRow, row []byte) (Event, error) {
 	if e := h.index.Get(head.key); err == nil && e != nil && r.Compare(h.next) >= 0 {
 		if checksum, ok := e.Checksum(r.RowID); ok && checksum == r.Checksum {
 			return Event{
-				Rev: r.Revision, Tombstone: r.Tombstone, Expired: head.expired, Key: head.key, Row: row,
-				Lease: head.lease, Create: head.create, Version: head.version,
+				Rev:       r.Revision,
+				Tombstone: r.Tombstone,
+				Expired:   head.expired,
+				Key:       head.key,
+				Row:       row,
+				Lease:     head.lease,
+				Create:    head.create,
+				Version:   head.version,
 			}, nil
 		}
 	}
@@ -106,7 +120,8 @@ func (h *history) reach(main int64) error {
 	if h.rows != want {
 		return fmt.Errorf("%w: rows of the revisions %d to %d are missing", backend.ErrChanged, h.main, main-1)
 	}
-	h.main, h.rows = main, 0
+	h.main = main
+	h.rows = 0
 	return nil
 }
 

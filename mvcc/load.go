@@ -85,10 +85,13 @@ func (r *Rows) Add(key, row []byte) {
 	}
 	if r.n%chunkRows == 0 {
 		if r.at = r.n / chunkRows % min(runtime.GOMAXPROCS(0), loaders); r.at >= len(r.runs) {
-			r.at, r.runs = len(r.runs), append(r.runs, run{})
+			r.at = len(r.runs)
+			r.runs = append(r.runs, run{})
 		}
 	}
-	r.n, r.prev, r.last = r.n+1, id.Revision, max(r.last, id.Main)
+	r.n = r.n + 1
+	r.prev = id.Revision
+	r.last = max(r.last, id.Main)
 	into := &r.runs[r.at]
 	h.key = into.keys.of(h.key)
 	into.add(changeOf(backend.CheckedRow{RowID: id, Checksum: backend.RowChecksum(key, row)}, h))
@@ -223,7 +226,9 @@ func scanChanges(v *backend.View, from, to Revision, add func(c index.Change, ro
 func changeOf(r backend.CheckedRow, h head) index.Change {
 	c := index.Change{Key: h.key, RowID: r.RowID, Checksum: r.Checksum}
 	if !r.Tombstone {
-		c.Create, c.Version, c.Lease = h.create, h.version, h.lease
+		c.Create = h.create
+		c.Version = h.version
+		c.Lease = h.lease
 	}
 	return c
 }

@@ -31,7 +31,8 @@ func (r *reader) aim(rev int64) error {
 	case rev < r.compacted:
 		return errs.ErrCompacted
 	default:
-		r.at, r.past = rev, rev < r.rev
+		r.at = rev
+		r.past = rev < r.rev
 	}
 	return nil
 }
@@ -54,13 +55,21 @@ func (s *Store) Range(key, end []byte, o RangeOptions, visit func(row []byte) er
 		return RangeResult{}, err
 	}
 	defer v.Release()
-	r := reader{index: st.index, rev: st.rev, compacted: st.compacted, file: s.b, view: &v, unproven: s.unproven}
+	r := reader{
+		index:     st.index,
+		rev:       st.rev,
+		compacted: st.compacted,
+		file:      s.b,
+		view:      &v,
+		unproven:  s.unproven,
+	}
 	if err := r.aim(o.Rev); err != nil {
 		return RangeResult{}, err
 	}
 	if r.past && len(end) > 0 {
 		if snapshot, ok := s.pages.get(r.at); ok {
-			r.index, r.past = snapshot, false
+			r.index = snapshot
+			r.past = false
 		}
 	}
 	res, err := r.read(key, end, o, visit)
@@ -125,7 +134,8 @@ func (r *reader) read(key, end []byte, o RangeOptions, visit func(row []byte) er
 			return res, nil
 		}
 		if o.Limit > 0 && res.Count == o.Limit {
-			res.More, res.Next = true, []byte(e.Key())
+			res.More = true
+			res.Next = []byte(e.Key())
 			res.Count = r.count(from, to)
 			return res, nil
 		}
@@ -187,7 +197,12 @@ func (r *reader) indexed(e *index.Entry, rev Revision, o *RangeOptions) bool {
 // row returns the row of e at rev. If it is indexed, row makes it in buf, without a look at the data file.
 func (r *reader) row(e *index.Entry, rev Revision, o *RangeOptions, buf *[]byte) ([]byte, error) {
 	if r.indexed(e, rev, o) {
-		h := head{create: e.Create(), mod: rev.Main, version: e.Version(), lease: e.Lease()}
+		h := head{
+			create:  e.Create(),
+			mod:     rev.Main,
+			version: e.Version(),
+			lease:   e.Lease(),
+		}
 		*buf = appendRow(slices.Grow((*buf)[:0], rowSize(len(e.Key()), 0, &h)), e.Key(), &h, nil)
 		return *buf, nil
 	}
@@ -238,7 +253,13 @@ func (s *Store) ReadPrev(key []byte, rev int64) (row []byte, ok bool, err error)
 		return nil, false, err
 	}
 	defer v.Release()
-	r := reader{index: st.index, rev: st.rev, compacted: st.compacted, file: s.b, view: &v}
+	r := reader{
+		index:     st.index,
+		rev:       st.rev,
+		compacted: st.compacted,
+		file:      s.b,
+		view:      &v,
+	}
 	if rev <= 1 || r.aim(rev-1) != nil {
 		return nil, false, nil
 	}

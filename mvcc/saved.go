@@ -49,7 +49,9 @@ func (s *Store) loadIndex(o Options) (last int64, err error) {
 		return last, nil
 	}
 	// If a newer row was the reason, one of these steps names it.
-	s.tree, s.saved, s.unproven = nil, savedIndex{compacted: s.compacted}, math.MaxInt64
+	s.tree = nil
+	s.saved = savedIndex{compacted: s.compacted}
+	s.unproven = math.MaxInt64
 	if err := s.b.CheckLeaves(context.Background()); err != nil {
 		return 0, err
 	}
@@ -67,7 +69,9 @@ func (s *Store) loadSaved(r *bufio.Reader) (last int64, err error) {
 	if s.compacted > rev { // a key may have been deleted since, and its tombstone removed
 		return 0, fmt.Errorf("it ends at revision %d, and the history was compacted at revision %d", rev, s.compacted)
 	}
-	last, s.saved.rev, s.saved.compacted = rev, rev, head[1]
+	last = rev
+	s.saved.rev = rev
+	s.saved.compacted = head[1]
 	var newer []index.Change
 	if newer, s.saved.appended, err = s.readAfter(rev); err != nil {
 		return 0, err
@@ -154,7 +158,11 @@ func (s *Store) IndexToSave(least int64) *IndexImage {
 	if s.removal != nil || s.b.HasIndex() && s.saved.compacted == s.compacted && !grown {
 		return nil
 	}
-	return &IndexImage{s: s, index: s.tree.Snapshot(), saved: savedIndex{rev: s.rev, compacted: s.compacted, appended: now}}
+	return &IndexImage{
+		s:     s,
+		index: s.tree.Snapshot(),
+		saved: savedIndex{rev: s.rev, compacted: s.compacted, appended: now},
+	}
 }
 
 // Write writes the image to a file, see [backend.Backend.WriteIndex]. Any goroutine.

@@ -63,7 +63,13 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 	if o.Pages <= 0 {
 		o.Pages = defaultPages
 	}
-	s := &Store{b: b, rev: 1, compacted: never, unproven: math.MaxInt64, maxPastHash: b.Limits().PastHash}
+	s := &Store{
+		b:           b,
+		rev:         1,
+		compacted:   never,
+		unproven:    math.MaxInt64,
+		maxPastHash: b.Limits().PastHash,
+	}
 	s.pages.max = o.Pages
 	finished, err := s.metaRevision(backend.MetaFinishedCompactRev)
 	if err != nil {
@@ -76,13 +82,16 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 	s.compacted = max(scheduled, finished)
 	last, err := s.loadIndex(o)
 	if halted := b.Err(); errors.As(halted, new(*backend.DamagedError)) { // no row can be trusted
-		s.tree, s.flaw, last = new(index.Tree), nil, 0
+		s.tree = new(index.Tree)
+		s.flaw = nil
+		last = 0
 	} else if err != nil {
 		return nil, err
 	}
 	s.rev = max(s.rev, last, s.compacted)
 	s.unproven = min(s.unproven, s.rev)
-	s.waits.scheduled, s.waits.finished = s.compacted, s.compacted
+	s.waits.scheduled = s.compacted
+	s.waits.finished = s.compacted
 	if scheduled > finished {
 		s.waits.finished = finished
 	}
@@ -137,7 +146,12 @@ func (s *Store) Publish() {
 		return
 	}
 	s.changed = false
-	before := s.state.Swap(&state{rev: s.rev, compacted: s.compacted, index: s.tree.Snapshot(), past: s.past})
+	before := s.state.Swap(&state{
+		rev:       s.rev,
+		compacted: s.compacted,
+		index:     s.tree.Snapshot(),
+		past:      s.past,
+	})
 	if before == nil || before.past == s.past {
 		return
 	}

@@ -34,7 +34,13 @@ func (s *Store) Begin() *Txn {
 	if len(s.events) == cap(s.events) {
 		s.events = make([]Event, 0, eventRoom)
 	}
-	*t = Txn{s: s, open: true, begin: s.rev, room: cap(s.events) - len(s.events), events: s.events[len(s.events):]}
+	*t = Txn{
+		s:      s,
+		open:   true,
+		begin:  s.rev,
+		room:   cap(s.events) - len(s.events),
+		events: s.events[len(s.events):],
+	}
 	return t
 }
 
@@ -63,8 +69,14 @@ func (t *Txn) Put(key, value []byte, lease int64) {
 	rev := t.nextRev()
 	e := Event{Rev: rev, Lease: lease}
 	before, _ := t.s.tree.PutRow(key, rev, lease, func(after *index.Entry) uint32 {
-		e.Create, e.Version = after.Create(), after.Version()
-		e.Row, e.Key = newRow(after.Key(), &head{create: e.Create, mod: rev.Main, version: e.Version, lease: lease}, value)
+		e.Create = after.Create()
+		e.Version = after.Version()
+		e.Row, e.Key = newRow(after.Key(), &head{
+			create:  e.Create,
+			mod:     rev.Main,
+			version: e.Version,
+			lease:   lease,
+		}, value)
 		return t.s.b.AppendChecked(rev, false, e.Row)
 	})
 	e.setPrev(before)
@@ -73,7 +85,8 @@ func (t *Txn) Put(key, value []byte, lease int64) {
 
 func (e *Event) setPrev(before *index.Entry) {
 	if before != nil && before.Live() {
-		e.PrevRev, e.PrevLease = before.Rev(), before.Lease()
+		e.PrevRev = before.Rev()
+		e.PrevLease = before.Lease()
 	}
 }
 
@@ -114,7 +127,13 @@ func (t *Txn) delete(before *index.Entry) {
 	if _, ok := t.s.tree.DeleteRow(keyIn, rev, t.s.b.AppendChecked(rev, true, row)); !ok { // the argument of Assert allocates
 		verify.Assert(false, "key %q, to be deleted, is gone", before.Key())
 	}
-	e := Event{Rev: rev, Tombstone: true, Expired: t.expiry, Key: keyIn, Row: row}
+	e := Event{
+		Rev:       rev,
+		Tombstone: true,
+		Expired:   t.expiry,
+		Key:       keyIn,
+		Row:       row,
+	}
 	e.setPrev(before)
 	t.events = append(t.events, e)
 }
@@ -122,9 +141,17 @@ func (t *Txn) delete(before *index.Entry) {
 // reader returns a reader of what the transaction sees.
 func (t *Txn) reader() reader {
 	if !t.viewed {
-		t.view, t.viewed = t.s.b.WriterView(), true
+		t.view = t.s.b.WriterView()
+		t.viewed = true
 	}
-	return reader{index: t.s.tree.Current(), rev: t.Rev(), compacted: t.s.compacted, file: t.s.b, view: &t.view, unproven: t.s.unproven}
+	return reader{
+		index:     t.s.tree.Current(),
+		rev:       t.Rev(),
+		compacted: t.s.compacted,
+		file:      t.s.b,
+		view:      &t.view,
+		unproven:  t.s.unproven,
+	}
 }
 
 // Get returns the row of key as the transaction sees it. ok is false if the key does not exist. The

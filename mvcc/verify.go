@@ -58,7 +58,13 @@ func (s *Store) Verify(onLive func(key []byte, lease int64)) error {
 	it := st.index.Seek(nil)
 	for e, rev := it.Next(); e != nil; e, rev = it.Next() {
 		h, ok := newest[e.Key()]
-		indexed := head{key: h.key, create: e.Create(), mod: rev.Main, version: e.Version(), lease: e.Lease()}
+		indexed := head{
+			key:     h.key,
+			create:  e.Create(),
+			mod:     rev.Main,
+			version: e.Version(),
+			lease:   e.Lease(),
+		}
 		if !ok || !indexed.equal(h) {
 			return fmt.Errorf("mvcc: key %q: the index has %+v, the newest row %+v", e.Key(), indexed, h)
 		}

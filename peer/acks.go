@@ -34,7 +34,8 @@ func (a *acks) endWrite() {
 func (a *acks) received() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.next, a.due = time.Now().Add(ackInterval), time.Time{}
+	a.next = time.Now().Add(ackInterval)
+	a.due = time.Time{}
 }
 
 // overdue returns for how long an acknowledgement has been owed. A negative result is the least

@@ -44,8 +44,11 @@ func newStreamServer(t *Transport) *http.Server {
 	mux.HandleFunc("/raft", t.refuseEtcd)
 	mux.HandleFunc("/raft/", t.refuseEtcd)
 	return &http.Server{
-		Handler: mux, ReadTimeout: requestTimeout, IdleTimeout: requestTimeout, MaxHeaderBytes: 8 << 10,
-		ErrorLog: zap.NewStdLog(t.cfg.Logger),
+		Handler:        mux,
+		ReadTimeout:    requestTimeout,
+		IdleTimeout:    requestTimeout,
+		MaxHeaderBytes: 8 << 10,
+		ErrorLog:       zap.NewStdLog(t.cfg.Logger),
 	}
 }
 
@@ -81,8 +84,13 @@ func (t *Transport) serveStream(w http.ResponseWriter, req *http.Request) {
 	}
 	t.meet(from, req.Header.Values)
 	in := &inbound{
-		Conn: conn, t: t, from: from, process: processOf(req.Header.Values), opened: time.Now(),
-		callbacks: make(chan net.Conn), ended: make(chan struct{}),
+		Conn:      conn,
+		t:         t,
+		from:      from,
+		process:   processOf(req.Header.Values),
+		opened:    time.Now(),
+		callbacks: make(chan net.Conn),
+		ended:     make(chan struct{}),
 	}
 	defer close(in.ended)
 	defer t.receiving(in)()
@@ -110,7 +118,12 @@ func (t *Transport) begin() bool {
 
 // accept sends the response that opens a stream or a callback.
 func (t *Transport) accept(conn net.Conn, protocol string) error {
-	resp := http.Response{ProtoMajor: 1, ProtoMinor: 1, StatusCode: http.StatusSwitchingProtocols, Header: t.upgradeHeader(t.serverIdentity(), protocol)}
+	resp := http.Response{
+		ProtoMajor: 1,
+		ProtoMinor: 1,
+		StatusCode: http.StatusSwitchingProtocols,
+		Header:     t.upgradeHeader(t.serverIdentity(), protocol),
+	}
 	return errors.Join(conn.SetDeadline(time.Now().Add(deadAfter)), resp.Write(conn))
 }
 

@@ -53,9 +53,14 @@ func (t *Transport) open(ctx context.Context, d Dialing, url string, to uint64) 
 	}
 	keep := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	s := &outbound{
-		route: route{url: url}, conn: conn, w: bufio.NewWriterSize(conn, streamBuffer), r: bufio.NewReaderSize(conn, 512),
-		pings: make(chan time.Time, 2*deadAfter/pingInterval), ended: make(chan error, 1),
-		retire: make(chan struct{}), done: make(chan struct{}),
+		route:  route{url: url},
+		conn:   conn,
+		w:      bufio.NewWriterSize(conn, streamBuffer),
+		r:      bufio.NewReaderSize(conn, 512),
+		pings:  make(chan time.Time, 2*deadAfter/pingInterval),
+		ended:  make(chan error, 1),
+		retire: make(chan struct{}),
+		done:   make(chan struct{}),
 	}
 	s.process, err = t.upgrade(conn, s.r, to, streamPath, streamProtocol)
 	if !keep() {

@@ -27,12 +27,16 @@ type reporter struct {
 }
 
 func (t *Transport) observe(member uint64, outgoing bool) *reporter {
-	return &reporter{hook: t.cfg.Hooks.Transfer, state: Transfer{Member: member, Outgoing: outgoing}}
+	return &reporter{
+		hook:  t.cfg.Hooks.Transfer,
+		state: Transfer{Member: member, Outgoing: outgoing},
+	}
 }
 
 // opened records the position and the size of the file.
 func (r *reporter) opened(index uint64, size int64) {
-	r.state.Index, r.state.Size = index, size
+	r.state.Index = index
+	r.state.Size = size
 	r.advance(0)
 }
 
@@ -47,7 +51,8 @@ func (r *reporter) advance(n int) {
 // end records the result of a transfer that has begun.
 func (r *reporter) end(err error) {
 	if r.begun {
-		r.state.Ended, r.state.Err = true, err
+		r.state.Ended = true
+		r.state.Err = err
 		r.advance(0)
 	}
 }

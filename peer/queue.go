@@ -81,7 +81,9 @@ func (q *queue) setOpen(open bool) (dropped int) {
 		return 0
 	}
 	dropped = len(q.urgent) + len(q.bulk)
-	q.urgent, q.bulk, q.bytes = nil, nil, 0
+	q.urgent = nil
+	q.bulk = nil
+	q.bytes = 0
 	return dropped
 }
 

@@ -58,7 +58,14 @@ type remote struct {
 
 // newRemote returns a remote that queues messages but sends none before start.
 func newRemote(t *Transport, id uint64, urls, told []string) *remote {
-	r := &remote{t: t, id: id, urls: urls, told: told, queue: newQueue(t.cfg.QueueBytes), returned: make(chan struct{}, 1)}
+	r := &remote{
+		t:        t,
+		id:       id,
+		urls:     urls,
+		told:     told,
+		queue:    newQueue(t.cfg.QueueBytes),
+		returned: make(chan struct{}, 1),
+	}
 	r.callingBack = make(chan struct{}, maxCallbacks)
 	r.tries = map[string]*patience.Attempts[*outbound]{}
 	r.ctx, r.cancel = context.WithCancel(t.ctx)
@@ -88,7 +95,10 @@ func (r *remote) setURLs(urls []string) {
 	if slices.Equal(r.urls, urls) {
 		return
 	}
-	r.urls, r.try, r.bulkAt, r.moved = urls, 0, 0, true
+	r.urls = urls
+	r.try = 0
+	r.bulkAt = 0
+	r.moved = true
 	r.dropBulkLocked()
 	if r.endStream != nil {
 		r.endStream(errors.New("the member's peer URLs have changed"))
@@ -179,7 +189,8 @@ func (r *remote) connected(to route) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.route = to; r.active.IsZero() {
-		r.active, r.trips = time.Now(), roundTrips{}
+		r.active = time.Now()
+		r.trips = roundTrips{}
 	}
 	switch old := r.bulk; {
 	case old == nil || old.route == to:
@@ -196,7 +207,8 @@ func (r *remote) connected(to route) {
 func (r *remote) disconnected() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.active, r.route = time.Time{}, route{}
+	r.active = time.Time{}
+	r.route = route{}
 	r.linkLimit.Reset()
 }
 

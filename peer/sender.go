@@ -31,7 +31,8 @@ func (r *remote) stream() (opened bool, lost int, err error) {
 	defer endStream(nil)
 	r.mu.Lock()
 	url := r.addressLocked(r.try)
-	r.endStream, r.moved = endStream, false
+	r.endStream = endStream
+	r.moved = false
 	r.mu.Unlock()
 	defer func() {
 		if cause := context.Cause(ctx); cause != nil {

@@ -180,8 +180,13 @@ func (w *chunkWriter) file(ctx context.Context, m *raftpb.Message, snap *Snapsho
 
 // header sends m with the position of the file in place of the requested one.
 func (w *chunkWriter) header(m *raftpb.Message, snap *Snapshot) error {
-	msg := &raftpb.Message{Type: m.Type, To: m.To, From: m.From, Term: m.Term,
-		Snapshot: &raftpb.Snapshot{Metadata: snap.Metadata}}
+	msg := &raftpb.Message{
+		Type:     m.Type,
+		To:       m.To,
+		From:     m.From,
+		Term:     m.Term,
+		Snapshot: &raftpb.Snapshot{Metadata: snap.Metadata},
+	}
 	return w.s.Send(&peerpb.SnapshotChunk{Part: &peerpb.SnapshotChunk_Header{Header: &peerpb.SnapshotHeader{
 		Message: raftcodec.AppendBatch(nil, []*raftpb.Message{msg}),
 		Size:    uint64(snap.Size),

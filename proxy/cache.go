@@ -92,8 +92,18 @@ func (h *hub) lookUp(t topic, request string, seen int64) *rpcpb.RangeResponse {
 			// The feed had no events since the answer, so it is valid up to the revision of the feed.
 			if rev := max(a.resp.Header.Revision, r.feed.tail.to); rev >= seen {
 				h.metrics.hits.Inc()
-				header := &rpcpb.ResponseHeader{ClusterId: a.resp.Header.ClusterId, MemberId: a.resp.Header.MemberId, RaftTerm: a.resp.Header.RaftTerm, Revision: rev}
-				return &rpcpb.RangeResponse{Header: header, Kvs: a.resp.Kvs, More: a.resp.More, Count: a.resp.Count}
+				header := &rpcpb.ResponseHeader{
+					ClusterId: a.resp.Header.ClusterId,
+					MemberId:  a.resp.Header.MemberId,
+					RaftTerm:  a.resp.Header.RaftTerm,
+					Revision:  rev,
+				}
+				return &rpcpb.RangeResponse{
+					Header: header,
+					Kvs:    a.resp.Kvs,
+					More:   a.resp.More,
+					Count:  a.resp.Count,
+				}
 			}
 		}
 	}
@@ -128,7 +138,8 @@ func (h *hub) expect(t topic, r *reads) {
 	if g.main == nil {
 		g.main = h.open(g, t, h.seen.Load(), false)
 	}
-	r.feed, g.main.reads = g.main, r
+	r.feed = g.main
+	g.main.reads = r
 }
 
 // store adds an answer to the cache if the feed of the topic has all later events, and none yet.
@@ -184,7 +195,8 @@ func (h *hub) dropReads(r *reads) {
 	h.recent.Remove(r.place)
 	h.cached -= r.bytes
 	if f := r.feed; f != nil {
-		r.feed, f.reads = nil, nil
+		r.feed = nil
+		f.reads = nil
 		f.closeUnused()
 	}
 }

@@ -154,7 +154,8 @@ func (h *hub) begin(f *feed, r *client.WatchResponse) {
 	}
 	h.see(r.Revision)
 	f.header = r.Header
-	f.start, f.tail.to = r.Revision, r.Revision
+	f.start = r.Revision
+	f.tail.to = r.Revision
 	close(f.opened)
 }
 
@@ -200,7 +201,8 @@ func (h *hub) attachLate(g *group, w *watcher) {
 // add makes w a watcher of the feed, which must retain its next revision.
 func (f *feed) add(w *watcher) {
 	f.watchers[w] = struct{}{}
-	w.feed, w.at = f, f.oldest
+	w.feed = f
+	w.at = f.oldest
 	for w.at.next != nil && w.at.next.to < w.next {
 		w.at = w.at.next
 	}
@@ -212,7 +214,14 @@ func (f *feed) add(w *watcher) {
 // open starts a feed with the events from a revision on, or with the next event if from is 0. A late feed has a watch
 // stream of its own, because members send no progress notices over a stream with a watch that needs old events.
 func (h *hub) open(g *group, t topic, from int64, late bool) *feed {
-	f := &feed{h: h, topic: t, g: g, watchers: map[*watcher]struct{}{}, room: make(chan struct{}, 1), opened: make(chan struct{})}
+	f := &feed{
+		h:        h,
+		topic:    t,
+		g:        g,
+		watchers: map[*watcher]struct{}{},
+		room:     make(chan struct{}, 1),
+		opened:   make(chan struct{}),
+	}
 	if f.start = from - 1; from == 0 {
 		f.start = unknown
 	}
@@ -248,7 +257,8 @@ func (h *hub) leave(w *watcher) {
 		return
 	}
 	delete(f.watchers, w)
-	w.feed, w.at = nil, nil
+	w.feed = nil
+	w.at = nil
 	f.wake()
 	f.closeUnused()
 }
@@ -395,7 +405,12 @@ func (h *hub) publish(f *feed, r *client.WatchResponse) {
 	}
 	h.see(r.Revision)
 	f.header = r.Header
-	b := &batch{events: r.Events, asked: f.asking, to: max(r.Revision, f.tail.to), end: f.tail.end + size}
+	b := &batch{
+		events: r.Events,
+		asked:  f.asking,
+		to:     max(r.Revision, f.tail.to),
+		end:    f.tail.end + size,
+	}
 	f.tail.next = b
 	f.tail = b
 	if !f.isOpen() {

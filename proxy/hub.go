@@ -54,11 +54,20 @@ type hub struct {
 
 func newHub(ctx context.Context, wg *sync.WaitGroup, conn grpc.ClientConnInterface, maxBehind int64, m *metrics) *hub {
 	return &hub{
-		conn: conn, metrics: m, ctx: ctx, wg: wg, maxBehind: maxBehind,
-		streams: map[*stream]struct{}{},
-		groups:  map[topic]*group{}, sessions: map[caller]*session{}, checks: map[topic]*check{},
-		renewals: map[caller]*renewals{}, reads: map[topic]*reads{}, recent: list.New(),
-		watched: map[string]*usage{}, maxWatched: maxWatched,
+		conn:       conn,
+		metrics:    m,
+		ctx:        ctx,
+		wg:         wg,
+		maxBehind:  maxBehind,
+		streams:    map[*stream]struct{}{},
+		groups:     map[topic]*group{},
+		sessions:   map[caller]*session{},
+		checks:     map[topic]*check{},
+		renewals:   map[caller]*renewals{},
+		reads:      map[topic]*reads{},
+		recent:     list.New(),
+		watched:    map[string]*usage{},
+		maxWatched: maxWatched,
 	}
 }
 
@@ -163,13 +172,19 @@ func (h *hub) nextCheck(t topic) *check {
 func (h *hub) run(c *check, t topic) {
 	ctx, cancel := withCheckTimeout(h.ctx)
 	defer cancel()
-	req := &rpcpb.RangeRequest{Key: []byte(t.key), RangeEnd: []byte(t.end), CountOnly: true, Serializable: true}
+	req := &rpcpb.RangeRequest{
+		Key:          []byte(t.key),
+		RangeEnd:     []byte(t.end),
+		CountOnly:    true,
+		Serializable: true,
+	}
 	resp := new(rpcpb.RangeResponse)
 	before := h.seen.Load()
 	c.err = callerConn{h.conn, t.caller}.Invoke(ctx, rangeMethod, req, resp)
 	if c.header = resp.GetHeader(); c.err == nil && c.header.GetRevision() < before {
 		// This member is behind the others, or the whole cluster has an older state.
-		req.Serializable, resp = false, new(rpcpb.RangeResponse)
+		req.Serializable = false
+		resp = new(rpcpb.RangeResponse)
 		ctx := metadata.AppendToOutgoingContext(ctx, protocol.RequireLeader, "true")
 		c.err = callerConn{h.conn, t.caller}.Invoke(ctx, rangeMethod, req, resp)
 		if c.header = resp.GetHeader(); c.err == nil {

@@ -141,7 +141,10 @@ func (p *Proxy) releaseOnce(ctx context.Context, o owner) (err error) {
 		_, err = services.NewLeaseClient(p.conn).LeaseRevoke(ctx, &rpcpb.LeaseRevokeRequest{ID: o.session})
 	} else {
 		ctx = metadata.AppendToOutgoingContext(ctx, hangup.Written, o.written)
-		_, err = services.NewLockClient(p.conn).Unlock(ctx, &lockpb.UnlockRequest{Key: []byte(o.key), FencingToken: o.token})
+		_, err = services.NewLockClient(p.conn).Unlock(ctx, &lockpb.UnlockRequest{
+			Key:          []byte(o.key),
+			FencingToken: o.token,
+		})
 	}
 	return grpcerr.FromStatus(err)
 }

@@ -34,7 +34,10 @@ const registerRetry = time.Second
 
 // register keeps the key of this proxy until ctx ends. Its lease lives as long as the proxy.
 func (p *Proxy) register(ctx context.Context) {
-	value, err := json.Marshal(registration{Addr: p.cfg.AdvertiseURL, Metadata: metadataOf{hostname(p.cfg.AdvertiseURL)}})
+	value, err := json.Marshal(registration{
+		Addr:     p.cfg.AdvertiseURL,
+		Metadata: metadataOf{hostname(p.cfg.AdvertiseURL)},
+	})
 	if err != nil {
 		panic(err) // strings can always be encoded
 	}

@@ -43,7 +43,10 @@ func methods() map[string]*method {
 		server := reflect.TypeOf(d.HandlerType).Elem()
 		for _, m := range d.Methods { // Put(context.Context, *PutRequest) (*PutResponse, error)
 			f, _ := server.MethodByName(m.MethodName)
-			all["/"+d.ServiceName+"/"+m.MethodName] = &method{request: f.Type.In(1).Elem(), response: f.Type.Out(0).Elem()}
+			all["/"+d.ServiceName+"/"+m.MethodName] = &method{
+				request:  f.Type.In(1).Elem(),
+				response: f.Type.Out(0).Elem(),
+			}
 		}
 		for i := range d.Streams { // Snapshot(*SnapshotRequest, stream) error, or Watch(stream) error
 			s := &d.Streams[i]

@@ -23,7 +23,8 @@ func newMetrics() (*metrics, *prometheus.Registry) {
 		misses:   gauge("etcd_grpc_proxy_cache_misses_total", "Number of serializable reads that the cluster answered."),
 		watchers: gauge("etcd_grpc_proxy_watchers_coalescing_total", "Number of watches of clients."),
 		events: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "etcd_grpc_proxy_events_coalescing_total", Help: "Number of events that the cluster would have had to send without the proxy.",
+			Name: "etcd_grpc_proxy_events_coalescing_total",
+			Help: "Number of events that the cluster would have had to send without the proxy.",
 		}),
 		feeds: gauge("coordd_proxy_cluster_watches", "Number of watches that the proxy has at the cluster for those of its clients."),
 	}

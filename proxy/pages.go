@@ -112,7 +112,8 @@ func answerHealth(w http.ResponseWriter, reason string) {
 	}{"true", reason}
 	code := http.StatusOK
 	if reason != "" {
-		v.Health, code = "false", http.StatusServiceUnavailable
+		v.Health = "false"
+		code = http.StatusServiceUnavailable
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)

@@ -112,7 +112,13 @@ func New(cfg Config) (*Proxy, error) {
 			return nil, fmt.Errorf("proxy: %w", err)
 		}
 	}
-	p := &Proxy{cfg: cfg, client: c, keys: keys, methods: methods(), health: health.NewServer()}
+	p := &Proxy{
+		cfg:     cfg,
+		client:  c,
+		keys:    keys,
+		methods: methods(),
+		health:  health.NewServer(),
+	}
 	p.conn = p.within(c.Conn())
 	p.dial = workdir.Current().Dialer(patience.Dial)
 	p.leader.p = p
@@ -130,15 +136,19 @@ func New(cfg Config) (*Proxy, error) {
 		grpc.MaxHeaderListSize(protocol.MaxMetadataBytes),
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.MaxConcurrentStreams(cfg.MaxConcurrentStreams),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: cfg.KeepaliveMinTime, PermitWithoutStream: true}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
+			MinTime:             cfg.KeepaliveMinTime,
+			PermitWithoutStream: true,
+		}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: cfg.KeepaliveInterval, Timeout: cfg.KeepaliveTimeout}),
 		grpc.WaitForHandlers(true),
 	)
 	healthpb.RegisterHealthServer(p.grpc, healthService{p.health, p})
 	p.http = &http.Server{
 		Handler:           web.NewOrigins(nil).GuardCertificates(p.pages(registry)),
-		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
-		BaseContext: func(net.Listener) context.Context { return p.draining }, // Close ends a profile early
+		ReadHeaderTimeout: 10 * time.Second,
+		IdleTimeout:       2 * time.Minute,
+		BaseContext:       func(net.Listener) context.Context { return p.draining }, // Close ends a profile early
 	}
 	p.wg.Go(func() { p.reportHealth(p.draining, healthInterval) })
 	if cfg.ResolverPrefix != "" {

@@ -75,7 +75,13 @@ func (h *hub) renewalsOf(c caller) (*renewals, func()) {
 	defer h.mu.Unlock()
 	r := h.renewals[c]
 	if r == nil {
-		r = &renewals{h: h, caller: c, wake: make(chan struct{}, 1), latest: map[int64]*renewal{}, sent: map[int64][]*renewal{}}
+		r = &renewals{
+			h:      h,
+			caller: c,
+			wake:   make(chan struct{}, 1),
+			latest: map[int64]*renewal{},
+			sent:   map[int64][]*renewal{},
+		}
 		var ctx context.Context
 		ctx, r.cancel = context.WithCancel(h.ctx)
 		h.renewals[c] = r

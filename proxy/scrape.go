@@ -60,7 +60,10 @@ func (p *Proxy) scrape(ctx context.Context, endpoint string) (map[string]*dto.Me
 		return nil, err
 	}
 	defer conn.Close() //nolint:errcheck // the transport may have closed it
-	t := &http.Transport{DisableKeepAlives: true, DialContext: func(context.Context, string, string) (net.Conn, error) { return conn, nil }}
+	t := &http.Transport{
+		DisableKeepAlives: true,
+		DialContext:       func(context.Context, string, string) (net.Conn, error) { return conn, nil },
+	}
 	if p.cfg.MetricsTLS != nil {
 		t.DialTLSContext = func(context.Context, string, string) (net.Conn, error) {
 			return p.cfg.MetricsTLS.Handshake(ctx, conn, req.URL.Hostname(), "http/1.1")

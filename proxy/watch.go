@@ -82,7 +82,13 @@ type watcher struct {
 func (h *hub) serveWatch(ctx context.Context, g grpc.ServerStream) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	s := &stream{h: h, end: end, answers: make(chan answer, maxAnswers), wake: make(chan struct{}, 1), watchers: map[int64]*watcher{}}
+	s := &stream{
+		h:        h,
+		end:      end,
+		answers:  make(chan answer, maxAnswers),
+		wake:     make(chan struct{}, 1),
+		watchers: map[int64]*watcher{},
+	}
 	defer h.drop(s)
 	h.mu.Lock()
 	h.streams[s] = struct{}{}
@@ -206,14 +212,26 @@ func (s *stream) create(ctx context.Context, who caller, r *rpcpb.WatchCreateReq
 		return answer{}, err
 	}
 	rev := max(header.GetRevision(), s.h.seen.Load())
-	header = &rpcpb.ResponseHeader{ClusterId: header.ClusterId, MemberId: header.MemberId, RaftTerm: header.RaftTerm, Revision: rev}
+	header = &rpcpb.ResponseHeader{
+		ClusterId: header.ClusterId,
+		MemberId:  header.MemberId,
+		RaftTerm:  header.RaftTerm,
+		Revision:  rev,
+	}
 	switch {
 	case t.end != "" && t.end != "\x00" && t.key >= t.end:
 		return s.refuse(header, watch.ErrEmptyRange.Error()), nil
 	case r.StartRevision < 0:
 		return s.refuse(header, errs.ErrCompacted.Error()), nil
 	}
-	w := &watcher{stream: s, topic: t, fragment: r.Fragment, expired: r.Expired, wantsNotice: r.ProgressNotify, next: r.StartRevision}
+	w := &watcher{
+		stream:      s,
+		topic:       t,
+		fragment:    r.Fragment,
+		expired:     r.Expired,
+		wantsNotice: r.ProgressNotify,
+		next:        r.StartRevision,
+	}
 	if w.next == 0 {
 		w.next = rev + 1
 	}
@@ -272,7 +290,13 @@ func (s *stream) refuse(header *rpcpb.ResponseHeader, reason string) answer {
 	if header == nil {
 		header = &rpcpb.ResponseHeader{Revision: s.h.seen.Load()}
 	}
-	return answer{resp: &rpcpb.WatchResponse{Header: header, WatchId: watch.NoID, Created: true, Canceled: true, CancelReason: reason}}
+	return answer{resp: &rpcpb.WatchResponse{
+		Header:       header,
+		WatchId:      watch.NoID,
+		Created:      true,
+		Canceled:     true,
+		CancelReason: reason,
+	}}
 }
 
 // cancel ends a watcher for the client, and returns the answer. It returns nil if there is no watcher with the id.
@@ -284,7 +308,11 @@ func (s *stream) cancel(id int64) *rpcpb.WatchResponse {
 		return nil
 	}
 	s.h.forget(w)
-	return &rpcpb.WatchResponse{Header: &rpcpb.ResponseHeader{Revision: s.h.seen.Load()}, WatchId: id, Canceled: true}
+	return &rpcpb.WatchResponse{
+		Header:   &rpcpb.ResponseHeader{Revision: s.h.seen.Load()},
+		WatchId:  id,
+		Canceled: true,
+	}
 }
 
 // enqueue marks a watcher that has something to read. hub.mu is held.
@@ -384,7 +412,9 @@ func (h *hub) end(w *watcher, last *rpcpb.WatchResponse) {
 		return
 	}
 	h.forget(w)
-	last.Header, last.WatchId, last.Canceled = &rpcpb.ResponseHeader{}, w.id, true
+	last.Header = &rpcpb.ResponseHeader{}
+	last.WatchId = w.id
+	last.Canceled = true
 	if last.CompactRevision == 0 {
 		last.Header.Revision = h.seen.Load()
 	}
@@ -396,7 +426,8 @@ func (h *hub) end(w *watcher, last *rpcpb.WatchResponse) {
 func (h *hub) drop(s *stream) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s.ended, s.asked = true, false
+	s.ended = true
+	s.asked = false
 	delete(h.streams, s)
 	for _, w := range s.watchers {
 		h.forget(w)
@@ -424,7 +455,10 @@ func (h *hub) take(w *watcher) []*rpcpb.WatchResponse {
 	f.wake()
 	var out []*rpcpb.WatchResponse
 	header := &rpcpb.ResponseHeader{
-		ClusterId: f.header.GetClusterId(), MemberId: f.header.GetMemberId(), RaftTerm: f.header.GetRaftTerm(), Revision: w.next - 1,
+		ClusterId: f.header.GetClusterId(),
+		MemberId:  f.header.GetMemberId(),
+		RaftTerm:  f.header.GetRaftTerm(),
+		Revision:  w.next - 1,
 	}
 	switch {
 	case len(events) > 0:
@@ -470,7 +504,12 @@ func respond(w *watcher, header *rpcpb.ResponseHeader, events []*kvpb.Event) (ou
 		for i, e := range events {
 			n := e.SizeVT() + 16
 			if i > begin && size+n >= fragmentBytes {
-				out = append(out, &rpcpb.WatchResponse{Header: header, WatchId: w.id, Events: events[begin:i], Fragment: true})
+				out = append(out, &rpcpb.WatchResponse{
+					Header:   header,
+					WatchId:  w.id,
+					Events:   events[begin:i],
+					Fragment: true,
+				})
 				size, begin = 0, i
 			}
 			size += n
@@ -510,7 +549,12 @@ func (s *stream) progress(header *rpcpb.ResponseHeader) []*rpcpb.WatchResponse {
 	}
 	s.asked = false
 	return []*rpcpb.WatchResponse{{
-		Header:  &rpcpb.ResponseHeader{ClusterId: header.ClusterId, MemberId: header.MemberId, RaftTerm: header.RaftTerm, Revision: rev},
+		Header: &rpcpb.ResponseHeader{
+			ClusterId: header.ClusterId,
+			MemberId:  header.MemberId,
+			RaftTerm:  header.RaftTerm,
+			Revision:  rev,
+		},
 		WatchId: watch.NoID,
 	}}
 }

@@ -51,7 +51,8 @@ func (n *Node) screen(m *raftpb.Message) *raftpb.Message {
 		return m
 	}
 	if b.quietTicks = 0; m.GetTerm() > b.term {
-		b.term, b.acknowledged = m.GetTerm(), 0
+		b.term = m.GetTerm()
+		b.acknowledged = 0
 	}
 	lost := false
 	if kind == raftpb.MsgApp {
@@ -65,7 +66,13 @@ func (n *Node) screen(m *raftpb.Message) *raftpb.Message {
 		lost = m.GetCommit() > last
 		if term, err := n.mem.Term(last); !lost && (err != nil || term != m.GetTerm()) {
 			// The entries may be those of another leader. This one has an entry to send, which carries the commit index.
-			return &raftpb.Message{Type: m.Type, From: m.From, To: m.To, Term: m.Term, Context: m.Context}
+			return &raftpb.Message{
+				Type:    m.Type,
+				From:    m.From,
+				To:      m.To,
+				Term:    m.Term,
+				Context: m.Context,
+			}
 		}
 	}
 	if !lost {
@@ -75,7 +82,12 @@ func (n *Node) screen(m *raftpb.Message) *raftpb.Message {
 	if n.cfg.Bystander != nil && n.cfg.Bystander() {
 		next = "it catches up under the next leader: run coordd move-leader"
 	} else {
-		n.send([]*raftpb.Message{{Type: raftpb.MsgHeartbeatResp.Enum(), From: m.To, To: m.From, Term: new(m.GetTerm() + 1)}})
+		n.send([]*raftpb.Message{{
+			Type: raftpb.MsgHeartbeatResp.Enum(),
+			From: m.To,
+			To:   m.From,
+			Term: new(m.GetTerm() + 1),
+		}})
 	}
 	if b.reported != b.term {
 		b.reported = b.term

@@ -34,7 +34,8 @@ func (n *Node) withoutDeferred(props []*Proposal, term uint64) []*Proposal {
 			return false
 		}
 		p.term.Store(term)
-		d.props, d.bytes = append(d.props, p), d.bytes+p.size()
+		d.props = append(d.props, p)
+		d.bytes = d.bytes + p.size()
 		return true
 	})
 }

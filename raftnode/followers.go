@@ -51,12 +51,20 @@ func (n *Node) publishFollowers(progress map[uint64]tracker.Progress) {
 	for id, pr := range progress {
 		m := n.holds.members[id]
 		gone := m.need < n.mem.floor.Index
-		f := Follower{ID: id, Source: FromMemory, Down: n.holds.down(m), Receiving: m.snapshot, Again: m.snapshot && gone}
+		f := Follower{
+			ID:        id,
+			Source:    FromMemory,
+			Down:      n.holds.down(m),
+			Receiving: m.snapshot,
+			Again:     m.snapshot && gone,
+		}
 		switch {
 		case gone || m.snapshot:
-			f.Source, f.Ended = FromSnapshot, m.ended
+			f.Source = FromSnapshot
+			f.Ended = m.ended
 		case m.need < n.mem.base():
-			f.Source, f.Ended = FromDisk, m.ended
+			f.Source = FromDisk
+			f.Ended = m.ended
 		case pr.Match < n.mem.base():
 			f.Ended = m.ended
 		}

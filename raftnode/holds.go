@@ -82,9 +82,11 @@ func (h *holds) observe(term, floor uint64, progress map[uint64]tracker.Progress
 	first := uint64(0) // a member that is added has no entries
 	backlog := int64(0)
 	if term != h.term {
-		backlog = h.log.BytesAfter(floor)                          // the last leader may have sent a snapshot
-		h.term, h.members, first = term, map[uint64]*hold{}, floor // until a member answers, it may need everything
-		h.reader = hold{need: 1}                                   // the followers may have entries for it that this member lacks
+		backlog = h.log.BytesAfter(floor) // the last leader may have sent a snapshot
+		h.term = term
+		h.members = map[uint64]*hold{}
+		first = floor            // until a member answers, it may need everything
+		h.reader = hold{need: 1} // the followers may have entries for it that this member lacks
 	}
 	for id := range h.members {
 		if _, ok := progress[id]; !ok {
@@ -101,7 +103,8 @@ func (h *holds) observe(term, floor uint64, progress map[uint64]tracker.Progress
 			m = &hold{need: first, heard: h.ticks, backlog: backlog}
 			h.members[id] = m
 		}
-		m.need, m.snapshot = max(m.need, pr.Match, pr.PendingSnapshot), pr.State == tracker.StateSnapshot
+		m.need = max(m.need, pr.Match, pr.PendingSnapshot)
+		m.snapshot = pr.State == tracker.StateSnapshot
 		if pr.State == tracker.StateProbe && pr.Next <= floor && m.need >= floor { // or its snapshot has failed
 			m.need = pr.Next - 1
 			if m.ended == "" {
@@ -129,7 +132,9 @@ func (h *holds) lead(b budget) (floor uint64) {
 	ends := map[uint64]HoldEnd{}
 	for id, m := range h.members {
 		if m.need >= b.cut && !m.snapshot {
-			m.backlog, m.reported, m.ended = 0, false, ""
+			m.backlog = 0
+			m.reported = false
+			m.ended = ""
 		}
 		if m.need < b.floor {
 			continue

@@ -43,7 +43,12 @@ func (w *work) reset() {
 }
 
 func newInbox(maxProps, maxMessages int) *inbox {
-	return &inbox{wake: make(chan struct{}, 1), maxProps: maxProps, maxMessages: maxMessages, awaited: true}
+	return &inbox{
+		wake:        make(chan struct{}, 1),
+		maxProps:    maxProps,
+		maxMessages: maxMessages,
+		awaited:     true,
+	}
 }
 
 func (b *inbox) signal() { wakeup.Send(b.wake) }
@@ -65,7 +70,10 @@ func (b *inbox) close() work {
 	b.closed = true
 	w := b.work
 	b.work = work{}
-	b.props, b.head, b.propBytes, b.urgent = nil, 0, 0, 0
+	b.props = nil
+	b.head = 0
+	b.propBytes = 0
+	b.urgent = 0
 	return w
 }
 
@@ -93,7 +101,8 @@ func (b *inbox) pushLocked(p *Proposal) bool {
 	if b.head > 0 && len(b.props) == cap(b.props) && b.head >= len(b.props)/2 {
 		n := copy(b.props, b.props[b.head:])
 		clear(b.props[n:])
-		b.props, b.head = b.props[:n], 0
+		b.props = b.props[:n]
+		b.head = 0
 	}
 	p.waiting = true
 	b.props = append(b.props, p)
@@ -113,7 +122,8 @@ func (b *inbox) withdraw(p *Proposal) {
 		return
 	}
 	b.propBytes -= len(p.Data)
-	p.Data, p.withdrawn = nil, true
+	p.Data = nil
+	p.withdrawn = true
 	for b.head < len(b.props) && b.props[b.head].withdrawn {
 		b.pop()
 	}
@@ -130,7 +140,8 @@ func (b *inbox) pop() *Proposal {
 	b.props[b.head] = nil
 	b.head++
 	if b.head == len(b.props) {
-		b.props, b.head = b.props[:0], 0
+		b.props = b.props[:0]
+		b.head = 0
 	}
 	return p
 }

@@ -29,12 +29,19 @@ func newMemlog(c Config) (*memlog, error) {
 	if s.ConfState == nil {
 		s.ConfState = &raftpb.ConfState{}
 	}
-	l := &memlog{MemoryStorage: raft.NewMemoryStorage(), disk: c.Log, snapshot: c.Snapshot, logger: c.Logger}
+	l := &memlog{
+		MemoryStorage: raft.NewMemoryStorage(),
+		disk:          c.Log,
+		snapshot:      c.Snapshot,
+		logger:        c.Logger,
+	}
 	l.sizes.reset(s.Index)
 	if s.Index > 0 {
 		index, term := s.Index, s.Term
 		err := l.ApplySnapshot(&raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{
-			Index: &index, Term: &term, ConfState: s.ConfState,
+			Index:     &index,
+			Term:      &term,
+			ConfState: s.ConfState,
 		}})
 		if err != nil {
 			return nil, err

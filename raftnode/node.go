@@ -79,7 +79,11 @@ func New(cfg Config) (*Node, error) {
 		review: make(chan struct{}, 1),
 		done:   make(chan struct{}),
 	}
-	n.holds = holds{cfg: &n.cfg, log: cfg.Log, shared: hold{need: mem.floor.Index}}
+	n.holds = holds{
+		cfg:    &n.cfg,
+		log:    cfg.Log,
+		shared: hold{need: mem.floor.Index},
+	}
 	if n.rn, err = newRawNode(cfg, mem); err != nil {
 		return nil, err
 	}
@@ -87,8 +91,11 @@ func New(cfg Config) (*Node, error) {
 	n.role.Store(&role{term: hs.GetTerm()})
 	n.commit.Store(hs.GetCommit())
 	n.applied.Store(cfg.Start.Applied)
-	n.loop.term, n.loop.vote, n.loop.commit = hs.GetTerm(), hs.GetVote(), hs.GetCommit()
-	n.loop.applied, n.loop.handed = cfg.Start.Applied, cfg.Start.Applied
+	n.loop.term = hs.GetTerm()
+	n.loop.vote = hs.GetVote()
+	n.loop.commit = hs.GetCommit()
+	n.loop.applied = cfg.Start.Applied
+	n.loop.handed = cfg.Start.Applied
 	n.loop.released = mem.catchUp(cfg.Start.Applied, cfg) // so a review drops what no member needs, even without writes
 	n.setConf(mem.start.ConfState, 0)
 	n.cfg.Start.Entries = nil // mem has them, and removes them when it compacts
@@ -284,8 +291,15 @@ func (n *Node) ApplyConf(cc raftpb.ConfChangeI) (*raftpb.ConfState, error) {
 // Status returns the status of the member. It does not wait.
 func (n *Node) Status() Status {
 	r := n.role.Load()
-	return Status{ID: n.cfg.ID, Leader: r.leader, Term: r.term, State: r.state, Transferred: r.transferred,
-		Commit: n.commit.Load(), Applied: n.applied.Load()}
+	return Status{
+		ID:          n.cfg.ID,
+		Leader:      r.leader,
+		Term:        r.term,
+		State:       r.state,
+		Transferred: r.transferred,
+		Commit:      n.commit.Load(),
+		Applied:     n.applied.Load(),
+	}
 }
 
 // Progress returns the status of raft. On the leader, it contains the progress of each member.

@@ -41,7 +41,9 @@ func received(m *raftpb.Message) []*Proposal {
 	props := make([]*Proposal, len(store))
 	for i, e := range m.GetEntries() {
 		p := &store[i]
-		p.Data, p.typ, p.Later = e.GetData(), e.GetType(), isLater(m)
+		p.Data = e.GetData()
+		p.typ = e.GetType()
+		p.Later = isLater(m)
 		p.term.Store(m.GetTerm())
 		props[i] = p
 	}
@@ -117,7 +119,8 @@ func (p *Proposal) outdated(term uint64) bool { return p.Term() != 0 && p.Term()
 
 // forward sends proposals to the leader, with the term that they are bound to.
 func (n *Node) forward(m *raftpb.Message, now raft.BasicStatus, later bool) {
-	m.To, m.Term = &now.Lead, now.Term
+	m.To = &now.Lead
+	m.Term = now.Term
 	if later {
 		m.Context = laterMark
 		n.loop.late = append(n.loop.late, m) // sent in one frame with the answers of this turn

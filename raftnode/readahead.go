@@ -85,7 +85,10 @@ func (n *Node) readAhead() {
 			// The answer marks the member as active, which must be true already.
 			if c := l.ahead.find(pr.Next); c != nil && c.ents != nil && pr.RecentActive && !pr.IsPaused() {
 				answers = append(answers, &raftpb.Message{
-					Type: raftpb.MsgHeartbeatResp.Enum(), From: new(id), To: new(n.cfg.ID), Term: new(r.term),
+					Type: raftpb.MsgHeartbeatResp.Enum(),
+					From: new(id),
+					To:   new(n.cfg.ID),
+					Term: new(r.term),
 				})
 			}
 		})

@@ -54,7 +54,8 @@ func (n *Node) askReads(ids []uint64, tick bool) {
 // ask adds a question and returns its context.
 func (r *reads) ask() []byte {
 	r.asked++
-	r.ticks, r.repeat = 0, false
+	r.ticks = 0
+	r.repeat = false
 	q := question{number: r.asked, id: r.waiting[len(r.waiting)-1].id}
 	if len(r.questions) >= maxQuestions {
 		r.questions = append(r.questions[:0], r.questions[1:]...)
@@ -118,8 +119,12 @@ func (n *Node) answerRead(m *raftpb.Message) bool {
 	}
 	commit := n.commit.Load()
 	n.loop.answers = append(n.loop.answers, &raftpb.Message{
-		Type: raftpb.MsgReadIndexResp.Enum(), To: &from, From: &n.cfg.ID,
-		Term: &r.term, Index: &commit, Entries: m.GetEntries(),
+		Type:    raftpb.MsgReadIndexResp.Enum(),
+		To:      &from,
+		From:    &n.cfg.ID,
+		Term:    &r.term,
+		Index:   &commit,
+		Entries: m.GetEntries(),
 	})
 	return true
 }

@@ -60,7 +60,8 @@ func (n *Node) serve(rd raft.Ready) error {
 	}
 	if apply != nil {
 		last := apply.GetEntries()[len(apply.GetEntries())-1]
-		n.loop.handed, n.loop.handedTerm = last.GetIndex(), last.GetTerm()
+		n.loop.handed = last.GetIndex()
+		n.loop.handedTerm = last.GetTerm()
 		n.loop.acks = append(n.loop.acks, apply.GetResponses()...)
 		if n.cfg.OnCommit != nil {
 			n.cfg.OnCommit(apply.GetEntries())
@@ -87,7 +88,8 @@ func (n *Node) serve(rd raft.Ready) error {
 	}
 	clear(early)
 	clear(late)
-	n.loop.early, n.loop.late = early[:0], late[:0]
+	n.loop.early = early[:0]
+	n.loop.late = late[:0]
 	return nil
 }
 
@@ -102,7 +104,8 @@ func (n *Node) updateRole(rd raft.Ready) {
 	old := *n.role.Load()
 	now := old
 	if rd.SoftState != nil {
-		now.leader, now.state = rd.Lead, rd.RaftState
+		now.leader = rd.Lead
+		now.state = rd.RaftState
 	}
 	if !raft.IsEmptyHardState(rd.HardState) {
 		now.term = rd.GetTerm()
@@ -129,7 +132,9 @@ func (n *Node) updateRole(rd raft.Ready) {
 func (n *Node) store(m *raftpb.Message, mustSync bool) error {
 	l := &n.loop
 	if m.Term != nil { // the hard state changed
-		l.term, l.vote, l.commit = m.GetTerm(), m.GetVote(), m.GetCommit()
+		l.term = m.GetTerm()
+		l.vote = m.GetVote()
+		l.commit = m.GetCommit()
 		l.unwritten = true
 	}
 	if !raft.IsEmptySnap(m.GetSnapshot()) {

@@ -49,7 +49,12 @@ func (n *Node) releaseWithinSpare(index, catchUpBytes uint64) error {
 // not down. With the index 0, it only reviews the holds.
 func (n *Node) release(index, catchUpBytes uint64, spare, extra int64) error {
 	held := n.cfg.Log.HeldBytes()
-	b := budget{held: held, disk: held + min(spare, math.MaxInt64/2), extra: extra, data: n.cfg.DataBytes()}
+	b := budget{
+		held:  held,
+		disk:  held + min(spare, math.MaxInt64/2),
+		extra: extra,
+		data:  n.cfg.DataBytes(),
+	}
 	var from uint64
 	if err := n.wait(context.Background(), func() { index, from = n.compact(index, catchUpBytes, b) }); err != nil {
 		return err
@@ -66,7 +71,8 @@ func (n *Node) compact(index, catchUpBytes uint64, b budget) (released, from uin
 	cfg := n.cfg
 	cfg.CatchUpBytes = min(cfg.CatchUpBytes, catchUpBytes)
 	n.loop.released = max(n.loop.released, n.mem.catchUp(min(index, n.loop.applied), cfg))
-	b.floor, b.cut = n.mem.floor.Index, max(n.loop.released, n.mem.base())
+	b.floor = n.mem.floor.Index
+	b.cut = max(n.loop.released, n.mem.base())
 	var floor uint64
 	if n.role.Load().state == raft.StateLeader {
 		n.observe()

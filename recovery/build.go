@@ -65,7 +65,12 @@ func build(ctx context.Context, sources []*source, dir string) (*data, error) {
 	if err := newest.write(ctx, d); err != nil {
 		return nil, err
 	}
-	d.Report = Report{From: newest.dir, Index: newest.index, Term: newest.term, Torn: newest.torn}
+	d.Report = Report{
+		From:  newest.dir,
+		Index: newest.index,
+		Term:  newest.term,
+		Torn:  newest.torn,
+	}
 	if newest.etcd != nil {
 		d.Warnings = newest.etcd.Warnings
 	}

@@ -83,7 +83,9 @@ func openEtcd(d datadir.Dir) (_ *source, err error) {
 			return nil, err
 		}
 	}
-	s.id, s.cluster, s.torn = member.ID(log.MemberID), member.ID(log.ClusterID), log.Torn
+	s.id = member.ID(log.MemberID)
+	s.cluster = member.ID(log.ClusterID)
+	s.torn = log.Torn
 	if err := s.setEntries(log.Entries, log.Commit); err != nil {
 		return nil, err
 	}
@@ -132,9 +134,19 @@ func (s *source) describeEtcd(d datadir.Dir, log *etcdwal.Log) error {
 		last.Main = max(last.Main, int64(binary.BigEndian.Uint64(compacted)))
 	}
 	s.etcd = &Etcd{
-		ID: s.id, Cluster: s.cluster, Index: s.index, Term: s.term, Commit: s.committed, HardTerm: max(log.Term, s.term),
-		Revision: last.Main, Size: size, Origin: stored.Origin(),
-		Members: c.Members(), Warnings: c.Warnings(), source: s, removed: c.Removed(),
+		ID:       s.id,
+		Cluster:  s.cluster,
+		Index:    s.index,
+		Term:     s.term,
+		Commit:   s.committed,
+		HardTerm: max(log.Term, s.term),
+		Revision: last.Main,
+		Size:     size,
+		Origin:   stored.Origin(),
+		Members:  c.Members(),
+		Warnings: c.Warnings(),
+		source:   s,
+		removed:  c.Removed(),
 	}
 	return nil
 }

@@ -46,7 +46,8 @@ func openOwn(d datadir.Dir, lock func(datadir.Dir) (io.Closer, error)) (_ *sourc
 	if s.file, err = backend.Open(path, own); err != nil {
 		return nil, err
 	}
-	s.id, s.cluster = member.ID(log.Meta.MemberID), member.ID(log.Meta.ClusterID)
+	s.id = member.ID(log.Meta.MemberID)
+	s.cluster = member.ID(log.Meta.ClusterID)
 	if log.TornBytes > 0 {
 		s.torn = fmt.Sprintf("%s at offset %d", log.TornFile, log.TornOffset)
 	}

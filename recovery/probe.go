@@ -47,7 +47,10 @@ func portWith(secretFile string) (*ask.Port, error) {
 	if err != nil {
 		return nil, err
 	}
-	port.Dialing.ClientTLS, err = transport.TLSOptions{Issuer: &secret.Dialer{Source: source, Port: secret.PeerPort}}.Client()
+	port.Dialing.ClientTLS, err = transport.TLSOptions{Issuer: &secret.Dialer{
+		Source: source,
+		Port:   secret.PeerPort,
+	}}.Client()
 	return port, err
 }
 
@@ -86,7 +89,8 @@ func presenceAt(ctx context.Context, port *ask.Port, peerURL string, newest *sou
 	}
 	network := "tcp"
 	if u.Scheme == "unix" || u.Scheme == "unixs" {
-		network, u.Host = "unix", u.Host+u.Path
+		network = "unix"
+		u.Host = u.Host + u.Path
 	}
 	conn, err := patience.Dial(ctx, network, u.Host)
 	if lookup, ok := errors.AsType[*net.DNSError](err); ok && lookup.IsTimeout {

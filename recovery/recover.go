@@ -42,7 +42,8 @@ func Import(ctx context.Context, from []datadir.Dir, to datadir.Dir, found func(
 			}
 			r = data.Report
 			n, err = found(fmt.Sprintf("%s/%d/%d/%d/%t", data.newest.cluster, r.Term, r.Index, data.revision, r.Complete()))
-			n.Fill, n.Successor = data.move, !r.Complete()
+			n.Fill = data.move
+			n.Successor = !r.Complete()
 			return n, err
 		}, datadir.Options{})
 	})
@@ -150,11 +151,15 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 			if err != nil {
 				return n, fmt.Errorf("the new member needs an address for other members (--initial-advertise-peer-urls): %w", err)
 			}
-			self.PeerURLs, self.ID = urls, member.BootstrapID(urls, rand.Text()) // a new id
+			self.PeerURLs = urls
+			self.ID = member.BootstrapID(urls, rand.Text()) // a new id
 			r.Elsewhere = !anyMemberAt(data.members, urls)
 			r.FromReplica = anyMemberAt(slices.DeleteFunc(slices.Clone(data.members), func(m *member.Member) bool { return !m.IsReplica }), urls)
 			n = datadir.Founder(self.ID, []member.Member{self})
-			n.Fill, n.Successor, n.Clock, n.Lowering = data.move, true, c.Clock, c.Lowering
+			n.Fill = data.move
+			n.Successor = true
+			n.Clock = c.Clock
+			n.Lowering = c.Lowering
 			return n, nil
 		}, datadir.Options{})
 	})

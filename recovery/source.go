@@ -49,11 +49,16 @@ func (s *source) setEntries(entries []*raftpb.Entry, committed uint64) error {
 			s.dir, pos.Index, entries[0].GetIndex())
 	}
 	if len(entries) > 0 && entries[0].GetTerm() < pos.Term {
-		entries, s.log = nil, nil // a later leader has replaced them, and its entries have reached only the data file
+		// A later leader has replaced the entries, and its own have reached only the data file.
+		entries = nil
+		s.log = nil
 	}
-	s.entries, s.index, s.term = entries, pos.Index, pos.Term
+	s.entries = entries
+	s.index = pos.Index
+	s.term = pos.Term
 	if n := len(entries); n > 0 {
-		s.index, s.term = entries[n-1].GetIndex(), entries[n-1].GetTerm()
+		s.index = entries[n-1].GetIndex()
+		s.term = entries[n-1].GetTerm()
 	}
 	s.committed = max(committed, pos.Index)
 	return nil
@@ -101,7 +106,8 @@ func newestOf(sources []*source) (*source, error) {
 func (s *source) write(ctx context.Context, d *data) error {
 	if s.etcd != nil {
 		return s.etcd.Convert(ctx, d.path, nil, func(m *apply.Machine) error {
-			d.members, d.revision = m.Members.Members(), m.KV.Revision()
+			d.members = m.Members.Members()
+			d.revision = m.KV.Revision()
 			return nil
 		})
 	}
@@ -119,7 +125,9 @@ func (s *source) write(ctx context.Context, d *data) error {
 		}
 	}
 	err = replay(ctx, m, s.entries)
-	d.members, d.origin, d.revision = m.Members.Members(), m.Members.Origin(), m.KV.Revision()
+	d.members = m.Members.Members()
+	d.origin = m.Members.Origin()
+	d.revision = m.KV.Revision()
 	if _, diverged := m.Alarms.Diverged(uint64(s.id)); diverged {
 		d.wrong = fmt.Errorf("the data in %s differ from those of the other members (alarm CORRUPT for member %s)", s.dir, s.id)
 	}

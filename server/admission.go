@@ -16,12 +16,32 @@ import (
 func (n *Node) newPlace() (*admission.Place, error) {
 	c := n.cfg
 	return admission.New(admission.Options{
-		Name: c.Name, DataDir: c.DataDir, Version: c.Version, PeerURLs: c.PeerURLs, ClientURLs: c.ClientURLs, Join: c.Join,
-		InitialCluster: c.InitialCluster, ClusterToken: c.ClusterToken, KeepPeerURLs: c.KeepPeerURLs, PeerOnlyTLS: c.PeerOnlyTLS,
-		PreVote: c.PreVote, InitialTickAdvance: c.InitialTickAdvance, Tick: c.Tick, ElectionTicks: c.ElectionTicks, Timeout: c.requestTimeout(),
-		Archive: c.Archive.location(), FS: c.FS, Store: n.store, Data: n.data,
-		Network: c.network.cards, LookupHost: c.LookupHost, Listeners: c.network.relays, Listens: c.network.listens,
-		Guesser: c.guesser, Leader: n.Leader, Logger: n.lg,
+		Name:               c.Name,
+		DataDir:            c.DataDir,
+		Version:            c.Version,
+		PeerURLs:           c.PeerURLs,
+		ClientURLs:         c.ClientURLs,
+		Join:               c.Join,
+		InitialCluster:     c.InitialCluster,
+		ClusterToken:       c.ClusterToken,
+		KeepPeerURLs:       c.KeepPeerURLs,
+		PeerOnlyTLS:        c.PeerOnlyTLS,
+		PreVote:            c.PreVote,
+		InitialTickAdvance: c.InitialTickAdvance,
+		Tick:               c.Tick,
+		ElectionTicks:      c.ElectionTicks,
+		Timeout:            c.requestTimeout(),
+		Archive:            c.Archive.location(),
+		FS:                 c.FS,
+		Store:              n.store,
+		Data:               n.data,
+		Network:            c.network.cards,
+		LookupHost:         c.LookupHost,
+		Listeners:          c.network.relays,
+		Listens:            c.network.listens,
+		Guesser:            c.guesser,
+		Leader:             n.Leader,
+		Logger:             n.lg,
 	})
 }
 

@@ -63,8 +63,15 @@ func (n *Node) newArchiver() *archiver.Archiver {
 			"the volume is not mounted: make the file writable, or list the volume in /etc/fstab", zap.Error(err))
 	})
 	return archiver.New(archiver.Options{
-		Archive: c.Archive, Member: archivedMember{n}, Place: archivedPlace{n},
-		ID: n.id, DataDir: n.cfg.dir().Snap(), Policy: c.Policy, Limits: n.data.File().Limits(), Withhold: c.Withhold, Logger: n.lg,
+		Archive:  c.Archive,
+		Member:   archivedMember{n},
+		Place:    archivedPlace{n},
+		ID:       n.id,
+		DataDir:  n.cfg.dir().Snap(),
+		Policy:   c.Policy,
+		Limits:   n.data.File().Limits(),
+		Withhold: c.Withhold,
+		Logger:   n.lg,
 	})
 }
 
@@ -123,7 +130,8 @@ func registerArchive(r *registry, n *Node) {
 		func(a *coorddpb.Archive) float64 { return float64(a.GetGapUnixMs()) / 1000 })
 	gauge("fork", "1 if the archive has a fork: the other side of a split brain has written to it.", func(a *coorddpb.Archive) float64 { return bit(a.GetFork()) })
 	r.add(prometheus.NewCounterFunc(prometheus.CounterOpts{
-		Name: "coordd_archive_failures_total", Help: "Number of failed attempts to use the archive.",
+		Name: "coordd_archive_failures_total",
+		Help: "Number of failed attempts to use the archive.",
 	}, func() float64 {
 		if n.archiver == nil {
 			return 0

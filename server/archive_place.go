@@ -34,13 +34,20 @@ func (p archivedPlace) AwaitChoice(ctx context.Context) (archiver.Choice, bool) 
 	if c == nil {
 		return archiver.Choice{}, false
 	}
-	return archiver.Choice{Successor: c.Successor, Time: time.UnixMilli(c.UnixMs), Settle: func(omitted []*archive.Period, declined string) {
-		outcome := splitbrain.Outcome{Declined: declined}
-		for _, line := range omitted {
-			outcome.Omitted = append(outcome.Omitted, splitbrain.Omitted{Position: line.End().String(), To: line.Until().UTC()})
-		}
-		keeper.Settle(c, outcome)
-	}}, true
+	return archiver.Choice{
+		Successor: c.Successor,
+		Time:      time.UnixMilli(c.UnixMs),
+		Settle: func(omitted []*archive.Period, declined string) {
+			outcome := splitbrain.Outcome{Declined: declined}
+			for _, line := range omitted {
+				outcome.Omitted = append(outcome.Omitted, splitbrain.Omitted{
+					Position: line.End().String(),
+					To:       line.Until().UTC(),
+				})
+			}
+			keeper.Settle(c, outcome)
+		},
+	}, true
 }
 
 // Addresses tells the voters apart from copies elsewhere. A loopback address is a different place on each machine. A

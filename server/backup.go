@@ -24,10 +24,17 @@ func (n *Node) backUp(ctx context.Context) error {
 	return backup.Run(ctx, backup.Options{
 		OnDisk:  func(shared bool) { onDataDisk = shared },
 		OnState: func(err error) { n.reporting.lastBackup.Store(&backupAttempt{err, onDataDisk}) },
-		Policy:  n.cfg.Backup, Member: n.cfg.Name, Cluster: member.ID(n.clusterID), Metrics: n.metrics.backup, Logger: n.lg,
+		Policy:  n.cfg.Backup,
+		Member:  n.cfg.Name,
+		Cluster: member.ID(n.clusterID),
+		Metrics: n.metrics.backup,
+		Logger:  n.lg,
 		Data: backup.Data{
-			Ledger: filepath.Join(n.cfg.dir().Member(), "backups.json"), Dir: n.cfg.dir().Snap(),
-			Origin: n.Origin(), Index: n.data.AppliedIndex(), Revision: n.Revision(),
+			Ledger:   filepath.Join(n.cfg.dir().Member(), "backups.json"),
+			Dir:      n.cfg.dir().Snap(),
+			Origin:   n.Origin(),
+			Index:    n.data.AppliedIndex(),
+			Revision: n.Revision(),
 		},
 		CatchUp: func(ctx context.Context) (uint64, error) {
 			err := n.reads.Wait(ctx)
@@ -73,7 +80,8 @@ func (n *Node) backups() *coorddpb.Backups {
 	if n.cfg.Backup.Dir == "" {
 		return b
 	}
-	b.IntervalMs, b.SavedUnixMs = n.cfg.Backup.Interval.Milliseconds(), 1000*int64(valueOf(n.metrics.backup.Last).GetGauge().GetValue())
+	b.IntervalMs = n.cfg.Backup.Interval.Milliseconds()
+	b.SavedUnixMs = 1000 * int64(valueOf(n.metrics.backup.Last).GetGauge().GetValue())
 	if last := n.reporting.lastBackup.Load(); last != nil {
 		if b.OnDataDisk = last.onDataDisk; last.err != nil {
 			b.Error = last.err.Error()

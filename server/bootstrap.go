@@ -64,23 +64,45 @@ func (c Config) bootConfig(m *metrics) boot.Config {
 		restore = c.Archive.Archive
 	}
 	return boot.Config{
-		Dir: c.dir(), Name: c.Name, PeerURLs: c.PeerURLs,
-		InitialCluster: c.InitialCluster, ClusterToken: c.ClusterToken, NewCluster: c.NewCluster, Join: c.Join, Expect: c.Expect,
-		ForceNewCluster: c.ForceNewCluster, TakeoverWithout: c.TakeoverWithout, Restore: restore, Replica: c.Replica,
-		RestoreRequired: c.Archive.RestoreRequired, Mistakes: c.Mistakes, KeepDamagedMember: c.KeepDamagedMember,
-		Version: c.Version, Release: c.release().Release(),
-		Network: c.network.Network, Dialing: c.dialing(), Listeners: c.network.relays, LookupHost: c.LookupHost,
-		Tick: c.Tick, ElectionTimeout: c.electionTimeout(), RequestTimeout: c.requestTimeout(),
-		WAL: c.walOptions(m), Snaps: snap.Options{UnsafeNoSync: c.UnsafeNoFsync, OnSync: observeSeconds(m.disk.snapSync)},
-		Data:            func(id uint64) apply.Options { return c.applyOptions(m, id) },
-		MaxStoppedBytes: c.maxStoppedBytes(), OnWait: c.OnWait, Logger: c.Logger,
+		Dir:               c.dir(),
+		Name:              c.Name,
+		PeerURLs:          c.PeerURLs,
+		InitialCluster:    c.InitialCluster,
+		ClusterToken:      c.ClusterToken,
+		NewCluster:        c.NewCluster,
+		Join:              c.Join,
+		Expect:            c.Expect,
+		ForceNewCluster:   c.ForceNewCluster,
+		TakeoverWithout:   c.TakeoverWithout,
+		Restore:           restore,
+		Replica:           c.Replica,
+		RestoreRequired:   c.Archive.RestoreRequired,
+		Mistakes:          c.Mistakes,
+		KeepDamagedMember: c.KeepDamagedMember,
+		Version:           c.Version,
+		Release:           c.release().Release(),
+		Network:           c.network.Network,
+		Dialing:           c.dialing(),
+		Listeners:         c.network.relays,
+		LookupHost:        c.LookupHost,
+		Tick:              c.Tick,
+		ElectionTimeout:   c.electionTimeout(),
+		RequestTimeout:    c.requestTimeout(),
+		WAL:               c.walOptions(m),
+		Snaps:             snap.Options{UnsafeNoSync: c.UnsafeNoFsync, OnSync: observeSeconds(m.disk.snapSync)},
+		Data:              func(id uint64) apply.Options { return c.applyOptions(m, id) },
+		MaxStoppedBytes:   c.maxStoppedBytes(),
+		OnWait:            c.OnWait,
+		Logger:            c.Logger,
 	}
 }
 
 func (c Config) walOptions(m *metrics) wal.Options {
 	return wal.Options{
-		SegmentBytes: c.SegmentBytes, UnsafeNoSync: c.UnsafeNoFsync, Logger: c.Logger,
-		OnWrite: m.disk.wrote,
+		SegmentBytes: c.SegmentBytes,
+		UnsafeNoSync: c.UnsafeNoFsync,
+		Logger:       c.Logger,
+		OnWrite:      m.disk.wrote,
 		OnSync: func(took time.Duration) {
 			m.disk.walSync.Observe(took.Seconds())
 			c.pacer.Flushed(took)
@@ -94,10 +116,22 @@ func (c Config) applyOptions(m *metrics, id uint64) apply.Options {
 	o := apply.Options{
 		Verify: c.Verify,
 		Backend: backend.Options{
-			Member: id, CheckRow: mvcc.CheckRow, InitialMmap: c.initialMmap(), BatchBytes: c.fit(8 << 20), MaxTailBytes: c.fit(64 << 20),
-			BatchInterval: c.BatchInterval, BatchOps: c.BatchOps, NoSync: c.UnsafeNoFsync, Mlock: c.Mlock, CommitBy: c.CommitBy,
-			SweepBelow: cmp.Or(c.SaveIndexBytes, pace.DefaultLimits().SaveIndex), Pacer: c.pacer, Logger: c.Logger,
-			OnCommit: observeSeconds(m.disk.commit), OnPhases: m.disk.phases, OnSnapshot: observeSeconds(m.disk.snapshot),
+			Member:        id,
+			CheckRow:      mvcc.CheckRow,
+			InitialMmap:   c.initialMmap(),
+			BatchBytes:    c.fit(8 << 20),
+			MaxTailBytes:  c.fit(64 << 20),
+			BatchInterval: c.BatchInterval,
+			BatchOps:      c.BatchOps,
+			NoSync:        c.UnsafeNoFsync,
+			Mlock:         c.Mlock,
+			CommitBy:      c.CommitBy,
+			SweepBelow:    cmp.Or(c.SaveIndexBytes, pace.DefaultLimits().SaveIndex),
+			Pacer:         c.pacer,
+			Logger:        c.Logger,
+			OnCommit:      observeSeconds(m.disk.commit),
+			OnPhases:      m.disk.phases,
+			OnSnapshot:    observeSeconds(m.disk.snapshot),
 		},
 	}
 	if c.TuneBackend != nil {

@@ -202,7 +202,8 @@ type tuning struct {
 
 // withDefaults returns the configuration with every zero value replaced.
 func (c Config) withDefaults() Config {
-	c.pacer, c.flushes = new(pace.Pacer), new(grayfailure.Flushes)
+	c.pacer = new(pace.Pacer)
+	c.flushes = new(grayfailure.Flushes)
 	c.Version = cmp.Or(c.Version, APIVersion)
 	c.VersionInterval = cmp.Or(c.VersionInterval, 5*time.Second)
 	c.Tick = cmp.Or(c.Tick, 100*time.Millisecond)

@@ -35,7 +35,12 @@ func (c *Contents) HashKV(ctx context.Context, revision int64) (*rpcpb.HashKVRes
 	if err != nil {
 		return nil, err
 	}
-	return &rpcpb.HashKVResponse{Header: c.header(0), Hash: h.Sum, CompactRevision: h.Compacted, HashRevision: h.Rev}, nil
+	return &rpcpb.HashKVResponse{
+		Header:          c.header(0),
+		Hash:            h.Sum,
+		CompactRevision: h.Compacted,
+		HashRevision:    h.Rev,
+	}, nil
 }
 
 // Snapshot opens a snapshot of the data file with everything that is applied now. The caller must

@@ -41,11 +41,19 @@ type reporting struct {
 // most a second for the others. It does not check the rights of the caller.
 func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 	d := &coorddpb.DescribeResponse{
-		Header: n.Header(0), Origin: n.place.Origin.Get(), FormatLevel: uint32(n.FormatLevel()),
+		Header:      n.Header(0),
+		Origin:      n.place.Origin.Get(),
+		FormatLevel: uint32(n.FormatLevel()),
 	}
 	for _, m := range n.data.Members().Members() {
 		described := &coorddpb.MemberDescription{
-			Member:    &rpcpb.Member{ID: uint64(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, IsLearner: m.IsLearner},
+			Member: &rpcpb.Member{
+				ID:         uint64(m.ID),
+				Name:       m.Name,
+				PeerURLs:   m.PeerURLs,
+				ClientURLs: m.ClientURLs,
+				IsLearner:  m.IsLearner,
+			},
 			Promoting: m.AutoPromote,
 		}
 		if uint64(m.ID) == n.id {
@@ -55,11 +63,24 @@ func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 		d.Members = append(d.Members, described)
 	}
 	if n.members.Get(n.id) == nil { // a new member before its first snapshot
-		self := &rpcpb.Member{ID: n.id, Name: n.cfg.Name, PeerURLs: n.place.Advertised(), IsLearner: true, IsReplica: n.cfg.Replica}
-		d.Members = append(d.Members, &coorddpb.MemberDescription{Member: self, Report: n.report(report.IsRoutine(ctx))})
+		self := &rpcpb.Member{
+			ID:        n.id,
+			Name:      n.cfg.Name,
+			PeerURLs:  n.place.Advertised(),
+			IsLearner: true,
+			IsReplica: n.cfg.Replica,
+		}
+		d.Members = append(d.Members, &coorddpb.MemberDescription{
+			Member: self,
+			Report: n.report(report.IsRoutine(ctx)),
+		})
 	}
 	for _, a := range n.data.Alarms().List() {
-		d.Alarms = append(d.Alarms, &coorddpb.StoredAlarm{MemberId: a.Member, Type: a.Type.String(), Compared: a.Until != 0})
+		d.Alarms = append(d.Alarms, &coorddpb.StoredAlarm{
+			MemberId: a.Member,
+			Type:     a.Type.String(),
+			Compared: a.Until != 0,
+		})
 	}
 	report.Gather(ctx, ownSide{n.transport, n.place}, d.Members)
 	d.AuthEnabled = report.Newest(d.Members).GetAuthEnabled()
@@ -81,23 +102,51 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 	failures := n.reporting.handshakes.Failures(routine)
 	h := n.Health()
 	r := &coorddpb.MemberReport{
-		Release: Version, MaxFormatLevel: uint32(max(n.cfg.acceptedLevel(), n.FormatLevel())), SupportedFormatLevel: uint32(member.MaxLevel),
-		UptimeMs: time.Since(n.started).Milliseconds(), UnixMs: n.cfg.WallClock().UnixMilli(), Term: n.Term(), AuthEnabled: n.Users().Enabled,
-		Absent: h.Absent(), Aside: h.Aside, Split: h.Split, HangingDisk: h.Disk, Damage: h.Damage, Repairing: h.Diverged,
-		OriginalUrl: n.place.Keeper.Original(), Copies: n.place.Keeper.Copies(), Contested: n.place.Keeper.Contested(),
-		FullDisk: n.space.Reserve.Shortage(), Links: n.links(), Samples: n.reporting.samples.List(),
-		Space:   &coorddpb.Space{QuotaBytes: max(n.cfg.QuotaBytes, 0), AutoCompaction: n.cfg.AutoCompaction != retention.Policy{}},
-		Backups: n.backups(), ClientsAhead: n.Keys.ahead.Report(), CatchUps: n.reporting.catchUps.Report(), Holds: n.holds(),
-		LeaderPriority: int64(n.cfg.LeaderPriority), ElectionTimeoutMs: n.cfg.electionTimeout().Milliseconds(), Lagging: h.Lagging,
-		SlowLookup: lookup,
+		Release:              Version,
+		MaxFormatLevel:       uint32(max(n.cfg.acceptedLevel(), n.FormatLevel())),
+		SupportedFormatLevel: uint32(member.MaxLevel),
+		UptimeMs:             time.Since(n.started).Milliseconds(),
+		UnixMs:               n.cfg.WallClock().UnixMilli(),
+		Term:                 n.Term(),
+		AuthEnabled:          n.Users().Enabled,
+		Absent:               h.Absent(),
+		Aside:                h.Aside,
+		Split:                h.Split,
+		HangingDisk:          h.Disk,
+		Damage:               h.Damage,
+		Repairing:            h.Diverged,
+		OriginalUrl:          n.place.Keeper.Original(),
+		Copies:               n.place.Keeper.Copies(),
+		Contested:            n.place.Keeper.Contested(),
+		FullDisk:             n.space.Reserve.Shortage(),
+		Links:                n.links(),
+		Samples:              n.reporting.samples.List(),
+		Space: &coorddpb.Space{
+			QuotaBytes:     max(n.cfg.QuotaBytes, 0),
+			AutoCompaction: n.cfg.AutoCompaction != retention.Policy{},
+		},
+		Backups:           n.backups(),
+		ClientsAhead:      n.Keys.ahead.Report(),
+		CatchUps:          n.reporting.catchUps.Report(),
+		Holds:             n.holds(),
+		LeaderPriority:    int64(n.cfg.LeaderPriority),
+		ElectionTimeoutMs: n.cfg.electionTimeout().Milliseconds(),
+		Lagging:           h.Lagging,
+		SlowLookup:        lookup,
 		Setup: &coorddpb.Setup{
-			DataDir: absolute(n.cfg.DataDir), WalDir: absolute(n.cfg.WALDir), BackupDir: absolute(n.cfg.Backup.Dir),
-			PeerUrls: n.place.Advertised(), Joins: len(n.cfg.Join) > 0, Founders: uint32(n.cfg.founders()),
+			DataDir:         absolute(n.cfg.DataDir),
+			WalDir:          absolute(n.cfg.WALDir),
+			BackupDir:       absolute(n.cfg.Backup.Dir),
+			PeerUrls:        n.place.Advertised(),
+			Joins:           len(n.cfg.Join) > 0,
+			Founders:        uint32(n.cfg.founders()),
 			ForceNewCluster: n.cfg.ForceNewCluster,
 		},
 	}
 	if old := n.reporting.oldFiles.Load(); old != nil && old.Files > 0 {
-		r.DamagedFiles, r.DamagedBytes, r.DamagedRemovable = slices.Clone(old.Patterns), old.Bytes, old.CaughtUp
+		r.DamagedFiles = slices.Clone(old.Patterns)
+		r.DamagedBytes = old.Bytes
+		r.DamagedRemovable = old.CaughtUp
 	}
 	if left := n.reporting.leftBehind.Load(); left != nil {
 		for _, m := range *left {
@@ -113,7 +162,9 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 		}
 	}
 	because, advice, waited := n.applier.CompactionWait()
-	r.Space.CompactionWait, r.Space.CompactionAdvice, r.Space.CompactionWaitMs = because, advice, waited.Milliseconds()
+	r.Space.CompactionWait = because
+	r.Space.CompactionAdvice = advice
+	r.Space.CompactionWaitMs = waited.Milliseconds()
 	r.Space.FileBytes, _ = n.data.File().Size()
 	r.Space.FreeBytes, r.Space.DiskBytes = n.space.Reserve.Disk()
 	n.reporting.mu.Lock()
@@ -148,14 +199,19 @@ func (n *Node) slowLookup() *coorddpb.SlowLookup {
 // detectClientsAhead looks for clients with revisions far ahead of the cluster, until ctx ends.
 func (n *Node) detectClientsAhead(ctx context.Context) error {
 	d := n.Keys.ahead
-	d.Revision, d.Wait, d.Watchers, d.Logger = n.Revision, n.Keys.LinearizableWait, n.hub.Future, n.lg
+	d.Revision = n.Revision
+	d.Wait = n.Keys.LinearizableWait
+	d.Watchers = n.hub.Future
+	d.Logger = n.lg
 	return d.Run(ctx)
 }
 
 // peerHooks returns the functions by which the peer layer records its metrics and its transfers.
 func (n *Node) peerHooks() peer.Hooks {
 	t := &n.reporting.catchUps
-	t.ID, t.RateLimit, t.Logger = n.id, max(n.cfg.SnapshotRate, 0), n.lg
+	t.ID = n.id
+	t.RateLimit = max(n.cfg.SnapshotRate, 0)
+	t.Logger = n.lg
 	n.metrics.network.removed.Store(new(func() []member.ID { return n.data.Members().RemovedIDs() }))
 	hooks := n.metrics.network.hooks(n.id)
 	hooks.Transfer = t.Transferred
@@ -165,7 +221,9 @@ func (n *Node) peerHooks() peer.Hooks {
 // followCatchUps logs the progress of members that are behind, until ctx ends.
 func (n *Node) followCatchUps(ctx context.Context) error {
 	t := &n.reporting.catchUps
-	t.Leader, t.Applied, t.Peers = n.Leader, n.data.AppliedIndex, n.transport
+	t.Leader = n.Leader
+	t.Applied = n.data.AppliedIndex
+	t.Peers = n.transport
 	t.Members = func() []uint64 {
 		all := n.data.Members().ConfState()
 		return slices.Concat(all.GetVoters(), all.GetLearners())
@@ -197,7 +255,8 @@ func (n *Node) links() (links []*coorddpb.Link) {
 				l.Error = err.Error()
 			}
 		}
-		l.Urls, l.RoundTripUs = n.routes.Connections(l.To), n.routes.RoundTrip(l.To).Microseconds()
+		l.Urls = n.routes.Connections(l.To)
+		l.RoundTripUs = n.routes.RoundTrip(l.To).Microseconds()
 		for i, u := range l.Urls {
 			if n.cfg.PeerOnlyTLS {
 				l.Urls[i] = strings.Replace(u, "http:", "https:", 1)
@@ -214,14 +273,20 @@ func (n *Node) links() (links []*coorddpb.Link) {
 func (n *Node) sample() *coorddpb.Sample {
 	watchers, syncs := n.hub.Stats(), valueOf(n.metrics.disk.walSync).GetHistogram()
 	s := &coorddpb.Sample{
-		CommitIndex: n.raft.Status().Commit, AppliedIndex: n.data.AppliedIndex(), AppliedBytes: n.data.AppliedBytes(),
-		Revision: n.Revision(), CompactedRevision: max(n.data.CompactedRevision(), 0),
-		WalSyncs: syncs.GetSampleCount(), WalSyncUs: int64(syncs.GetSampleSum() * 1e6),
-		Watchers: watchers.Watchers, SlowWatchers: watchers.Slow,
+		CommitIndex:       n.raft.Status().Commit,
+		AppliedIndex:      n.data.AppliedIndex(),
+		AppliedBytes:      n.data.AppliedBytes(),
+		Revision:          n.Revision(),
+		CompactedRevision: max(n.data.CompactedRevision(), 0),
+		WalSyncs:          syncs.GetSampleCount(),
+		WalSyncUs:         int64(syncs.GetSampleSum() * 1e6),
+		Watchers:          watchers.Watchers,
+		SlowWatchers:      watchers.Slow,
 	}
 	_, s.UsedBytes = n.data.File().Size()
 	if file := n.snapshots.arriving.Load(); file != nil {
-		s.IncomingBytes, s.ReceivedBytes = file.size, file.read.Load()
+		s.IncomingBytes = file.size
+		s.ReceivedBytes = file.read.Load()
 	}
 	return s
 }

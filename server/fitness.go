@@ -10,10 +10,19 @@ import (
 // newJudge returns the part that lets the fittest voter lead. n.transport and n.failover must be set.
 func (n *Node) newJudge() *grayfailure.Judge {
 	j := grayfailure.New(grayfailure.Options{
-		ID: n.id, Priority: int64(n.cfg.LeaderPriority), KeepSlowLeader: n.cfg.KeepSlowLeader, RefuseWhenSlow: n.cfg.RefuseWhenSlow,
-		Tick: n.cfg.Tick, ElectionTimeout: n.cfg.electionTimeout(), Logger: n.lg,
-		Peers: n.transport, Flushes: n.cfg.flushes, State: n.fitnessState, Heard: n.routes.Heard, Replace: n.failover.ReportSilent,
-		MoveLeader: n.MoveLeader,
+		ID:              n.id,
+		Priority:        int64(n.cfg.LeaderPriority),
+		KeepSlowLeader:  n.cfg.KeepSlowLeader,
+		RefuseWhenSlow:  n.cfg.RefuseWhenSlow,
+		Tick:            n.cfg.Tick,
+		ElectionTimeout: n.cfg.electionTimeout(),
+		Logger:          n.lg,
+		Peers:           n.transport,
+		Flushes:         n.cfg.flushes,
+		State:           n.fitnessState,
+		Heard:           n.routes.Heard,
+		Replace:         n.failover.ReportSilent,
+		MoveLeader:      n.MoveLeader,
 	})
 	n.AddToReports(func(r *coorddpb.MemberReport) { r.Fitness = j.Report() })
 	return j
@@ -26,8 +35,12 @@ func (n *Node) fitnessState() grayfailure.State {
 	st := n.raft.Status()
 	hanging, _ := n.disks.Hanging()
 	return grayfailure.State{
-		Voters: n.data.Members().ConfState().GetVoters(), Leader: st.Leader, Commit: st.Commit,
-		Applied: n.data.AppliedIndex(), Fit: n.fitToLead(), Hangs: hanging != "",
+		Voters:  n.data.Members().ConfState().GetVoters(),
+		Leader:  st.Leader,
+		Commit:  st.Commit,
+		Applied: n.data.AppliedIndex(),
+		Fit:     n.fitToLead(),
+		Hangs:   hanging != "",
 	}
 }
 

@@ -38,7 +38,10 @@ func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.F
 	if s.n.place.Aside() != "" { // the caller may join the other cluster, but must not found a third
 		return nil, status.Error(codes.Unavailable, "it has data, and stands aside for another cluster")
 	}
-	r := &peerpb.FoundResponse{Member: &peerpb.FoundingMember{Id: s.n.id, PeerUrls: s.n.place.Advertised()}, ClusterId: s.n.clusterID}
+	r := &peerpb.FoundResponse{
+		Member:    &peerpb.FoundingMember{Id: s.n.id, PeerUrls: s.n.place.Advertised()},
+		ClusterId: s.n.clusterID,
+	}
 	r.ClusterLevel = uint32(s.n.FormatLevel())
 	if leader := s.n.members.Get(s.n.Leader()); leader != nil {
 		r.LeaderUrls = leader.PeerURLs

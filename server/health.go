@@ -15,7 +15,8 @@ import (
 func (n *Node) Health() health.State {
 	s := n.presence()
 	s.NoLeader = n.Leader() == 0
-	s.Diverged, s.Corrupt = n.data.Trusted() != nil, n.data.Alarms().Active(rpcpb.AlarmType_CORRUPT)
+	s.Diverged = n.data.Trusted() != nil
+	s.Corrupt = n.data.Alarms().Active(rpcpb.AlarmType_CORRUPT)
 	if err := n.data.Damage(); err != nil {
 		s.Damage = err.Error()
 	}
@@ -30,8 +31,10 @@ func (n *Node) Health() health.State {
 	default:
 	}
 	if me := n.members.Get(n.id); me != nil && me.IsLearner {
-		s.Learner, s.Promoting = true, me.AutoPromote
-		s.Replica, s.Lagging = me.IsReplica, me.IsReplica && n.lag.Lagging()
+		s.Learner = true
+		s.Promoting = me.AutoPromote
+		s.Replica = me.IsReplica
+		s.Lagging = me.IsReplica && n.lag.Lagging()
 	} else if s.Starting == "" && s.Withdrawn() == "" {
 		s.Contact = n.monitor.Contact()
 		s.Slow = n.fitness.Refusal()
@@ -71,8 +74,10 @@ func (c Config) watchDisks() (Config, *stall.Guard) {
 // newRelief returns the part that asks the others whether they serve. n.transport must be set.
 func (n *Node) newRelief() stall.Relief {
 	return stall.Relief{
-		ID: n.id, Voters: func() []uint64 { return n.data.Members().ConfState().GetVoters() },
-		Info: n.transport.Info, Timeout: n.cfg.requestTimeout(),
+		ID:      n.id,
+		Voters:  func() []uint64 { return n.data.Members().ConfState().GetVoters() },
+		Info:    n.transport.Info,
+		Timeout: n.cfg.requestTimeout(),
 	}
 }
 
@@ -80,10 +85,19 @@ func (n *Node) newRelief() stall.Relief {
 func (n *Node) newMonitor() *health.Monitor {
 	n.AddToReports(func(r *coorddpb.MemberReport) { r.CutOff = n.Health().CutOff() })
 	return health.NewMonitor(health.Options{
-		State: n.Health, Leader: n.Leader, Published: n.members.Ready(), Tick: n.cfg.Tick,
-		Wake: n.withdrawal.Wake, Suspend: n.hub.Suspend, OnLeader: n.cfg.OnLeader, Logger: n.lg,
+		State:     n.Health,
+		Leader:    n.Leader,
+		Published: n.members.Ready(),
+		Tick:      n.cfg.Tick,
+		Wake:      n.withdrawal.Wake,
+		Suspend:   n.hub.Suspend,
+		OnLeader:  n.cfg.OnLeader,
+		Logger:    n.lg,
 		Probe: &health.ContactProbe{
-			Silence: n.silence, Isolated: n.isolated, OthersServe: n.newRelief().Relieve, ElectionTimeout: n.cfg.electionTimeout(),
+			Silence:         n.silence,
+			Isolated:        n.isolated,
+			OthersServe:     n.newRelief().Relieve,
+			ElectionTimeout: n.cfg.electionTimeout(),
 		},
 	})
 }

@@ -73,7 +73,8 @@ func (n *Node) holds() (list []*coorddpb.Hold) {
 		}
 		h := &coorddpb.Hold{Member: f.ID, HeldBytes: f.BehindBytes}
 		if f.Source == raftnode.FromSnapshot {
-			h.NeedsSnapshot, h.Reason = !f.Receiving || f.Again, string(f.Ended)
+			h.NeedsSnapshot = !f.Receiving || f.Again
+			h.Reason = string(f.Ended)
 		}
 		list = append(list, h)
 	}

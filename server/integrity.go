@@ -16,8 +16,14 @@ import (
 // newChecker returns the part that compares the data of the members.
 func (n *Node) newChecker() *integrity.Checker {
 	o := integrity.Options{
-		ID: n.id, Member: checkedMember{n}, Data: checkedMember{n}, Peers: n.transport,
-		CompactInterval: n.cfg.CompactCheck, RowsInterval: n.cfg.CorruptCheck, Alone: n.cfg.Archive.Archive != nil, Logger: n.lg,
+		ID:              n.id,
+		Member:          checkedMember{n},
+		Data:            checkedMember{n},
+		Peers:           n.transport,
+		CompactInterval: n.cfg.CompactCheck,
+		RowsInterval:    n.cfg.CorruptCheck,
+		Alone:           n.cfg.Archive.Archive != nil,
+		Logger:          n.lg,
 	}
 	if n.cfg.NoCompactCheck {
 		o.CompactInterval = 0
@@ -28,9 +34,10 @@ func (n *Node) newChecker() *integrity.Checker {
 // dataSource returns the part that sends the data file to members whose data are wrong.
 func (n *Node) dataSource() *repair.Source {
 	return &repair.Source{
-		Data: n.data, IsLeader: leaderView{n}.IsSelf,
-		Agreed: func() uint64 { return n.checker.Agreed() }, // n.checker is set later
-		Proven: func() uint64 { return n.checker.Proven() },
+		Data:     n.data,
+		IsLeader: leaderView{n}.IsSelf,
+		Agreed:   func() uint64 { return n.checker.Agreed() }, // n.checker is set later
+		Proven:   func() uint64 { return n.checker.Proven() },
 		Snapshot: func(ctx context.Context) (*peer.Snapshot, error) {
 			image, err := n.applier.Snapshot(ctx)
 			if err != nil {
@@ -44,8 +51,15 @@ func (n *Node) dataSource() *repair.Source {
 // repairer returns the part that replaces the data of this member if they are wrong.
 func (n *Node) repairer() *repair.Repairer {
 	return &repair.Repairer{
-		Data: n.data, Loop: n.applier, Leader: n.Leader, Agrees: n.checker.Agrees, Fetch: n.fetchData,
-		Resign: n.handover.Retire, Propose: n.propose, Interval: n.cfg.tuning.repair, Logger: n.lg,
+		Data:     n.data,
+		Loop:     n.applier,
+		Leader:   n.Leader,
+		Agrees:   n.checker.Agrees,
+		Fetch:    n.fetchData,
+		Resign:   n.handover.Retire,
+		Propose:  n.propose,
+		Interval: n.cfg.tuning.repair,
+		Logger:   n.lg,
 	}
 }
 

@@ -29,12 +29,19 @@ func newLessor(n *Node) (*lessor.Lessor, error) {
 		now = clock.New().Now
 	}
 	return lessor.New(lessor.Options{
-		Member: leaseMember{n}, Peers: n.transport, Applied: n.data.Applied(), Clock: now,
-		ElectionTimeout: n.cfg.electionTimeout(), RequestTimeout: n.cfg.requestTimeout(),
-		NoCheckpoints: n.cfg.NoLeaseCheckpoints, Ending: n.ending, Registerer: n.cfg.Registerer, Logger: n.lg,
-		Trusted:       n.data.Trusted,
-		CanExpireMany: func() bool { return n.data.Members().Level() >= formatlevel.BatchedExpiry },
-		AdmitExpiry:   func(context.Context, *requestpb.LeaseExpiryRequest) error { return nil }, // see leaseMember.Admit
+		Member:          leaseMember{n},
+		Peers:           n.transport,
+		Applied:         n.data.Applied(),
+		Clock:           now,
+		ElectionTimeout: n.cfg.electionTimeout(),
+		RequestTimeout:  n.cfg.requestTimeout(),
+		NoCheckpoints:   n.cfg.NoLeaseCheckpoints,
+		Ending:          n.ending,
+		Registerer:      n.cfg.Registerer,
+		Logger:          n.lg,
+		Trusted:         n.data.Trusted,
+		CanExpireMany:   func() bool { return n.data.Members().Level() >= formatlevel.BatchedExpiry },
+		AdmitExpiry:     func(context.Context, *requestpb.LeaseExpiryRequest) error { return nil }, // see leaseMember.Admit
 	})
 }
 

@@ -20,7 +20,8 @@ func (c Config) acceptedLevel() member.Level {
 // release is too old for the level, it gets a cluster version with which it refuses to join.
 func (n *Node) withLevels(r *peerpb.InfoRequest, resp *peerpb.InfoResponse) *peerpb.InfoResponse {
 	level := n.FormatLevel()
-	resp.Level, resp.ClusterLevel = uint32(max(n.cfg.acceptedLevel(), level)), uint32(level)
+	resp.Level = uint32(max(n.cfg.acceptedLevel(), level))
+	resp.ClusterLevel = uint32(level)
 	if r.Version != "" && n.admitLevel(r.Level) != nil {
 		resp.ClusterVersion = level.Notice()
 	}

@@ -26,11 +26,19 @@ func (n *Node) Status() *rpcpb.StatusResponse {
 	total, used := n.data.File().Size()
 	downgrade := n.data.Members().Downgrade()
 	resp := &rpcpb.StatusResponse{
-		Header: n.Header(0), Version: n.cfg.Version, StorageVersion: StorageVersion,
-		DbSize: total, DbSizeInUse: used, DbSizeQuota: n.cfg.QuotaBytes,
-		Leader: n.Leader(), RaftTerm: st.Term, RaftIndex: st.Commit, RaftAppliedIndex: n.data.AppliedIndex(),
-		IsLearner: n.IsLearner(), IsReplica: n.IsReplica(),
-		DowngradeInfo: &rpcpb.DowngradeInfo{Enabled: downgrade.Enabled, TargetVersion: downgrade.TargetVersion},
+		Header:           n.Header(0),
+		Version:          n.cfg.Version,
+		StorageVersion:   StorageVersion,
+		DbSize:           total,
+		DbSizeInUse:      used,
+		DbSizeQuota:      n.cfg.QuotaBytes,
+		Leader:           n.Leader(),
+		RaftTerm:         st.Term,
+		RaftIndex:        st.Commit,
+		RaftAppliedIndex: n.data.AppliedIndex(),
+		IsLearner:        n.IsLearner(),
+		IsReplica:        n.IsReplica(),
+		DowngradeInfo:    &rpcpb.DowngradeInfo{Enabled: downgrade.Enabled, TargetVersion: downgrade.TargetVersion},
 	}
 	resp.Errors = n.Health().Errors(n.id)
 	for _, a := range n.data.Alarms().List() {

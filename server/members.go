@@ -37,12 +37,19 @@ type Members struct {
 
 // newMembers returns the Members of n. n.members must be set.
 func newMembers(n *Node) *Members {
-	return &Members{decider: n.place.Keeper, changes: membership.NewChanges(n.members, membership.ChangeOptions{
-		Replicated: proposal.ChangeLog{Proposer: n.proposer, Repeat: n.cfg.electionTimeout() / 2},
-		Leader:     leaderView{n}, MaxLearners: n.cfg.MaxLearners, Strict: !n.cfg.NoStrictChanges,
-		Settled: settledElections * n.cfg.electionTimeout(), Interval: n.cfg.electionTimeout() / 2, Blank: n.blank,
-		Promoted: n.metrics.promotions.record,
-	})}
+	return &Members{
+		decider: n.place.Keeper,
+		changes: membership.NewChanges(n.members, membership.ChangeOptions{
+			Replicated:  proposal.ChangeLog{Proposer: n.proposer, Repeat: n.cfg.electionTimeout() / 2},
+			Leader:      leaderView{n},
+			MaxLearners: n.cfg.MaxLearners,
+			Strict:      !n.cfg.NoStrictChanges,
+			Settled:     settledElections * n.cfg.electionTimeout(),
+			Interval:    n.cfg.electionTimeout() / 2,
+			Blank:       n.blank,
+			Promoted:    n.metrics.promotions.record,
+		}),
+	}
 }
 
 // MemberList returns the members, see [membership.Membership.List].

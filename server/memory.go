@@ -17,7 +17,10 @@ func (c Config) fit(usual int) int {
 func (c Config) fitRaft(r raftnode.Config) raftnode.Config {
 	r.MaxQueueBytes = min(c.fit(128<<20), 64<<20) // a tenth, since the services let in a sixteenth
 	r.MaxInboxBytes = c.fit(64 << 20)
-	r.MaxInflightBytes, r.MaxUncommitted, r.MaxLagBytes = uint64(c.fit(32<<20)), uint64(c.fit(64<<20)), uint64(c.fit(128<<20))
-	r.MaxApplyingBytes, r.CatchUpBytes = uint64(c.fit(16<<20)), uint64(c.fit(16<<20))
+	r.MaxInflightBytes = uint64(c.fit(32 << 20))
+	r.MaxUncommitted = uint64(c.fit(64 << 20))
+	r.MaxLagBytes = uint64(c.fit(128 << 20))
+	r.MaxApplyingBytes = uint64(c.fit(16 << 20))
+	r.CatchUpBytes = uint64(c.fit(16 << 20))
 	return r
 }

@@ -104,19 +104,31 @@ func (r *registry) gaugeVecFunc(name, help string, labels []string, f func(emitF
 
 // info registers a gauge with the value 1, whose information is in a label.
 func (r *registry) info(name, help, label, value string) {
-	g := prometheus.NewGauge(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: prometheus.Labels{label: value}})
+	g := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name:        name,
+		Help:        help,
+		ConstLabels: prometheus.Labels{label: value},
+	})
 	g.Set(1)
 	r.add(g)
 }
 
 func (r *registry) histogram(name, help string, start, factor float64, count int) prometheus.Histogram {
-	h := prometheus.NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: prometheus.ExponentialBuckets(start, factor, count)})
+	h := prometheus.NewHistogram(prometheus.HistogramOpts{
+		Name:    name,
+		Help:    help,
+		Buckets: prometheus.ExponentialBuckets(start, factor, count),
+	})
 	r.add(h)
 	return h
 }
 
 func (r *registry) histogramVec(name, help string, start, factor float64, count int, labels ...string) *prometheus.HistogramVec {
-	h := prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: prometheus.ExponentialBuckets(start, factor, count)}, labels)
+	h := prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		Name:    name,
+		Help:    help,
+		Buckets: prometheus.ExponentialBuckets(start, factor, count),
+	}, labels)
 	r.add(h)
 	return h
 }

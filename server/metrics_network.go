@@ -36,7 +36,10 @@ func newNetwork(all *registry) network {
 	defer func() { all.err = errors.Join(all.err, r.err) }()
 	transfer := func(what, done, label string) transfers {
 		name := "etcd_network_snapshot_" + what
-		inflight := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: name + "_inflights_total", Help: "Number of snapshots that are being " + done + "."}, []string{label})
+		inflight := prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: name + "_inflights_total",
+			Help: "Number of snapshots that are being " + done + ".",
+		}, []string{label})
 		r.add(inflight)
 		return transfers{
 			inflight: inflight,
@@ -140,7 +143,8 @@ func (h *heartbeats) observe(msgs []*raftpb.Message, now time.Time, tick time.Du
 			continue
 		}
 		if h.term != m.GetTerm() { // elected a moment ago
-			h.term, h.last = m.GetTerm(), map[uint64]time.Time{}
+			h.term = m.GetTerm()
+			h.last = map[uint64]time.Time{}
 		}
 		if last, ok := h.last[m.GetTo()]; ok && now.Sub(last) > 2*tick {
 			h.late.Inc()
@@ -184,7 +188,8 @@ func registerAlarms(r *registry, n *Node) {
 		type alarm struct{ member, typ string }
 		own := member.ID(n.id).String()
 		raised := map[alarm]bool{
-			{own, rpcpb.AlarmType_NOSPACE.String()}: false, {own, rpcpb.AlarmType_CORRUPT.String()}: false,
+			{own, rpcpb.AlarmType_NOSPACE.String()}: false,
+			{own, rpcpb.AlarmType_CORRUPT.String()}: false,
 		}
 		for _, a := range n.data.Alarms().List() {
 			raised[alarm{member.ID(a.Member).String(), a.Type.String()}] = true

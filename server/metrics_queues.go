@@ -59,7 +59,10 @@ type promotions struct {
 
 func newPromotions(r *registry) promotions {
 	failed := r.counterVec("etcd_server_learner_promote_failures", "Number of learners that could not be promoted, by the reason.", "Reason")
-	return promotions{fine: r.counter("etcd_server_learner_promote_successes", "Number of promoted learners."), failed: failed}
+	return promotions{
+		fine:   r.counter("etcd_server_learner_promote_successes", "Number of promoted learners."),
+		failed: failed,
+	}
 }
 
 // record records the result of a promotion. Only errors of the API are labels, since there are few.

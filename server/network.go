@@ -47,7 +47,8 @@ func (c Config) withNetwork() Config {
 	for _, ln := range c.PeerListeners {
 		r := transport.NewRelay(ln)
 		r.Start()
-		n.relays, listeners = append(n.relays, r), append(listeners, r)
+		n.relays = append(n.relays, r)
+		listeners = append(listeners, r)
 	}
 	var reason atomic.Value
 	reason.Store("")
@@ -57,18 +58,25 @@ func (c Config) withNetwork() Config {
 			onWait(why)
 		}
 	}
-	n.Network = &ask.Port{Dialing: c.dialing(), Listeners: n.relays, Reason: func() string { return reason.Load().(string) }}
+	n.Network = &ask.Port{
+		Dialing:   c.dialing(),
+		Listeners: n.relays,
+		Reason:    func() string { return reason.Load().(string) },
+	}
 	n.cards = n.Network
 	if c.FetchInfo != nil {
 		n.Network = ask.ReplaceInfo(n.Network, c.FetchInfo)
 	}
 	if c.NewTransport != nil { // a FetchInfo of another module cannot ask for a confirmed answer, so the real transport does without it
-		n.newTransport, n.listens, n.cards = c.NewTransport, true, n.Network
+		n.newTransport = c.NewTransport
+		n.listens = true
+		n.cards = n.Network
 	}
 	if c.FormingNetwork != nil {
 		n.Network = replacedForming{c.FormingNetwork, n.Network}
 	}
-	c.PeerListeners, c.network = listeners, n
+	c.PeerListeners = listeners
+	c.network = n
 	return c
 }
 

@@ -149,12 +149,20 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) (_ *Node, err error) {
 	now := time.Now()
 	n := &Node{
-		cfg: cfg, lg: cfg.Logger, id: store.Meta.MemberID, clusterID: store.Meta.ClusterID,
-		started: now, metrics: m, store: store,
-		ids:  idutil.New(uint16(store.Meta.MemberID), now),
-		data: applyloop.NewState(store.Machine, store.Meta.MemberID), waits: wait.New[apply.Result](),
-		leadership: leadership.NewTracker(), jobs: schedule.New(backgroundJobs),
-		ending: make(chan struct{}), done: make(chan struct{}),
+		cfg:        cfg,
+		lg:         cfg.Logger,
+		id:         store.Meta.MemberID,
+		clusterID:  store.Meta.ClusterID,
+		started:    now,
+		metrics:    m,
+		store:      store,
+		ids:        idutil.New(uint16(store.Meta.MemberID), now),
+		data:       applyloop.NewState(store.Machine, store.Meta.MemberID),
+		waits:      wait.New[apply.Result](),
+		leadership: leadership.NewTracker(),
+		jobs:       schedule.New(backgroundJobs),
+		ending:     make(chan struct{}),
+		done:       make(chan struct{}),
 	}
 	n.lg = withMemberNames(cfg, n.id, n.data.Members)
 	n.clock = &wallclock.Clock{Own: cfg.WallClock, Describe: n.Describe, Logger: n.lg}
@@ -162,24 +170,47 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) (_
 	if n.place, err = n.newPlace(); err != nil {
 		return n, err
 	}
-	n.reporting.samples.Take, n.reporting.samples.Every = n.sample, cfg.tuning.sample
+	n.reporting.samples.Take = n.sample
+	n.reporting.samples.Every = cfg.tuning.sample
 	n.Contents = &Contents{data: n.data, header: n.Header, metrics: m}
 	n.proposer = &proposal.Proposer{
-		Member: n.id, IDs: n.ids, Waits: n.waits, MaxBytes: int(cfg.MaxRequestBytes),
-		Timeout: cfg.requestTimeout(), TimedOut: n.timeoutError, Ending: n.ending, Gone: n.place.Gone(),
-		Trusted: n.data.Trusted, Withdrawal: n.withdrawal, NoRetry: cfg.NoWriteRetry, PriorityRevoke: cfg.PriorityRevoke,
-		Applied: n.data.AppliedIndex, Waiting: m.proposalsPending, Failed: m.proposalsFailed,
-		Observe: m.request.observeRequest,
+		Member:         n.id,
+		IDs:            n.ids,
+		Waits:          n.waits,
+		MaxBytes:       int(cfg.MaxRequestBytes),
+		Timeout:        cfg.requestTimeout(),
+		TimedOut:       n.timeoutError,
+		Ending:         n.ending,
+		Gone:           n.place.Gone(),
+		Trusted:        n.data.Trusted,
+		Withdrawal:     n.withdrawal,
+		NoRetry:        cfg.NoWriteRetry,
+		PriorityRevoke: cfg.PriorityRevoke,
+		Applied:        n.data.AppliedIndex,
+		Waiting:        m.proposalsPending,
+		Failed:         m.proposalsFailed,
+		Observe:        m.request.observeRequest,
 	}
-	n.scrubber = &scrub.Scrubber{Data: n.data, Intervals: cfg.tuning.scrub, Pacer: cfg.pacer, Logger: n.lg}
+	n.scrubber = &scrub.Scrubber{
+		Data:      n.data,
+		Intervals: cfg.tuning.scrub,
+		Pacer:     cfg.pacer,
+		Logger:    n.lg,
+	}
 	n.snapshots = &snapshots{
-		data: n.data, files: store.Snaps, saved: m.disk.snapSave,
+		data:   n.data,
+		files:  store.Snaps,
+		saved:  m.disk.snapSave,
 		commit: func() uint64 { return n.raft.Status().Commit },
 		settle: func(index uint64) { n.applier.SettleSnapshot(index) },
 		pace:   transfer.NewPacer(cfg.pacer, cfg.SnapshotRate, leaderView{n}.IsSelf),
 	}
 	n.space, n.defragmenter = n.newQuota(), n.newDefragmenter()
-	n.rights = &rights{data: n.data, leader: n.Leader, wait: func(ctx context.Context) error { return n.reads.Wait(ctx) }}
+	n.rights = &rights{
+		data:   n.data,
+		leader: n.Leader,
+		wait:   func(ctx context.Context) error { return n.reads.Wait(ctx) },
+	}
 	n.proposer.Begin(store.Machine.Position().Term)
 	return n, nil
 }
@@ -195,8 +226,11 @@ var (
 func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	n.hub = watch.New(n.store.Machine.KV, watch.Options{
 		KeepRows:         true,
-		ProgressInterval: n.cfg.WatchProgressInterval, FragmentBytes: int(n.cfg.MaxRequestBytes) + protocol.RequestOverhead,
-		MayWatch: n.mayWatch, Explain: n.data.ClientError, Logger: n.lg,
+		ProgressInterval: n.cfg.WatchProgressInterval,
+		FragmentBytes:    int(n.cfg.MaxRequestBytes) + protocol.RequestOverhead,
+		MayWatch:         n.mayWatch,
+		Explain:          n.data.ClientError,
+		Logger:           n.lg,
 	})
 	n.failover = n.newFailover(reg)
 	if n.transport, err = n.cfg.network.newTransport(n.peerConfig()); err != nil {
@@ -207,20 +241,42 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		return fmt.Errorf("server: register metrics of leases: %w (each node in a program needs its own registerer)", err)
 	}
 	if n.access, err = access.New(access.Options{
-		Member: accessMember{n}, Tokens: n.cfg.AuthToken, TokenTTL: n.cfg.AuthTokenTTL, BcryptCost: n.cfg.BcryptCost,
-		CertUsers: n.cfg.CertUsers, Replayed: n.store.Start.Index + uint64(len(n.store.Start.Entries)), Logger: n.lg,
+		Member:     accessMember{n},
+		Tokens:     n.cfg.AuthToken,
+		TokenTTL:   n.cfg.AuthTokenTTL,
+		BcryptCost: n.cfg.BcryptCost,
+		CertUsers:  n.cfg.CertUsers,
+		Replayed:   n.store.Start.Index + uint64(len(n.store.Start.Entries)),
+		Logger:     n.lg,
 	}); err != nil {
 		return err
 	}
 	n.raft, err = raftnode.New(n.cfg.fitRaft(raftnode.Config{
-		ID: n.id, ElectionTicks: n.cfg.ElectionTicks, HeartbeatTicks: 1,
-		PreVote: n.cfg.PreVote, CheckQuorum: true, CatchUpEntries: n.cfg.CatchUpEntries,
-		Log: n.store.Log, Start: n.store.Start,
-		HoldWhileDown: n.cfg.holdsWhileDown(), DataBytes: n.dataBytes,
-		Spare: n.space.Reserve.Spare, DownMargin: space.DownMargin, ReaderBytes: n.cfg.Archive.heldBytes(),
-		Send: n.send, Snapshot: n.snapshots.latest, OnRead: func(id, index uint64) { n.reads.Answer(id, index) }, OnLeader: n.onLeader,
-		OnAppend: n.appended, OnCommit: n.place.Keeper.Commit, Floor: n.place.Keeper.Floor, Defer: n.leases.Deferred, Logger: n.lg.Named("raft"),
-		OnFailure: func() { n.cancel() }, Stamp: stamps(n.data, n.leases, n.clock.Now), Bystander: n.IsReplica,
+		ID:             n.id,
+		ElectionTicks:  n.cfg.ElectionTicks,
+		HeartbeatTicks: 1,
+		PreVote:        n.cfg.PreVote,
+		CheckQuorum:    true,
+		CatchUpEntries: n.cfg.CatchUpEntries,
+		Log:            n.store.Log,
+		Start:          n.store.Start,
+		HoldWhileDown:  n.cfg.holdsWhileDown(),
+		DataBytes:      n.dataBytes,
+		Spare:          n.space.Reserve.Spare,
+		DownMargin:     space.DownMargin,
+		ReaderBytes:    n.cfg.Archive.heldBytes(),
+		Send:           n.send,
+		Snapshot:       n.snapshots.latest,
+		OnRead:         func(id, index uint64) { n.reads.Answer(id, index) },
+		OnLeader:       n.onLeader,
+		OnAppend:       n.appended,
+		OnCommit:       n.place.Keeper.Commit,
+		Floor:          n.place.Keeper.Floor,
+		Defer:          n.leases.Deferred,
+		Logger:         n.lg.Named("raft"),
+		OnFailure:      func() { n.cancel() },
+		Stamp:          stamps(n.data, n.leases, n.clock.Now),
+		Bystander:      n.IsReplica,
 	}))
 	if err != nil {
 		return err
@@ -228,28 +284,62 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	n.proposer.Raft = n.raft
 	n.store.Start.Entries = nil
 	n.reads = readindex.New(readindex.Options{
-		Ask: n.raft.ReadIndex, IDs: n.ids, LeaderChanged: n.leadership.Changed, Applied: n.data.Applied(),
-		Timeout: n.cfg.requestTimeout(), Ending: n.ending, Withdrawal: n.withdrawal,
-		Slow: n.metrics.readIndexSlow, Failed: n.metrics.readIndexFailed, Shared: n.metrics.batches.reads,
+		Ask:           n.raft.ReadIndex,
+		IDs:           n.ids,
+		LeaderChanged: n.leadership.Changed,
+		Applied:       n.data.Applied(),
+		Timeout:       n.cfg.requestTimeout(),
+		Ending:        n.ending,
+		Withdrawal:    n.withdrawal,
+		Slow:          n.metrics.readIndexSlow,
+		Failed:        n.metrics.readIndexFailed,
+		Shared:        n.metrics.batches.reads,
 	})
 	n.Keys = n.newKeys()
 	n.members = membership.New(membership.Options{
-		ID: n.id, Name: n.cfg.Name, ClientURLs: n.place.ClientURLs(), Version: n.cfg.release().Release(),
-		State: n.data.Members, Revision: n.data.Revision, Begun: n.data.Applied().Wait(raftnode.FoundingIndex + 1),
-		Log: replicatedLog{n}, Peers: n.transport, Timeout: n.cfg.requestTimeout(), Pause: n.cfg.Tick, Logger: n.lg,
-		Prepare: accessMember{n}.prepareCluster,
+		ID:         n.id,
+		Name:       n.cfg.Name,
+		ClientURLs: n.place.ClientURLs(),
+		Version:    n.cfg.release().Release(),
+		State:      n.data.Members,
+		Revision:   n.data.Revision,
+		Begun:      n.data.Applied().Wait(raftnode.FoundingIndex + 1),
+		Log:        replicatedLog{n},
+		Peers:      n.transport,
+		Timeout:    n.cfg.requestTimeout(),
+		Pause:      n.cfg.Tick,
+		Logger:     n.lg,
+		Prepare:    accessMember{n}.prepareCluster,
 	})
 	n.Members = newMembers(n)
-	n.place.Connect(admission.Parts{Raft: n.raft, Peers: n.transport, Reversed: n.routes.Reversed, Members: n.members, Update: n.MemberUpdate})
+	n.place.Connect(admission.Parts{
+		Raft:     n.raft,
+		Peers:    n.transport,
+		Reversed: n.routes.Reversed,
+		Members:  n.members,
+		Update:   n.MemberUpdate,
+	})
 	n.versions = &membership.Versions{
-		Membership: n.members, Own: n.cfg.release(), Informant: n.transport, IsLeader: leaderView{n}.IsSelf, Interval: n.cfg.VersionInterval,
-		Accepted: n.cfg.acceptedLevel(),
+		Membership: n.members,
+		Own:        n.cfg.release(),
+		Informant:  n.transport,
+		IsLeader:   leaderView{n}.IsSelf,
+		Interval:   n.cfg.VersionInterval,
+		Accepted:   n.cfg.acceptedLevel(),
 	}
 	n.fitness, n.reporting.handshakes = n.newJudge(), n.newHandshakes()
 	n.handover = &leadership.Handover{
-		Raft: n.raft, Tracker: n.leadership, Leases: n.leases, Confirm: n.reads.Wait,
-		Member: n.members.Get, QuorumConnected: n.members.QuorumConnected, ConnectedTo: n.place.Connected,
-		Rank: n.rank, ElectionTimeout: n.cfg.electionTimeout(), Ending: n.ending, Logger: n.lg,
+		Raft:            n.raft,
+		Tracker:         n.leadership,
+		Leases:          n.leases,
+		Confirm:         n.reads.Wait,
+		Member:          n.members.Get,
+		QuorumConnected: n.members.QuorumConnected,
+		ConnectedTo:     n.place.Connected,
+		Rank:            n.rank,
+		ElectionTimeout: n.cfg.electionTimeout(),
+		Ending:          n.ending,
+		Logger:          n.lg,
 	}
 	n.monitor, n.disks.Relieve = n.newMonitor(), n.newRelief().Relieve
 	n.applier = n.newApplier()
@@ -260,9 +350,19 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 
 func (n *Node) newKeys() *Keys {
 	return &Keys{
-		data: n.data, rights: n.rights, reads: n.reads, proposer: n.proposer, space: n.space, contents: n.Contents, metrics: n.metrics,
-		withdrawal: n.withdrawal, room: n.cfg.OutcomeBytes, ahead: &futurerev.Detector{},
-		turns: new(cost.Turns), maxTxnKeys: int64(n.cfg.MaxTxnKeys), counter: newQuotaCounter(n),
+		data:       n.data,
+		rights:     n.rights,
+		reads:      n.reads,
+		proposer:   n.proposer,
+		space:      n.space,
+		contents:   n.Contents,
+		metrics:    n.metrics,
+		withdrawal: n.withdrawal,
+		room:       n.cfg.OutcomeBytes,
+		ahead:      &futurerev.Detector{},
+		turns:      new(cost.Turns),
+		maxTxnKeys: int64(n.cfg.MaxTxnKeys),
+		counter:    newQuotaCounter(n),
 		times: &leaseTimes{
 			minTTL:   func() int64 { return n.leases.MinTTL() },
 			namesDue: sync.OnceValue(func() time.Time { return time.Now().Add(levelPatience) }),
@@ -421,7 +521,12 @@ func (n *Node) Hub() *watch.Hub { return n.hub }
 
 // Leases returns the leases for callers of this member.
 func (n *Node) Leases() *Leases {
-	return &Leases{Lessor: n.leases, keys: n.Keys, rights: n.rights, withdrawal: n.withdrawal}
+	return &Leases{
+		Lessor:     n.leases,
+		keys:       n.Keys,
+		rights:     n.rights,
+		withdrawal: n.withdrawal,
+	}
 }
 
 // ElectionTimeout returns the time without a message of the leader after which an election starts.
@@ -435,7 +540,13 @@ func (n *Node) Header(revision int64) *rpcpb.ResponseHeader {
 	if revision == 0 {
 		revision = n.Revision()
 	}
-	return &rpcpb.ResponseHeader{ClusterId: n.clusterID, MemberId: n.id, Revision: revision, RaftTerm: n.Term(), LeaderId: n.Leader()}
+	return &rpcpb.ResponseHeader{
+		ClusterId: n.clusterID,
+		MemberId:  n.id,
+		Revision:  revision,
+		RaftTerm:  n.Term(),
+		LeaderId:  n.Leader(),
+	}
 }
 
 // onLeader is called by the drive loop after each change of the leader or term.

@@ -35,7 +35,10 @@ func (k *Keys) identify(ctx context.Context, req *requestpb.InternalRaftRequest)
 		if err != nil {
 			return err
 		}
-		req.Header = &requestpb.RequestHeader{Key: outcome.NewKey(id.Key, auth.FromContext(ctx).User, request), Room: k.room}
+		req.Header = &requestpb.RequestHeader{
+			Key:  outcome.NewKey(id.Key, auth.FromContext(ctx).User, request),
+			Room: k.room,
+		}
 		return k.awaitLevel(ctx, formatlevel.WriteOutcomes, levelPatience, errs.ErrIdempotencyKeyUnsupported)
 	}
 	return nil

@@ -45,7 +45,12 @@ func (l *Leases) ListOwners(ctx context.Context) ([]*coorddpb.Owner, error) {
 	var owners []*coorddpb.Owner
 	for _, name := range slices.Compact(names) {
 		if u, limit := v.Leases.Usage(name), v.Users.MaxLeases(name); u != (lease.Usage{}) || limit != 0 {
-			owners = append(owners, &coorddpb.Owner{User: name, Leases: u.Explicit, ImplicitLeases: u.Implicit, MaxLeases: limit})
+			owners = append(owners, &coorddpb.Owner{
+				User:           name,
+				Leases:         u.Explicit,
+				ImplicitLeases: u.Implicit,
+				MaxLeases:      limit,
+			})
 		}
 	}
 	if len(owners) > 0 && v.Users.Admin(v.Caller) != nil {

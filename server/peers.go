@@ -46,26 +46,36 @@ type Transport interface {
 // peerConfig returns the configuration of the peer layer.
 func (n *Node) peerConfig() peer.Config {
 	return peer.Config{
-		ClusterID: n.clusterID, MemberID: n.id,
-		Raft: raftEnd{n}, Service: peerService{n},
-		Source: n.snapshots.open, Store: n.storeSnapshot, Data: n.dataSource().Open,
-		Admit:   func(from uint64) error { return cmp.Or(n.members.Admit(from), n.place.Keeper.Admit(from)) }, // n.members is set later
-		Mute:    n.place.Keeper.Mute,
-		URLs:    n.place.PeerURLs,
-		Leader:  func() uint64 { return n.Leader() }, // and so is n.raft
-		Origin:  n.place.Origin.Get,
-		Called:  n.place.Keeper.Called,
-		Level:   n.FormatLevel,
-		Gone:    n.failover.ReportGone,
-		Dialing: n.cfg.dialing(), QueueBytes: n.cfg.fit(64 << 20),
-		Hooks:  n.peerHooks(),
-		Logger: n.lg.Named("peer"),
+		ClusterID:  n.clusterID,
+		MemberID:   n.id,
+		Raft:       raftEnd{n},
+		Service:    peerService{n},
+		Source:     n.snapshots.open,
+		Store:      n.storeSnapshot,
+		Data:       n.dataSource().Open,
+		Admit:      func(from uint64) error { return cmp.Or(n.members.Admit(from), n.place.Keeper.Admit(from)) }, // n.members is set later
+		Mute:       n.place.Keeper.Mute,
+		URLs:       n.place.PeerURLs,
+		Leader:     func() uint64 { return n.Leader() }, // and so is n.raft
+		Origin:     n.place.Origin.Get,
+		Called:     n.place.Keeper.Called,
+		Level:      n.FormatLevel,
+		Gone:       n.failover.ReportGone,
+		Dialing:    n.cfg.dialing(),
+		QueueBytes: n.cfg.fit(64 << 20),
+		Hooks:      n.peerHooks(),
+		Logger:     n.lg.Named("peer"),
 	}
 }
 
 // dialing returns how to connect to other members.
 func (c Config) dialing() peer.Dialing {
-	return peer.Dialing{ClientTLS: c.PeerClientTLS, OnlyTLS: c.PeerOnlyTLS, Dialer: c.PeerDialer, PlainSockets: c.PlainSockets}
+	return peer.Dialing{
+		ClientTLS:    c.PeerClientTLS,
+		OnlyTLS:      c.PeerOnlyTLS,
+		Dialer:       c.PeerDialer,
+		PlainSockets: c.PlainSockets,
+	}
 }
 
 // raftEnd passes messages from the peer layer to Raft. n.raft is set later.

@@ -62,8 +62,11 @@ func (k *Keys) ReadableQuotas(ctx context.Context) (list []*coorddpb.Quota) {
 // newQuotaCounter returns the part that counts the bytes of quotas.
 func newQuotaCounter(n *Node) *quotacount.Counter {
 	return &quotacount.Counter{
-		Due: func() bool { return n.data.Quotas().Due() }, Leads: leaderView{n}.IsSelf,
-		Propose: replicatedLog{n}.Propose, Logger: n.lg,
-		Count: n.data.CountQuotas, Changed: n.data.Changed,
+		Due:     func() bool { return n.data.Quotas().Due() },
+		Leads:   leaderView{n}.IsSelf,
+		Propose: replicatedLog{n}.Propose,
+		Logger:  n.lg,
+		Count:   n.data.CountQuotas,
+		Changed: n.data.Changed,
 	}
 }

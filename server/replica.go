@@ -19,13 +19,30 @@ const backgroundJobs = 16
 func (n *Node) newApplier() *applyloop.Loop {
 	n.data.Restore = n.cfg.restoreAdvice()
 	return applyloop.NewLoop(n.data, applyloop.Options{
-		Raft: n.raft, Hub: n.hub, Admit: n.withdrawal.Err, Waits: n.waits, Caller: n.proposer.Caller,
-		Observer: applied{n}, Meter: applyMeter{n.metrics}, BeforeApply: n.cfg.BeforeApply, Behind: n.reporting.catchUps.Behind,
-		Snaps: n.store.Snaps, Pacer: n.cfg.pacer, Install: n.install, Jobs: n.jobs,
-		Version: n.cfg.Version, CompactionBatch: n.cfg.CompactionBatch,
-		ReleaseEntries: n.cfg.SnapshotCount, KeptEntries: n.cfg.CatchUpEntries,
-		WarnApply: n.cfg.WarnApply, LogTimeout: n.cfg.requestTimeout(), MaxStoppedBytes: n.cfg.maxStoppedBytes(),
-		SaveIndexBytes: n.cfg.SaveIndexBytes, QuotaBytes: n.cfg.QuotaBytes, Ending: n.ending, Logger: n.lg,
+		Raft:            n.raft,
+		Hub:             n.hub,
+		Admit:           n.withdrawal.Err,
+		Waits:           n.waits,
+		Caller:          n.proposer.Caller,
+		Observer:        applied{n},
+		Meter:           applyMeter{n.metrics},
+		BeforeApply:     n.cfg.BeforeApply,
+		Behind:          n.reporting.catchUps.Behind,
+		Snaps:           n.store.Snaps,
+		Pacer:           n.cfg.pacer,
+		Install:         n.install,
+		Jobs:            n.jobs,
+		Version:         n.cfg.Version,
+		CompactionBatch: n.cfg.CompactionBatch,
+		ReleaseEntries:  n.cfg.SnapshotCount,
+		KeptEntries:     n.cfg.CatchUpEntries,
+		WarnApply:       n.cfg.WarnApply,
+		LogTimeout:      n.cfg.requestTimeout(),
+		MaxStoppedBytes: n.cfg.maxStoppedBytes(),
+		SaveIndexBytes:  n.cfg.SaveIndexBytes,
+		QuotaBytes:      n.cfg.QuotaBytes,
+		Ending:          n.ending,
+		Logger:          n.lg,
 	})
 }
 

@@ -74,7 +74,12 @@ func prepareImage(ctx context.Context, file *backend.Snapshot, pace transfer.Pac
 	}
 	file.VerifyOnWrite(ctx, backend.Sweep{}, func(damage error) error { return damage })
 	data := pace.File(ctx, file)
-	return &peer.Snapshot{Metadata: at.Metadata, Size: file.Size(), Data: data, Close: file.Close}, nil
+	return &peer.Snapshot{
+		Metadata: at.Metadata,
+		Size:     file.Size(),
+		Data:     data,
+		Close:    file.Close,
+	}, nil
 }
 
 // store stores a received data file. The peer layer ends ctx when it has passed the MsgSnap to
@@ -91,7 +96,10 @@ func (s *snapshots) store(ctx context.Context, meta *raftpb.SnapshotMetadata, si
 		return errReceiving
 	}
 	defer s.arriving.Store(nil)
-	h := snap.Header{Position: snap.Position{Index: meta.GetIndex(), Term: meta.GetTerm()}, Size: size}
+	h := snap.Header{
+		Position: snap.Position{Index: meta.GetIndex(), Term: meta.GetTerm()},
+		Size:     size,
+	}
 	begin := time.Now()
 	if err := applyloop.Receive(ctx, s.files, h, file, s.pace.Disk); err != nil {
 		return err

@@ -17,12 +17,16 @@ const startSpace = 8 << 20
 func (n *Node) newQuota() *space.Quota {
 	n.releaseAtStart()
 	return &space.Quota{
-		Data: n.data, Bytes: n.cfg.QuotaBytes, MaxRequestBytes: n.cfg.MaxRequestBytes, Alarm: n.Alarm,
-		Reserve:    space.NewReserve(n.data, spaceMember{n}, n.cfg.requestTimeout()),
-		Defragment: func(ctx context.Context) error { return n.Defragment(ctx) },
-		Leads:      leaderView{n}.IsSelf,
-		Connected:  func(id uint64) bool { return !n.transport.ActiveSince(id).IsZero() },
-		Interval:   n.cfg.tuning.quota, Logger: n.lg,
+		Data:            n.data,
+		Bytes:           n.cfg.QuotaBytes,
+		MaxRequestBytes: n.cfg.MaxRequestBytes,
+		Alarm:           n.Alarm,
+		Reserve:         space.NewReserve(n.data, spaceMember{n}, n.cfg.requestTimeout()),
+		Defragment:      func(ctx context.Context) error { return n.Defragment(ctx) },
+		Leads:           leaderView{n}.IsSelf,
+		Connected:       func(id uint64) bool { return !n.transport.ActiveSince(id).IsZero() },
+		Interval:        n.cfg.tuning.quota,
+		Logger:          n.lg,
 	}
 }
 
@@ -73,9 +77,13 @@ type defragmenter struct{ defrag *space.Defragmenter }
 
 func (n *Node) newDefragmenter() *defragmenter {
 	return &defragmenter{space.NewDefragmenter(space.DefragOptions{
-		File: func() space.File { return roomyFile{n.data.File(), n} }, AtStart: n.cfg.StartDefrag,
-		Pacer: n.cfg.pacer, Ending: n.ending,
-		Inflight: n.metrics.disk.defragInflight, Took: n.metrics.disk.defrag, Logger: n.lg,
+		File:     func() space.File { return roomyFile{n.data.File(), n} },
+		AtStart:  n.cfg.StartDefrag,
+		Pacer:    n.cfg.pacer,
+		Ending:   n.ending,
+		Inflight: n.metrics.disk.defragInflight,
+		Took:     n.metrics.disk.defrag,
+		Logger:   n.lg,
 	})}
 }
 

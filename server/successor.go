@@ -75,7 +75,12 @@ func (n *Node) listed(ctx context.Context) map[string]founding.Address {
 			join = append(join, m.PeerURLs...)
 		}
 	}
-	return founding.Resolve(ctx, founding.Config{PeerURLs: n.place.Advertised(), Join: join, LookupHost: n.cfg.LookupHost, Timeout: n.cfg.requestTimeout()})
+	return founding.Resolve(ctx, founding.Config{
+		PeerURLs:   n.place.Advertised(),
+		Join:       join,
+		LookupHost: n.cfg.LookupHost,
+		Timeout:    n.cfg.requestTimeout(),
+	})
 }
 
 // followFormerReplicas adds the replicas of the predecessor to the reports, until none is left behind.

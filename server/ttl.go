@@ -25,7 +25,8 @@ func (k *Keys) prepareTTLs(ctx context.Context, req *requestpb.InternalRaftReque
 	if len(ttlPuts(req)) == 0 {
 		return nil
 	}
-	req.Put, req.Txn = proto.CloneOf(req.Put), proto.CloneOf(req.Txn)
+	req.Put = proto.CloneOf(req.Put)
+	req.Txn = proto.CloneOf(req.Txn)
 	for _, put := range ttlPuts(req) {
 		switch {
 		case put.TtlSeconds < 0 || (put.Lease != 0) != put.IgnoreLease:
@@ -33,7 +34,8 @@ func (k *Keys) prepareTTLs(ctx context.Context, req *requestpb.InternalRaftReque
 		case put.TtlSeconds > lease.MaxTTL:
 			return errs.ErrLeaseTTLTooLarge
 		}
-		put.Lease, put.IgnoreLease = 0, false
+		put.Lease = 0
+		put.IgnoreLease = false
 	}
 	return k.awaitLevel(ctx, formatlevel.PutTTL, levelPatience, errs.ErrPutTTLUnsupported)
 }

@@ -56,7 +56,12 @@ type Store struct {
 // parent should be durable. Open removes nothing, see Purge. It makes the names in dir
 // durable, since a killed process may have renamed a file without doing so.
 func Open(fs vfs.FS, dir string, opts Options) (*Store, error) {
-	s := &Store{fs: fs, dir: dir, opts: opts, inUse: make(map[uint64]struct{})}
+	s := &Store{
+		fs:    fs,
+		dir:   dir,
+		opts:  opts,
+		inUse: make(map[uint64]struct{}),
+	}
 	err := fs.MkdirAll(dir)
 	if err == nil {
 		err = s.syncDir(filepath.Dir(dir))

@@ -113,7 +113,13 @@ func newCopier(w io.Writer, path string, needSum bool, progress Progress) (*copi
 		_ = f.Close() // only read
 		return nil, withoutSum(path, f.size)
 	}
-	return &copier{from: f, to: w, needSum: needSum, progress: progress, hash: sha256.New()}, nil
+	return &copier{
+		from:     f,
+		to:       w,
+		needSum:  needSum,
+		progress: progress,
+		hash:     sha256.New(),
+	}, nil
 }
 
 // Write copies the next bytes of the data.

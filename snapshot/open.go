@@ -36,7 +36,12 @@ func open(path string, timeout time.Duration, hooks backend.Sweep) (*File, error
 	if ofMember {
 		path = datadir.Dir{Root: path}.Data()
 	}
-	o := backend.Options{ReadOnly: true, ReadValues: true, LockTimeout: timeout, Sweep: hooks}
+	o := backend.Options{
+		ReadOnly:    true,
+		ReadValues:  true,
+		LockTimeout: timeout,
+		Sweep:       hooks,
+	}
 	m, err := apply.Open(path, apply.Options{Backend: o})
 	if err != nil && !ofMember {
 		err = useAnother(err)
@@ -68,7 +73,12 @@ func compressor(path string) string {
 	defer func() { _ = f.Close() }() // only read
 	var head [6]byte
 	_, _ = io.ReadFull(f, head[:]) // the rest of a short file stays zero
-	for magic, program := range map[string]string{"\x1f\x8b": "gzip", "\x28\xb5\x2f\xfd": "zstd", "\xfd7zXZ\x00": "xz", "BZh": "bzip2"} {
+	for magic, program := range map[string]string{
+		"\x1f\x8b":         "gzip",
+		"\x28\xb5\x2f\xfd": "zstd",
+		"\xfd7zXZ\x00":     "xz",
+		"BZh":              "bzip2",
+	} {
 		if strings.HasPrefix(string(head[:]), magic) {
 			return program
 		}
@@ -113,7 +123,13 @@ func (f *File) Status(ctx context.Context) (Status, error) {
 	}
 	version, _ := f.m.Backend.Get(backend.BucketMeta, []byte(backend.MetaStorageVersion))
 	size, _ := f.m.Backend.Size()
-	return Status{Hash: hash, Revision: f.m.KV.Revision(), TotalKey: keys.Count, TotalSize: size, Version: string(version)}, nil
+	return Status{
+		Hash:      hash,
+		Revision:  f.m.KV.Revision(),
+		TotalKey:  keys.Count,
+		TotalSize: size,
+		Version:   string(version),
+	}, nil
 }
 
 // HashKV returns a checksum of all versions of the keys up to a revision, see [mvcc.Store.HashKV].

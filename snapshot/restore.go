@@ -82,14 +82,21 @@ func (r Restoring) Founder(data string) (datadir.New, error) {
 		if r.Clock != "" {
 			seed += fmt.Sprintf(" with --revision-clock %s --keep-format-level=%t", r.Clock, r.Lowering.KeepLevel)
 		}
-		return datadir.New{Seed: seed, Successor: !r.KeepRevisions, Clock: r.Clock, Lowering: r.Lowering}, nil
+		return datadir.New{
+			Seed:      seed,
+			Successor: !r.KeepRevisions,
+			Clock:     r.Clock,
+			Lowering:  r.Lowering,
+		}, nil
 	}
 	token := fmt.Sprintf("%s/%s/%t%s", r.Token, data, r.KeepRevisions, r.Clock)
 	if r.Clock != "" && r.Lowering.KeepLevel {
 		token += "/level"
 	}
 	n, err := datadir.ParseFounder(r.Name, r.Cluster, token, r.PeerURLs)
-	n.Successor, n.Clock, n.Lowering = !r.KeepRevisions, r.Clock, r.Lowering
+	n.Successor = !r.KeepRevisions
+	n.Clock = r.Clock
+	n.Lowering = r.Lowering
 	return n, err
 }
 

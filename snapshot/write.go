@@ -37,7 +37,10 @@ func WriteChecked(path string, fill func(w io.Writer) error, check func(temp str
 		}
 		return fmt.Errorf("cannot create the file: %w", err)
 	}
-	w := &steady{to: f, flusher: pace.Flusher{Sync: f.Sync, Piece: syncBytes}}
+	w := &steady{
+		to:      f,
+		flusher: pace.Flusher{Sync: f.Sync, Piece: syncBytes},
+	}
 	return atomicfile.Replace(path, f, func() error { return cmp.Or(fill(w), w.flusher.Wait()) }, check)
 }
 

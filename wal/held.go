@@ -75,7 +75,9 @@ func (l *Log) loadHeld(first segmentInfo) {
 	if n := len(c.Spans); n > 0 && c.Spans[n-1].Last == x.beforeFirst(l.last.Index) {
 		own := x.spans
 		x.start = Position{Index: c.Spans[0].First - 1, Term: c.Spans[0].Prior}
-		x.spans, x.files, x.held = nil, append(c.Files, x.files...), len(c.Files)
+		x.spans = nil
+		x.files = append(c.Files, x.files...)
+		x.held = len(c.Files)
 		for _, s := range append(c.Spans, own...) {
 			x.pushLocked(s)
 		}
@@ -133,7 +135,9 @@ func (l *Log) deleteHeld(gently context.Context, needed uint64) (err error) {
 	x := &l.index
 	x.mu.Lock()
 	for x.held > 0 && x.files[0].Segment < needed {
-		x.stale, x.files, x.held = append(x.stale, x.files[0]), x.files[1:], x.held-1
+		x.stale = append(x.stale, x.files[0])
+		x.files = x.files[1:]
+		x.held = x.held - 1
 	}
 	victims, all := slices.Clone(x.stale), x.held == 0
 	x.mu.Unlock()

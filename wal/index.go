@@ -74,11 +74,14 @@ func (x *index) pushLocked(s Span) {
 	}
 	switch last := x.lastLocked(); {
 	case last != nil && last.Last+1 >= s.First:
-		last.Last, s.Prior, s.before = s.First-1, last.Term, last.before+last.Bytes
+		last.Last = s.First - 1
+		s.Prior = last.Term
+		s.before = last.before + last.Bytes
 	case last == nil && x.start.Index+1 == s.First:
 		s.Prior = x.start.Term
 	default:
-		x.spans, x.start = nil, Position{Index: s.First - 1, Term: s.Prior}
+		x.spans = nil
+		x.start = Position{Index: s.First - 1, Term: s.Prior}
 	}
 	x.spans = append(x.spans, s)
 }
@@ -94,7 +97,8 @@ func (x *index) lastLocked() *Span {
 func (x *index) reset(start Position) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.spans, x.start = nil, start
+	x.spans = nil
+	x.start = start
 }
 
 // finish records that the segment s is followed by next.

@@ -178,7 +178,15 @@ func Create(fs vfs.FS, dir string, meta Metadata, opts Options) (*Log, error) {
 	} else if found {
 		return nil, errors.Join(fmt.Errorf("wal: %s: %w: open it, or choose another data directory", dir, ErrExists), lock.Close())
 	}
-	l := &Log{fs: fs, dir: dir, opts: opts, lock: lock, meta: meta, mu: newTurn(), releaseMu: newTurn()}
+	l := &Log{
+		fs:        fs,
+		dir:       dir,
+		opts:      opts,
+		lock:      lock,
+		meta:      meta,
+		mu:        newTurn(),
+		releaseMu: newTurn(),
+	}
 	l.current = segmentInfo{seq: 1, size: firstSize(opts.SegmentBytes), meta: meta}
 	l.tail = l.current.encode(nil)
 	l.file, err = buildSegment(fs, dir, 1, l.current.size, l.tail, opts.UnsafeNoSync)
@@ -190,8 +198,10 @@ func Create(fs vfs.FS, dir string, meta Metadata, opts Options) (*Log, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("wal: create the first segment in %s: %w", dir, err), lock.Close())
 	}
-	l.off, l.durable = segmentHeader, segmentHeader
-	l.chain, l.seed = l.current.crc, recordSeed(meta, 1)
+	l.off = segmentHeader
+	l.durable = segmentHeader
+	l.chain = l.current.crc
+	l.seed = recordSeed(meta, 1)
 	l.loadHeld(l.current)
 	return l, nil
 }
@@ -284,7 +294,9 @@ func (l *Log) Reset(pos Position, hs *raftpb.HardState) error {
 	if err := l.write(flags, true); err != nil {
 		return err
 	}
-	l.hard, l.last, l.floor = hard, pos, pos.Index
+	l.hard = hard
+	l.last = pos
+	l.floor = pos.Index
 	l.index.reset(pos)
 	return nil
 }

@@ -46,7 +46,14 @@ func Open(fs vfs.FS, dir string, opts Options) (*Log, *Recovered, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	l := &Log{fs: fs, dir: dir, opts: opts.withDefaults(), lock: lock, mu: newTurn(), releaseMu: newTurn()}
+	l := &Log{
+		fs:        fs,
+		dir:       dir,
+		opts:      opts.withDefaults(),
+		lock:      lock,
+		mu:        newTurn(),
+		releaseMu: newTurn(),
+	}
 	o := &opener{Log: l}
 	rec, err := o.open()
 	if err = errors.Join(err, o.leave()); err != nil {
@@ -115,7 +122,9 @@ func (o *opener) read() error {
 	if o.opts.OnMetadata != nil {
 		o.opts.OnMetadata(segs[0].meta)
 	}
-	o.start, o.last, o.hard = segs[0].start, segs[0].start, segs[0].hard
+	o.start = segs[0].start
+	o.last = segs[0].start
+	o.hard = segs[0].hard
 	o.index.reset(o.start)
 	for i := range segs {
 		var next *segmentInfo
@@ -127,17 +136,22 @@ func (o *opener) read() error {
 			return err
 		}
 	}
-	o.older, o.current = segs[:len(segs)-1], segs[len(segs)-1]
+	o.older = segs[:len(segs)-1]
+	o.current = segs[len(segs)-1]
 	o.floor = o.start.Index
 	return nil
 }
 
 func (o *opener) recovered() *Recovered {
 	return &Recovered{
-		Meta:      o.current.meta,
-		HardState: &raftpb.HardState{Term: new(o.hard.term), Vote: new(o.hard.vote), Commit: new(o.hard.commit)},
-		Start:     o.start, Entries: o.entries, Segments: len(o.older) + 1,
-		TornBytes: o.tornBytes, TornFile: o.tornFile, TornOffset: o.tornOffset,
+		Meta:       o.current.meta,
+		HardState:  &raftpb.HardState{Term: new(o.hard.term), Vote: new(o.hard.vote), Commit: new(o.hard.commit)},
+		Start:      o.start,
+		Entries:    o.entries,
+		Segments:   len(o.older) + 1,
+		TornBytes:  o.tornBytes,
+		TornFile:   o.tornFile,
+		TornOffset: o.tornOffset,
 	}
 }
 
@@ -281,7 +295,9 @@ func (o *opener) checkTorn(seq uint64, off int64, seed uint32) error {
 				" says that everything before offset %d was durable", at, hd.durable)
 		}
 	}
-	o.tornFile, o.tornOffset, o.tornBytes = o.path(seq), off, end-off
+	o.tornFile = o.path(seq)
+	o.tornOffset = off
+	o.tornBytes = end - off
 	return nil
 }
 
@@ -290,7 +306,10 @@ func (o *opener) replay(s segmentInfo, next *segmentInfo) error {
 	if err := o.enter(s.seq); err != nil {
 		return err
 	}
-	o.off, o.chain, o.seed, o.unsynced = segmentHeader, s.crc, recordSeed(s.meta, s.seq), 0
+	o.off = segmentHeader
+	o.chain = s.crc
+	o.seed = recordSeed(s.meta, s.seq)
+	o.unsynced = 0
 	for next == nil || o.off < next.prevEnd {
 		r, written, err := o.recordAt(o.off, o.seed, o.chain)
 		if d, ok := err.(damage); ok {
@@ -308,7 +327,9 @@ func (o *opener) replay(s segmentInfo, next *segmentInfo) error {
 		if err := o.apply(s.seq, r); err != nil {
 			return o.corrupt(s.seq, o.off, "%v", err)
 		}
-		o.off, o.chain, o.unsynced = r.next, r.bodyCRC, r.durable
+		o.off = r.next
+		o.chain = r.bodyCRC
+		o.unsynced = r.durable
 	}
 	if o.off != next.prevEnd || o.chain != next.prevChain {
 		return o.corrupt(s.seq, o.off, "expected the segment to end at offset %d with checksum %08x as the next one says, found its end at %d with %08x",
@@ -326,7 +347,9 @@ func (o *opener) apply(seq uint64, r record) error {
 	}
 	o.hard = hard
 	if r.flags&flagReset != 0 {
-		o.start, o.last, o.entries = reset, reset, nil
+		o.start = reset
+		o.last = reset
+		o.entries = nil
 		o.index.reset(reset)
 	}
 	for _, e := range ents {
@@ -347,7 +370,8 @@ func (o *opener) add(e *raftpb.Entry) error {
 	case pos.Index <= o.start.Index:
 		// It replaced an entry in a segment that was released since. So this index
 		// was released, too, and only the entries after it are needed.
-		o.start, o.entries = pos, nil
+		o.start = pos
+		o.entries = nil
 	default:
 		o.entries = append(o.entries[:pos.Index-o.start.Index-1], e)
 	}

@@ -89,7 +89,8 @@ func headerWritten(h []byte) bool { return h[0] != 0 && h[segmentHeader-1] != 0 
 func decodeSegment(h []byte, seq uint64, size int64) (segmentInfo, error) {
 	u64 := func(i int) uint64 { return binary.LittleEndian.Uint64(h[16+8*i:]) }
 	s := segmentInfo{
-		size: int64(u64(0)), seq: u64(1),
+		size:      int64(u64(0)),
+		seq:       u64(1),
 		meta:      Metadata{MemberID: u64(2), ClusterID: u64(3)},
 		start:     Position{Index: u64(4), Term: u64(5)},
 		hard:      hardState{term: u64(6), vote: u64(7), commit: u64(8)},

@@ -32,7 +32,12 @@ func openWindow(fs vfs.FS, name string, buf []byte) (*window, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("wal: read %s: %w", name, err), file.Close())
 	}
-	return &window{file: file, name: name, size: size, data: buf[:0]}, nil
+	return &window{
+		file: file,
+		name: name,
+		size: size,
+		data: buf[:0],
+	}, nil
 }
 
 // load returns a part of the segment that begins at a sector and contains the bytes from off to
@@ -52,7 +57,8 @@ func (w *window) fill(base, end int64) error {
 	if int64(cap(w.data)) < n {
 		w.data = make([]byte, max(n, min(windowBytes, w.size)))
 	}
-	w.base, w.data = base, w.data[:n]
+	w.base = base
+	w.data = w.data[:n]
 	got, err := w.file.ReadAt(w.data, base)
 	clear(w.data[got:])
 	if err != nil && !errors.Is(err, io.EOF) {

@@ -66,7 +66,8 @@ func (l *Log) write(flags byte, sync bool) error {
 	if err := l.put(at, sync && !l.opts.UnsafeNoSync); err != nil {
 		return err
 	}
-	l.off, l.chain = min(alignUp(end, recordAlign), l.current.size), chain
+	l.off = min(alignUp(end, recordAlign), l.current.size)
+	l.chain = chain
 	if sync && !l.opts.UnsafeNoSync {
 		l.durable = l.off
 	}
@@ -139,8 +140,12 @@ func (l *Log) cut(n int) error {
 		return err
 	}
 	next := segmentInfo{
-		seq: l.current.seq + 1, meta: l.current.meta,
-		start: l.last, hard: l.hard, prevEnd: l.off, prevChain: l.chain,
+		seq:       l.current.seq + 1,
+		meta:      l.current.meta,
+		start:     l.last,
+		hard:      l.hard,
+		prevEnd:   l.off,
+		prevChain: l.chain,
 	}
 	file, size, err := l.takePrepared(next.seq)
 	next.size = size
@@ -160,9 +165,12 @@ func (l *Log) cut(n int) error {
 	l.tail = next.encode(l.tail[:0])
 	l.older = append(l.older, l.current)
 	l.index.finish(l.current, next)
-	l.current, l.file = next, file
-	l.off, l.durable = segmentHeader, 0
-	l.chain, l.seed = next.crc, recordSeed(next.meta, next.seq)
+	l.current = next
+	l.file = file
+	l.off = segmentHeader
+	l.durable = 0
+	l.chain = next.crc
+	l.seed = recordSeed(next.meta, next.seq)
 	return nil
 }
 

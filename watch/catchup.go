@@ -88,7 +88,12 @@ func (h *Hub) choose() *pass {
 		s.lagging = slices.DeleteFunc(s.lagging, func(w *watcher) bool { return w.state != lagging })
 		if p == nil {
 			from := s.lagging[0].next
-			p = &pass{store: h.store, from: from, to: min(h.rev, from+passSpan-1), limit: h.o.PassBytes}
+			p = &pass{
+				store: h.store,
+				from:  from,
+				to:    min(h.rev, from+passSpan-1),
+				limit: h.o.PassBytes,
+			}
 		}
 		for _, w := range s.lagging {
 			if p.from <= w.next && w.next <= p.to {
@@ -123,7 +128,8 @@ func (p *pass) full(rev, last int64) bool {
 	if p.bytes < p.limit || rev == last {
 		return false
 	}
-	p.to, p.cut = last, true
+	p.to = last
+	p.cut = true
 	return true
 }
 
@@ -271,7 +277,8 @@ func (h *Hub) explain(err error) error {
 // h.late. So all lagging watchers get their turn.
 func (h *Hub) rotate(p *pass) {
 	for _, w := range p.members {
-		w.served, w.stream.served = h.passes, h.passes
+		w.served = h.passes
+		w.stream.served = h.passes
 	}
 	var others, served []*Stream
 	for _, s := range h.late {

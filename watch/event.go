@@ -102,7 +102,8 @@ func (e *event) markExpired() *event {
 	body = protowire.AppendVarint(body, 1)
 	b := appendHead(make([]byte, 0, sizeField(fieldnum.WatchResponseEvents, len(body))), fieldnum.WatchResponseEvents, len(body))
 	marked := *e
-	marked.body, marked.wire = uint8(len(b)), append(b, body...)
+	marked.body = uint8(len(b))
+	marked.wire = append(b, body...)
 	return &marked
 }
 
@@ -162,8 +163,12 @@ func encodeShared(src *mvcc.Event) *event {
 	kv, size := bodySize(src)
 	b := appendHead(make([]byte, 0, 16), fieldnum.WatchResponseEvents, size)
 	return &event{
-		rev: src.Rev.Main, wire: appendHead(b, fieldnum.EventKV, kv), rest: &rest{row: src.Row}, key: src.Key,
-		body: uint8(len(b)), created: src.Version == 1,
+		rev:     src.Rev.Main,
+		wire:    appendHead(b, fieldnum.EventKV, kv),
+		rest:    &rest{row: src.Row},
+		key:     src.Key,
+		body:    uint8(len(b)),
+		created: src.Version == 1,
 	}
 }
 
@@ -188,8 +193,13 @@ func encode(src *mvcc.Event) *event {
 		b = append(b, src.Row...)
 	}
 	e := &event{
-		rev: src.Rev.Main, wire: b, key: keyOf(b[pair:], len(src.Key)), body: uint8(body),
-		tombstone: src.Tombstone, expired: src.Expired, created: !src.Tombstone && src.Version == 1,
+		rev:       src.Rev.Main,
+		wire:      b,
+		key:       keyOf(b[pair:], len(src.Key)),
+		body:      uint8(body),
+		tombstone: src.Tombstone,
+		expired:   src.Expired,
+		created:   !src.Tombstone && src.Version == 1,
 	}
 	if e.key == nil {
 		e.key = bytes.Clone(src.Key)

@@ -229,7 +229,8 @@ func (h *Hub) flush() {
 // lag makes w, which is live, a lagging watcher. next is the first revision whose events w has not got.
 func (h *Hub) lag(w *watcher, next int64) {
 	s := w.stream
-	w.state, w.next = lagging, next
+	w.state = lagging
+	w.next = next
 	if !s.behind.Load() {
 		s.behind.Store(true)
 		h.late = append(h.late, s)
@@ -279,7 +280,8 @@ func (h *Hub) Swap(store *mvcc.Store) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	before := h.rev
-	h.store, h.rev = store, store.Revision()
+	h.store = store
+	h.rev = store.Revision()
 	h.ring.reset(h.rev + 1)
 	for s := range h.streams {
 		for _, w := range s.watchers {
@@ -313,7 +315,12 @@ func (h *Hub) Recheck() {
 		for _, w := range s.watchers {
 			if err := h.mayWatch(w.caller, w.keys, w.single); err != nil && w.state != dead {
 				h.forget(w)
-				s.answer(Response{WatchID: w.id, Revision: h.rev, Canceled: true, Reason: err.Error()}, false)
+				s.answer(Response{
+					WatchID:  w.id,
+					Revision: h.rev,
+					Canceled: true,
+					Reason:   err.Error(),
+				}, false)
 			}
 		}
 	}

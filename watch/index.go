@@ -44,7 +44,8 @@ func (x *index) remove(w *watcher) {
 	}
 	last := len(g.watchers) - 1
 	moved := g.watchers[last]
-	g.watchers[w.place], g.watchers[last] = moved, nil
+	g.watchers[w.place] = moved
+	g.watchers[last] = nil
 	moved.place = w.place
 	g.watchers = g.watchers[:last]
 	if last > 0 {

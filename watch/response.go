@@ -182,7 +182,8 @@ func (c *converter) convert(out []Response, queue []entry) []Response {
 // of returns the state of w in the present run.
 func (c *converter) of(w *watcher) *joining {
 	if w.run != c.run {
-		w.run, w.joinAt = c.run, len(c.joins)
+		w.run = c.run
+		w.joinAt = len(c.joins)
 		c.joins = append(c.joins, joining{slot: -1})
 	}
 	return &c.joins[w.joinAt]
@@ -192,7 +193,8 @@ func (c *converter) of(w *watcher) *joining {
 // watcher has many. It exceeds the limit only if a single revision does.
 func (c *converter) join(out []Response, run []entry) []Response {
 	c.run++
-	c.joins, c.slots = c.joins[:0], c.slots[:0]
+	c.joins = c.joins[:0]
+	c.slots = c.slots[:0]
 	for i := range run {
 		if j := c.of(run[i].w); j.batches == 0 || j.batch != run[i].rev {
 			j.batches++
@@ -205,7 +207,9 @@ func (c *converter) join(out []Response, run []entry) []Response {
 		j := c.of(e.w)
 		fresh := j.slot < 0 || j.batches < mergeFrom && out[j.slot].Revision != e.rev
 		if fresh || j.rev != e.event.rev {
-			j.rev, j.revAt, j.revSize = e.event.rev, i, 0
+			j.rev = e.event.rev
+			j.revAt = i
+			j.revSize = 0
 		}
 		if fresh || j.size+size > c.limit && j.revSize < j.size {
 			// What the last response already has of this revision moves to the new one.
@@ -214,7 +218,8 @@ func (c *converter) join(out []Response, run []entry) []Response {
 					c.slots[k] = len(out)
 				}
 			}
-			j.slot, j.size = len(out), j.revSize
+			j.slot = len(out)
+			j.size = j.revSize
 			out = append(out, e.w.response())
 		}
 		j.size += size

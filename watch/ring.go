@@ -20,7 +20,8 @@ func (r *ring) reset(next int64) {
 func (r *ring) add(batch []*event) {
 	if len(r.all)+len(batch) > cap(r.all) {
 		live := r.all[r.start:]
-		r.all, r.start = append(make([]*event, 0, 2*len(live)+len(batch)), live...), 0
+		r.all = append(make([]*event, 0, 2*len(live)+len(batch)), live...)
+		r.start = 0
 	}
 	r.all = append(r.all, batch...)
 	for _, e := range batch {

@@ -98,8 +98,11 @@ type CreateOptions struct {
 // Open returns a new stream. If the hub is closed or suspended, the methods of the stream return ErrHubClosed.
 func (h *Hub) Open(o StreamOptions) *Stream {
 	s := &Stream{
-		hub: h, limit: o.QueueBytes, client: o.Watchers,
-		wake: make(chan struct{}, 1), room: make(chan struct{}, 1),
+		hub:      h,
+		limit:    o.QueueBytes,
+		client:   o.Watchers,
+		wake:     make(chan struct{}, 1),
+		room:     make(chan struct{}, 1),
 		watchers: make(map[int64]*watcher),
 		convert:  converter{limit: h.o.PassBytes, fragment: h.o.FragmentBytes},
 	}
@@ -180,7 +183,13 @@ func (s *Stream) Create(o CreateOptions) (int64, error) {
 func (s *Stream) Refuse(reason string) {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
-	s.answer(Response{WatchID: NoID, Revision: s.hub.rev, Created: true, Canceled: true, Reason: reason}, false)
+	s.answer(Response{
+		WatchID:  NoID,
+		Revision: s.hub.rev,
+		Created:  true,
+		Canceled: true,
+		Reason:   reason,
+	}, false)
 }
 
 // Cancel removes a watcher, queues the answer, and frees the id. Events that are already queued are still delivered, before
@@ -243,8 +252,10 @@ func (s *Stream) dropFuture(w *watcher) {
 	}
 	n := len(s.future) - 1
 	last := s.future[n]
-	s.future[w.future-1], last.future = last, w.future
-	s.future[n], w.future = nil, 0
+	s.future[w.future-1] = last
+	last.future = w.future
+	s.future[n] = nil
+	w.future = 0
 	s.future = s.future[:n]
 }
 
@@ -304,8 +315,13 @@ func (s *Stream) take() ([]Response, error) {
 	clear(s.out)
 	s.convert.release()
 	if len(s.queue) == 0 && cap(s.taken)+cap(s.queue) > keepEntries {
-		s.taken, s.queue, s.out = nil, nil, nil // free what a burst needed
-		s.convert.joins, s.convert.slots, s.convert.events = nil, nil, nil
+		// Free what a burst needed.
+		s.taken = nil
+		s.queue = nil
+		s.out = nil
+		s.convert.joins = nil
+		s.convert.slots = nil
+		s.convert.events = nil
 	}
 	s.taken, s.queue = s.queue, s.taken[:0]
 	events := len(s.taken) - s.answers
@@ -334,7 +350,8 @@ func (s *Stream) take() ([]Response, error) {
 func (s *Stream) stop(err error) error {
 	if s.stopTick != nil {
 		s.stopTick()
-		s.ticks, s.stopTick = nil, nil
+		s.ticks = nil
+		s.stopTick = nil
 	}
 	return err
 }
@@ -388,7 +405,8 @@ func (s *Stream) fail(err error) {
 	if s.err == nil {
 		s.err = err
 		s.hub.stats.pending.Add(-int64(len(s.queue) - s.answers))
-		s.queue, s.answers = nil, 0
+		s.queue = nil
+		s.answers = 0
 	}
 	s.mu.Unlock()
 	wakeup.Send(s.wake)
@@ -443,6 +461,7 @@ func (s *Stream) flush() {
 	if s.staged = s.staged[:0]; cap(s.staged) > keepEntries {
 		s.staged = nil
 	}
-	s.stagedB, s.counted = 0, nil
+	s.stagedB = 0
+	s.counted = nil
 	wakeup.Send(s.wake)
 }

@@ -53,8 +53,15 @@ type watcher struct {
 // newWatcher returns a live watcher with the options o, which must be valid.
 func newWatcher(s *Stream, id int64, o CreateOptions) *watcher {
 	w := &watcher{
-		stream: s, caller: o.Caller, id: id,
-		prevKV: o.PrevKV, expired: o.Expired, noPut: o.NoPut, noDelete: o.NoDelete, fragment: o.Fragment, progress: o.Progress,
+		stream:   s,
+		caller:   o.Caller,
+		id:       id,
+		prevKV:   o.PrevKV,
+		expired:  o.Expired,
+		noPut:    o.NoPut,
+		noDelete: o.NoDelete,
+		fragment: o.Fragment,
+		progress: o.Progress,
 	}
 	w.keys, w.single = o.keys()
 	if id != 0 {
@@ -94,5 +101,10 @@ func (o *CreateOptions) keys() (r interval.Range, single bool) {
 
 // response returns a response for w without events.
 func (w *watcher) response() Response {
-	return Response{WatchID: w.id, splitting: w.fragment, idField: w.idField, watched: w.keys.Begin}
+	return Response{
+		WatchID:   w.id,
+		splitting: w.fragment,
+		idField:   w.idField,
+		watched:   w.keys.Begin,
+	}
 }

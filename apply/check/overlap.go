@@ -149,16 +149,19 @@ type reach struct {
 func (r *reach) add(d deletion) {
 	switch {
 	case !r.hasFirst:
-		r.first, r.hasFirst = d, true
+		r.first = d
+		r.hasFirst = true
 	case d.op == r.first.op:
 		if r.first.end.before(d.end) {
 			r.first = d
 		}
 	case r.first.end.before(d.end):
-		r.second, r.hasSecond = r.first, true
+		r.second = r.first
+		r.hasSecond = true
 		r.first = d
 	case !r.hasSecond || r.second.end.before(d.end):
-		r.second, r.hasSecond = d, true
+		r.second = d
+		r.hasSecond = true
 	}
 }
 

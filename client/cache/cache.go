@@ -88,9 +88,13 @@ type Cache struct {
 // not wait for the first read.
 func New(c *client.Client, prefix string, opts ...Option) *Cache {
 	k := &Cache{
-		c: c, prefix: prefix, end: string(client.PrefixEnd([]byte(prefix))),
-		ended: make(chan struct{}), changed: make(chan struct{}),
-		pairs: newPairTree(), history: newRingBuffer[batch](DefaultHistory),
+		c:       c,
+		prefix:  prefix,
+		end:     string(client.PrefixEnd([]byte(prefix))),
+		ended:   make(chan struct{}),
+		changed: make(chan struct{}),
+		pairs:   newPairTree(),
+		history: newRingBuffer[batch](DefaultHistory),
 	}
 	for _, o := range opts {
 		o(k)
@@ -167,7 +171,9 @@ func (k *Cache) load(ctx context.Context) (*pairTree, error) {
 	}
 	published := pairs.Clone()
 	k.update(func() {
-		k.pairs, k.rev, k.floor = published, scan.Revision(), scan.Revision()
+		k.pairs = published
+		k.rev = scan.Revision()
+		k.floor = scan.Revision()
 		if k.begin == 0 {
 			k.begin = k.rev
 		}

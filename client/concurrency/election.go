@@ -33,7 +33,10 @@ type Leader struct {
 func NewElection(s *Session, name string) *Election {
 	q := newQueue(s, name)
 	q.election = true
-	return &Election{holder: holder{s: s, key: q.key}, queue: q}
+	return &Election{
+		holder: holder{s: s, key: q.key},
+		queue:  q,
+	}
 }
 
 // ResumeElection returns the election with a name for a session that already leads it. That is so
@@ -130,5 +133,10 @@ func (e *Election) Observe(ctx context.Context) *Observer {
 }
 
 func leaderOf(kv *kvpb.KeyValue) Leader {
-	return Leader{Key: string(kv.Key), Value: string(kv.Value), Token: kv.CreateRevision, Lease: client.LeaseID(kv.Lease)}
+	return Leader{
+		Key:   string(kv.Key),
+		Value: string(kv.Value),
+		Token: kv.CreateRevision,
+		Lease: client.LeaseID(kv.Lease),
+	}
 }

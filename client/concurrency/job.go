@@ -80,8 +80,12 @@ func (j job) offer(held context.Context, k *ownerKey) (turn, error) {
 func (j job) run(held context.Context, r *lastRun, due time.Time) (t turn, err error) {
 	s, begin := r.owner.s, time.Now()
 	r.Begin(period.Record{
-		Holder: s.name, Token: r.owner.rev, PeriodMs: j.Period.Milliseconds(), Due: due, Start: r.now,
-		LimitMs: s.jobTimeout.Milliseconds(),
+		Holder:   s.name,
+		Token:    r.owner.rev,
+		PeriodMs: j.Period.Milliseconds(),
+		Due:      due,
+		Start:    r.now,
+		LimitMs:  s.jobTimeout.Milliseconds(),
 	})
 	if err := r.write(held); err != nil {
 		return turn{}, err

@@ -46,7 +46,8 @@ func readLastRun(ctx context.Context, k *ownerKey) (*lastRun, error) {
 		if r.Record, err = period.Parse(kv.Value); err != nil {
 			return nil, fmt.Errorf("concurrency: key %q: %w: move the key, or use another name for the job", r.key(), err)
 		}
-		r.mod, r.resting = kv.ModRevision, attempt.FirstKey(resp.Responses[1]) != nil
+		r.mod = kv.ModRevision
+		r.resting = attempt.FirstKey(resp.Responses[1]) != nil
 	}
 	r.now, err = leaderTime(ctx, k.s.c, resp.Header.Revision)
 	return r, err

@@ -60,7 +60,10 @@ type Mutex struct {
 // the Mutex behaves like the result of [NewSemaphore].
 func NewMutex(s *Session, name string, opts ...MutexOption) *Mutex {
 	q := newQueue(s, name)
-	m := &Mutex{holder: holder{s: s, key: q.key}, queue: q}
+	m := &Mutex{
+		holder: holder{s: s, key: q.key},
+		queue:  q,
+	}
 	if len(opts) > 0 {
 		m.service = NewSemaphore(s, name, 1, opts...)
 	}

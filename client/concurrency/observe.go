@@ -121,7 +121,8 @@ func (o *Observer) Next() (Leadership, error) {
 			}
 			return l, err
 		}
-		o.rev, o.leader = e.Kv.ModRevision, e.Kv
+		o.rev = e.Kv.ModRevision
+		o.leader = e.Kv
 		return Leadership{Proclaimed, leaderOf(e.Kv), o.rev}, nil
 	}
 }
@@ -145,12 +146,15 @@ func (o *Observer) read(rev int64) (Leadership, error) {
 	if o.watch != nil {
 		o.watch.Close()
 	}
-	o.watch, o.events = nil, nil
+	o.watch = nil
+	o.events = nil
 	kv, at, err := firstKey(o.ctx, o.c, o.prefix, rev, o.isCandidate)
 	if err != nil {
 		return Leadership{}, o.cause(err)
 	}
-	o.started, o.rev, o.leader = true, at, kv
+	o.started = true
+	o.rev = at
+	o.leader = kv
 	if kv == nil {
 		return Leadership{Change: Vacant, Revision: at}, nil
 	}

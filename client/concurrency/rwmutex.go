@@ -17,7 +17,8 @@ type RWMutex struct {
 // NewRWMutex returns the lock with a name for a session.
 func NewRWMutex(s *Session, name string) *RWMutex {
 	read := NewMutex(s, name)
-	read.queue.shared, read.value = true, lockpb.ModeShared
+	read.queue.shared = true
+	read.value = lockpb.ModeShared
 	return &RWMutex{write: NewMutex(s, name), read: read}
 }
 

@@ -42,7 +42,10 @@ func NewSemaphore(s *Session, name string, limit int64, opts ...SemaphoreOption)
 	for _, o := range opts {
 		o(r)
 	}
-	return &Semaphore{holder: holder{s: s, key: keyOf(name+"/", int64(s.id))}, request: r}
+	return &Semaphore{
+		holder:  holder{s: s, key: keyOf(name+"/", int64(s.id))},
+		request: r,
+	}
 }
 
 // Lock waits until the session is one of the holders. It returns the errors of [Mutex.Lock],
@@ -116,7 +119,8 @@ func (m *Semaphore) send(ctx context.Context, sl *slot, r *lockpb.LockRequest) (
 		}
 	}
 	name, rev := sl.attempt.Condition()
-	r.ConditionKey, r.ConditionModRevision = []byte(name), rev
+	r.ConditionKey = []byte(name)
+	r.ConditionModRevision = rev
 	return m.s.c.Lock(ctx, r)
 }
 

@@ -155,8 +155,14 @@ type Session struct {
 func NewSession(ctx context.Context, c *client.Client, opts ...SessionOption) (*Session, error) {
 	cfg := newSessionConfig(c, opts)
 	s := &Session{
-		c: c, id: cfg.lease, name: cfg.name, adopted: cfg.lease != 0, ended: make(chan struct{}),
-		slots: slots{byKey: map[string]*slot{}}, report: cfg.report, jobTimeout: cfg.jobTimeout,
+		c:          c,
+		id:         cfg.lease,
+		name:       cfg.name,
+		adopted:    cfg.lease != 0,
+		ended:      make(chan struct{}),
+		slots:      slots{byKey: map[string]*slot{}},
+		report:     cfg.report,
+		jobTimeout: cfg.jobTimeout,
 	}
 	start := time.Now() // before the grant, so that the lease does not end earlier than the session expects
 	remaining, err := s.openLease(ctx, cfg.ttl, cfg.name)
@@ -178,7 +184,8 @@ func (s *Session) openLease(ctx context.Context, ttl time.Duration, name string)
 		if err != nil {
 			return 0, err
 		}
-		s.id, s.ttl = client.LeaseID(r.ID), time.Duration(r.TTL)*time.Second
+		s.id = client.LeaseID(r.ID)
+		s.ttl = time.Duration(r.TTL) * time.Second
 		return s.ttl, nil
 	}
 	r, err := s.c.TimeToLive(ctx, s.id)

@@ -64,7 +64,14 @@ type Tx struct {
 }
 
 func newTx(ctx context.Context, c *client.Client, level Isolation, known *fetched) *Tx {
-	tx := &Tx{ctx: ctx, c: c, level: level, known: known, reads: map[string]value{}, written: map[string]write{}}
+	tx := &Tx{
+		ctx:     ctx,
+		c:       c,
+		level:   level,
+		known:   known,
+		reads:   map[string]value{},
+		written: map[string]write{},
+	}
 	if known != nil && level.snapshot() {
 		tx.rev = known.rev
 	}

@@ -88,7 +88,13 @@ func (kv *KV) acquire(s *session, key string) {
 		return // the lease of s has ended
 	}
 	ctx, stop := context.WithCancel(s.ctx)
-	h := &hold{key: key, session: s, rev: r.Header.Revision, stop: stop, at: r.Header.Revision}
+	h := &hold{
+		key:     key,
+		session: s,
+		rev:     r.Header.Revision,
+		stop:    stop,
+		at:      r.Header.Revision,
+	}
 	if kvs := r.Responses[1].GetResponseRange().GetKvs(); len(kvs) > 0 {
 		h.pair = kvs[0]
 	}

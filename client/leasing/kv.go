@@ -81,10 +81,17 @@ func New(ctx context.Context, c *client.Client, prefix string, opts ...Option) (
 		return nil, errors.New("leasing: prefix is empty")
 	}
 	kv := &KV{
-		c: c, prefix: prefix, end: string(client.PrefixEnd([]byte(prefix))),
-		ttl: DefaultTTL, rest: DefaultRest, maxKeys: DefaultMaxKeys, ended: make(chan struct{}),
-		held: map[string]*hold{}, taking: map[string]chan struct{}{}, resting: map[string]bool{},
-		header: new(rpcpb.ResponseHeader),
+		c:       c,
+		prefix:  prefix,
+		end:     string(client.PrefixEnd([]byte(prefix))),
+		ttl:     DefaultTTL,
+		rest:    DefaultRest,
+		maxKeys: DefaultMaxKeys,
+		ended:   make(chan struct{}),
+		held:    map[string]*hold{},
+		taking:  map[string]chan struct{}{},
+		resting: map[string]bool{},
+		header:  new(rpcpb.ResponseHeader),
 	}
 	for _, o := range opts {
 		o(kv)

@@ -64,7 +64,11 @@ func (m memory) read(r *rpcpb.RangeRequest) *rpcpb.RangeResponse {
 		return resp
 	}
 	own := &kvpb.KeyValue{ // a copy for the caller; proto.Clone would take longer than the whole read
-		Key: bytes.Clone(pair.Key), CreateRevision: pair.CreateRevision, ModRevision: pair.ModRevision, Version: pair.Version, Lease: pair.Lease,
+		Key:            bytes.Clone(pair.Key),
+		CreateRevision: pair.CreateRevision,
+		ModRevision:    pair.ModRevision,
+		Version:        pair.Version,
+		Lease:          pair.Lease,
 	}
 	if !r.KeysOnly {
 		own.Value = bytes.Clone(pair.Value)
@@ -76,7 +80,13 @@ func (m memory) read(r *rpcpb.RangeRequest) *rpcpb.RangeResponse {
 // header returns the header for a response.
 func (m memory) header() *rpcpb.ResponseHeader {
 	h := m.kv.header
-	return &rpcpb.ResponseHeader{ClusterId: h.ClusterId, MemberId: h.MemberId, Revision: h.Revision, RaftTerm: h.RaftTerm, LeaderId: h.LeaderId}
+	return &rpcpb.ResponseHeader{
+		ClusterId: h.ClusterId,
+		MemberId:  h.MemberId,
+		Revision:  h.Revision,
+		RaftTerm:  h.RaftTerm,
+		LeaderId:  h.LeaderId,
+	}
 }
 
 // txn returns the response to a transaction, or nil.

@@ -173,7 +173,8 @@ func (kv *KV) done(a *attempt, n int, r *rpcpb.TxnResponse, err error) (found ma
 // known.
 func (kv *KV) updateLocked(h *hold, rev int64, r *rpcpb.RangeResponse) {
 	if rev > h.at {
-		h.pair, h.at = nil, rev
+		h.pair = nil
+		h.at = rev
 		if kvs := r.GetKvs(); len(kvs) > 0 {
 			h.pair = kvs[0]
 		}

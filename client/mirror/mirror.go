@@ -98,7 +98,12 @@ type Mirror struct {
 // temporary key to find out. If a proxy hides the namespace of such a client, Run refuses all prefixes, unless
 // both clients have the same endpoints.
 func New(from, to *client.Client, opts ...Option) *Mirror {
-	m := &Mirror{from: from, to: to, maxOps: DefaultMaxOps, missed: func(int64) {}}
+	m := &Mirror{
+		from:   from,
+		to:     to,
+		maxOps: DefaultMaxOps,
+		missed: func(int64) {},
+	}
 	for _, o := range opts {
 		o(m)
 	}
@@ -121,7 +126,12 @@ func (m *Mirror) Run(ctx context.Context) error {
 		return errors.New("mirror: already running")
 	}
 	defer m.running.Store(false)
-	r := &run{m: m, id: fmt.Sprintf("%016x", rand.Uint64()), key: m.key, recorded: m.key != "" || !m.unrecorded}
+	r := &run{
+		m:        m,
+		id:       fmt.Sprintf("%016x", rand.Uint64()),
+		key:      m.key,
+		recorded: m.key != "" || !m.unrecorded,
+	}
 	err := r.all(ctx)
 	if m.key == "" {
 		r.removeRecord(ctx)
@@ -198,7 +208,8 @@ func (r *run) all(ctx context.Context) (err error) {
 		if err := r.follow(ctx, rev); !errors.Is(err, errs.ErrCompacted) {
 			return err
 		}
-		rev, r.copyExists = 0, true
+		rev = 0
+		r.copyExists = true
 	}
 }
 

@@ -116,7 +116,8 @@ func (r *run) sendUnrecorded(ctx context.Context, changes []change) (*rpcpb.TxnR
 	resp, err := r.m.to.Txn(ctx).If(conditions...).Then(operations(changes)...).Commit()
 	denied := errors.Is(err, errs.ErrPermissionDenied)
 	if r.witness != nil && (denied || err == nil && !resp.Succeeded) {
-		r.witness, r.writeOnly = nil, denied
+		r.witness = nil
+		r.writeOnly = denied
 		return r.sendUnrecorded(ctx, changes)
 	}
 	if err != nil || r.writeOnly {
@@ -237,7 +238,8 @@ func (b *batch) add(ctx context.Context, c change, rev int64) error {
 			return err
 		}
 	}
-	b.changes, b.keys[c.key] = append(b.changes, c), true
+	b.changes = append(b.changes, c)
+	b.keys[c.key] = true
 	b.bytes += len(c.key) + len(c.value)
 	return nil
 }
@@ -268,7 +270,8 @@ func (b *batch) flush(ctx context.Context, rev int64) error {
 		}
 	}
 	err := b.run.write(ctx, b.changes, rev)
-	b.changes, b.bytes = b.changes[:0], 0
+	b.changes = b.changes[:0]
+	b.bytes = 0
 	clear(b.keys)
 	return err
 }

@@ -169,7 +169,8 @@ func (s space) reply(m any) {
 		m.Key = bytes.TrimPrefix(m.Key, s.prefix)
 	case *electionpb.CampaignResponse:
 		if l := m.GetLeader(); l != nil {
-			l.Name, l.Key = bytes.TrimPrefix(l.Name, s.prefix), bytes.TrimPrefix(l.Key, s.prefix)
+			l.Name = bytes.TrimPrefix(l.Name, s.prefix)
+			l.Key = bytes.TrimPrefix(l.Key, s.prefix)
 		}
 	case *electionpb.LeaderResponse:
 		s.outer(m.GetKv())

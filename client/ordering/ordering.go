@@ -103,7 +103,12 @@ func (c call) check(h *rpcpb.ResponseHeader) error {
 		c.note(h.GetRevision())
 		return nil
 	}
-	v := &Violation{Method: c.method, Endpoint: strings.TrimPrefix(c.conn.Target(), "passthrough:///"), Got: h.GetRevision(), Seen: c.seen}
+	v := &Violation{
+		Method:   c.method,
+		Endpoint: strings.TrimPrefix(c.conn.Target(), "passthrough:///"),
+		Got:      h.GetRevision(),
+		Seen:     c.seen,
+	}
 	if c.onViolation(c.ctx, v) {
 		return &retriable{v}
 	}

@@ -56,7 +56,12 @@ func newCurrent[T any](report func(error)) *current[T] {
 	if report == nil {
 		report = func(error) {}
 	}
-	return &current[T]{report: report, ready: make(chan struct{}), values: map[string]T{}, unknown: map[string]error{}}
+	return &current[T]{
+		report:  report,
+		ready:   make(chan struct{}),
+		values:  map[string]T{},
+		unknown: map[string]error{},
+	}
 }
 
 func (c *current[T]) run(
@@ -75,14 +80,16 @@ func (c *current[T]) run(
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.values, c.err = nil, err
+	c.values = nil
+	c.err = err
 }
 
 func (c *current[T]) apply(changes Changes[T], invalid map[string]error, skipped bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.shared {
-		c.values, c.shared = maps.Clone(c.values), false
+		c.values = maps.Clone(c.values)
+		c.shared = false
 	}
 	for _, key := range slices.AppendSeq(changes.Deleted, maps.Keys(changes.Put)) {
 		delete(c.values, key)

@@ -21,7 +21,10 @@ type Map[T any] struct {
 
 // NewMap returns the map below a prefix, which usually ends with a slash. NewMap does not call the cluster.
 func NewMap[T any](c *client.Client, prefix string) *Map[T] {
-	return &Map[T]{prefix, &Value[T]{store: store[T]{c: c, codec: plain[T]{}}, key: prefix}}
+	return &Map[T]{prefix, &Value[T]{
+		store: store[T]{c: c, codec: plain[T]{}},
+		key:   prefix,
+	}}
 }
 
 // WithDefaults is like [Value.WithDefaults] for each key. Get and Update also use the defaults for a
@@ -153,7 +156,8 @@ func (m *Map[T]) follow(ctx context.Context, f visitor) error {
 
 // changes decodes pairs. It also returns the errors of those that it has left out.
 func (m *Map[T]) changes(changed pairs) (c Changes[T], invalid map[string]error) {
-	c.Put, invalid = map[string]T{}, map[string]error{}
+	c.Put = map[string]T{}
+	invalid = map[string]error{}
 	for _, key := range slices.Sorted(maps.Keys(changed)) {
 		kv, name := changed[key], key[len(m.prefix):]
 		switch v, err := m.valueOf(kv); {

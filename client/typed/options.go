@@ -36,14 +36,20 @@ func (v *Value[T]) WithValidation(check func(T) error) *Value[T] {
 // or change an element with unknown fields, because they may not belong to the new element. Nor
 // does it choose between elements that differ only in unknown fields. Maps have no such limits.
 func (v *Value[T]) WithUnknownKept(report func(error)) *Value[T] {
-	return v.with(func(o *options[T]) { o.unknown, o.report = keepUnknown, report })
+	return v.with(func(o *options[T]) {
+		o.unknown = keepUnknown
+		o.report = report
+	})
 }
 
 // WithUnknownRefused returns a copy of v whose reads return a [*DecodeError] for a value with
 // fields that T lacks. A new field can then only be stored when all programs have it. This option
 // and [Value.WithUnknownKept] replace each other.
 func (v *Value[T]) WithUnknownRefused() *Value[T] {
-	return v.with(func(o *options[T]) { o.unknown, o.report = refuseUnknown, nil })
+	return v.with(func(o *options[T]) {
+		o.unknown = refuseUnknown
+		o.report = nil
+	})
 }
 
 // WithStrictUTF8 returns a copy of v whose reads return a [*DecodeError] for strings that are not UTF-8.

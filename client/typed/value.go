@@ -22,7 +22,10 @@ type Value[T any] struct {
 // NewValue returns the value under a key. While the key does not exist, the value is initial.
 // NewValue does not call the cluster.
 func NewValue[T any](c *client.Client, key string, initial T) *Value[T] {
-	v := &Value[T]{store: store[T]{c: c, codec: plain[T]{}}, key: key}
+	v := &Value[T]{
+		store: store[T]{c: c, codec: plain[T]{}},
+		key:   key,
+	}
 	v.initial, v.err = v.codec.encode(key, initial, nil)
 	return v
 }

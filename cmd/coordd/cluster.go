@@ -37,7 +37,9 @@ const passedFlags = `auto-compaction-mode auto-compaction-retention backup-dir b
 func newCluster(stdout, stderr io.Writer) *cobra.Command {
 	var want local.Cluster
 	c := &cobra.Command{
-		Use: "cluster", Short: "Run a local cluster to try things out, and cause faults in it", Args: noSubCommand,
+		Use:   "cluster",
+		Short: "Run a local cluster to try things out, and cause faults in it",
+		Args:  noSubCommand,
 		Long: "Runs a cluster of three members on loopback, each in its own process, until it is interrupted.\n" +
 			"The next run continues with the same data, ports and TLS. All other flags apply to one run only.\n" +
 			"In another terminal, the sub-commands act on the cluster of --data-dir (docs/local-cluster.md).",
@@ -73,7 +75,9 @@ func newCluster(stdout, stderr io.Writer) *cobra.Command {
 	}
 	c.AddCommand(newMemberActions(&want.Dir)...)
 	c.AddCommand(newChaos(&want.Dir), newClusterRestore(&want.Dir), &cobra.Command{
-		Use: "member", Hidden: true, DisableFlagParsing: true,
+		Use:                "member",
+		Hidden:             true,
+		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, flags []string) error {
 			defer interrupt.Postpone(cmd.Context())() // as for every member
 			return local.RunMember(cmd.Context(), flags)
@@ -167,8 +171,9 @@ func newMemberActions(dir *string) (all []*cobra.Command) {
 
 func newChaos(dir *string) *cobra.Command {
 	c := &cobra.Command{
-		Use: "chaos", Short: "Cause faults under a load, and check writes, a watch and a lock",
-		Args: cliargs.Arguments(0, 0, "no arguments (set its duration with --for)"),
+		Use:   "chaos",
+		Short: "Cause faults under a load, and check writes, a watch and a lock",
+		Args:  cliargs.Arguments(0, 0, "no arguments (set its duration with --for)"),
 		Long: "Kills, stops, pauses and wipes members, one at a time, and prints how long its writes have paused.\n" +
 			"It checks that each acknowledged write is there, that each event comes once and in order, and that a\n" +
 			"lock has one holder at a time. A violation gives the exit code 1. Afterwards, all members run.",
@@ -184,7 +189,8 @@ func newChaos(dir *string) *cobra.Command {
 
 func newClusterRestore(dir *string) *cobra.Command {
 	c := &cobra.Command{
-		Use: "restore", Short: "Restore the cluster to a point in time, from the archive of its --backup-url",
+		Use:   "restore",
+		Short: "Restore the cluster to a point in time, from the archive of its --backup-url",
 		Long: "Builds new data for all members from the archive, and restarts the members with them. It takes the\n" +
 			"newest state, unless --at, --rev or --position names another one. The former data are moved aside.",
 		Args: cliargs.Arguments(0, 0, "no arguments; put a time with spaces in quotes"),

@@ -116,7 +116,8 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 		Use:           "coordd",
 		Short:         "A coordination store that speaks etcd's v3 API",
 		Long:          "coordd is a coordination store that speaks etcd's v3 API.\nWithout a command, it runs a member of a cluster; coordd --help lists the flags.\nWhere a message cites docs/…, coordd manual prints that page.",
-		SilenceErrors: true, SilenceUsage: true,
+		SilenceErrors: true,
+		SilenceUsage:  true,
 	}
 	root.SetOut(stdout)
 	root.SetErr(stderr)
@@ -126,8 +127,10 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 		newGateway(stdout, stderr),
 		newGRPCProxy(stdout, stderr),
 		{
-			Use: "sample-config", Short: "Print an example of a configuration file with all settings", Args: cobra.NoArgs,
-			RunE: func(*cobra.Command, []string) error { return embed.WriteSample(stdout) },
+			Use:   "sample-config",
+			Short: "Print an example of a configuration file with all settings",
+			Args:  cobra.NoArgs,
+			RunE:  func(*cobra.Command, []string) error { return embed.WriteSample(stdout) },
 		},
 	} {
 		ctl.ReadAsTyped(c)
@@ -140,8 +143,10 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 		root.AddCommand(c)
 	}
 	root.AddCommand(newManual(), ctl.NewCompletion("coordd"), &cobra.Command{
-		Use: "version", Short: "Print the versions", Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error { return status(printVersion(stdout, stderr, true)) },
+		Use:   "version",
+		Short: "Print the versions",
+		Args:  cobra.NoArgs,
+		RunE:  func(*cobra.Command, []string) error { return status(printVersion(stdout, stderr, true)) },
 	})
 	root.InitDefaultHelpCmd() // otherwise help has no group, and Find does not find it
 	groupByTask(root)

@@ -40,7 +40,9 @@ type gatewayFlags struct {
 func newGateway(stdout, stderr io.Writer) *cobra.Command {
 	var o gatewayFlags
 	start := &cobra.Command{
-		Use: "start", Short: "Start the gateway", Args: cobra.NoArgs,
+		Use:   "start",
+		Short: "Start the gateway",
+		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runProxy(cmd.Context(), "info", stdout, stderr, o.run)
 		},
@@ -58,8 +60,9 @@ func newGateway(stdout, stderr io.Writer) *cobra.Command {
 	f.BoolVar(&o.insecureSRV, "insecure-discovery", false, "also use SRV records of members without TLS")
 	f.DurationVar(&o.retryDelay, "retry-delay", time.Minute, "time between two attempts to connect to a member that is down, and between two look-ups of the SRV records")
 	c := &cobra.Command{
-		Use: "gateway", Short: "Forward TCP connections to the members of a cluster",
-		Long: "Forwards TCP connections to the members of a cluster. Programs can then use one local address.",
+		Use:   "gateway",
+		Short: "Forward TCP connections to the members of a cluster",
+		Long:  "Forwards TCP connections to the members of a cluster. Programs can then use one local address.",
 	}
 	refuseSecret(start, gatewayStep)
 	addStart(c, start)
@@ -68,7 +71,12 @@ func newGateway(stdout, stderr io.Writer) *cobra.Command {
 
 // runProxy runs a proxy with a logger until ctx ends.
 func runProxy(ctx context.Context, level string, stdout, stderr io.Writer, run func(context.Context, *zap.Logger) error) error {
-	lg, closeLog, err := embed.NewLogger(embed.LogOptions{Logger: "zap", Format: "json", Level: level, Outputs: []string{"default"}}, stdout, stderr)
+	lg, closeLog, err := embed.NewLogger(embed.LogOptions{
+		Logger:  "zap",
+		Format:  "json",
+		Level:   level,
+		Outputs: []string{"default"},
+	}, stdout, stderr)
 	if err != nil {
 		return status(fail(stderr, err))
 	}
@@ -88,7 +96,12 @@ func (o *gatewayFlags) run(ctx context.Context, lg *zap.Logger) error {
 	if err != nil {
 		return err
 	}
-	cfg := tcp.Config{CheckInterval: o.retryDelay, Logger: lg, ProbeInterval: time.Second, ProbeOptions: []client.Option{client.WithTLSFiles(files)}}
+	cfg := tcp.Config{
+		CheckInterval: o.retryDelay,
+		Logger:        lg,
+		ProbeInterval: time.Second,
+		ProbeOptions:  []client.Option{client.WithTLSFiles(files)},
+	}
 	if o.srv != "" {
 		cfg.Find = func(ctx context.Context) ([]string, error) { return o.discover(ctx, net.DefaultResolver, lg) }
 		found, err := cfg.Find(ctx)
@@ -149,7 +162,8 @@ func (o *gatewayFlags) probeTLS() (t transport.TLSOptions, err error) {
 		}
 	}
 	// A probe contains no secret, and only its duration is used. Clients verify the members themselves.
-	t.TrustedCAFile, t.InsecureSkipVerify = "", true
+	t.TrustedCAFile = ""
+	t.InsecureSkipVerify = true
 	if _, err := t.Client(); err != nil {
 		return t, fmt.Errorf("%s: %w", flags, err)
 	}

@@ -117,13 +117,19 @@ func (t *gcTuner) measure(file uint64) gcLoad {
 		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}, {Name: "/gc/gomemlimit:bytes"}, {Name: "/gc/heap/allocs:bytes"},
 	}
 	metrics.Read(s)
-	load := gcLoad{live: s[0].Value.Uint64(), scanned: s[1].Value.Uint64(), limit: s[2].Value.Uint64(), file: file}
+	load := gcLoad{
+		live:    s[0].Value.Uint64(),
+		scanned: s[1].Value.Uint64(),
+		limit:   s[2].Value.Uint64(),
+		file:    file,
+	}
 	now, allocated := time.Now(), s[3].Value.Uint64()
 	// The lower bound lets the room of a small heap at most double with each collection. Otherwise a short burst, such
 	// as the start, would get all of gcHeadroom, and a quiet member would later fill it.
 	elapsed := max(now.Sub(t.tuned), gcShortInterval/2)
 	load.perSecond = uint64(float64(allocated-t.allocated) / elapsed.Seconds())
-	t.tuned, t.allocated = now, allocated
+	t.tuned = now
+	t.allocated = allocated
 	return load
 }
 

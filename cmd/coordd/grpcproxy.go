@@ -65,7 +65,9 @@ type grpcProxyFlags struct {
 func newGRPCProxy(stdout, stderr io.Writer) *cobra.Command {
 	var o grpcProxyFlags
 	start := &cobra.Command{
-		Use: "start", Short: "Start the proxy", Args: cobra.NoArgs,
+		Use:   "start",
+		Short: "Start the proxy",
+		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			level := "info"
 			if o.debug {
@@ -79,8 +81,9 @@ func newGRPCProxy(stdout, stderr io.Writer) *cobra.Command {
 	}
 	o.register(start.Flags())
 	c := &cobra.Command{
-		Use: "grpc-proxy", Short: "Serve many clients with few requests to a cluster",
-		Long: "Serves the API of a cluster. Many clients that watch the same keys cost the cluster one watch.",
+		Use:   "grpc-proxy",
+		Short: "Serve many clients with few requests to a cluster",
+		Long:  "Serves the API of a cluster. Many clients that watch the same keys cost the cluster one watch.",
 	}
 	refuseSecret(start, proxyStep)
 	addStart(c, start)
@@ -89,7 +92,8 @@ func newGRPCProxy(stdout, stderr io.Writer) *cobra.Command {
 
 // register adds the flags to f.
 func (o *grpcProxyFlags) register(f *pflag.FlagSet) {
-	o.cluster.Files, o.clients.Files = &o.files, &o.files
+	o.cluster.Files = &o.files
+	o.clients.Files = &o.files
 	f.StringVar(&o.listen, "listen-addr", "127.0.0.1:23790", "address to listen on, in the form IP:port")
 	f.StringVar(&o.metrics, "metrics-addr", "", "URL of another listener for /metrics and /health, such as http://127.0.0.1:9090")
 	f.StringVar(&o.cfg.Namespace, "namespace", "", "prefix of all keys that clients can use; they use the keys without it")
@@ -237,7 +241,11 @@ func (o *grpcProxyFlags) options() (_ []client.Option, err error) {
 	if o.cfg.Endpoints, err = spelling.Endpoints(o.cfg.Endpoints); err != nil {
 		return nil, fmt.Errorf("--endpoints: %w", err)
 	}
-	pings := keepalive.ClientParameters{Time: cmp.Or(o.keepAlive, client.DefaultKeepAliveTime), Timeout: o.keepAliveWait, PermitWithoutStream: o.idlePings}
+	pings := keepalive.ClientParameters{
+		Time:                cmp.Or(o.keepAlive, client.DefaultKeepAliveTime),
+		Timeout:             o.keepAliveWait,
+		PermitWithoutStream: o.idlePings,
+	}
 	opts := []client.Option{client.WithMaxReceiveBytes(o.maxReceive), client.WithGRPC(grpc.WithKeepaliveParams(pings))}
 	if o.sync > 0 {
 		opts = append(opts, client.WithAutoSync(o.sync))
@@ -253,7 +261,8 @@ func (o *grpcProxyFlags) options() (_ []client.Option, err error) {
 	if err := checkNoUser(own); err != nil {
 		return nil, err
 	}
-	o.cfg.MetricsTLS, opts = own, append(opts, withoutUser(own))
+	o.cfg.MetricsTLS = own
+	opts = append(opts, withoutUser(own))
 	if o.credentials != "" {
 		return append(opts, client.WithCredentialsDir(o.credentials)), nil
 	}
@@ -288,7 +297,8 @@ func (o *grpcProxyFlags) serverTLS() (*transport.ServerTLS, error) {
 		if err != nil {
 			return nil, fmt.Errorf("--auto-tls: %w", err)
 		}
-		t.CertFile, t.KeyFile = own.CertFile, own.KeyFile
+		t.CertFile = own.CertFile
+		t.KeyFile = own.KeyFile
 	}
 	var err error
 	if t.MinVersion, err = transport.ParseVersion(o.tlsMin); err != nil {

@@ -35,7 +35,10 @@ type memoryLimit struct {
 
 // newMemoryLimit returns the configured limit, or else that of the cgroup, and applies it to the heap.
 func newMemoryLimit(configured int64, ofCgroup memlimit.Provider, environ []string, lg *zap.Logger) *memoryLimit {
-	m := &memoryLimit{ownsHeap: !slices.Contains(environ, "GOMEMLIMIT=off") && debug.SetMemoryLimit(-1) == math.MaxInt64, lg: lg}
+	m := &memoryLimit{
+		ownsHeap: !slices.Contains(environ, "GOMEMLIMIT=off") && debug.SetMemoryLimit(-1) == math.MaxInt64,
+		lg:       lg,
+	}
 	if configured == 0 {
 		m.ofCgroup = ofCgroup
 		m.follow()

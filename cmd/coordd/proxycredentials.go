@@ -52,7 +52,8 @@ func clientFiles(dir, step string) (t transport.TLSOptions, err error) {
 		return t, fmt.Errorf("%s is not a folder: %s", dir, step)
 	}
 	t.TrustedCAFile = filepath.Join(dir, secret.CAFile)
-	t.CertFile, t.KeyFile = filepath.Join(dir, secret.CertFile), filepath.Join(dir, secret.KeyFile)
+	t.CertFile = filepath.Join(dir, secret.CertFile)
+	t.KeyFile = filepath.Join(dir, secret.KeyFile)
 	return t, nil
 }
 

@@ -62,7 +62,9 @@ func serve(ctx context.Context, name string, args, environ []string, stdout, std
 		return fail(stderr, err)
 	}
 	defer surviveClosedPipes()()
-	loaded.Config.Logger, loaded.Config.ConsoleHandler, loaded.Config.Checks = lg, console.Handler, checks.Metrics
+	loaded.Config.Logger = lg
+	loaded.Config.ConsoleHandler = console.Handler
+	loaded.Config.Checks = checks.Metrics
 	loaded.Config.Archive.Driver = offsite.Driver()
 	lg.Info("Running: ", zap.Strings("args", append([]string{"coordd"}, args...)))
 	lg.Info("the command coordd manual prints the pages that this log cites as docs/PAGE")

@@ -67,7 +67,12 @@ type method struct {
 
 // New returns a Conn without services.
 func New(o Options) *Conn {
-	c := &Conn{opts: o, codec: codec.New(), methods: map[string]*method{}, names: map[string]bool{}}
+	c := &Conn{
+		opts:    o,
+		codec:   codec.New(),
+		methods: map[string]*method{},
+		names:   map[string]bool{},
+	}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	return c
 }

@@ -71,9 +71,16 @@ func (c *Conn) open(ctx context.Context, call *call) (*stream, error) {
 	}
 	call.begun()
 	s := &stream{
-		call: call, conn: c, desc: m.stream, outer: ctx,
-		requests: make(chan mem.BufferSlice), responses: make(chan mem.BufferSlice, queueLen), large: make(chan struct{}, 1),
-		sendDone: make(chan struct{}), header: make(chan struct{}), done: make(chan struct{}),
+		call:      call,
+		conn:      c,
+		desc:      m.stream,
+		outer:     ctx,
+		requests:  make(chan mem.BufferSlice),
+		responses: make(chan mem.BufferSlice, queueLen),
+		large:     make(chan struct{}, 1),
+		sendDone:  make(chan struct{}),
+		header:    make(chan struct{}),
+		done:      make(chan struct{}),
 	}
 	s.caller, s.cancel = context.WithCancel(ctx)
 	s.handler = c.serverContext(s.caller, call)
@@ -92,7 +99,11 @@ func (s *stream) run(m *method) error {
 	if s.conn.opts.Stream == nil {
 		return m.stream.Handler(m.impl, side)
 	}
-	info := &grpc.StreamServerInfo{FullMethod: m.full, IsClientStream: m.stream.ClientStreams, IsServerStream: m.stream.ServerStreams}
+	info := &grpc.StreamServerInfo{
+		FullMethod:     m.full,
+		IsClientStream: m.stream.ClientStreams,
+		IsServerStream: m.stream.ServerStreams,
+	}
 	return s.conn.opts.Stream(m.impl, side, info, m.stream.Handler)
 }
 

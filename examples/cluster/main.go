@@ -34,10 +34,14 @@ func main() {
 
 func run(ctx context.Context, name string) error {
 	cfg := embed.NewConfig()
-	cfg.Name, cfg.Dir = name, name+".etcd"
-	cfg.ListenPeerURLs, cfg.ListenClientURLs = []string{"http://" + peers[name]}, []string{"http://" + clients[name]}
-	cfg.Join, cfg.Expect = []string{peers["a"], peers["b"], peers["c"]}, 3 // keep both, to rejoin after losing the disk
-	cfg.AutoCompactionRetention = "1h"                                     // or old versions fill the quota
+	cfg.Name = name
+	cfg.Dir = name + ".etcd"
+	cfg.ListenPeerURLs = []string{"http://" + peers[name]}
+	cfg.ListenClientURLs = []string{"http://" + clients[name]}
+	// Keep both settings, to rejoin after losing the disk.
+	cfg.Join = []string{peers["a"], peers["b"], peers["c"]}
+	cfg.Expect = 3
+	cfg.AutoCompactionRetention = "1h" // or old versions fill the quota
 	node, err := embed.Start(ctx, cfg)
 	if err != nil {
 		return err

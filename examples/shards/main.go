@@ -41,8 +41,11 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	cfg := embed.NewConfig()
-	cfg.Dir, cfg.AutoCompactionRetention = "shards.etcd", "1h" // or old versions fill the quota
-	cfg.SecretFile, cfg.Join, cfg.Expect = os.Args[1], os.Args[2:], 3
+	cfg.Dir = "shards.etcd"
+	cfg.AutoCompactionRetention = "1h" // or old versions fill the quota
+	cfg.SecretFile = os.Args[1]
+	cfg.Join = os.Args[2:]
+	cfg.Expect = 3
 	cfg.ListenClientURLs = []string{"https://127.0.0.1:2379"} // for the commands
 	node, err := embed.Start(ctx, cfg)
 	if err != nil {

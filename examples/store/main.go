@@ -26,7 +26,8 @@ func main() {
 
 func run(ctx context.Context, dir string) error {
 	cfg := embed.NewConfig()
-	cfg.Dir, cfg.AutoCompactionRetention = dir, "1h" // or old versions fill the quota
+	cfg.Dir = dir
+	cfg.AutoCompactionRetention = "1h" // or old versions fill the quota
 	node, err := embed.Start(ctx, cfg)
 	if err != nil {
 		return err

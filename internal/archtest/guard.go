@@ -35,8 +35,13 @@ var stubs = map[string]string{
 // wrappedIn names the only function that may make a call of bbolt for which a guard is not enough. These calls keep
 // locks after a fault, or read the memory map on a goroutine of their own.
 var wrappedIn = map[string]string{
-	"Open": "openBolt", "Begin": "dataFile.beginTx", "Commit": "dataFile.commit",
-	"Update": "", "View": "", "Batch": "", "Check": "",
+	"Open":   "openBolt",
+	"Begin":  "dataFile.beginTx",
+	"Commit": "dataFile.commit",
+	"Update": "",
+	"View":   "",
+	"Batch":  "",
+	"Check":  "",
 }
 
 // mappedTypes are the types of package pages whose methods read the bytes of a page.
@@ -126,9 +131,17 @@ type guardGraph struct {
 
 // newGuardGraph resolves the names in both packages. It ignores errors, since most imports are unknown.
 func newGuardGraph(t *Tree, unmapped map[string]string) *guardGraph {
-	g := &guardGraph{tree: t, unmapped: unmapped, packages: map[string]*types.Package{}, guarded: map[types.Object]bool{}, info: types.Info{
-		Types: map[ast.Expr]types.TypeAndValue{}, Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{},
-	}}
+	g := &guardGraph{
+		tree:     t,
+		unmapped: unmapped,
+		packages: map[string]*types.Package{},
+		guarded:  map[types.Object]bool{},
+		info: types.Info{
+			Types: map[ast.Expr]types.TypeAndValue{},
+			Defs:  map[*ast.Ident]types.Object{},
+			Uses:  map[*ast.Ident]types.Object{},
+		},
+	}
 	config := types.Config{Importer: g, Error: func(error) {}}
 	for name, source := range stubs {
 		syntax, err := parser.ParseFile(t.fset, name, source, 0)
@@ -168,7 +181,10 @@ func (g *guardGraph) Import(name string) (*types.Package, error) {
 
 // build collects the references, and reports whether it has found more parameters that run under a guard.
 func (g *guardGraph) build() (more bool) {
-	g.callers, g.exposed, g.roots, g.findings = map[types.Object]*caller{}, map[types.Object]bool{}, nil, nil
+	g.callers = map[types.Object]*caller{}
+	g.exposed = map[types.Object]bool{}
+	g.roots = nil
+	g.findings = nil
 	for _, d := range g.decls {
 		f := g.info.Defs[d.Name].(*types.Func)
 		c := g.caller(f)
@@ -181,7 +197,8 @@ func (g *guardGraph) build() (more bool) {
 		for p := range g.info.Defs[d.Name].(*types.Func).Signature().Params().Variables() {
 			_, isFunc := p.Type().Underlying().(*types.Signature)
 			if exposed, used := g.exposed[p]; isFunc && used && !exposed && !g.guarded[p] {
-				g.guarded[p], more = true, true
+				g.guarded[p] = true
+				more = true
 			}
 		}
 	}

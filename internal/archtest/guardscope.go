@@ -43,7 +43,8 @@ func (s scope) Visit(n ast.Node) ast.Visitor {
 
 // goroutine returns the scope of a new goroutine, which no guard around it covers.
 func (s scope) goroutine(at ast.Node) scope {
-	s.caller, s.closure = &caller{name: "a goroutine of " + s.function, pos: at.Pos()}, nil
+	s.caller = &caller{name: "a goroutine of " + s.function, pos: at.Pos()}
+	s.closure = nil
 	s.g.roots = append(s.g.roots, s.caller)
 	return s
 }
@@ -59,7 +60,8 @@ func (s scope) call(call *ast.CallExpr) {
 		case name != nil && (name.Name == "Go" || name.Name == "AfterFunc"):
 			inner = s.goroutine(arg)
 		case f != nil && !evaluated && i < f.Signature().Params().Len() && s.g.guarded[f.Signature().Params().At(i)]:
-			inner.caller, inner.closure = nil, arg
+			inner.caller = nil
+			inner.closure = arg
 		}
 		ast.Walk(inner, arg)
 	}
@@ -75,7 +77,8 @@ func (s scope) assign(a *ast.AssignStmt) {
 		if v := s.g.info.ObjectOf(id); v == nil {
 			ast.Walk(s, left)
 		} else if _, isFunc := v.Type().Underlying().(*types.Signature); isFunc && !evaluated {
-			inner.caller, inner.closure = s.g.caller(v), right
+			inner.caller = s.g.caller(v)
+			inner.closure = right
 		}
 		if i < len(a.Rhs) {
 			ast.Walk(inner, right)

@@ -116,19 +116,68 @@ type edge struct {
 
 // alsoAllowed are the permitted imports within a layer.
 var alsoAllowed = []edge{
-	{from: []string{"pkg/transport", "pkg/usertext"}, to: []string{"internal/base/workdir"}, exact: true, why: "they use the paths of certificates and sockets again later"},
-	{from: []string{"internal/base/errtext"}, to: []string{"api/errs"}, exact: true, why: "it recognizes the texts of these errors"},
-	{from: []string{"pkg/transport"}, to: []string{"internal/base/patience"}, exact: true, why: "it looks up the names in certificates"},
-	{from: []string{"internal/secret"}, to: []string{"api/coorddpb"}, exact: true, why: "members and doctor draw the same conclusions from reports of used credentials"},
-	{from: []string{"internal/forming/ask"}, to: []string{"peer"}, exact: true, why: "the real network makes its calls with package peer"},
+	{
+		from:  []string{"pkg/transport", "pkg/usertext"},
+		to:    []string{"internal/base/workdir"},
+		exact: true,
+		why:   "they use the paths of certificates and sockets again later",
+	},
+	{
+		from:  []string{"internal/base/errtext"},
+		to:    []string{"api/errs"},
+		exact: true,
+		why:   "it recognizes the texts of these errors",
+	},
+	{
+		from:  []string{"pkg/transport"},
+		to:    []string{"internal/base/patience"},
+		exact: true,
+		why:   "it looks up the names in certificates",
+	},
+	{
+		from:  []string{"internal/secret"},
+		to:    []string{"api/coorddpb"},
+		exact: true,
+		why:   "members and doctor draw the same conclusions from reports of used credentials",
+	},
+	{
+		from:  []string{"internal/forming/ask"},
+		to:    []string{"peer"},
+		exact: true,
+		why:   "the real network makes its calls with package peer",
+	},
 	{from: []string{"datadir"}, to: []string{"apply"}, exact: true, why: "a new member begins with a machine"},
-	{from: []string{"snapshot"}, to: []string{"apply", "datadir"}, exact: true, why: "a snapshot is read as a machine, and restored to a data directory"},
-	{from: []string{"internal/backup/replay"}, to: []string{"apply", "datadir", "snapshot"}, exact: true, why: "the entries after a snapshot are applied, and a new member begins with the result"},
-	{from: []string{"recovery"}, to: []string{"apply", "datadir"}, exact: true, why: "the entries of a stopped member are applied, and a new member begins with the result"},
-	{from: []string{"internal/forming/takeover"}, to: []string{"apply", "datadir", "recovery", "recovery/etcdwal"}, exact: true, why: "a takeover reads and converts the data of etcd as an import does"},
+	{
+		from:  []string{"snapshot"},
+		to:    []string{"apply", "datadir"},
+		exact: true,
+		why:   "a snapshot is read as a machine, and restored to a data directory",
+	},
+	{
+		from:  []string{"internal/backup/replay"},
+		to:    []string{"apply", "datadir", "snapshot"},
+		exact: true,
+		why:   "the entries after a snapshot are applied, and a new member begins with the result",
+	},
+	{
+		from:  []string{"recovery"},
+		to:    []string{"apply", "datadir"},
+		exact: true,
+		why:   "the entries of a stopped member are applied, and a new member begins with the result",
+	},
+	{
+		from:  []string{"internal/forming/takeover"},
+		to:    []string{"apply", "datadir", "recovery", "recovery/etcdwal"},
+		exact: true,
+		why:   "a takeover reads and converts the data of etcd as an import does",
+	},
 	{from: []string{"server"}, to: []string{"server/lessor"}, why: "the server assembles a member from its parts"},
 	{from: []string{"server/rpc"}, to: []string{"server/audit"}, why: "the audit log gets a line for each call"},
-	{from: []string{"server/rpc"}, to: []string{"server/lock"}, why: "the services Lock and Election are thin layers over package lock"},
+	{
+		from: []string{"server/rpc"},
+		to:   []string{"server/lock"},
+		why:  "the services Lock and Election are thin layers over package lock",
+	},
 	{from: []string{"server"}, to: []string{"server/access"}, why: "the server assembles a member from its parts"},
 	{from: []string{"server"}, to: []string{"server/backup"}, why: "the server assembles a member from its parts"},
 	{from: []string{"server"}, to: []string{"server/retention"}, why: "the server assembles a member from its parts"},
@@ -136,41 +185,137 @@ var alsoAllowed = []edge{
 	{from: []string{"server"}, to: []string{"server/integrity"}, why: "the server assembles a member from its parts"},
 	{from: []string{"server"}, to: []string{"server/founding"}, why: "the server assembles a member from its parts"},
 	{from: []string{"server"}, to: []string{"server/internal"}, why: "the server and its services share these parts"},
-	{from: []string{"embed/coorddtest"}, to: []string{"internal/test/testnode", "internal/test/testbed"}, why: "other programs cannot import an internal package"},
+	{
+		from: []string{"embed/coorddtest"},
+		to:   []string{"internal/test/testnode", "internal/test/testbed"},
+		why:  "other programs cannot import an internal package",
+	},
 	{from: []string{"internal/test"}, to: []string{"internal/test"}, why: "the tools of tests build on each other"},
-	{from: []string{"server/internal/cluster/boot"}, to: []string{"server/founding", "server/membership"}, exact: true, why: "a new member founds or joins its cluster"},
-	{from: []string{"server/internal/cluster/admission"}, to: []string{"server/founding", "server/membership", "server/internal/cluster/boot", "server/internal/request/applyloop"}, exact: true, why: "a member asks the addresses of --join, and describes its files, data and members"},
+	{
+		from:  []string{"server/internal/cluster/boot"},
+		to:    []string{"server/founding", "server/membership"},
+		exact: true,
+		why:   "a new member founds or joins its cluster",
+	},
+	{
+		from:  []string{"server/internal/cluster/admission"},
+		to:    []string{"server/founding", "server/membership", "server/internal/cluster/boot", "server/internal/request/applyloop"},
+		exact: true,
+		why:   "a member asks the addresses of --join, and describes its files, data and members",
+	},
 	{from: []string{"internal/services/groupkeys"}, to: []string{"api/kvpb"}, why: "a group is read from its pairs"},
-	{from: []string{"console"}, to: []string{"internal/operator/console"}, why: "other programs cannot import an internal package"},
+	{
+		from: []string{"console"},
+		to:   []string{"internal/operator/console"},
+		why:  "other programs cannot import an internal package",
+	},
 	{from: []string{"embed"}, to: []string{"client"}, why: "embed provides a client in the same process"},
-	{from: []string{"internal/services/keyspace"}, to: []string{"client"}, exact: true, why: "it asks through the client that it describes"},
-	{from: []string{"client/mirror", "internal/operator/revert", "internal/operator/console"}, to: []string{"internal/services/keyspace"}, why: "they compare the keys of a client with keys from elsewhere"},
+	{
+		from:  []string{"internal/services/keyspace"},
+		to:    []string{"client"},
+		exact: true,
+		why:   "it asks through the client that it describes",
+	},
+	{
+		from: []string{"client/mirror", "internal/operator/revert", "internal/operator/console"},
+		to:   []string{"internal/services/keyspace"},
+		why:  "they compare the keys of a client with keys from elsewhere",
+	},
 	{from: []string{"proxy"}, to: []string{"client"}, why: "a proxy is a client of the servers behind it"},
-	{from: []string{"internal/operator/history"}, to: []string{"client"}, exact: true, why: "the history is read with ranges and watches"},
-	{from: []string{"internal/operator/servicelist", "internal/operator/console", "checks"}, to: []string{"client", "internal/operator/servicelist"}, exact: true, why: "the console and the metrics find jobs and groups as the commands do"},
-	{from: []string{"internal/operator/revert"}, to: []string{"client", "internal/operator/history"}, exact: true, why: "a revert reads the history, and writes with transactions"},
-	{from: []string{"internal/operator/console"}, to: []string{"client", "internal/operator/history", "internal/operator/revert"}, exact: true, why: "the console lists and undoes changes as the commands do"},
+	{
+		from:  []string{"internal/operator/history"},
+		to:    []string{"client"},
+		exact: true,
+		why:   "the history is read with ranges and watches",
+	},
+	{
+		from:  []string{"internal/operator/servicelist", "internal/operator/console", "checks"},
+		to:    []string{"client", "internal/operator/servicelist"},
+		exact: true,
+		why:   "the console and the metrics find jobs and groups as the commands do",
+	},
+	{
+		from:  []string{"internal/operator/revert"},
+		to:    []string{"client", "internal/operator/history"},
+		exact: true,
+		why:   "a revert reads the history, and writes with transactions",
+	},
+	{
+		from:  []string{"internal/operator/console"},
+		to:    []string{"client", "internal/operator/history", "internal/operator/revert"},
+		exact: true,
+		why:   "the console lists and undoes changes as the commands do",
+	},
 }
 
 // never are imports that are forbidden regardless of the layers. The table names those that are
 // tempting.
 var never = []edge{
-	{from: []string{"cmd/coordd/internal"}, to: []string{"cmd/coordd/ctl"}, why: "ctl assembles the commands from these parts"},
-	{from: []string{"server/internal/request/applyloop"}, to: []string{"server"}, why: "the other parts of a member use the replica, and it knows none of them"},
-	{from: []string{"mvcc"}, to: []string{"lease", "watch", "raftnode"}, why: "mvcc does not depend on lease, watch or raftnode: a key stores its lease as a number, and events are results"},
-	{from: []string{"embed", "client"}, to: []string{"console", "internal/operator/console"}, why: "a program links the console only if it sets Config.ConsoleHandler"},
-	{from: []string{"embed", "client", "server"}, to: []string{"checks", "internal/operator/doctor"}, why: "a program links doctor only if it sets Config.Checks or Config.ConsoleHandler"},
-	{from: []string{"internal/test/testbed"}, to: []string{"server", "embed"}, why: "the tests of these packages import testbed"},
-	{from: []string{"wal", "snap"}, to: []string{"mvcc"}, why: "wal and snap do not depend on mvcc: they store bytes, so recovery does not depend on the data model"},
-	{from: []string{"server/rpc", "server/httpapi", "server/lock", "server/membership", "server/lessor", "server/access", "server/retention", "server/integrity", "server/founding", "server/internal"}, to: []string{"server"}, exact: true, why: "services depend on small interfaces instead of the server, so they can be tested and reused without a node"},
-	{from: []string{"server/rpc", "server/httpapi", "server/lock", "server/membership"}, to: []string{"server/lessor"}, why: "services use leases through small interfaces"},
-	{from: []string{"server", "apply", "mvcc", "watch", "lease", "auth", "member", "raftnode", "peer"}, to: []string{"client", "proxy"}, why: "the server is not a client of itself: such calls would wait for their own locks and lose the types of errors"},
+	{
+		from: []string{"cmd/coordd/internal"},
+		to:   []string{"cmd/coordd/ctl"},
+		why:  "ctl assembles the commands from these parts",
+	},
+	{
+		from: []string{"server/internal/request/applyloop"},
+		to:   []string{"server"},
+		why:  "the other parts of a member use the replica, and it knows none of them",
+	},
+	{
+		from: []string{"mvcc"},
+		to:   []string{"lease", "watch", "raftnode"},
+		why:  "mvcc does not depend on lease, watch or raftnode: a key stores its lease as a number, and events are results",
+	},
+	{
+		from: []string{"embed", "client"},
+		to:   []string{"console", "internal/operator/console"},
+		why:  "a program links the console only if it sets Config.ConsoleHandler",
+	},
+	{
+		from: []string{"embed", "client", "server"},
+		to:   []string{"checks", "internal/operator/doctor"},
+		why:  "a program links doctor only if it sets Config.Checks or Config.ConsoleHandler",
+	},
+	{
+		from: []string{"internal/test/testbed"},
+		to:   []string{"server", "embed"},
+		why:  "the tests of these packages import testbed",
+	},
+	{
+		from: []string{"wal", "snap"},
+		to:   []string{"mvcc"},
+		why:  "wal and snap do not depend on mvcc: they store bytes, so recovery does not depend on the data model",
+	},
+	{
+		from:  []string{"server/rpc", "server/httpapi", "server/lock", "server/membership", "server/lessor", "server/access", "server/retention", "server/integrity", "server/founding", "server/internal"},
+		to:    []string{"server"},
+		exact: true,
+		why:   "services depend on small interfaces instead of the server, so they can be tested and reused without a node",
+	},
+	{
+		from: []string{"server/rpc", "server/httpapi", "server/lock", "server/membership"},
+		to:   []string{"server/lessor"},
+		why:  "services use leases through small interfaces",
+	},
+	{
+		from: []string{"server", "apply", "mvcc", "watch", "lease", "auth", "member", "raftnode", "peer"},
+		to:   []string{"client", "proxy"},
+		why:  "the server is not a client of itself: such calls would wait for their own locks and lose the types of errors",
+	},
 }
 
 // only are packages that may import no packages of the product except these.
 var only = []edge{
-	{from: []string{"pkg"}, to: []string{"pkg", "internal/base/patience", "internal/base/workdir"}, why: "pkg does not depend on coordd, so other programs can use it; patience and workdir need only the standard library"},
-	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/base/batch", "internal/base/errtext", "internal/services/groupkeys", "internal/services/keyspace", "internal/services/period", "internal/base/patience", "internal/base/workdir", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"}, why: "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server"},
+	{
+		from: []string{"pkg"},
+		to:   []string{"pkg", "internal/base/patience", "internal/base/workdir"},
+		why:  "pkg does not depend on coordd, so other programs can use it; patience and workdir need only the standard library",
+	},
+	{
+		from: []string{"client"},
+		to:   []string{"api", "pkg", "client", "internal/base/batch", "internal/base/errtext", "internal/services/groupkeys", "internal/services/keyspace", "internal/services/period", "internal/base/patience", "internal/base/workdir", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"},
+		why:  "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server",
+	},
 }
 
 // foreign are prefixes of modules that the root module must not import, with the reason.

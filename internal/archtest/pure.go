@@ -87,18 +87,66 @@ type globalUse struct {
 const flagPackages = "FlagSet NewFlagSet Flag Value Getter ErrHelp ErrorHandling ContinueOnError ExitOnError PanicOnError NormalizedName SliceValue ParseErrorsWhitelist ParseErrorsAllowlist"
 
 var globalUses = map[string]globalUse{
-	"github.com/prometheus/client_golang/prometheus":          {names: []string{"DefaultRegisterer", "DefaultGatherer", "MustRegister", "Register", "Unregister"}, why: "two servers in one process would collide in the global registry", do: "register with the prometheus.Registerer that the constructor is given"},
-	"github.com/prometheus/client_golang/prometheus/promauto": {but: []string{"With", "Factory"}, why: "two servers in one process would collide in the global registry", do: "use promauto.With and the registerer that the constructor is given"},
-	"expvar":                 {names: []string{"Publish", "NewInt", "NewFloat", "NewMap", "NewString"}, why: "two servers in one process would collide in the global registry", do: "serve the values from a handler of your own"},
-	"net/http":               {names: []string{"Handle", "HandleFunc", "DefaultServeMux"}, why: "two servers in one process would collide in the global mux", do: "use a ServeMux of your own"},
-	"net/http/pprof":         {but: []string{}, why: "its import publishes profiles on the global mux", do: "use internal/base/profiles"},
-	"go.uber.org/zap":        {names: []string{"L", "S", "ReplaceGlobals", "RedirectStdLog"}, why: "a library logs where its caller wants", do: "use the logger that the constructor is given"},
-	"log":                    {but: []string{"New", "Logger", "LstdFlags", "Lshortfile", "Lmicroseconds", "LUTC", "Lmsgprefix", "Ldate", "Ltime", "Llongfile"}, why: "a library logs where its caller wants, and never ends the process", do: "use the logger that the constructor is given, or return an error"},
-	"log/slog":               {names: []string{"Default", "SetDefault", "Debug", "Info", "Warn", "Error", "DebugContext", "InfoContext", "WarnContext", "ErrorContext", "Log", "LogAttrs", "With", "SetLogLoggerLevel"}, why: "a library logs where its caller wants", do: "use the logger that the constructor is given"},
-	"flag":                   {but: strings.Fields(flagPackages), why: "the flags of a process belong to its command", do: "take options as a struct, or a FlagSet as an argument"},
-	"github.com/spf13/pflag": {but: strings.Fields(flagPackages), why: "the flags of a process belong to its command", do: "take options as a struct, or a FlagSet as an argument"},
-	"os":                     {names: []string{"Exit"}, why: "only a command may end the process", do: "return an error"},
-	"fmt":                    {names: []string{"Print", "Printf", "Println"}, why: "standard output belongs to the command", do: "write to an io.Writer that the caller gives, or log"},
+	"github.com/prometheus/client_golang/prometheus": {
+		names: []string{"DefaultRegisterer", "DefaultGatherer", "MustRegister", "Register", "Unregister"},
+		why:   "two servers in one process would collide in the global registry",
+		do:    "register with the prometheus.Registerer that the constructor is given",
+	},
+	"github.com/prometheus/client_golang/prometheus/promauto": {
+		but: []string{"With", "Factory"},
+		why: "two servers in one process would collide in the global registry",
+		do:  "use promauto.With and the registerer that the constructor is given",
+	},
+	"expvar": {
+		names: []string{"Publish", "NewInt", "NewFloat", "NewMap", "NewString"},
+		why:   "two servers in one process would collide in the global registry",
+		do:    "serve the values from a handler of your own",
+	},
+	"net/http": {
+		names: []string{"Handle", "HandleFunc", "DefaultServeMux"},
+		why:   "two servers in one process would collide in the global mux",
+		do:    "use a ServeMux of your own",
+	},
+	"net/http/pprof": {
+		but: []string{},
+		why: "its import publishes profiles on the global mux",
+		do:  "use internal/base/profiles",
+	},
+	"go.uber.org/zap": {
+		names: []string{"L", "S", "ReplaceGlobals", "RedirectStdLog"},
+		why:   "a library logs where its caller wants",
+		do:    "use the logger that the constructor is given",
+	},
+	"log": {
+		but: []string{"New", "Logger", "LstdFlags", "Lshortfile", "Lmicroseconds", "LUTC", "Lmsgprefix", "Ldate", "Ltime", "Llongfile"},
+		why: "a library logs where its caller wants, and never ends the process",
+		do:  "use the logger that the constructor is given, or return an error",
+	},
+	"log/slog": {
+		names: []string{"Default", "SetDefault", "Debug", "Info", "Warn", "Error", "DebugContext", "InfoContext", "WarnContext", "ErrorContext", "Log", "LogAttrs", "With", "SetLogLoggerLevel"},
+		why:   "a library logs where its caller wants",
+		do:    "use the logger that the constructor is given",
+	},
+	"flag": {
+		but: strings.Fields(flagPackages),
+		why: "the flags of a process belong to its command",
+		do:  "take options as a struct, or a FlagSet as an argument",
+	},
+	"github.com/spf13/pflag": {
+		but: strings.Fields(flagPackages),
+		why: "the flags of a process belong to its command",
+		do:  "take options as a struct, or a FlagSet as an argument",
+	},
+	"os": {
+		names: []string{"Exit"},
+		why:   "only a command may end the process",
+		do:    "return an error",
+	},
+	"fmt": {
+		names: []string{"Print", "Printf", "Println"},
+		why:   "standard output belongs to the command",
+		do:    "write to an io.Writer that the caller gives, or log",
+	},
 }
 
 // libraryRule reports uses of process-wide state in libraries, which are all packages below the

@@ -109,7 +109,9 @@ func (t *Tree) add(name string, content []byte) error {
 		return err
 	}
 	f := &file{
-		path: name, dir: path.Dir(name), syntax: syntax,
+		path:      name,
+		dir:       path.Dir(name),
+		syntax:    syntax,
 		lines:     bytes.Count(content, []byte("\n")),
 		test:      strings.HasSuffix(name, "_test.go"),
 		generated: ast.IsGenerated(syntax) || strings.HasSuffix(name, ".pb.go") || strings.HasSuffix(name, ".pb.gw.go"),

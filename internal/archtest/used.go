@@ -41,10 +41,34 @@ var exportedAnyway = map[string]string{
 
 // fromOutside are methods that packages outside this repository call through interfaces.
 var fromOutside = map[string]bool{
-	"String": true, "Error": true, "Unwrap": true, "Is": true, "As": true, "Read": true, "Write": true, "Close": true, "Seek": true,
-	"ServeHTTP": true, "MarshalJSON": true, "UnmarshalJSON": true, "MarshalText": true, "UnmarshalText": true, "MarshalLogObject": true,
-	"MarshalLogArray": true, "Collect": true, "Describe": true, "Set": true, "Type": true,
-	"Less": true, "Len": true, "Swap": true, "Header": true, "Trailer": true, "Context": true, "SendMsg": true, "RecvMsg": true,
+	"String":           true,
+	"Error":            true,
+	"Unwrap":           true,
+	"Is":               true,
+	"As":               true,
+	"Read":             true,
+	"Write":            true,
+	"Close":            true,
+	"Seek":             true,
+	"ServeHTTP":        true,
+	"MarshalJSON":      true,
+	"UnmarshalJSON":    true,
+	"MarshalText":      true,
+	"UnmarshalText":    true,
+	"MarshalLogObject": true,
+	"MarshalLogArray":  true,
+	"Collect":          true,
+	"Describe":         true,
+	"Set":              true,
+	"Type":             true,
+	"Less":             true,
+	"Len":              true,
+	"Swap":             true,
+	"Header":           true,
+	"Trailer":          true,
+	"Context":          true,
+	"SendMsg":          true,
+	"RecvMsg":          true,
 }
 
 // usedRule reports exported names that no other package of the product uses. It compares names, not

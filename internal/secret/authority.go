@@ -58,9 +58,15 @@ func newAuthority(s *secret, p purpose) (*authority, error) {
 	}
 	sum := sha256.Sum256(public)
 	template := &x509.Certificate{
-		Subject:      pkix.Name{Organization: []string{organization}, CommonName: string(p) + " " + s.id},
-		SerialNumber: new(big.Int).SetBytes(sum[:16]), SubjectKeyId: sum[:20], NotBefore: always, NotAfter: never,
-		BasicConstraintsValid: true, IsCA: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
+		Subject:               pkix.Name{Organization: []string{organization}, CommonName: string(p) + " " + s.id},
+		SerialNumber:          new(big.Int).SetBytes(sum[:16]),
+		SubjectKeyId:          sum[:20],
+		NotBefore:             always,
+		NotAfter:              never,
+		BasicConstraintsValid: true,
+		IsCA:                  true,
+		MaxPathLenZero:        true,
+		KeyUsage:              x509.KeyUsageCertSign,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), repeatable{key})
 	if err != nil {
@@ -119,8 +125,12 @@ func (a *authority) issue(o order) (*tls.Certificate, error) {
 		return nil, err
 	}
 	template := &x509.Certificate{
-		Subject: o.subject, NotBefore: always, NotAfter: o.expiry, BasicConstraintsValid: true,
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		Subject:               o.subject,
+		NotBefore:             always,
+		NotAfter:              o.expiry,
+		BasicConstraintsValid: true,
+		KeyUsage:              x509.KeyUsageDigitalSignature,
+		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	for _, host := range o.hosts {
 		template.ExtKeyUsage[0] = x509.ExtKeyUsageServerAuth

@@ -56,8 +56,10 @@ func (c Claim) subject() pkix.Name {
 		description = trial
 	}
 	return pkix.Name{
-		CommonName: c.User, OrganizationalUnit: []string{string(c.Kind)}, SerialNumber: c.Generation,
-		ExtraNames: []pkix.AttributeTypeAndValue{{Type: oidDescription, Value: description}},
+		CommonName:         c.User,
+		OrganizationalUnit: []string{string(c.Kind)},
+		SerialNumber:       c.Generation,
+		ExtraNames:         []pkix.AttributeTypeAndValue{{Type: oidDescription, Value: description}},
 	}
 }
 
@@ -69,8 +71,11 @@ func Stated(cert *x509.Certificate) (Claim, bool) {
 	}
 	name := &cert.Subject
 	c := Claim{
-		Kind: Kind(strings.Join(name.OrganizationalUnit, " ")), User: name.CommonName, Generation: name.SerialNumber,
-		Expiry: cert.NotAfter, Secret: id,
+		Kind:       Kind(strings.Join(name.OrganizationalUnit, " ")),
+		User:       name.CommonName,
+		Generation: name.SerialNumber,
+		Expiry:     cert.NotAfter,
+		Secret:     id,
 	}
 	for _, attribute := range name.Names {
 		if text, ok := attribute.Value.(string); ok && attribute.Type.Equal(oidDescription) {

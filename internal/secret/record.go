@@ -50,7 +50,12 @@ func (r *Record) use(c Claim) {
 	now := time.Now().UnixMilli()
 	u, known := r.used[c.id()]
 	if !known {
-		u = Use{ID: c.id(), First: now, Opened: now, Last: now}
+		u = Use{
+			ID:     c.id(),
+			First:  now,
+			Opened: now,
+			Last:   now,
+		}
 	}
 	u.Generation, u.Last, u.Pause = c.Generation, now, max(u.Pause, now-u.Last)
 	put(r, &r.used, u.ID, u, !known)
@@ -62,7 +67,13 @@ func (r *Record) refuse(c Claim, reason string) {
 	defer r.mu.Unlock()
 	now := time.Now().UnixMilli()
 	_, known := r.refused[c.User]
-	put(r, &r.refused, c.User, Use{ID: c.id(), First: now, Opened: now, Last: now, Refusal: reason}, !known)
+	put(r, &r.refused, c.User, Use{
+		ID:      c.id(),
+		First:   now,
+		Opened:  now,
+		Last:    now,
+		Refusal: reason,
+	}, !known)
 }
 
 // put stores an entry in a table of r, which is locked. A full table forgets its least important tenth.
@@ -136,7 +147,8 @@ func (r *Record) Save(write func(Saved) error) (err error) {
 func (r *Record) Restore(s Saved) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.used, r.refused = map[ID]Use{}, map[string]Use{}
+	r.used = map[ID]Use{}
+	r.refused = map[string]Use{}
 	now := time.Now().UnixMilli()
 	for _, u := range slices.Concat(s.Used, s.Refused) {
 		if u.First, u.Opened, u.Last = min(u.First, now), min(u.Opened, now), min(u.Last, now); u.Refusal == "" {

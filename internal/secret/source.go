@@ -89,7 +89,8 @@ func (s *Source) Reload() (*Set, error) {
 
 func (s *Source) reloadLocked() {
 	before, failed := s.set.Load(), fmt.Sprint(s.failure)
-	s.read, s.failure = time.Now(), nil
+	s.read = time.Now()
+	s.failure = nil
 	if err := s.replaceLocked(); err != nil {
 		s.failure = fmt.Errorf("secret file %s: %w", s.path, err)
 	}

@@ -60,7 +60,8 @@ func judge(all []Use, now int64) []Use {
 	}
 	for i := range all {
 		u := &all[i]
-		u.Idle, u.Left = span(now-u.Last), span(u.Expiry-now)
+		u.Idle = span(now - u.Last)
+		u.Left = span(u.Expiry - now)
 		since, renewed := newer[u.User]
 		u.Renewed = renewed && !u.Connected()
 		// A connection after the renewal is from a copy that was not replaced. Its program gets time to return.
@@ -82,8 +83,15 @@ func span(ms int64) time.Duration {
 // Report returns the use for the report of a member.
 func (u Use) Report() *coorddpb.UsedCredentials {
 	return &coorddpb.UsedCredentials{
-		User: u.User, Secret: u.Secret, ExpiryUnixMs: u.Expiry, LifetimeMs: u.Expiry - u.Issued, IdleMs: u.Idle.Milliseconds(),
-		UsedForMs: u.Last - u.First, OpenForMs: u.Last - u.Opened, PauseMs: u.Pause, Refusal: u.Refusal,
+		User:         u.User,
+		Secret:       u.Secret,
+		ExpiryUnixMs: u.Expiry,
+		LifetimeMs:   u.Expiry - u.Issued,
+		IdleMs:       u.Idle.Milliseconds(),
+		UsedForMs:    u.Last - u.First,
+		OpenForMs:    u.Last - u.Opened,
+		PauseMs:      u.Pause,
+		Refusal:      u.Refusal,
 	}
 }
 
@@ -100,8 +108,13 @@ func Reported(members []*coorddpb.MemberDescription) (used, refused []Use) {
 			for _, r := range list(m.Report.GetSetup()) {
 				last := now - r.IdleMs
 				u := Use{
-					ID: ID{r.User, r.Secret, r.ExpiryUnixMs - r.LifetimeMs, r.ExpiryUnixMs}, Member: m.Member.GetID(),
-					First: last - r.UsedForMs, Opened: last - r.OpenForMs, Last: last, Pause: r.PauseMs, Refusal: r.Refusal,
+					ID:      ID{r.User, r.Secret, r.ExpiryUnixMs - r.LifetimeMs, r.ExpiryUnixMs},
+					Member:  m.Member.GetID(),
+					First:   last - r.UsedForMs,
+					Opened:  last - r.OpenForMs,
+					Last:    last,
+					Pause:   r.PauseMs,
+					Refusal: r.Refusal,
 				}
 				i, known := index[u.ID]
 				if !known {
@@ -111,7 +124,9 @@ func Reported(members []*coorddpb.MemberDescription) (used, refused []Use) {
 				if u.Last > all[i].Last {
 					u, all[i] = all[i], u
 				}
-				all[i].First, all[i].Opened, all[i].Pause = min(all[i].First, u.First), max(all[i].Opened, u.Opened), max(all[i].Pause, u.Pause)
+				all[i].First = min(all[i].First, u.First)
+				all[i].Opened = max(all[i].Opened, u.Opened)
+				all[i].Pause = max(all[i].Pause, u.Pause)
 			}
 		}
 		return judge(all, now)

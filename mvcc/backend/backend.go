@@ -102,7 +102,9 @@ func Open(path string, o Options) (_ *Backend, err error) {
 		}
 	}()
 	size, err := claim(f, o, b.checkAtOpen)
-	b.o.OnRow, b.o.Sweep = nil, Sweep{} // they may refer to much memory
+	// These options may refer to much memory.
+	b.o.OnRow = nil
+	b.o.Sweep = Sweep{}
 	if err == nil && (o.ReadOnly || o.Adopt) && size == 0 {
 		err = describe(path, fmt.Errorf("%w: it is empty", errDamaged))
 	}
@@ -139,8 +141,13 @@ func Open(path string, o Options) (_ *Backend, err error) {
 // newBackend returns a backend that has no file yet.
 func newBackend(path string, o Options) *Backend {
 	b := &Backend{
-		path: path, o: o, active: newBatch(0), window: window{member: o.Member},
-		jobs: make(chan *batch, 1), stopped: make(chan struct{}), fatal: make(chan struct{}),
+		path:    path,
+		o:       o,
+		active:  newBatch(0),
+		window:  window{member: o.Member},
+		jobs:    make(chan *batch, 1),
+		stopped: make(chan struct{}),
+		fatal:   make(chan struct{}),
 	}
 	b.defrag = newDefragmenter(b)
 	b.trims = trimmer{b: b, calls: make(chan chan<- struct{})}
@@ -237,7 +244,9 @@ func (b *Backend) load() (err error) {
 	if err != nil {
 		return err
 	}
-	b.mark, b.index.opened, b.appended.Sum = b.opened.seal.mark, b.opened.seal.mark, uint64(b.opened.seal.written)
+	b.mark = b.opened.seal.mark
+	b.index.opened = b.opened.seal.mark
+	b.appended.Sum = uint64(b.opened.seal.written)
 	if b.o.ReadOnly {
 		return nil
 	}
@@ -296,7 +305,8 @@ func readPosition(tx *bbolt.Tx) (pos Position, err error) {
 		}
 		return binary.BigEndian.Uint64(v)
 	}
-	pos.Index, pos.Term = number(MetaConsistentIndex), number(MetaTerm)
+	pos.Index = number(MetaConsistentIndex)
+	pos.Term = number(MetaTerm)
 	pos.ConfState = slices.Clone(meta.Get([]byte(MetaConfState)))
 	return pos, err
 }

@@ -55,7 +55,12 @@ func (b *Backend) AppendChecked(rev Revision, tombstone bool, row []byte) (check
 	checksum = RowChecksum(b.lastKey.Bytes(), row)
 	b.appended.Add(row, checksum)
 	b.window.appendRow(rev, tombstone, row)
-	b.active.rows = append(b.active.rows, tailRow{rev: rev, row: row, tombstone: tombstone, checksum: checksum})
+	b.active.rows = append(b.active.rows, tailRow{
+		rev:       rev,
+		row:       row,
+		tombstone: tombstone,
+		checksum:  checksum,
+	})
 	b.active.bytes += len(row) + rowOverhead
 	return checksum
 }

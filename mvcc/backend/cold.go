@@ -62,7 +62,8 @@ func (s *faultSample) next(now time.Time, faults int64) *faultSample {
 	if window := now.Sub(s.since); faults-s.faults > fewFaults+int64(window/rareFaults) {
 		n.until = now.Add(coldTime)
 	} else if window < faultWindow {
-		n.since, n.faults = s.since, s.faults
+		n.since = s.since
+		n.faults = s.faults
 	}
 	return n
 }

@@ -108,7 +108,8 @@ func (b *Backend) write(t *batch) error {
 	if err != nil {
 		return err
 	}
-	b.sums, b.mark = sums, mark
+	b.sums = sums
+	b.mark = mark
 	db.last.Store(&last)
 	if l := b.defrag.log.Load(); l != nil {
 		l.add(t)

@@ -40,7 +40,8 @@ func (l *changeLog) add(t *batch) {
 		l.bytes += len(c.key) + len(c.value) + rowOverhead
 	}
 	if l.bytes > maxLogged {
-		l.removed, l.changes = nil, nil
+		l.removed = nil
+		l.changes = nil
 	}
 }
 
@@ -59,7 +60,9 @@ func (l *changeLog) take() (removed []CheckedRow, changes []change, err error) {
 		return nil, nil, errors.New("too many changes at the same time: try again later")
 	}
 	removed, changes = l.removed, l.changes
-	l.removed, l.changes, l.bytes = nil, nil, 0
+	l.removed = nil
+	l.changes = nil
+	l.bytes = 0
 	return removed, changes, nil
 }
 
@@ -87,7 +90,12 @@ func (d *defragmenter) newCopy() (c *fileCopy, err error) {
 	if err := d.checkSpace(used); err != nil {
 		return nil, err
 	}
-	c = &fileCopy{log: new(changeLog), done: make(chan error, 1), room: d.checkSpace, mapped: mapSize(max(int64(d.b.o.InitialMmap), 4*used))}
+	c = &fileCopy{
+		log:    new(changeLog),
+		done:   make(chan error, 1),
+		room:   d.checkSpace,
+		mapped: mapSize(max(int64(d.b.o.InitialMmap), 4*used)),
+	}
 	db, tx, err := d.b.beginRead()
 	if err != nil {
 		return nil, err
@@ -249,7 +257,9 @@ func (c *fileCopy) fill(from, to *bbolt.Tx, limit int) (added int, complete bool
 			return added, true, nil
 		}
 		c.looking.Wait()
-		c.buckets, c.last, c.ahead = c.buckets[1:], nil, pages.Lookahead{}
+		c.buckets = c.buckets[1:]
+		c.last = nil
+		c.ahead = pages.Lookahead{}
 	}
 }
 

@@ -45,7 +45,8 @@ func (c *fileCursor) seek(rev Revision) (found bool, err error) {
 			return false, err
 		}
 	}
-	c.at, c.valid = rev, true
+	c.at = rev
+	c.valid = true
 	return true, nil
 }
 

@@ -40,7 +40,12 @@ type defragmenter struct {
 }
 
 func newDefragmenter(b *Backend) *defragmenter {
-	d := &defragmenter{b: b, turn: make(chan struct{}, 1), copies: make(chan *fileCopy), halt: make(chan struct{})}
+	d := &defragmenter{
+		b:      b,
+		turn:   make(chan struct{}, 1),
+		copies: make(chan *fileCopy),
+		halt:   make(chan struct{}),
+	}
 	closed := make(chan struct{})
 	close(closed)
 	d.replaced.Store(&closed)

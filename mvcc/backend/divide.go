@@ -32,8 +32,12 @@ type RemovalBatch struct {
 func (b *Backend) Removals() Removals {
 	log := b.defrag.log.Load()
 	return Removals{
-		Queued: len(b.active.removed), Held: b.Held(), Unchecked: !b.Checked(), Last: *b.removed.Load(),
-		Copied: b.defrag.copied.Load(), CopyBehind: log != nil && log.hasRemovals(),
+		Queued:     len(b.active.removed),
+		Held:       b.Held(),
+		Unchecked:  !b.Checked(),
+		Last:       *b.removed.Load(),
+		Copied:     b.defrag.copied.Load(),
+		CopyBehind: log != nil && log.hasRemovals(),
 	}
 }
 
@@ -41,10 +45,13 @@ func (b *Backend) Removals() Removals {
 func (b *Backend) recordRemovals(t *batch, commits int, took time.Duration) {
 	last := *b.removed.Load()
 	if len(t.removed) > 0 {
-		last.Rows, last.Commits, last.TotalTime = len(t.removed), commits, last.TotalTime+took
+		last.Rows = len(t.removed)
+		last.Commits = commits
+		last.TotalTime = last.TotalTime + took
 	}
 	if slices.ContainsFunc(t.changes, change.endsCompaction) {
-		last.Rows, last.Compactions = 0, last.Compactions+1
+		last.Rows = 0
+		last.Compactions = last.Compactions + 1
 	}
 	b.removed.Store(&last)
 }
@@ -82,8 +89,20 @@ func (b *Backend) divide(t *batch) (first, rest *batch) {
 	if n == len(t.removed) {
 		return t, nil
 	}
-	first = &batch{rows: t.rows, removed: t.removed[:n], pos: t.pos, window: t.window, written: t.written}
-	rest = &batch{removed: t.removed[n:], mark: t.mark, pos: t.pos, window: t.window, written: t.written}
+	first = &batch{
+		rows:    t.rows,
+		removed: t.removed[:n],
+		pos:     t.pos,
+		window:  t.window,
+		written: t.written,
+	}
+	rest = &batch{
+		removed: t.removed[n:],
+		mark:    t.mark,
+		pos:     t.pos,
+		window:  t.window,
+		written: t.written,
+	}
 	for _, c := range t.changes {
 		if c.endsCompaction() {
 			rest.changes = append(rest.changes, c)

@@ -143,7 +143,8 @@ func sweepFile(f *os.File, size int64, o Options) (found opening, err error) {
 // sweepAtOpen runs the sweep of sweepFile. It reads the values of rows only if their checksums are needed.
 func sweepAtOpen(s *pages.Sweep, o Options) (found opening, err error) {
 	found.meta = metaValues{}
-	s.Entry, s.Values = found.addEntry, o.ReadValues || o.OnRow != nil || !o.ReadOnly
+	s.Entry = found.addEntry
+	s.Values = o.ReadValues || o.OnRow != nil || !o.ReadOnly
 	s.Row = func(key, row []byte) error {
 		if s.Values {
 			found.sums.add(BucketKey, key, row)
@@ -162,7 +163,9 @@ func sweepAtOpen(s *pages.Sweep, o Options) (found opening, err error) {
 	if o.CheckRow != nil && !o.ReadOnly {
 		s.Sizes = new(pages.Sizes)
 	}
-	found.swept, found.summed, found.sizes = true, s.Values, s.Sizes
+	found.swept = true
+	found.summed = s.Values
+	found.sizes = s.Sizes
 	if err := s.ReadLeaves(); err != nil {
 		return opening{}, err
 	}

@@ -94,7 +94,8 @@ type rowSweep struct {
 // visit sets the function that is called for each row, up to its first error. The sweep goes on after that, since
 // damage may be the cause.
 func (s *rowSweep) visit(f func(key, row []byte) error) {
-	s.Values, s.Entry = true, s.sums.addEntry
+	s.Values = true
+	s.Entry = s.sums.addEntry
 	s.Row = func(key, row []byte) error {
 		if s.sums.add(BucketKey, key, row); s.failed == nil {
 			s.failed = f(key, row)

@@ -61,7 +61,9 @@ type Amount struct {
 
 // Add adds a row with its checksum.
 func (a *Amount) Add(row []byte, checksum uint32) {
-	a.Rows, a.Bytes, a.Sum = a.Rows+1, a.Bytes+int64(len(row)), a.Sum+uint64(numberOf(checksum))
+	a.Rows = a.Rows + 1
+	a.Bytes = a.Bytes + int64(len(row))
+	a.Sum = a.Sum + uint64(numberOf(checksum))
 }
 
 // Appended returns the amount of rows that were appended since Open. Its Sum continues across restarts while the
@@ -72,7 +74,8 @@ func (b *Backend) Appended() Amount { return b.appended }
 type indexSum struct{ high, low uint32 }
 
 func (s *indexSum) Write(p []byte) (int, error) {
-	s.high, s.low = crc32.Update(s.high, castagnoli, p), crc32.Update(s.low, crc32.IEEETable, p)
+	s.high = crc32.Update(s.high, castagnoli, p)
+	s.low = crc32.Update(s.low, crc32.IEEETable, p)
 	return len(p), nil
 }
 

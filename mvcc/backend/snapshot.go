@@ -41,7 +41,12 @@ func (b *Backend) Snapshot() (*Snapshot, error) {
 	if err := b.CheckLeaves(context.Background()); err != nil {
 		return nil, err
 	}
-	s := &Snapshot{backend: b, known: b.damage.first.Load(), begin: time.Now(), closed: b.o.OnSnapshot}
+	s := &Snapshot{
+		backend: b,
+		known:   b.damage.first.Load(),
+		begin:   time.Now(),
+		closed:  b.o.OnSnapshot,
+	}
 	var err error
 	if s.db, s.tx, err = b.beginRead(); isDamage(err) {
 		return nil, b.Halt(err) // the next commit would need the same pages

@@ -126,7 +126,9 @@ func sumOf(ctx context.Context, db *dataFile, tx *bbolt.Tx, hooks Sweep, head []
 	}
 	s := newSweep(ctx, file, hooks)
 	found.meta = metaValues{}
-	s.Values, s.Head, s.Entry = true, head, found.addEntry
+	s.Values = true
+	s.Head = head
+	s.Entry = found.addEntry
 	s.Row = func(key, row []byte) error { found.sums.add(BucketKey, key, row); return nil }
 	err = s.Run()
 	return found, err

@@ -25,7 +25,8 @@ func (x *savedIndex) survey(ctx context.Context, known pages.Sizes) (pages.Sizes
 	}
 	s, stats := x.b.newSurvey(file), db.Stats()
 	s.Dense = x.defragmented.Swap(false) && uint64(stats.FreePageN+stats.PendingPageN)*denseRatio < s.End
-	s.Known, s.SizesOnly = known, true
+	s.Known = known
+	s.SizesOnly = true
 	if err := s.Check(); err != nil {
 		return nil, err
 	}

@@ -118,7 +118,8 @@ func (t *trimmer) trim() {
 				zap.String("path", t.b.path), zap.Error(err))
 		}
 		// On XFS, a hole needs some space itself, so it may fail only until the WAL has been released.
-		t.off, t.failed = errors.Is(err, errors.ErrUnsupported), time.Now()
+		t.off = errors.Is(err, errors.ErrUnsupported)
+		t.failed = time.Now()
 	}
 }
 

@@ -49,7 +49,8 @@ func (b *Backend) newFileView() (*fileView, error) {
 		return nil, err
 	}
 	f := newEmptyView(db, nil)
-	f.tx, f.sum = tx, b.sums.all
+	f.tx = tx
+	f.sum = b.sums.all
 	err = pages.Guard(func() (err error) {
 		f.pages = pages.OfTx(tx, db.file)
 		f.rows, err = f.pages.Bucket(BucketKey.String())
@@ -111,7 +112,12 @@ func (b *Backend) View() View {
 			return View{}
 		}
 		if st.file.acquire() {
-			return View{tail: st.tail, sealed: st.sealed, file: st.file, backend: b}
+			return View{
+				tail:    st.tail,
+				sealed:  st.sealed,
+				file:    st.file,
+				backend: b,
+			}
 		}
 		<-st.file.replaced
 	}

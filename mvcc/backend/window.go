@@ -59,7 +59,8 @@ func (w *window) change(c *change) {
 
 // begin sets the first 10 bytes of head.
 func (w *window) begin(b Bucket, deletion bool, length int) {
-	w.head[0], w.head[1] = byte(b), 0
+	w.head[0] = byte(b)
+	w.head[1] = 0
 	if deletion {
 		w.head[1] = 1
 	}
@@ -72,7 +73,8 @@ func (w *window) begin(b Bucket, deletion bool, length int) {
 func (b *Backend) EndWindow(index uint64) Window {
 	w := &b.window
 	ended := Window{Since: w.since, Until: index, Sum: w.sum}
-	w.since, w.sum = index, 0
+	w.since = index
+	w.sum = 0
 	return ended
 }
 
@@ -111,7 +113,8 @@ func (w *window) load(v []byte, index uint64) {
 	}
 	w.copied = binary.BigEndian.Uint64(v[25:])
 	if binary.BigEndian.Uint64(v[9:]) == index {
-		w.since, w.sum = binary.BigEndian.Uint64(v[17:]), binary.BigEndian.Uint32(v[33:])
+		w.since = binary.BigEndian.Uint64(v[17:])
+		w.sum = binary.BigEndian.Uint32(v[33:])
 	}
 }
 

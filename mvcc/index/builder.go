@@ -53,7 +53,8 @@ func (b *Builder) Add(c Change) {
 	} else {
 		b.flush()
 	}
-	b.pending, b.any = c, true
+	b.pending = c
+	b.any = true
 }
 
 // flush adds the entry of the current key to the leaf.
@@ -62,14 +63,22 @@ func (b *Builder) flush() {
 		return
 	}
 	p := &b.pending
-	e := Entry{key: b.intern(p.Key), last: p.packed(), create: p.Create, version: p.Version, lease: p.Lease}
+	e := Entry{
+		key:     b.intern(p.Key),
+		last:    p.packed(),
+		create:  p.Create,
+		version: p.Version,
+		lease:   p.Lease,
+	}
 	if n := len(b.older); n > manyOlder {
 		e.older = slices.Clone(b.older)
 	} else if n > 0 {
 		b.changes = append(b.changes, b.older...)
 		e.older = b.changes[len(b.changes)-n:]
 	}
-	b.pending, b.older, b.any = Change{}, b.older[:0], false
+	b.pending = Change{}
+	b.older = b.older[:0]
+	b.any = false
 	if b.entries = append(b.entries, e); len(b.entries) == fillEntries {
 		b.endLeaf()
 	}
@@ -87,7 +96,9 @@ func (b *Builder) endLeaf() {
 	leaf.gather()
 	leaf.reindex()
 	b.leaves = append(b.leaves, describe(leaf.lowKey(), leaf))
-	b.entries, b.keys, b.changes = b.entries[:0], b.keys[:0], b.changes[:0]
+	b.entries = b.entries[:0]
+	b.keys = b.keys[:0]
+	b.changes = b.changes[:0]
 }
 
 // intern returns a copy of a key. That of a short key is valid until the end of the leaf.

@@ -48,12 +48,19 @@ func Decode(r *bufio.Reader, last int64, newer []Change) (t *Tree, changes int64
 	var parts []*decoder
 	var low []byte
 	for {
-		d := &decoder{buf: <-unused, last: last, low: low, first: len(parts) == 0}
+		d := &decoder{
+			buf:   <-unused,
+			last:  last,
+			low:   low,
+			first: len(parts) == 0,
+		}
 		if err = d.read(r); err != nil || d.buf.Len() == 0 {
 			break
 		}
 		end := sort.Search(len(newer), func(i int) bool { return bytes.Compare(newer[i].Key, d.high) > 0 })
-		d.newer, newer, low = newer[:end], newer[end:], d.high
+		d.newer = newer[:end]
+		newer = newer[end:]
+		low = d.high
 		parts = append(parts, d)
 		todo <- d
 	}
@@ -153,10 +160,19 @@ func (d *decoder) entry(key []byte, n uint64) {
 			return
 		}
 		main += int64(step)
-		c := Change{Key: key, RowID: backend.RowID{Revision: backend.Revision{Main: main, Sub: int64(sub >> 1)}, Tombstone: sub&1 == 1}}
-		c.Checksum, d.at = binary.BigEndian.Uint32(d.data[d.at:]), d.at+4
+		c := Change{
+			Key: key,
+			RowID: backend.RowID{
+				Revision:  backend.Revision{Main: main, Sub: int64(sub >> 1)},
+				Tombstone: sub&1 == 1,
+			},
+		}
+		c.Checksum = binary.BigEndian.Uint32(d.data[d.at:])
+		d.at = d.at + 4
 		if n == 1 && !c.Tombstone {
-			c.Create, c.Version, c.Lease = main-int64(d.number()), int64(d.number()), int64(d.number())
+			c.Create = main - int64(d.number())
+			c.Version = int64(d.number())
+			c.Lease = int64(d.number())
 		}
 		d.build.Add(c)
 	}

@@ -26,7 +26,10 @@ func (c change) revision() backend.Revision {
 }
 
 func (c change) row() backend.CheckedRow {
-	return backend.CheckedRow{RowID: backend.RowID{Revision: c.revision(), Tombstone: c.dead()}, Checksum: c.checksum}
+	return backend.CheckedRow{
+		RowID:    backend.RowID{Revision: c.revision(), Tombstone: c.dead()},
+		Checksum: c.checksum,
+	}
 }
 
 // Entry holds the changes of one key. It is immutable, and 80 bytes long.
@@ -100,9 +103,17 @@ func (e *Entry) garbage() bool { return len(e.older) > 0 || e.last.dead() }
 
 // put returns the entry after a put of the key.
 func (e *Entry) put(rev backend.Revision, lease int64) *Entry {
-	n := &Entry{key: e.key, last: pack(rev, false), create: rev.Main, version: 1, lease: lease, older: append(e.older, e.last)}
+	n := &Entry{
+		key:     e.key,
+		last:    pack(rev, false),
+		create:  rev.Main,
+		version: 1,
+		lease:   lease,
+		older:   append(e.older, e.last),
+	}
 	if e.Live() {
-		n.create, n.version = e.create, e.version+1
+		n.create = e.create
+		n.version = e.version + 1
 	}
 	return n
 }

@@ -189,7 +189,12 @@ func (n *node) holds(i int, key []byte) bool {
 // copied returns a copy of n for another epoch, with space for a few more entries.
 func (n *node) copied(epoch uint64) *node {
 	const room = 2
-	c := &node{epoch: epoch, keys: n.keys, gathered: n.gathered, loose: n.loose}
+	c := &node{
+		epoch:    epoch,
+		keys:     n.keys,
+		gathered: n.gathered,
+		loose:    n.loose,
+	}
 	if n.leaf() {
 		c.entries = append(make([]*Entry, 0, len(n.entries)+room), n.entries...)
 	} else {

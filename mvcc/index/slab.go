@@ -45,9 +45,11 @@ func (n *node) gather() {
 		}
 		if k := len(e.older); k > 0 && k <= manyOlder {
 			copy(older, e.older)
-			e.older, older = older[:k:k], older[k:] // an append must not reach the next entry's changes
+			e.older = older[:k:k] // an append must not reach the next entry's changes
+			older = older[k:]
 		}
-		n.entries[i], n.gathered = e, max(n.gathered, e.last.main)
+		n.entries[i] = e
+		n.gathered = max(n.gathered, e.last.main)
 	}
 	if n.loose = 0; len(n.entries) > 0 {
 		n.keys.prefix = n.entries[0].key[:len(n.keys.prefix)] // or it would keep an old slab

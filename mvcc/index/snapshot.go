@@ -180,7 +180,8 @@ func (s Snapshot) Searched(from, to []byte, main, limit int64) (n int64) {
 func (it *Iter) within(e *Entry) bool { return it.to == "" || e.key < it.to }
 
 func (s Snapshot) seek(key []byte, w walk, main int64) (it Iter) {
-	it.walk, it.main = w, main
+	it.walk = w
+	it.main = main
 	n := s.root
 	if n == nil {
 		return it
@@ -191,7 +192,8 @@ func (s Snapshot) seek(key []byte, w walk, main int64) (it Iter) {
 		it.depth++
 		n = n.kids[i].node
 	}
-	it.leaf, it.at = n, n.search(key)
+	it.leaf = n
+	it.at = n.search(key)
 	return it
 }
 
@@ -234,7 +236,8 @@ func (it *Iter) next() *Entry {
 
 // nextLeaf moves to the next leaf that may have entries to return. At the end it sets leaf to nil.
 func (it *Iter) nextLeaf() {
-	it.leaf, it.at = nil, 0
+	it.leaf = nil
+	it.at = 0
 	for it.depth > 0 {
 		s := &it.steps[it.depth-1]
 		s.kid++

@@ -40,7 +40,8 @@ func (t *Tree) find(key []byte, p *path) {
 		p.depth++
 		n = n.kids[i].node
 	}
-	p.leaf, p.at = n, n.search(key)
+	p.leaf = n
+	p.at = n.search(key)
 	p.found = n.holds(p.at, key)
 }
 
@@ -99,7 +100,13 @@ func (t *Tree) PutRow(key []byte, rev backend.Revision, lease int64, write func(
 	if before = p.entry(); before != nil {
 		after = before.put(rev, lease)
 	} else {
-		after = &Entry{key: string(key), last: pack(rev, false), create: rev.Main, version: 1, lease: lease}
+		after = &Entry{
+			key:     string(key),
+			last:    pack(rev, false),
+			create:  rev.Main,
+			version: 1,
+			lease:   lease,
+		}
 	}
 	after.last.checksum = write(after)
 	t.store(&p, before, after)

@@ -81,7 +81,8 @@ func Response(ctx context.Context, src Source, r *rpcpb.RangeRequest) (*rpcpb.Ra
 		return nil, err
 	}
 	resp.Header = &rpcpb.ResponseHeader{Revision: res.Rev}
-	resp.Count, resp.More = res.Count, res.More
+	resp.Count = res.Count
+	resp.More = res.More
 	return resp, nil
 }
 
@@ -164,15 +165,24 @@ func within(rev, low, high int64) bool {
 
 // decode reads a row into kv, whose key and value then point into the row.
 func decode(kv *kvpb.KeyValue, row []byte) error {
-	kv.Key, kv.Value = nil, nil
-	kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease = 0, 0, 0, 0
+	kv.Key = nil
+	kv.Value = nil
+	kv.CreateRevision = 0
+	kv.ModRevision = 0
+	kv.Version = 0
+	kv.Lease = 0
 	return kv.UnmarshalVTUnsafe(row)
 }
 
 // WithContext returns a Source that reads from src until ctx ends, and then fails with ctx.Err().
 func WithContext(ctx context.Context, src Source) Source {
 	_, writes := src.(*mvcc.Txn)
-	return contextSource{ctx: ctx, src: src, yield: !writes, share: budget.FromContext(ctx)}
+	return contextSource{
+		ctx:   ctx,
+		src:   src,
+		yield: !writes,
+		share: budget.FromContext(ctx),
+	}
 }
 
 type contextSource struct {

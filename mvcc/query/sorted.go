@@ -21,7 +21,12 @@ func sorted(src Source, r *rpcpb.RangeRequest, share *budget.Share, visit func(r
 	if r.GetSortOrder() == rpcpb.RangeRequest_NONE && limit > 0 && !hasFilter(r) {
 		o.Limit = limit + 1
 	}
-	best := &selection{share: share, limit: limit, target: r.GetSortTarget(), descend: r.GetSortOrder() == rpcpb.RangeRequest_DESCEND}
+	best := &selection{
+		share:   share,
+		limit:   limit,
+		target:  r.GetSortTarget(),
+		descend: r.GetSortOrder() == rpcpb.RangeRequest_DESCEND,
+	}
 	var kv kvpb.KeyValue
 	res, err := src.Range(r.GetKey(), r.GetRangeEnd(), o, func(row []byte) error {
 		if err := decode(&kv, row); err != nil {

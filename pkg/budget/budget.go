@@ -111,8 +111,12 @@ func New(c Config) *Budget {
 		c.Client = func(context.Context) Client { return Client{} }
 	}
 	b := &Budget{
-		clientOf: c.Client, steps: c.Steps,
-		builds: c.Builds, building: map[*Share]time.Time{}, accounts: map[string]*account{}, sending: map[*Share]struct{}{},
+		clientOf: c.Client,
+		steps:    c.Steps,
+		builds:   c.Builds,
+		building: map[*Share]time.Time{},
+		accounts: map[string]*account{},
+		sending:  map[*Share]struct{}{},
 	}
 	if b.SetLimits(c); c.Oversized > b.call {
 		b.oversized = New(Config{Call: c.Oversized, Client: c.Client, Steps: c.Steps})
@@ -131,7 +135,8 @@ func (b *Budget) SetLimits(c Config) {
 	held := b.all - b.left
 	b.call = max(c.Call, step)
 	b.all = max(b.call, c.All)
-	b.client, b.left = max(b.call, b.all/2), b.all-held
+	b.client = max(b.call, b.all/2)
+	b.left = b.all - held
 	b.serve()
 }
 

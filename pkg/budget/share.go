@@ -136,7 +136,9 @@ func (s *Share) Reset() {
 	if normal := s.budget.normal; normal != nil {
 		s.budget = normal
 	}
-	s.ctx, s.client, s.worker.call = nil, nil, 0
+	s.ctx = nil
+	s.client = nil
+	s.worker.call = 0
 }
 
 // empty sets the size of the response to 0 and returns all bytes to the budget.
@@ -180,7 +182,8 @@ func (s *Share) Complete() {
 	if b.shrink(s); s.held.Load() == 0 {
 		return
 	}
-	s.complete, s.size = time.Now(), s.held.Load()
+	s.complete = time.Now()
+	s.size = s.held.Load()
 	s.progress = s.complete
 	b.account(s.client.Key).last = s.size
 	b.sending[s] = struct{}{}

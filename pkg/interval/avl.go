@@ -45,7 +45,8 @@ func (n *node[V]) balance() *node[V] {
 // stays the same.
 func (n *node[V]) rotateRight() *node[V] {
 	top := n.left
-	n.left, top.right = top.right, n
+	n.left = top.right
+	top.right = n
 	n.update()
 	top.update()
 	return top
@@ -55,7 +56,8 @@ func (n *node[V]) rotateRight() *node[V] {
 // stays the same.
 func (n *node[V]) rotateLeft() *node[V] {
 	top := n.right
-	n.right, top.left = top.left, n
+	n.right = top.left
+	top.left = n
 	n.update()
 	top.update()
 	return top

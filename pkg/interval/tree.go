@@ -56,7 +56,12 @@ func (t *Tree[V]) Insert(r Range, v V) (old V, replaced bool) {
 
 func (t *Tree[V]) insert(n *node[V], r Range, v V, old *V, replaced *bool) *node[V] {
 	if n == nil {
-		return &node[V]{Range: r, value: v, maxEnd: r.End, height: 1}
+		return &node[V]{
+			Range:  r,
+			value:  v,
+			maxEnd: r.End,
+			height: 1,
+		}
 	}
 	switch c := compareRanges(r, n.Range); {
 	case c < 0:
@@ -99,7 +104,8 @@ func (t *Tree[V]) delete(n *node[V], r Range, old *V, deleted *bool) *node[V] {
 		}
 		// The next range in order replaces the deleted one.
 		rest, next := n.right.takeFirst()
-		next.left, next.right = n.left, rest
+		next.left = n.left
+		next.right = rest
 		n = next
 	}
 	return n.balance()

@@ -51,7 +51,9 @@ func (t TLSOptions) Client() (*ClientTLS, error) {
 // authorities, so each connection needs a new one.
 func (c *ClientTLS) config(protocols ...string) (*tls.Config, error) {
 	cfg := c.options.base()
-	cfg.ServerName, cfg.InsecureSkipVerify, cfg.NextProtos = c.options.ServerName, c.options.InsecureSkipVerify, protocols
+	cfg.ServerName = c.options.ServerName
+	cfg.InsecureSkipVerify = c.options.InsecureSkipVerify
+	cfg.NextProtos = protocols
 	if c.pair != nil {
 		pair, err := c.pair.load()
 		if err != nil {

@@ -38,7 +38,10 @@ func (h handshaken) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthIn
 
 // tlsInfo returns what gRPC tells handlers and callers about a connection.
 func tlsInfo(state tls.ConnectionState) credentials.TLSInfo {
-	return credentials.TLSInfo{State: state, CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}}
+	return credentials.TLSInfo{
+		State:          state,
+		CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity},
+	}
 }
 
 // ClientHandshake returns an error, because these are a server's credentials.

@@ -38,8 +38,10 @@ func Direct(conn net.Conn) net.Conn {
 		return conn // it is closed
 	}
 	c := &directConn{Conn: conn}
-	c.in.when, c.in.call = raw.Read, c.in.read
-	c.out.when, c.out.call = raw.Write, c.out.write
+	c.in.when = raw.Read
+	c.in.call = c.in.read
+	c.out.when = raw.Write
+	c.out.call = c.out.write
 	return c
 }
 
@@ -91,7 +93,9 @@ func (c *directConn) Write(p []byte) (int, error) {
 func (t *transfer) run(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.p, t.n, t.err = p, 0, 0
+	t.p = p
+	t.n = 0
+	t.err = 0
 	err := t.when(t.call)
 	t.p = nil
 	if err == nil && t.err != 0 {
@@ -152,5 +156,11 @@ func (c *directConn) explain(op string, err error) error {
 	if errors.As(err, &errno) {
 		err = os.NewSyscallError(op, errno)
 	}
-	return &net.OpError{Op: op, Net: c.LocalAddr().Network(), Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
+	return &net.OpError{
+		Op:     op,
+		Net:    c.LocalAddr().Network(),
+		Source: c.LocalAddr(),
+		Addr:   c.RemoteAddr(),
+		Err:    err,
+	}
 }

@@ -103,14 +103,17 @@ func (c *cached[T]) refreshLocked() (changed bool, err error) {
 	if err != nil {
 		return false, &FileError{c.files, err}
 	}
-	c.contents, c.value = contents, value
+	c.contents = contents
+	c.value = value
 	return true, nil
 }
 
 // keyPair returns the certificate and private key in the files.
 func (t TLSOptions) keyPair(certFile, keyFile string) *cached[*tls.Certificate] {
 	return &cached[*tls.Certificate]{
-		files: []string{certFile, keyFile}, source: t.Files, report: t.OnReload,
+		files:  []string{certFile, keyFile},
+		source: t.Files,
+		report: t.OnReload,
 		parse: func(contents [][]byte) (*tls.Certificate, error) {
 			pair, err := tls.X509KeyPair(contents[0], contents[1])
 			return &pair, err
@@ -121,7 +124,9 @@ func (t TLSOptions) keyPair(certFile, keyFile string) *cached[*tls.Certificate] 
 // authorities returns the certificates in TrustedCAFile.
 func (t TLSOptions) authorities() *cached[*x509.CertPool] {
 	return &cached[*x509.CertPool]{
-		files: []string{t.TrustedCAFile}, source: t.Files, report: t.OnReload,
+		files:  []string{t.TrustedCAFile},
+		source: t.Files,
+		report: t.OnReload,
 		parse: func(contents [][]byte) (*x509.CertPool, error) {
 			pool := x509.NewCertPool()
 			if !pool.AppendCertsFromPEM(contents[0]) {

@@ -43,7 +43,12 @@ type outlet struct {
 }
 
 func newFunnel(ln net.Listener) *funnel {
-	f := &funnel{ln: ln, stop: make(chan struct{}), ended: make(chan struct{}), conns: make(map[net.Conn]struct{})}
+	f := &funnel{
+		ln:    ln,
+		stop:  make(chan struct{}),
+		ended: make(chan struct{}),
+		conns: make(map[net.Conn]struct{}),
+	}
 	f.preparing, f.endPreparing = context.WithCancel(context.Background())
 	return f
 }
@@ -74,7 +79,12 @@ func (o *outlet) Accept() (net.Conn, error) {
 
 func (o *outlet) closedError() error {
 	a := o.Addr()
-	return &net.OpError{Op: "accept", Net: a.Network(), Addr: a, Err: net.ErrClosed}
+	return &net.OpError{
+		Op:   "accept",
+		Net:  a.Network(),
+		Addr: a,
+		Err:  net.ErrClosed,
+	}
 }
 
 // Close closes this outlet. Its later connections are closed. Closing the last outlet closes the

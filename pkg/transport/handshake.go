@@ -57,7 +57,8 @@ func (o options) secure(ctx context.Context, conn net.Conn) (net.Conn, error) {
 	var tc *tls.Conn
 	conn, watch := o.tls.revoked.below(conn, func(err error) {
 		r := identity(tc)
-		r.RemoteAddr, r.Err = raw.RemoteAddr(), err
+		r.RemoteAddr = raw.RemoteAddr()
+		r.Err = err
 		o.reject(r)
 	})
 	tc = tls.Server(conn, o.tls.config)

@@ -69,7 +69,12 @@ func Listen(ctx context.Context, rawURL string, opts ...Option) (net.Listener, e
 	lc := net.ListenConfig{Control: o.control()}
 	if o.silence > 0 {
 		// The first probe is sent after half of the time, the last one before its end.
-		lc.KeepAliveConfig = net.KeepAliveConfig{Enable: true, Idle: o.silence / 2, Interval: o.silence / 8, Count: 4}
+		lc.KeepAliveConfig = net.KeepAliveConfig{
+			Enable:   true,
+			Idle:     o.silence / 2,
+			Interval: o.silence / 8,
+			Count:    4,
+		}
 	}
 	ln, err := lc.Listen(ctx, network, address)
 	if network == "unix" && errors.Is(err, syscall.EADDRINUSE) && abandoned(ctx, address) {
@@ -82,7 +87,12 @@ func Listen(ctx context.Context, rawURL string, opts ...Option) (net.Listener, e
 	}
 	ln = socketListener{anchorSocket(ln, address), o.silence, o.plain}
 	if o.limit != nil {
-		ln = &limitedListener{Listener: ln, limit: o.limit, tracker: o.tracker, closed: make(chan struct{})}
+		ln = &limitedListener{
+			Listener: ln,
+			limit:    o.limit,
+			tracker:  o.tracker,
+			closed:   make(chan struct{}),
+		}
 	}
 	if secure || o.tls != nil && o.clear {
 		ln = handshakes(ln, o)

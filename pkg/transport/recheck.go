@@ -35,7 +35,9 @@ func (t TLSOptions) revocations() (*revocations, error) {
 		return r, nil
 	}
 	r.lists = &cached[*revoked]{
-		files: []string{t.CRLFile}, source: t.Files, report: t.OnReload,
+		files:  []string{t.CRLFile},
+		source: t.Files,
+		report: t.OnReload,
 		parse: func(contents [][]byte) (*revoked, error) {
 			r, err := parseRevoked(contents[0])
 			return &r, err

@@ -38,7 +38,8 @@ func (o options) refuse(conn net.Conn, r Rejection, err error) error {
 	if o.tls != nil {
 		err = explained(o.tls.issuer, r.ServerName, err)
 	}
-	r.RemoteAddr, r.Err = conn.RemoteAddr(), err
+	r.RemoteAddr = conn.RemoteAddr()
+	r.Err = err
 	o.reject(r)
 	if answered {
 		linger(conn)

@@ -64,7 +64,12 @@ func (r *Relay) accept(done <-chan struct{}) (net.Conn, error) {
 	case <-r.closed:
 	}
 	a := r.Addr()
-	return nil, &net.OpError{Op: "accept", Net: a.Network(), Addr: a, Err: net.ErrClosed}
+	return nil, &net.OpError{
+		Op:   "accept",
+		Net:  a.Network(),
+		Addr: a,
+		Err:  net.ErrClosed,
+	}
 }
 
 // run accepts connections until the listener is closed.

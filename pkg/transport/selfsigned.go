@@ -38,7 +38,11 @@ const (
 // Such a certificate protects from eavesdropping only. Clients with these options accept any
 // server.
 func SelfSigned(dir string, hosts []string, validity time.Duration, now time.Time) (TLSOptions, error) {
-	t := TLSOptions{CertFile: filepath.Join(dir, certName), KeyFile: filepath.Join(dir, keyName), InsecureSkipVerify: true}
+	t := TLSOptions{
+		CertFile:           filepath.Join(dir, certName),
+		KeyFile:            filepath.Join(dir, keyName),
+		InsecureSkipVerify: true,
+	}
 	if len(hosts) == 0 || validity <= 0 {
 		return TLSOptions{}, fmt.Errorf("transport: a self-signed certificate needs a host and a validity above 0, got %d hosts and %s", len(hosts), validity)
 	}

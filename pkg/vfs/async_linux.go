@@ -63,7 +63,8 @@ func newAsync() *async {
 		a.close()
 		return nil
 	}
-	a.fd, a.ended = uint32(fd), os.NewFile(uintptr(fd), "eventfd")
+	a.fd = uint32(fd)
+	a.ended = os.NewFile(uintptr(fd), "eventfd")
 	return a
 }
 
@@ -120,8 +121,13 @@ func (a *async) wait() error {
 // submit starts the write. It may block in rare cases, such as a frozen file system.
 func (a *async) submit(fd uintptr, p []byte, off int64) error {
 	request := &iocb{
-		opcode: opWrite, fd: uint32(fd), buffer: uint64(uintptr(unsafe.Pointer(&p[0]))), bytes: uint64(len(p)), offset: off,
-		flags: signalEvent, event: a.fd,
+		opcode: opWrite,
+		fd:     uint32(fd),
+		buffer: uint64(uintptr(unsafe.Pointer(&p[0]))),
+		bytes:  uint64(len(p)),
+		offset: off,
+		flags:  signalEvent,
+		event:  a.fd,
 	}
 	for {
 		switch _, _, errno := unix.Syscall(unix.SYS_IO_SUBMIT, a.kernel, 1, uintptr(unsafe.Pointer(&request))); errno {

@@ -79,7 +79,8 @@ func (d *direct) handle(file *os.File) (*os.File, *async) {
 			return
 		}
 		if got, err := os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", fd), os.O_WRONLY|unix.O_DIRECT|unix.O_DSYNC, 0); err == nil {
-			d.file, d.async = got, newAsync()
+			d.file = got
+			d.async = newAsync()
 		}
 	})
 	return d.file, d.async

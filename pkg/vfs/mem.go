@@ -134,7 +134,12 @@ func (m *Mem) open(name string, write bool) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &memFile{fs: m, name: name, data: data, write: write}, nil
+	return &memFile{
+		fs:    m,
+		name:  name,
+		data:  data,
+		write: write,
+	}, nil
 }
 
 // Create implements FS.
@@ -150,11 +155,21 @@ func (m *Mem) Create(name string) (File, error) {
 		return nil, pathErr("create", name, errIsDir)
 	case *memData:
 		n.truncate(0)
-		return &memFile{fs: m, name: name, data: n, write: true}, nil
+		return &memFile{
+			fs:    m,
+			name:  name,
+			data:  n,
+			write: true,
+		}, nil
 	}
 	data := newMemData()
 	d.change(memChange{bind: base, node: data})
-	return &memFile{fs: m, name: name, data: data, write: true}, nil
+	return &memFile{
+		fs:    m,
+		name:  name,
+		data:  data,
+		write: true,
+	}, nil
 }
 
 // Rename implements FS.

@@ -88,7 +88,12 @@ func New(o Config) (*Forwarder, error) {
 	o.CheckInterval = cmp.Or(o.CheckInterval, time.Minute)
 	o.Pause = cmp.Or(o.Pause, time.Second)
 	o.Logger = cmp.Or(o.Logger, zap.NewNop())
-	f := &Forwarder{o: o, dialer: patience.Dial, open: map[*link]struct{}{}, slowDials: make(chan struct{}, maxSlowDials)}
+	f := &Forwarder{
+		o:         o,
+		dialer:    patience.Dial,
+		open:      map[*link]struct{}{},
+		slowDials: make(chan struct{}, maxSlowDials),
+	}
 	f.ctx, f.stop = context.WithCancel(context.Background())
 	f.setTargets(o.Targets)
 	f.wg.Go(f.check)

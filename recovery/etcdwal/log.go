@@ -49,13 +49,17 @@ func ReadSome(dir string, after uint64, wanted func(*raftpb.Entry) bool) (*Log, 
 	if err != nil {
 		return nil, err
 	}
-	r := reader{log: &Log{Start: Position{Index: after}}, wanted: wanted}
+	r := reader{
+		log:    &Log{Start: Position{Index: after}},
+		wanted: wanted,
+	}
 	for i, n := range names {
 		r.path = filepath.Join(dir, n.file)
 		if r.data, err = os.ReadFile(r.path); err != nil {
 			return nil, fmt.Errorf("read the write-ahead log of etcd: %w", err)
 		}
-		r.off, r.last = 0, i == len(names)-1
+		r.off = 0
+		r.last = i == len(names)-1
 		if err := r.replay(); err != nil {
 			return nil, err
 		}
@@ -129,12 +133,14 @@ func (r *reader) add(rec record) error {
 	switch rec.kind {
 	case kindMetadata:
 		member, cluster, err := twoNumbers(rec.data)
-		r.log.MemberID, r.log.ClusterID = member, cluster
+		r.log.MemberID = member
+		r.log.ClusterID = cluster
 		return err
 	case kindHardState:
 		var hs raftpb.HardState
 		err := proto.Unmarshal(rec.data, &hs)
-		r.log.Commit, r.log.Term = hs.GetCommit(), hs.GetTerm()
+		r.log.Commit = hs.GetCommit()
+		r.log.Term = hs.GetTerm()
 		return err
 	case kindSnapshot:
 		index, term, err := twoNumbers(rec.data)
@@ -189,7 +195,9 @@ func (r *reader) addSnapshot(at Position) {
 	case at.Index <= l.Last() && l.Entries[at.Index-l.Start.Index-1].GetTerm() == at.Term:
 		return
 	}
-	l.Start, l.Entries, r.startTerm = at, nil, at.Term
+	l.Start = at
+	l.Entries = nil
+	r.startTerm = at.Term
 }
 
 // twoNumbers decodes the fields 1 and 2 of a message, which are numbers.

@@ -27,7 +27,10 @@ func V2(e *raftpb.Entry) (written Node, ok bool) {
 	}
 	method := bytesField(e.GetData(), fieldMethod)
 	if string(method) == "PUT" || string(method) == "POST" {
-		written = Node{Path: string(bytesField(e.GetData(), fieldPath)), Value: string(bytesField(e.GetData(), fieldValue))}
+		written = Node{
+			Path:  string(bytesField(e.GetData(), fieldPath)),
+			Value: string(bytesField(e.GetData(), fieldValue)),
+		}
 	}
 	return written, method != nil
 }

@@ -61,7 +61,10 @@ func newJWTTokens(member Member, o jwtOptions, lg *zap.Logger) (*jwtTokens, erro
 		return nil, err
 	}
 	t := &jwtTokens{
-		member: member, o: o, lg: lg, clock: clock.New(),
+		member: member,
+		o:      o,
+		lg:     lg,
+		clock:  clock.New(),
 		parser: jwt.NewParser(jwt.WithValidMethods([]string{o.method.Alg()}), jwt.WithExpirationRequired(), jwt.WithStrictDecoding()),
 	}
 	t.use(k)
@@ -109,7 +112,9 @@ func (t *jwtTokens) issue(_ context.Context, c *auth.Caller) (string, error) {
 	// The token contains whole seconds. They are rounded up, since a short TTL could round to 0.
 	expires := time.Now().Add(t.o.ttl + time.Second - 1)
 	return jwt.NewWithClaims(t.o.method, &claims{
-		Username: c.User, Revision: &c.Revision, RegisteredClaims: jwt.RegisteredClaims{ExpiresAt: jwt.NewNumericDate(expires)},
+		Username:         c.User,
+		Revision:         &c.Revision,
+		RegisteredClaims: jwt.RegisteredClaims{ExpiresAt: jwt.NewNumericDate(expires)},
 	}).SignedString(k.sign)
 }
 
@@ -147,7 +152,10 @@ func (t *jwtTokens) verify(token string) (*auth.Caller, error) {
 		if c.Username == "" || c.Revision == nil {
 			return nil, errs.ErrInvalidAuthToken
 		}
-		known = &jsonToken{caller: auth.Caller{User: c.Username, Revision: *c.Revision}, expires: c.ExpiresAt.Time}
+		known = &jsonToken{
+			caller:  auth.Caller{User: c.Username, Revision: *c.Revision},
+			expires: c.ExpiresAt.Time,
+		}
 		k.keep(id, known)
 	}
 	if !time.Now().Before(known.expires) {

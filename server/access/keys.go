@@ -67,7 +67,8 @@ func (k *keys) parseSecret(o jwtOptions) error {
 	if fips140.Enforced() && len(secret) < 14 { // package hmac would panic
 		return fmt.Errorf("auth: invalid auth options: %s is too short for GODEBUG=fips140=only: use 32 random bytes", o.privateKey)
 	}
-	k.sign, k.verify.Keys = secret, []jwt.VerificationKey{secret}
+	k.sign = secret
+	k.verify.Keys = []jwt.VerificationKey{secret}
 	return nil
 }
 

@@ -49,7 +49,12 @@ func parseTokens(tokens string) (kind string, o jwtOptions, err error) {
 
 // parseJWT parses options of the form NAME=VALUE,NAME=VALUE.
 func parseJWT(list string) (o jwtOptions, err error) {
-	values := map[string]string{"pub-key": "", "priv-key": "", "sign-method": "", "ttl": "5m"}
+	values := map[string]string{
+		"pub-key":     "",
+		"priv-key":    "",
+		"sign-method": "",
+		"ttl":         "5m",
+	}
 	seen := map[string]bool{}
 	for option := range strings.SplitSeq(list, ",") {
 		name, value, _ := strings.Cut(option, "=")
@@ -62,7 +67,11 @@ func parseJWT(list string) (o jwtOptions, err error) {
 		return o, fmt.Errorf("auth: invalid auth signature method: set sign-method to one of %s", strings.Join(signMethods, ", "))
 	}
 	dir := workdir.Current()
-	o = jwtOptions{method: jwt.GetSigningMethod(values["sign-method"]), publicKey: dir.Abs(values["pub-key"]), privateKey: dir.Abs(values["priv-key"])}
+	o = jwtOptions{
+		method:     jwt.GetSigningMethod(values["sign-method"]),
+		publicKey:  dir.Abs(values["pub-key"]),
+		privateKey: dir.Abs(values["priv-key"]),
+	}
 	if o.ttl, err = spelling.Duration(values["ttl"]); err != nil || o.ttl < time.Second {
 		return o, fmt.Errorf("auth: invalid auth options: ttl is %q: set it to a duration of at least 1s, such as 5m", values["ttl"])
 	}

@@ -47,10 +47,14 @@ type digest [sha256.Size]byte
 
 func newPasswords(cost int, lg *zap.Logger) *passwords {
 	p := &passwords{
-		cost: cost, compare: bcrypt.CompareHashAndPassword, lg: lg,
-		workers: newWorkers(),
-		right:   newLRU[digest, struct{}](maxVerified), wrong: newLRU[digest, struct{}](maxVerified),
-		guessers: newLRU[digest, *rate.Limiter](maxGuessers), checks: make(map[digest]chan struct{}),
+		cost:     cost,
+		compare:  bcrypt.CompareHashAndPassword,
+		lg:       lg,
+		workers:  newWorkers(),
+		right:    newLRU[digest, struct{}](maxVerified),
+		wrong:    newLRU[digest, struct{}](maxVerified),
+		guessers: newLRU[digest, *rate.Limiter](maxGuessers),
+		checks:   make(map[digest]chan struct{}),
 	}
 	_, _ = rand.Read(p.key[:]) // never returns an error
 	return p

@@ -51,8 +51,12 @@ type simpleToken struct {
 
 func newSimpleTokens(o Options) *simpleTokens {
 	return &simpleTokens{
-		member: o.Member, ttl: o.TokenTTL, replayed: o.Replayed, clock: clock.New(),
-		known: newLRU[tokenHash, *simpleToken](maxTokens), users: make(map[string]*lru[tokenHash, *simpleToken]),
+		member:   o.Member,
+		ttl:      o.TokenTTL,
+		replayed: o.Replayed,
+		clock:    clock.New(),
+		known:    newLRU[tokenHash, *simpleToken](maxTokens),
+		users:    make(map[string]*lru[tokenHash, *simpleToken]),
 	}
 }
 
@@ -61,7 +65,8 @@ func (t *simpleTokens) issue(ctx context.Context, c *auth.Caller) (string, error
 	secret := newSecret()
 	hash := sha256.Sum256([]byte(secret))
 	resp, err := t.member.Propose(auth.NewContext(ctx, c), &requestpb.InternalRaftRequest{Authenticate: &requestpb.InternalAuthenticateRequest{
-		Name: c.User, SimpleToken: encodeLogin(hash, time.Now()),
+		Name:        c.User,
+		SimpleToken: encodeLogin(hash, time.Now()),
 	}})
 	if err != nil {
 		return "", err
@@ -131,7 +136,12 @@ func (t *simpleTokens) add(l *apply.Login) {
 		own = newLRU[tokenHash, *simpleToken](maxUserTokens)
 		t.users[user] = own
 	}
-	token := &simpleToken{hash: hash, index: l.Index, caller: l.Caller, used: now}
+	token := &simpleToken{
+		hash:   hash,
+		index:  l.Index,
+		caller: l.Caller,
+		used:   now,
+	}
 	t.known.put(hash, token)
 	own.put(hash, token)
 }

@@ -236,7 +236,8 @@ func (s *saver) saveUnconfirmed(ctx context.Context, now time.Time, applied uint
 		}
 		return
 	}
-	s.savedIndex, s.unconfirmedAt = applied, now
+	s.savedIndex = applied
+	s.unconfirmedAt = now
 	s.rotate(ctx, path, now)
 	s.Logger.Warn("saved the data of this member, which may be outdated", zap.String("path", path),
 		zap.String("next-step", "restore this file only if no member is left, and no backup has a higher revision"))

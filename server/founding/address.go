@@ -118,7 +118,10 @@ func (f *Formation) lookUp(ctx context.Context, scheme, name string) (all []plac
 		}
 		dial := net.JoinHostPort(ip, port)
 		u := url.URL{Scheme: scheme, Host: dial}
-		all = append(all, place{name: u.String(), Address: Address{URL: scheme + "://" + name, Dial: dial}})
+		all = append(all, place{
+			name:    u.String(),
+			Address: Address{URL: scheme + "://" + name, Dial: dial},
+		})
 	}
 	return all
 }

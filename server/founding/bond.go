@@ -56,9 +56,12 @@ func (f *founder) inquire() []call {
 		q.Step = stepAccept
 	case a == nil:
 	case a.verdict == voteNone:
-		q.Step, q.Ballot = stepPromise, a.ballot
+		q.Step = stepPromise
+		q.Ballot = a.ballot
 	default:
-		q.Step, q.Ballot, q.Verdict = stepCast, a.ballot, a.verdict
+		q.Step = stepCast
+		q.Ballot = a.ballot
+		q.Verdict = a.verdict
 	}
 	var calls []call
 	for _, m := range r.Members {
@@ -104,7 +107,8 @@ func (f *founder) note(c call, a answer) {
 // learn records the vote of a member that has promised.
 func (x *attempt) learn(voted uint64, vote verdict) {
 	if vote != voteNone && (x.vote == voteNone || voted > x.voted) {
-		x.voted, x.vote = voted, vote
+		x.voted = voted
+		x.vote = vote
 	}
 }
 
@@ -127,7 +131,8 @@ func (f *founder) decide() error {
 			return f.openBallot()
 		}
 	case x.overtaken || f.state.Promised != x.ballot:
-		f.attempt, f.quiet = nil, 0
+		f.attempt = nil
+		f.quiet = 0
 	case len(x.granted) <= len(members)/2:
 		f.problem = fmt.Sprintf("too few of the members at %s answer to decide whether they have bootstrapped a cluster: start them, "+
 			"or, if most of them have lost their files, move this member's data directory away, which contains no data", urlsOf(members))
@@ -179,11 +184,16 @@ func (f *founder) openBallot() error {
 // cast stores the vote of this member and asks the others for theirs.
 func (f *founder) cast(ballot uint64, v verdict) error {
 	next := f.state
-	next.Voted, next.Vote = ballot, v
+	next.Voted = ballot
+	next.Vote = v
 	if err := f.save(next); err != nil {
 		return err
 	}
-	f.attempt = &attempt{ballot: ballot, verdict: v, granted: map[member.ID]bool{next.ID: true}}
+	f.attempt = &attempt{
+		ballot:  ballot,
+		verdict: v,
+		granted: map[member.ID]bool{next.ID: true},
+	}
 	return nil
 }
 

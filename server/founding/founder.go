@@ -106,7 +106,12 @@ type sight struct {
 
 // newFounder returns a founder with the stored state, or with a new identity if the state is zero.
 func newFounder(stored state, o options) (*founder, error) {
-	f := &founder{options: o, state: stored, seed: unread, callers: map[string]caller{}}
+	f := &founder{
+		options: o,
+		state:   stored,
+		seed:    unread,
+		callers: map[string]caller{},
+	}
 	if o.Restored != "" {
 		f.seed = seed{name: o.Restored}
 	}
@@ -152,7 +157,12 @@ func (f *founder) answer(q question) (answer, error) {
 		return answer{}, err
 	}
 	s := &f.state
-	a := answer{Member: f.self(), Expect: f.Expect, Seeded: f.Seeded, Busy: s.Record != nil || s.OnlyJoin}
+	a := answer{
+		Member: f.self(),
+		Expect: f.Expect,
+		Seeded: f.Seeded,
+		Busy:   s.Record != nil || s.OnlyJoin,
+	}
 	if f.Seeded {
 		a.Seed = new(f.seed)
 	}
@@ -164,7 +174,10 @@ func (f *founder) answer(q question) (answer, error) {
 	}
 	switch turn := q.Record.Members[q.Record.rank(s.ID)].Turn; {
 	case s.Record != nil && s.Record.Cluster == q.Record.Cluster:
-		a.Holds, a.Promised, a.Voted, a.Vote = true, s.Promised, s.Voted, s.Vote
+		a.Holds = true
+		a.Promised = s.Promised
+		a.Voted = s.Voted
+		a.Vote = s.Vote
 	case s.Record != nil || turn < s.Turn:
 		a.Void = true
 	case q.Step == stepAccept:
@@ -204,7 +217,9 @@ func (f *founder) consider(q question) error {
 	case stepPromise:
 		next.Promised = q.Ballot
 	case stepCast:
-		next.Promised, next.Voted, next.Vote = q.Ballot, q.Ballot, q.Verdict
+		next.Promised = q.Ballot
+		next.Voted = q.Ballot
+		next.Vote = q.Verdict
 	default:
 		return nil
 	}
@@ -282,7 +297,9 @@ func (f *founder) end() error {
 	for _, url := range f.PeerURLs {
 		f.seeing = append(f.seeing, sight{url: url, answer: own})
 	}
-	f.sights, f.seeing, f.problem = f.seeing, nil, ""
+	f.sights = f.seeing
+	f.seeing = nil
+	f.problem = ""
 	switch {
 	case f.state.Founded:
 		return nil

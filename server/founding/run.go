@@ -81,14 +81,24 @@ type Result struct {
 
 // New returns a Formation that continues with the stored state, if there is one.
 func New(c Config) (*Formation, error) {
-	f := &Formation{Config: c, events: make(chan func() error), ended: make(chan struct{}), began: time.Now()}
+	f := &Formation{
+		Config: c,
+		events: make(chan func() error),
+		ended:  make(chan struct{}),
+		began:  time.Now(),
+	}
 	stored, err := load(c.FS, c.Dir)
 	if err != nil {
 		return nil, err
 	}
 	f.founder, err = newFounder(stored, options{
-		PeerURLs: c.PeerURLs, Expect: c.Expect, Seeded: c.Seed != nil || c.Restored != "", Restored: c.Restored, Replica: c.Replica, NewID: randomID,
-		Save: func(s state) error { return store(c.FS, c.Dir, s) },
+		PeerURLs: c.PeerURLs,
+		Expect:   c.Expect,
+		Seeded:   c.Seed != nil || c.Restored != "",
+		Restored: c.Restored,
+		Replica:  c.Replica,
+		NewID:    randomID,
+		Save:     func(s state) error { return store(c.FS, c.Dir, s) },
 	})
 	return f, err
 }
@@ -151,7 +161,12 @@ func over(ctx context.Context) bool {
 }
 
 func (f *Formation) result(r *record) *Result {
-	out := &Result{Self: f.founder.state.ID, Cluster: r.Cluster, Founder: true, Seed: r.Seed}
+	out := &Result{
+		Self:    f.founder.state.ID,
+		Cluster: r.Cluster,
+		Founder: true,
+		Seed:    r.Seed,
+	}
 	for _, m := range r.Members {
 		out.Members = append(out.Members, member.Member{ID: m.ID, PeerURLs: m.PeerURLs})
 	}
@@ -203,7 +218,11 @@ func (f *Formation) askSeed(ctx context.Context) func() error {
 	if err != nil {
 		next = seed{doubt: "cannot restore the data from the archive: " + err.Error()}
 	}
-	return func() error { f.founder.seed, f.seedDue = next, time.Now().Add(seedPause*f.Pause); return nil }
+	return func() error {
+		f.founder.seed = next
+		f.seedDue = time.Now().Add(seedPause * f.Pause)
+		return nil
+	}
 }
 
 // round asks all others once.
@@ -270,7 +289,10 @@ func (f *Formation) joinCluster(ctx context.Context, wg *sync.WaitGroup, c *runn
 		ctx, cancel := patience.WithTimeout(ctx, f.JoinTimeout)
 		defer cancel()
 		resp, err := f.AskToJoin(ctx, url, &peerpb.JoinRequest{
-			Id: uint64(me.ID), PeerUrls: me.PeerURLs, Level: uint32(member.MaxLevel), Replica: f.Replica,
+			Id:       uint64(me.ID),
+			PeerUrls: me.PeerURLs,
+			Level:    uint32(member.MaxLevel),
+			Replica:  f.Replica,
 		})
 		return func() error {
 			switch {
@@ -282,7 +304,13 @@ func (f *Formation) joinCluster(ctx context.Context, wg *sync.WaitGroup, c *runn
 			}
 			result = &Result{Self: me.ID, Cluster: member.ID(resp.ClusterId)}
 			for _, m := range resp.Members {
-				result.Members = append(result.Members, member.Member{ID: member.ID(m.ID), PeerURLs: m.PeerURLs, IsLearner: m.IsLearner, Name: m.Name, ClientURLs: m.ClientURLs})
+				result.Members = append(result.Members, member.Member{
+					ID:         member.ID(m.ID),
+					PeerURLs:   m.PeerURLs,
+					IsLearner:  m.IsLearner,
+					Name:       m.Name,
+					ClientURLs: m.ClientURLs,
+				})
 			}
 			return nil
 		}
@@ -303,7 +331,8 @@ func (f *Formation) log() {
 	if f.founder.problem == "" || now.Sub(f.loggedAt) < time.Second || f.founder.problem == f.logged && now.Sub(f.loggedAt) < 30*time.Second {
 		return
 	}
-	f.logged, f.loggedAt = f.founder.problem, now
+	f.logged = f.founder.problem
+	f.loggedAt = now
 	level := zap.InfoLevel
 	if now.Sub(f.began) > 10*time.Second {
 		level = zap.WarnLevel

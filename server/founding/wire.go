@@ -25,7 +25,11 @@ func candidateFrom(m *peerpb.FoundingMember) (candidate, error) {
 }
 
 func (q question) toWire() *peerpb.FoundRequest {
-	r := &peerpb.FoundRequest{Step: peerpb.FoundRequest_Step(q.Step), Ballot: q.Ballot, Verdict: peerpb.FoundRequest_Verdict(q.Verdict)}
+	r := &peerpb.FoundRequest{
+		Step:    peerpb.FoundRequest_Step(q.Step),
+		Ballot:  q.Ballot,
+		Verdict: peerpb.FoundRequest_Verdict(q.Verdict),
+	}
 	if q.Record != nil {
 		r.Record = &peerpb.FoundingRecord{ClusterId: uint64(q.Record.Cluster), Seed: q.Record.Seed}
 		for _, m := range q.Record.Members {
@@ -63,18 +67,42 @@ func questionFrom(r *peerpb.FoundRequest) (question, error) {
 
 func (a answer) toWire() *peerpb.FoundResponse {
 	return &peerpb.FoundResponse{
-		Member: a.Member.toWire(), Expect: uint64(a.Expect), Busy: a.Busy, Seeded: a.Seeded, ClusterId: uint64(a.Cluster), LeaderUrls: a.Leader,
-		Void: a.Void, Holds: a.Holds, Reason: a.Reason, Promised: a.Promised, Voted: a.Voted, Vote: peerpb.FoundRequest_Verdict(a.Vote),
-		ClusterLevel: uint32(a.Level), Seed: a.Seed.toWire(), ServedUrls: a.Served,
+		Member:       a.Member.toWire(),
+		Expect:       uint64(a.Expect),
+		Busy:         a.Busy,
+		Seeded:       a.Seeded,
+		ClusterId:    uint64(a.Cluster),
+		LeaderUrls:   a.Leader,
+		Void:         a.Void,
+		Holds:        a.Holds,
+		Reason:       a.Reason,
+		Promised:     a.Promised,
+		Voted:        a.Voted,
+		Vote:         peerpb.FoundRequest_Verdict(a.Vote),
+		ClusterLevel: uint32(a.Level),
+		Seed:         a.Seed.toWire(),
+		ServedUrls:   a.Served,
 	}
 }
 
 func answerFrom(r *peerpb.FoundResponse) (answer, error) {
 	m, err := candidateFrom(r.Member)
 	return answer{
-		Member: m, Expect: int(r.Expect), Busy: r.Busy, Seeded: r.Seeded, Cluster: member.ID(r.ClusterId), Leader: r.LeaderUrls,
-		Void: r.Void, Holds: r.Holds, Reason: r.Reason, Promised: r.Promised, Voted: r.Voted, Vote: verdict(r.Vote),
-		Level: member.Level(r.ClusterLevel), Seed: seedFrom(r.Seed), Served: r.ServedUrls,
+		Member:   m,
+		Expect:   int(r.Expect),
+		Busy:     r.Busy,
+		Seeded:   r.Seeded,
+		Cluster:  member.ID(r.ClusterId),
+		Leader:   r.LeaderUrls,
+		Void:     r.Void,
+		Holds:    r.Holds,
+		Reason:   r.Reason,
+		Promised: r.Promised,
+		Voted:    r.Voted,
+		Vote:     verdict(r.Vote),
+		Level:    member.Level(r.ClusterLevel),
+		Seed:     seedFrom(r.Seed),
+		Served:   r.ServedUrls,
 	}, err
 }
 

@@ -171,13 +171,21 @@ type checkMetrics struct {
 func newCheckMetrics(to prometheus.Registerer) (*checkMetrics, error) {
 	m := &checkMetrics{
 		last: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "etcd_server_healthcheck", Help: "1 if the last run of a health check succeeded.",
+			Name: "etcd_server_healthcheck",
+			Help: "1 if the last run of a health check succeeded.",
 		}, []string{"type", "name"}),
 		total: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "etcd_server_healthchecks_total", Help: "Number of runs of a health check.",
+			Name: "etcd_server_healthchecks_total",
+			Help: "Number of runs of a health check.",
 		}, []string{"type", "name", "status"}),
-		healthy:   prometheus.NewCounter(prometheus.CounterOpts{Name: "etcd_server_health_success", Help: "Number of requests to /health that reported a healthy member."}),
-		unhealthy: prometheus.NewCounter(prometheus.CounterOpts{Name: "etcd_server_health_failures", Help: "Number of requests to /health that reported an unhealthy member."}),
+		healthy: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "etcd_server_health_success",
+			Help: "Number of requests to /health that reported a healthy member.",
+		}),
+		unhealthy: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "etcd_server_health_failures",
+			Help: "Number of requests to /health that reported an unhealthy member.",
+		}),
 	}
 	if err := errors.Join(to.Register(m.last), to.Register(m.total), to.Register(m.healthy), to.Register(m.unhealthy)); err != nil {
 		return nil, fmt.Errorf("httpapi: register metrics: %w (each server in a program needs a Registerer of its own)", err)

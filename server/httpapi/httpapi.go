@@ -233,7 +233,13 @@ func onlyGet(w http.ResponseWriter, r *http.Request) bool {
 func (a *API) read(ctx context.Context, serializable bool) error {
 	ctx, cancel := context.WithTimeout(ctx, a.cfg.RequestTimeout)
 	defer cancel()
-	r := &rpcpb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Limit: 1, KeysOnly: true, Serializable: serializable}
+	r := &rpcpb.RangeRequest{
+		Key:          []byte{0},
+		RangeEnd:     []byte{0},
+		Limit:        1,
+		KeysOnly:     true,
+		Serializable: serializable,
+	}
 	_, err := a.cfg.Node.Range(auth.AsMember(ctx), r, func([]byte) error { return nil })
 	return err
 }

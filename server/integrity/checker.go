@@ -160,7 +160,8 @@ func (c *Checker) endWindow(ctx context.Context) {
 // compareWindows collects checksums that it has not got yet, and compares them.
 func (c *Checker) compareWindows(ctx context.Context, e electorate) {
 	if c.seen == nil {
-		c.seen, c.fixed = map[uint64]uint64{}, map[uint64]uint64{}
+		c.seen = map[uint64]uint64{}
+		c.fixed = map[uint64]uint64{}
 	}
 	ended, now := c.Windows.Ended(), c.Member.AppliedIndex()
 	answers := ask(ctx, answerTimeout, e.all(), func(ctx context.Context, id uint64) (*peerpb.WindowsResponse, error) {
@@ -198,9 +199,16 @@ func (c *Checker) collect(id uint64, r *peerpb.WindowsResponse) {
 			return cmp.Or(cmp.Compare(x.until, w.GetUntil()), cmp.Compare(x.since, w.GetSince()))
 		})
 		if !found {
-			c.open = slices.Insert(c.open, i, &comparison{since: w.GetSince(), until: w.GetUntil(), sums: map[uint64]uint32{}, outcomes: map[uint64]uint32{}, begun: time.Now()})
+			c.open = slices.Insert(c.open, i, &comparison{
+				since:    w.GetSince(),
+				until:    w.GetUntil(),
+				sums:     map[uint64]uint32{},
+				outcomes: map[uint64]uint32{},
+				begun:    time.Now(),
+			})
 		}
-		c.open[i].sums[id], c.open[i].outcomes[id] = w.GetSum(), w.GetOutcomes()
+		c.open[i].sums[id] = w.GetSum()
+		c.open[i].outcomes[id] = w.GetOutcomes()
 	}
 	if n := len(c.open) - maxWindows; n > 0 {
 		c.open = slices.Delete(c.open, 0, n)

@@ -41,7 +41,8 @@ func judge(e electorate, sums map[uint64]uint32) (v verdict) {
 	}
 	for sum, n := range votes {
 		if n > len(e.voters)/2 {
-			v.agreed, v.sum = true, sum
+			v.agreed = true
+			v.sum = sum
 		}
 	}
 	if !v.agreed {

@@ -68,7 +68,12 @@ func (w *Windows) Answer(r *peerpb.WindowsRequest) *peerpb.WindowsResponse {
 		return 1
 	})
 	for _, x := range w.list[first:] {
-		resp.Windows = append(resp.Windows, &peerpb.Window{Since: x.Since, Until: x.Until, Sum: x.Sum, Outcomes: x.Outcomes})
+		resp.Windows = append(resp.Windows, &peerpb.Window{
+			Since:    x.Since,
+			Until:    x.Until,
+			Sum:      x.Sum,
+			Outcomes: x.Outcomes,
+		})
 	}
 	return resp
 }

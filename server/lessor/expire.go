@@ -122,7 +122,8 @@ func (l *Lessor) proposeExpiry(ctx context.Context, term uint64, ids []lease.ID)
 		return err
 	}
 	_, err := l.o.Member.Propose(ctx, &requestpb.InternalRaftRequest{
-		Header: &requestpb.RequestHeader{LeaseTerm: term}, LeaseExpiry: r,
+		Header:      &requestpb.RequestHeader{LeaseTerm: term},
+		LeaseExpiry: r,
 	})
 	return err
 }

@@ -96,11 +96,23 @@ type Lessor struct {
 
 // New returns a Lessor. It fails if its metrics are registered already.
 func New(o Options) (*Lessor, error) {
-	l := &Lessor{o: o, expirer: lease.NewExpirer(o.Clock), quick: newLane(false), slow: newLane(true), metrics: newMetrics()}
+	l := &Lessor{
+		o:       o,
+		expirer: lease.NewExpirer(o.Clock),
+		quick:   newLane(false),
+		slow:    newLane(true),
+		metrics: newMetrics(),
+	}
 	if o.NoCheckpoints {
 		l.expirer.WithoutCheckpoints()
 	}
-	l.leading = leadership{member: o.Member, clock: o.Clock, sound: o.Trusted, valid: min(o.ElectionTimeout/10, maxValid), lapse: o.ElectionTimeout / 4}
+	l.leading = leadership{
+		member: o.Member,
+		clock:  o.Clock,
+		sound:  o.Trusted,
+		valid:  min(o.ElectionTimeout/10, maxValid),
+		lapse:  o.ElectionTimeout / 4,
+	}
 	return l, l.metrics.register(o.Registerer)
 }
 

@@ -24,7 +24,8 @@ func newMetrics() metrics {
 		revoked: counter("etcd_debugging_lease_revoked_total", "Number of leases revoked."),
 		renewed: counter("etcd_debugging_lease_renewed_total", "Number of lease renewals that this member has answered as the leader."),
 		ttl: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "etcd_debugging_lease_ttl_total", Help: "TTLs of granted leases, in seconds.",
+			Name:    "etcd_debugging_lease_ttl_total",
+			Help:    "TTLs of granted leases, in seconds.",
 			Buckets: prometheus.ExponentialBuckets(1, 2, 24),
 		}),
 	}

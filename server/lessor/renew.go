@@ -188,7 +188,8 @@ func (l *Lessor) resetCheckpoints(ctx context.Context, ids, ttls []int64) error 
 		return nil
 	}
 	_, err := l.o.Member.Propose(ctx, &requestpb.InternalRaftRequest{
-		Header: &requestpb.RequestHeader{LeaseTerm: term}, LeaseCheckpoint: reset,
+		Header:          &requestpb.RequestHeader{LeaseTerm: term},
+		LeaseCheckpoint: reset,
 	})
 	return err
 }

@@ -52,7 +52,9 @@ func (m *mentions) add(id lease.ID, index, term uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if term != m.term || m.leases == nil {
-		m.term, m.leases, m.entries = term, map[lease.ID]uint64{}, nil
+		m.term = term
+		m.leases = map[lease.ID]uint64{}
+		m.entries = nil
 	}
 	m.leases[id] = index
 	m.entries = append(m.entries, mention{id, index})

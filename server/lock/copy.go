@@ -29,8 +29,11 @@ type queueCopy struct {
 
 func newCopy(name string) *queueCopy {
 	return &queueCopy{
-		name: name, ready: make(chan struct{}), queue: newQueue(nil),
-		subs: map[string][]*subscription{}, observers: map[*observer]struct{}{},
+		name:      name,
+		ready:     make(chan struct{}),
+		queue:     newQueue(nil),
+		subs:      map[string][]*subscription{},
+		observers: map[*observer]struct{}{},
 	}
 }
 
@@ -62,7 +65,12 @@ type update struct {
 // subscribe subscribes to an owner key, and with count also to the number of keys ahead. The caller
 // must have opened the copy, and must call unsubscribe.
 func (s *Service) subscribe(c *queueCopy, key []byte, create int64, count bool) *subscription {
-	sub := &subscription{copy: c, key: string(key), create: create, updates: make(chan update, 2)}
+	sub := &subscription{
+		copy:    c,
+		key:     string(key),
+		create:  create,
+		updates: make(chan update, 2),
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if count {
@@ -211,7 +219,8 @@ func (c *queueCopy) apply(events []*kvpb.Event) {
 
 // reset replaces the contents of the queue after events were missed.
 func (c *queueCopy) reset(kvs []*kvpb.KeyValue, rev int64) {
-	c.queue, c.rev = newQueue(kvs), rev
+	c.queue = newQueue(kvs)
+	c.rev = rev
 	for key := range c.subs {
 		if k := c.queue.byName[key]; k != nil {
 			c.sendDeleted(key, k.kv.GetCreateRevision(), true)

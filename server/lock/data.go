@@ -41,7 +41,8 @@ func (s *Service) warnIfBlocked(c *queueCopy) {
 // warnOfData logs that a key blocks a lock, within the bounds. The caller holds s.mu.
 func (s *Service) warnOfData(name string, k *queueKey) {
 	if now := s.now(); s.warned == nil || now.Sub(s.warnedSince) >= warningPeriod {
-		s.warned, s.warnedSince = map[string]bool{}, now
+		s.warned = map[string]bool{}
+		s.warnedSince = now
 	}
 	key := string(k.kv.Key[:min(len(k.kv.Key), maxLoggedKey)])
 	if !s.warned[key] && len(s.warned) < maxWarnings {

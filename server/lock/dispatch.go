@@ -101,7 +101,11 @@ func (s *Service) loadCopy(c *queueCopy) {
 
 // readQueue reads all keys of a queue, and returns the revision of the read.
 func (s *Service) readQueue(ctx context.Context, name []byte, serializable bool) ([]*kvpb.KeyValue, int64, error) {
-	kvs, rev, err := s.read(ctx, &rpcpb.RangeRequest{Key: prefixOf(name), RangeEnd: endOf(name), Serializable: serializable})
+	kvs, rev, err := s.read(ctx, &rpcpb.RangeRequest{
+		Key:          prefixOf(name),
+		RangeEnd:     endOf(name),
+		Serializable: serializable,
+	})
 	return slices.DeleteFunc(kvs, func(kv *kvpb.KeyValue) bool { return inOtherQueue(name, kv) }), rev, err
 }
 

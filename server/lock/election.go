@@ -17,8 +17,13 @@ func (s *Service) Campaign(ctx context.Context, conn Connection, r *electionpb.C
 		return nil, errs.ErrLockRequest
 	}
 	k, remaining, err := s.acquire(ctx, &request{
-		name: r.GetName(), lease: r.GetLease(), ttl: r.GetTtl(), try: r.GetTry(),
-		election: true, value: r.GetValue(), conn: conn,
+		name:     r.GetName(),
+		lease:    r.GetLease(),
+		ttl:      r.GetTtl(),
+		try:      r.GetTry(),
+		election: true,
+		value:    r.GetValue(),
+		conn:     conn,
 	})
 	if errors.Is(err, errBusy) {
 		return &electionpb.CampaignResponse{Header: s.header(0)}, nil
@@ -27,8 +32,13 @@ func (s *Service) Campaign(ctx context.Context, conn Connection, r *electionpb.C
 		return nil, err
 	}
 	return &electionpb.CampaignResponse{
-		Header:         s.header(k.rev),
-		Leader:         &electionpb.LeaderKey{Name: r.GetName(), Key: k.key, Rev: k.create, Lease: k.lease},
+		Header: s.header(k.rev),
+		Leader: &electionpb.LeaderKey{
+			Name:  r.GetName(),
+			Key:   k.key,
+			Rev:   k.create,
+			Lease: k.lease,
+		},
 		RemainingTtlMs: remaining.Milliseconds(),
 	}, nil
 }
@@ -68,8 +78,11 @@ func (s *Service) Resign(ctx context.Context, r *electionpb.ResignRequest) (*ele
 // Leader returns the key of the current leader, or errs.ErrElectionNoLeader.
 func (s *Service) Leader(ctx context.Context, r *electionpb.LeaderRequest) (*electionpb.LeaderResponse, error) {
 	kvs, rev, err := s.read(ctx, &rpcpb.RangeRequest{
-		Key: prefixOf(r.GetName()), RangeEnd: endOf(r.GetName()), Limit: 1,
-		SortTarget: rpcpb.RangeRequest_CREATE, SortOrder: rpcpb.RangeRequest_ASCEND,
+		Key:        prefixOf(r.GetName()),
+		RangeEnd:   endOf(r.GetName()),
+		Limit:      1,
+		SortTarget: rpcpb.RangeRequest_CREATE,
+		SortOrder:  rpcpb.RangeRequest_ASCEND,
 	})
 	if err == nil && len(kvs) > 0 && inOtherQueue(r.GetName(), kvs[0]) {
 		kvs, rev, err = s.readQueue(ctx, r.GetName(), false)

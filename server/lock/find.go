@@ -42,7 +42,12 @@ func (s *Service) Find(ctx context.Context, r *coorddpb.ListLocksRequest, leased
 		return nil, errs.ErrLockRequest
 	}
 	// This read checks the permission, and waits until the member has caught up.
-	count := &rpcpb.RangeRequest{Key: r.GetName(), RangeEnd: kvpb.PrefixEnd(r.GetName()), CountOnly: true, Serializable: r.GetSerializable()}
+	count := &rpcpb.RangeRequest{
+		Key:          r.GetName(),
+		RangeEnd:     kvpb.PrefixEnd(r.GetName()),
+		CountOnly:    true,
+		Serializable: r.GetSerializable(),
+	}
 	if len(count.Key) == 0 {
 		count.Key = []byte{0}
 	}
@@ -61,7 +66,9 @@ func (s *Service) Find(ctx context.Context, r *coorddpb.ListLocksRequest, leased
 		if int64(len(found.Suffixes)) == min(cmp.Or(r.GetLimit(), maxFound), maxFound) || size >= maxFoundBytes {
 			break
 		}
-		found.Suffixes, found.More, size = append(found.Suffixes, []byte(suffix)), found.More-1, size+len(suffix)
+		found.Suffixes = append(found.Suffixes, []byte(suffix))
+		found.More = found.More - 1
+		size = size + len(suffix)
 	}
 	// The keys may be newer than the caller's loss of the permission.
 	if err := s.store.MayRead(ctx, count.Key, count.RangeEnd); err != nil {

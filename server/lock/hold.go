@@ -64,7 +64,12 @@ func (s *Service) Hold(ctx context.Context, conn Connection, r *coorddpb.HoldReq
 	req.waiting = func(k *ownerKey, ahead int64) error {
 		announce(k)
 		err := send(&coorddpb.HoldResponse{
-			Header: s.header(k.rev), State: coorddpb.HoldState_HOLD_WAITING, Key: k.key, Lease: k.lease, FencingToken: k.create, Ahead: ahead,
+			Header:       s.header(k.rev),
+			State:        coorddpb.HoldState_HOLD_WAITING,
+			Key:          k.key,
+			Lease:        k.lease,
+			FencingToken: k.create,
+			Ahead:        ahead,
 		})
 		told = told || err == nil
 		return err
@@ -78,7 +83,8 @@ func (s *Service) Hold(ctx context.Context, conn Connection, r *coorddpb.HoldReq
 	case err != nil:
 		return err
 	}
-	h.key, h.held = *k, true
+	h.key = *k
+	h.held = true
 	h.extend(remaining)
 	announce(k)
 	err = h.sendState(ctx, 0) // before anything else can fail, so that the caller knows its key
@@ -128,7 +134,13 @@ func (h *holdStream) followKey(ctx context.Context, r *coorddpb.HoldRequest) err
 	if err != nil {
 		return err
 	}
-	h.key = ownerKey{name: name, key: r.GetKey(), lease: id, create: r.GetFencingToken(), rev: rev}
+	h.key = ownerKey{
+		name:   name,
+		key:    r.GetKey(),
+		lease:  id,
+		create: r.GetFencingToken(),
+		rev:    rev,
+	}
 	switch {
 	case kv == nil:
 		return h.sendLost(rev, h.deletionReason(ctx))
@@ -183,7 +195,8 @@ func (h *holdStream) run(ctx context.Context) error {
 			if h.held {
 				continue
 			}
-			h.held, h.key.rev = true, u.rev
+			h.held = true
+			h.key.rev = u.rev
 		case <-sub.ahead:
 			if h.held {
 				continue
@@ -251,12 +264,17 @@ func (h *holdStream) sendState(ctx context.Context, ahead int64) error {
 		return err
 	}
 	m := &coorddpb.HoldResponse{
-		Header: h.s.header(h.key.rev), State: coorddpb.HoldState_HOLD_WAITING,
-		Key: h.key.key, Lease: h.key.lease, FencingToken: h.key.create,
-		RemainingTtlMs: max(0, h.expires.Sub(h.s.now()).Milliseconds()), Ahead: ahead,
+		Header:         h.s.header(h.key.rev),
+		State:          coorddpb.HoldState_HOLD_WAITING,
+		Key:            h.key.key,
+		Lease:          h.key.lease,
+		FencingToken:   h.key.create,
+		RemainingTtlMs: max(0, h.expires.Sub(h.s.now()).Milliseconds()),
+		Ahead:          ahead,
 	}
 	if h.held {
-		m.State, m.Ahead = coorddpb.HoldState_HOLD_HELD, 0
+		m.State = coorddpb.HoldState_HOLD_HELD
+		m.Ahead = 0
 	}
 	return h.send(m)
 }
@@ -264,8 +282,12 @@ func (h *holdStream) sendState(ctx context.Context, ahead int64) error {
 // sendLost sends the last message.
 func (h *holdStream) sendLost(rev int64, reason coorddpb.HoldReason) error {
 	return h.send(&coorddpb.HoldResponse{
-		Header: h.s.header(rev), State: coorddpb.HoldState_HOLD_LOST, Reason: reason,
-		Key: h.key.key, Lease: h.key.lease, FencingToken: h.key.create,
+		Header:       h.s.header(rev),
+		State:        coorddpb.HoldState_HOLD_LOST,
+		Reason:       reason,
+		Key:          h.key.key,
+		Lease:        h.key.lease,
+		FencingToken: h.key.create,
 	})
 }
 

@@ -57,11 +57,17 @@ func (s *Service) List(ctx context.Context, r *coorddpb.ListLocksRequest) (*coor
 // entry returns the description of a key, without what only the leader knows of its lease.
 func (k *queueKey) entry() *coorddpb.LockEntry {
 	e := &coorddpb.LockEntry{
-		Key: k.kv.GetKey(), Lease: k.kv.GetLease(), FencingToken: k.kv.GetCreateRevision(), RemainingTtlMs: -1,
-		Shared: k.mode.shared, Limit: k.mode.limit, Guard: k.mode.guards != 0,
+		Key:            k.kv.GetKey(),
+		Lease:          k.kv.GetLease(),
+		FencingToken:   k.kv.GetCreateRevision(),
+		RemainingTtlMs: -1,
+		Shared:         k.mode.shared,
+		Limit:          k.mode.limit,
+		Guard:          k.mode.guards != 0,
 	}
 	if value := k.kv.GetValue(); !bytes.HasPrefix(value, []byte(lockpb.ModeMark)) {
-		e.Value, e.ValueCut = bytes.Clone(value[:min(len(value), maxListedValue)]), len(value) > maxListedValue
+		e.Value = bytes.Clone(value[:min(len(value), maxListedValue)])
+		e.ValueCut = len(value) > maxListedValue
 	}
 	return e
 }
@@ -82,7 +88,9 @@ func (s *Service) fillTTLs(ctx context.Context, lists ...[]*coorddpb.LockEntry) 
 				// Whoever may read the queue may see who is in it, even without the permission for the lease's other keys.
 				remaining, granted, name, err := s.askLease(auth.AsMember(ctx), &rpcpb.LeaseTimeToLiveRequest{ID: e.Lease, WithName: true})
 				if err == nil || errors.Is(err, errs.ErrLeaseNotFound) {
-					e.RemainingTtlMs, e.GrantedTtlMs, e.Name = remaining.Milliseconds(), granted.Milliseconds(), name
+					e.RemainingTtlMs = remaining.Milliseconds()
+					e.GrantedTtlMs = granted.Milliseconds()
+					e.Name = name
 				}
 				return nil
 			})

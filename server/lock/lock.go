@@ -41,8 +41,12 @@ func (s *Service) Lock(ctx context.Context, conn Connection, r *lockpb.LockReque
 		return nil, err
 	}
 	return &lockpb.LockResponse{
-		Header: s.header(k.rev), Key: k.key, Lease: k.lease, FencingToken: k.create,
-		RemainingTtlMs: remaining.Milliseconds(), Acquired: true,
+		Header:         s.header(k.rev),
+		Key:            k.key,
+		Lease:          k.lease,
+		FencingToken:   k.create,
+		RemainingTtlMs: remaining.Milliseconds(),
+		Acquired:       true,
 	}, nil
 }
 
@@ -58,8 +62,12 @@ func lockRequest(name []byte, lease, ttl, limit, delayMs int64, shared, try bool
 		limit = 0
 	}
 	return &request{
-		name: name, lease: lease, ttl: ttl, try: try,
-		mode: mode{shared: shared, limit: limit}, delay: time.Duration(delayMs) * time.Millisecond,
+		name:  name,
+		lease: lease,
+		ttl:   ttl,
+		try:   try,
+		mode:  mode{shared: shared, limit: limit},
+		delay: time.Duration(delayMs) * time.Millisecond,
 	}, nil
 }
 

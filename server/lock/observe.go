@@ -56,7 +56,8 @@ func (o *observer) add(rev int64, kv *kvpb.KeyValue) {
 			elected = elected || kv != nil && o.pending[i].Elected
 		}
 		clear(o.pending)
-		o.pending, o.bytes = o.pending[:0], 0
+		o.pending = o.pending[:0]
+		o.bytes = 0
 	}
 	o.last = kv
 	o.bytes += size
@@ -79,7 +80,8 @@ func (o *observer) take() ([]LeaderChange, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	pending := o.pending
-	o.pending, o.bytes = nil, 0
+	o.pending = nil
+	o.bytes = 0
 	if len(pending) > 0 {
 		return pending, nil
 	}
@@ -160,7 +162,9 @@ func (s *Service) startObserver(ctx context.Context, c *queueCopy, o *observer) 
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	later := o.pending // changes during the read
-	o.pending, o.bytes, o.from = nil, 0, rev
+	o.pending = nil
+	o.bytes = 0
+	o.from = rev
 	o.last = nil
 	o.add(rev, first)
 	for _, change := range later {

@@ -45,7 +45,12 @@ func (s *Service) enqueue(ctx context.Context, r *request, k *ownerKey) (alone b
 	if !r.election {
 		k.value = r.mode.value()
 	}
-	firstTwo := opRange(&rpcpb.RangeRequest{Key: prefixOf(r.name), RangeEnd: endOf(r.name), Limit: 2, KeysOnly: true})
+	firstTwo := opRange(&rpcpb.RangeRequest{
+		Key:      prefixOf(r.name),
+		RangeEnd: endOf(r.name),
+		Limit:    2,
+		KeysOnly: true,
+	})
 	put := []*rpcpb.RequestOp{opPut(&rpcpb.PutRequest{Key: k.key, Value: k.value, Lease: k.lease}), firstTwo}
 	if k.guard != nil {
 		m := mode{shared: r.mode.shared, limit: r.mode.limit, guards: k.lease}
@@ -68,7 +73,9 @@ func (s *Service) enqueue(ctx context.Context, r *request, k *ownerKey) (alone b
 		k.rev = resp.GetHeader().GetRevision()
 		alone = len(resp.GetResponses()[1].GetResponseRange().GetKvs()) == 1
 		if resp.GetSucceeded() {
-			k.created, k.create, k.written = true, k.rev, k.rev
+			k.created = true
+			k.create = k.rev
+			k.written = k.rev
 			return alone, nil
 		}
 		if r.condition != nil && modRevision(resp.GetResponses()[2]) != r.condition.GetModRevision() {
@@ -104,7 +111,8 @@ func (s *Service) useExisting(ctx context.Context, r *request, k *ownerKey, kv *
 		return false, errs.ErrNotLock
 	case r.election:
 		if !bytes.Equal(kv.GetValue(), r.value) {
-			put.Value, put.IgnoreValue = r.value, false
+			put.Value = r.value
+			put.IgnoreValue = false
 		}
 	case !parseMode(kv.GetValue()).compatible(r.mode):
 		// The key could hold the lock together with others, which the caller does not expect.
@@ -115,7 +123,10 @@ func (s *Service) useExisting(ctx context.Context, r *request, k *ownerKey, kv *
 	safe := s.succeeded[mod%int64(len(s.succeeded))] == mod || r.election && mod != create
 	s.mu.Unlock()
 	if !put.GetIgnoreValue() || !safe || r.stream {
-		txn := &rpcpb.TxnRequest{Compare: []*rpcpb.Compare{ifCreate(k.key, create)}, Success: []*rpcpb.RequestOp{opPut(put)}}
+		txn := &rpcpb.TxnRequest{
+			Compare: []*rpcpb.Compare{ifCreate(k.key, create)},
+			Success: []*rpcpb.RequestOp{opPut(put)},
+		}
 		if r.election { // calls for a lock all write, so a conflict would only make them repeat that
 			txn.Compare = append(txn.Compare, ifMod(k.key, mod))
 		}
@@ -297,7 +308,8 @@ func (s *Service) endSessions(ctx context.Context, deleted *kvpb.KeyValue) {
 	}
 	key := keyOf(name, guard)
 	_, err := s.store.Txn(ctx, &rpcpb.TxnRequest{
-		Compare: []*rpcpb.Compare{ifLease(key, guard)}, Success: []*rpcpb.RequestOp{opDelete(key)},
+		Compare: []*rpcpb.Compare{ifLease(key, guard)},
+		Success: []*rpcpb.RequestOp{opDelete(key)},
 	})
 	if err != nil {
 		s.lg.Info("could not delete the guard of a released lock; the next holder has to wait for the lock delay", zap.Error(err))

@@ -75,7 +75,8 @@ func (q *queue) put(kv *kvpb.KeyValue) {
 	if old := q.byName[name]; old != nil && old.kv.GetCreateRevision() == kv.GetCreateRevision() {
 		q.countOwner(old, -1)
 		q.size += sizeOf(kv) - sizeOf(old.kv)
-		old.kv, old.mode = kv, parseMode(kv.GetValue())
+		old.kv = kv
+		old.mode = parseMode(kv.GetValue())
 		q.countOwner(old, 1)
 		return
 	}

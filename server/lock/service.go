@@ -67,7 +67,16 @@ func New(o Options) *Service {
 	if o.Enter == nil {
 		o.Enter = func(context.Context) (func(), error) { return func() {}, nil }
 	}
-	s := &Service{enter: o.Enter, store: o.Store, leases: o.Leases, hub: o.Hub, lg: o.Logger, now: clock.New().Time, copies: map[string]*queueCopy{}, sessions: map[int64]*session{}}
+	s := &Service{
+		enter:    o.Enter,
+		store:    o.Store,
+		leases:   o.Leases,
+		hub:      o.Hub,
+		lg:       o.Logger,
+		now:      clock.New().Time,
+		copies:   map[string]*queueCopy{},
+		sessions: map[int64]*session{},
+	}
 	s.stopped, s.stop = context.WithCancelCause(byMember)
 	return s
 }

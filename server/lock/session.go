@@ -57,7 +57,14 @@ func (s *Service) createSession(ctx, renewing context.Context, ttl int64, conn C
 	if err != nil {
 		return nil, err
 	}
-	n := &session{s: s, id: resp.GetID(), ttl: time.Duration(resp.GetTTL()) * time.Second, caller: renewing, ping: conn.Ping, done: make(chan struct{})}
+	n := &session{
+		s:      s,
+		id:     resp.GetID(),
+		ttl:    time.Duration(resp.GetTTL()) * time.Second,
+		caller: renewing,
+		ping:   conn.Ping,
+		done:   make(chan struct{}),
+	}
 	n.expires = start.Add(n.ttl)
 	s.mu.Lock()
 	s.sessions[n.id] = n
@@ -263,7 +270,9 @@ func (n *session) finish(unlocked bool) (first bool) {
 		n.mu.Unlock()
 		return false
 	}
-	n.ended, n.unlocked, n.expires = true, unlocked, time.Time{}
+	n.ended = true
+	n.unlocked = unlocked
+	n.expires = time.Time{}
 	if n.timer != nil {
 		n.timer.Stop()
 	}

@@ -39,13 +39,19 @@ func (s *Service) fillHeld(ctx context.Context, name []byte, rev int64, holders 
 				waits = at
 			}
 		}
-		e.HeldRevision, e.HeldSince = holds, &coorddpb.ChangeTime{Before: holds > e.FencingToken && past[waits] == nil}
+		e.HeldRevision = holds
+		e.HeldSince = &coorddpb.ChangeTime{Before: holds > e.FencingToken && past[waits] == nil}
 	}
 }
 
 // holdersAt returns the keys that held a lock at a revision that this member has applied.
 func (s *Service) holdersAt(ctx context.Context, name []byte, rev int64) (map[string]bool, error) {
-	kvs, _, err := s.read(ctx, &rpcpb.RangeRequest{Key: prefixOf(name), RangeEnd: endOf(name), Revision: rev, Serializable: true})
+	kvs, _, err := s.read(ctx, &rpcpb.RangeRequest{
+		Key:          prefixOf(name),
+		RangeEnd:     endOf(name),
+		Revision:     rev,
+		Serializable: true,
+	})
 	if err != nil {
 		return nil, err
 	}

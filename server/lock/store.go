@@ -76,21 +76,27 @@ func (s *Service) get(ctx context.Context, key []byte, serializable bool) (*kvpb
 
 func ifCreate(key []byte, rev int64) *rpcpb.Compare {
 	return &rpcpb.Compare{
-		Key: key, Target: rpcpb.Compare_CREATE, Result: rpcpb.Compare_EQUAL,
+		Key:         key,
+		Target:      rpcpb.Compare_CREATE,
+		Result:      rpcpb.Compare_EQUAL,
 		TargetUnion: &rpcpb.Compare_CreateRevision{CreateRevision: rev},
 	}
 }
 
 func ifMod(key []byte, rev int64) *rpcpb.Compare {
 	return &rpcpb.Compare{
-		Key: key, Target: rpcpb.Compare_MOD, Result: rpcpb.Compare_EQUAL,
+		Key:         key,
+		Target:      rpcpb.Compare_MOD,
+		Result:      rpcpb.Compare_EQUAL,
 		TargetUnion: &rpcpb.Compare_ModRevision{ModRevision: rev},
 	}
 }
 
 func ifLease(key []byte, id int64) *rpcpb.Compare {
 	return &rpcpb.Compare{
-		Key: key, Target: rpcpb.Compare_LEASE, Result: rpcpb.Compare_EQUAL,
+		Key:         key,
+		Target:      rpcpb.Compare_LEASE,
+		Result:      rpcpb.Compare_EQUAL,
 		TargetUnion: &rpcpb.Compare_Lease{Lease: id},
 	}
 }

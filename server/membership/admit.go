@@ -85,7 +85,13 @@ func (c *Changes) admit(ctx context.Context, id uint64, peerURLs []string, repli
 			return nil, err
 		}
 	}
-	joiner := &member.Member{ID: member.ID(id), PeerURLs: urls, IsLearner: true, AutoPromote: vote, IsReplica: replica}
+	joiner := &member.Member{
+		ID:          member.ID(id),
+		PeerURLs:    urls,
+		IsLearner:   true,
+		AutoPromote: vote,
+		IsReplica:   replica,
+	}
 	_, members, err := c.add(ctx, joiner)
 	if err != nil {
 		return nil, err

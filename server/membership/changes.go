@@ -90,7 +90,12 @@ func (c *Changes) Add(ctx context.Context, peerURLs []string, learner bool) (*rp
 	if err != nil {
 		return nil, nil, err
 	}
-	return c.add(ctx, &member.Member{ID: newID(c.State(), urls, time.Now()), PeerURLs: urls, IsLearner: true, AutoPromote: !learner})
+	return c.add(ctx, &member.Member{
+		ID:          newID(c.State(), urls, time.Now()),
+		PeerURLs:    urls,
+		IsLearner:   true,
+		AutoPromote: !learner,
+	})
 }
 
 // AddReplica adds a learner that serves clients.
@@ -99,7 +104,12 @@ func (c *Changes) AddReplica(ctx context.Context, peerURLs []string) (*rpcpb.Mem
 	if err != nil {
 		return nil, nil, err
 	}
-	return c.add(ctx, &member.Member{ID: newID(c.State(), urls, time.Now()), PeerURLs: urls, IsLearner: true, IsReplica: true})
+	return c.add(ctx, &member.Member{
+		ID:        newID(c.State(), urls, time.Now()),
+		PeerURLs:  urls,
+		IsLearner: true,
+		IsReplica: true,
+	})
 }
 
 // add adds m, which must be a learner.

@@ -121,7 +121,13 @@ func (j *Join) choose(info *peerpb.InfoResponse, self []string) (*Cluster, error
 	}
 	c := &Cluster{ID: info.ClusterId}
 	for _, m := range info.Members {
-		c.Members = append(c.Members, member.Member{ID: member.ID(m.ID), PeerURLs: m.PeerURLs, IsLearner: m.IsLearner, Name: m.Name, ClientURLs: m.ClientURLs})
+		c.Members = append(c.Members, member.Member{
+			ID:         member.ID(m.ID),
+			PeerURLs:   m.PeerURLs,
+			IsLearner:  m.IsLearner,
+			Name:       m.Name,
+			ClientURLs: m.ClientURLs,
+		})
 		if !slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(self, u) }) {
 			continue
 		}

@@ -114,7 +114,12 @@ func (m *Membership) List(ctx context.Context, linearizable bool) ([]*rpcpb.Memb
 
 func toWire(m *member.Member) *rpcpb.Member {
 	return &rpcpb.Member{
-		ID: uint64(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, IsLearner: m.IsLearner, IsReplica: m.IsReplica,
+		ID:         uint64(m.ID),
+		Name:       m.Name,
+		PeerURLs:   m.PeerURLs,
+		ClientURLs: m.ClientURLs,
+		IsLearner:  m.IsLearner,
+		IsReplica:  m.IsReplica,
 	}
 }
 
@@ -193,7 +198,8 @@ func (m *Membership) Found(urls map[uint64][]string) {
 	m.mu.Lock()
 	for id, found := range urls {
 		if m.Peers.ActiveSince(id).IsZero() && !slices.Equal(m.found[id], found) && len(m.found) < maxFound {
-			m.found[id], changed = found, true
+			m.found[id] = found
+			changed = true
 		}
 	}
 	m.mu.Unlock()
@@ -242,7 +248,9 @@ func (m *Membership) Publish(ctx context.Context) error {
 			}
 		}
 		_, err := m.Log.Propose(ctx, &requestpb.InternalRaftRequest{ClusterVersionSet: &memberpb.ClusterVersionSetRequest{
-			Ver: m.Version, Revision: m.firstRevision(), Origin: NewOrigin(),
+			Ver:      m.Version,
+			Revision: m.firstRevision(),
+			Origin:   NewOrigin(),
 		}})
 		return err
 	})

@@ -70,7 +70,11 @@ func (c *Changes) addSuccessor(ctx context.Context, old, id uint64, urls []strin
 		}
 	}
 	m := member.Member{
-		ID: member.ID(id), PeerURLs: urls, IsLearner: true, AutoPromote: !lost.IsLearner || lost.AutoPromote, IsReplica: lost.IsReplica,
+		ID:          member.ID(id),
+		PeerURLs:    urls,
+		IsLearner:   true,
+		AutoPromote: !lost.IsLearner || lost.AutoPromote,
+		IsReplica:   lost.IsReplica,
 	}
 	_, err := c.apply(ctx, change{
 		id: m.ID,

@@ -167,7 +167,8 @@ func setVersion(version member.Version) *requestpb.InternalRaftRequest {
 func setDowngrade(target member.Version) *requestpb.InternalRaftRequest {
 	r := &memberpb.DowngradeInfoSetRequest{}
 	if target != (member.Version{}) {
-		r.Enabled, r.Ver = true, target.Release()
+		r.Enabled = true
+		r.Ver = target.Release()
 	}
 	return &requestpb.InternalRaftRequest{DowngradeInfoSet: r}
 }

@@ -16,7 +16,8 @@ import (
 // newAnswers returns the memory for responses, and registers its metrics.
 func newAnswers(cfg *Config, steps *budget.Steps) (*budget.Budget, error) {
 	limits := answerLimits(cfg)
-	limits.Client, limits.Steps = cfg.reader, steps
+	limits.Client = cfg.reader
+	limits.Steps = steps
 	b := budget.New(limits)
 	return b, registerBudget(cfg.Registerer, b)
 }
@@ -24,7 +25,8 @@ func newAnswers(cfg *Config, steps *budget.Steps) (*budget.Budget, error) {
 func answerLimits(cfg *Config) budget.Config {
 	limits := budget.Config{Call: int64(cfg.MaxResponseBytes), All: int64(cfg.MaxAllResponseBytes)}
 	if limits.Call == 0 {
-		limits.Call, limits.Oversized = min(128<<20, limits.All), math.MaxInt32 // the largest message of gRPC
+		limits.Call = min(128<<20, limits.All)
+		limits.Oversized = math.MaxInt32 // the largest message of gRPC
 		if memory := cfg.MemoryBytes; memory > 0 {
 			limits.Call = min(limits.Call, memory/10)
 			limits.Oversized = max(min(limits.Oversized, memory-min(memory/10*7, 768<<20)), limits.Call)

@@ -54,13 +54,17 @@ type callsService struct {
 // they count and appear as such.
 func (s *Services) registerCalls(r registrar) {
 	c := &callsService{
-		node: s.node, kv: s.KV, methods: map[coorddpb.BatchCall_Method]grpc.MethodHandler{},
-		batches: s.cfg.MaxConcurrentStreams >= minStreams, stopping: s.stopping,
+		node:     s.node,
+		kv:       s.KV,
+		methods:  map[coorddpb.BatchCall_Method]grpc.MethodHandler{},
+		batches:  s.cfg.MaxConcurrentStreams >= minStreams,
+		stopping: s.stopping,
 	}
 	own := services.Calls_ServiceDesc
 	own.Methods = own.Methods[:1] // Begin
 	small := *r.h
-	small.intake, small.calls = nil, new(sync.Pool)
+	small.intake = nil
+	small.calls = new(sync.Pool)
 	desc, kv, batched := r.h.wrap(&own), r.h.wrap(kvDesc()), small.wrap(kvDesc())
 	for i, m := range kv.Methods {
 		method, ok := batch.MethodOf("/" + kv.ServiceName + "/" + m.MethodName)
@@ -68,7 +72,10 @@ func (s *Services) registerCalls(r registrar) {
 			continue
 		}
 		if c.methods[method] = batched.Methods[i].Handler; method != coorddpb.BatchCall_RANGE {
-			desc.Methods = append(desc.Methods, grpc.MethodDesc{MethodName: m.MethodName, Handler: withID(s.KV, m.Handler)})
+			desc.Methods = append(desc.Methods, grpc.MethodDesc{
+				MethodName: m.MethodName,
+				Handler:    withID(s.KV, m.Handler),
+			})
 		}
 	}
 	r.to.RegisterService(desc, c)
@@ -91,8 +98,12 @@ func (s *callsService) Batch(stream services.Calls_BatchServer) error {
 		return err
 	}
 	b := &batchStream{
-		callsService: s, stream: stream, work: make(chan *batchCall), wake: make(chan struct{}, 1),
-		room: make(chan struct{}, batch.MaxOpen), running: map[uint64]*batchCall{},
+		callsService: s,
+		stream:       stream,
+		work:         make(chan *batchCall),
+		wake:         make(chan struct{}, 1),
+		room:         make(chan struct{}, batch.MaxOpen),
+		running:      map[uint64]*batchCall{},
 	}
 	b.alarm = batch.NewAlarm(&b.mu, b.running)
 	defer context.AfterFunc(s.stopping, func() { b.close(nil) })()
@@ -258,7 +269,12 @@ func (b *batchStream) run(c *batchCall, decode func(any) error) {
 	}
 	c.end(context.Canceled)
 	delete(b.running, c.message.GetId())
-	b.answer(batch.Answer{ID: c.message.GetId(), Response: data, Err: err, Read: c.read})
+	b.answer(batch.Answer{
+		ID:       c.message.GetId(),
+		Response: data,
+		Err:      err,
+		Read:     c.read,
+	})
 	if b.bytes >= batch.StreamBytes && len(b.running) == 0 { // so no call has to wait for the end of the stream
 		b.closed = true
 	}
@@ -279,7 +295,8 @@ func (b *batchStream) answer(a batch.Answer) {
 	if largeRead && (b.flooded || b.answers.LargeReads() > maxLargeReads) {
 		now := time.Now()
 		b.overflow.Store(&now)
-		b.flooded, b.closed = true, true
+		b.flooded = true
+		b.closed = true
 		b.answers.DropLargeReads()
 	}
 }

@@ -71,7 +71,12 @@ func watchersOf(stream context.Context) *watch.Limit {
 
 // newClients returns the limits of a configuration, and registers their metrics.
 func newClients(cfg *Config) (*clients, error) {
-	c := &clients{calls: int(cfg.MaxClientCalls), rate: rate.Limit(cfg.MaxClientRequestRate), watched: maxWatched, all: map[string]*client{}}
+	c := &clients{
+		calls:   int(cfg.MaxClientCalls),
+		rate:    rate.Limit(cfg.MaxClientRequestRate),
+		watched: maxWatched,
+		all:     map[string]*client{},
+	}
 	c.burst = max(int(requestBurst.Seconds()*float64(cfg.MaxClientRequestRate)), int(cfg.MaxRequestBytes)+protocol.RequestOverhead)
 	var err error
 	c.refused, err = newRefused(cfg.Registerer)

@@ -37,7 +37,8 @@ func (d *detour) refuse(ctx context.Context, m *method, reason string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if time.Since(d.renewed) >= detourTime {
-		d.renewed, d.returning = time.Now(), map[string]int{}
+		d.renewed = time.Now()
+		d.returning = map[string]int{}
 		if own, err := net.InterfaceAddrs(); err == nil { // a sandbox may forbid it
 			d.own = own
 		}

@@ -60,7 +60,8 @@ func (s *diagnosticsService) Describe(ctx context.Context, r *coorddpb.DescribeR
 	d.Restricted = true
 	for _, m := range d.Members {
 		if m.Report != nil {
-			m.Report.Setup, m.Report.SlowClients = nil, nil
+			m.Report.Setup = nil
+			m.Report.SlowClients = nil
 		}
 		if crowding := m.Report.GetCrowding(); crowding != nil {
 			crowding.Client = ""
@@ -88,7 +89,8 @@ func (s *diagnosticsService) Activity(ctx context.Context, r *coorddpb.ActivityR
 	if err != nil {
 		return nil, err
 	}
-	resp.Header, resp.Waiters = complete(s.node, nil), activity.Top(s.locks.Waiters())
+	resp.Header = complete(s.node, nil)
+	resp.Waiters = activity.Top(s.locks.Waiters())
 	if n := s.node.Leased; n != nil {
 		resp.Queues = activity.Top(s.locks.Queues(ctx, n.LeasedKeys()))
 	}
@@ -97,7 +99,8 @@ func (s *diagnosticsService) Activity(ctx context.Context, r *coorddpb.ActivityR
 
 // addToReport adds what the services know to a report of the member.
 func (s *Services) addToReport(r *coorddpb.MemberReport) {
-	r.Refusals, r.Backups.SentUnixMs = s.handlers.limits.recentRefusals(), s.Maintenance.sent.Load()
+	r.Refusals = s.handlers.limits.recentRefusals()
+	r.Backups.SentUnixMs = s.Maintenance.sent.Load()
 	r.SlowClients = s.handlers.limits.slowClients(s.cfg.Hub.Lagging())
 }
 

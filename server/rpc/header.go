@@ -23,7 +23,10 @@ func complete(id Identity, h *rpcpb.ResponseHeader) *rpcpb.ResponseHeader {
 	if h == nil {
 		h = new(rpcpb.ResponseHeader)
 	}
-	h.ClusterId, h.MemberId, h.RaftTerm, h.LeaderId = id.ClusterID(), id.ID(), id.Term(), id.Leader()
+	h.ClusterId = id.ClusterID()
+	h.MemberId = id.ID()
+	h.RaftTerm = id.Term()
+	h.LeaderId = id.Leader()
 	if h.Revision == 0 {
 		h.Revision = id.Revision()
 	}
@@ -33,7 +36,11 @@ func complete(id Identity, h *rpcpb.ResponseHeader) *rpcpb.ResponseHeader {
 // headerAt returns a complete header with exactly this revision, even if it is 0.
 func headerAt(id Identity, revision int64) *rpcpb.ResponseHeader {
 	return &rpcpb.ResponseHeader{
-		ClusterId: id.ClusterID(), MemberId: id.ID(), RaftTerm: id.Term(), LeaderId: id.Leader(), Revision: revision,
+		ClusterId: id.ClusterID(),
+		MemberId:  id.ID(),
+		RaftTerm:  id.Term(),
+		LeaderId:  id.Leader(),
+		Revision:  revision,
 	}
 }
 

@@ -35,7 +35,8 @@ func (h *healthService) setOff(off bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	close(h.switched)
-	h.off, h.switched = off, make(chan struct{})
+	h.off = off
+	h.switched = make(chan struct{})
 }
 
 // current returns the status of a service. It may have changed when one of the channels is closed.
@@ -49,7 +50,8 @@ func (h *healthService) current(service string) (r *healthpb.HealthCheckResponse
 		state, changed = h.follow()
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		r.Status, switched = servingStatus(!h.off && state.Ready()), h.switched
+		r.Status = servingStatus(!h.off && state.Ready())
+		switched = h.switched
 	}
 	return r, changed, switched
 }

@@ -65,7 +65,8 @@ func dateHolders(ctx context.Context, n *fullNode, holders []*coorddpb.LockEntry
 	times, err := n.History.Times(ctx, revisions)
 	for i, t := range times {
 		if since := holders[i].HeldSince; since != nil {
-			since.UnixMs, since.Before = t.UnixMs, since.Before || t.Before
+			since.UnixMs = t.UnixMs
+			since.Before = since.Before || t.Before
 		}
 	}
 	return err

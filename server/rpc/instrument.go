@@ -85,7 +85,10 @@ func (h *handlers) wrap(desc *grpc.ServiceDesc) *grpc.ServiceDesc {
 func (h *handlers) method(service, name string, stream, clientStreams, serverStreams bool) *method {
 	m := &method{
 		counters: h.gate.metrics.of(service+"/"+name, clientStreams, serverStreams),
-		name:     "/" + service + "/" + name, stream: stream, many: clientStreams, status: grpcerr.ToStatus,
+		name:     "/" + service + "/" + name,
+		stream:   stream,
+		many:     clientStreams,
+		status:   grpcerr.ToStatus,
 	}
 	if m.Row = methods.Of(m.name); m.NoCodes {
 		m.status = grpcerr.ToUnknown
@@ -127,7 +130,10 @@ func (h *handlers) unary(m *method, next grpc.MethodHandler) grpc.MethodHandler 
 		if c.span = h.span(ctx, m); c.span != nil {
 			ctx = trace.NewContext(ctx, c.span)
 		}
-		c.m, c.ctx, c.dec, c.users = m, ctx, dec, h.rights.Users()
+		c.m = m
+		c.ctx = ctx
+		c.dec = dec
+		c.users = h.rights.Users()
 		state := h.gate.node.Health()
 		if c.who = refusalIn(state, m); c.who == nil && state.Contact != health.InTouch {
 			c.who = c.screen(state.Contact, srv, next)
@@ -251,7 +257,13 @@ func (c *call) end(reply any, err error) {
 			c.h.slow.unary(c, took, reply, err)
 		}
 		if c.h.activity.Active() && !c.m.Diagnostic {
-			c.h.activity.Call(activity.Call{Method: c.m.name, Client: clientName(c.ctx), Request: c.req, Took: took, Failed: err != nil})
+			c.h.activity.Call(activity.Call{
+				Method:  c.m.name,
+				Client:  clientName(c.ctx),
+				Request: c.req,
+				Took:    took,
+				Failed:  err != nil,
+			})
 		}
 		c.h.audit.Call(c.ctx, c.m.name, c.req, reply, err)
 	}
@@ -330,7 +342,13 @@ func (h *handlers) stream(m *method, srv any, stream grpc.ServerStream, next grp
 	if m.Need == methods.NeedEach {
 		ctx = context.WithValue(ctx, clientKey{}, from)
 	}
-	counted := &countedStream{ServerStream: stream, h: h, m: m, ctx: ctx, users: users}
+	counted := &countedStream{
+		ServerStream: stream,
+		h:            h,
+		m:            m,
+		ctx:          ctx,
+		users:        users,
+	}
 	err = next(srv, counted)
 	h.limits.noteFailure(ctx, err)
 	err = h.gate.answer(ctx, m, err)

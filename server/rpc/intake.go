@@ -52,8 +52,11 @@ func newIntake(c *Config, refused func()) *intake {
 	}
 	largest := int64(c.MaxRequestBytes) + protocol.RequestOverhead
 	return &intake{
-		room:    semaphore.NewWeighted(max(c.MemoryBytes/16, 2*largest)),
-		largest: largest, window: int64(c.window()), maxWaiting: c.MemoryBytes / 4, refused: refused,
+		room:       semaphore.NewWeighted(max(c.MemoryBytes/16, 2*largest)),
+		largest:    largest,
+		window:     int64(c.window()),
+		maxWaiting: c.MemoryBytes / 4,
+		refused:    refused,
 	}
 }
 
@@ -125,7 +128,8 @@ func (a *arrival) yield() {
 		return
 	}
 	a.room.Release(a.held)
-	a.held, a.late = 0, true
+	a.held = 0
+	a.late = true
 }
 
 // settle sets the size of a request that has arrived, or 0 at the end of its call. A late one keeps counting as waiting
@@ -138,6 +142,7 @@ func (a *arrival) settle(size int64) {
 		a.held = min(a.held, size)
 	} else if size == 0 || a.room.TryAcquire(size) {
 		a.waiting.Add(-a.largest)
-		a.held, a.late = size, false
+		a.held = size
+		a.late = false
 	}
 }

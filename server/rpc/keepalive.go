@@ -62,8 +62,11 @@ type keepAlive struct {
 
 func newKeepAlive(s *LeaseService, stream services.Lease_LeaseKeepAliveServer) *keepAlive {
 	return &keepAlive{
-		service: s, stream: stream,
-		ids: make(chan int64, firstQueue), failed: make(chan error, 1), late: make(chan renewal),
+		service:  s,
+		stream:   stream,
+		ids:      make(chan int64, firstQueue),
+		failed:   make(chan error, 1),
+		late:     make(chan renewal),
 		response: rpcpb.LeaseKeepAliveResponse{Header: new(rpcpb.ResponseHeader)},
 	}
 }
@@ -134,7 +137,10 @@ func (k *keepAlive) answer(ctx context.Context) error {
 }
 
 // nextQueue replaces a queue that is closed and empty by the one that follows it, or by nil.
-func (k *keepAlive) nextQueue() { k.ids, k.larger = k.larger, nil }
+func (k *keepAlive) nextQueue() {
+	k.ids = k.larger
+	k.larger = nil
+}
 
 // renew renews the lease id and those in the queue. It answers all renewals that need not wait.
 //
@@ -215,7 +221,8 @@ func (k *keepAlive) send(r *renewal) error {
 	}
 	k.response.Header.Revision = r.revision
 	complete(k.service.id, k.response.Header)
-	k.response.ID, k.response.TTL = r.id, r.ttl
+	k.response.ID = r.id
+	k.response.TTL = r.ttl
 	if r.err != nil {
 		k.response.TTL = 0
 	}

@@ -51,7 +51,13 @@ var _ services.KVServer = (*KVService)(nil)
 // newKV returns the service. The memory of responses is taken from answers. maxTxnOps bounds the
 // operations of a transaction. chunkBytes is the approximate size of each message of a RangeStream.
 func newKV(keys Keys, id Identity, answers *budget.Budget, maxTxnOps, chunkBytes int) *KVService {
-	return &KVService{keys: keys, id: id, answers: answers, maxTxnOps: maxTxnOps, chunk: chunkBytes}
+	return &KVService{
+		keys:      keys,
+		id:        id,
+		answers:   answers,
+		maxTxnOps: maxTxnOps,
+		chunk:     chunkBytes,
+	}
 }
 
 // buffer returns an empty rowBuffer from the pool.
@@ -59,7 +65,8 @@ func (s *KVService) buffer() *rowBuffer {
 	b, ok := s.buffers.Get().(*rowBuffer)
 	if !ok {
 		b = &rowBuffer{pieces: &s.pieces}
-		b.add, b.addSmall = b.addRow, b.addSmallRow
+		b.add = b.addRow
+		b.addSmall = b.addSmallRow
 	}
 	b.keep = false
 	s.renew(b)
@@ -139,7 +146,8 @@ func (s *KVService) Range(ctx context.Context, r *rpcpb.RangeRequest) (*rpcpb.Ra
 		return nil, err
 	}
 	resp.Header = headerAt(s.id, res.Rev)
-	resp.Count, resp.More = res.Count, res.More
+	resp.Count = res.Count
+	resp.More = res.More
 	return resp, nil
 }
 

@@ -43,7 +43,14 @@ var _ services.LeaseServer = (*LeaseService)(nil)
 // newLease returns the service. The memory for lists of leases is taken from answers. onFail, if not nil, is called when a LeaseKeepAlive stream ends
 // because receiving or sending has failed. It is not called if the client has cancelled the stream.
 func newLease(leases Leases, state State, id Identity, answers *budget.Budget, onFail func(sending bool)) *LeaseService {
-	return &LeaseService{leases: leases, owners: compat.Or[compat.Owners](leases, nil), state: state, id: id, answers: answers, onFail: onFail}
+	return &LeaseService{
+		leases:  leases,
+		owners:  compat.Or[compat.Owners](leases, nil),
+		state:   state,
+		id:      id,
+		answers: answers,
+		onFail:  onFail,
+	}
 }
 
 // leaseDesc returns the description of service Lease. Its handlers bound the memory of responses.

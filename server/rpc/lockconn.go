@@ -72,7 +72,13 @@ func (t *Connections) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthI
 		return conn, info, err
 	}
 	ends := hangup.Watch(conn)
-	tracked := &trackedConn{pingConn: newPingConn(ends), ends: ends, in: t.open, since: time.Now(), host: transport.Origin(conn.RemoteAddr())}
+	tracked := &trackedConn{
+		pingConn: newPingConn(ends),
+		ends:     ends,
+		in:       t.open,
+		since:    time.Now(),
+		host:     transport.Origin(conn.RemoteAddr()),
+	}
 	tracked.shared = connshare.Of(raw)
 	tracked.long = budget.Sender{Steps: t.of.steps, Client: tracked.host}
 	if !t.open.add(tracked) {

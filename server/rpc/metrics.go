@@ -28,21 +28,35 @@ type metrics struct {
 // newMetrics creates and registers the metrics. users returns the published users and roles.
 func newMetrics(to prometheus.Registerer, users func() *auth.State, extensive bool) (*metrics, error) {
 	m := &metrics{
-		calls:         newCallMetrics(),
-		bytesReceived: prometheus.NewCounter(prometheus.CounterOpts{Name: "etcd_network_client_grpc_received_bytes_total", Help: "Number of bytes received from clients."}),
-		bytesSent:     prometheus.NewCounter(prometheus.CounterOpts{Name: "etcd_network_client_grpc_sent_bytes_total", Help: "Number of bytes sent to clients."}),
+		calls: newCallMetrics(),
+		bytesReceived: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "etcd_network_client_grpc_received_bytes_total",
+			Help: "Number of bytes received from clients.",
+		}),
+		bytesSent: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "etcd_network_client_grpc_sent_bytes_total",
+			Help: "Number of bytes sent to clients.",
+		}),
 	}
 	requests := prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "etcd_server_client_requests_total", Help: "Number of calls, by the client's API version.",
+		Name: "etcd_server_client_requests_total",
+		Help: "Number of calls, by the client's API version.",
 	}, []string{"type", "client_api_version"})
-	m.unary.vec, m.unary.typ = requests, "unary"
-	m.stream.vec, m.stream.typ = requests, "stream"
-	revision := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "etcd_debugging_auth_revision", Help: "Current revision of the users and roles."},
+	m.unary.vec = requests
+	m.unary.typ = "unary"
+	m.stream.vec = requests
+	m.stream.typ = "stream"
+	revision := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "etcd_debugging_auth_revision",
+		Help: "Current revision of the users and roles.",
+	},
 		func() float64 { return float64(users().Revision) })
 	all := []prometheus.Collector{m.calls, m.bytesReceived, m.bytesSent, requests, revision}
 	if extensive {
 		m.seconds = prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "grpc_server_handling_seconds", Help: "Duration of calls.", Buckets: prometheus.DefBuckets,
+			Name:    "grpc_server_handling_seconds",
+			Help:    "Duration of calls.",
+			Buckets: prometheus.DefBuckets,
 		}, []string{"grpc_type", "grpc_service", "grpc_method"})
 		all = append(all, m.seconds)
 	}

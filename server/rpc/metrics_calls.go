@@ -100,7 +100,12 @@ func (m *callMetrics) Collect(to chan<- prometheus.Metric) {
 	m.mu.Unlock()
 	for _, c := range all {
 		send := func(desc *prometheus.Desc, n *atomic.Uint64, labels []*dto.LabelPair) {
-			to <- &callSample{desc: desc, value: float64(n.Load()), labels: labels, created: m.created}
+			to <- &callSample{
+				desc:    desc,
+				value:   float64(n.Load()),
+				labels:  labels,
+				created: m.created,
+			}
 		}
 		send(m.started, &c.started, c.labels)
 		send(m.received, &c.received, c.labels)
@@ -125,6 +130,7 @@ func (s *callSample) Desc() *prometheus.Desc { return s.desc }
 // Write implements prometheus.Metric.
 func (s *callSample) Write(out *dto.Metric) error {
 	// A registerer that adds labels appends to the slice and sorts it, so the slice must have no spare capacity.
-	out.Label, out.Counter = slices.Clip(s.labels), &dto.Counter{Value: &s.value, CreatedTimestamp: s.created}
+	out.Label = slices.Clip(s.labels)
+	out.Counter = &dto.Counter{Value: &s.value, CreatedTimestamp: s.created}
 	return nil
 }

@@ -11,7 +11,8 @@ import (
 // newRefused returns the metric of calls that exceeded a limit for one client.
 func newRefused(to prometheus.Registerer) (*prometheus.CounterVec, error) {
 	refused := prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "coordd_client_calls_refused_total", Help: "Number of calls refused because of a limit for one client, by the flag of the limit.",
+		Name: "coordd_client_calls_refused_total",
+		Help: "Number of calls refused because of a limit for one client, by the flag of the limit.",
 	}, []string{"flag"})
 	for _, flag := range []string{callsFlag, rateFlag, workFlag, leasesFlag} {
 		refused.WithLabelValues(flag) // export the value 0
@@ -22,7 +23,8 @@ func newRefused(to prometheus.Registerer) (*prometheus.CounterVec, error) {
 // registerLocks registers the metric of callers that wait for a lock or to lead.
 func registerLocks(to prometheus.Registerer, locks *lock.Service) error {
 	return registered(to.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "coordd_lock_waiting_calls", Help: "Number of calls that wait for a lock, or to lead an election.",
+		Name: "coordd_lock_waiting_calls",
+		Help: "Number of calls that wait for a lock, or to lead an election.",
 	}, func() float64 { return float64(locks.Waiting()) })))
 }
 

@@ -20,12 +20,20 @@ type streamMetrics struct {
 func newStreamMetrics(to prometheus.Registerer) (*streamMetrics, error) {
 	seconds := func(what, help string) prometheus.Histogram {
 		return prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "etcd_debugging_server_watch_send_loop_" + what + "_seconds", Help: help, Buckets: prometheus.ExponentialBuckets(0.001, 2, 14),
+			Name:    "etcd_debugging_server_watch_send_loop_" + what + "_seconds",
+			Help:    help,
+			Buckets: prometheus.ExponentialBuckets(0.001, 2, 14),
 		})
 	}
 	m := &streamMetrics{
-		events:   prometheus.NewCounter(prometheus.CounterOpts{Name: "etcd_debugging_mvcc_events_total", Help: "Number of events sent to watchers."}),
-		failures: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "etcd_network_server_stream_failures_total", Help: "Number of streams that failed. Streams that the client cancelled are not included."}, []string{"Type", "API"}),
+		events: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "etcd_debugging_mvcc_events_total",
+			Help: "Number of events sent to watchers.",
+		}),
+		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "etcd_network_server_stream_failures_total",
+			Help: "Number of streams that failed. Streams that the client cancelled are not included.",
+		}, []string{"Type", "API"}),
 		send:     seconds("watch_stream_duration", "Time to send a watch response with events."),
 		perEvent: seconds("watch_stream_duration_per_event", "Time to send a watch response, divided by its number of events."),
 		control:  seconds("control_stream_duration", "Time to send an answer to a request on a watch stream."),

@@ -53,7 +53,13 @@ func withID(kv *KVService, plain grpc.MethodHandler) grpc.MethodHandler {
 // withWrite returns the context for a write with an id, which may be nil. Unknown fields do not get into the log.
 func withWrite(ctx context.Context, w *coorddpb.WriteID) context.Context {
 	if w != nil && len(w.ProtoReflect().GetUnknown()) > 0 {
-		w = &coorddpb.WriteID{Client: w.Client, Slot: w.Slot, Sequence: w.Sequence, Origin: w.Origin, Since: w.Since}
+		w = &coorddpb.WriteID{
+			Client:   w.Client,
+			Slot:     w.Slot,
+			Sequence: w.Sequence,
+			Origin:   w.Origin,
+			Since:    w.Since,
+		}
 	}
 	return outcome.NewContext(ctx, outcome.ID{Write: w})
 }

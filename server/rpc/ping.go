@@ -40,7 +40,11 @@ type pingConn struct {
 
 // newPingConn returns a pingConn for a connection on which nothing was sent.
 func newPingConn(c net.Conn) *pingConn {
-	p := &pingConn{Conn: c, share: connshare.Of(c), received: frames{payload: len(clientPreface)}}
+	p := &pingConn{
+		Conn:     c,
+		share:    connshare.Of(c),
+		received: frames{payload: len(clientPreface)},
+	}
 	p.share.SetFarewell(p)
 	return p
 }
@@ -168,7 +172,8 @@ func (c *pingConn) answered() {
 		return // the client sends responses without pings
 	}
 	close(c.current)
-	c.current, c.next = c.next, nil
+	c.current = c.next
+	c.next = nil
 	if c.current != nil {
 		c.startPing()
 	}
@@ -199,14 +204,16 @@ func (f *frames) add(p []byte) (response bool) {
 			if f.header[3] == typePing && f.payload <= len(f.data) {
 				copy(f.data[len(f.data)-f.payload:], p[:n])
 			}
-			f.payload, p = f.payload-n, p[n:]
+			f.payload = f.payload - n
+			p = p[n:]
 			if f.payload == 0 && f.header[3] == typePing && f.header[4]&flagAck != 0 && string(f.data[:]) == pingData {
 				response = true
 			}
 			continue
 		}
 		n := copy(f.header[f.have:], p)
-		f.have, p = f.have+n, p[n:]
+		f.have = f.have + n
+		p = p[n:]
 		if f.have < len(f.header) {
 			break
 		}

@@ -42,10 +42,18 @@ func (s *KVService) RangeStream(r *rpcpb.RangeRequest, stream grpc.ServerStreami
 	}
 	b.keep = true
 	p := &portions{
-		service: s, rows: b, chunk: firstChunk, left: max(r.GetLimit(), 0), limited: r.GetLimit() > 0,
+		service: s,
+		rows:    b,
+		chunk:   firstChunk,
+		left:    max(r.GetLimit(), 0),
+		limited: r.GetLimit() > 0,
 		next: &rpcpb.RangeRequest{
-			Key: r.GetKey(), RangeEnd: r.GetRangeEnd(), Revision: max(r.GetRevision(), 0),
-			Serializable: r.GetSerializable(), KeysOnly: r.GetKeysOnly(), CountOnly: r.GetCountOnly(),
+			Key:          r.GetKey(),
+			RangeEnd:     r.GetRangeEnd(),
+			Revision:     max(r.GetRevision(), 0),
+			Serializable: r.GetSerializable(),
+			KeysOnly:     r.GetKeysOnly(),
+			CountOnly:    r.GetCountOnly(),
 		},
 	}
 	for last := false; !last; {
@@ -153,7 +161,9 @@ func (p *portions) read(ctx context.Context) (message codec.Encoded, last bool, 
 		return nil, false, err
 	}
 	if !p.started {
-		p.started, p.header, p.count = true, res.Rev, res.Count
+		p.started = true
+		p.header = res.Rev
+		p.count = res.Count
 		if p.next.Revision == 0 {
 			p.next.Revision = res.Rev
 		}

@@ -186,7 +186,8 @@ func (b *rowBuffer) message(head, tail []byte) codec.Encoded {
 // dropFull removes the pieces in full, which now belong to gRPC or the pool.
 func (b *rowBuffer) dropFull() {
 	clear(b.full)
-	b.full, b.size = b.full[:0], 0
+	b.full = b.full[:0]
+	b.size = 0
 }
 
 // discard removes all rows.

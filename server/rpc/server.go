@@ -156,14 +156,23 @@ func New(cfg Config) (*Services, error) {
 	}
 	n, full := cfg.Node, &fullNode{cfg.Node, compat.OfNode(cfg.Node)}
 	h := newHandlers(&cfg, full, m, limits)
-	locks := lock.New(lock.Options{Store: n, Leases: cfg.Leases, Hub: cfg.Hub, Logger: cfg.Logger, Enter: limits.enterLasting})
+	locks := lock.New(lock.Options{
+		Store:  n,
+		Leases: cfg.Leases,
+		Hub:    cfg.Hub,
+		Logger: cfg.Logger,
+		Enter:  limits.enterLasting,
+	})
 	if err := registerLocks(cfg.Registerer, locks); err != nil {
 		return nil, err
 	}
 	s := &Services{
 		KV: newKV(n, n, answers, int(cfg.MaxTxnOps), int(cfg.MaxRequestBytes)),
 		Watch: newWatch(WatchOptions{
-			Hub: cfg.Hub, Logger: cfg.Logger, OnSend: streams.sent, OnFail: streams.failed("watch"),
+			Hub:    cfg.Hub,
+			Logger: cfg.Logger,
+			OnSend: streams.sent,
+			OnFail: streams.failed("watch"),
 			Header: func(revision int64) *rpcpb.ResponseHeader { return headerAt(n, revision) },
 			Caller: h.watcher,
 		}),
@@ -192,7 +201,11 @@ func New(cfg Config) (*Services, error) {
 
 func newHandlers(cfg *Config, n *fullNode, m *metrics, limits *clients) *handlers {
 	return &handlers{
-		callers:  callers{rights: n.Node, credentials: cfg.Credentials, passwords: compat.Or[compat.Passwords](cfg.Credentials, nil)},
+		callers: callers{
+			rights:      n.Node,
+			credentials: cfg.Credentials,
+			passwords:   compat.Or[compat.Passwords](cfg.Credentials, nil),
+		},
 		gate:     &gate{node: n, metrics: m},
 		limits:   limits,
 		intake:   new(intakes),
@@ -211,7 +224,8 @@ func newHandlers(cfg *Config, n *fullNode, m *metrics, limits *clients) *handler
 // windows keep their sizes.
 func (s *Services) SetMemory(memoryBytes int64, allResponseBytes uint) {
 	cfg := s.cfg
-	cfg.MemoryBytes, cfg.MaxAllResponseBytes = memoryBytes, allResponseBytes
+	cfg.MemoryBytes = memoryBytes
+	cfg.MaxAllResponseBytes = allResponseBytes
 	cfg.MaxAllResponseBytes = cmp.Or(cfg.MaxAllResponseBytes, s.cfg.MaxAllResponseBytes)
 	s.answers.SetLimits(answerLimits(&cfg))
 	in := newIntake(&cfg, func() { s.handlers.limits.refused.WithLabelValues("--max-memory-bytes").Inc() })
@@ -234,7 +248,8 @@ func (s *Services) Register(r grpc.ServiceRegistrar) { s.register(registrar{to: 
 // member. A caller with credentials still has only the rights of that user.
 func (s *Services) RegisterTrusted(r grpc.ServiceRegistrar) {
 	h := *s.handlers
-	h.trusted, h.calls = true, new(sync.Pool)
+	h.trusted = true
+	h.calls = new(sync.Pool)
 	s.register(registrar{to: r, h: &h})
 }
 
@@ -303,7 +318,8 @@ func (s *Services) NewServer(opts ...grpc.ServerOption) *grpc.Server {
 	server := grpc.NewServer(append(s.transport(), opts...)...)
 	s.Register(server)
 	reflectionpb.RegisterServerReflectionServer(s.wrap(server), reflection.NewServerV1(reflection.ServerOptions{
-		Services: server, DescriptorResolver: lazyResolver(sync.OnceValues(services.Descriptors)),
+		Services:           server,
+		DescriptorResolver: lazyResolver(sync.OnceValues(services.Descriptors)),
 	}))
 	return server
 }
@@ -318,8 +334,14 @@ func (s *Services) transport() []grpc.ServerOption {
 		grpc.MaxSendMsgSize(math.MaxInt32),
 		grpc.MaxHeaderListSize(protocol.MaxMetadataBytes),
 		grpc.MaxConcurrentStreams(s.cfg.MaxConcurrentStreams),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: s.cfg.KeepaliveMinTime, PermitWithoutStream: true}),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: s.cfg.KeepaliveInterval, Timeout: s.cfg.KeepaliveTimeout}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
+			MinTime:             s.cfg.KeepaliveMinTime,
+			PermitWithoutStream: true,
+		}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{
+			Time:    s.cfg.KeepaliveInterval,
+			Timeout: s.cfg.KeepaliveTimeout,
+		}),
 		grpc.StaticStreamWindowSize(s.cfg.window()),
 		grpc.StaticConnWindowSize(connectionWindow),
 		grpc.WriteBufferSize(s.cfg.writeBuffer()),

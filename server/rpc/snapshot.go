@@ -32,7 +32,12 @@ func (s *MaintenanceService) Snapshot(_ *rpcpb.SnapshotRequest, stream grpc.Serv
 		cancel()
 		return snapshotError(err)
 	}
-	out := &snapshotSender{stream: stream, left: uint64(snap.Size()), sum: sha256.New(), version: snap.StorageVersion()}
+	out := &snapshotSender{
+		stream:  stream,
+		left:    uint64(snap.Size()),
+		sum:     sha256.New(),
+		version: snap.StorageVersion(),
+	}
 	in := newSnapshotReader(ctx)
 	go in.run(snap)
 	defer func() { // wait for the reader

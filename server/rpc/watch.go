@@ -63,7 +63,12 @@ func (s *WatchService) Watch(stream services.Watch_WatchServer) error {
 	ws := s.o.Hub.Open(watch.StreamOptions{Watchers: watchersOf(stream.Context())})
 	defer ws.Close()
 	go s.receive(ctx, end, stream, ws)
-	sender := watchSender{activity: s.activity, stream: stream, header: s.o.Header, onSend: s.o.OnSend}
+	sender := watchSender{
+		activity: s.activity,
+		stream:   stream,
+		header:   s.o.Header,
+		onSend:   s.o.OnSend,
+	}
 	err, sending := sender.run(ctx, ws)
 	err = endOfWatch(stream.Context(), ctx, err)
 	if s.o.OnFail != nil && !errors.Is(err, errs.ErrWatchCanceled) && !errors.Is(err, errs.ErrStopped) {
@@ -134,8 +139,14 @@ func (s *WatchService) create(ctx context.Context, ws *watch.Stream, r *rpcpb.Wa
 		r.Key = []byte{0}
 	}
 	o := watch.CreateOptions{
-		ID: r.GetWatchId(), Key: r.GetKey(), End: r.GetRangeEnd(), Start: r.GetStartRevision(),
-		PrevKV: r.GetPrevKv(), Expired: r.GetExpired(), Progress: r.GetProgressNotify(), Fragment: r.GetFragment(),
+		ID:       r.GetWatchId(),
+		Key:      r.GetKey(),
+		End:      r.GetRangeEnd(),
+		Start:    r.GetStartRevision(),
+		PrevKV:   r.GetPrevKv(),
+		Expired:  r.GetExpired(),
+		Progress: r.GetProgressNotify(),
+		Fragment: r.GetFragment(),
 	}
 	for _, f := range r.GetFilters() {
 		switch f {

@@ -97,7 +97,8 @@ func (s *watchSender) encodeHeader(rev int64) error {
 	if _, err := h.MarshalToSizedBufferVT(head[begin:]); err != nil {
 		return err
 	}
-	s.head, s.rev = head, rev
+	s.head = head
+	s.rev = rev
 	return nil
 }
 

@@ -69,7 +69,8 @@ func (s *steps) checkFailures(p plan) bool {
 			s.report(fmt.Errorf("shards keep failing here, so this instance leaves them to others for %v", yieldTime))
 		}
 		n := max(0, p.even-min(p.share, len(s.runs.active)-failing))
-		s.yields, s.yielded = &n, time.Now()
+		s.yields = &n
+		s.yielded = time.Now()
 	}
 	if s.yields != nil && s.passed(s.yielded, yieldTime) {
 		s.yields = nil

@@ -32,13 +32,17 @@ type Group[T any] struct {
 // once. If it is nil, they are warnings for the client's logger.
 // [concurrency.WithReport] has no effect on a group.
 func New[T any](c *client.Client, name string, report func(error)) *Group[T] {
-	return &Group[T]{c: c, keys: keys{groupkeys.Of(name)}, report: func(err error) {
-		if report != nil {
-			report(fmt.Errorf("group %q: %w", name, err))
-		} else {
-			c.Logger().Warn("a group has a problem", zap.String("group", name), zap.Error(err))
-		}
-	}}
+	return &Group[T]{
+		c:    c,
+		keys: keys{groupkeys.Of(name)},
+		report: func(err error) {
+			if report != nil {
+				report(fmt.Errorf("group %q: %w", name, err))
+			} else {
+				c.Logger().Warn("a group has a problem", zap.String("group", name), zap.Error(err))
+			}
+		},
+	}
 }
 
 // Join publishes a record until ctx ends. It then removes the record, and returns the cause of ctx.
@@ -83,7 +87,14 @@ func (g *Group[T]) run(ctx context.Context, record T, shards int, f shardFunc, o
 	if err != nil {
 		return fmt.Errorf("group: cannot encode the record: %w", err)
 	}
-	in := instance{c: g.c, keys: g.keys, record: value, count: shards, f: f, report: g.report}
+	in := instance{
+		c:      g.c,
+		keys:   g.keys,
+		record: value,
+		count:  shards,
+		f:      f,
+		report: g.report,
+	}
 	return in.run(ctx, append(slices.Clip(opts), concurrency.WithLease(0)))
 }
 

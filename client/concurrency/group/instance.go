@@ -80,7 +80,15 @@ func (in *instance) runSession(ctx context.Context, s *concurrency.Session) erro
 	stepping, stop := s.Bind(context.WithoutCancel(ctx))
 	changed := make(signal, 1)
 	r := newRuns(working, in, s.TTL(), changed)
-	st := &steps{instance: in, lease: int64(s.Lease()), ttl: s.TTL(), view: v, runs: r, batch: maxBatch, began: time.Now()}
+	st := &steps{
+		instance: in,
+		lease:    int64(s.Lease()),
+		ttl:      s.TTL(),
+		view:     v,
+		runs:     r,
+		batch:    maxBatch,
+		began:    time.Now(),
+	}
 	var wg sync.WaitGroup
 	wg.Go(func() { fail(st.loop(stepping, changed)) })
 	wg.Go(func() { fail(v.follow(stepping, func() bool { changed.raise(); return true })) })

@@ -24,7 +24,12 @@ func (v *view) plan(lease int64) (p plan) {
 		return p
 	}
 	shares, mayYield := divide(count, peers)
-	p = plan{share: shares[self], even: part(count, len(peers), self), free: count, mayYield: mayYield}
+	p = plan{
+		share:    shares[self],
+		even:     part(count, len(peers), self),
+		free:     count,
+		mayYield: mayYield,
+	}
 	for _, owned := range v.Claims {
 		p.free -= len(owned)
 	}

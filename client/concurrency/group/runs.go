@@ -48,8 +48,14 @@ type runs struct {
 
 func newRuns(ctx context.Context, in *instance, patience time.Duration, changed signal) *runs {
 	return &runs{
-		instance: in, ctx: ctx, patience: patience, changed: changed,
-		byShard: map[int]*run{}, active: map[int]bool{}, idle: groupkeys.Tokens{}, failing: map[int]bool{},
+		instance: in,
+		ctx:      ctx,
+		patience: patience,
+		changed:  changed,
+		byShard:  map[int]*run{},
+		active:   map[int]bool{},
+		idle:     groupkeys.Tokens{},
+		failing:  map[int]bool{},
 	}
 }
 
@@ -68,7 +74,8 @@ type run struct {
 func (rs *runs) adjust(changed []int, owned groupkeys.Tokens, share int) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	changed, rs.returned = append(changed, rs.returned...), nil
+	changed = append(changed, rs.returned...)
+	rs.returned = nil
 	for _, shard := range changed {
 		switch r := rs.byShard[shard]; {
 		case r == nil:
@@ -95,10 +102,12 @@ func (rs *runs) adjust(changed []int, owned groupkeys.Tokens, share int) {
 			if len(rs.started) >= 2*rs.count {
 				rs.started = slices.DeleteFunc(rs.started, func(r *run) bool { return rs.byShard[r.shard] != r })
 			}
-			rs.active[shard], rs.started = true, append(rs.started, r)
+			rs.active[shard] = true
+			rs.started = append(rs.started, r)
 			rs.running.Go(func() { rs.work(shard, r) })
 		} else {
-			r.done, rs.idle[shard] = true, token
+			r.done = true
+			rs.idle[shard] = token
 		}
 	}
 }
@@ -133,7 +142,8 @@ func (rs *runs) halt(shard int, cause error) {
 func (rs *runs) failures() (n int, again bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	again, rs.failedAgain = rs.failedAgain, false
+	again = rs.failedAgain
+	rs.failedAgain = false
 	return len(rs.failing), again
 }
 
@@ -169,7 +179,8 @@ func (rs *runs) work(shard int, r *run) {
 	defer func() {
 		rs.mu.Lock()
 		defer rs.mu.Unlock()
-		r.done, rs.returned = true, append(rs.returned, shard)
+		r.done = true
+		rs.returned = append(rs.returned, shard)
 	}()
 	defer rs.reportIfStuck(shard, r)()
 	var took time.Duration // by the last call

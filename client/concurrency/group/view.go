@@ -25,7 +25,11 @@ type view struct {
 
 // newView returns an empty view. The caller closes its cache.
 func newView(c *client.Client, k keys) *view {
-	return &view{State: k.Read(nil), prefix: k.Prefix, cache: cache.New(c, string(k.Prefix), cache.History(viewHistory))}
+	return &view{
+		State:  k.Read(nil),
+		prefix: k.Prefix,
+		cache:  cache.New(c, string(k.Prefix), cache.History(viewHistory)),
+	}
 }
 
 // after waits for the first changes after a revision.
@@ -73,7 +77,8 @@ func (v *view) update(ctx context.Context) (changed []int, _ error) {
 	for _, owned := range v.Claims {
 		changed = slices.AppendSeq(changed, maps.Keys(owned))
 	}
-	v.State, v.revision = v.prefix.Read(nil), now.Revision
+	v.State = v.prefix.Read(nil)
+	v.revision = now.Revision
 	for _, kv := range now.Pairs {
 		changed = append(changed, v.Apply(kv))
 	}

@@ -59,7 +59,8 @@ func (b *Barrier) Close(ctx context.Context, opts ...client.PutOption) error {
 		if existing == nil {
 			return context.Cause(ctx)
 		}
-		r.Existing, err = existing, nil
+		r.Existing = existing
+		err = nil
 	}
 	if err != nil {
 		return causeOr(ctx, err)
@@ -115,8 +116,11 @@ type DoubleBarrier struct {
 // same count, at least 1.
 func NewDoubleBarrier(s *concurrency.Session, name string, count int) *DoubleBarrier {
 	return &DoubleBarrier{
-		s: s, c: s.Client(), name: name, count: max(int64(count), 1),
-		key: fmt.Sprintf("%s%x", waiters(name), int64(s.Lease())),
+		s:     s,
+		c:     s.Client(),
+		name:  name,
+		count: max(int64(count), 1),
+		key:   fmt.Sprintf("%s%x", waiters(name), int64(s.Lease())),
 	}
 }
 

@@ -37,7 +37,13 @@ type JobQueue struct {
 
 // NewJobQueue returns the job queue with a name.
 func NewJobQueue(c *client.Client, name string) *JobQueue {
-	return &JobQueue{c: c, prefix: name + "/", jobs: name + "/jobs/", claims: name + "/claims/", runs: name + "/runs/"}
+	return &JobQueue{
+		c:      c,
+		prefix: name + "/",
+		jobs:   name + "/jobs/",
+		claims: name + "/claims/",
+		runs:   name + "/runs/",
+	}
 }
 
 // Add appends a job. After client.ErrUnknownOutcome, the job may or may not be in the queue. If the
@@ -239,7 +245,9 @@ func (w *worker) claim(ctx context.Context, ids []string) (*Job, error) {
 			return &Job{
 				Value: string(result.Responses[2].GetResponseRange().Kvs[0].Value),
 				Runs:  result.Responses[1].GetResponsePut().GetPrevKv().GetVersion() + 1,
-				q:     q, id: id, token: r.Header.Revision,
+				q:     q,
+				id:    id,
+				token: r.Header.Revision,
 			}, nil
 		}
 		if len(result.GetResponses()) > 0 {

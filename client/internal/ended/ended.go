@@ -19,5 +19,10 @@ func Cause(ctx context.Context, err error) error {
 	if !errors.As(err, &call) || call.Last == nil {
 		return cause
 	}
-	return &client.CallError{Method: call.Method, Endpoint: call.Endpoint, Err: cause, Last: call.Last}
+	return &client.CallError{
+		Method:   call.Method,
+		Endpoint: call.Endpoint,
+		Err:      cause,
+		Last:     call.Last,
+	}
 }

@@ -139,8 +139,13 @@ func (r *recorder) cut(at, length time.Duration) Interval {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	i := Interval{
-		Seconds: at.Seconds(), Operations: r.intervalN.done, Errors: r.intervalN.failed, PerSecond: perSecond(r.intervalN.done, length),
-		P50: seconds(r.interval.ValueAtQuantile(50)), P99: seconds(r.interval.ValueAtQuantile(99)), Max: seconds(r.interval.Max()),
+		Seconds:    at.Seconds(),
+		Operations: r.intervalN.done,
+		Errors:     r.intervalN.failed,
+		PerSecond:  perSecond(r.intervalN.done, length),
+		P50:        seconds(r.interval.ValueAtQuantile(50)),
+		P99:        seconds(r.interval.ValueAtQuantile(99)),
+		Max:        seconds(r.interval.Max()),
 	}
 	r.interval.Reset()
 	r.intervalN = counts{}

@@ -64,8 +64,18 @@ func (r *recorder) report(p *Plan, begin time.Time, took time.Duration, timeline
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	report := &Report{
-		Workload: p.Workload, Start: begin, Seconds: took.Seconds(), Operations: r.done, PerSecond: perSecond(r.done, took),
-		Rate: p.Rate, Clients: p.Clients, Failed: r.failed, NotStarted: r.waiting, Errors: r.errors, Latencies: []Latency{}, Timeline: timeline,
+		Workload:   p.Workload,
+		Start:      begin,
+		Seconds:    took.Seconds(),
+		Operations: r.done,
+		PerSecond:  perSecond(r.done, took),
+		Rate:       p.Rate,
+		Clients:    p.Clients,
+		Failed:     r.failed,
+		NotStarted: r.waiting,
+		Errors:     r.errors,
+		Latencies:  []Latency{},
+		Timeline:   timeline,
 	}
 	for _, name := range r.names {
 		report.Latencies = append(report.Latencies, newLatency(name, r.steps[name]))
@@ -74,7 +84,14 @@ func (r *recorder) report(p *Plan, begin time.Time, took time.Duration, timeline
 }
 
 func newLatency(step string, h *hdrhistogram.Histogram) Latency {
-	l := Latency{Step: step, Count: h.TotalCount(), Min: seconds(h.Min()), Mean: h.Mean() / 1e6, Max: seconds(h.Max()), Percentiles: map[string]float64{}}
+	l := Latency{
+		Step:        step,
+		Count:       h.TotalCount(),
+		Min:         seconds(h.Min()),
+		Mean:        h.Mean() / 1e6,
+		Max:         seconds(h.Max()),
+		Percentiles: map[string]float64{},
+	}
 	for _, text := range percentiles {
 		p, _ := strconv.ParseFloat(text, 64) // a constant
 		l.Percentiles[text] = seconds(h.ValueAtQuantile(p))

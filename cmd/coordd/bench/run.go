@@ -163,7 +163,12 @@ func (r *run) measure(ctx context.Context, op operation, show func(Interval)) *R
 	begin := time.Now()
 	var workers sync.WaitGroup
 	for i := range r.Clients {
-		w := &worker{run: r, id: i, client: r.clients[i%len(r.clients)], rand: rand.New(rand.NewPCG(uint64(i), uint64(begin.UnixNano())))}
+		w := &worker{
+			run:    r,
+			id:     i,
+			client: r.clients[i%len(r.clients)],
+			rand:   rand.New(rand.NewPCG(uint64(i), uint64(begin.UnixNano()))),
+		}
 		workers.Go(func() { w.work(ctx, begin, op) })
 	}
 	ended := make(chan struct{})

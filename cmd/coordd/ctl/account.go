@@ -54,7 +54,11 @@ func (a *account) checkFlags(cmd *cobra.Command) error {
 
 // permission returns the permission for one of the prefixes.
 func (a *account) permission(prefix string) *authpb.Permission {
-	p := &authpb.Permission{PermType: client.PermitReadWrite, Key: []byte(prefix), RangeEnd: kvpb.PrefixEnd([]byte(prefix))}
+	p := &authpb.Permission{
+		PermType: client.PermitReadWrite,
+		Key:      []byte(prefix),
+		RangeEnd: kvpb.PrefixEnd([]byte(prefix)),
+	}
 	if a.readOnly {
 		p.PermType = client.PermitRead
 	}
@@ -82,7 +86,9 @@ func (a *account) plan(ctx context.Context, c *client.Client) error {
 	if err != nil && !errors.Is(err, errs.ErrUserNotFound) {
 		return err
 	}
-	a.exists, a.granted, a.result = err == nil, user.GetRoles(), map[string][]*authpb.Permission{}
+	a.exists = err == nil
+	a.granted = user.GetRoles()
+	a.result = map[string][]*authpb.Permission{}
 	if a.name == root {
 		a.roles = append(a.roles, root)
 	}
@@ -121,7 +127,8 @@ func (a *account) planOwnRole(ctx context.Context, u client.Users) error {
 		return err
 	}
 	_, owned := a.result[a.name]
-	a.missing, a.result[a.name] = slices.Compact(slices.Sorted(slices.Values(a.prefixes))), role.GetPerm()
+	a.missing = slices.Compact(slices.Sorted(slices.Values(a.prefixes)))
+	a.result[a.name] = role.GetPerm()
 	for _, p := range role.GetPerm() {
 		switch i := slices.Index(a.missing, string(p.Key)); {
 		case i < 0 || !isForPrefix(p):

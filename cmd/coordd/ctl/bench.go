@@ -40,7 +40,8 @@ has failed.`,
 		ValidArgs: bench.Workloads(),
 		Args:      cliargs.Arguments(1, 1, "a workload: "+strings.Join(bench.Workloads(), ", ")),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p.Workload, p.Timeout = args[0], s.commandTimeout
+			p.Workload = args[0]
+			p.Timeout = s.commandTimeout
 			if err := p.Validate(); err != nil {
 				return exit.With(exit.Arguments, err)
 			}

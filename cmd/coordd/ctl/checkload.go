@@ -56,7 +56,12 @@ func (f *loadFlags) register(c *cobra.Command, prefix string) {
 
 // load returns the load for the flag --load.
 func (f *loadFlags) load() (load, error) {
-	names := map[string]string{"small": "s", "medium": "m", "large": "l", "xlarge": "xl"}
+	names := map[string]string{
+		"small":  "s",
+		"medium": "m",
+		"large":  "l",
+		"xlarge": "xl",
+	}
 	size := strings.ToLower(f.size)
 	if l, ok := loads[cmp.Or(names[size], size)]; ok {
 		return l, nil
@@ -80,7 +85,13 @@ func newCheckPerf(s *settings) *cobra.Command {
 				return err
 			}
 			report, err := f.write(cmd, s, bench.Plan{
-				Duration: perfTime, Rate: l.rate, Clients: l.clients, Connections: max(1, l.clients/100), Keys: 1000, KeySize: 32, ValueSize: 1024,
+				Duration:    perfTime,
+				Rate:        l.rate,
+				Clients:     l.clients,
+				Connections: max(1, l.clients/100),
+				Keys:        1000,
+				KeySize:     32,
+				ValueSize:   1024,
 			})
 			if err != nil {
 				return err
@@ -147,8 +158,14 @@ func (s *settings) judge(cmd *cobra.Command, results []result) error {
 // write carries out a plan, deletes its keys, and then compacts and defragments if the flags say so.
 func (f *loadFlags) write(cmd *cobra.Command, s *settings, p bench.Plan) (*bench.Report, error) {
 	ctx := cmd.Context()
-	p.Workload, p.Prefix, p.Interval, p.Timeout = "put", f.prefix, time.Second, s.commandTimeout
-	p.Limit, p.TxnOps, p.Watchers = 1, 1, 1 // unused, but must be valid
+	p.Workload = "put"
+	p.Prefix = f.prefix
+	p.Interval = time.Second
+	p.Timeout = s.commandTimeout
+	// These fields are unused, but must be valid.
+	p.Limit = 1
+	p.TxnOps = 1
+	p.Watchers = 1
 	if err := p.Validate(); err != nil {
 		return nil, exit.With(exit.Arguments, err)
 	}

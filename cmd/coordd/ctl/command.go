@@ -75,7 +75,12 @@ func underLock(ctx, held context.Context, validUntil func() time.Time, cmd *cobr
 	c.Stdout = interrupt.Unwrap(cmd.OutOrStdout())
 	c.Stderr = interrupt.Unwrap(cmd.ErrOrStderr())
 	c.WaitDelay = stopTime
-	limits := job.Limits{ValidUntil: validUntil, Linger: linger.limit, Stop: stopTime, Kill: killTime}
+	limits := job.Limits{
+		ValidUntil: validUntil,
+		Linger:     linger.limit,
+		Stop:       stopTime,
+		Kill:       killTime,
+	}
 	r, err := job.Run(ctx, held, c, limits)
 	r.Asked = r.Asked || ctx.Err() != nil
 	if r.Spared {

@@ -27,7 +27,8 @@ leases of the cluster.
   fish   NAME completion fish > ~/.config/fish/completions/NAME.fish
 
 Then start a new shell.`, "NAME", program),
-		ValidArgs: shells, DisableFlagsInUseLine: true,
+		ValidArgs:             shells,
+		DisableFlagsInUseLine: true,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 || !slices.Contains(shells, args[0]) {
 				return exported(exit.Errorf(exit.Arguments, "%s completion takes one of %s", program, strings.Join(shells, ", ")))

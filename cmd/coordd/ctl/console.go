@@ -61,7 +61,12 @@ func newConsole(s *settings) *cobra.Command {
 			}
 			defer ln.Close() //nolint:errcheck // the server may have closed it
 			conn := &steadyActivity{ClientConnInterface: s.consoleConn(c.Conn()), client: c}
-			cfg := console.Config{Conn: conn, ReadOnly: readOnly, User: s.userName(), Flags: s.connectionFlags()}
+			cfg := console.Config{
+				Conn:     conn,
+				ReadOnly: readOnly,
+				User:     s.userName(),
+				Flags:    s.connectionFlags(),
+			}
 			handler, address := console.Local(cfg, ln.Addr())
 			if _, err := fmt.Fprintln(p.Out, address); err != nil {
 				return err
@@ -125,7 +130,8 @@ type credentialedConn struct {
 func (cn *connection) consoleConn(bare grpc.ClientConnInterface) grpc.ClientConnInterface {
 	c := &credentialedConn{bare: bare}
 	if c.token.Store(cn.fixedToken()); cn.token == "" {
-		c.user, c.password = cn.user, cn.password
+		c.user = cn.user
+		c.password = cn.password
 	}
 	return c
 }

@@ -137,7 +137,9 @@ func (i *issuing) completeOrder() error {
 		return err
 	}
 	i.out = cliargs.ReadPath(i.cmd, i.out)
-	o.Set, o.Kind, o.Expiry = i.s.secret.Set(), secret.KindUser, time.Now().Add(validFor).UTC().Truncate(time.Second)
+	o.Set = i.s.secret.Set()
+	o.Kind = secret.KindUser
+	o.Expiry = time.Now().Add(validFor).UTC().Truncate(time.Second)
 	for _, host := range o.Hosts {
 		o.Kind = secret.KindProxy
 		if err := secret.CheckHost(host); err != nil {
@@ -158,13 +160,16 @@ func (i *issuing) revokeAll(ctx context.Context, c *client.Client, p *output.Pri
 	if err != nil {
 		return asRoot(err, "credentials")
 	}
-	return p.Show(output.View{JSON: map[string]any{"user": name, "revoked": revoked}, Simple: func(w *output.Lines) {
-		if revoked {
-			w.Line("Revoked all certificates of %s. The user keeps its roles, and its password if it has one.", name)
-		} else {
-			w.Line("User %s has no certificates to revoke.", name)
-		}
-	}})
+	return p.Show(output.View{
+		JSON: map[string]any{"user": name, "revoked": revoked},
+		Simple: func(w *output.Lines) {
+			if revoked {
+				w.Line("Revoked all certificates of %s. The user keeps its roles, and its password if it has one.", name)
+			} else {
+				w.Line("User %s has no certificates to revoke.", name)
+			}
+		},
+	})
 }
 
 // issue writes the folder. Each step has its own timeout, since a silent member delays several of them.
@@ -267,8 +272,11 @@ func (i *issuing) try(ctx context.Context, f credfiles.Folder) error {
 		return err
 	}
 	program := &connection{
-		endpoints: i.s.endpoints, dialTimeout: i.s.dialTimeout, keepAlive: i.s.keepAlive, keepAliveWait: i.s.keepAliveWait,
-		extra: append(slices.Clip(i.s.extra), client.WithTLS(config)),
+		endpoints:     i.s.endpoints,
+		dialTimeout:   i.s.dialTimeout,
+		keepAlive:     i.s.keepAlive,
+		keepAliveWait: i.s.keepAliveWait,
+		extra:         append(slices.Clip(i.s.extra), client.WithTLS(config)),
 	}
 	c, err := program.connect()
 	if err != nil {
@@ -302,14 +310,22 @@ func (i *issuing) report(p *output.Printer, written credfiles.Folder) error {
 		rights = "none"
 		terminal.Warn(i.cmd, "the user may use no key. Unless it is for a gateway, repeat the command with --prefix or --role.")
 	}
-	result := map[string]any{"user": o.User, "folder": i.out, "secret": offline.NewestID(o.Set), "expires": o.Expiry}
-	return p.Show(output.View{JSON: result, Simple: func(w *output.Lines) {
-		w.Line("Wrote the credentials of %s to %s", o.User, i.out)
-		w.Line("Rights:  %s", rights)
-		w.Line("Secret:  %s", offline.NewestID(o.Set))
-		if len(written.OtherAuthorities()) > 0 { // a variable may have set --cacert
-			w.Line("Trusts:  also the authorities in %s; --cacert= omits them", i.s.ca)
-		}
-		w.Line("Expires: %s; repeat this command before then", o.Expiry.Format(time.RFC3339))
-	}})
+	result := map[string]any{
+		"user":    o.User,
+		"folder":  i.out,
+		"secret":  offline.NewestID(o.Set),
+		"expires": o.Expiry,
+	}
+	return p.Show(output.View{
+		JSON: result,
+		Simple: func(w *output.Lines) {
+			w.Line("Wrote the credentials of %s to %s", o.User, i.out)
+			w.Line("Rights:  %s", rights)
+			w.Line("Secret:  %s", offline.NewestID(o.Set))
+			if len(written.OtherAuthorities()) > 0 { // a variable may have set --cacert
+				w.Line("Trusts:  also the authorities in %s; --cacert= omits them", i.s.ca)
+			}
+			w.Line("Expires: %s; repeat this command before then", o.Expiry.Format(time.RFC3339))
+		},
+	})
 }

@@ -52,13 +52,16 @@ func (i *issuing) listSeen(ctx context.Context, c *client.Client, p *output.Prin
 	}
 	slices.SortStableFunc(all, func(a, b seenCredentials) int { return cmp.Compare(a.User, b.User) })
 	result["credentials"] = all
-	return p.Show(output.View{JSON: result, Simple: func(w *output.Lines) {
-		rows := [][]string{{"USER", "SECRET", "EXPIRES", "LAST USE", "STATE"}}
-		for _, s := range all {
-			rows = append(rows, []string{keytext.Printable(s.User), s.Secret, s.Expires.Format(time.RFC3339), s.LastUse.Format(time.RFC3339), s.State})
-		}
-		w.Columns(rows)
-	}})
+	return p.Show(output.View{
+		JSON: result,
+		Simple: func(w *output.Lines) {
+			rows := [][]string{{"USER", "SECRET", "EXPIRES", "LAST USE", "STATE"}}
+			for _, s := range all {
+				rows = append(rows, []string{keytext.Printable(s.User), s.Secret, s.Expires.Format(time.RFC3339), s.LastUse.Format(time.RFC3339), s.State})
+			}
+			w.Columns(rows)
+		},
+	})
 }
 
 // credentialsGap returns a clause about the credentials that a member's report may lack, or "" if it is complete.

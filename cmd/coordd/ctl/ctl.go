@@ -105,7 +105,8 @@ func (s *settings) forFiles() *offline.Settings {
 
 // prepare sets the common properties of a command and its sub-commands.
 func prepare(c *cobra.Command) {
-	c.SilenceErrors, c.SilenceUsage = true, true
+	c.SilenceErrors = true
+	c.SilenceUsage = true
 	c.DisableFlagsInUseLine = true
 	c.SetUsageTemplate(usage)
 	if _, ok := c.Annotations[onlyFiles]; ok {

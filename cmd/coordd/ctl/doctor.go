@@ -92,15 +92,18 @@ func (s *settings) examineCluster(cmd *cobra.Command, prefix string) error {
 		Restricted bool             `json:"restricted"`
 		Denied     bool             `json:"services_denied,omitempty"`
 	}{append(doctor.Examine(answers, s.connectionFlags()), services...), restricted, denied}
-	return s.showFindings(cmd, result.Findings, output.View{JSON: result, Simple: func(w *output.Lines) {
-		writeFindings(w, result.Findings)
-		if result.Restricted {
-			w.Line("Flags, listeners and certificates were not examined: that needs the role root.")
-		}
-		if denied {
-			w.Line("Jobs and groups were not examined: set --service-prefix to a prefix that the user may read.")
-		}
-	}})
+	return s.showFindings(cmd, result.Findings, output.View{
+		JSON: result,
+		Simple: func(w *output.Lines) {
+			writeFindings(w, result.Findings)
+			if result.Restricted {
+				w.Line("Flags, listeners and certificates were not examined: that needs the role root.")
+			}
+			if denied {
+				w.Line("Jobs and groups were not examined: set --service-prefix to a prefix that the user may read.")
+			}
+		},
+	})
 }
 
 // examineServices returns the findings about the jobs and groups below a prefix, or reports that the user may not read
@@ -121,7 +124,12 @@ func (s *settings) examineServices(ctx context.Context, answers []doctor.Answer,
 		return nil, false, err
 	}
 	defer c.Close() //nolint:errcheck // always returns nil
-	search := servicelist.Search{Client: c, Now: now, Timeout: s.commandTimeout, Until: time.Now().Add(searchTime)}
+	search := servicelist.Search{
+		Client:  c,
+		Now:     now,
+		Timeout: s.commandTimeout,
+		Until:   time.Now().Add(searchTime),
+	}
 	if errors.Is(search.Prefix(ctx, prefix), errs.ErrPermissionDenied) { // other errors are in the report
 		return nil, true, nil
 	}
@@ -133,23 +141,26 @@ func (s *settings) examineDirectory(cmd *cobra.Command, dir datadir.Dir) error {
 	if err != nil {
 		return exit.OrInterrupted(cmd.Context(), err)
 	}
-	return s.showFindings(cmd, d.Findings, output.View{JSON: d, Simple: func(w *output.Lines) {
-		if d.MemberID != "" {
-			w.Line("Member:     %s (%s) of cluster %s", keytext.Printable(cmp.Or(d.Name, "without a name")), d.MemberID, d.ClusterID)
-			w.Line("WAL:        up to entry %d of term %d", d.LastIndex, d.LastTerm)
-		}
-		if d.Origin != "" {
-			w.Line("Data file:  up to entry %d, revision %d; origin %016s, format level %d", d.Applied, d.Revision, d.Origin, d.FormatLevel)
-			w.Line("Members:    %s", keytext.Printable(strings.Join(d.Members, ",")))
-		}
-		if d.Whole {
-			w.Line("The WAL and the data file are intact.")
-		}
-		if w.Len() > 0 {
-			w.Line("")
-		}
-		writeFindings(w, d.Findings)
-	}})
+	return s.showFindings(cmd, d.Findings, output.View{
+		JSON: d,
+		Simple: func(w *output.Lines) {
+			if d.MemberID != "" {
+				w.Line("Member:     %s (%s) of cluster %s", keytext.Printable(cmp.Or(d.Name, "without a name")), d.MemberID, d.ClusterID)
+				w.Line("WAL:        up to entry %d of term %d", d.LastIndex, d.LastTerm)
+			}
+			if d.Origin != "" {
+				w.Line("Data file:  up to entry %d, revision %d; origin %016s, format level %d", d.Applied, d.Revision, d.Origin, d.FormatLevel)
+				w.Line("Members:    %s", keytext.Printable(strings.Join(d.Members, ",")))
+			}
+			if d.Whole {
+				w.Line("The WAL and the data file are intact.")
+			}
+			if w.Len() > 0 {
+				w.Line("")
+			}
+			writeFindings(w, d.Findings)
+		},
+	})
 }
 
 // showFindings writes a view, and returns the exit code for its findings.

@@ -46,7 +46,12 @@ docs/dump.md describes the format.`,
 				if err := at.Resolve(ctx, s.revisionAt(c), p, &rev); err != nil {
 					return err
 				}
-				keys := history.Keys{Client: c, Key: args[0], Prefix: true, Timeout: s.commandTimeout}
+				keys := history.Keys{
+					Client:  c,
+					Key:     args[0],
+					Prefix:  true,
+					Timeout: s.commandTimeout,
+				}
 				return s.writeDump(cmd, p, keys, rev, leased)
 			})
 		},
@@ -80,7 +85,13 @@ func (s *settings) writeDump(cmd *cobra.Command, p *output.Printer, keys history
 		bar.Out = nil // it would overwrite lines of the dump
 	}
 	rev = cmp.Or(rev, current)
-	from := dump.Source{Prefix: keys.Key, Namespace: namespace, Only: only, Keys: parts.At(ctx, rev), IncludeLeased: leased}
+	from := dump.Source{
+		Prefix:        keys.Key,
+		Namespace:     namespace,
+		Only:          only,
+		Keys:          parts.At(ctx, rev),
+		IncludeLeased: leased,
+	}
 	n, err := dump.Write(p.Out, from, func(done int64) { bar.Update(done, total) })
 	bar.End()
 	if errors.Is(err, dump.ErrNothingReadable) {
@@ -160,7 +171,8 @@ that load printed.`,
 			}
 			defer file.Close()
 			noteFile(cmd, file)
-			r.argument, r.report.file = args[0], file
+			r.argument = args[0]
+			r.report.file = file
 			file.Fill(&r.request)
 			return s.follow(cmd, r.load)
 		},
@@ -190,7 +202,8 @@ func noteFile(cmd *cobra.Command, file *dump.File) {
 
 // load is like run, but only for the keys that the user may read. The file must have no others.
 func (r *reverting) load(ctx context.Context, c *client.Client, p *output.Printer) (err error) {
-	r.request.Keys.Client, r.request.Keys.Timeout = c, r.s.commandTimeout
+	r.request.Keys.Client = c
+	r.request.Keys.Timeout = r.s.commandTimeout
 	if r.request.Within, err = r.s.readablePart(ctx, r.cmd, r.request.Keys); err != nil {
 		return err
 	}
@@ -239,7 +252,8 @@ func readDump(cmd *cobra.Command, path string, o dump.Options) (*dump.File, erro
 		if info, err := f.Stat(); err == nil {
 			size = info.Size()
 		}
-		in.In, name = f, keytext.Printable(path)
+		in.In = f
+		name = keytext.Printable(path)
 	}
 	bar := terminal.NewProgress(cmd)
 	defer bar.End()

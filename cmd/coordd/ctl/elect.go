@@ -111,8 +111,12 @@ func leadershipView(l concurrency.Leadership) output.View {
 			w.Field("Revision", l.Revision)
 		},
 		JSON: map[string]any{
-			"change": l.Change.String(), "revision": l.Revision, "key": []byte(l.Leader.Key), "value": []byte(l.Leader.Value),
-			"fencing_token": l.Leader.Token, "lease": int64(l.Leader.Lease),
+			"change":        l.Change.String(),
+			"revision":      l.Revision,
+			"key":           []byte(l.Leader.Key),
+			"value":         []byte(l.Leader.Value),
+			"fencing_token": l.Leader.Token,
+			"lease":         int64(l.Leader.Lease),
 		},
 	}
 }

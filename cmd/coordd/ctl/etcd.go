@@ -66,7 +66,9 @@ func Etcdctl(version string) *cobra.Command {
 	check := cliargs.Group("check", "Check the speed and the memory of a cluster", newCheckPerf(s), newCheckDataScale(s))
 	add("utility", "Utility commands", s.online(newMakeMirror(s), check)...)
 	add("utility", "", NewCompletion(root.Name()), newEtcdVersion("etcdctl", version), &cobra.Command{
-		Use: "options", Short: "Print the flags that all commands accept", Args: cobra.NoArgs,
+		Use:   "options",
+		Short: "Print the flags that all commands accept",
+		Args:  cobra.NoArgs,
 		Run: func(cmd *cobra.Command, _ []string) {
 			cmd.Printf("The following options can be passed to any command:\n\n%s", root.PersistentFlags().FlagUsages())
 		},
@@ -98,7 +100,10 @@ Global Flags:
 
 func newEtcdRoot(name, short string) *cobra.Command {
 	return &cobra.Command{
-		Use: name, Short: short, SilenceErrors: true, SilenceUsage: true,
+		Use:               name,
+		Short:             short,
+		SilenceErrors:     true,
+		SilenceUsage:      true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 	}
 }
@@ -151,7 +156,8 @@ Flags:
 // newEtcdVersion returns the command version of one of etcd's programs, whose output scripts parse.
 func newEtcdVersion(name, version string) *cobra.Command {
 	return &cobra.Command{
-		Use: "version", Short: "Print the version of " + name + " whose commands and flags this program has",
+		Use:   "version",
+		Short: "Print the version of " + name + " whose commands and flags this program has",
 		Run: func(cmd *cobra.Command, _ []string) {
 			minor := version[:strings.LastIndex(version, ".")]
 			fmt.Fprintf(cmd.OutOrStdout(), "%s version: %s\nAPI version: %s\n", name, version, minor) //nolint:errcheck // there is no other place to report it

@@ -45,7 +45,12 @@ removes old versions, and the output says where.
 				return err
 			}
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
-				keys := history.Keys{Client: c, Key: args[0], Prefix: prefix, Timeout: s.commandTimeout}
+				keys := history.Keys{
+					Client:  c,
+					Key:     args[0],
+					Prefix:  prefix,
+					Timeout: s.commandTimeout,
+				}
 				err := since.Resolve(ctx, s.revisionAt(c), p, &q.From)
 				if errors.Is(err, errs.ErrTimeTooEarly) {
 					_, _ = fmt.Fprintln(p.ErrOut, "--since is before the oldest known time, so the list has all versions that are left.") // only information

@@ -56,7 +56,8 @@ func (cn *connection) readIdentity(prefix string) error {
 		return exit.Errorf(exit.Arguments, "%[1]scredentials takes the place of %[1]ssecret-file, %[1]scacert, %[1]scert and %[1]skey: omit them", prefix)
 	case cn.credentials != "":
 		cn.ca = filepath.Join(cn.credentials, secret.CAFile)
-		cn.cert, cn.key = filepath.Join(cn.credentials, secret.CertFile), filepath.Join(cn.credentials, secret.KeyFile)
+		cn.cert = filepath.Join(cn.credentials, secret.CertFile)
+		cn.key = filepath.Join(cn.credentials, secret.KeyFile)
 	case cn.secretFile != "":
 		cn.secret, err = secret.Open(cn.secretFile, nil)
 	}

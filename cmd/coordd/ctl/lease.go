@@ -70,7 +70,12 @@ func newLeaseGrant(s *settings) *cobra.Command {
 						w.Field("ID", r.ID)
 						w.Field("TTL", r.TTL)
 					},
-					JSON:    leaseJSON{ResponseHeader: r.Header, ID: r.ID, TTL: r.TTL, Error: &r.Error},
+					JSON: leaseJSON{
+						ResponseHeader: r.Header,
+						ID:             r.ID,
+						TTL:            r.TTL,
+						Error:          &r.Error,
+					},
 					Message: r,
 				})
 			})

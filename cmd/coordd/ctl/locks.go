@@ -60,7 +60,12 @@ The exit code is 1 if a listed lock could not be read. --command-timeout limits 
 				return exit.Errorf(exit.Arguments, "--forget needs the name of a job")
 			}
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
-				search := servicelist.Search{Client: c, Now: time.Now(), Timeout: s.commandTimeout, Limit: int(limit)}
+				search := servicelist.Search{
+					Client:  c,
+					Now:     time.Now(),
+					Timeout: s.commandTimeout,
+					Limit:   int(limit),
+				}
 				if forget {
 					return search.Forget(ctx, prefix)
 				}
@@ -75,7 +80,9 @@ The exit code is 1 if a listed lock could not be read. --command-timeout limits 
 				if err = cmp.Or(err, search.Unread); err != nil {
 					err = fmt.Errorf("cannot list the periodic jobs and groups: %w", err)
 				}
-				l.Jobs, l.Groups, l.Cut = search.Jobs, search.Groups, search.Cut
+				l.Jobs = search.Jobs
+				l.Groups = search.Groups
+				l.Cut = search.Cut
 				return cmp.Or(l.Show(p), err)
 			})
 		},
@@ -102,7 +109,11 @@ func (s *settings) findLocks(ctx context.Context, c *client.Client, prefix strin
 	case err != nil:
 		return nil, err
 	}
-	locks, err := locklist.Read(ctx, list, names, locklist.Options{Entries: entries, Parallel: parallelLocks, Since: true})
+	locks, err := locklist.Read(ctx, list, names, locklist.Options{
+		Entries:  entries,
+		Parallel: parallelLocks,
+		Since:    true,
+	})
 	released := func(l locklist.Lock) bool { return l.Holding == 0 && l.Err == nil }
 	return &lockview.Listing{Prefix: prefix, Locks: slices.DeleteFunc(locks, released), More: more}, err
 }

@@ -45,12 +45,18 @@ or may not appear. --command-timeout limits each response, not the whole command
 			}
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
 				prefix, empty := []byte(strings.Join(args, "")), true
-				keys := history.Keys{Client: c, Key: string(prefix), Prefix: true, Timeout: s.commandTimeout}
+				keys := history.Keys{
+					Client:  c,
+					Key:     string(prefix),
+					Prefix:  true,
+					Timeout: s.commandTimeout,
+				}
 				only, err := s.readablePart(ctx, cmd, keys)
 				if err != nil {
 					return err
 				}
-				l.Client, l.Timeout = c, s.commandTimeout
+				l.Client = c
+				l.Timeout = s.commandTimeout
 				l.Show = func(e ls.Entry) error {
 					empty = false
 					return p.Show(output.View{JSON: e, Simple: func(w *output.Lines) { writeEntry(w, e, tree) }})

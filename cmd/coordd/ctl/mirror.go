@@ -105,7 +105,10 @@ func (f *mirrorFlags) register(c *cobra.Command) {
 
 // run copies keys until ctx ends or an error occurs.
 func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client, p *output.Printer, dest string) error {
-	f.dest.dialTimeout, f.dest.keepAlive, f.dest.keepAliveWait, f.dest.extra = s.dialTimeout, s.keepAlive, s.keepAliveWait, s.extra
+	f.dest.dialTimeout = s.dialTimeout
+	f.dest.keepAlive = s.keepAlive
+	f.dest.keepAliveWait = s.keepAliveWait
+	f.dest.extra = s.extra
 	f.dest.endpoints = usertext.List(strings.Split(dest, ","))
 	to, err := f.dest.connect()
 	if err != nil {

@@ -59,7 +59,8 @@ key that exists or appears meanwhile, and such keys do not change the exit code.
 			"  coordd revert config/ --prefix --from-backup s3://backups/prod --at \"2h ago\"",
 		Args: cliargs.Arguments(1, 1, "a key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r.argument, r.request.Keys.Key = args[0], args[0]
+			r.argument = args[0]
+			r.request.Keys.Key = args[0]
 			if err := cmp.Or(s.TextOrJSON(), r.checkBase(), r.check()); err != nil {
 				return err
 			}
@@ -189,8 +190,11 @@ func (r *reverting) from(file *revert.Snapshot) error {
 
 // run shows the preview, asks, and writes.
 func (r *reverting) run(ctx context.Context, c *client.Client, p *output.Printer) error {
-	r.request.Keys.Client, r.request.Keys.Timeout = c, r.s.commandTimeout
-	r.report.p, r.report.DryRun, r.request.DryRun = p, r.dryRun, r.dryRun
+	r.request.Keys.Client = c
+	r.request.Keys.Timeout = r.s.commandTimeout
+	r.report.p = p
+	r.report.DryRun = r.dryRun
+	r.request.DryRun = r.dryRun
 	r.report.since = r.request.Base
 	if r.request.Snapshot != nil {
 		var err error

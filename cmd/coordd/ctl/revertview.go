@@ -94,31 +94,35 @@ func keyCount(n int64) string {
 // observer returns the observer that shows keys up to the limit, and the progress.
 func (r *revertReport) observer(progress *terminal.Progress) revert.Observer {
 	if r.shown == nil {
-		r.shown, r.Keys = map[revert.Action]int{}, []revertedKey{}
+		r.shown = map[revert.Action]int{}
+		r.Keys = []revertedKey{}
 	}
-	return revert.Observer{Progress: progress.Update, Found: func(d revert.Difference) error {
-		if r.shown[d.Action]++; r.limit > 0 && r.shown[d.Action] > r.limit {
-			r.More = true
-			return nil
-		}
-		if r.p.Format == "json" {
-			r.Keys = append(r.Keys, revertedKey{d.Action, d.Key, d.OfLock})
-			return nil
-		}
-		progress.End()
-		return r.p.Print(func(w *output.Lines) {
-			if reason := r.reason(d.Action); reason != "" {
-				w.Line("leave   %s  (%s)", w.Key(d.Key), reason)
-				return
+	return revert.Observer{
+		Progress: progress.Update,
+		Found: func(d revert.Difference) error {
+			if r.shown[d.Action]++; r.limit > 0 && r.shown[d.Action] > r.limit {
+				r.More = true
+				return nil
 			}
-			mark := ""
-			if d.OfLock {
-				mark = "  (" + leftBecause[revert.Lock] + ")"
+			if r.p.Format == "json" {
+				r.Keys = append(r.Keys, revertedKey{d.Action, d.Key, d.OfLock})
+				return nil
 			}
-			w.Line("%s  %s%s", d.Action, w.Key(d.Key), mark)
-			w.Difference(d.Now, d.Old)
-		})
-	}}
+			progress.End()
+			return r.p.Print(func(w *output.Lines) {
+				if reason := r.reason(d.Action); reason != "" {
+					w.Line("leave   %s  (%s)", w.Key(d.Key), reason)
+					return
+				}
+				mark := ""
+				if d.OfLock {
+					mark = "  (" + leftBecause[revert.Lock] + ")"
+				}
+				w.Line("%s  %s%s", d.Action, w.Key(d.Key), mark)
+				w.Difference(d.Now, d.Old)
+			})
+		},
+	}
 }
 
 // preview prints the summary of a plan, unless the format is JSON.
@@ -182,16 +186,22 @@ func (r *revertReport) result(plan *revert.Plan, finished bool) error {
 		r.FileCounts = &r.file.Counts
 	}
 	n := plan.Counts
-	r.Revision, r.PreviewRevision, r.Reverted, r.Finished = plan.Revision, plan.Base, plan.Reverted, finished
+	r.Revision = plan.Revision
+	r.PreviewRevision = plan.Base
+	r.Reverted = plan.Reverted
+	r.Finished = finished
 	r.Planned = plannedCounts{n[revert.Create], n[revert.Update], n[revert.Delete]}
 	r.Left = leftCounts{
 		n[revert.Conflict], n[revert.LeaseEnded], n[revert.TooLarge], n[revert.Lock], n[revert.Leased], n[revert.Kept],
 	}
-	return r.p.Show(output.View{JSON: r, Simple: func(w *output.Lines) {
-		if finished && !r.DryRun && plan.Changes() > 0 {
-			r.more(w)
-			w.Line("%s %s.", r.either("Reverted", "Changed"), keyCount(plan.Reverted))
-			r.left(w, plan)
-		}
-	}})
+	return r.p.Show(output.View{
+		JSON: r,
+		Simple: func(w *output.Lines) {
+			if finished && !r.DryRun && plan.Changes() > 0 {
+				r.more(w)
+				w.Line("%s %s.", r.either("Reverted", "Changed"), keyCount(plan.Reverted))
+				r.left(w, plan)
+			}
+		},
+	})
 }

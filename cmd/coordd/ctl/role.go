@@ -119,7 +119,9 @@ func (f *spanFlags) span(args []string) (string, []client.KeysOption, error) {
 func newRoleGrant(s *settings) *cobra.Command {
 	var f spanFlags
 	types := map[string]client.PermissionType{
-		"read": client.PermitRead, "write": client.PermitWrite, "readwrite": client.PermitReadWrite,
+		"read":      client.PermitRead,
+		"write":     client.PermitWrite,
+		"readwrite": client.PermitReadWrite,
 	}
 	c := &cobra.Command{
 		Use:   "grant-permission <role> <read|write|readwrite> <key> [endkey]",

@@ -38,7 +38,13 @@ func (cn *connection) tlsFiles() (*transport.TLSOptions, error) {
 	if (cn.cert == "") != (cn.key == "") {
 		return nil, exit.Errorf(exit.Arguments, "set both --cert and --key, or neither")
 	}
-	files := &transport.TLSOptions{TrustedCAFile: cn.ca, CertFile: cn.cert, KeyFile: cn.key, InsecureSkipVerify: cn.skipVerify, Files: &cn.files}
+	files := &transport.TLSOptions{
+		TrustedCAFile:      cn.ca,
+		CertFile:           cn.cert,
+		KeyFile:            cn.key,
+		InsecureSkipVerify: cn.skipVerify,
+		Files:              &cn.files,
+	}
 	if cn.secret != nil {
 		files.Issuer = &secret.Dialer{Source: cn.secret, Port: secret.ClientPort}
 	}

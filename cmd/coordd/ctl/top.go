@@ -52,7 +52,10 @@ func newTop(s *settings) *cobra.Command {
 		if out := terminal.Of(cmd.OutOrStdout()); out != nil && terminal.Stdin(cmd) != nil && s.Format == "simple" {
 			return top.Run(cmd.Context(), cmd.InOrStdin(), out, frame, *depth, *interval, m.measure)
 		}
-		return s.Printer(cmd).Show(output.View{JSON: frame, Simple: func(w *output.Lines) { w.Line("%s", top.Render(frame, topWidth, topHeight)) }})
+		return s.Printer(cmd).Show(output.View{
+			JSON:   frame,
+			Simple: func(w *output.Lines) { w.Line("%s", top.Render(frame, topWidth, topHeight)) },
+		})
 	}
 	return c
 }

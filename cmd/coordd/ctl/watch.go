@@ -224,7 +224,8 @@ func (f *watchFlags) execute(ctx context.Context, p *output.Printer, command []s
 	if f.times {
 		c.Env = append(c.Env, "COORDD_WATCH_TIME="+at)
 	}
-	c.Stdout, c.Stderr = interrupt.Unwrap(p.Out), interrupt.Unwrap(p.ErrOut)
+	c.Stdout = interrupt.Unwrap(p.Out)
+	c.Stderr = interrupt.Unwrap(p.ErrOut)
 	if err := c.Run(); err != nil {
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -293,7 +294,12 @@ func watchView(r *client.WatchResponse, times ...client.ChangeTime) output.View 
 				w.KVFields("", e.Kv)
 			}
 		},
-		JSON:    form{Header: r.Header, Events: r.Events, Created: r.Created, Times: inJSON},
+		JSON: form{
+			Header:  r.Header,
+			Events:  r.Events,
+			Created: r.Created,
+			Times:   inJSON,
+		},
 		Message: &rpcpb.WatchResponse{Header: r.Header, Events: r.Events, Created: r.Created},
 	}
 }

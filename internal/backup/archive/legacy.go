@@ -38,7 +38,8 @@ func (a *Archive) markForksByTime(ctx context.Context, periods []*Period) {
 	for i, early := range periods {
 		for _, late := range periods[i+1:] {
 			if !early.endsBefore(late) && !a.lastWrite(ctx, early).exact {
-				early.Fork, late.Fork = true, true
+				early.Fork = true
+				late.Fork = true
 			}
 		}
 	}

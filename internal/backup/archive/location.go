@@ -83,8 +83,13 @@ func (l *Location) setParameters(query string) error {
 		"each once, with a value, and joined by &; set keys in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
 	var credentials string
 	fields := map[string]*string{
-		"endpoint": &l.Endpoint, "region": &l.Region, "ca": &l.CA, "credentials": &credentials,
-		"addressing": &l.Addressing, "sse": &l.SSE, "kms-key": &l.KMSKey,
+		"endpoint":    &l.Endpoint,
+		"region":      &l.Region,
+		"ca":          &l.CA,
+		"credentials": &credentials,
+		"addressing":  &l.Addressing,
+		"sse":         &l.SSE,
+		"kms-key":     &l.KMSKey,
 	}
 	values, err := url.ParseQuery(query)
 	for name, list := range values {

@@ -82,7 +82,8 @@ func (l Log) Name() string {
 
 func parseLog(o Object) (l Log, ok bool) {
 	_, err := fmt.Sscanf(o.Name, logFormat, &l.To.Origin, &l.To.Index, &l.To.Print, &l.From.Index, &l.From.Print, &l.Earliest, &l.Latest)
-	l.From.Origin, l.Size = l.To.Origin, o.Size
+	l.From.Origin = l.To.Origin
+	l.Size = o.Size
 	return l, err == nil && l.Name() == o.Name && l.From.Index < l.To.Index
 }
 
@@ -91,15 +92,18 @@ func (l *Log) addTime(unixMs int64) {
 	switch {
 	case unixMs == 0:
 	case l.Latest == 0:
-		l.Earliest, l.Latest = unixMs, unixMs
+		l.Earliest = unixMs
+		l.Latest = unixMs
 	default:
-		l.Earliest, l.Latest = min(l.Earliest, unixMs), max(l.Latest, unixMs)
+		l.Earliest = min(l.Earliest, unixMs)
+		l.Latest = max(l.Latest, unixMs)
 	}
 }
 
 // Joined returns the name of l followed by next.
 func (l Log) Joined(next Log) Log {
-	l.To, l.Size = next.To, l.Size+next.Size
+	l.To = next.To
+	l.Size = l.Size + next.Size
 	l.addTime(next.Earliest)
 	l.addTime(next.Latest)
 	return l

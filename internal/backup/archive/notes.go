@@ -133,14 +133,23 @@ type claim struct {
 const claimFormat = "-%d-%x"
 
 func (c claim) note() note {
-	return note{origin: c.at.Origin, kind: c.kind + noteKind(fmt.Sprintf(claimFormat, c.turn, c.at.Print)), other: c.winner, index: c.at.Index}
+	return note{
+		origin: c.at.Origin,
+		kind:   c.kind + noteKind(fmt.Sprintf(claimFormat, c.turn, c.at.Print)),
+		other:  c.winner,
+		index:  c.at.Index,
+	}
 }
 
 // claimsOf returns the claims among notes, ordered by their turns.
 func claimsOf(notes []note) (claims []claim) {
 	for _, n := range notes {
 		kind, _, _ := strings.Cut(string(n.kind), "-")
-		c := claim{kind: noteKind(kind), at: Position{Origin: n.origin, Index: n.index}, winner: n.other}
+		c := claim{
+			kind:   noteKind(kind),
+			at:     Position{Origin: n.origin, Index: n.index},
+			winner: n.other,
+		}
 		_, err := fmt.Sscanf(string(n.kind[len(kind):]), claimFormat, &c.turn, &c.at.Print)
 		if err == nil && slices.Contains([]noteKind{begins, chosen, yields}, c.kind) {
 			claims = append(claims, c)

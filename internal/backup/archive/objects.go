@@ -49,7 +49,12 @@ func (a *Archive) Remove(ctx context.Context, name string) error {
 
 // read calls f with the contents of an object. If f returns early, the rest is not downloaded.
 func (a *Archive) read(ctx context.Context, name string, f func(*bufio.Reader) error) error {
-	d := &download{ctx: ctx, store: a.Store, name: name, retries: retriesOf(ctx)}
+	d := &download{
+		ctx:     ctx,
+		store:   a.Store,
+		name:    name,
+		retries: retriesOf(ctx),
+	}
 	err := d.open()
 	if err == nil {
 		err = f(bufio.NewReaderSize(d, 64<<10))
@@ -233,7 +238,8 @@ func readChunks(in *bufio.Reader, l Log) (chunks []Chunk, err error) {
 		for _, m := range c.Marks {
 			got.addTime(m.UnixMs)
 		}
-		chunks, got.To = append(chunks, Chunk{c.Header, body}), c.At(c.Last())
+		chunks = append(chunks, Chunk{c.Header, body})
+		got.To = c.At(c.Last())
 	}
 	if _, err := in.ReadByte(); err != io.EOF || got.Name() != l.Name() {
 		if err == nil || err == io.EOF {
@@ -272,7 +278,8 @@ func readEntry(in *bufio.Reader, index uint64) (*raftpb.Entry, error) {
 	e := &raftpb.Entry{Index: &index, Term: &head[0], Type: raftpb.EntryType(head[1]).Enum()}
 	for left := int(head[2]); left > 0; { // in pieces, so that a wrong length takes no memory
 		n := min(left, 4<<20)
-		e.Data, left = append(e.Data, make([]byte, n)...), left-n
+		e.Data = append(e.Data, make([]byte, n)...)
+		left = left - n
 		if _, err := io.ReadFull(in, e.Data[len(e.Data)-n:]); err != nil {
 			return nil, err
 		}

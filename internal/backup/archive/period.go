@@ -243,7 +243,8 @@ func (a *Archive) attach(ctx context.Context, periods []*Period, b Base) ([]*Per
 			return nil, err
 		}
 		if has {
-			p.Bases, attached = append(p.Bases, b), true
+			p.Bases = append(p.Bases, b)
+			attached = true
 		}
 	}
 	if !attached {
@@ -261,7 +262,8 @@ func markForks(periods []*Period, notes []note) {
 				return n.kind == differs && n.origin == end.Origin && early.First() <= n.other && n.other <= end.Index &&
 					late.First() <= n.index && n.index <= late.End().Index
 			}) {
-				early.Fork, late.Fork = true, true
+				early.Fork = true
+				late.Fork = true
 			}
 		}
 	}

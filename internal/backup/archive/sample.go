@@ -37,7 +37,9 @@ func (s *sampler) read(ctx context.Context, a *Archive, p *Period) error {
 		i = slices.IndexFunc(logs, func(l Log) bool { return s.done < l.To.Index && l.To.Index <= s.until })
 	}
 	if i < 0 {
-		i, s.done, s.until = 0, 0, logs[len(logs)-2].To.Index
+		i = 0
+		s.done = 0
+		s.until = logs[len(logs)-2].To.Index
 	}
 	if _, err := a.ReadLog(ctx, logs[i], nil); err != nil {
 		return err // the next check reads the same log

@@ -151,7 +151,8 @@ func (s *Survey) extend(ctx context.Context, a *Archive, own Position) error {
 		}
 		if len(periods) == 1 && slices.Contains(periods[0].Bases, old.lastBase()) && (own.Print == 0 || own.Index >= old.lastBase().At.Index) {
 			periods[0].Bases = slices.DeleteFunc(bases, func(b Base) bool { return b.At.Index < old.Bases[0].At.Index })
-			l.Periods[len(l.Periods)-1], l.restless = periods[0], periods[0].End() != old.End()
+			l.Periods[len(l.Periods)-1] = periods[0]
+			l.restless = periods[0].End() != old.End()
 			s.known[own.Origin] = l
 			return nil
 		}

@@ -97,7 +97,8 @@ func (s *Survey) judge(ctx context.Context, c *Catalog, want Position) (v Verdic
 	case len(v.Period.Bases) == 0:
 		v.Lost = fmt.Errorf("%s lacks the snapshot or some entries before the restore point %v", c.Location, want)
 	case !onlyFor(c.Recipients, v.Period.lastBase(), c.notes):
-		v.OtherKey, unusable = true, errors.New("the newest state was not written for the --backup-recipients of this member")
+		v.OtherKey = true
+		unusable = errors.New("the newest state was not written for the --backup-recipients of this member")
 	default:
 		if unusable = s.sampler.read(ctx, c.Archive, v.Period); errors.Is(unusable, ErrDamaged) {
 			v.Lost = unusable

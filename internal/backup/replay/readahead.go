@@ -96,7 +96,8 @@ func decode(ctx context.Context, a *archive.Archive, f *download, need *indexRan
 			if err != nil {
 				return err
 			}
-			part.entries, need.after = entries[after-c.From.Index:until-c.From.Index], until
+			part.entries = entries[after-c.From.Index : until-c.From.Index]
+			need.after = until
 		}
 		if !send(ctx, to, part) {
 			return context.Cause(ctx)

@@ -130,7 +130,11 @@ func load(ctx context.Context, a *archive.Archive, b archive.Base, path string, 
 		}
 	}()
 	err = a.ReadBase(ctx, b, func(size int64) (io.Writer, error) {
-		return &progressWriter{to: f, size: size, report: o.progress(loading)}, vfs.CheckSpace(vfs.OS().Free, filepath.Dir(path), size)
+		return &progressWriter{
+			to:     f,
+			size:   size,
+			report: o.progress(loading),
+		}, vfs.CheckSpace(vfs.OS().Free, filepath.Dir(path), size)
 	})
 	if err := errors.Join(err, f.Close()); err != nil {
 		return nil, err
@@ -145,7 +149,13 @@ func load(ctx context.Context, a *archive.Archive, b archive.Base, path string, 
 	if m.Position().Index != b.At.Index || m.Members.Origin() != b.At.Origin {
 		return nil, errors.Join(fmt.Errorf("%s/%s %w: it has other data than its name says", a.Location, b.Name(), archive.ErrDamaged), m.Close())
 	}
-	return &replayer{Options: o, a: a, m: m, state: State{Position: b.At}, last: b.At}, nil
+	return &replayer{
+		Options: o,
+		a:       a,
+		m:       m,
+		state:   State{Position: b.At},
+		last:    b.At,
+	}, nil
 }
 
 // progressWriter reports how many bytes were written.
@@ -188,7 +198,8 @@ func (r *replayer) run(ctx context.Context, plan archive.Plan) error {
 		return fmt.Errorf("the archive does not have revision %d: its restore window ends with revision %d",
 			plan.Revision, rev)
 	}
-	r.state.Revision, r.state.Voters = r.m.KV.Revision(), len(r.m.Members.ConfState().GetVoters())
+	r.state.Revision = r.m.KV.Revision()
+	r.state.Voters = len(r.m.Members.ConfState().GetVoters())
 	for _, m := range r.m.Members.Members() {
 		r.state.PeerURLs = append(r.state.PeerURLs, m.PeerURLs...)
 	}

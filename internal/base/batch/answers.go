@@ -42,7 +42,8 @@ type Message struct {
 // EncodedBuffers implements codec.Encoded. It may be called once.
 func (m *Message) EncodedBuffers() mem.BufferSlice {
 	buffers := append(m.buffers, mem.SliceBuffer(m.tail))
-	m.buffers, m.tail = nil, nil
+	m.buffers = nil
+	m.tail = nil
 	return buffers
 }
 
@@ -60,11 +61,13 @@ func (m *Message) add(a *Answer) {
 	}
 	head = protowire.AppendVarint(protowire.AppendTag(head, responseField, protowire.BytesType), uint64(size))
 
-	m.Count, m.size = m.Count+1, m.size+len(head)+size
+	m.Count = m.Count + 1
+	m.size = m.size + len(head) + size
 	m.tail = protowire.AppendVarint(protowire.AppendTag(m.tail, answersField, protowire.BytesType), uint64(len(head)+size))
 	m.tail = append(m.tail, head...)
 	if size > copyBytes {
-		m.buffers, m.tail = append(append(m.buffers, mem.SliceBuffer(m.tail)), a.Response...), nil
+		m.buffers = append(append(m.buffers, mem.SliceBuffer(m.tail)), a.Response...)
+		m.tail = nil
 		return
 	}
 	for _, b := range a.Response {

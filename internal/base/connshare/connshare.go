@@ -78,8 +78,14 @@ type Table struct {
 // New returns a table for room connections, in a process that may open the given number of files.
 func New(room, files int, lg *zap.Logger) *Table {
 	return &Table{
-		room: room, files: files, lg: lg, began: time.Now(), warnings: rate.Sometimes{Interval: time.Minute},
-		all: map[*Conn]struct{}{}, heldBy: map[string]int{}, left: make(chan struct{}, 1),
+		room:     room,
+		files:    files,
+		lg:       lg,
+		began:    time.Now(),
+		warnings: rate.Sometimes{Interval: time.Minute},
+		all:      map[*Conn]struct{}{},
+		heldBy:   map[string]int{},
+		left:     make(chan struct{}, 1),
 	}
 }
 
@@ -102,7 +108,12 @@ type Conn struct {
 
 // Track is for [transport.WithTracker].
 func (t *Table) Track(socket net.Conn, release func()) net.Conn {
-	c := &Conn{Conn: socket, t: t, release: release, host: transport.Origin(socket.RemoteAddr())}
+	c := &Conn{
+		Conn:    socket,
+		t:       t,
+		release: release,
+		host:    transport.Origin(socket.RemoteAddr()),
+	}
 	c.used.Store(int64(time.Since(t.began)))
 	// A new descriptor has the lowest free number. So it also shows the files of an embedding program.
 	if raw, ok := find[syscall.Conn](socket); ok {
@@ -174,10 +185,12 @@ func (t *Table) countLocked() map[string]int {
 	for c := range t.all {
 		name := c.client()
 		if counts[name]++; int64(counts[name]) > most.Connections {
-			most.Client, most.Connections = name, int64(counts[name])
+			most.Client = name
+			most.Connections = int64(counts[name])
 		}
 	}
-	t.crowding, t.crowded = most, time.Now()
+	t.crowding = most
+	t.crowded = time.Now()
 	return counts
 }
 
@@ -202,7 +215,13 @@ func (t *Table) Report() *coorddpb.Crowding {
 	if c == nil || age > reportAge {
 		return nil
 	}
-	return &coorddpb.Crowding{Client: c.Client, Connections: c.Connections, Total: c.Total, FileLimit: c.FileLimit, AgeMs: age.Milliseconds()}
+	return &coorddpb.Crowding{
+		Client:      c.Client,
+		Connections: c.Connections,
+		Total:       c.Total,
+		FileLimit:   c.FileLimit,
+		AgeMs:       age.Milliseconds(),
+	}
 }
 
 // Of returns the Conn from which conn was made, or nil.

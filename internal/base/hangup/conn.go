@@ -119,12 +119,14 @@ const typeGoAway = 7
 func (c *Conn) beginsGoAway(p []byte) (found bool) {
 	for {
 		skip := min(c.payload, len(p))
-		c.payload, p = c.payload-skip, p[skip:]
+		c.payload = c.payload - skip
+		p = p[skip:]
 		n := copy(c.header[c.have:], p)
 		if c.have, p = c.have+n, p[n:]; c.have < len(c.header) {
 			return found
 		}
-		c.have, c.payload = 0, int(c.header[0])<<16|int(c.header[1])<<8|int(c.header[2])
+		c.have = 0
+		c.payload = int(c.header[0])<<16 | int(c.header[1])<<8 | int(c.header[2])
 		found = found || c.header[3] == typeGoAway
 	}
 }

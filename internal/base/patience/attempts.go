@@ -122,6 +122,7 @@ func (s *Attempts[T]) keep(a *attempt[T]) {
 func (s *Attempts[T]) swap(a *attempt[T]) (old *attempt[T]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old, s.slow = s.slow, a
+	old = s.slow
+	s.slow = a
 	return old
 }

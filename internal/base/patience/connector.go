@@ -32,7 +32,12 @@ type Connector struct {
 // NewConnector returns a Connector with a limit for one attempt. life must end when the gRPC connection is closed.
 // If life is from [WithTimeout], its clock stops whenever that of an attempt does.
 func NewConnector(life context.Context, limit time.Duration, dial func(context.Context) (net.Conn, error)) *Connector {
-	c := &Connector{HandshakeLimit: limit, life: life, limit: limit, dial: dial}
+	c := &Connector{
+		HandshakeLimit: limit,
+		life:           life,
+		limit:          limit,
+		dial:           dial,
+	}
 	context.AfterFunc(life, c.dials.Drop)
 	return c
 }

@@ -103,7 +103,12 @@ func (n *Names) await(ctx context.Context, name string) ([]string, error) {
 	case <-slow:
 		return slices.Clone(h.last.found), h.last.err
 	case <-ctx.Done():
-		return nil, &net.DNSError{Name: name, Err: "no answer from DNS yet", UnwrapErr: ctx.Err(), IsTimeout: expired(ctx)}
+		return nil, &net.DNSError{
+			Name:      name,
+			Err:       "no answer from DNS yet",
+			UnwrapErr: ctx.Err(),
+			IsTimeout: expired(ctx),
+		}
 	}
 }
 

@@ -46,10 +46,12 @@ func (n *Names) Slowest(addresses ...string) (slowest Delay) {
 		h := n.historyOf(address)
 		d := Delay{Name: hostOf(address)}
 		if h.last != nil {
-			d.Took, d.Unanswered = h.last.ended.Sub(h.last.began), h.last.err != nil
+			d.Took = h.last.ended.Sub(h.last.began)
+			d.Unanswered = h.last.err != nil
 		}
 		if h.running != nil && time.Since(h.running.began) > d.Took {
-			d.Took, d.Unanswered = time.Since(h.running.began), true
+			d.Took = time.Since(h.running.began)
+			d.Unanswered = true
 		}
 		if d.Took >= freshWait && d.Took > slowest.Took {
 			slowest = d

@@ -142,7 +142,8 @@ func writeChange(w http.ResponseWriter, r *http.Request, p *pprof.Profile, d tim
 	if err != nil {
 		return err
 	}
-	change.TimeNanos, change.DurationNanos = end.UnixNano(), int64(end.Sub(begin))
+	change.TimeNanos = end.UnixNano()
+	change.DurationNanos = int64(end.Sub(begin))
 	asFile(w, p.Name()+"-delta")
 	_ = change.Write(w) // fails only if the client has disconnected
 	return nil

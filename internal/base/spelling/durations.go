@@ -15,12 +15,26 @@ const day = 24 * time.Hour
 var (
 	durationPart = regexp.MustCompile(`^(\d+(?:\.\d+)?)\p{Zs}*([a-zµμ]+)\p{Zs}*`)
 	units        = map[string]time.Duration{
-		"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond,
-		"ms": time.Millisecond, "msec": time.Millisecond, "millisecond": time.Millisecond,
-		"s": time.Second, "sec": time.Second, "second": time.Second,
-		"m": time.Minute, "min": time.Minute, "minute": time.Minute,
-		"h": time.Hour, "hr": time.Hour, "hour": time.Hour,
-		"d": day, "day": day, "w": 7 * day, "week": 7 * day,
+		"ns":          time.Nanosecond,
+		"us":          time.Microsecond,
+		"µs":          time.Microsecond,
+		"μs":          time.Microsecond,
+		"ms":          time.Millisecond,
+		"msec":        time.Millisecond,
+		"millisecond": time.Millisecond,
+		"s":           time.Second,
+		"sec":         time.Second,
+		"second":      time.Second,
+		"m":           time.Minute,
+		"min":         time.Minute,
+		"minute":      time.Minute,
+		"h":           time.Hour,
+		"hr":          time.Hour,
+		"hour":        time.Hour,
+		"d":           day,
+		"day":         day,
+		"w":           7 * day,
+		"week":        7 * day,
 	}
 	calendarUnit = regexp.MustCompile(`^(mo|month|y|yr|year)s?$`)
 	capitalM     = regexp.MustCompile(`\d\p{Zs}*M(\PL|$)`)

@@ -10,17 +10,45 @@ import (
 
 // abbreviations has a place that uses each common abbreviation, or "" if places with different offsets use it.
 var abbreviations = map[string]string{
-	"WET": "Europe/Lisbon", "WEST": "Europe/Lisbon", "CET": "Europe/Berlin", "CEST": "Europe/Berlin",
-	"EET": "Europe/Athens", "EEST": "Europe/Athens", "BST": "Europe/London", "MSK": "Europe/Moscow",
-	"EST": "America/New_York", "EDT": "America/New_York", "MST": "America/Denver", "MDT": "America/Denver",
-	"PDT": "America/Los_Angeles", "AKST": "America/Anchorage", "AKDT": "America/Anchorage", "HST": "Pacific/Honolulu",
-	"WAT": "Africa/Lagos", "CAT": "Africa/Maputo", "EAT": "Africa/Nairobi", "SAST": "Africa/Johannesburg",
-	"PKT": "Asia/Karachi", "WIB": "Asia/Jakarta", "HKT": "Asia/Hong_Kong", "JST": "Asia/Tokyo", "KST": "Asia/Seoul",
-	"AWST": "Australia/Perth", "ACST": "Australia/Adelaide", "ACDT": "Australia/Adelaide",
-	"AEST": "Australia/Sydney", "AEDT": "Australia/Sydney", "NZST": "Pacific/Auckland", "NZDT": "Pacific/Auckland",
+	"WET":  "Europe/Lisbon",
+	"WEST": "Europe/Lisbon",
+	"CET":  "Europe/Berlin",
+	"CEST": "Europe/Berlin",
+	"EET":  "Europe/Athens",
+	"EEST": "Europe/Athens",
+	"BST":  "Europe/London",
+	"MSK":  "Europe/Moscow",
+	"EST":  "America/New_York",
+	"EDT":  "America/New_York",
+	"MST":  "America/Denver",
+	"MDT":  "America/Denver",
+	"PDT":  "America/Los_Angeles",
+	"AKST": "America/Anchorage",
+	"AKDT": "America/Anchorage",
+	"HST":  "Pacific/Honolulu",
+	"WAT":  "Africa/Lagos",
+	"CAT":  "Africa/Maputo",
+	"EAT":  "Africa/Nairobi",
+	"SAST": "Africa/Johannesburg",
+	"PKT":  "Asia/Karachi",
+	"WIB":  "Asia/Jakarta",
+	"HKT":  "Asia/Hong_Kong",
+	"JST":  "Asia/Tokyo",
+	"KST":  "Asia/Seoul",
+	"AWST": "Australia/Perth",
+	"ACST": "Australia/Adelaide",
+	"ACDT": "Australia/Adelaide",
+	"AEST": "Australia/Sydney",
+	"AEDT": "Australia/Sydney",
+	"NZST": "Pacific/Auckland",
+	"NZDT": "Pacific/Auckland",
 	"ChST": "Pacific/Guam",
 
-	"AST": "", "CDT": "", "CST": "", "IST": "", "PST": "",
+	"AST": "",
+	"CDT": "",
+	"CST": "",
+	"IST": "",
+	"PST": "",
 }
 
 const adviseOffset = "write an offset such as +01:00, or a place such as Europe/Berlin"
@@ -42,7 +70,8 @@ func findZone(offset, name string, now time.Time) (zone, error) {
 	case name == "", isLocal(name, now):
 		return zone{now.Location(), name}, nil
 	case strings.Contains(name, "/"):
-		z.abbreviation, place = "", name
+		z.abbreviation = ""
+		place = name
 	}
 	var err error
 	if z.location, err = time.LoadLocation(place); err != nil || place == "" {

@@ -47,7 +47,13 @@ func parse(text string) (valid, malformed []entry) {
 		}
 		var first [4]string
 		copy(first[:], fields)
-		e := entry{line: n, source: unescape(first[0]), point: unescape(first[1]), kind: unescape(first[2]), options: unescape(first[3])}
+		e := entry{
+			line:    n,
+			source:  unescape(first[0]),
+			point:   unescape(first[1]),
+			kind:    unescape(first[2]),
+			options: unescape(first[3]),
+		}
 		if !wellFormed(fields) || hasNUL && ended {
 			malformed = append(malformed, e)
 		} else {

@@ -45,7 +45,12 @@ func (p *Pacer) Background(ctx context.Context) context.Context {
 	defer p.mu.Unlock()
 	// Unlike Pacer.Job, this records no step. Otherwise frequent sweeps that end within minStep would keep the usual
 	// duration from being learned.
-	j := &Job{pacer: p, begin: begin, seen: p.delayed, rest: backgroundRest}
+	j := &Job{
+		pacer: p,
+		begin: begin,
+		seen:  p.delayed,
+		rest:  backgroundRest,
+	}
 	deadline, limited := ctx.Deadline()
 	return With(ctx, func(ctx context.Context) {
 		if limited && time.Since(begin) > deadline.Sub(begin)/4 {

@@ -28,7 +28,8 @@ func (f *Flusher) Wrote(n int64) error {
 		return err
 	}
 	done := make(chan error, 1)
-	f.written, f.running = 0, done
+	f.written = 0
+	f.running = done
 	go func() { done <- f.Sync() }() // ends before Wait returns
 	return nil
 }

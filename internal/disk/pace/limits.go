@@ -40,9 +40,18 @@ type Limits struct {
 // DefaultLimits returns the limits of a member.
 func DefaultLimits() Limits {
 	return Limits{
-		ManyHeld: 128 << 20, ColdFile: 16 << 20, FreelistFrom: 8 << 20, PastHash: 256 << 20,
-		SaveIndex: 64 << 20, DefragFrom: 256 << 20, UploadHeld: 64 << 20, TightRoom: 256 << 20,
-		MaxCopied: 4 << 20, MaxRemoved: 64 << 20, FirstRows: 64, KnownFlushes: memory,
+		ManyHeld:     128 << 20,
+		ColdFile:     16 << 20,
+		FreelistFrom: 8 << 20,
+		PastHash:     256 << 20,
+		SaveIndex:    64 << 20,
+		DefragFrom:   256 << 20,
+		UploadHeld:   64 << 20,
+		TightRoom:    256 << 20,
+		MaxCopied:    4 << 20,
+		MaxRemoved:   64 << 20,
+		FirstRows:    64,
+		KnownFlushes: memory,
 	}
 }
 

@@ -162,9 +162,11 @@ func (j *Job) Yield(ctx context.Context) error {
 // Yield for a caller that has other work meanwhile.
 func (j *Job) Worked(worked time.Duration) (pause time.Duration) {
 	delayed := j.pacer.step(time.Now())
-	j.owed, j.seen = min(j.owed+delayed-j.seen, maxOwed), delayed
+	j.owed = min(j.owed+delayed-j.seen, maxOwed)
+	j.seen = delayed
 	j.saved = min(j.saved+worked, maxSaved)
 	pause = min(j.owed, j.saved)
-	j.owed, j.saved = j.owed-pause, j.saved-pause
+	j.owed = j.owed - pause
+	j.saved = j.saved - pause
 	return pause
 }

@@ -62,7 +62,8 @@ type residence struct {
 // move makes ip the present address, unless it is the zero value.
 func (r *residence) move(ip netip.Addr) {
 	if ip.IsValid() && ip != r.present {
-		r.present, r.since = ip, time.Now()
+		r.present = ip
+		r.since = time.Now()
 	}
 }
 
@@ -105,7 +106,8 @@ func (g *Guesser) Follow(self *member.Member) *Follower {
 // Tested records the result of the test for which a Choice has asked.
 func (f *Follower) Tested(r Reach) {
 	if r != f.reach {
-		f.reach, f.reachSince = r, time.Now()
+		f.reach = r
+		f.reachSince = time.Now()
 	}
 	switch {
 	case r == Reached:

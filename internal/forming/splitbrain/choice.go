@@ -108,7 +108,10 @@ func (k *Keeper) reviewChoice(answers []answer) {
 	for _, a := range answers {
 		if a.Card.GetOrigin() == c.Successor && hasLeader(a) {
 			declined := *c
-			declined.Outcome = &Outcome{Declined: "the other cluster still has a leader, and answers at " + a.URL, Serves: true}
+			declined.Outcome = &Outcome{
+				Declined: "the other cluster still has a leader, and answers at " + a.URL,
+				Serves:   true,
+			}
 			if k.choice.CompareAndSwap(c, &declined) {
 				k.o.Logger.Warn("the choice of coordd overrule is not recorded in the archive; stop one of the two clusters, and see `coordd backup list`",
 					zap.String("backup-url", c.Archive), zap.String("reason", declined.Outcome.Declined))

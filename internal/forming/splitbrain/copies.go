@@ -102,7 +102,12 @@ func (k *Keeper) Original() string { return k.state.Load().original }
 func (k *Keeper) Copies() (all []*coorddpb.MemberCopy) {
 	s := k.state.Load()
 	for i, t := range s.duplicates {
-		all = append(all, &coorddpb.MemberCopy{PeerUrls: slices.Clone(t.URLs), DataDir: t.Dir, SeenUnix: t.Seen, Runs: i < s.answering})
+		all = append(all, &coorddpb.MemberCopy{
+			PeerUrls: slices.Clone(t.URLs),
+			DataDir:  t.Dir,
+			SeenUnix: t.Seen,
+			Runs:     i < s.answering,
+		})
 	}
 	return all
 }

@@ -56,12 +56,16 @@ type decision struct {
 // add merges the result of another rule.
 func (d *decision) add(o decision) {
 	if o.verdict > d.verdict {
-		d.verdict, d.reason, d.rival = o.verdict, o.reason, o.rival
+		d.verdict = o.verdict
+		d.reason = o.reason
+		d.rival = o.rival
 	}
 	if d.notice == "" || o.contested && !d.contested {
-		d.notice, d.contested = o.notice, o.contested
+		d.notice = o.notice
+		d.contested = o.contested
 	}
-	d.floor, d.split = max(d.floor, o.floor), cmp.Or(d.split, o.split)
+	d.floor = max(d.floor, o.floor)
+	d.split = cmp.Or(d.split, o.split)
 	d.namesake = cmp.Or(d.namesake, o.namesake)
 }
 
@@ -82,7 +86,13 @@ func decide(f facts) (d decision) {
 		for _, a := range own[1:] {
 			floor = max(floor, committed(a.Card))
 		}
-		return decision{verdict: Aside, original: url, presumed: presumed, floor: floor, reason: f.copied(url, presumed)}
+		return decision{
+			verdict:  Aside,
+			original: url,
+			presumed: presumed,
+			floor:    floor,
+			reason:   f.copied(url, presumed),
+		}
 	}
 	d.add(f.callers())
 	if r, ok := f.notedRival(); ok {
@@ -96,7 +106,8 @@ func decide(f facts) (d decision) {
 	}
 	d.add(f.namesakes(own))
 	if d.verdict >= Wait {
-		d.split, d.namesake = "", ""
+		d.split = ""
+		d.namesake = ""
 	}
 	return d
 }
@@ -153,8 +164,11 @@ func (f facts) withLog(own side) (d decision) {
 			floor = max(floor, committed(c))
 		case len(self.Members) > 1 && c.Served:
 			// The duplicate is moving. It stores its address, or it meets this member at the stored one.
-			d.add(decision{verdict: Wait, reason: fmt.Sprintf("member %v already runs at %s, with a copy of %s: stop one of the two",
-				member.ID(c.MemberId), a.URL, f.dir)})
+			d.add(decision{
+				verdict: Wait,
+				reason: fmt.Sprintf("member %v already runs at %s, with a copy of %s: stop one of the two",
+					member.ID(c.MemberId), a.URL, f.dir),
+			})
 		}
 	}
 	// A member that is ready has caught up with a leader.
@@ -179,7 +193,10 @@ func (f facts) callers() decision {
 	}
 	for _, a := range f.answers {
 		if !a.Known && (f.fresh && f.self.Unused || a.Accepted && len(voters(f.self)) == 1) {
-			return decision{verdict: Wait, reason: fmt.Sprintf("a member at %s lists this one as a member of its cluster, but does not answer: %v", a.URL, a.Err)}
+			return decision{
+				verdict: Wait,
+				reason:  fmt.Sprintf("a member at %s lists this one as a member of its cluster, but does not answer: %v", a.URL, a.Err),
+			}
 		}
 	}
 	return decision{}

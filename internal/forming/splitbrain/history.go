@@ -81,7 +81,9 @@ func (h *History) Commit(entries []*raftpb.Entry) {
 		for ; len(entries) > 0 && entries[0].GetTerm() == s.Term; entries = entries[1:] {
 			s.Last = entries[0].GetIndex()
 			if data := entries[0].GetData(); !sampled && len(data) > 0 {
-				s.Sample, s.Sum, sampled = s.Last, crc32.ChecksumIEEE(data), true
+				s.Sample = s.Last
+				s.Sum = crc32.ChecksumIEEE(data)
+				sampled = true
 			}
 		}
 		h.addLocked(s)
@@ -94,7 +96,8 @@ func (h *History) learn(spans []span, index uint64) {
 	defer h.mu.Unlock()
 	for _, s := range spans {
 		if s.Sample > index {
-			s.Sample, s.Sum = 0, 0
+			s.Sample = 0
+			s.Sum = 0
 		}
 		if s.Last = min(s.Last, index); s.First <= s.Last {
 			h.addLocked(s)
@@ -121,9 +124,11 @@ func (h *History) addLocked(s span) {
 		return
 	}
 	old := &h.spans[i]
-	old.First, old.Last = min(old.First, s.First), max(old.Last, s.Last)
+	old.First = min(old.First, s.First)
+	old.Last = max(old.Last, s.Last)
 	if s.Sample != 0 && (old.Sample == 0 || s.Sample < old.Sample) {
-		old.Sample, old.Sum = s.Sample, s.Sum
+		old.Sample = s.Sample
+		old.Sum = s.Sum
 	}
 }
 
@@ -159,7 +164,13 @@ func (h *History) list() []span {
 
 func (h *History) toProto() (spans []*peerpb.Span) {
 	for _, s := range h.list() {
-		spans = append(spans, &peerpb.Span{Term: s.Term, First: s.First, Last: s.Last, Sample: s.Sample, Sum: s.Sum})
+		spans = append(spans, &peerpb.Span{
+			Term:   s.Term,
+			First:  s.First,
+			Last:   s.Last,
+			Sample: s.Sample,
+			Sum:    s.Sum,
+		})
 	}
 	return spans
 }

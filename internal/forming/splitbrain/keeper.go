@@ -118,11 +118,21 @@ func New(o Options) (*Keeper, error) {
 		return nil, err
 	}
 	k := &Keeper{
-		o: o, process: rand.Uint64() | 1, wake: make(chan struct{}, 1), open: make(chan struct{}), archiveListed: make(chan struct{}),
-		chosen: make(chan struct{}, 1), rec: rec, stored: rec, floor: rec.Floor, began: time.Now(),
+		o:             o,
+		process:       rand.Uint64() | 1,
+		wake:          make(chan struct{}, 1),
+		open:          make(chan struct{}),
+		archiveListed: make(chan struct{}),
+		chosen:        make(chan struct{}, 1),
+		rec:           rec,
+		stored:        rec,
+		floor:         rec.Floor,
+		began:         time.Now(),
 	}
 	k.choice.Store(rec.Choice)
-	k.reminders.Interval, k.notices.Interval, k.failures.Interval = 30*time.Second, time.Minute, time.Minute
+	k.reminders.Interval = 30 * time.Second
+	k.notices.Interval = time.Minute
+	k.failures.Interval = time.Minute
 	k.Commit(o.Committed)
 	k.o.Committed = nil
 	// The record may come from another copy of the directory than the WAL.
@@ -133,7 +143,12 @@ func New(o Options) (*Keeper, error) {
 	if (rec.Rival != nil || rec.Original != "") && !k.overrulePending() {
 		first = decision{verdict: Aside, reason: rec.Reason, original: rec.Original}
 	}
-	k.state.Store(&state{decision: first, predecessor: rec.Predecessor, overruled: rec.Overruled, duplicates: rec.Duplicates})
+	k.state.Store(&state{
+		decision:    first,
+		predecessor: rec.Predecessor,
+		overruled:   rec.Overruled,
+		duplicates:  rec.Duplicates,
+	})
 	return k, nil
 }
 
@@ -181,7 +196,9 @@ func (k *Keeper) Card() *peerpb.InfoResponse {
 	c, s := k.o.Self(), k.state.Load()
 	c.Process, c.Configured, c.Predecessor, c.Spans = k.process, s.configured, s.predecessor, k.toProto()
 	// Rules depend on Split, also those of earlier releases, so a namesake does not set it.
-	c.Aside, c.Split, c.Unused = s.verdict == Aside, s.split != "", c.Unused && s.predecessor == nil
+	c.Aside = s.verdict == Aside
+	c.Split = s.split != ""
+	c.Unused = c.Unused && s.predecessor == nil
 	if c.Aside || s.forked[c.Leader] {
 		c.Leader = 0
 	}
@@ -265,8 +282,19 @@ func (k *Keeper) hasUnaskedCaller(answers []answer) bool {
 
 func (k *Keeper) facts(answers []answer) facts {
 	f := facts{
-		self: k.Card(), name: k.o.Name, dir: k.o.DataDir, archive: k.o.Archive, fresh: k.o.Fresh && !k.admitted, ownID: k.o.OwnID,
-		floor: k.floor, rival: k.rec.Rival, copyOf: k.rec.Original, presumed: k.rec.Presumed, duplicates: k.rec.Duplicates, overruled: k.rec.Overruled, answers: answers,
+		self:       k.Card(),
+		name:       k.o.Name,
+		dir:        k.o.DataDir,
+		archive:    k.o.Archive,
+		fresh:      k.o.Fresh && !k.admitted,
+		ownID:      k.o.OwnID,
+		floor:      k.floor,
+		rival:      k.rec.Rival,
+		copyOf:     k.rec.Original,
+		presumed:   k.rec.Presumed,
+		duplicates: k.rec.Duplicates,
+		overruled:  k.rec.Overruled,
+		answers:    answers,
 	}
 	if noted := k.noted.Load(); noted != nil {
 		return f.withSuccessors(*noted)
@@ -296,16 +324,25 @@ func (k *Keeper) conclude(answers []answer) error {
 		}
 	}
 	if k.noFloor && d.verdict == Join {
-		d.verdict, d.reason, d.floor = Serve, "", 0
+		d.verdict = Serve
+		d.reason = ""
+		d.floor = 0
 	}
 	old := k.state.Load()
-	next := &state{decision: d, forked: f.forked(old.forked), configured: old.configured, predecessor: k.rec.Predecessor, overruled: k.rec.Overruled}
+	next := &state{
+		decision:    d,
+		forked:      f.forked(old.forked),
+		configured:  old.configured,
+		predecessor: k.rec.Predecessor,
+		overruled:   k.rec.Overruled,
+	}
 	next.onlyNoted = f.onlyNoted(d)
 	// Publish before storing the record, because the member must stop taking part even if its disk hangs.
 	if f.self.Served || d.original != "" {
 		early := *next
 		// New duplicates are reported only after they are stored, because an operator may then stop the member.
-		early.duplicates, early.answering = old.duplicates, old.answering
+		early.duplicates = old.duplicates
+		early.answering = old.answering
 		k.state.Store(&early)
 	}
 	if k.floor = d.floor; d.original == "" {
@@ -375,23 +412,30 @@ func (k *Keeper) updateRecord(f facts, d decision) {
 	if r.Original != d.original && r.Rival == nil {
 		r.Reason = ""
 	}
-	r.Original, r.Presumed = d.original, d.presumed
+	r.Original = d.original
+	r.Presumed = d.presumed
 	switch {
 	case d.original != "":
-		r.Floor, r.Reason = d.floor, d.reason
+		r.Floor = d.floor
+		r.Reason = d.reason
 	case d.verdict == Aside:
 		r.Floor = d.floor
 		if r.Rival == nil || d.rival.Confirmed && (!r.Rival.Confirmed || r.Rival.Card.Changes != d.rival.Card.Changes || !sameIdentity(r.Rival.Card, d.rival.Card)) {
-			r.Rival, r.Reason = d.rival, d.reason
+			r.Rival = d.rival
+			r.Reason = d.reason
 		}
 	case d.verdict == Join && (r.Floor != 0 || len(voters(f.self)) == 1 || f.self.Leader == 0 && time.Since(k.began) > startupGrace):
 		if r.Floor == 0 || r.Rival != nil || r.Reason == "" {
-			r.Rival, r.Floor, r.Reason = nil, d.floor, d.reason
+			r.Rival = nil
+			r.Floor = d.floor
+			r.Reason = d.reason
 		}
 	case d.verdict == Wait:
 		r.forgetRival(f)
 	default:
-		r.Rival, r.Floor, r.Reason = nil, 0, ""
+		r.Rival = nil
+		r.Floor = 0
+		r.Reason = ""
 	}
 	// The end of the last span changes with each write, and follows from the WAL.
 	if spans := k.list(); d.verdict == Aside {
@@ -453,7 +497,9 @@ func (k *Keeper) applyOverrule() bool {
 		k.rec.forgetRival(f)
 	} else if k.rec.Floor != 0 {
 		k.noFloor = true
-		k.rec.Floor, k.rec.Reason, k.floor = 0, "", 0
+		k.rec.Floor = 0
+		k.rec.Reason = ""
+		k.floor = 0
 	}
 	k.save()
 	return true

@@ -53,7 +53,8 @@ func (r record) standsAside() bool { return r.Original != "" || r.Rival != nil }
 
 // forgetRival ends the quarantine for a rival. The floor remains, because it stands for writes of our own side.
 func (r *record) forgetRival(f facts) {
-	r.Rival, r.Reason = nil, ""
+	r.Rival = nil
+	r.Reason = ""
 	if r.Floor != 0 {
 		r.Reason = f.behind(r.Floor)
 	}

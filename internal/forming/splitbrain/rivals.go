@@ -87,7 +87,12 @@ var rules = []rule{
 
 // against decides between our side and a rival.
 func (f facts) against(own side, r rival) decision {
-	c := contest{facts: f, own: own, other: r, empty: !own.has(used) && r.has(used)}
+	c := contest{
+		facts: f,
+		own:   own,
+		other: r,
+		empty: !own.has(used) && r.has(used),
+	}
 	notice := decision{notice: f.describeBoth(r.representative(), r.id)}
 	c.other.side = slices.DeleteFunc(slices.Clone(r.side), func(a answer) bool { return a.Card.Aside || !c.empty && !f.evidence(a) })
 	if len(c.other.side) == 0 {

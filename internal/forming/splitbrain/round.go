@@ -126,7 +126,8 @@ func (k *Keeper) resolve(ctx context.Context) []Address {
 func (k *Keeper) ask(ctx context.Context, f facts, q question) answer {
 	a, r := q.answer, &peerpb.InfoRequest{}
 	if q.to.Member == f.self.MemberId {
-		r.CallerId, r.CallerUrls = f.self.MemberId, f.self.PeerUrls
+		r.CallerId = f.self.MemberId
+		r.CallerUrls = f.self.PeerUrls
 	}
 	if a.Card, a.Err = k.askOnce(ctx, q.to, r); a.Err != nil {
 		a.Card = nil
@@ -142,7 +143,8 @@ func (k *Keeper) ask(ctx context.Context, f facts, q question) answer {
 	matters := sameSide && (f.fresh || slices.Contains(a.Card.Removed, f.self.MemberId)) || !sameSide && f.claimsOurPlace(f.withLineage(a), id)
 	if matters && hasLeader(a) {
 		if c, err := k.askOnce(ctx, q.to, &peerpb.InfoRequest{Confirmed: true}); err == nil {
-			a.Card, a.Confirmed = c, true
+			a.Card = c
+			a.Confirmed = true
 		}
 	}
 	return a

@@ -58,7 +58,8 @@ func (k *Keeper) awaitArchive(ctx context.Context, answers []answer) {
 
 // withSuccessors returns the facts with the successors in the archive.
 func (f facts) withSuccessors(successors []Successor) facts {
-	f.successors, f.answers = successors, slices.Clone(f.answers)
+	f.successors = successors
+	f.answers = slices.Clone(f.answers)
 	for i, a := range f.answers {
 		f.answers[i] = f.withLineage(a)
 	}
@@ -97,5 +98,10 @@ func (f facts) notedRival() (rival, bool) {
 		return rival{}, false
 	}
 	c := &card{Origin: f.successors[i].Origin, Predecessor: &peerpb.Predecessor{Origin: f.self.Origin}}
-	return rival{sideID{Origin: c.Origin}, side{{URL: f.archive, Known: true, Noted: true, Card: c}}}, true
+	return rival{sideID{Origin: c.Origin}, side{{
+		URL:   f.archive,
+		Known: true,
+		Noted: true,
+		Card:  c,
+	}}}, true
 }

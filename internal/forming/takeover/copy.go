@@ -26,7 +26,10 @@ var errTransfer = errors.New("it cannot get the converted data")
 // replaceCopy calls write to create a copy of about size bytes, and then enters a stage. write must make the contents
 // durable.
 func (t *taker) replaceCopy(size int64, next stage, write func() (*choice, error)) error {
-	t.update(func(r *report) { r.Stage, r.Choice = fenced, nil })
+	t.update(func(r *report) {
+		r.Stage = fenced
+		r.Choice = nil
+	})
 	if err := t.dir.remove(t.dir.record(), t.dir.copy()); err != nil {
 		return err
 	}
@@ -51,7 +54,8 @@ func (d dir) checkSpace(size int64) error {
 
 // convert makes the copy from etcd's files, and completes the choice.
 func (t *taker) convert(ctx context.Context, c choice) (_ *choice, err error) {
-	c.Origin, c.Predecessor = rand.Uint64N(math.MaxUint64)+1, t.self.Load().origin
+	c.Origin = rand.Uint64N(math.MaxUint64) + 1
+	c.Predecessor = t.self.Load().origin
 	var members []member.Member
 	for _, m := range t.self.Load().Members {
 		if find(c.Parties, m.ID) == nil {

@@ -107,7 +107,10 @@ func (f facts) withoutOthers() step {
 	me := find(f.self.Members, f.self.ID)
 	switch {
 	case me == nil:
-		return step{action: refuse, reason: "--force-new-cluster is set, but etcd's log does not list this member: use the data directory of another one"}
+		return step{
+			action: refuse,
+			reason: "--force-new-cluster is set, but etcd's log does not list this member: use the data directory of another one",
+		}
 	case f.self.Stage == bound:
 		return step{action: install}
 	}
@@ -120,7 +123,12 @@ func (f facts) plan(source *report, parties []member.Member, quorum int) *choice
 	for _, r := range f.reports() {
 		term = max(term, r.Term)
 	}
-	return &choice{Last: source.Last, Start: position{source.Last.Index + 1, term + 1}, Parties: parties, Quorum: quorum}
+	return &choice{
+		Last:    source.Last,
+		Start:   position{source.Last.Index + 1, term + 1},
+		Parties: parties,
+		Quorum:  quorum,
+	}
 }
 
 // carryOut returns the next step of a plan whose parties have all answered.

@@ -66,7 +66,13 @@ func (r *report) holds(c *choice) bool { return r.Choice != nil && r.Choice.Orig
 // part. So members with empty directories do not found a cluster beside it.
 func (r *report) card(process uint64) (*peerpb.InfoResponse, error) {
 	text, err := json.Marshal(r)
-	c := &peerpb.InfoResponse{ClusterId: uint64(r.Cluster), MemberId: uint64(r.ID), Process: process, Aside: true, Takeover: text}
+	c := &peerpb.InfoResponse{
+		ClusterId: uint64(r.Cluster),
+		MemberId:  uint64(r.ID),
+		Process:   process,
+		Aside:     true,
+		Takeover:  text,
+	}
 	for _, m := range r.Members { // without names, which would turn latecomers away
 		c.Members = append(c.Members, &rpcpb.Member{ID: uint64(m.ID), PeerURLs: m.PeerURLs, IsLearner: m.IsLearner})
 	}
@@ -95,7 +101,13 @@ func newAnswer(url string, card *peerpb.InfoResponse, err error) answer {
 // membersOf returns the members that a card lists.
 func membersOf(c *peerpb.InfoResponse) (all []member.Member) {
 	for _, m := range c.Members {
-		all = append(all, member.Member{ID: member.ID(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, IsLearner: m.IsLearner})
+		all = append(all, member.Member{
+			ID:         member.ID(m.ID),
+			Name:       m.Name,
+			PeerURLs:   m.PeerURLs,
+			ClientURLs: m.ClientURLs,
+			IsLearner:  m.IsLearner,
+		})
 	}
 	return all
 }

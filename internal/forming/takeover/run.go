@@ -79,8 +79,14 @@ func (t *taker) openEtcd(d datadir.Dir, r *report) (etcdFiles, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.ID, r.Cluster, r.Last = e.ID, e.Cluster, position{e.Index, e.Term}
-	r.Commit, r.Term, r.Revision, r.size, r.origin = e.Commit, e.HardTerm, e.Revision, e.Size, e.Origin
+	r.ID = e.ID
+	r.Cluster = e.Cluster
+	r.Last = position{e.Index, e.Term}
+	r.Commit = e.Commit
+	r.Term = e.HardTerm
+	r.Revision = e.Revision
+	r.size = e.Size
+	r.origin = e.Origin
 	for _, m := range e.Members {
 		r.Members = append(r.Members, *m)
 	}
@@ -141,7 +147,8 @@ func (t *taker) resume(r *report) error {
 			return errors.New("etcd has written here since the takeover began: stop all members, and run coordd abort-takeover --force on each")
 		}
 		if err := t.dir.checkCopy(c); errors.Is(err, errDamaged) && r.Stage == copied {
-			r.Stage, r.Choice = fenced, nil
+			r.Stage = fenced
+			r.Choice = nil
 		} else if err != nil {
 			return err
 		}
@@ -262,7 +269,8 @@ func (t *taker) fence() error {
 // enter stores a stage, and then reports it.
 func (t *taker) enter(s stage, c *choice) error {
 	next := t.self.Load().record
-	next.Stage, next.Choice = s, c
+	next.Stage = s
+	next.Choice = c
 	if err := t.dir.store(next); err != nil {
 		return err
 	}
@@ -297,7 +305,8 @@ func (t *taker) announce(reason string) {
 		t.OnWait("it takes over etcd's data directory: " + reason)
 	}
 	if since := time.Since(t.loggedAt); since >= time.Minute || since >= logInterval && reason != t.logged {
-		t.logged, t.loggedAt = reason, time.Now()
+		t.logged = reason
+		t.loggedAt = time.Now()
 		t.Logger.Info("taking over etcd's data directory", zap.String("state", reason))
 	}
 }

@@ -55,8 +55,11 @@ func (v *visit) activity(ctx context.Context, _ *query) (any, error) {
 	rate := 1000 / float64(max(resp.DurationMs, 1))
 	a := activity{
 		Member:   strconv.FormatUint(resp.GetHeader().GetMemberId(), 16),
-		Prefixes: tallies(resp.Prefixes, rate), Clients: tallies(resp.Clients, rate), Watches: tallies(resp.Watches, rate),
-		Locks: tallies(resp.Locks, rate), Waiters: tallies(resp.Queues, 1),
+		Prefixes: tallies(resp.Prefixes, rate),
+		Clients:  tallies(resp.Clients, rate),
+		Watches:  tallies(resp.Watches, rate),
+		Locks:    tallies(resp.Locks, rate),
+		Waiters:  tallies(resp.Queues, 1),
 	}
 	if len(a.Waiters) == 0 { // an older member counts only its own calls
 		a.Waiters = tallies(resp.Waiters, 1)

@@ -79,7 +79,12 @@ func (v *visit) notice(ctx context.Context, sc keytree.Scope, from int64, change
 	}
 	sender.Go(func() error {
 		for _, k := range keySets(sc, nil) {
-			create := &rpcpb.WatchCreateRequest{Key: []byte(k.Key), RangeEnd: []byte(k.End), StartRevision: from, Fragment: true}
+			create := &rpcpb.WatchCreateRequest{
+				Key:           []byte(k.Key),
+				RangeEnd:      []byte(k.End),
+				StartRevision: from,
+				Fragment:      true,
+			}
 			_ = stream.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}) // Recv returns the error
 		}
 		return nil

@@ -46,7 +46,12 @@ func keySets(sc keytree.Scope, c *client.Client) []history.Keys {
 		if bytes.Equal(end, keytree.After(key)) {
 			end = nil
 		}
-		all = append(all, history.Keys{Client: c, Key: string(key), End: string(end), Timeout: callTimeout})
+		all = append(all, history.Keys{
+			Client:  c,
+			Key:     string(key),
+			End:     string(end),
+			Timeout: callTimeout,
+		})
 	}
 	return all
 }

@@ -58,13 +58,25 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 
 // forwarded contains the paths of the gateway that the page uses, and whether they change something.
 var forwarded = map[string]bool{
-	"v3/kv/range": false, "v3/lease/timetolive": false, "v3/auth/authenticate": false,
-	"v3/auth/user/list": false, "v3/auth/user/get": false, "v3/auth/role/list": false, "v3/auth/role/get": false,
+	"v3/kv/range":          false,
+	"v3/lease/timetolive":  false,
+	"v3/auth/authenticate": false,
+	"v3/auth/user/list":    false,
+	"v3/auth/user/get":     false,
+	"v3/auth/role/list":    false,
+	"v3/auth/role/get":     false,
 
-	"v3/kv/txn": true, "v3/lease/revoke": true,
-	"v3/auth/user/add": true, "v3/auth/user/delete": true, "v3/auth/user/changepw": true,
-	"v3/auth/user/grant": true, "v3/auth/user/revoke": true,
-	"v3/auth/role/add": true, "v3/auth/role/delete": true, "v3/auth/role/grant": true, "v3/auth/role/revoke": true,
+	"v3/kv/txn":             true,
+	"v3/lease/revoke":       true,
+	"v3/auth/user/add":      true,
+	"v3/auth/user/delete":   true,
+	"v3/auth/user/changepw": true,
+	"v3/auth/user/grant":    true,
+	"v3/auth/user/revoke":   true,
+	"v3/auth/role/add":      true,
+	"v3/auth/role/delete":   true,
+	"v3/auth/role/grant":    true,
+	"v3/auth/role/revoke":   true,
 }
 
 // certificateMethods contains the forwarded methods for which a certificate is enough.
@@ -76,15 +88,25 @@ var certificateMethods = []string{
 
 // routes contains the routes that return one JSON object.
 var routes = map[string]func(*visit, context.Context, *query) (any, error){
-	"session": (*visit).session, "overview": (*visit).overview, "activity": (*visit).activity,
-	"list": (*visit).list, "search": (*visit).search, "history": (*visit).history,
-	"leases": (*visit).leases, "limits": (*visit).leaseLimits, "locks": (*visit).locks, "queues": (*visit).queues,
-	"services": (*visit).services, "forget": (*visit).forget,
+	"session":  (*visit).session,
+	"overview": (*visit).overview,
+	"activity": (*visit).activity,
+	"list":     (*visit).list,
+	"search":   (*visit).search,
+	"history":  (*visit).history,
+	"leases":   (*visit).leases,
+	"limits":   (*visit).leaseLimits,
+	"locks":    (*visit).locks,
+	"queues":   (*visit).queues,
+	"services": (*visit).services,
+	"forget":   (*visit).forget,
 }
 
 // streams contains the routes that write lines of JSON. They return an error only before the first line.
 var streams = map[string]func(*visit, context.Context, *query, http.ResponseWriter) error{
-	"changes": (*visit).changes, "preview": (*visit).preview, "undo": (*visit).undo,
+	"changes": (*visit).changes,
+	"preview": (*visit).preview,
+	"undo":    (*visit).undo,
 }
 
 // errReadOnly is the error of a change in a read-only console.
@@ -271,7 +293,8 @@ func (h *handler) forward(w http.ResponseWriter, r *http.Request, name string) {
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 	defer cancel()
 	inner := r.WithContext(ctx)
-	inner.URL, inner.Header = &url.URL{Path: "/" + name}, http.Header{}
+	inner.URL = &url.URL{Path: "/" + name}
+	inner.Header = http.Header{}
 	if token := r.Header.Get("Authorization"); token != "" {
 		inner.Header.Set("Authorization", token)
 	}
@@ -319,9 +342,17 @@ func (h *handler) newVisit(r *http.Request) *visit {
 	m := newMeter(r.Context(), h.memory)
 	conn := meteredConn{h.cfg.Conn, m}
 	v := &visit{
-		meter: m, conn: conn, tls: r.TLS != nil, certificate: web.HasCertificate(r),
-		cfg: h.cfg, token: r.Header.Get("Authorization") != "", begin: time.Now(), giveUp: time.Now().Add(giveUpTime),
-		kv: services.NewKVClient(conn), lease: services.NewLeaseClient(conn), auth: services.NewAuthClient(conn),
+		meter:       m,
+		conn:        conn,
+		tls:         r.TLS != nil,
+		certificate: web.HasCertificate(r),
+		cfg:         h.cfg,
+		token:       r.Header.Get("Authorization") != "",
+		begin:       time.Now(),
+		giveUp:      time.Now().Add(giveUpTime),
+		kv:          services.NewKVClient(conn),
+		lease:       services.NewLeaseClient(conn),
+		auth:        services.NewAuthClient(conn),
 	}
 	v.user, _ = url.PathUnescape(r.Header.Get(userHeader)) // "" after an error
 	switch {
@@ -330,7 +361,8 @@ func (h *handler) newVisit(r *http.Request) *visit {
 	case v.user == "" && v.certificate:
 		v.user = r.TLS.PeerCertificates[0].Subject.CommonName
 	}
-	v.id, v.cache = identify(r, v.user), &h.cache
+	v.id = identify(r, v.user)
+	v.cache = &h.cache
 	return v
 }
 

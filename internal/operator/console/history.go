@@ -51,7 +51,13 @@ func (v *visit) history(ctx context.Context, q *query) (any, error) {
 		return nil, err
 	}
 	defer c.Close() //nolint:errcheck // returns nil
-	s := &historySearch{visit: v, sets: keySets(r.Scope, c), walk: history.Walk{Last: r.revision}, since: min(q.Since, r.revision), current: r.revision}
+	s := &historySearch{
+		visit:   v,
+		sets:    keySets(r.Scope, c),
+		walk:    history.Walk{Last: r.revision},
+		since:   min(q.Since, r.revision),
+		current: r.revision,
+	}
 	_, _ = fmt.Sscan(string(q.Cursor), &s.walk.Last, &s.walk.Window, &s.walk.Crowded) // missing fields keep their values
 	s.walk.Last = min(r.revision, max(s.walk.Last, 1))
 	one := s.sets[0]
@@ -68,7 +74,8 @@ func (v *visit) history(ctx context.Context, q *query) (any, error) {
 		return nil, err
 	}
 	p := s.page()
-	p.Total, p.Partial = r.keys, r.partial
+	p.Total = r.keys
+	p.Partial = r.partial
 	if q.Prefix && len(q.Cursor) == 0 && s.since == 0 && !s.ended() && s.found.pageEnd() == 0 {
 		if p.Early, err = s.sample(ctx, r.Scope); err != nil {
 			return nil, err
@@ -146,7 +153,11 @@ func (s *historySearch) readVersions(ctx context.Context, key []byte, last int64
 
 // page returns the result of the search.
 func (s *historySearch) page() historyPage {
-	p := historyPage{page: page[*revision]{Items: s.found, Cut: s.cut}, Oldest: s.compacted, Current: s.current}
+	p := historyPage{
+		page:    page[*revision]{Items: s.found, Cut: s.cut},
+		Oldest:  s.compacted,
+		Current: s.current,
+	}
 	next := s.walk
 	full := s.found.pageEnd() > 0
 	if full { // the last window may have had more revisions

@@ -48,7 +48,9 @@ func (v *visit) list(ctx context.Context, q *query) (any, error) {
 			}
 		}
 		size.add(e.Key)
-		p.Items, rest, found = append(p.Items, e), rest.From(next.Span.To), found[1:]
+		p.Items = append(p.Items, e)
+		rest = rest.From(next.Span.To)
+		found = found[1:]
 	}
 	p.Next = cursorOf(rest)
 	return p, nil

@@ -76,7 +76,12 @@ func (v *visit) eachLease(ctx context.Context, ids []int64, keys bool, each func
 	for worker := range min(parallel, len(ids)) {
 		g.Go(func() error {
 			for i := worker; i < len(ids); i += parallel {
-				resp, err := v.lease.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: ids[i], Keys: keys, WithName: keys, WithOwner: keys})
+				resp, err := v.lease.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{
+					ID:        ids[i],
+					Keys:      keys,
+					WithName:  keys,
+					WithOwner: keys,
+				})
 				if keys && denied(err) {
 					resp, err = v.lease.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: ids[i]})
 				}
@@ -154,7 +159,13 @@ func (v *visit) leases(ctx context.Context, q *query) (any, error) {
 func (v *visit) firstLeases(ctx context.Context, ids []int64) (p page[*lease], err error) {
 	found := make([]*lease, min(len(ids), leasesPerPage))
 	err = v.eachLease(ctx, ids[:len(found)], true, func(i int, l *rpcpb.LeaseTimeToLiveResponse) {
-		found[i] = &lease{ID: l.ID, Name: l.Name, Owner: l.Owner, Left: l.TTL, Granted: l.GrantedTTL}
+		found[i] = &lease{
+			ID:      l.ID,
+			Name:    l.Name,
+			Owner:   l.Owner,
+			Left:    l.TTL,
+			Granted: l.GrantedTTL,
+		}
 		slices.SortFunc(l.Keys, bytes.Compare)
 		for _, key := range l.Keys {
 			found[i].addKey(key)
@@ -163,7 +174,8 @@ func (v *visit) firstLeases(ctx context.Context, ids []int64) (p page[*lease], e
 	var size weight
 	for ; len(found) > 0 && !size.full(); found, ids = found[1:], ids[1:] {
 		if l := found[0]; l != nil {
-			p.Items, size = append(p.Items, l), size+l.size
+			p.Items = append(p.Items, l)
+			size = size + l.size
 		}
 	}
 	p.Next = leaseCursor(ids)
@@ -186,7 +198,9 @@ func (v *visit) leasesOfKeys(ctx context.Context, from []byte, omit []int64) (an
 		}
 		i := slices.Index(ids, kv.Lease)
 		if i < 0 {
-			i, ids, p.Items = len(ids), append(ids, kv.Lease), append(p.Items, &lease{ID: kv.Lease})
+			i = len(ids)
+			ids = append(ids, kv.Lease)
+			p.Items = append(p.Items, &lease{ID: kv.Lease})
 		}
 		before := p.Items[i].size
 		p.Items[i].addKey(kv.Key)
@@ -197,8 +211,10 @@ func (v *visit) leasesOfKeys(ctx context.Context, from []byte, omit []int64) (an
 		return nil, err
 	}
 	err = v.eachLease(ctx, ids, false, func(i int, l *rpcpb.LeaseTimeToLiveResponse) {
-		p.Items[i].Left, p.Items[i].Granted = l.TTL, l.GrantedTTL
+		p.Items[i].Left = l.TTL
+		p.Items[i].Granted = l.GrantedTTL
 	})
-	p.Items, p.Next = slices.DeleteFunc(p.Items, func(l *lease) bool { return l.Granted == 0 }), keyCursor(next)
+	p.Items = slices.DeleteFunc(p.Items, func(l *lease) bool { return l.Granted == 0 })
+	p.Next = keyCursor(next)
 	return p, err
 }

@@ -107,12 +107,21 @@ func (v *visit) queues(ctx context.Context, q *query) (any, error) {
 	if len(q.Names) > locksPerPage {
 		return nil, status.Errorf(codes.InvalidArgument, "ask for at most %d queues", locksPerPage)
 	}
-	locks, err := locklist.Read(ctx, v.listLocks, q.Names, locklist.Options{Entries: ownersPerLock, Parallel: parallel, Since: true})
+	locks, err := locklist.Read(ctx, v.listLocks, q.Names, locklist.Options{
+		Entries:  ownersPerLock,
+		Parallel: parallel,
+		Since:    true,
+	})
 	var p page[queue]
 	for _, l := range locks {
 		item := queue{
-			Name: l.Name, Election: l.Kind == locklist.Election, Limit: l.Limit,
-			Holders: owners(l.Holders), Waiters: owners(l.Waiters), Holding: l.Holding, Waiting: l.Waiting,
+			Name:     l.Name,
+			Election: l.Kind == locklist.Election,
+			Limit:    l.Limit,
+			Holders:  owners(l.Holders),
+			Waiters:  owners(l.Waiters),
+			Holding:  l.Holding,
+			Waiting:  l.Waiting,
 		}
 		if l.Err != nil {
 			item.Error = status.Convert(l.Err).Message()
@@ -134,8 +143,16 @@ func owners(entries []*coorddpb.LockEntry) (all []owner) {
 			data = e.Key[:min(len(e.Key), shownKeyBytes)]
 		}
 		all = append(all, owner{
-			Name: e.Name, Lease: e.Lease, Token: e.FencingToken, LeftMs: e.RemainingTtlMs, GrantedMs: e.GrantedTtlMs,
-			Shared: e.Shared, Guard: e.Guard, Value: e.Value, Since: since, Data: data,
+			Name:      e.Name,
+			Lease:     e.Lease,
+			Token:     e.FencingToken,
+			LeftMs:    e.RemainingTtlMs,
+			GrantedMs: e.GrantedTtlMs,
+			Shared:    e.Shared,
+			Guard:     e.Guard,
+			Value:     e.Value,
+			Since:     since,
+			Data:      data,
 		})
 	}
 	return all

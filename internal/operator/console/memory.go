@@ -37,12 +37,17 @@ var (
 
 // newMemory returns the memory of a console.
 func newMemory(bytes int64) *budget.Budget {
-	return budget.New(budget.Config{Call: bytes / 2, All: bytes, Builds: math.MaxInt, Client: func(ctx context.Context) budget.Client {
-		if p, ok := peer.FromContext(ctx); ok {
-			return budget.Client{Key: transport.Origin(p.Addr)}
-		}
-		return budget.Client{}
-	}})
+	return budget.New(budget.Config{
+		Call:   bytes / 2,
+		All:    bytes,
+		Builds: math.MaxInt,
+		Client: func(ctx context.Context) budget.Client {
+			if p, ok := peer.FromContext(ctx); ok {
+				return budget.Client{Key: transport.Origin(p.Addr)}
+			}
+			return budget.Client{}
+		},
+	})
 }
 
 // meter takes the memory of one request from the budget. It never waits, because requests that hold

@@ -92,9 +92,12 @@ func (c *rightsCache) put(id identity, r *rights) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.all == nil || c.bytes+n > maxRightsBytes {
-		c.all, c.bytes, c.since = map[identity]*rights{}, 0, time.Now()
+		c.all = map[identity]*rights{}
+		c.bytes = 0
+		c.since = time.Now()
 	}
-	c.all[id], c.bytes = r, c.bytes+n
+	c.all[id] = r
+	c.bytes = c.bytes + n
 }
 
 // rights returns the current rights of the user.
@@ -104,7 +107,13 @@ func (v *visit) rights(ctx context.Context) (*rights, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &rights{auth: state.Enabled, revision: state.AuthRevision, root: true, read: keytree.Scope{{}}, write: keytree.Scope{{}}}
+	r := &rights{
+		auth:     state.Enabled,
+		revision: state.AuthRevision,
+		root:     true,
+		read:     keytree.Scope{{}},
+		write:    keytree.Scope{{}},
+	}
 	if !r.auth {
 		return r, nil
 	}
@@ -120,7 +129,8 @@ func (v *visit) rights(ctx context.Context) (*rights, error) {
 			return nil, err
 		}
 		namespace := keyspace.FromHeader(header).Namespace
-		r.read, r.write = r.read.InNamespace(namespace), r.write.InNamespace(namespace)
+		r.read = r.read.InNamespace(namespace)
+		r.write = r.write.InNamespace(namespace)
 	}
 	v.cache.put(v.id, r)
 	return r, nil

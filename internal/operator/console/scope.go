@@ -42,7 +42,8 @@ func (v *visit) readable(ctx context.Context, s keytree.Span) (readable, error) 
 	}
 	r := readable{Scope: keytree.Scope{s}}
 	if !rights.unknown && !rights.read.Covers(s) {
-		r.Scope, r.partial = rights.read.Within(s), true
+		r.Scope = rights.read.Within(s)
+		r.partial = true
 	}
 	if r.keys, r.revision, err = v.reader().Count(ctx, r.Scope, false); rights.unknown && denied(err) {
 		return readable{partial: true}, nil

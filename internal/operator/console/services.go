@@ -42,7 +42,9 @@ func (v *visit) services(ctx context.Context, q *query) (any, error) {
 		l := serviceList{
 			Jobs:     problemsFirst(s.Jobs, func(j servicelist.Job) bool { return j.Problem.Check != "" }),
 			Groups:   problemsFirst(s.Groups, func(g servicelist.Group) bool { return g.Problem.Check != "" }),
-			Findings: s.Report().Findings([]string{q.Endpoint}, v.commandFlags(q.Endpoint, false)), Cut: s.Cut, Partial: r.partial,
+			Findings: s.Report().Findings([]string{q.Endpoint}, v.commandFlags(q.Endpoint, false)),
+			Cut:      s.Cut,
+			Partial:  r.partial,
 		}
 		l.More = len(s.Jobs) - len(l.Jobs) + len(s.Groups) - len(l.Groups)
 		return l, nil
@@ -78,5 +80,10 @@ func (v *visit) withSearch(ctx context.Context, f func(*servicelist.Search) (any
 		return nil, err
 	}
 	defer c.Close() //nolint:errcheck // always returns nil
-	return f(&servicelist.Search{Client: c, Now: time.Now(), Timeout: callTimeout, Until: v.giveUp})
+	return f(&servicelist.Search{
+		Client:  c,
+		Now:     time.Now(),
+		Timeout: callTimeout,
+		Until:   v.giveUp,
+	})
 }

@@ -26,9 +26,18 @@ func (v *visit) session(ctx context.Context, _ *query) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := session{ReadOnly: v.cfg.ReadOnly, Local: v.cfg.local, Auth: r.auth, Root: r.root, Roles: r.roles, Writable: r.write, Revision: r.revision}
+	s := session{
+		ReadOnly: v.cfg.ReadOnly,
+		Local:    v.cfg.local,
+		Auth:     r.auth,
+		Root:     r.root,
+		Roles:    r.roles,
+		Writable: r.write,
+		Revision: r.revision,
+	}
 	if s.Auth {
-		s.User, s.ByCertificate = v.user, !v.token && !v.cfg.local
+		s.User = v.user
+		s.ByCertificate = !v.token && !v.cfg.local
 	}
 	return s, nil
 }

@@ -89,12 +89,19 @@ func (v *visit) revert(ctx context.Context, q *query, w http.ResponseWriter, dry
 	case q.Base < q.Revision || q.Rights != u.line.Rights: // with more rights, keys outside the preview would be written
 		return status.Error(codes.FailedPrecondition, "the preview is missing, or users or roles have changed since: look at a new preview")
 	default:
-		u.line.Base, err = q.Base, v.meter.take(planBytes)
+		u.line.Base = q.Base
+		err = v.meter.take(planBytes)
 	}
 	if err != nil {
 		return err
 	}
-	u.request = revert.Request{Revision: q.Revision - 1, Undo: !q.Later, SkipLeased: q.SkipLeased, DryRun: dryRun, Reserve: v.meter.take}
+	u.request = revert.Request{
+		Revision:   q.Revision - 1,
+		Undo:       !q.Later,
+		SkipLeased: q.SkipLeased,
+		DryRun:     dryRun,
+		Reserve:    v.meter.take,
+	}
 	if q.Later {
 		u.request.Base = u.line.Base
 	} else {
@@ -148,16 +155,20 @@ func (v *visit) undoScope(ctx context.Context, q *query, line *undoLine) (sc key
 // the span to that of the request.
 func (u *undoing) run(ctx context.Context, keys history.Keys, done func(float64) float64) error {
 	r, before := u.request, u.line.Reverted
-	r.Keys, u.line.Writing = keys, false
+	r.Keys = keys
+	u.line.Writing = false
 	var plan *revert.Plan
-	o := revert.Observer{Found: u.found, Progress: func(part, all int64) {
-		if u.line.Done = done(fraction(part, all)); plan != nil {
-			u.line.Reverted = before + plan.Reverted
-		}
-		if time.Since(u.written) > linePause {
-			u.write()
-		}
-	}}
+	o := revert.Observer{
+		Found: u.found,
+		Progress: func(part, all int64) {
+			if u.line.Done = done(fraction(part, all)); plan != nil {
+				u.line.Reverted = before + plan.Reverted
+			}
+			if time.Since(u.written) > linePause {
+				u.write()
+			}
+		},
+	}
 	plan, err := revert.Prepare(ctx, r, o)
 	if err != nil {
 		return err
@@ -188,7 +199,8 @@ func (u *undoing) write() {
 	if !writeLine(u.w, u.line) {
 		u.stop()
 	}
-	u.line.Items, u.written = nil, time.Now()
+	u.line.Items = nil
+	u.written = time.Now()
 }
 
 // explain returns the text of an error, with the next step.

@@ -176,7 +176,11 @@ func (c *cluster) doubt(m *member) string {
 }
 
 func restorable(v *coorddpb.ArchiveVerdict) *Restorable {
-	r := &Restorable{Since: time.UnixMilli(v.SinceUnixMs + 999).Truncate(time.Second).UTC(), Encryption: notEncrypted, CheckedAge: v.AgeMs / 1000}
+	r := &Restorable{
+		Since:      time.UnixMilli(v.SinceUnixMs + 999).Truncate(time.Second).UTC(),
+		Encryption: notEncrypted,
+		CheckedAge: v.AgeMs / 1000,
+	}
 	if v.Encrypted && v.PlainParts {
 		r.Encryption = partlyEncrypted
 	} else if v.Encrypted {

@@ -58,17 +58,22 @@ func (c *cluster) catchUp(m *member) *catchUp {
 	u := proto.CloneOf(cmp.Or(reported(c.leader, m), own, &coorddpb.CatchUp{Phase: coorddpb.CatchUp_ENTRIES}))
 	u.Snapshots = max(u.Snapshots, own.GetSnapshots())
 	if own.GetPhase() == coorddpb.CatchUp_OPENING && own.SnapshotIndex == u.SnapshotIndex { // it knows that first
-		u.Phase, u.PhaseMs, u.Failures = own.Phase, own.PhaseMs, 0
+		u.Phase = own.Phase
+		u.PhaseMs = own.PhaseMs
+		u.Failures = 0
 	}
 	switch {
 	case now.GetIncomingBytes() > 0 && (u.Phase != coorddpb.CatchUp_CHECKING || now.ReceivedBytes > 0):
 		if u.Phase != coorddpb.CatchUp_TRANSFER {
-			u.Phase, u.PhaseMs = coorddpb.CatchUp_TRANSFER, 0
+			u.Phase = coorddpb.CatchUp_TRANSFER
+			u.PhaseMs = 0
 		}
-		u.SnapshotBytes, u.TransferredBytes = now.IncomingBytes, now.ReceivedBytes
+		u.SnapshotBytes = now.IncomingBytes
+		u.TransferredBytes = now.ReceivedBytes
 	case u.Phase == coorddpb.CatchUp_OPENING && now.GetAppliedIndex() >= u.SnapshotIndex,
 		u.Phase == coorddpb.CatchUp_WAITING && c.lag(m) == 0: // phases end up to a second late
-		u.Phase, u.PhaseMs = coorddpb.CatchUp_ENTRIES, 0
+		u.Phase = coorddpb.CatchUp_ENTRIES
+		u.PhaseMs = 0
 	}
 	if u.Phase == coorddpb.CatchUp_ENTRIES && !c.behind(m) {
 		return nil
@@ -95,7 +100,8 @@ func (u *catchUp) summary() *CatchUp {
 	s := &CatchUp{Progress: keytext.Printable(u.progress()) + u.c.held(u.m)}
 	s.Phase, _ = u.phase()
 	if o := u.obstacle(); o != nil {
-		s.Obstacle, s.Next = keytext.Printable(o.seen), keytext.Printable(o.next)
+		s.Obstacle = keytext.Printable(o.seen)
+		s.Next = keytext.Printable(o.next)
 	}
 	return s
 }

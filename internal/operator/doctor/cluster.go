@@ -54,7 +54,8 @@ func newCluster(d *coorddpb.DescribeResponse) *cluster {
 	var term uint64
 	for _, m := range c.members {
 		if leader := c.byID(m.Report.GetLeader()); leader != nil && m.Report.Term >= term {
-			c.leader, term = leader, m.Report.Term
+			c.leader = leader
+			term = m.Report.Term
 		}
 	}
 	c.sighted = c.mergeSymptoms()

@@ -105,7 +105,8 @@ func Examine(answers []Answer, flags []string) []Finding {
 
 // adopt makes the cluster with these answers the subject of e.
 func (e *exam) adopt(side []Answer) {
-	e.cluster, e.answers = newCluster(merge(side).Description), side
+	e.cluster = newCluster(merge(side).Description)
+	e.answers = side
 	for _, a := range side {
 		e.endpoints = append(e.endpoints, a.Endpoint)
 	}

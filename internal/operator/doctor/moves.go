@@ -47,8 +47,11 @@ func (c *cluster) moves() (all []move) {
 			cause, ok := c.resolve(m.Cause)
 			if to := c.byID(m.To); ok && to != nil && !slices.ContainsFunc(all, func(o move) bool { return o.term == m.Term }) {
 				all = append(all, move{Move{
-					From: keytext.Printable(cause.at.name), To: keytext.Printable(to.name), Age: m.AgeMs / 1000,
-					Cause: strings.ToLower(cause.Kind.String()), Evidence: keytext.Printable(cause.evidence()),
+					From:     keytext.Printable(cause.at.name),
+					To:       keytext.Printable(to.name),
+					Age:      m.AgeMs / 1000,
+					Cause:    strings.ToLower(cause.Kind.String()),
+					Evidence: keytext.Printable(cause.evidence()),
 				}, cause, m.Term})
 			}
 		}

@@ -105,9 +105,15 @@ func figures(d *coorddpb.DescribeResponse, answers []Answer) Summary {
 	able := c.those(func(m *member) bool { return m.votes() && c.presentTrouble(m) == "" })
 	steady := slices.DeleteFunc(slices.Clone(able), (*member).flaps)
 	s := Summary{
-		ClusterID: hex(d.GetHeader().GetClusterId()), SeenBy: keytext.Printable(c.self.name), FormatLevel: d.GetFormatLevel(),
-		Voters: len(c.voters()), Working: len(steady), Alarms: c.alarms(), Members: []Member{}, Faults: c.faults(),
-		LeftBehind: c.formerReplicas(),
+		ClusterID:   hex(d.GetHeader().GetClusterId()),
+		SeenBy:      keytext.Printable(c.self.name),
+		FormatLevel: d.GetFormatLevel(),
+		Voters:      len(c.voters()),
+		Working:     len(steady),
+		Alarms:      c.alarms(),
+		Members:     []Member{},
+		Faults:      c.faults(),
+		LeftBehind:  c.formerReplicas(),
 	}
 	for _, m := range c.moves() {
 		s.Moves = append(s.Moves, m.Move)
@@ -126,7 +132,8 @@ func figures(d *coorddpb.DescribeResponse, answers []Answer) Summary {
 		if len(m.Report.GetBackups().GetMistakes()) > 0 {
 			s.WrongSettings = append(s.WrongSettings, row.Name)
 		}
-		s.Members, s.Revision = append(s.Members, row), max(s.Revision, m.now().GetRevision())
+		s.Members = append(s.Members, row)
+		s.Revision = max(s.Revision, m.now().GetRevision())
 	}
 	for _, q := range d.GetQuotas() {
 		if q.Fullness() >= 1 {
@@ -149,11 +156,18 @@ func figures(d *coorddpb.DescribeResponse, answers []Answer) Summary {
 
 func (c *cluster) summarize(m *member) Member {
 	row := Member{
-		Name: keytext.Printable(m.name), ID: hex(m.id), Role: "voter", Answers: m.Report != nil,
-		Trouble: keytext.Printable(cmp.Or(c.trouble(m), c.slowness(m))),
-		Release: keytext.Printable(m.Report.GetRelease()), UsedBytes: m.now().GetUsedBytes(),
-		QuotaBytes: m.Report.GetSpace().GetQuotaBytes(), FreeBytes: m.Report.GetSpace().GetFreeBytes(), ClientURLs: []string{},
-		Priority: m.Report.GetLeaderPriority(), RoundTrips: c.roundTrips(m),
+		Name:       keytext.Printable(m.name),
+		ID:         hex(m.id),
+		Role:       "voter",
+		Answers:    m.Report != nil,
+		Trouble:    keytext.Printable(cmp.Or(c.trouble(m), c.slowness(m))),
+		Release:    keytext.Printable(m.Report.GetRelease()),
+		UsedBytes:  m.now().GetUsedBytes(),
+		QuotaBytes: m.Report.GetSpace().GetQuotaBytes(),
+		FreeBytes:  m.Report.GetSpace().GetFreeBytes(),
+		ClientURLs: []string{},
+		Priority:   m.Report.GetLeaderPriority(),
+		RoundTrips: c.roundTrips(m),
 	}
 	switch {
 	case m == c.leader && c.serves():

@@ -181,7 +181,11 @@ func (m *member) slowSyncs() (s symptom, slow bool) {
 		return s, false // it has recovered
 	}
 	syncs, mean := m.syncsSince(recent[0])
-	s = symptom{Symptom: &coorddpb.Symptom{Kind: coorddpb.Symptom_SLOW_DISK, DelayUs: mean}, at: m, syncs: syncs}
+	s = symptom{
+		Symptom: &coorddpb.Symptom{Kind: coorddpb.Symptom_SLOW_DISK, DelayUs: mean},
+		at:      m,
+		syncs:   syncs,
+	}
 	return s, syncs >= minSyncs && mean >= slowSync.Microseconds()
 }
 

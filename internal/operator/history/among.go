@@ -25,7 +25,8 @@ func (k Keys) Among(ctx context.Context, rev int64, names []string) iter.Seq2[*k
 
 // among scans the range of the names, or each half of them. It reports whether the iteration continues.
 func (k Keys) among(ctx context.Context, rev int64, names []string, yield func(*kvpb.KeyValue, error) bool) bool {
-	k.Key, k.End = names[0], names[len(names)-1]+"\x00"
+	k.Key = names[0]
+	k.End = names[len(names)-1] + "\x00"
 	count, _, err := k.Count(ctx, rev)
 	if err != nil {
 		yield(nil, err)

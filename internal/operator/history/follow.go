@@ -67,7 +67,9 @@ func (f *Follower) Until(ctx context.Context, rev int64, visit func(*kvpb.Event)
 		if err != nil {
 			return err
 		}
-		f.seen, f.pending, ask = max(f.seen, resp.Revision), resp.Events, resp.Created
+		f.seen = max(f.seen, resp.Revision)
+		f.pending = resp.Events
+		ask = resp.Created
 	}
 }
 

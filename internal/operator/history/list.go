@@ -46,7 +46,12 @@ func (k Keys) List(ctx context.Context, q Query) (*Listing, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &Listing{Revision: cmp.Or(q.To, current), keys: k, keysOnly: q.KeysOnly, from: q.From}
+	l := &Listing{
+		Revision: cmp.Or(q.To, current),
+		keys:     k,
+		keysOnly: q.KeysOnly,
+		from:     q.From,
+	}
 	if l.Revision > current {
 		return nil, fmt.Errorf("cannot read revision %d, because the cluster is at revision %d: %w", q.To, current, errs.ErrFutureRev)
 	}
@@ -114,7 +119,8 @@ func (l *Listing) findSurvivors(ctx context.Context, n int) error {
 			return cmp.Or(cmp.Compare(a.ModRevision, b.ModRevision), bytes.Compare(a.Key, b.Key))
 		})
 		if n >= 0 && len(l.survivors) > n {
-			l.survivors, l.More = slices.Delete(l.survivors, 0, len(l.survivors)-n), true
+			l.survivors = slices.Delete(l.survivors, 0, len(l.survivors)-n)
+			l.More = true
 		}
 	}
 	for kv, err := range l.keys.At(ctx, l.Compacted, client.WithKeysOnly()) {

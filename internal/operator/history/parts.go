@@ -19,7 +19,12 @@ func (k Keys) Within(sc keytree.Scope) Parts {
 	var parts Parts
 	for _, s := range sc.Within(k.Span()) {
 		key, end := s.Bounds()
-		parts = append(parts, Keys{Client: k.Client, Key: string(key), End: string(end), Timeout: k.Timeout})
+		parts = append(parts, Keys{
+			Client:  k.Client,
+			Key:     string(key),
+			End:     string(end),
+			Timeout: k.Timeout,
+		})
 	}
 	return parts
 }

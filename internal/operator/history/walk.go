@@ -68,7 +68,8 @@ func (w *Walk) Step(ctx context.Context, sets []Keys, oldest, current int64, vis
 	})
 	switch {
 	case errors.Is(err, errCrowded): // the newer half of the rest
-		w.Window, w.Crowded = (w.Last-crowded)/2+1, crowded
+		w.Window = (w.Last-crowded)/2 + 1
+		w.Crowded = crowded
 		return false, nil
 	case err != nil:
 		return false, err

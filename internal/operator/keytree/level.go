@@ -82,7 +82,8 @@ func Entries(prefix []byte, kvs []*kvpb.KeyValue) (found []Entry) {
 		for n < len(kvs) && !e.Span.endsBefore(kvs[n].Key) {
 			n++
 		}
-		e.Read, kvs = kvs[:n], kvs[n:]
+		e.Read = kvs[:n]
+		kvs = kvs[n:]
 		found = append(found, e)
 	}
 	return found

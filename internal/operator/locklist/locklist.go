@@ -118,10 +118,16 @@ func Read(ctx context.Context, list Source, names [][]byte, o Options) ([]Lock, 
 	g.SetLimit(o.Parallel)
 	for i, name := range names {
 		g.Go(func() error {
-			resp, err := list(ctx, &coorddpb.ListLocksRequest{Name: name, Limit: o.Entries, MaxHolders: o.Entries, Since: o.Since})
+			resp, err := list(ctx, &coorddpb.ListLocksRequest{
+				Name:       name,
+				Limit:      o.Entries,
+				MaxHolders: o.Entries,
+				Since:      o.Since,
+			})
 			locks[i] = describe(name, resp, o.Entries)
 			if code := CodeOf(err); code == codes.PermissionDenied || code == codes.ResourceExhausted {
-				locks[i].Err, err = err, nil
+				locks[i].Err = err
+				err = nil
 			}
 			return err
 		})
@@ -142,7 +148,13 @@ func CodeOf(err error) codes.Code {
 
 // describe returns the lock in a response, which may be nil.
 func describe(name []byte, r *coorddpb.ListLocksResponse, entries int64) Lock {
-	l := Lock{Name: name, Kind: Mutex, Holders: r.GetHolders(), Waiters: r.GetWaiters(), Waiting: r.GetWaiting()}
+	l := Lock{
+		Name:    name,
+		Kind:    Mutex,
+		Holders: r.GetHolders(),
+		Waiters: r.GetWaiters(),
+		Waiting: r.GetWaiting(),
+	}
 	// An earlier release returns all holders, and not their number.
 	if l.Holding = max(r.GetHolding(), int64(len(l.Holders))); 0 < entries && entries < int64(len(l.Holders)) {
 		l.Holders = l.Holders[:entries]
@@ -150,7 +162,8 @@ func describe(name []byte, r *coorddpb.ListLocksResponse, entries int64) Lock {
 	switch {
 	case len(l.Holders) == 0 || RoleOf(l.Holders[0], Holder) == Data:
 	case l.Holders[0].Limit > 0:
-		l.Kind, l.Limit = Semaphore, l.Holders[0].Limit
+		l.Kind = Semaphore
+		l.Limit = l.Holders[0].Limit
 	case len(l.Holders[0].Value) > 0:
 		l.Kind = Election
 	}

@@ -51,7 +51,12 @@ func (p *Plan) Apply(ctx context.Context, o Observer) (err error) {
 	if _, p.known, err = p.keys.Count(ctx, 0); err != nil {
 		return err
 	}
-	w := &writer{Plan: p, observer: o, maxOps: firstOps, maxBytes: firstBytes}
+	w := &writer{
+		Plan:     p,
+		observer: o,
+		maxOps:   firstOps,
+		maxBytes: firstBytes,
+	}
 	decoder, total := gob.NewDecoder(io.NewSectionReader(&p.changes, 0, p.changes.Size())), p.Changes()
 	for w.finished < total {
 		for w.finished+int64(len(w.queue)) < total && w.fitting() == len(w.queue) {
@@ -135,7 +140,8 @@ func (w *writer) step(ctx context.Context) error {
 // checks the permissions of a transaction even if its compare fails.
 func (w *writer) findDenied(ctx context.Context, batch []change) []byte {
 	for _, c := range batch {
-		c.Mod, c.Value = math.MaxInt64, nil
+		c.Mod = math.MaxInt64
+		c.Value = nil
 		if _, err := w.commit(ctx, []change{c}); errors.Is(err, errs.ErrPermissionDenied) {
 			return c.Key
 		} else if err != nil {

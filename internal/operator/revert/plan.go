@@ -161,8 +161,14 @@ func Prepare(ctx context.Context, r Request, o Observer) (*Plan, error) {
 		return nil, err
 	}
 	p := &Plan{
-		Revision: old.revision, Base: cmp.Or(r.Base, current), Counts: map[Action]int64{},
-		keys: parts[0], request: r, leases: map[int64]bool{}, changed: map[string]bool{}, known: current,
+		Revision: old.revision,
+		Base:     cmp.Or(r.Base, current),
+		Counts:   map[Action]int64{},
+		keys:     parts[0],
+		request:  r,
+		leases:   map[int64]bool{},
+		changed:  map[string]bool{},
+		known:    current,
 	}
 	now := state{current, count, parts.At(ctx, current)}
 	if r.Undo {
@@ -280,11 +286,22 @@ func previewError(err error) error {
 
 // add adds the difference between two versions of a key, if there is one.
 func (p *Plan) add(ctx context.Context, to *gob.Encoder, old, now *kvpb.KeyValue, o Observer) error {
-	c := change{Key: cmp.Or(old, now).Key, Value: old.GetValue(), Lease: old.GetLease(), Delete: old == nil, Mod: now.GetModRevision()}
+	c := change{
+		Key:    cmp.Or(old, now).Key,
+		Value:  old.GetValue(),
+		Lease:  old.GetLease(),
+		Delete: old == nil,
+		Mod:    now.GetModRevision(),
+	}
 	if c.holds(now) || c.Delete && p.request.KeepExtra != nil && p.request.KeepExtra(c.Key) {
 		return nil
 	}
-	d := Difference{Action: p.request.skipReason(old, now), Key: c.Key, Now: now, Old: old}
+	d := Difference{
+		Action: p.request.skipReason(old, now),
+		Key:    c.Key,
+		Now:    now,
+		Old:    old,
+	}
 	if d.Action != "" {
 		p.Counts[d.Action]++
 		return o.Found(d)

@@ -87,19 +87,27 @@ func (s *Search) addGroup(ctx context.Context, name string, revision int64) erro
 		case in.Count > 0 && in.Count != g.Shards:
 			item.Note = fmt.Sprintf("waits until most instances have %d shards", in.Count)
 		}
-		g.Instances, s.bytes = append(g.Instances, item), s.bytes+itemBytes+len(item.Record)+8*len(item.Shards)
+		g.Instances = append(g.Instances, item)
+		s.bytes = s.bytes + itemBytes + len(item.Record) + 8*len(item.Shards)
 	}
 	stuck, crashing, err := s.lookBack(ctx, name, state)
 	switch {
 	case len(stuck) > 0:
-		g.Problem = doctor.Problem{Check: doctor.ShardsUnowned, Text: fmt.Sprintf(
-			"For at least %s, nobody has owned %d of %d shards (%v).", doctor.Span(moveTime), len(stuck), g.Shards, stuck)}
+		g.Problem = doctor.Problem{
+			Check: doctor.ShardsUnowned,
+			Text: fmt.Sprintf(
+				"For at least %s, nobody has owned %d of %d shards (%v).", doctor.Span(moveTime), len(stuck), g.Shards, stuck),
+		}
 	case crashing:
-		g.Problem = doctor.Problem{Check: doctor.ShardsFail, Text: "Instances keep starting beside others that have crashed."}
+		g.Problem = doctor.Problem{
+			Check: doctor.ShardsFail,
+			Text:  "Instances keep starting beside others that have crashed.",
+		}
 	case slices.ContainsFunc(state.Instances, func(in groupkeys.Instance) bool { return in.Failing || in.Yields != nil }):
 		g.Problem = doctor.Problem{Check: doctor.ShardsFail, Text: "Shards keep failing on at least one instance."}
 	}
-	s.Groups, s.bytes = append(s.Groups, g), s.bytes+8*len(g.Unowned)
+	s.Groups = append(s.Groups, g)
+	s.bytes = s.bytes + 8*len(g.Unowned)
 	return err
 }
 

@@ -53,7 +53,12 @@ func (s *Search) readJob(ctx context.Context, name string) (*Job, error) {
 	if err != nil {
 		return nil, nil
 	}
-	j := &Job{Name: []byte(name), Record: record, Idle: record.State != period.Started, revision: resp.Kvs[0].ModRevision}
+	j := &Job{
+		Name:     []byte(name),
+		Record:   record,
+		Idle:     record.State != period.Started,
+		revision: resp.Kvs[0].ModRevision,
+	}
 	switch j.State {
 	case period.Succeeded:
 		j.NextDue = j.Next(j.Period())
@@ -68,7 +73,8 @@ func (s *Search) readJob(ctx context.Context, name string) (*Job, error) {
 		case len(owner.Kvs) > 0:
 			j.State = running
 		default:
-			j.State, j.Idle = period.Abandoned, true
+			j.State = period.Abandoned
+			j.Idle = true
 			j.Failures++
 		}
 	}

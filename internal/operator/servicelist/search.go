@@ -85,7 +85,8 @@ func (s *Search) Range(ctx context.Context, from, end string) error {
 		if !ok || seen[name] || prefix < from || end != "\x00" && end < prefixEnd(prefix) || !s.hasRoom(len(s.Groups)) {
 			return nil
 		}
-		seen[name], s.bytes = true, s.bytes+itemBytes+len(name)
+		seen[name] = true
+		s.bytes = s.bytes + itemBytes + len(name)
 		return s.passOver([]byte(name), s.addGroup(ctx, name, revision))
 	}, client.WithKeysOnly())
 	if err != nil {

@@ -78,8 +78,11 @@ func (f Folder) Check(o Order) error {
 	old, issued := f.claim()
 	server := o.Kind != secret.KindProxy || slices.ContainsFunc(Certificates(f.files[secret.ServerCertFile]), ofSecret)
 	ours := map[string]bool{
-		secret.CAFile:   slices.ContainsFunc(Certificates(f.files[secret.CAFile]), ofSecret),
-		secret.CertFile: issued, secret.KeyFile: issued, secret.ServerCertFile: server, secret.ServerKeyFile: server,
+		secret.CAFile:         slices.ContainsFunc(Certificates(f.files[secret.CAFile]), ofSecret),
+		secret.CertFile:       issued,
+		secret.KeyFile:        issued,
+		secret.ServerCertFile: server,
+		secret.ServerKeyFile:  server,
 	}
 	for _, name := range names {
 		if len(f.files[name]) > 0 && !ours[name] {
@@ -113,7 +116,8 @@ func (f Folder) Renew(o Order) (Folder, error) {
 		if err == nil && interrupted == nil && old.Generation == o.Generation {
 			pair, err = o.Set.KeepKey(pair, secret.Pair{Cert: f.files[cert], Key: f.files[key]})
 		}
-		next.files[cert], next.files[key] = pair.Cert, pair.Key
+		next.files[cert] = pair.Cert
+		next.files[key] = pair.Key
 		return err
 	}
 	pair, err := o.Set.Client(o.Claim)

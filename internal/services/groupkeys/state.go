@@ -53,7 +53,10 @@ type Tokens map[int]int64
 func (p Prefix) Read(pairs []*kvpb.KeyValue) *State {
 	s := &State{
 		Claims: map[Owner]Tokens{},
-		prefix: p, leases: map[string]int64{}, junk: map[string]bool{}, counts: map[int]*tally{},
+		prefix: p,
+		leases: map[string]int64{},
+		junk:   map[string]bool{},
+		counts: map[int]*tally{},
 	}
 	for _, kv := range pairs {
 		s.Apply(kv)
@@ -99,7 +102,8 @@ func (s *State) addClaim(key string, o Owner, shard int, token int64) {
 	if s.Claims[o] == nil {
 		s.Claims[o] = Tokens{}
 	}
-	s.Claims[o][shard], s.counts[o.Count].taken[shard] = token, true
+	s.Claims[o][shard] = token
+	s.counts[o.Count].taken[shard] = true
 }
 
 func (s *State) removeClaim(key string, o Owner, shard int) {
@@ -125,7 +129,12 @@ func parseInstance(kv *kvpb.KeyValue) Instance {
 	} else if min(e.Shards, e.Waits) != 0 || count > MaxShards {
 		return Instance{KeyValue: kv, Invalid: errors.New("the number of shards is not valid")}
 	}
-	return Instance{KeyValue: kv, Status: e.Status, Count: count, Record: e.Record}
+	return Instance{
+		KeyValue: kv,
+		Status:   e.Status,
+		Count:    count,
+		Record:   e.Record,
+	}
 }
 
 // Shards returns the shards that an instance owns, in ascending order.

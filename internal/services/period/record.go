@@ -61,7 +61,10 @@ func Parse(value []byte) (Record, error) {
 
 // Begin replaces r with the run that starts after it, and keeps the last success and the counts.
 func (r *Record) Begin(run Record) {
-	run.State, run.LastSuccess, run.Failures, run.Crashes = Started, r.LastSuccess, r.Failures, r.Crashes
+	run.State = Started
+	run.LastSuccess = r.LastSuccess
+	run.Failures = r.Failures
+	run.Crashes = r.Crashes
 	if r.State != Succeeded && run.Due.Equal(r.Due) {
 		run.FirstStart = r.firstStart()
 	}
@@ -69,19 +72,28 @@ func (r *Record) Begin(run Record) {
 }
 
 // Succeed records that the run has succeeded.
-func (r *Record) Succeed() { r.State, r.LastSuccess, r.Failures, r.Crashes = Succeeded, r.Start, 0, 0 }
+func (r *Record) Succeed() {
+	r.State = Succeeded
+	r.LastSuccess = r.Start
+	r.Failures = 0
+	r.Crashes = 0
+}
 
 // Fail records that the run has returned an error.
 func (r *Record) Fail(err error) {
 	text := err.Error()
-	r.State, r.Error = Failed, strings.ToValidUTF8(text[:min(len(text), maxErrorText)], "")
-	r.Failures, r.Crashes = r.Failures+1, 0
+	r.State = Failed
+	r.Error = strings.ToValidUTF8(text[:min(len(text), maxErrorText)], "")
+	r.Failures = r.Failures + 1
+	r.Crashes = 0
 }
 
 // Abandon records that a started run does not hold the lock any more.
 func (r *Record) Abandon(now time.Time) {
-	r.State, r.TookMs = Abandoned, max(now.Sub(r.Start), 0).Milliseconds()
-	r.Failures, r.Crashes = r.Failures+1, r.Crashes+1
+	r.State = Abandoned
+	r.TookMs = max(now.Sub(r.Start), 0).Milliseconds()
+	r.Failures = r.Failures + 1
+	r.Crashes = r.Crashes + 1
 }
 
 // Period returns the period with which the run was started.

@@ -85,15 +85,19 @@ func (t *Table) OfKey(id *requestpb.IdempotencyKey, user string, room uint64) ([
 // SetKey stores the outcome of a write with a new key. It copies its arguments.
 func (t *Table) SetKey(id *requestpb.IdempotencyKey, user string, outcome []byte) {
 	k := &key{
-		name: digestOf(id.GetName()), request: digestOf(id.GetRequest()), epoch: t.epoch.Load(),
-		user: strings.Clone(user), outcome: slices.Clone(outcome),
+		name:    digestOf(id.GetName()),
+		request: digestOf(id.GetRequest()),
+		epoch:   t.epoch.Load(),
+		user:    strings.Clone(user),
+		outcome: slices.Clone(outcome),
 	}
 	t.addKey(k)
 	t.b.Put(backend.BucketOutcomes, k.row(), appendTail(slices.Clone(k.request[:]), user, outcome))
 }
 
 func (t *Table) addKey(k *key) {
-	t.keys[k.name], t.byAge = k, append(t.byAge, k)
+	t.keys[k.name] = k
+	t.byAge = append(t.byAge, k)
 	t.userBytes[k.user] += k.size()
 	t.keyBytes += k.size()
 	t.sum += t.keySum(k)

@@ -50,7 +50,11 @@ func decodeSlots(k, v []byte) (all []*slot, ok bool) {
 	}
 	client, first := binary.BigEndian.Uint64(k[1:]), binary.BigEndian.Uint64(k[9:])*rowSlots
 	for least := byte(0); len(v) > 17 && v[0] >= least && v[0] < rowSlots; {
-		s := &slot{id: slotID{client, first + uint64(v[0])}, sequence: binary.BigEndian.Uint64(v[1:]), used: binary.BigEndian.Uint64(v[9:])}
+		s := &slot{
+			id:       slotID{client, first + uint64(v[0])},
+			sequence: binary.BigEndian.Uint64(v[1:]),
+			used:     binary.BigEndian.Uint64(v[9:]),
+		}
 		least = v[0] + 1
 		if s.user, s.outcome, v, ok = decodeTail(v[17:]); !ok {
 			return nil, false
@@ -88,7 +92,9 @@ func (t *Table) SetWrite(w *coorddpb.WriteID, user string, index uint64, outcome
 	if cap(s.outcome) > len(outcome)+overhead/4 { // only its length counts as room
 		s.outcome = nil
 	}
-	s.sequence, s.used, s.outcome = w.GetSequence(), index, append(s.outcome[:0], outcome...)
+	s.sequence = w.GetSequence()
+	s.used = index
+	s.outcome = append(s.outcome[:0], outcome...)
 	t.addSlot(s)
 	t.touch(s)
 	t.dropSlots(cmp.Or(room, slotRoom))
@@ -124,7 +130,8 @@ func (t *Table) dropSlots(room uint64) {
 		delete(t.slots, s.id)
 		t.slotCount.Add(-1)
 		t.touch(s)
-		t.horizon, t.moved = s.used, true
+		t.horizon = s.used
+		t.moved = true
 	}
 }
 

@@ -60,8 +60,15 @@ func (t *Table) Stats() Stats {
 
 // Open reads the table from b, and writes its changes with each commit of b.
 func Open(b *backend.Backend) (*Table, error) {
-	t := &Table{b: b, slots: map[slotID]*slot{}, changed: map[slotID]bool{}, keys: map[digest]*key{}, userBytes: map[string]int{}}
-	t.byUse.prev, t.byUse.next = &t.byUse, &t.byUse
+	t := &Table{
+		b:         b,
+		slots:     map[slotID]*slot{},
+		changed:   map[slotID]bool{},
+		keys:      map[digest]*key{},
+		userBytes: map[string]int{},
+	}
+	t.byUse.prev = &t.byUse
+	t.byUse.next = &t.byUse
 	var slots []*slot
 	err := b.ForEach(backend.BucketOutcomes, func(k, v []byte) error {
 		switch {
@@ -121,7 +128,8 @@ func (t *Table) Flush() {
 // one of the slots. Without keepKeys, no row remains.
 func (t *Table) Restart(keepKeys bool) {
 	t.dropSlots(0)
-	t.horizon, t.moved = 0, keepKeys && len(t.keys) > 0
+	t.horizon = 0
+	t.moved = keepKeys && len(t.keys) > 0
 	if !t.moved {
 		t.dropKeys(len(t.byAge))
 		t.epoch.Store(0)

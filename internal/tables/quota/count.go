@@ -24,7 +24,8 @@ const (
 func (t *Table) Compacted(revision int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.compacted, t.due = revision, len(t.quotas)
+	t.compacted = revision
+	t.due = len(t.quotas)
 }
 
 // Distrust makes all counts due, because another program may have changed the rows.
@@ -63,8 +64,13 @@ func (t *Table) Count(ctx context.Context) ([]*requestpb.QuotaCountRequest, erro
 		if room <= 0 {
 			requests, room = append(requests, &requestpb.QuotaCountRequest{Compacted: at.Compacted}), entryBytes
 		}
-		last, count := requests[len(requests)-1], &requestpb.QuotaCount{Prefix: q.prefix, Since: q.since, Base: sums[i] - q.written}
-		last.Counts, room = append(last.Counts, count), room-count.SizeVT()
+		last, count := requests[len(requests)-1], &requestpb.QuotaCount{
+			Prefix: q.prefix,
+			Since:  q.since,
+			Base:   sums[i] - q.written,
+		}
+		last.Counts = append(last.Counts, count)
+		room = room - count.SizeVT()
 	}
 	return requests, nil
 }
@@ -75,7 +81,13 @@ func (t *Table) copy(wanted func(*quota) bool) (quotas []*quota, at mvcc.Extent)
 	defer t.mu.Unlock()
 	for _, q := range t.quotas {
 		if wanted(q) {
-			quotas = append(quotas, &quota{prefix: q.prefix, since: q.since, base: q.base, written: q.written, keys: q.keys})
+			quotas = append(quotas, &quota{
+				prefix:  q.prefix,
+				since:   q.since,
+				base:    q.base,
+				written: q.written,
+				keys:    q.keys,
+			})
 		}
 	}
 	return quotas, mvcc.Extent{Compacted: t.compacted, Revision: t.revision}
@@ -105,7 +117,8 @@ func (t *Table) Counted(r *requestpb.QuotaCountRequest) {
 		}
 		// A quota that was deleted and created at the same revision has the same numbers as before.
 		if q := t.quotas[i]; q.since == count.GetSince() && q.counted < r.Compacted && r.Compacted <= t.compacted {
-			q.counted, q.base = r.Compacted, count.GetBase()
+			q.counted = r.Compacted
+			q.base = count.GetBase()
 			t.store(q)
 			if q.counted == t.compacted {
 				t.due--

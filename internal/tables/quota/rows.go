@@ -67,7 +67,8 @@ func (t *Table) load() error {
 		if !tagged || len(prefix) == 0 || !decode(v, q.stored()) || q.maxKeys < 0 || q.maxBytes < 0 {
 			return fmt.Errorf("quotas: row %.64x cannot be decoded, so the data file is damaged", k)
 		}
-		t.quotas, written = append(t.quotas, q), append(written, &q.written)
+		t.quotas = append(t.quotas, q)
+		written = append(written, &q.written)
 		return nil
 	})
 	if err == nil && !decode(tally, written) {

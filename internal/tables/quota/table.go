@@ -63,7 +63,8 @@ func Open(b *backend.Backend, kv *mvcc.Store) (*Table, error) {
 	if err := t.load(); err != nil {
 		return nil, err
 	}
-	t.revision, t.compacted = kv.Revision(), kv.CompactedRevision()
+	t.revision = kv.Revision()
+	t.compacted = kv.CompactedRevision()
 	for _, q := range t.quotas {
 		q.keys = t.countKeys(q.prefix)
 	}
@@ -81,7 +82,8 @@ func (t *Table) countKeys(prefix []byte) int64 {
 
 // arrange updates what follows from the list of quotas. The caller holds mu.
 func (t *Table) arrange() {
-	t.prefixes, t.due = prefixesOf(t.quotas), 0
+	t.prefixes = prefixesOf(t.quotas)
+	t.due = 0
 	for _, q := range t.quotas {
 		if q.counted < t.compacted {
 			t.due++
@@ -114,8 +116,15 @@ func (t *Table) Set(r *coorddpb.SetQuotaRequest, revision int64) (*coorddpb.Quot
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !found {
-		q := &quota{prefix: bytes.Clone(r.Prefix), since: revision, counted: uncounted, keys: t.countKeys(r.Prefix)}
-		t.quotas, t.revision, t.changed = slices.Insert(t.quotas, i, q), revision, true
+		q := &quota{
+			prefix:  bytes.Clone(r.Prefix),
+			since:   revision,
+			counted: uncounted,
+			keys:    t.countKeys(r.Prefix),
+		}
+		t.quotas = slices.Insert(t.quotas, i, q)
+		t.revision = revision
+		t.changed = true
 		t.arrange()
 	}
 	q := t.quotas[i]
@@ -156,8 +165,12 @@ func (t *Table) drop(from, to int) {
 // describe returns a quota in the form of the API. The caller holds mu.
 func (t *Table) describe(q *quota) *coorddpb.Quota {
 	return &coorddpb.Quota{
-		Prefix: q.prefix, MaxKeys: q.maxKeys, MaxBytes: q.maxBytes,
-		Keys: q.keys, Bytes: q.base + q.written, Counting: q.counted < t.compacted,
+		Prefix:   q.prefix,
+		MaxKeys:  q.maxKeys,
+		MaxBytes: q.maxBytes,
+		Keys:     q.keys,
+		Bytes:    q.base + q.written,
+		Counting: q.counted < t.compacted,
 	}
 }
 

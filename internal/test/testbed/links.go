@@ -49,7 +49,12 @@ type relay struct {
 // NewLinks returns links without faults. Their connections break in the cleanup of the test.
 func NewLinks(t testing.TB) *Links {
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &Links{ctx: ctx, faults: map[*Fault]Match{}, healed: make(chan struct{}), relays: map[*relay]bool{}}
+	l := &Links{
+		ctx:    ctx,
+		faults: map[*Fault]Match{},
+		healed: make(chan struct{}),
+		relays: map[*relay]bool{},
+	}
 	t.Cleanup(func() {
 		cancel()
 		l.wg.Wait()
@@ -88,7 +93,9 @@ func (l *Links) state(from, to string) (sum Fault, healed <-chan struct{}) {
 	defer l.mu.Unlock()
 	for f, where := range l.faults {
 		if where(from, to) {
-			sum.Delay, sum.Stall, sum.DropDial = sum.Delay+f.Delay, sum.Stall || f.Stall, sum.DropDial || f.DropDial
+			sum.Delay = sum.Delay + f.Delay
+			sum.Stall = sum.Stall || f.Stall
+			sum.DropDial = sum.DropDial || f.DropDial
 			sum.Pace += f.Pace
 			if f.DialErr != nil {
 				sum.DialErr = f.DialErr

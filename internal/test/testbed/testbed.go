@@ -67,7 +67,13 @@ func New(t testing.TB) *Bed {
 
 // InMemory returns a network in memory, also in real time.
 func InMemory(t testing.TB) *Bed {
-	b := &Bed{t: t, memory: new(memnet.Network), hosts: map[string]string{}, cut: map[string]bool{}, conns: map[*conn]bool{}}
+	b := &Bed{
+		t:      t,
+		memory: new(memnet.Network),
+		hosts:  map[string]string{},
+		cut:    map[string]bool{},
+		conns:  map[*conn]bool{},
+	}
 	t.Cleanup(func() { // runs after the cleanups that stop the members
 		for _, ln := range b.listeners {
 			_ = ln.Close() // may be closed already
@@ -90,7 +96,13 @@ type Member struct {
 func (b *Bed) Add(name string) Member {
 	b.t.Helper()
 	address := b.reserve(name)
-	return Member{Name: name, Address: address, URL: "http://" + address, Listener: b.Listen(address), Dial: b.Dialer(name)}
+	return Member{
+		Name:     name,
+		Address:  address,
+		URL:      "http://" + address,
+		Listener: b.Listen(address),
+		Dial:     b.Dialer(name),
+	}
 }
 
 // reserve returns a new address of a host.

@@ -64,7 +64,8 @@ func New(t testing.TB, conn grpc.ClientConnInterface, seed uint64, faults Faults
 // Calm ends the faults, and waits until all late requests have arrived.
 func (c *Conn) Calm() {
 	c.mu.Lock()
-	c.faults, c.up = Faults{}, time.Time{}
+	c.faults = Faults{}
+	c.up = time.Time{}
 	c.mu.Unlock()
 	c.late.Wait()
 }

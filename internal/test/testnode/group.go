@@ -37,7 +37,13 @@ func StartGroup(t testing.TB, size int, configure func(*embed.Config)) *Group {
 // StartNamed is like StartGroup, with a function that returns the name for the index of a member.
 func StartNamed(t testing.TB, size int, name func(int) string, configure func(*embed.Config)) *Group {
 	t.Helper()
-	g := &Group{Bed: testbed.InMemory(t), t: t, name: name, configure: configure, nodes: make([]*embed.Node, size)}
+	g := &Group{
+		Bed:       testbed.InMemory(t),
+		t:         t,
+		name:      name,
+		configure: configure,
+		nodes:     make([]*embed.Node, size),
+	}
 	for i := range size {
 		g.places = append(g.places, g.Bed.Add(g.name(i)))
 	}
@@ -62,9 +68,13 @@ func (g *Group) addConfig(m testbed.Member, cluster []testbed.Member) *embed.Con
 	cfg := newConfig(g.t.TempDir())
 	// Short timeouts cause elections on a busy machine, and each heartbeat costs time in a
 	// virtual clock.
-	cfg.Heartbeat, cfg.ElectionTimeout = 10*cfg.Heartbeat, 10*cfg.ElectionTimeout
-	cfg.Name, cfg.PeerListeners, cfg.PeerDialer = m.Name, []net.Listener{m.Listener}, m.Dial
-	cfg.AdvertisePeerURLs, cfg.InitialCluster = []string{m.URL}, testbed.InitialCluster(cluster)
+	cfg.Heartbeat = 10 * cfg.Heartbeat
+	cfg.ElectionTimeout = 10 * cfg.ElectionTimeout
+	cfg.Name = m.Name
+	cfg.PeerListeners = []net.Listener{m.Listener}
+	cfg.PeerDialer = m.Dial
+	cfg.AdvertisePeerURLs = []string{m.URL}
+	cfg.InitialCluster = testbed.InitialCluster(cluster)
 	g.configure(cfg)
 	g.configs = append(g.configs, cfg)
 	return cfg

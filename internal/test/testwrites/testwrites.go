@@ -22,7 +22,11 @@ func Draw(rng *rand.Rand, maxValue int) *requestpb.InternalRaftRequest {
 	case x == 1:
 		return &requestpb.InternalRaftRequest{DeleteRange: s.deletion()}
 	case x < 5:
-		return &requestpb.InternalRaftRequest{LeaseGrant: &rpcpb.LeaseGrantRequest{ID: s.lease(), TTL: 3600, Name: strings.Repeat("n", s.IntN(60))}}
+		return &requestpb.InternalRaftRequest{LeaseGrant: &rpcpb.LeaseGrantRequest{
+			ID:   s.lease(),
+			TTL:  3600,
+			Name: strings.Repeat("n", s.IntN(60)),
+		}}
 	case x < 13:
 		return &requestpb.InternalRaftRequest{Put: s.put()}
 	}
@@ -70,7 +74,11 @@ func (s source) deletion() *rpcpb.DeleteRangeRequest {
 }
 
 func (s source) txn(depth int) *rpcpb.TxnRequest {
-	return &rpcpb.TxnRequest{Compare: []*rpcpb.Compare{{Key: s.key()}}, Success: s.ops(depth), Failure: s.ops(depth)}
+	return &rpcpb.TxnRequest{
+		Compare: []*rpcpb.Compare{{Key: s.key()}},
+		Success: s.ops(depth),
+		Failure: s.ops(depth),
+	}
 }
 
 func (s source) ops(depth int) (ops []*rpcpb.RequestOp) {

@@ -185,7 +185,8 @@ func (c *Cluster) writeV2(node etcdwal.Node) error {
 
 func (c *Cluster) publish(id member.ID, name string, clientURLs []string) {
 	if m := c.members[id]; m != nil {
-		m.Name, m.ClientURLs = name, clientURLs
+		m.Name = name
+		m.ClientURLs = clientURLs
 	}
 }
 

@@ -20,9 +20,11 @@ func Minor(version string) (minor int) {
 // accepts reports whether the alarms and permissions of etcd let r pass.
 func (p Replay) accepts(r *requestpb.InternalRaftRequest) (bool, error) {
 	g := guard{
-		users: p.m.Auth.Current(), leases: p.m.Leases,
+		users:   p.m.Auth.Current(),
+		leases:  p.m.Leases,
 		caller:  auth.Caller{User: r.GetHeader().GetUsername(), Revision: math.MaxUint64},
-		noSpace: p.m.Alarms.Active(rpcpb.AlarmType_NOSPACE), corrupt: p.m.Alarms.Active(rpcpb.AlarmType_CORRUPT),
+		noSpace: p.m.Alarms.Active(rpcpb.AlarmType_NOSPACE),
+		corrupt: p.m.Alarms.Active(rpcpb.AlarmType_CORRUPT),
 	}
 	g.outdated = g.users.Enabled && r.GetHeader().GetAuthRevision() < g.users.Revision
 	if g.passesAlarms(r) && g.permits(r) {

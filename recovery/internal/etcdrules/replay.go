@@ -127,7 +127,8 @@ func (p Replay) translate(r *requestpb.InternalRaftRequest) {
 func (p Replay) translateReads(t *rpcpb.TxnRequest) {
 	for _, op := range slices.Concat(t.GetSuccess(), t.GetFailure()) {
 		if read := op.GetRequestRange(); read != nil {
-			read.SortOrder, read.SortTarget = 0, 0
+			read.SortOrder = 0
+			read.SortTarget = 0
 			if read.Revision == -1 && p.m.KV.CompactedRevision() < 0 {
 				read.Revision = 0
 			}

@@ -27,12 +27,17 @@ func newBodies(limit, memory int64) *budget.Budget {
 	if memory > 0 {
 		all = min(all, max(memory/8, 2*limit))
 	}
-	return budget.New(budget.Config{Call: limit, All: all, Builds: math.MaxInt, Client: func(ctx context.Context) budget.Client {
-		if p, ok := peer.FromContext(ctx); ok {
-			return budget.Client{Key: transport.Origin(p.Addr)}
-		}
-		return budget.Client{}
-	}})
+	return budget.New(budget.Config{
+		Call:   limit,
+		All:    all,
+		Builds: math.MaxInt,
+		Client: func(ctx context.Context) budget.Client {
+			if p, ok := peer.FromContext(ctx); ok {
+				return budget.Client{Key: transport.Origin(p.Addr)}
+			}
+			return budget.Client{}
+		},
+	})
 }
 
 // errBusy is the error of a request for which there is no memory.

@@ -37,7 +37,12 @@ func (k *keyRequest) watch() error {
 	if err != nil {
 		return err
 	}
-	create := &rpcpb.WatchCreateRequest{Key: k.key, StartRevision: start, ProgressNotify: true, Expired: true}
+	create := &rpcpb.WatchCreateRequest{
+		Key:            k.key,
+		StartRevision:  start,
+		ProgressNotify: true,
+		Expired:        true,
+	}
 	if k.on["prefix"] {
 		create.Key, create.RangeEnd = prefixRange(k.key)
 	}
@@ -101,7 +106,11 @@ func (k *keyRequest) checkHistory(create *rpcpb.WatchCreateRequest) error {
 		return nil
 	}
 	_, err := k.kv.Range(k.Context(), &rpcpb.RangeRequest{
-		Key: create.GetKey(), RangeEnd: create.GetRangeEnd(), Revision: create.GetStartRevision(), CountOnly: true, Serializable: true,
+		Key:          create.GetKey(),
+		RangeEnd:     create.GetRangeEnd(),
+		Revision:     create.GetStartRevision(),
+		CountOnly:    true,
+		Serializable: true,
 	})
 	if errors.Is(grpcerr.FromStatus(err), errs.ErrFutureRev) {
 		return nil

@@ -135,7 +135,8 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if rest, ok := strings.CutPrefix(r.URL.Path, p); ok {
 			r = r.WithContext(r.Context()) // a shallow copy
 			u := *r.URL
-			u.Path, u.RawPath = "/v3/"+rest, ""
+			u.Path = "/v3/" + rest
+			u.RawPath = ""
 			r.URL = &u
 		}
 	}

@@ -75,7 +75,12 @@ func (g *Gateway) keys(w http.ResponseWriter, r *http.Request) {
 	}
 	memory, ctx := newMemory(ctx)
 	defer memory.free()
-	k := &keyRequest{Request: r.WithContext(ctx), g: g, w: w, kv: services.NewKVClient(g.cfg.Conn)}
+	k := &keyRequest{
+		Request: r.WithContext(ctx),
+		g:       g,
+		w:       w,
+		kv:      services.NewKVClient(g.cfg.Conn),
+	}
 	body, err := k.serve(known)
 	if err != nil {
 		failKey(w, err)
@@ -144,7 +149,11 @@ func (k *keyRequest) get() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	resp, err := k.kv.Range(k.Context(), &rpcpb.RangeRequest{Key: k.key, Revision: revision, Serializable: k.on["serializable"]})
+	resp, err := k.kv.Range(k.Context(), &rpcpb.RangeRequest{
+		Key:          k.key,
+		Revision:     revision,
+		Serializable: k.on["serializable"],
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -201,7 +210,12 @@ type keyValue struct {
 
 // newKeyValue returns a key in JSON, with its value if there is one.
 func newKeyValue(kv *kvpb.KeyValue, withValue bool) keyValue {
-	v := keyValue{Revision: kv.GetModRevision(), Created: kv.GetCreateRevision(), Version: kv.GetVersion(), Lease: kv.GetLease()}
+	v := keyValue{
+		Revision: kv.GetModRevision(),
+		Created:  kv.GetCreateRevision(),
+		Version:  kv.GetVersion(),
+		Lease:    kv.GetLease(),
+	}
 	if utf8.Valid(kv.GetKey()) {
 		v.Key = string(kv.GetKey())
 	} else {
@@ -238,7 +252,12 @@ func (k *keyRequest) list() ([]byte, error) {
 	if limit == 0 || limit > listLimit {
 		limit = listLimit
 	}
-	r := &rpcpb.RangeRequest{Limit: limit, Revision: revision, Serializable: k.on["serializable"], KeysOnly: k.on["keys"]}
+	r := &rpcpb.RangeRequest{
+		Limit:        limit,
+		Revision:     revision,
+		Serializable: k.on["serializable"],
+		KeysOnly:     k.on["keys"],
+	}
 	r.Key, r.RangeEnd = prefixRange(k.key)
 	if after := k.query.Get("after"); after != "" {
 		if !strings.HasPrefix(after, string(k.key)) { // a proxy may permit only some paths

@@ -170,7 +170,8 @@ func (c *socketClient) finish(err error) {
 func acceptSocket(w http.ResponseWriter, r *http.Request) (conn *websocket.Conn, err error) {
 	fips140.WithoutEnforcement(func() {
 		conn, err = websocket.Accept(w, r, &websocket.AcceptOptions{
-			Subprotocols: []string{tokenProtocol}, InsecureSkipVerify: true, // package httpapi has checked the origin
+			Subprotocols:       []string{tokenProtocol},
+			InsecureSkipVerify: true, // package httpapi has checked the origin
 		})
 	})
 	return conn, err

@@ -55,7 +55,10 @@ const linger = 500 * time.Millisecond
 func (g *Gateway) pump(ctx context.Context, p *services.HTTPPath, c client) {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	stream, err := g.cfg.Conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: p.Requests, ServerStreams: p.Responses}, p.Method)
+	stream, err := g.cfg.Conn.NewStream(ctx, &grpc.StreamDesc{
+		ClientStreams: p.Requests,
+		ServerStreams: p.Responses,
+	}, p.Method)
 	if err != nil {
 		c.finish(err)
 		return

@@ -122,11 +122,14 @@ type Archiver struct {
 
 // New returns an archiver. It makes no request.
 func New(o Options) *Archiver {
-	o.Policy.Interval, o.Policy.BaseBytes = cmp.Or(o.Policy.Interval, time.Second), cmp.Or(o.Policy.BaseBytes, 64<<20)
+	o.Policy.Interval = cmp.Or(o.Policy.Interval, time.Second)
+	o.Policy.BaseBytes = cmp.Or(o.Policy.BaseBytes, 64<<20)
 	o.Policy.Review = cmp.Or(o.Policy.Review, time.Minute)
 	return &Archiver{
-		Options: o, probeName: fmt.Sprintf("%s%x-%d", archive.ProbePrefix, o.ID, time.Now().UnixMilli()),
-		recheck: make(chan struct{}, 1), elected: make(chan struct{}, 1),
+		Options:   o,
+		probeName: fmt.Sprintf("%s%x-%d", archive.ProbePrefix, o.ID, time.Now().UnixMilli()),
+		recheck:   make(chan struct{}, 1),
+		elected:   make(chan struct{}, 1),
 	}
 }
 

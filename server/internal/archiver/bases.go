@@ -56,7 +56,8 @@ func (s *session) renew(was progress, loss error) {
 	now, due := s.Member.Now(), false
 	s.locked(func() {
 		if due = was.based != nil && s.based == was.based; due {
-			s.based, s.restorable = nil, time.Time{}
+			s.based = nil
+			s.restorable = time.Time{}
 		}
 		if due && loss != nil {
 			s.gap = now
@@ -128,7 +129,9 @@ func (s *session) tryBase(ctx context.Context) error {
 		zap.Int64("revision", revision), zap.Int64("bytes", size), zap.Duration("took", time.Since(began)))
 	s.locked(func() {
 		if s.period == before.period {
-			s.based, s.bytes, s.dated = &b, s.bytes-before.bytes, 0
+			s.based = &b
+			s.bytes = s.bytes - before.bytes
+			s.dated = 0
 			s.noteRestorable()
 		}
 	})

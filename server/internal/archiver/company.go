@@ -37,6 +37,7 @@ func (c *company) rivals(v archive.Verdict) (rivals []uint64) {
 			rivals = append(rivals, successor)
 		}
 	}
-	c.checked, c.due = now, due
+	c.checked = now
+	c.due = due
 	return rivals
 }

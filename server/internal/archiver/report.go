@@ -15,12 +15,20 @@ func (a *Archiver) Report() *coorddpb.Archive {
 	defer a.mu.Unlock()
 	v := a.verdict
 	r := &coorddpb.Archive{
-		Location: a.Archive.Location, Url: a.Archive.URL, Recipients: a.Archive.Recipients, IntervalMs: a.Policy.Interval.Milliseconds(),
-		Error:     message(cmp.Or(a.Withhold, a.failures[logging].err, a.failures[basing].err, a.failures[probing].err)),
-		TidyError: message(a.failures[tidying].err), GapUnixMs: unixMs(a.gap), OnDataDisk: v.onDataDisk,
+		Location:   a.Archive.Location,
+		Url:        a.Archive.URL,
+		Recipients: a.Archive.Recipients,
+		IntervalMs: a.Policy.Interval.Milliseconds(),
+		Error:      message(cmp.Or(a.Withhold, a.failures[logging].err, a.failures[basing].err, a.failures[probing].err)),
+		TidyError:  message(a.failures[tidying].err),
+		GapUnixMs:  unixMs(a.gap),
+		OnDataDisk: v.onDataDisk,
 	}
 	if s := a.session; s != nil {
-		r.Writing, r.Fork, r.Shared, r.NewestUnixMs = true, v.fork, v.shared, unixMs(s.restorable)
+		r.Writing = true
+		r.Fork = v.fork
+		r.Shared = v.shared
+		r.NewestUnixMs = unixMs(s.restorable)
 		if s.lacks(applied) {
 			r.BehindMs = max(time.Since(s.complete).Milliseconds(), 1)
 		}
@@ -29,9 +37,15 @@ func (a *Archiver) Report() *coorddpb.Archive {
 		}
 	}
 	if votes {
-		r.Verdict = &coorddpb.ArchiveVerdict{Problem: a.problem(r), SinceUnixMs: unixMs(v.since), Encrypted: v.encrypted, PlainParts: v.plain}
+		r.Verdict = &coorddpb.ArchiveVerdict{
+			Problem:     a.problem(r),
+			SinceUnixMs: unixMs(v.since),
+			Encrypted:   v.encrypted,
+			PlainParts:  v.plain,
+		}
 		if !v.began.IsZero() {
-			r.Verdict.Checked, r.Verdict.AgeMs = true, time.Since(v.began).Milliseconds()
+			r.Verdict.Checked = true
+			r.Verdict.AgeMs = time.Since(v.began).Milliseconds()
 		}
 	}
 	return r

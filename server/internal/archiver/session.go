@@ -62,13 +62,17 @@ type progress struct {
 // lead runs a session until the term ends.
 func (a *Archiver) lead(ctx context.Context, term uint64) {
 	s := &session{
-		Archiver: a, complete: time.Now(),
-		hurry: make(chan struct{}, 1), changed: make(chan struct{}, 1), untidy: make(chan struct{}, 1),
+		Archiver: a,
+		complete: time.Now(),
+		hurry:    make(chan struct{}, 1),
+		changed:  make(chan struct{}, 1),
+		untidy:   make(chan struct{}, 1),
 	}
 	s.origin, s.parent = a.Member.Origins()
 	s.locked(func() { a.session = s })
 	defer s.locked(func() {
-		a.session, a.failures = nil, [jobs]failure{probing: a.failures[probing]}
+		a.session = nil
+		a.failures = [jobs]failure{probing: a.failures[probing]}
 	})
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -175,7 +179,9 @@ func (s *session) noteBeginning(ctx context.Context) error {
 		return err
 	}
 	return s.Archive.NoteBeginning(ctx, archive.Beginning{
-		Origin: s.origin, Parent: s.parent, Began: s.moment(began),
+		Origin:    s.origin,
+		Parent:    s.parent,
+		Began:     s.moment(began),
 		Recovered: s.Member.Recovered(),
 	})
 }
@@ -219,7 +225,8 @@ func (s *session) take(ctx context.Context, p *archive.Period) error {
 	}
 	from := uint64(0)
 	if n := len(p.Bases); n > 0 {
-		next.based, from = &p.Bases[n-1], p.Bases[n-1].At.Index
+		next.based = &p.Bases[n-1]
+		from = p.Bases[n-1].At.Index
 		if err := s.Archive.NoteRecipients(ctx, *next.based, s.Member.AppliedIndex()); err != nil {
 			return err
 		}
@@ -242,7 +249,11 @@ func (s *session) begin(ctx context.Context, index uint64, unwritten bool) error
 		if len(entries) > 0 && len(entries[0].GetData()) > 0 {
 			s.Logger.Info("beginning a new restore window in the archive", zap.String("backup-url", s.Archive.Location), zap.Uint64("index", index))
 			before := index - 1
-			next := progress{end: archive.Position{Origin: s.origin, Index: before}, seen: before, wrote: before}
+			next := progress{
+				end:   archive.Position{Origin: s.origin, Index: before},
+				seen:  before,
+				wrote: before,
+			}
 			if unwritten {
 				next.wrote = archive.NoWrite
 			}
@@ -295,7 +306,8 @@ func (s *session) noteGap(after uint64) {
 // add counts a log after the last base.
 func (p *progress) add(l archive.Log) {
 	if p.bytes += l.Size; l.Latest != 0 {
-		p.newest, p.dated = l.Latest, l.Latest
+		p.newest = l.Latest
+		p.dated = l.Latest
 	}
 }
 
@@ -337,7 +349,9 @@ func (s *session) writeLog(ctx context.Context) error {
 		return err
 	}
 	s.locked(func() {
-		s.end, s.seen, s.wrote = l.To, seen, h.LastWrite
+		s.end = l.To
+		s.seen = seen
+		s.wrote = h.LastWrite
 		s.add(l)
 		s.noteRestorable()
 	})

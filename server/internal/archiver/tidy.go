@@ -36,7 +36,11 @@ func (s *session) tidy(ctx context.Context) {
 	for wakeup.Sleep(ctx, every, s.untidy) {
 		var p progress
 		var listed *archive.Verdict
-		s.locked(func() { p, listed, s.listed = s.progress, s.listed, nil })
+		s.locked(func() {
+			p = s.progress
+			listed = s.listed
+			s.listed = nil
+		})
 		due := p.based != expired.based || s.Policy.Retention > 0 && time.Since(expired.at) >= every || errors.Is(expired.err, errNotAgreed)
 		if p.based == nil || listed == nil && !due {
 			continue

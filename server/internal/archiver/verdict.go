@@ -171,19 +171,28 @@ func (a *Archiver) wholeSince(p *archive.Period) time.Time {
 // conclude stores the result of a check. A bad one is repeated as soon as its number of requests allows.
 func (a *Archiver) conclude(ctx context.Context, began time.Time, v archive.Verdict) {
 	next := verdict{
-		began: began, due: began.Add(a.Policy.Review), problem: v.Problem,
-		plain: v.Plain, fork: v.Fork, shared: v.Shared, onDataDisk: a.Archive.SharesDisk(ctx, a.DataDir),
+		began:      began,
+		due:        began.Add(a.Policy.Review),
+		problem:    v.Problem,
+		plain:      v.Plain,
+		fork:       v.Fork,
+		shared:     v.Shared,
+		onDataDisk: a.Archive.SharesDisk(ctx, a.DataDir),
 	}
 	if ctx.Err() != nil {
 		return
 	}
 	if v.Problem == nil {
-		next.since, next.encrypted = a.wholeSince(v.Period), a.Archive.Recipients != 0
+		next.since = a.wholeSince(v.Period)
+		next.encrypted = a.Archive.Recipients != 0
 	} else {
 		next.due = began.Add(a.Policy.Review / archive.CheckRequests * time.Duration(min(v.Requests+1, archive.CheckRequests)))
 	}
 	var last verdict
-	a.locked(func() { last, a.verdict = a.verdict, next })
+	a.locked(func() {
+		last = a.verdict
+		a.verdict = next
+	})
 	switch url := zap.String("backup-url", a.Archive.Location); {
 	case next.problem != nil && (last.problem == nil || next.fork != last.fork || next.shared != last.shared):
 		a.Logger.Error("a restore from the archive would not return the state of this cluster; see `coordd doctor`", url, zap.Error(next.problem))

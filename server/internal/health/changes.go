@@ -21,7 +21,8 @@ func (c *Changes) Follow() (State, <-chan struct{}) {
 		if c.changed != nil {
 			close(c.changed)
 		}
-		c.last, c.changed = s, make(chan struct{})
+		c.last = s
+		c.changed = make(chan struct{})
 	}
 	return c.last, c.changed
 }

@@ -41,7 +41,11 @@ type Monitor struct {
 
 // NewMonitor returns a Monitor that has announced nothing yet.
 func NewMonitor(o Options) *Monitor {
-	return &Monitor{o: o, ready: make(chan struct{}), changes: &Changes{State: o.State}}
+	return &Monitor{
+		o:       o,
+		ready:   make(chan struct{}),
+		changes: &Changes{State: o.State},
+	}
 }
 
 // Follow is [Changes.Follow]. The monitor sees a change within a tick.
@@ -110,7 +114,9 @@ func (m *Monitor) Announce() {
 	case serving:
 		m.o.Logger.Info("a leader answers this member again")
 	}
-	m.withdrawn, m.serving, m.cutOff = withdrawn, serving, s.CutOff()
+	m.withdrawn = withdrawn
+	m.serving = serving
+	m.cutOff = s.CutOff()
 }
 
 // AnnounceLeader calls OnLeader, unless the member is withdrawn.

@@ -56,7 +56,12 @@ type Key struct {
 // the order of preference. An empty name means that there is no attempt key, so requests that
 // arrive late can create the key. The attempt key is written with opts, such as a lease.
 func New(c *client.Client, name string, attempts []string, opts ...client.PutOption) *Key {
-	return &Key{c: c, name: name, attempts: attempts, opts: opts}
+	return &Key{
+		c:        c,
+		name:     name,
+		attempts: attempts,
+		opts:     opts,
+	}
 }
 
 // Result is the result of Create.
@@ -87,7 +92,8 @@ func (k *Key) Create(ctx context.Context, txn client.Op) (Result, error) {
 			Else(client.OpGet(k.name), k.read()).Commit()
 		switch {
 		case errors.Is(err, client.ErrUnknownOutcome):
-			k.pending, repeated = true, true
+			k.pending = true
+			repeated = true
 			if retries.Wait(ctx, n) != nil {
 				return Result{}, err
 			}
@@ -173,7 +179,9 @@ func (k *Key) denied(err error) bool {
 	if !errors.Is(err, errs.ErrPermissionDenied) || len(k.attempts) < 2 {
 		return false
 	}
-	k.attempts, k.rev, k.switched = k.attempts[1:], 0, true
+	k.attempts = k.attempts[1:]
+	k.rev = 0
+	k.switched = true
 	return true
 }
 

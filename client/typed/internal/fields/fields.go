@@ -45,7 +45,8 @@ func (f field) hiddenBy(g field) bool {
 
 // asNumber has the plain types that encode like durations.
 var asNumber = map[reflect.Type]reflect.Type{
-	durationType: reflect.TypeFor[int64](), reflect.PointerTo(durationType): reflect.TypeFor[*int64](),
+	durationType:                    reflect.TypeFor[int64](),
+	reflect.PointerTo(durationType): reflect.TypeFor[*int64](),
 }
 
 // candidates returns the fields of t, including hidden ones. The structs in outer embed t at index.
@@ -75,8 +76,11 @@ func candidates(t reflect.Type, index []int, outer []reflect.Type) (all []field)
 				f.Type = cmp.Or(asNumber[f.Type], f.Type)
 			}
 			all = append(all, field{
-				name: cmp.Or(name, f.Name), index: at, typ: f.Type,
-				tagged: name != "", quoted: quoted,
+				name:   cmp.Or(name, f.Name),
+				index:  at,
+				typ:    f.Type,
+				tagged: name != "",
+				quoted: quoted,
 			})
 		}
 	}

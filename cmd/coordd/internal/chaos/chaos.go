@@ -49,7 +49,12 @@ func fault(seed uint64, n, size int) local.Request {
 	random := rand.New(rand.NewPCG(seed, uint64(n)))
 	victim := []string{"leader", fmt.Sprint("m", 1+random.IntN(size))}[random.IntN(2)]
 	lasts := time.Duration(500+random.IntN(2000)) * time.Millisecond
-	return local.Request{Action: kind[0], Member: victim, Undo: kind[1], Lasts: lasts}
+	return local.Request{
+		Action: kind[0],
+		Member: victim,
+		Undo:   kind[1],
+		Lasts:  lasts,
+	}
 }
 
 // sender sends a request to the supervisor of a cluster, and waits for the reply.

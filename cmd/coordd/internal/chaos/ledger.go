@@ -95,7 +95,8 @@ func (l *ledger) event(kv *kvpb.KeyValue) {
 	} else if kv.Version != last+1 {
 		l.violate(watchCheck, "the event for write %d of %q came after that for write %d", kv.Version, kv.Key, last)
 	}
-	l.revision, l.seen[string(kv.Key)] = kv.ModRevision, kv.Version
+	l.revision = kv.ModRevision
+	l.seen[string(kv.Key)] = kv.Version
 	l.events.Add(1)
 }
 

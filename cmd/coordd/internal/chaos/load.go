@@ -50,7 +50,8 @@ func startLoad(c local.Cluster, prefix string) (w *load, err error) {
 	var workers sync.WaitGroup
 	working, stop := context.WithCancel(context.Background())
 	watching, endWatch := context.WithCancelCause(context.Background())
-	w.stop, w.watching = func() { stop(); workers.Wait() }, watching
+	w.stop = func() { stop(); workers.Wait() }
+	w.watching = watching
 	go func() { endWatch(w.watch(first.Header.Revision + 1)) }() // ends with the client
 	workers.Go(func() { w.write(working) })
 	for range contenders {

@@ -41,9 +41,15 @@ func AdviseFlag(f *pflag.FlagSet, command string, err error) error {
 
 // habits maps flags of other programs to the flags that do the same here. The first one that a command has applies.
 var habits = map[string][]string{
-	"o": {"write-out"}, "output": {"write-out"}, "format": {"write-out"}, "json": {"write-out"},
-	"r": {"tree", "prefix"}, "R": {"tree", "prefix"}, "recursive": {"tree", "prefix"}, "recurse": {"tree", "prefix"},
-	"prefix": {"tree"},
+	"o":         {"write-out"},
+	"output":    {"write-out"},
+	"format":    {"write-out"},
+	"json":      {"write-out"},
+	"r":         {"tree", "prefix"},
+	"R":         {"tree", "prefix"},
+	"recursive": {"tree", "prefix"},
+	"recurse":   {"tree", "prefix"},
+	"prefix":    {"tree"},
 }
 
 // SuggestFlag returns a question with the flags of f that the user may have meant. It returns "" if there are none, or

@@ -46,7 +46,8 @@ func (f *TimeFlag) Set(text string) (err error) {
 	if zone := os.Getenv("TZ"); !elsewhere.Equal(f.Time) && time.Local.String() == "UTC" && !isUTC.MatchString(zone) {
 		return fmt.Errorf("the zone %q in TZ is unknown here: add an offset to the time, such as +01:00", zone)
 	}
-	f.Text, f.Given = text, true
+	f.Text = text
+	f.Given = true
 	return nil
 }
 

@@ -153,8 +153,10 @@ func (f *File) Fill(r *revert.Request) {
 	if !f.DeleteExtra && f.Keys > 0 { // the user may have no permission for more
 		r.Keys = history.Keys{Key: f.sorted.first, End: f.sorted.last + "\x00"}
 	}
-	r.Given, r.GivenCount = f.sorted.pairs, f.Keys
-	r.KeepExtra, r.SkipLeased = f.keepExtra(), !f.IncludeLeased
+	r.Given = f.sorted.pairs
+	r.GivenCount = f.Keys
+	r.KeepExtra = f.keepExtra()
+	r.SkipLeased = !f.IncludeLeased
 }
 
 // Partial reports whether the file is a dump of only some ranges of its prefix.

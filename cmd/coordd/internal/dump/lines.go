@@ -76,10 +76,12 @@ func (l *lines) next() error {
 				return err
 			}
 		case text[0] != '#':
-			l.text, l.indent = text, indent
+			l.text = text
+			l.indent = indent
 			return nil
 		case indent >= l.comment.indent && !marked(strings.TrimLeft(text, "#"+blank)):
-			l.comment.line, l.comment.indent = l.input.line, indent
+			l.comment.line = l.input.line
+			l.comment.indent = indent
 		}
 	}
 }

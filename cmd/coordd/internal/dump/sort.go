@@ -54,7 +54,8 @@ func (s *sorter) writeRun() error {
 		}
 	}
 	s.runs = append(s.runs, struct{ offset, size int64 }{offset, s.spool.Size() - offset})
-	s.next, s.nextBytes = nil, 0
+	s.next = nil
+	s.nextBytes = 0
 	return nil
 }
 
@@ -71,7 +72,9 @@ func (s *sorter) finish(name func(key string) string) error {
 			return atLine(e.Line,
 				fmt.Errorf("the key %.100q is also in line %d: remove one of them", name(e.Key), line))
 		}
-		s.first, s.last, line = cmp.Or(s.first, e.Key), e.Key, e.Line
+		s.first = cmp.Or(s.first, e.Key)
+		s.last = e.Key
+		line = e.Line
 	}
 	return nil
 }

@@ -55,7 +55,10 @@ type inspection struct {
 // Examine reads all files of a member. Damage is a finding. It returns an error if d has no member,
 // if the member runs, or if the files may not be read.
 func Examine(ctx context.Context, d datadir.Dir) (Directory, error) {
-	in := &inspection{Directory: Directory{Members: []string{}, Findings: []doctor.Finding{}}, dir: d.Source()}
+	in := &inspection{
+		Directory: Directory{Members: []string{}, Findings: []doctor.Finding{}},
+		dir:       d.Source(),
+	}
 	d = in.dir
 	if takeover.Pending(d) {
 		in.add("etcd-directory", doctor.Advice, d.Root+" has the data of etcd, or a takeover that is incomplete.", "Its files were not checked.",
@@ -112,22 +115,31 @@ func (in *inspection) readWAL(exists bool) error {
 		return err
 	}
 	in.id = member.ID(log.Meta.MemberID)
-	in.MemberID, in.ClusterID = in.id.String(), member.ID(log.Meta.ClusterID).String()
-	in.LastIndex, in.LastTerm = log.Start.Index, log.Start.Term
+	in.MemberID = in.id.String()
+	in.ClusterID = member.ID(log.Meta.ClusterID).String()
+	in.LastIndex = log.Start.Index
+	in.LastTerm = log.Start.Term
 	if n := len(log.Entries); n > 0 {
-		in.LastIndex, in.LastTerm = log.Entries[n-1].GetIndex(), log.Entries[n-1].GetTerm()
+		in.LastIndex = log.Entries[n-1].GetIndex()
+		in.LastTerm = log.Entries[n-1].GetTerm()
 	}
 	return nil
 }
 
 func (in *inspection) readData(ctx context.Context) error {
-	m, err := apply.Open(in.dir.Data(), apply.Options{Backend: backend.Options{Member: uint64(in.id), ReadOnly: true, ReadValues: true}})
+	m, err := apply.Open(in.dir.Data(), apply.Options{Backend: backend.Options{
+		Member:     uint64(in.id),
+		ReadOnly:   true,
+		ReadValues: true,
+	}})
 	if err != nil {
 		return err
 	}
 	defer func() { _ = m.Close() }() // only read
-	in.Revision, in.Applied = m.KV.Revision(), m.Position().Index
-	in.Origin, in.FormatLevel = fmt.Sprintf("%x", m.Members.Origin()), uint32(m.Members.Level())
+	in.Revision = m.KV.Revision()
+	in.Applied = m.Position().Index
+	in.Origin = fmt.Sprintf("%x", m.Members.Origin())
+	in.FormatLevel = uint32(m.Members.Level())
 	for _, other := range m.Members.Members() {
 		for _, u := range other.PeerURLs {
 			in.Members = append(in.Members, cmp.Or(other.Name, other.ID.String())+"="+u)

@@ -36,8 +36,14 @@ func startAnchor(s *setup) (socket *os.File, end func()) {
 	if !s.OnTerminal {
 		script += "; kill -9 0"
 	}
-	c := &exec.Cmd{Path: "/bin/sh", Args: []string{"sh", "-c", script, "lock-anchor"}, Stdin: theirs, Stdout: theirs}
-	c.Env, c.SysProcAttr = []string{}, &syscall.SysProcAttr{Setpgid: !s.OnTerminal}
+	c := &exec.Cmd{
+		Path:   "/bin/sh",
+		Args:   []string{"sh", "-c", script, "lock-anchor"},
+		Stdin:  theirs,
+		Stdout: theirs,
+	}
+	c.Env = []string{}
+	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: !s.OnTerminal}
 	err = c.Start()
 	theirs.Close() //nolint:errcheck // nothing was written
 	if err != nil {
@@ -47,7 +53,8 @@ func startAnchor(s *setup) (socket *os.File, end func()) {
 	io.ReadFull(socket, make([]byte, len(".\n"))) //nolint:errcheck // the guard notices if the anchor has ended
 	target := c.Process.Pid
 	if !s.OnTerminal {
-		s.Anchor, target = target, -target
+		s.Anchor = target
+		target = -target
 	}
 	return socket, func() {
 		syscall.Kill(target, syscall.SIGKILL) //nolint:errcheck // it has ended

@@ -75,7 +75,8 @@ func Guard() {
 	setName(guardName)
 	holder := inherited(s.Socket)
 	g := newGuard(s, inherited(s.AnchorSocket))
-	g.job.guard, g.job.adopts = os.Getpid(), adoptOrphans()
+	g.job.guard = os.Getpid()
+	g.job.adopts = adoptOrphans()
 	g.surveyor.report = func(inner []int) { reportSessions(s.Socket, inner) }
 	g.catchSignals()
 	valid := g.catchUp(holder)
@@ -85,9 +86,16 @@ func Guard() {
 		defer close(lost)
 		g.listen(holder)
 	}()
-	c := &exec.Cmd{Path: os.Args[3], Args: os.Args[4:], Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
+	c := &exec.Cmd{
+		Path:   os.Args[3],
+		Args:   os.Args[4:],
+		Stdin:  os.Stdin,
+		Stdout: os.Stdout,
+		Stderr: os.Stderr,
+	}
 	if !valid {
-		g.Code, g.Lapsed = 1, true
+		g.Code = 1
+		g.Lapsed = true
 	} else if err := g.run(c); err != nil {
 		g.StartError = err.Error()
 	}
@@ -146,10 +154,15 @@ type verdict struct {
 
 func newGuard(s setup, anchor *os.File) *guard {
 	return &guard{
-		setup: s, anchor: newWitness(anchor),
-		direct: make(chan os.Signal, 1), interrupts: make(chan os.Signal, 1), relayed: make(chan os.Signal, maxRelayed),
-		inquiries: make(chan struct{}, 1), verdicts: make(chan *verdict), keys: make(chan os.Signal),
-		asleep: make(chan bool),
+		setup:      s,
+		anchor:     newWitness(anchor),
+		direct:     make(chan os.Signal, 1),
+		interrupts: make(chan os.Signal, 1),
+		relayed:    make(chan os.Signal, maxRelayed),
+		inquiries:  make(chan struct{}, 1),
+		verdicts:   make(chan *verdict),
+		keys:       make(chan os.Signal),
+		asleep:     make(chan bool),
 	}
 }
 
@@ -190,7 +203,8 @@ func (g *guard) sift(ctx context.Context) {
 			direct = <-g.direct
 		}
 		v.group, _ = g.anchor.saw(syscall.SIGTERM)
-		v.all, v.interrupted = v.group && direct == syscall.SIGTERM, v.interrupted || direct != nil
+		v.all = v.group && direct == syscall.SIGTERM
+		v.interrupted = v.interrupted || direct != nil
 		send(ctx, g.verdicts, v)
 	}
 }
@@ -321,7 +335,9 @@ func (g *guard) wait(exits <-chan os.Signal, timer <-chan time.Time) {
 	case asleep := <-g.asleep:
 		g.freeze(asleep)
 	case <-g.lost:
-		g.lost, g.Lapsed, g.Suspended = nil, g.lapse.passed, g.lapse.asleep
+		g.lost = nil
+		g.Lapsed = g.lapse.passed
+		g.Suspended = g.lapse.asleep
 	}
 }
 
@@ -355,7 +371,8 @@ func (g *guard) runs() bool {
 			g.control.wake()
 		case change == 0:
 			if g.job.command, g.Code = 0, status.ExitStatus(); status.Signaled() {
-				g.Signal, g.Code = status.Signal(), 128+int(status.Signal())
+				g.Signal = status.Signal()
+				g.Code = 128 + int(status.Signal())
 			}
 			g.control.reclaim()
 			g.control.wake()

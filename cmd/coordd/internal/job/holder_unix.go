@@ -77,7 +77,8 @@ func (g *guard) listen(holder *os.File) {
 			}
 			g.enqueue(syscall.Signal(m.Signal))
 		case left <= 0:
-			g.lapse.passed, g.lapse.asleep = true, asleep
+			g.lapse.passed = true
+			g.lapse.asleep = asleep
 			return
 		case err == nil && !asleep && left > silence && isStopped(g.Holder):
 			asleep = true

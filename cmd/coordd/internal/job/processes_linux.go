@@ -62,7 +62,12 @@ func processTable() (pids []int, read func(int) process) {
 		if p.pid == 0 && slices.Contains(children, pid) {
 			group, _ := unix.Getpgid(pid)  //nolint:errcheck // it was not reaped
 			session, _ := unix.Getsid(pid) //nolint:errcheck // it was not reaped
-			return process{pid: pid, parent: os.Getpid(), group: group, session: session}
+			return process{
+				pid:     pid,
+				parent:  os.Getpid(),
+				group:   group,
+				session: session,
+			}
 		}
 		return p
 	}
@@ -110,8 +115,14 @@ func readProcess(pid int) process {
 	}
 	start, _ := strconv.ParseUint(f[19], 10, 64) //nolint:errcheck // the kernel writes a number
 	return process{
-		pid: pid, parent: number(f[1]), group: number(f[2]), session: number(f[3]), start: start,
-		zombie: f[0] == "Z", stopped: f[0] == "T" || f[0] == "t", guard: bytes.Contains(stat, []byte("("+guardName+")")),
+		pid:          pid,
+		parent:       number(f[1]),
+		group:        number(f[2]),
+		session:      number(f[3]),
+		start:        start,
+		zombie:       f[0] == "Z",
+		stopped:      f[0] == "T" || f[0] == "t",
+		guard:        bytes.Contains(stat, []byte("("+guardName+")")),
 		ownsTerminal: number(f[3]) == pid && f[4] != "0",
 	}
 }

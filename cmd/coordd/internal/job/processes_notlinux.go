@@ -36,7 +36,9 @@ func processTable() (pids []int, read func(int) process) {
 			continue
 		}
 		if session, err := unix.Getsid(p.pid); err == nil {
-			p.session, p.zombie, p.stopped = session, state[0] == 'Z', state[0] == 'T'
+			p.session = session
+			p.zombie = state[0] == 'Z'
+			p.stopped = state[0] == 'T'
 			pids, all[p.pid] = append(pids, p.pid), p
 		}
 	}

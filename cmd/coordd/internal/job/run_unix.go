@@ -26,7 +26,8 @@ func Run(ctx, held context.Context, c *exec.Cmd, limits Limits) (r Result, err e
 	defer signal.Stop(relayed)
 	if tty := openTerminal(); tty != nil {
 		defer tty.Close() //nolint:errcheck // nothing was written
-		s.OnTerminal, s.NoSIGINT = true, startedWithoutSIGINT
+		s.OnTerminal = true
+		s.NoSIGINT = startedWithoutSIGINT
 		signal.Reset(syscall.SIGINT, syscall.SIGQUIT) // the command decides what ^C and ^\ mean
 		signal.Notify(relayed, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGWINCH, syscall.SIGCONT)
 		restore := tty.saveModes(c)
@@ -59,7 +60,8 @@ func Run(ctx, held context.Context, c *exec.Cmd, limits Limits) (r Result, err e
 	}
 	catchStops(relayed)
 	g := newGuard(s, anchor)
-	g.relayed, g.lost = relayed, held.Done()
+	g.relayed = relayed
+	g.lost = held.Done()
 	defer context.AfterFunc(ctx, func() { g.interrupts <- syscall.SIGTERM })()
 	err = g.run(c)
 	return g.Result, err
@@ -73,7 +75,13 @@ func killAdopted(held context.Context, s setup, inner []int) Result {
 	if g.lost = held.Done(); g.poll(g.kill) {
 		g.Doubt = ""
 	}
-	return Result{Code: 1, Unguarded: true, Spared: g.job.walk(func(process) {}), Killed: true, Doubt: g.Doubt}
+	return Result{
+		Code:      1,
+		Unguarded: true,
+		Spared:    g.job.walk(func(process) {}),
+		Killed:    true,
+		Doubt:     g.Doubt,
+	}
 }
 
 // catchStops keeps job control from stopping the holder, which must renew the lock for as long as the command runs.
@@ -101,7 +109,8 @@ func runGuarded(
 		case got := <-relayed:
 			m.Signal = int64(got.(syscall.Signal))
 		case <-end:
-			end, m.Signal = nil, int64(syscall.SIGTERM)
+			end = nil
+			m.Signal = int64(syscall.SIGTERM)
 		case <-kill:
 			kill = nil
 			syscall.Shutdown(int(socket.Fd()), syscall.SHUT_WR) //nolint:errcheck // the guard has ended

@@ -41,9 +41,11 @@ func (t *tree) start(c *exec.Cmd, s setup) error {
 	t.home, _ = unix.Getpgid(0)   //nolint:errcheck // cannot fail for the calling process
 	t.session, _ = unix.Getsid(0) //nolint:errcheck // cannot fail for the calling process
 	c.SysProcAttr = dyingWithParent()
-	c.SysProcAttr.Setpgid, c.SysProcAttr.Pgid = true, s.Anchor
+	c.SysProcAttr.Setpgid = true
+	c.SysProcAttr.Pgid = s.Anchor
 	if s.OnTerminal {
-		c.SysProcAttr.Setpgid, c.SysProcAttr.Pgid = t.home != 0, t.home
+		c.SysProcAttr.Setpgid = t.home != 0
+		c.SysProcAttr.Pgid = t.home
 	}
 	if t.guard != 0 && c.SysProcAttr.Setpgid {
 		unix.Setpgid(0, 0) //nolint:errcheck // only fails for the leader of a session
@@ -53,7 +55,8 @@ func (t *tree) start(c *exec.Cmd, s setup) error {
 	if err := c.Start(); err != nil {
 		return err
 	}
-	t.command, t.anchor = c.Process.Pid, s.Anchor
+	t.command = c.Process.Pid
+	t.anchor = s.Anchor
 	return nil
 }
 

@@ -73,7 +73,10 @@ func runNode(ctx context.Context, flags []string, started chan<- *embed.Node) er
 	defer lock.Close() //nolint:errcheck // only read
 	defer closeLog()   //nolint:errcheck // the log is the place to report it
 	embed.Log(lg, loaded.Notes)
-	c.Logger, c.ConsoleHandler, c.Checks, c.Archive.Driver = lg, console.Handler, checks.Metrics, offsite.Driver()
+	c.Logger = lg
+	c.ConsoleHandler = console.Handler
+	c.Checks = checks.Metrics
+	c.Archive.Driver = offsite.Driver()
 	node, err := embed.Start(ctx, c)
 	if err != nil && ctx.Err() != nil {
 		return nil
@@ -103,7 +106,8 @@ func observe(ctx context.Context, started chan *embed.Node) (s state) {
 		list, _ := node.Client().MemberList(ctx) // After an error, the list is empty.
 		for _, m := range list.GetMembers() {
 			if !m.IsLearner {
-				s.Voters, s.Serves = s.Voters+1, s.Serves || m.ID == node.ID()
+				s.Voters = s.Voters + 1
+				s.Serves = s.Serves || m.ID == node.ID()
 			}
 		}
 		s.Leads = s.Serves && node.Leader() == node.ID()

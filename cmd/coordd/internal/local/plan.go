@@ -98,7 +98,8 @@ func (c *Cluster) Settle(given func(flag string) bool) error {
 	if c.Archive = loaded.Config.Archive.URL; !strings.Contains(c.Archive, "://") {
 		c.Archive = absolute(c.Archive)
 	}
-	c.WALDir, c.SecretFile = absolute(c.WALDir), absolute(c.SecretFile)
+	c.WALDir = absolute(c.WALDir)
+	c.SecretFile = absolute(c.SecretFile)
 
 	path := filepath.Join(c.Dir, "cluster.json")
 	data, err := os.ReadFile(path)

@@ -42,14 +42,24 @@ func startProcess(args []string, logFile string) (*process, error) {
 		return nil, err
 	}
 	defer log.Close() //nolint:errcheck // the child has its own descriptor
-	cmd := &exec.Cmd{Path: path, Args: args, Stderr: log, SysProcAttr: childAttributes()}
+	cmd := &exec.Cmd{
+		Path:        path,
+		Args:        args,
+		Stderr:      log,
+		SysProcAttr: childAttributes(),
+	}
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
 	if err := cmp.Or(inErr, outErr); err != nil {
 		return nil, err
 	}
 	life, end := context.WithCancel(context.Background())
-	p, started := &process{cmd: cmd, in: in, answers: make(chan state, 1), life: life}, make(chan error)
+	p, started := &process{
+		cmd:     cmd,
+		in:      in,
+		answers: make(chan state, 1),
+		life:    life,
+	}, make(chan error)
 	go func() {
 		runtime.LockOSThread() // On Linux, the child dies with the thread that starts it.
 		defer end()
@@ -105,7 +115,8 @@ func (p *process) state(ctx context.Context) state {
 
 // kill ends the process at once, and waits for that.
 func (p *process) kill() {
-	p.served, _ = false, p.cmd.Process.Kill() // fails only if the process has ended
+	p.served = false
+	_ = p.cmd.Process.Kill() // fails only if the process has ended
 	<-p.life.Done()
 }
 
@@ -114,8 +125,9 @@ func (p *process) stop() error {
 	if !p.runs() {
 		return nil
 	}
-	p.served, _ = false, setPaused(p.cmd.Process, false) // Somebody else may have paused it.
-	_, _ = io.WriteString(p.in, "stop\n")                // fails only if the process has ended
+	p.served = false
+	_ = setPaused(p.cmd.Process, false)   // Somebody else may have paused it.
+	_, _ = io.WriteString(p.in, "stop\n") // fails only if the process has ended
 	defer time.AfterFunc(stopLimit, func() { _ = p.cmd.Process.Kill() }).Stop()
 	if <-p.life.Done(); p.failed() {
 		return errors.New("a member " + p.end.Failure)

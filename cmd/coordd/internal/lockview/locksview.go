@@ -28,7 +28,12 @@ type Listing struct {
 
 // Show prints the listing, and returns an error if a lock could not be read.
 func (l *Listing) Show(p *output.Printer) error {
-	if err := p.Show(output.View{Simple: l.simple, Fields: l.fields, Table: l.table(), JSON: l.json()}); err != nil {
+	if err := p.Show(output.View{
+		Simple: l.simple,
+		Fields: l.fields,
+		Table:  l.table(),
+		JSON:   l.json(),
+	}); err != nil {
 		return err
 	}
 	if l.More > 0 && p.Format == "table" {

@@ -102,7 +102,12 @@ func (l *Listing) limit(entries int64) int64 {
 
 // entry shows an entry of the level below a prefix, and the contents of a folder. Its keys are in f.Read and unread.
 func (l *Listing) entry(ctx context.Context, prefix []byte, f keytree.Entry, unread keytree.Scope, depth int) error {
-	e := Entry{Key: f.Key, Folder: f.Pair == nil, Depth: depth, Name: f.Key}
+	e := Entry{
+		Key:    f.Key,
+		Folder: f.Pair == nil,
+		Depth:  depth,
+		Name:   f.Key,
+	}
 	if depth > 0 {
 		e.Name = f.Key[len(prefix):]
 	}

@@ -39,7 +39,12 @@ func parse(text string) page {
 		}
 		if m := heading.FindStringSubmatch(line); m != nil && !inCode {
 			anchor := strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[2]), ""), " ", "-")
-			p.sections = append(p.sections, section{level: len(m[1]), title: m[2], anchor: anchor, former: former})
+			p.sections = append(p.sections, section{
+				level:  len(m[1]),
+				title:  m[2],
+				anchor: anchor,
+				former: former,
+			})
 			former = nil
 		}
 		for _, m := range formerAnchor.FindAllStringSubmatch(line, -1) {

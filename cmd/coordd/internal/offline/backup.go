@@ -120,12 +120,15 @@ func verifiedView(states []replay.State) output.View {
 	for _, s := range states {
 		all = append(all, verified{NewReplayed(s), s.Entries, s.Checksums})
 	}
-	return output.View{JSON: map[string][]verified{"verified": all}, Simple: func(w *output.Lines) {
-		for _, v := range all {
-			w.Line("Verified up to %v (position %s). Entries replayed: %s. Checksums of the cluster compared: %s.",
-				v.Replayed, v.Position, humanize.Comma(v.Entries), humanize.Comma(v.Checksums))
-		}
-	}}
+	return output.View{
+		JSON: map[string][]verified{"verified": all},
+		Simple: func(w *output.Lines) {
+			for _, v := range all {
+				w.Line("Verified up to %v (position %s). Entries replayed: %s. Checksums of the cluster compared: %s.",
+					v.Replayed, v.Position, humanize.Comma(v.Entries), humanize.Comma(v.Checksums))
+			}
+		},
+	}
 }
 
 func newBackupRestore(s *Settings) *cobra.Command {
@@ -193,7 +196,8 @@ func restoreSource(cmd *cobra.Command, args []string, settings *memberSettings, 
 		return nil, "", err
 	}
 	if own != nil {
-		url, from.identity = own.Archive.URL, cmp.Or(from.identity, own.Archive.IdentityFile)
+		url = own.Archive.URL
+		from.identity = cmp.Or(from.identity, own.Archive.IdentityFile)
 	}
 	if args, _ = cliargs.SplitMemberFlags(cmd, args); len(args) > 0 {
 		return own, args[0], nil
@@ -313,7 +317,10 @@ func newBackupDelete(s *Settings) *cobra.Command {
 		if err != nil {
 			return exit.OrInterrupted(cmd.Context(), err)
 		}
-		return s.Printer(cmd).Show(output.View{JSON: map[string]int{"deleted_objects": n}, Simple: func(w *output.Lines) { w.Line("Deleted %s.", english.Plural(n, "object", "")) }})
+		return s.Printer(cmd).Show(output.View{
+			JSON:   map[string]int{"deleted_objects": n},
+			Simple: func(w *output.Lines) { w.Line("Deleted %s.", english.Plural(n, "object", "")) },
+		})
 	}
 	return c
 }

@@ -40,7 +40,8 @@ func newBackupList(s *Settings) *cobra.Command {
 			}
 			all := listPeriods(catalog)
 			for i, p := range all {
-				all[i].Newest, all[i].among = p.period == newest.Period, len(all) > 1
+				all[i].Newest = p.period == newest.Period
+				all[i].among = len(all) > 1
 			}
 			return s.Printer(cmd).Show(periodsView(all))
 		},
@@ -72,10 +73,13 @@ func newBackupChoose(s *Settings) *cobra.Command {
 		if err != nil {
 			return archiveError(cmd, err)
 		}
-		return s.Printer(cmd).Show(output.View{JSON: map[string]string{"position": end.String()}, Simple: func(w *output.Lines) {
-			w.Line("Restores now take the timeline that has reached %v. Nothing was deleted. "+
-				"Members notice that within about a minute.", end)
-		}})
+		return s.Printer(cmd).Show(output.View{
+			JSON: map[string]string{"position": end.String()},
+			Simple: func(w *output.Lines) {
+				w.Line("Restores now take the timeline that has reached %v. Nothing was deleted. "+
+					"Members notice that within about a minute.", end)
+			},
+		})
 	}
 	return c
 }
@@ -103,8 +107,15 @@ func listPeriods(catalog *archive.Catalog) (all []listedPeriod) {
 	for _, c := range catalog.Clusters {
 		for i, p := range c.Periods {
 			l := listedPeriod{
-				Origin: fmt.Sprintf("%016x", c.Origin), From: p.Since().UTC(), To: archive.Later(p.Since(), p.Until()).UTC(),
-				Position: p.End().String(), Snapshots: len(p.Bases), Bytes: p.Size(), AfterGap: i > 0 && !p.Fork, Fork: p.Fork, period: p,
+				Origin:    fmt.Sprintf("%016x", c.Origin),
+				From:      p.Since().UTC(),
+				To:        archive.Later(p.Since(), p.Until()).UTC(),
+				Position:  p.End().String(),
+				Snapshots: len(p.Bases),
+				Bytes:     p.Size(),
+				AfterGap:  i > 0 && !p.Fork,
+				Fork:      p.Fork,
+				period:    p,
 				Encrypted: len(p.Bases) > 0 && !slices.ContainsFunc(p.Bases, func(b archive.Base) bool { return b.Recipients == 0 }),
 			}
 			if c.Parent != 0 {

@@ -42,7 +42,15 @@ var clockByDigits = map[string]apply.Clock{"14": apply.ShortClock, "16": apply.L
 
 // releaseLevels has the values of --for-release, with the highest format level of each release. Release 0.1 cannot
 // use data of a later one.
-var releaseLevels = map[string]member.Level{"0.2": 1, "0.2.1": 2, "0.2.2": 3, "0.3": 3, "0.4": 4, "0.5": 5, "0.6": 5}
+var releaseLevels = map[string]member.Level{
+	"0.2":   1,
+	"0.2.1": 2,
+	"0.2.2": 3,
+	"0.3":   3,
+	"0.4":   4,
+	"0.5":   5,
+	"0.6":   5,
+}
 
 // firstWithJoin is the first release that can bootstrap a cluster from data that were restored with --join.
 const firstWithJoin = "0.6"
@@ -108,11 +116,13 @@ func (c *clockFlag) resolveRelease(join bool) error {
 			"add the same --initial-cluster on all machines", name)
 	case level == member.MaxLevel:
 	case level >= formatlevel.ShortClock:
-		c.Clock, c.keepLevel = cmp.Or(c.Clock, apply.ShortClock), false
+		c.Clock = cmp.Or(c.Clock, apply.ShortClock)
+		c.keepLevel = false
 	case c.Clock == apply.ShortClock:
 		return exit.Errorf(exit.Arguments, "the revisions of release %s have 16 digits: omit --revision-digits", name)
 	default:
-		c.Clock, c.keepLevel = apply.LongClock, false
+		c.Clock = apply.LongClock
+		c.keepLevel = false
 	}
 	return nil
 }
@@ -127,13 +137,18 @@ func (c *clockFlag) lowerer() string {
 
 // lowering returns the setting for the new member. It collects what is removed for noteRemoved.
 func (c *clockFlag) lowering() datadir.Lowering {
-	return datadir.Lowering{KeepLevel: c.keepLevel, Removed: func(q *coorddpb.Quota) {
-		c.removed = append(c.removed, quotaCommand(q))
-	}, Shared: func(user string, limit int64) {
-		c.shared = append(c.shared, keytext.Command("coordd", "lease", "isolate", "--leases", strconv.FormatInt(limit, 10), "--", user))
-	}, Revoked: func(user string) {
-		c.revoked = append(c.revoked, keytext.Printable(user))
-	}}
+	return datadir.Lowering{
+		KeepLevel: c.keepLevel,
+		Removed: func(q *coorddpb.Quota) {
+			c.removed = append(c.removed, quotaCommand(q))
+		},
+		Shared: func(user string, limit int64) {
+			c.shared = append(c.shared, keytext.Command("coordd", "lease", "isolate", "--leases", strconv.FormatInt(limit, 10), "--", user))
+		},
+		Revoked: func(user string) {
+			c.revoked = append(c.revoked, keytext.Printable(user))
+		},
+	}
 }
 
 // quotaCommand returns the command that creates a quota.

@@ -94,11 +94,14 @@ func (s *Settings) showPeerURLs(cmd *cobra.Command, path string) error {
 	}
 	defer f.Close() //nolint:errcheck // only read
 	urls := f.PeerURLs()
-	return s.Printer(cmd).Show(output.View{JSON: map[string][]string{"peer_urls": urls}, Simple: func(w *output.Lines) {
-		for _, u := range urls {
-			w.Line("%s", keytext.Printable(u))
-		}
-	}})
+	return s.Printer(cmd).Show(output.View{
+		JSON: map[string][]string{"peer_urls": urls},
+		Simple: func(w *output.Lines) {
+			for _, u := range urls {
+				w.Line("%s", keytext.Printable(u))
+			}
+		},
+	})
 }
 
 func snapshotView(st snapshot.Status) output.View {
@@ -293,7 +296,8 @@ func NewSnapshotRestore(s *Settings) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		r.Path, r.NoSum = args[0], *noSum
+		r.Path = args[0]
+		r.NoSum = *noSum
 		made, err := restore(cmd, *force, r)
 		if err != nil {
 			return err

@@ -49,7 +49,8 @@ func awaitChoice(ctx context.Context, dir datadir.Dir, earlier *splitbrain.Choic
 		case last != nil && (earlier == nil || last.UnixMs != earlier.UnixMs):
 			c.adopt(last)
 		case now != rival:
-			c.State, c.Reason = choiceDeclined, "the member has no archive or runs an earlier release, or the other "+
+			c.State = choiceDeclined
+			c.Reason = "the member has no archive or runs an earlier release, or the other " +
 				"cluster was not restored from this one"
 		}
 	}
@@ -62,9 +63,12 @@ func (c *archivedChoice) adopt(from *splitbrain.Choice) {
 	switch {
 	case from.Outcome == nil:
 	case from.Outcome.Declined != "":
-		c.State, c.Reason, c.serves = choiceDeclined, from.Outcome.Declined, from.Outcome.Serves
+		c.State = choiceDeclined
+		c.Reason = from.Outcome.Declined
+		c.serves = from.Outcome.Serves
 	default:
-		c.State, c.Omitted = choiceRecorded, from.Outcome.Omitted
+		c.State = choiceRecorded
+		c.Omitted = from.Outcome.Omitted
 	}
 }
 

@@ -147,7 +147,8 @@ func NewRecover(s *Settings) *cobra.Command {
 		if err := clock.resolve(cmd, false); err != nil {
 			return err
 		}
-		r.Clock, r.Lowering = clock.Clock, clock.lowering()
+		r.Clock = clock.Clock
+		r.Lowering = clock.lowering()
 		report, self, err := r.Run(cmd.Context())
 		if locked, ok := errors.AsType[lockedDir](err); ok { // Its advice, another directory, is for a member's start.
 			return fmt.Errorf("data directory %s is in use: stop the member that runs there, and repeat the command",

@@ -108,9 +108,15 @@ func (o *restoreFlags) restoring(cmd *cobra.Command, c *embed.Config) (r snapsho
 	}
 	urls, err = ownurls.Respell(cmd.Context(), net.DefaultResolver, o.name, cluster, urls)
 	return snapshot.Restoring{
-		Dir:  datadir.Dir{Root: cmp.Or(o.dir, o.name+".etcd"), WAL: o.walDir},
-		Name: o.name, PeerURLs: urls, Cluster: cluster, Token: o.token, Join: r.Join, KeepRevisions: o.keep,
-		Clock: o.clock.Clock, Lowering: o.clock.lowering(),
+		Dir:           datadir.Dir{Root: cmp.Or(o.dir, o.name+".etcd"), WAL: o.walDir},
+		Name:          o.name,
+		PeerURLs:      urls,
+		Cluster:       cluster,
+		Token:         o.token,
+		Join:          r.Join,
+		KeepRevisions: o.keep,
+		Clock:         o.clock.Clock,
+		Lowering:      o.clock.lowering(),
 	}, err
 }
 

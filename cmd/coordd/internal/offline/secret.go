@@ -45,7 +45,10 @@ func (s *Settings) onSecrets(c *cobra.Command, action secretAction) *cobra.Comma
 		if err != nil {
 			return err
 		}
-		return s.Printer(cmd).Show(output.View{JSON: map[string][]string{"secrets": set.IDs()}, Simple: func(w *output.Lines) { w.Line("%s", text) }})
+		return s.Printer(cmd).Show(output.View{
+			JSON:   map[string][]string{"secrets": set.IDs()},
+			Simple: func(w *output.Lines) { w.Line("%s", text) },
+		})
 	}
 	return c
 }
@@ -55,7 +58,9 @@ func NewestID(set *secret.Set) string { return set.IDs()[len(set.IDs())-1] }
 
 func newSecretNew(s *Settings) *cobra.Command {
 	return s.onSecrets(&cobra.Command{
-		Use: "new <file>", Short: "Create the secret for a new cluster", Example: "  coordd secret new cluster.secret",
+		Use:     "new <file>",
+		Short:   "Create the secret for a new cluster",
+		Example: "  coordd secret new cluster.secret",
 	}, func(args []string) (*secret.Set, string, error) {
 		set, err := credfiles.NewSecret(args[0])
 		if err != nil {
@@ -68,7 +73,8 @@ func newSecretNew(s *Settings) *cobra.Command {
 
 func newSecretAdd(s *Settings) *cobra.Command {
 	return s.onSecrets(&cobra.Command{
-		Use: "add <file>", Short: "Add a secret that will replace the current one",
+		Use:     "add <file>",
+		Short:   "Add a secret that will replace the current one",
 		Example: "  coordd secret add cluster.secret",
 	}, func(args []string) (*secret.Set, string, error) {
 		set, err := credfiles.AddSecret(args[0])
@@ -83,7 +89,9 @@ func newSecretAdd(s *Settings) *cobra.Command {
 
 func newSecretList(s *Settings) *cobra.Command {
 	return s.onSecrets(&cobra.Command{
-		Use: "list <file>", Short: "Print the ids of the secrets in a file, oldest first", Example: "  coordd secret list cluster.secret",
+		Use:     "list <file>",
+		Short:   "Print the ids of the secrets in a file, oldest first",
+		Example: "  coordd secret list cluster.secret",
 	}, func(args []string) (*secret.Set, string, error) {
 		source, err := secret.Open(args[0], nil)
 		if err != nil {
@@ -101,8 +109,10 @@ func newSecretList(s *Settings) *cobra.Command {
 
 func newSecretRemove(s *Settings) *cobra.Command {
 	return s.onSecrets(&cobra.Command{
-		Use: "remove <file> <id>", Short: "Remove a secret, which invalidates the credentials that it has issued",
-		Example: "  coordd secret remove cluster.secret 5d0c81f2", Args: cliargs.Arguments(2, 2, "a file and an id from `secret list`"),
+		Use:     "remove <file> <id>",
+		Short:   "Remove a secret, which invalidates the credentials that it has issued",
+		Example: "  coordd secret remove cluster.secret 5d0c81f2",
+		Args:    cliargs.Arguments(2, 2, "a file and an id from `secret list`"),
 	}, func(args []string) (*secret.Set, string, error) {
 		id := strings.ToLower(strings.TrimSpace(args[1]))
 		set, err := credfiles.RemoveSecret(args[0], id)

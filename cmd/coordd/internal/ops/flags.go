@@ -122,10 +122,18 @@ func (f *GetFlags) sort() ([]client.GetOption, error) {
 		return nil, nil
 	}
 	targets := map[string]client.SortTarget{
-		"": client.SortByKey, "KEY": client.SortByKey, "CREATE": client.SortByCreateRevision,
-		"MODIFY": client.SortByModRevision, "VALUE": client.SortByValue, "VERSION": client.SortByVersion,
+		"":        client.SortByKey,
+		"KEY":     client.SortByKey,
+		"CREATE":  client.SortByCreateRevision,
+		"MODIFY":  client.SortByModRevision,
+		"VALUE":   client.SortByValue,
+		"VERSION": client.SortByVersion,
 	}
-	orders := map[string]client.SortOrder{"": client.SortAscend, "ASCEND": client.SortAscend, "DESCEND": client.SortDescend}
+	orders := map[string]client.SortOrder{
+		"":        client.SortAscend,
+		"ASCEND":  client.SortAscend,
+		"DESCEND": client.SortDescend,
+	}
 	target, ok := targets[strings.ToUpper(f.sortBy)]
 	if !ok {
 		return nil, exit.Errorf(exit.Feature, "bad sort target %q; use CREATE, KEY, MODIFY, VALUE or VERSION", f.sortBy)

@@ -220,7 +220,12 @@ func drawTable(w *Lines, rows [][]string) {
 
 // Printer returns the printer of a command.
 func (f *Flags) Printer(cmd *cobra.Command) *Printer {
-	return &Printer{Out: cmd.OutOrStdout(), ErrOut: cmd.ErrOrStderr(), Format: f.Format, hex: f.Hex}
+	return &Printer{
+		Out:    cmd.OutOrStdout(),
+		ErrOut: cmd.ErrOrStderr(),
+		Format: f.Format,
+		hex:    f.Hex,
+	}
 }
 
 // textWidth is the width at which texts are wrapped.

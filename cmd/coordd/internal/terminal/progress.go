@@ -28,7 +28,12 @@ type Progress struct {
 // NewProgress returns the progress of a copy that begins now.
 func NewProgress(cmd *cobra.Command) *Progress {
 	now := time.Now()
-	return &Progress{Out: Of(cmd.ErrOrStderr()), begin: now, last: now, amount: humanize.Bytes}
+	return &Progress{
+		Out:    Of(cmd.ErrOrStderr()),
+		begin:  now,
+		last:   now,
+		amount: humanize.Bytes,
+	}
 }
 
 // NewKeyProgress returns the progress of a command that begins now to do something with keys.
@@ -48,7 +53,8 @@ func NewKeyBar(cmd *cobra.Command, done string) *Progress {
 
 // NextStage begins to count the next part of the work, whose name follows the amounts.
 func (p *Progress) NextStage(name string) {
-	p.begin, p.unit = time.Now(), ", "+name
+	p.begin = time.Now()
+	p.unit = ", " + name
 	if p.last.Before(p.begin.Add(-ProgressPause)) {
 		p.last = p.begin.Add(-ProgressPause / 2)
 	}

@@ -61,8 +61,15 @@ type Measurement struct {
 // NewFrame adds up the measurements of the members of a cluster.
 func NewFrame(s doctor.Summary, measurements []Measurement) Frame {
 	f := Frame{
-		ClusterID: s.ClusterID, Condition: s.Condition, Leader: s.Leader,
-		Members: []Member{}, Methods: []Method{}, Prefixes: []Rate{}, Clients: []Rate{}, Watches: []Rate{}, Locks: []Rate{},
+		ClusterID: s.ClusterID,
+		Condition: s.Condition,
+		Leader:    s.Leader,
+		Members:   []Member{},
+		Methods:   []Method{},
+		Prefixes:  []Rate{},
+		Clients:   []Rate{},
+		Watches:   []Rate{},
+		Locks:     []Rate{},
 	}
 	for _, m := range measurements {
 		if m.Err != nil {
@@ -100,11 +107,14 @@ func (f *Frame) add(name string, a *coorddpb.ActivityResponse) {
 		name := keytext.Printable(path.Base(m.Method))
 		i := slices.IndexFunc(f.Methods, func(m Method) bool { return m.Name == name })
 		if i < 0 {
-			i, f.Methods = len(f.Methods), append(f.Methods, Method{Name: name})
+			i = len(f.Methods)
+			f.Methods = append(f.Methods, Method{Name: name})
 		}
 		sum := &f.Methods[i]
-		sum.PerSecond, sum.Errors = sum.PerSecond+rate(m.Calls), sum.Errors+rate(m.Errors)
-		sum.MedianUs, sum.P99Us = max(sum.MedianUs, m.MedianUs), max(sum.P99Us, m.P99Us)
+		sum.PerSecond = sum.PerSecond + rate(m.Calls)
+		sum.Errors = sum.Errors + rate(m.Errors)
+		sum.MedianUs = max(sum.MedianUs, m.MedianUs)
+		sum.P99Us = max(sum.P99Us, m.P99Us)
 	}
 	f.Members = append(f.Members, member)
 	for list, tallies := range map[*[]Rate][]*coorddpb.Tally{&f.Prefixes: a.Prefixes, &f.Watches: a.Watches, &f.Locks: a.Locks} {

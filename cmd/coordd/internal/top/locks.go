@@ -52,11 +52,15 @@ func (f *Frame) AddHolders(ctx context.Context, list locklist.Source, measuremen
 			names = append(names, name)
 		}
 	}
-	locks, _ := locklist.Read(ctx, list, names[:min(len(names), maxLocks)], locklist.Options{Entries: ownersPerLock, Parallel: parallel})
+	locks, _ := locklist.Read(ctx, list, names[:min(len(names), maxLocks)], locklist.Options{
+		Entries:  ownersPerLock,
+		Parallel: parallel,
+	})
 	for _, l := range locks {
 		if l.Holding > 0 {
 			r := row(&f.Locks, keytext.Key(l.Name))
-			r.Waiting, r.Queue = l.Waiting, &Queue{l.Holding, owners(l.Holders), owners(l.Waiters)}
+			r.Waiting = l.Waiting
+			r.Queue = &Queue{l.Holding, owners(l.Holders), owners(l.Waiters)}
 		}
 	}
 	slices.SortFunc(f.Locks, busiestFirst)

@@ -99,7 +99,8 @@ func (screen) Init() tea.Cmd { return nil }
 func (s screen) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	switch msg := msg.(type) {
 	case tea.WindowSizeMsg:
-		s.width, s.height = msg.Width, msg.Height
+		s.width = msg.Width
+		s.height = msg.Height
 	case measured:
 		if s.err = msg.err; s.err == nil {
 			s.last = msg.frame
@@ -132,7 +133,8 @@ func (s screen) View() tea.View {
 		head, frame = "PAUSED at "+s.paused.at.Format(time.TimeOnly)+"   "+head, s.paused.Frame
 	case s.err != nil:
 		head = "OLD MEASUREMENT of " + s.last.at.Format(time.TimeOnly) + ": " + keytext.Printable(s.err.Error())
-		frame.Condition, frame.Leader = "in an unknown state", "unknown"
+		frame.Condition = "in an unknown state"
+		frame.Leader = "unknown"
 	}
 	v := tea.NewView(head + "\n" + Render(frame, cmp.Or(s.width, sideBySide), cmp.Or(s.height, 24)-1))
 	v.AltScreen = true

@@ -130,7 +130,11 @@ func check(r *http.Request, answer *http.Response, body []byte) error {
 	switch status := answer.StatusCode; {
 	case root == "Error" && (status < 300 || busy(status)):
 		// The library would replace an error whose own text contains "EOF".
-		return explained{"the server reports an error", minio.ErrorResponse{StatusCode: status, Code: doc.Code, Message: doc.Message}}
+		return explained{"the server reports an error", minio.ErrorResponse{
+			StatusCode: status,
+			Code:       doc.Code,
+			Message:    doc.Message,
+		}}
 	case status >= 300: // the library does without the region if asking for it is forbidden
 		fits = root == "Error" || empty && hasRequestID(answer) || status == http.StatusForbidden && query.Has("location")
 	case r.Method == http.MethodPut:

@@ -92,8 +92,12 @@ func resolve(l archive.Location) (s settings, err error) {
 		l.Addressing = cmp.Or(l.Addressing, p["s3.addressing_style"])
 	}
 	s = settings{
-		Location: l, workDir: dir, profileRegion: p["region"], profileCA: spelling.Home(p["ca_bundle"]),
-		dualStack: strings.Contains(l.Endpoint, "dualstack."), sts: cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), profileSTS),
+		Location:      l,
+		workDir:       dir,
+		profileRegion: p["region"],
+		profileCA:     spelling.Home(p["ca_bundle"]),
+		dualStack:     strings.Contains(l.Endpoint, "dualstack."),
+		sts:           cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), profileSTS),
 	}
 	if l.Endpoint == "" {
 		s.dualStack = !strings.EqualFold(cmp.Or(os.Getenv("AWS_USE_DUALSTACK_ENDPOINT"), p["use_dualstack_endpoint"]), "false")
@@ -108,10 +112,19 @@ func (s settings) open(forBucket, forKeys http.RoundTripper) (archive.Store, err
 	if err != nil {
 		return nil, err
 	}
-	b := &bucket{name: s.Bucket, prefix: s.Prefix, addressing: s.Addressing, encryption: encryption{s.SSE, s.KMSKey}, keys: keys}
+	b := &bucket{
+		name:       s.Bucket,
+		prefix:     s.Prefix,
+		addressing: s.Addressing,
+		encryption: encryption{s.SSE, s.KMSKey},
+		keys:       keys,
+	}
 	options := minio.Options{
-		Creds: credentials.New(keys), Secure: s.server.Scheme == "https", Transport: checker{forBucket},
-		MaxRetries: 1, BucketLookupViaURL: b.lookup,
+		Creds:              credentials.New(keys),
+		Secure:             s.server.Scheme == "https",
+		Transport:          checker{forBucket},
+		MaxRetries:         1,
+		BucketLookupViaURL: b.lookup,
 	}
 	region := cmp.Or(s.Region, s3utils.GetRegionFromURL(*s.server))
 	if b.client, err = s.client(options, region); err != nil {

@@ -35,7 +35,10 @@ type keyring struct {
 
 // newKeyring returns an error if the settings name no source of keys. It makes no request.
 func newKeyring(s settings, transport http.RoundTripper) (*keyring, error) {
-	k := &keyring{settings: s, client: &http.Client{Transport: transport, Timeout: keysTimeout}}
+	k := &keyring{
+		settings: s,
+		client:   &http.Client{Transport: transport, Timeout: keysTimeout},
+	}
 	k.current.Store(new(credentials.Value))
 	if _, err := s.source(); err != nil {
 		return nil, fmt.Errorf("there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or "+
@@ -119,8 +122,10 @@ func (s settings) ambientSource() source {
 func (s settings) profileSource(files profiles, name string, roles int) (source, error) {
 	p := files.profile(name)
 	keys := credentials.Value{
-		AccessKeyID: p["aws_access_key_id"], SecretAccessKey: p["aws_secret_access_key"],
-		SessionToken: cmp.Or(p["aws_session_token"], p["aws_security_token"]), SignerType: credentials.SignatureV4,
+		AccessKeyID:     p["aws_access_key_id"],
+		SecretAccessKey: p["aws_secret_access_key"],
+		SessionToken:    cmp.Or(p["aws_session_token"], p["aws_security_token"]),
+		SignerType:      credentials.SignatureV4,
 	}
 	var own source
 	if complete(keys) {

@@ -37,7 +37,10 @@ func (b *bucket) Put(ctx context.Context, name string, data io.Reader, size int6
 	if err := p.next(); err != nil {
 		return err
 	}
-	key, options := b.prefix+name, minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: b.encryption}
+	key, options := b.prefix+name, minio.PutObjectOptions{
+		DisableContentSha256: true,
+		ServerSideEncryption: b.encryption,
+	}
 	if p.last {
 		return b.retry(ctx, archive.BriefRetries, func(c minio.Core) error {
 			_, err := c.PutObject(ctx, b.name, key, p.body(), p.size(), p.md5(), "", options)

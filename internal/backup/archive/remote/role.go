@@ -44,7 +44,8 @@ func (s settings) webIdentity(p section) source {
 		var iam credentials.IAM
 		id := &iam.EKSIdentity
 		id.TokenFile = cmp.Or(os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), s.workDir.Abs(spelling.Home(p["web_identity_token_file"])))
-		id.RoleARN, id.RoleSessionName = cmp.Or(os.Getenv("AWS_ROLE_ARN"), p["role_arn"]), p["role_session_name"]
+		id.RoleARN = cmp.Or(os.Getenv("AWS_ROLE_ARN"), p["role_arn"])
+		id.RoleSessionName = p["role_session_name"]
 		iam.Endpoint, _ = s.stsFor(id.RoleARN)
 		token, err := os.ReadFile(id.TokenFile) // without a file, the library would ask the metadata service
 		if err != nil {
@@ -64,11 +65,19 @@ func (s settings) assumeRole(p section, from source) source {
 		}
 		endpoint, region := s.stsFor(p["role_arn"])
 		seconds, _ := strconv.Atoi(p["duration_seconds"]) // 0 = the server's default
-		sts := credentials.STSAssumeRole{STSEndpoint: endpoint, Options: credentials.STSAssumeRoleOptions{
-			AccessKey: own.AccessKeyID, SecretKey: own.SecretAccessKey, SessionToken: own.SessionToken, Location: region,
-			RoleARN: p["role_arn"], RoleSessionName: cmp.Or(p["role_session_name"], "coordd"), ExternalID: p["external_id"],
-			DurationSeconds: seconds,
-		}}
+		sts := credentials.STSAssumeRole{
+			STSEndpoint: endpoint,
+			Options: credentials.STSAssumeRoleOptions{
+				AccessKey:       own.AccessKeyID,
+				SecretKey:       own.SecretAccessKey,
+				SessionToken:    own.SessionToken,
+				Location:        region,
+				RoleARN:         p["role_arn"],
+				RoleSessionName: cmp.Or(p["role_session_name"], "coordd"),
+				ExternalID:      p["external_id"],
+				DurationSeconds: seconds,
+			},
+		}
 		keys, err := sts.RetrieveWithCredContext(c)
 		return keys, stsError(endpoint, err, secretsOf(own)...)
 	}

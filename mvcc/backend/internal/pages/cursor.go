@@ -65,7 +65,11 @@ type step struct {
 }
 
 // Reset makes c a cursor of b, without a current key.
-func (c *Cursor) Reset(b *Bucket) { c.bucket, c.path, c.at = b, c.path[:0], nil }
+func (c *Cursor) Reset(b *Bucket) {
+	c.bucket = b
+	c.path = c.path[:0]
+	c.at = nil
+}
 
 // Key returns the current key, or nil after the last one.
 func (c *Cursor) Key() []byte {
@@ -139,7 +143,9 @@ func firstElement(page) int { return 0 }
 
 // search descends from the root. choose returns the index of an element in each page.
 func (c *Cursor) search(choose func(page) int) error {
-	c.path, c.at, c.steps = c.path[:0], nil, 0
+	c.path = c.path[:0]
+	c.at = nil
+	c.steps = 0
 	switch b := c.bucket; {
 	case b.root != 0:
 		if err := c.enter(b.root, choose); err != nil {

@@ -87,7 +87,8 @@ type aheadLeaf struct {
 // Advance requests the leaves after the key last, as far as that has not been done.
 func (a *Lookahead) Advance(t *Tree, last []byte) {
 	for len(a.queue) > 0 && a.queue[0].high != nil && bytes.Compare(a.queue[0].high, last) <= 0 {
-		a.queue, a.whole = a.queue[1:], max(a.whole-1, 0)
+		a.queue = a.queue[1:]
+		a.whole = max(a.whole-1, 0)
 	}
 	if len(a.queue) == 0 {
 		a.next = bytes.Clone(last)
@@ -104,7 +105,8 @@ func (a *Lookahead) Advance(t *Tree, last []byte) {
 		}
 		for n, guess := requested(a.queue[a.whole:]), max(a.usual, 1); n < lookaheadBlocks && !a.listed; n += guess {
 			leaf := t.leaf(a.next)
-			a.next, a.listed = bytes.Clone(leaf.high), leaf.high == nil
+			a.next = bytes.Clone(leaf.high)
+			a.listed = leaf.high == nil
 			a.queue = append(a.queue, aheadLeaf{request{leaf.id, guess}, a.next})
 			p.begin(request{leaf.id, guess})
 		}

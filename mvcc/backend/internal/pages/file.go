@@ -71,7 +71,13 @@ func Map(from *os.File, size int64) (f File, unmap func(), err error) {
 // a guard.
 func OfTx(tx *bbolt.Tx, from io.ReaderAt) File {
 	size, root := uint64(tx.DB().Info().PageSize), uint64(tx.Cursor().Bucket().Root())
-	return File{End: uint64(tx.Size()) / size, data: mapOf(tx.DB(), tx.Size()), from: from, pageSize: size, root: root}
+	return File{
+		End:      uint64(tx.Size()) / size,
+		data:     mapOf(tx.DB(), tx.Size()),
+		from:     from,
+		pageSize: size,
+		root:     root,
+	}
 }
 
 // mapOf returns the first bytes of bbolt's memory map. It needs a guard, because Info reads the first byte.
@@ -147,7 +153,10 @@ func (f *File) tryMeta(at, size uint64) error {
 		return err
 	}
 	if m := p.meta(); m.valid() && (f.meta == nil || m.txid() > f.meta.txid()) {
-		f.meta, f.pageSize, f.End, f.root = bytes.Clone(m), m.pageSize(), m.end(), m.root()
+		f.meta = bytes.Clone(m)
+		f.pageSize = m.pageSize()
+		f.End = m.end()
+		f.root = m.root()
 	}
 	return nil
 }

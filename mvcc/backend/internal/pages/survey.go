@@ -33,7 +33,10 @@ type Survey struct {
 // row, which must fit into a [Key]. checkRow checks a row with such a key, unless SizesOnly is set.
 func NewSurvey(f File, isKey func(key []byte) bool, checkRow func(key, row []byte) error) *Survey {
 	leaves := &Leaves{file: f, isKey: isKey, checkRow: checkRow}
-	return &Survey{Walk: Walk{File: f, skipRows: true, skipFree: true}, leaves: leaves}
+	return &Survey{
+		Walk:   Walk{File: f, skipRows: true, skipFree: true},
+		leaves: leaves,
+	}
 }
 
 // Leaves lists the leaves of the rows, and records that their pages are in use. It calls pace before each batch of

@@ -59,7 +59,13 @@ type Sweep struct {
 
 // NewSweep returns a sweep of f, which ends with ctx.
 func NewSweep(ctx context.Context, f File, hooks Hooks) *Sweep {
-	s := &Sweep{ctx: ctx, hooks: hooks, piece: PieceSize, leaves: newSet(f.End), ordinals: map[uint64]int{}}
+	s := &Sweep{
+		ctx:      ctx,
+		hooks:    hooks,
+		piece:    PieceSize,
+		leaves:   newSet(f.End),
+		ordinals: map[uint64]int{},
+	}
 	s.Walk = Walk{File: f, skipRows: true, onPage: s.advance}
 	return s
 }
@@ -204,7 +210,9 @@ func (s *Sweep) locate(n *node) error {
 	if found.id != n.id {
 		return damaged("page %d: key 0 is out of order", n.id)
 	}
-	n.low, n.high, s.Ordinal = found.low, found.high, s.ordinals[parent.id]+i
+	n.low = found.low
+	n.high = found.high
+	s.Ordinal = s.ordinals[parent.id] + i
 	return nil
 }
 
@@ -216,7 +224,8 @@ func (s *Sweep) advance(n int) error {
 	if s.unpaced += n; s.unpaced < paceStep {
 		return nil
 	}
-	n, s.unpaced = s.unpaced, 0
+	n = s.unpaced
+	s.unpaced = 0
 	if s.hooks.Progress != nil {
 		s.hooks.Progress(int64(s.at*s.pageSize), int64(s.End*s.pageSize))
 	}

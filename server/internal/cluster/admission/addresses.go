@@ -120,7 +120,8 @@ func (p *Place) storeClientURLs(ctx context.Context, urls []string) error {
 		return nil
 	}
 	_, err := p.parts.Members.Log.Propose(ctx, &requestpb.InternalRaftRequest{ClusterMemberAttrSet: &memberpb.ClusterMemberAttrSetRequest{
-		Member_ID: p.id, MemberAttributes: &memberpb.Attributes{Name: p.o.Name, ClientUrls: urls},
+		Member_ID:        p.id,
+		MemberAttributes: &memberpb.Attributes{Name: p.o.Name, ClientUrls: urls},
 	}})
 	return err
 }

@@ -25,9 +25,17 @@ import (
 func (p *Place) configured(ctx context.Context) (all []splitbrain.Address) {
 	if len(p.o.Join) > 0 && len(p.o.PeerURLs) > 0 {
 		for name, a := range founding.Resolve(ctx, founding.Config{
-			PeerURLs: p.o.PeerURLs, Join: p.o.Join, LookupHost: p.o.LookupHost, Timeout: p.o.Timeout,
+			PeerURLs:   p.o.PeerURLs,
+			Join:       p.o.Join,
+			LookupHost: p.o.LookupHost,
+			Timeout:    p.o.Timeout,
 		}) {
-			all = append(all, splitbrain.Address{URL: a.URL, Dial: a.Dial, Name: name, Joined: true})
+			all = append(all, splitbrain.Address{
+				URL:    a.URL,
+				Dial:   a.Dial,
+				Name:   name,
+				Joined: true,
+			})
 		}
 		return all
 	}

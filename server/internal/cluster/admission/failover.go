@@ -26,7 +26,12 @@ type Failover struct {
 // NewFailover returns the Failover of a member. changed returns a channel that is closed at the next change of the
 // leader or the term. count is called for each leader that was replaced.
 func NewFailover(p *Place, changed func() <-chan struct{}, count func()) *Failover {
-	return &Failover{place: p, changed: changed, count: count, gone: make(chan loss, 1)}
+	return &Failover{
+		place:   p,
+		changed: changed,
+		count:   count,
+		gone:    make(chan loss, 1),
+	}
 }
 
 // loss is a leader that seems to be gone.

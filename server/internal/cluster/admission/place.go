@@ -95,9 +95,15 @@ type Place struct {
 // New returns the place of a member at its start.
 func New(o Options) (_ *Place, err error) {
 	p := &Place{
-		o: o, id: o.Store.Meta.MemberID, clusterID: o.Store.Meta.ClusterID, started: time.Now(),
-		fresh: o.Store.Start.Fresh(), written: slices.ContainsFunc(o.Store.Start.Entries, byClient), Origin: boot.NewOrigin(o.Data, o.Store),
-		gone: make(chan struct{}), readvertised: make(chan struct{}, 1),
+		o:            o,
+		id:           o.Store.Meta.MemberID,
+		clusterID:    o.Store.Meta.ClusterID,
+		started:      time.Now(),
+		fresh:        o.Store.Start.Fresh(),
+		written:      slices.ContainsFunc(o.Store.Start.Entries, byClient),
+		Origin:       boot.NewOrigin(o.Data, o.Store),
+		gone:         make(chan struct{}),
+		readvertised: make(chan struct{}, 1),
 	}
 	p.advertised.Store(newAddresses(o.PeerURLs, o.ClientURLs))
 	if o.Guesser != nil {
@@ -156,11 +162,25 @@ func (p *Place) newKeeper() (*splitbrain.Keeper, error) {
 		}
 	}
 	return splitbrain.New(splitbrain.Options{
-		Name: p.o.Name, DataDir: p.o.DataDir, FS: p.o.FS, Dir: p.o.Store.Dir, Archive: p.o.Archive,
-		Fresh: p.fresh, OwnID: p.o.Store.OwnID, Listens: p.o.Listens, Committed: committed,
-		Self: p.card, Quiet: p.quiet, Settled: p.settled, Configured: p.configured, Ask: p.ask,
-		Found: p.found, Chosen: p.readvertise,
-		Tick: p.o.Tick, ElectionTimeout: p.o.electionTimeout(), Logger: p.o.Logger,
+		Name:            p.o.Name,
+		DataDir:         p.o.DataDir,
+		FS:              p.o.FS,
+		Dir:             p.o.Store.Dir,
+		Archive:         p.o.Archive,
+		Fresh:           p.fresh,
+		OwnID:           p.o.Store.OwnID,
+		Listens:         p.o.Listens,
+		Committed:       committed,
+		Self:            p.card,
+		Quiet:           p.quiet,
+		Settled:         p.settled,
+		Configured:      p.configured,
+		Ask:             p.ask,
+		Found:           p.found,
+		Chosen:          p.readvertise,
+		Tick:            p.o.Tick,
+		ElectionTimeout: p.o.electionTimeout(),
+		Logger:          p.o.Logger,
 	})
 }
 
@@ -205,10 +225,17 @@ func (p *Place) Loops() []func(context.Context) error {
 func (p *Place) card() *peerpb.InfoResponse {
 	st, set, ready := p.parts.Raft.Status(), p.o.Data.Members(), p.readyRevision.Load()
 	c := &peerpb.InfoResponse{
-		ClusterId: p.clusterID, MemberId: p.id, Origin: p.Origin.Get(), PeerUrls: p.advertised.Load().peer,
-		Version: p.o.Version, ClusterVersion: set.Version(),
-		AppliedIndex: p.o.Data.AppliedIndex(), Revision: p.o.Data.Revision(), Changes: set.Changes(),
-		Blank: st.Leader == 0 && st.Commit <= raftnode.FoundingIndex, Served: ready != 0,
+		ClusterId:      p.clusterID,
+		MemberId:       p.id,
+		Origin:         p.Origin.Get(),
+		PeerUrls:       p.advertised.Load().peer,
+		Version:        p.o.Version,
+		ClusterVersion: set.Version(),
+		AppliedIndex:   p.o.Data.AppliedIndex(),
+		Revision:       p.o.Data.Revision(),
+		Changes:        set.Changes(),
+		Blank:          st.Leader == 0 && st.Commit <= raftnode.FoundingIndex,
+		Served:         ready != 0,
 	}
 	c.Members, _ = p.parts.Members.List(context.Background(), false) // does not wait, and cannot fail
 	if leader := p.o.Leader(); p.Connected(leader) {                 // Raft forgets it only after an election timeout

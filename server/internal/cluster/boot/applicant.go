@@ -55,7 +55,12 @@ func (e oldLeader) Error() string {
 }
 
 func newApplicant(cfg Config, former splitbrain.Former, stored comeback, damage error) *applicant {
-	a := &applicant{Config: cfg, former: former, damage: damage, state: stored}
+	a := &applicant{
+		Config: cfg,
+		former: former,
+		damage: damage,
+		state:  stored,
+	}
 	a.own, _ = member.ParsePeerURLs(cfg.PeerURLs) // a member with data runs without valid ones
 	if old := member.ID(former.Member); stored.Old != old {
 		a.state = comeback{Old: old, Cluster: member.ID(former.Cluster)}
@@ -110,7 +115,10 @@ func (a *applicant) answer(context.Context, *peerpb.FoundRequest) (*peerpb.Found
 	if id == 0 {
 		return nil, status.Error(codes.Unavailable, "it has data, which are damaged")
 	}
-	return &peerpb.FoundResponse{Member: &peerpb.FoundingMember{Id: id, PeerUrls: a.own}, Busy: true}, nil
+	return &peerpb.FoundResponse{
+		Member: &peerpb.FoundingMember{Id: id, PeerUrls: a.own},
+		Busy:   true,
+	}, nil
 }
 
 // addresses returns where other members may be. The settings of a member that was alone may list members of the past.
@@ -119,7 +127,12 @@ func (a *applicant) addresses(ctx context.Context) []ask.Address {
 	all := map[string]ask.Address{}
 	urls := slices.Concat(a.former.Others, callers)
 	if alone := a.former.Origin != 0 && len(a.former.Others) == 0; !alone && len(a.own) > 0 {
-		for name, to := range founding.Resolve(ctx, founding.Config{PeerURLs: a.own, Join: a.Join, LookupHost: a.LookupHost, Timeout: a.RequestTimeout}) {
+		for name, to := range founding.Resolve(ctx, founding.Config{
+			PeerURLs:   a.own,
+			Join:       a.Join,
+			LookupHost: a.LookupHost,
+			Timeout:    a.RequestTimeout,
+		}) {
 			all[name] = ask.Address(to)
 		}
 		initial, _ := member.ParseInitialCluster(a.InitialCluster, a.ClusterToken) // a member with data runs without a valid list
@@ -196,7 +209,11 @@ func (a *applicant) apply(ctx context.Context, card *peerpb.InfoResponse) error 
 	ctx, cancel := patience.WithTimeout(ctx, 2*a.RequestTimeout)
 	defer cancel()
 	resp, err := a.Network.Join(ctx, leader.PeerURLs[rand.IntN(len(leader.PeerURLs))], &peerpb.JoinRequest{
-		Id: uint64(a.state.New), Replaces: uint64(a.state.Old), PeerUrls: a.state.PeerURLs, Replica: a.state.Replica, Level: uint32(member.MaxLevel),
+		Id:       uint64(a.state.New),
+		Replaces: uint64(a.state.Old),
+		PeerUrls: a.state.PeerURLs,
+		Replica:  a.state.Replica,
+		Level:    uint32(member.MaxLevel),
 	})
 	if errtext.CannotReadmit(err) {
 		return oldLeader{leader.Name, a.state.Old}
@@ -206,7 +223,13 @@ func (a *applicant) apply(ctx context.Context, card *peerpb.InfoResponse) error 
 	}
 	a.state.Origin = card.Origin
 	for _, m := range resp.Members {
-		a.state.Members = append(a.state.Members, member.Member{ID: member.ID(m.ID), PeerURLs: m.PeerURLs, IsLearner: m.IsLearner, Name: m.Name, ClientURLs: m.ClientURLs})
+		a.state.Members = append(a.state.Members, member.Member{
+			ID:         member.ID(m.ID),
+			PeerURLs:   m.PeerURLs,
+			IsLearner:  m.IsLearner,
+			Name:       m.Name,
+			ClientURLs: m.ClientURLs,
+		})
 	}
 	return nil
 }

@@ -54,7 +54,8 @@ func (s *Storage) create(ctx context.Context, cfg Config, how Action) (err error
 	if foundsEmpty := n.Start.Index != 0 && n.Fill == nil; foundsEmpty && len(cfg.Mistakes) > 0 {
 		return errors.Join(cfg.Mistakes...)
 	}
-	s.Start, s.Meta = n.Start, wal.Metadata{MemberID: uint64(n.Self), ClusterID: uint64(n.Cluster)}
+	s.Start = n.Start
+	s.Meta = wal.Metadata{MemberID: uint64(n.Self), ClusterID: uint64(n.Cluster)}
 	if s.Log, err = cfg.Dir.Create(n, datadir.Options{Data: cfg.Data(uint64(n.Self)), WAL: cfg.WAL}); err != nil {
 		return err
 	}
@@ -81,8 +82,14 @@ func joiner(ctx context.Context, cfg Config) (datadir.New, error) {
 		return datadir.New{}, err
 	}
 	find := membership.Join{
-		Name: cfg.Name, PeerURLs: cfg.PeerURLs, Configured: configured, Timeout: cfg.RequestTimeout, Pause: cfg.Tick, Logger: cfg.Logger,
-		Info: cfg.info, Version: cfg.Version,
+		Name:       cfg.Name,
+		PeerURLs:   cfg.PeerURLs,
+		Configured: configured,
+		Timeout:    cfg.RequestTimeout,
+		Pause:      cfg.Tick,
+		Logger:     cfg.Logger,
+		Info:       cfg.info,
+		Version:    cfg.Version,
 	}
 	if cfg.OnWait != nil {
 		cfg.OnWait("it looks for the running cluster that it joins: " + cfg.InitialCluster)
@@ -96,7 +103,10 @@ func joiner(ctx context.Context, cfg Config) (datadir.New, error) {
 
 // info asks the member at a peer URL about its cluster, as a member that is starting.
 func (c Config) info(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
-	return c.Network.Info(ctx, ask.Address{URL: url}, &peerpb.InfoRequest{Version: c.Version, Level: uint32(member.MaxLevel)})
+	return c.Network.Info(ctx, ask.Address{URL: url}, &peerpb.InfoRequest{
+		Version: c.Version,
+		Level:   uint32(member.MaxLevel),
+	})
 }
 
 // former describes a new member that finds or founds its cluster by Config.Join. Meanwhile it answers other
@@ -112,12 +122,25 @@ func former(ctx context.Context, cfg Config, seeds *seeder, planted restored.See
 		seed = seeds.seed
 	}
 	f, err := founding.New(founding.Config{
-		PeerURLs: urls, Join: cfg.Join, Expect: cfg.Expect, Replica: cfg.Replica, FS: cfg.Dir.FS, Dir: cfg.Dir.WALDir(), Seed: seed,
+		PeerURLs: urls,
+		Join:     cfg.Join,
+		Expect:   cfg.Expect,
+		Replica:  cfg.Replica,
+		FS:       cfg.Dir.FS,
+		Dir:      cfg.Dir.WALDir(),
+		Seed:     seed,
 		Ask: func(ctx context.Context, to founding.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 			return network.Found(ctx, ask.Address(to), r)
 		},
-		Restored: planted.Name, LastCaller: network.LastCaller, AskToJoin: network.Join, LookupHost: cfg.LookupHost,
-		Pause: cfg.Tick, Timeout: 2 * cfg.ElectionTimeout, JoinTimeout: 2 * cfg.RequestTimeout, OnWait: cfg.OnWait, Logger: cfg.Logger,
+		Restored:    planted.Name,
+		LastCaller:  network.LastCaller,
+		AskToJoin:   network.Join,
+		LookupHost:  cfg.LookupHost,
+		Pause:       cfg.Tick,
+		Timeout:     2 * cfg.ElectionTimeout,
+		JoinTimeout: 2 * cfg.RequestTimeout,
+		OnWait:      cfg.OnWait,
+		Logger:      cfg.Logger,
 	})
 	if err != nil {
 		return datadir.New{}, err

@@ -69,8 +69,12 @@ func (s *Storage) removeOthers(ctx context.Context, cfg Config) error {
 		return err
 	}
 	survivor := &membership.Survivor{
-		ID: s.Meta.MemberID, ClusterID: s.Meta.ClusterID, Members: members, Info: cfg.info,
-		ElectionTimeout: cfg.ElectionTimeout, Pause: cfg.Tick,
+		ID:              s.Meta.MemberID,
+		ClusterID:       s.Meta.ClusterID,
+		Members:         members,
+		Info:            cfg.info,
+		ElectionTimeout: cfg.ElectionTimeout,
+		Pause:           cfg.Tick,
 	}
 	if err := s.Machine.Backend.Damage(); err != nil { // no other member could repair it afterwards
 		return fmt.Errorf("--force-new-cluster needs intact data; use another member, or start this one without the flag: %w", err)
@@ -92,7 +96,8 @@ func (s *Storage) removeOthers(ctx context.Context, cfg Config) error {
 	term, last := s.Start.HardState.GetTerm()+1, s.Start.Index+uint64(len(s.Start.Entries))
 	for _, e := range entries {
 		last++
-		e.Term, e.Index = new(term), new(last)
+		e.Term = new(term)
+		e.Index = new(last)
 	}
 	hard := &raftpb.HardState{Term: &term, Vote: new(uint64(0)), Commit: &last}
 	if err := s.Log.Append(hard, entries, true); err != nil {
@@ -105,7 +110,8 @@ func (s *Storage) removeOthers(ctx context.Context, cfg Config) error {
 	if len(members) > 1 && s.Machine.Members.Origin() == origin {
 		return errors.New("the other members were removed, but the revision could not be raised; run coordd recover --force before you start this member again")
 	}
-	s.Start.Entries, s.Start.HardState = append(s.Start.Entries, entries...), hard
+	s.Start.Entries = append(s.Start.Entries, entries...)
+	s.Start.HardState = hard
 	s.Start.Applied, s.Start.ConfState = last, s.Machine.Members.ConfState()
 	cfg.Logger.Warn("turned this member into a cluster of its own; never start the other members with their old data again",
 		zap.Stringer("local-member-id", member.ID(s.Meta.MemberID)), zap.Int("removed-members", len(members)-1), zap.Uint64("commit-index", last))
@@ -125,9 +131,15 @@ func forcedEntries(changes []*raftpb.ConfChange, loses bool, revision int64, ver
 	if !loses {
 		return entries, nil
 	}
-	data, err := (&requestpb.InternalRaftRequest{Header: &requestpb.RequestHeader{ByMember: true}, ClusterVersionSet: &memberpb.ClusterVersionSetRequest{
-		Ver: version, Revision: revision, Successor: true, Origin: membership.NewOrigin(),
-	}}).MarshalVT()
+	data, err := (&requestpb.InternalRaftRequest{
+		Header: &requestpb.RequestHeader{ByMember: true},
+		ClusterVersionSet: &memberpb.ClusterVersionSetRequest{
+			Ver:       version,
+			Revision:  revision,
+			Successor: true,
+			Origin:    membership.NewOrigin(),
+		},
+	}).MarshalVT()
 	return append(entries, &raftpb.Entry{Data: data}), err
 }
 

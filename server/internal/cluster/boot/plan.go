@@ -34,7 +34,8 @@ func Inspect(d datadir.Dir) (f Facts, err error) {
 	if err != nil {
 		return Facts{}, err
 	}
-	f.Forced, f.Return = slices.Contains(names, forcedFile), slices.Contains(names, returnFile)
+	f.Forced = slices.Contains(names, forcedFile)
+	f.Return = slices.Contains(names, returnFile)
 	return f, nil
 }
 

@@ -102,7 +102,8 @@ func (c *seeder) restore(ctx context.Context, n *datadir.New, seed string) error
 			"or use `coordd backup restore`; its members were at %[3]s", c.state.Voters, len(n.Members), strings.Join(c.state.PeerURLs, ", "))
 	}
 	c.Logger.Info("restored the data from the archive", zap.Int64("revision", c.state.Revision), zap.Time("last-write", c.state.Time))
-	n.Successor, n.Fill = true, func(path string) error { return os.Rename(c.path(), path) }
+	n.Successor = true
+	n.Fill = func(path string) error { return os.Rename(c.path(), path) }
 	mark, err := c.Dir.FS.Create(filepath.Join(c.Dir.Member(), restoringFile))
 	if err != nil {
 		return err

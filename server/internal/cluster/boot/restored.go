@@ -36,7 +36,9 @@ func readSeed(cfg Config) (restored.Seed, error) {
 // plant lets a founder begin with a copy of the restored data. An interrupted start needs the original again. Until now
 // that was the data file, so that a release without seeds does not start empty.
 func plant(d datadir.Dir, seed restored.Seed, n *datadir.New) error {
-	n.Successor, n.Clock, n.Lowering.KeepLevel = seed.Successor, apply.Clock(seed.Clock), seed.KeepLevel
+	n.Successor = seed.Successor
+	n.Clock = apply.Clock(seed.Clock)
+	n.Lowering.KeepLevel = seed.KeepLevel
 	n.Fill = func(path string) error {
 		from, err := os.Open(seedData(d))
 		if err != nil {

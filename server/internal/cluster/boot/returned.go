@@ -58,7 +58,9 @@ func checkReturned(d datadir.Dir, meta wal.Metadata, f *splitbrain.Former) error
 	if member.ID(meta.ClusterID) != last.Cluster {
 		return nil
 	}
-	f.Member, f.Cluster, f.Origin = uint64(last.New), uint64(last.Cluster), cmp.Or(f.Origin, last.Origin)
+	f.Member = uint64(last.New)
+	f.Cluster = uint64(last.Cluster)
+	f.Origin = cmp.Or(f.Origin, last.Origin)
 	for _, m := range last.Members {
 		if m.ID != last.New {
 			f.Others = slices.Concat(f.Others, m.PeerURLs)

@@ -209,9 +209,12 @@ func (c *seeder) replay(ctx context.Context, plan archive.Plan) error {
 	ctx = archive.WithRetries(ctx, archive.RestoreRetries, func(err error) {
 		c.Logger.Warn("failed to read the archive; will retry", zap.Error(err))
 	})
-	c.state, c.failure = replay.Build(ctx, c.Restore, plan, c.path(), replay.Options{Progress: progress, Skipped: func(err error) {
-		c.Logger.Warn("cannot use a snapshot of the archive; trying the one before it", zap.Error(err))
-	}})
+	c.state, c.failure = replay.Build(ctx, c.Restore, plan, c.path(), replay.Options{
+		Progress: progress,
+		Skipped: func(err error) {
+			c.Logger.Warn("cannot use a snapshot of the archive; trying the one before it", zap.Error(err))
+		},
+	})
 	c.pause = min(2*max(c.pause, restorePause), replayBackoff*time.Since(began))
 	c.retry = time.Now().Add(c.pause)
 	return c.failure

@@ -75,8 +75,12 @@ func (s *Storage) reopen(cfg Config) (err error) {
 		return err
 	}
 	s.Start = raftnode.Start{
-		Index: rec.Start.Index, Term: rec.Start.Term, Entries: rec.Entries, HardState: rec.HardState,
-		ConfState: s.Machine.Members.ConfState(), Applied: pos.Index,
+		Index:     rec.Start.Index,
+		Term:      rec.Start.Term,
+		Entries:   rec.Entries,
+		HardState: rec.HardState,
+		ConfState: s.Machine.Members.ConfState(),
+		Applied:   pos.Index,
 	}
 	if pos.Index == 0 { // the member has joined and has no snapshot yet, so it has no configuration
 		s.Start.ConfState = nil
@@ -146,7 +150,8 @@ func (s *Storage) openWAL(cfg Config) (rec *wal.Recovered, err error) {
 		return rec, dataErr
 	}
 	if s.Machine != nil {
-		err, s.Machine = s.Machine.Close(), nil
+		err = s.Machine.Close()
+		s.Machine = nil
 	}
 	return rec, err
 }
@@ -199,6 +204,7 @@ func (s *Storage) Close() error {
 // closeFiles closes the WAL and the data file, so that reopen can be called again.
 func (s *Storage) closeFiles() error {
 	files := Storage{Log: s.Log, Machine: s.Machine}
-	s.Log, s.Machine = nil, nil
+	s.Log = nil
+	s.Machine = nil
 	return files.Close()
 }

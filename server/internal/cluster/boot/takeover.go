@@ -23,7 +23,14 @@ func takeOverEtcd(ctx context.Context, cfg Config) error {
 		}
 	}
 	return takeover.Run(ctx, takeover.Config{
-		Dir: cfg.Dir, WAL: cfg.WAL, Version: cfg.Release, Others: others,
-		Without: cfg.TakeoverWithout, Alone: cfg.ForceNewCluster, Network: network, OnWait: cfg.OnWait, Logger: cfg.Logger,
+		Dir:     cfg.Dir,
+		WAL:     cfg.WAL,
+		Version: cfg.Release,
+		Others:  others,
+		Without: cfg.TakeoverWithout,
+		Alone:   cfg.ForceNewCluster,
+		Network: network,
+		OnWait:  cfg.OnWait,
+		Logger:  cfg.Logger,
 	})
 }

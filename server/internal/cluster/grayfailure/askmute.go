@@ -17,7 +17,12 @@ func (j *Judge) askMute(ctx context.Context) {
 	info := func(ctx context.Context, id uint64) (*peerpb.InfoResponse, error) {
 		c, err := j.o.Peers.Info(ctx, id, &peerpb.InfoRequest{})
 		if now := time.Now(); err == nil && c.MemberId == id && slices.Contains(j.exchange.mute(now), id) {
-			j.exchange.receive(id, &peerpb.Pulse{Leader: c.Leader, Priority: c.Priority, Fit: c.Fit, AppliedIndex: c.AppliedIndex}, now)
+			j.exchange.receive(id, &peerpb.Pulse{
+				Leader:       c.Leader,
+				Priority:     c.Priority,
+				Fit:          c.Fit,
+				AppliedIndex: c.AppliedIndex,
+			}, now)
 		}
 		return c, err
 	}

@@ -68,11 +68,15 @@ func (e *exchange) update(others []uint64, now time.Time) (links []*peerpb.Pulse
 		}
 		v, fresh := voter{Pulse: c.pulse, id: id, heard: c.heard}, e.recent(c, c.heard, now)
 		if up := e.recent(c, c.trips.last, now) || fresh && v.link(e.id).GetHears(); up != c.up {
-			c.up, c.changed = up, now
+			c.up = up
+			c.changed = now
 		}
 		links = append(links, &peerpb.PulseLink{
-			To: id, Up: c.up, AgeMs: now.Sub(c.changed).Milliseconds(), DelayUs: c.trips.value.Microseconds(),
-			Hears: fresh && v.measured(),
+			To:      id,
+			Up:      c.up,
+			AgeMs:   now.Sub(c.changed).Milliseconds(),
+			DelayUs: c.trips.value.Microseconds(),
+			Hears:   fresh && v.measured(),
 		})
 		if fresh {
 			heard = append(heard, v)
@@ -113,13 +117,20 @@ func (e *exchange) attach(msgs []*raftpb.Message, now time.Time) []*raftpb.Messa
 }
 
 func (e *exchange) pulseLocked(c *contact, now time.Time) *raftpb.Message {
-	e.own.SentUs, e.own.EchoUs = e.clock(now), 0
+	e.own.SentUs = e.clock(now)
+	e.own.EchoUs = 0
 	if c.echo != 0 {
 		e.own.EchoUs = c.echo + now.Sub(c.echoAt).Microseconds()
 	}
-	c.sent, c.echo = now, 0
+	c.sent = now
+	c.echo = 0
 	data, _ := e.own.MarshalVT() // numbers can always be encoded
-	return &raftpb.Message{Type: new(raftpb.MsgBeat), From: new(e.id), To: new(c.id), Context: data}
+	return &raftpb.Message{
+		Type:    new(raftpb.MsgBeat),
+		From:    new(e.id),
+		To:      new(c.id),
+		Context: data,
+	}
 }
 
 // receive stores the pulse of a voter.
@@ -130,9 +141,11 @@ func (e *exchange) receive(from uint64, p *peerpb.Pulse, now time.Time) {
 	if c == nil {
 		return
 	}
-	c.pulse, c.heard = p, now
+	c.pulse = p
+	c.heard = now
 	if c.echo == 0 {
-		c.echo, c.echoAt = p.SentUs, now
+		c.echo = p.SentUs
+		c.echoAt = now
 	}
 	// The clocks may differ in their rates, so a short round trip can be below zero.
 	if took := micros(e.clock(now) - p.EchoUs); p.EchoUs >= e.clock(e.started) && took > -e.interval {

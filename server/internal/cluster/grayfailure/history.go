@@ -38,7 +38,12 @@ func moveOf(m *coorddpb.LeaderMove, now time.Time) move {
 }
 
 func (m move) report(now time.Time) *coorddpb.LeaderMove {
-	return &coorddpb.LeaderMove{Cause: m.cause.report(0), To: m.to, Term: m.term, AgeMs: now.Sub(m.at).Milliseconds()}
+	return &coorddpb.LeaderMove{
+		Cause: m.cause.report(0),
+		To:    m.to,
+		Term:  m.term,
+		AgeMs: now.Sub(m.at).Milliseconds(),
+	}
 }
 
 // penalty is the exponential backoff of one voter.

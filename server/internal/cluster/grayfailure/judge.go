@@ -78,11 +78,15 @@ type Judge struct {
 func New(o Options) *Judge {
 	interval := max(minInterval, o.Tick, o.ElectionTimeout/10)
 	return &Judge{
-		o: o, interval: interval, wake: make(chan struct{}, 1), choices: make(chan choice),
+		o:        o,
+		interval: interval,
+		wake:     make(chan struct{}, 1),
+		choices:  make(chan choice),
 		exchange: exchange{id: o.ID, interval: interval, started: time.Now()},
 		history: history{
 			basePenalty: penaltyTimeouts * o.ElectionTimeout,
-			totals:      map[coorddpb.Symptom_Kind]uint64{}, penalties: map[uint64]penalty{},
+			totals:      map[coorddpb.Symptom_Kind]uint64{},
+			penalties:   map[uint64]penalty{},
 		},
 	}
 }
@@ -115,7 +119,8 @@ func (j *Judge) NoteLeader(id, term uint64) {
 	}
 	j.mu.Lock()
 	old, expected := j.leader, j.expected
-	j.leader, j.expected = id, move{}
+	j.leader = id
+	j.expected = move{}
 	j.mu.Unlock()
 	switch now := time.Now(); {
 	case old == 0 || old == id:

@@ -31,8 +31,10 @@ type loop struct {
 
 func newLoop(j *Judge) *loop {
 	return &loop{
-		Judge: j, measured: time.Now(), tracker: tracker{interval: j.interval, logger: j.o.Logger},
-		refusal: refusal{interval: j.interval, logger: j.o.Logger},
+		Judge:    j,
+		measured: time.Now(),
+		tracker:  tracker{interval: j.interval, logger: j.o.Logger},
+		refusal:  refusal{interval: j.interval, logger: j.o.Logger},
 	}
 }
 
@@ -54,7 +56,8 @@ func (l *loop) run(ctx context.Context) {
 		}
 		if !due.IsZero() {
 			l.late.add(now.Sub(due), now.Sub(l.measured), l.interval)
-			l.disk, l.measured = l.o.Flushes.update(l.interval), now
+			l.disk = l.o.Flushes.update(l.interval)
+			l.measured = now
 			copy(l.commits[1:], l.commits[:])
 			l.commits[0] = s.Commit
 		}
@@ -113,7 +116,8 @@ func (l *loop) evaluate(s State, now time.Time) {
 // startTransfer begins a leadership transfer whose reason has lasted, unless one is running.
 func (l *loop) startTransfer(c choice, now time.Time) {
 	if c.reason != l.reason {
-		l.reason, l.since = c.reason, now
+		l.reason = c.reason
+		l.since = now
 	}
 	if c.reason == forDisk || c.reason != noReason && now.Sub(l.since) >= debounceIntervals*l.interval {
 		select {
@@ -132,8 +136,14 @@ func (l *loop) view(s State, now time.Time) view {
 		link.Hears = link.Hears || now.Sub(l.o.Heard(link.To)) < lostIntervals*l.interval
 	}
 	own := &peerpb.Pulse{
-		IntervalUs: l.interval.Microseconds(), Leader: s.Leader, Priority: l.o.Priority, Fit: s.Fit, AppliedIndex: s.Applied,
-		DiskUs: l.disk.Microseconds(), LateUs: l.late.value.Microseconds(), Links: links,
+		IntervalUs:   l.interval.Microseconds(),
+		Leader:       s.Leader,
+		Priority:     l.o.Priority,
+		Fit:          s.Fit,
+		AppliedIndex: s.Applied,
+		DiskUs:       l.disk.Microseconds(),
+		LateUs:       l.late.value.Microseconds(),
+		Links:        links,
 	}
 	for _, v := range heard {
 		if v.Move != nil {
@@ -144,8 +154,11 @@ func (l *loop) view(s State, now time.Time) view {
 		own.Move = recent[len(recent)-1].report(now)
 	}
 	w := view{
-		voters: []voter{{Pulse: own, id: l.o.ID}}, quorum: len(s.Voters)/2 + 1,
-		threshold: l.interval / 2, stableAfter: l.history.basePenalty, hangs: s.Hangs,
+		voters:      []voter{{Pulse: own, id: l.o.ID}},
+		quorum:      len(s.Voters)/2 + 1,
+		threshold:   l.interval / 2,
+		stableAfter: l.history.basePenalty,
+		hangs:       s.Hangs,
 	}
 	w.linkMovesExhausted = l.history.exhausted(now, coorddpb.Symptom_LINK_DOWN) != nil
 	former := l.history.exhausted(now,

@@ -100,7 +100,8 @@ func (r *roundTrips) add(took time.Duration, now time.Time, interval time.Durati
 		r.shortest[0] = took
 	}
 	if now.Sub(r.period) >= baselineIntervals*interval {
-		r.shortest, r.period = [2]time.Duration{took, r.shortest[0]}, now
+		r.shortest = [2]time.Duration{took, r.shortest[0]}
+		r.period = now
 	}
 	r.shortest[0] = min(r.shortest[0], took)
 	delay, span := took-min(r.shortest[0], r.shortest[1]), now.Sub(r.last)

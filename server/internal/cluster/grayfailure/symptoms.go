@@ -29,8 +29,12 @@ type symptom struct {
 
 func (s symptom) report(age time.Duration) *coorddpb.Symptom {
 	return &coorddpb.Symptom{
-		Kind: s.kind, Member: s.member, Other: s.other,
-		DelayUs: s.delay.Microseconds(), UsualUs: s.usual.Microseconds(), AgeMs: age.Milliseconds(),
+		Kind:    s.kind,
+		Member:  s.member,
+		Other:   s.other,
+		DelayUs: s.delay.Microseconds(),
+		UsualUs: s.usual.Microseconds(),
+		AgeMs:   age.Milliseconds(),
 	}
 }
 

@@ -32,11 +32,13 @@ func (s *tracker) update(found []symptom, writes bool, now time.Time) (lasting [
 	for _, f := range found {
 		i := slices.IndexFunc(s.all, func(o *trackedSymptom) bool { return o.symptomKey == f.symptomKey })
 		if i < 0 {
-			i, s.all = len(s.all), append(s.all, new(trackedSymptom))
+			i = len(s.all)
+			s.all = append(s.all, new(trackedSymptom))
 		} else if s.all[i].last.Equal(s.updated) && (writes || f.kind != coorddpb.Symptom_SLOW_DISK) {
 			s.all[i].age += min(now.Sub(s.updated), sampleIntervals*s.interval)
 		}
-		s.all[i].symptom, s.all[i].last = f, now
+		s.all[i].symptom = f
+		s.all[i].last = now
 	}
 	s.updated = now
 	s.all = slices.DeleteFunc(s.all, func(o *trackedSymptom) bool {
@@ -49,7 +51,8 @@ func (s *tracker) update(found []symptom, writes bool, now time.Time) (lasting [
 	for _, o := range s.all {
 		for _, by := range s.all {
 			if s.lasts(by) && by.explains(o.symptomKey) {
-				by.age, o.age = max(by.age, o.age), 0
+				by.age = max(by.age, o.age)
+				o.age = 0
 			}
 		}
 	}

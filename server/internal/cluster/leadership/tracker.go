@@ -49,7 +49,8 @@ func (l *Tracker) Set(leader, term uint64, now time.Time) {
 	if l.leader != 0 {
 		l.lostAt = now
 	}
-	l.leader, l.term = leader, term
+	l.leader = leader
+	l.term = term
 	close(l.change)
 	l.change = make(chan struct{})
 }

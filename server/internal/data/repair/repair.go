@@ -109,7 +109,12 @@ func (r *Repairer) Run(ctx context.Context) error {
 // propose raises or clears the alarm for this member. The alarm names no entries, since none has caused the damage.
 func (r *Repairer) propose(ctx context.Context, until uint64, repaired bool) error {
 	_, err := r.Propose(auth.AsMember(ctx), &requestpb.InternalRaftRequest{
-		Divergence: &requestpb.DivergenceRequest{Member: r.Data.ID(), Since: until, Until: until, Repaired: repaired},
+		Divergence: &requestpb.DivergenceRequest{
+			Member:   r.Data.ID(),
+			Since:    until,
+			Until:    until,
+			Repaired: repaired,
+		},
 	})
 	return err
 }

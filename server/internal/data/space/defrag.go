@@ -127,12 +127,15 @@ func (d *Defragmenter) defragment(ctx context.Context) error {
 // hooks returns the hooks of one defragmentation, which yield to the WAL and log the progress.
 func (d *Defragmenter) hooks(ctx context.Context) backend.Sweep {
 	logged := time.Now()
-	return backend.Sweep{Pace: d.o.Pacer.Hook(ctx), Progress: func(done, size int64) {
-		if time.Since(logged) >= progressInterval {
-			logged = time.Now()
-			d.o.Logger.Info("still defragmenting", zap.Int64("bytes", done), zap.Int64("total-bytes", size))
-		}
-	}}
+	return backend.Sweep{
+		Pace: d.o.Pacer.Hook(ctx),
+		Progress: func(done, size int64) {
+			if time.Since(logged) >= progressInterval {
+				logged = time.Now()
+				d.o.Logger.Info("still defragmenting", zap.Int64("bytes", done), zap.Int64("total-bytes", size))
+			}
+		},
+	}
 }
 
 // awaitReplacement waits until another data file has replaced f, or until ctx ends. The apply loop is

@@ -149,7 +149,11 @@ func (q *Quota) alarmed() bool {
 
 // setAlarm raises or clears the alarm NOSPACE of a member.
 func (q *Quota) setAlarm(ctx context.Context, of uint64, action rpcpb.AlarmRequest_AlarmAction) error {
-	_, err := q.Alarm(auth.AsMember(ctx), &rpcpb.AlarmRequest{Action: action, MemberID: of, Alarm: rpcpb.AlarmType_NOSPACE})
+	_, err := q.Alarm(auth.AsMember(ctx), &rpcpb.AlarmRequest{
+		Action:   action,
+		MemberID: of,
+		Alarm:    rpcpb.AlarmType_NOSPACE,
+	})
 	return err
 }
 

@@ -77,7 +77,13 @@ func (t Ticket) End() {
 // NewReserve returns the reserve of a member that has not started yet. It trims the data file on a crowded disk,
 // because the start needs space. timeout limits the wait of a request for its credit.
 func NewReserve(data *applyloop.State, m Member, timeout time.Duration) *Reserve {
-	r := &Reserve{data: data, member: m, dir: filepath.Dir(data.File().Path()), timeout: timeout, turn: make(chan struct{}, 1)}
+	r := &Reserve{
+		data:    data,
+		member:  m,
+		dir:     filepath.Dir(data.File().Path()),
+		timeout: timeout,
+		turn:    make(chan struct{}, 1),
+	}
 	if r.measure().crowded() {
 		_ = data.File().Trim(context.Background()) // fails only with its context
 		r.measure()
@@ -108,7 +114,8 @@ func (r *Reserve) read() usage {
 	u.total, u.inUse = file.Size()
 	var err error
 	if u.free, u.capacity, err = vfs.DiskSize(r.dir); err != nil || u.capacity <= 0 {
-		u.free, u.capacity = unknown, unknown
+		u.free = unknown
+		u.capacity = unknown
 	}
 	if u.walFree, err = r.member.WALFree(); err != nil {
 		u.walFree = unknown

@@ -105,11 +105,18 @@ func (r *Recorder) Measure(ctx context.Context, d time.Duration, depth int) (*co
 	defer m.mu.Unlock()
 	resp := &coorddpb.ActivityResponse{
 		DurationMs: time.Since(begin).Milliseconds(),
-		Prefixes:   m.prefixes.top(), Clients: m.clients.top(), Watches: m.watches.top(), Locks: m.locks.top(),
+		Prefixes:   m.prefixes.top(),
+		Clients:    m.clients.top(),
+		Watches:    m.watches.top(),
+		Locks:      m.locks.top(),
 	}
 	for name, d := range m.methods {
 		resp.Methods = append(resp.Methods, &coorddpb.MethodActivity{
-			Method: name, Calls: d.calls, Errors: d.errors, MedianUs: d.quantile(0.5), P99Us: d.quantile(0.99),
+			Method:   name,
+			Calls:    d.calls,
+			Errors:   d.errors,
+			MedianUs: d.quantile(0.5),
+			P99Us:    d.quantile(0.99),
 		})
 	}
 	slices.SortFunc(resp.Methods, func(a, b *coorddpb.MethodActivity) int {

@@ -102,7 +102,11 @@ func (c *catchUp) transfers() bool {
 func (t *Tracker) get(member uint64) *catchUp {
 	c := t.running[member]
 	if c == nil {
-		c = &catchUp{facts: &coorddpb.CatchUp{Member: member}, begin: time.Now(), phase: time.Now()}
+		c = &catchUp{
+			facts: &coorddpb.CatchUp{Member: member},
+			begin: time.Now(),
+			phase: time.Now(),
+		}
 		if member != t.ID {
 			c.facts.RateLimit = t.RateLimit
 		}
@@ -118,7 +122,8 @@ func (t *Tracker) get(member uint64) *catchUp {
 // enter sets the phase of c, and logs a change. The caller must hold t.mu.
 func (t *Tracker) enter(c *catchUp, phase coorddpb.CatchUp_Phase) {
 	if c.facts.Phase != phase {
-		c.facts.Phase, c.phase = phase, time.Now()
+		c.facts.Phase = phase
+		c.phase = time.Now()
 		t.log(c)
 	}
 }
@@ -133,13 +138,20 @@ func (t *Tracker) Transferred(x peer.Transfer) {
 	}
 	c := t.get(member)
 	f := c.facts
-	f.SnapshotIndex, f.SnapshotBytes, f.TransferredBytes = x.Index, x.Size, x.Done
+	f.SnapshotIndex = x.Index
+	f.SnapshotBytes = x.Size
+	f.TransferredBytes = x.Done
 	switch {
 	case x.Err != nil:
-		f.Failures, f.Error, f.NoRoom = f.Failures+1, status.Convert(x.Err).Message(), x.NoRoom()
+		f.Failures = f.Failures + 1
+		f.Error = status.Convert(x.Err).Message()
+		f.NoRoom = x.NoRoom()
 		t.enter(c, coorddpb.CatchUp_WAITING)
 	case x.Ended:
-		f.Snapshots, f.Failures, f.Error, f.NoRoom = f.Snapshots+1, 0, "", false
+		f.Snapshots = f.Snapshots + 1
+		f.Failures = 0
+		f.Error = ""
+		f.NoRoom = false
 		t.enter(c, coorddpb.CatchUp_OPENING)
 	case x.Done == 0:
 		t.enter(c, coorddpb.CatchUp_CHECKING)
@@ -154,7 +166,8 @@ func (t *Tracker) Report() (list []*coorddpb.CatchUp) {
 	defer t.mu.Unlock()
 	for _, c := range t.running {
 		f := proto.CloneOf(c.facts)
-		f.AgeMs, f.PhaseMs = time.Since(c.begin).Milliseconds(), time.Since(c.phase).Milliseconds()
+		f.AgeMs = time.Since(c.begin).Milliseconds()
+		f.PhaseMs = time.Since(c.phase).Milliseconds()
 		list = append(list, f)
 	}
 	slices.SortFunc(list, func(a, b *coorddpb.CatchUp) int { return cmp.Compare(a.Member, b.Member) })
@@ -230,7 +243,8 @@ func (t *Tracker) look(ctx context.Context, partner uint64, with *contact) {
 	if first {
 		with.goal = now.leader
 	}
-	with.keepsUp, with.goal = now.member >= with.goal, now.leader
+	with.keepsUp = now.member >= with.goal
+	with.goal = now.leader
 	t.looked(member, now, with.keepsUp, first)
 }
 
@@ -253,7 +267,10 @@ func (t *Tracker) looked(member uint64, now indexes, keepsUp, first bool) {
 	case f.Phase == coorddpb.CatchUp_OPENING && now.member < f.SnapshotIndex:
 	case f.Phase == coorddpb.CatchUp_WAITING && f.Failures > 0 && (before == indexes{} || now.member == before.member):
 	default:
-		f.Failures, f.Error, f.NoRoom = 0, "", false // another leader may have the entries
+		// Another leader may have the entries.
+		f.Failures = 0
+		f.Error = ""
+		f.NoRoom = false
 		t.enter(c, coorddpb.CatchUp_ENTRIES)
 	}
 }

@@ -37,8 +37,12 @@ type Handshakes struct {
 // TryTLS of package peer.
 func NewHandshakes(members func() []uint64, try func(context.Context, uint64) (bool, error), lg *zap.Logger) *Handshakes {
 	return &Handshakes{
-		members: members, try: try, lg: lg,
-		wake: make(chan struct{}, 1), failures: map[uint64]string{}, next: make(chan struct{}),
+		members:  members,
+		try:      try,
+		lg:       lg,
+		wake:     make(chan struct{}, 1),
+		failures: map[uint64]string{},
+		next:     make(chan struct{}),
 	}
 }
 

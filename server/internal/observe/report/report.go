@@ -93,8 +93,9 @@ func describe(m *coorddpb.MemberDescription, a answer, err error) {
 		m.Waiting = &coorddpb.Waiting{Reason: m.Silence}
 	case card.Report == nil:
 		m.Report = &coorddpb.MemberReport{
-			MaxFormatLevel: max(card.Level, 1), Leader: card.Leader,
-			Samples: []*coorddpb.Sample{{AppliedIndex: card.AppliedIndex, Revision: card.Revision}},
+			MaxFormatLevel: max(card.Level, 1),
+			Leader:         card.Leader,
+			Samples:        []*coorddpb.Sample{{AppliedIndex: card.AppliedIndex, Revision: card.Revision}},
 		}
 	default:
 		m.Report = card.Report

@@ -47,7 +47,12 @@ func BeginRun(path string, lg *zap.Logger) *Runs {
 	if err != nil {
 		lg.Info("ignoring the record of earlier runs", zap.String("path", path), zap.Error(err))
 	}
-	r := &Runs{path: path, lg: lg, began: time.Now(), crashes: min(before.Unfinished, maxCrashes)}
+	r := &Runs{
+		path:    path,
+		lg:      lg,
+		began:   time.Now(),
+		crashes: min(before.Unfinished, maxCrashes),
+	}
 	r.write(r.crashes + 1)
 	r.stable = time.AfterFunc(stableTime, func() { r.write(1) })
 	return r

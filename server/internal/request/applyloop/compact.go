@@ -78,12 +78,20 @@ func (l *Loop) compact(m *apply.Machine) error {
 func (l *Loop) removalFacts(m *apply.Machine) removalFacts {
 	c := &l.compaction
 	f := removalFacts{
-		Removals: m.Backend.Removals(), limits: m.Backend.Limits(), step: l.o.CompactionBatch, quota: l.o.QuotaBytes,
-		idle: !c.more, removing: m.KV.RemovesRows(), next: m.KV.CompactionWaits(), awaited: c.waiters.Load() > 0, now: time.Now(),
+		Removals: m.Backend.Removals(),
+		limits:   m.Backend.Limits(),
+		step:     l.o.CompactionBatch,
+		quota:    l.o.QuotaBytes,
+		idle:     !c.more,
+		removing: m.KV.RemovesRows(),
+		next:     m.KV.CompactionWaits(),
+		awaited:  c.waiters.Load() > 0,
+		now:      time.Now(),
 	}
 	worked := f.Last.TotalTime - c.state.seen.TotalTime
 	if _, f.used = m.Backend.Size(); f.removing && f.used >= f.limits.ManyHeld {
-		f.behind, f.settled = l.o.Behind != nil && l.o.Behind(), l.o.Pacer.Settled(f.limits.KnownFlushes)
+		f.behind = l.o.Behind != nil && l.o.Behind()
+		f.settled = l.o.Pacer.Settled(f.limits.KnownFlushes)
 		f.reserve = (f.behind || worked > 0) && m.Backend.Space() == pace.Reserve // a system call, so only if it matters
 	}
 	switch {

@@ -50,7 +50,12 @@ func (s *State) CheckRows(req *requestpb.InternalRaftRequest) (err error) {
 				}
 				// A range only fails the response, but then the caller would not learn that the write was applied.
 				if get := op.GetRequestRange(); get != nil && m.Backend.Damage() != nil {
-					read(get.GetKey(), get.GetRangeEnd(), mvcc.RangeOptions{Rev: get.GetRevision(), Limit: get.GetLimit(), CountOnly: get.GetCountOnly(), KeysOnly: get.GetKeysOnly()})
+					read(get.GetKey(), get.GetRangeEnd(), mvcc.RangeOptions{
+						Rev:       get.GetRevision(),
+						Limit:     get.GetLimit(),
+						CountOnly: get.GetCountOnly(),
+						KeysOnly:  get.GetKeysOnly(),
+					})
 				}
 			}
 		}

@@ -49,11 +49,22 @@ func NewLoop(s *State, o Options) *Loop {
 	o.MaxStoppedBytes = cmp.Or(o.MaxStoppedBytes, 256<<20)
 	o.SaveIndexBytes = cmp.Or(o.SaveIndexBytes, s.File().Limits().SaveIndex)
 	o.Pacer = cmp.Or(o.Pacer, new(pace.Pacer))
-	return &Loop{o: o, state: s, calls: make(chan applyCall), ended: make(chan struct{}),
+	return &Loop{
+		o:     o,
+		state: s,
+		calls: make(chan applyCall),
+		ended: make(chan struct{}),
 		releaser: &releaser{
-			state: s, raft: o.Raft, snaps: o.Snaps, jobs: o.Jobs, lg: o.Logger,
-			count: o.ReleaseEntries, kept: o.KeptEntries, released: s.AppliedIndex(),
-		}}
+			state:    s,
+			raft:     o.Raft,
+			snaps:    o.Snaps,
+			jobs:     o.Jobs,
+			lg:       o.Logger,
+			count:    o.ReleaseEntries,
+			kept:     o.KeptEntries,
+			released: s.AppliedIndex(),
+		},
+	}
 }
 
 // answer is the result for a caller on this member.
@@ -74,7 +85,8 @@ func (l *Loop) Run(ctx context.Context) error {
 	tick := time.NewTicker(idleTick)
 	defer tick.Stop()
 	committed := l.o.Raft.Committed()
-	l.origin, l.level = l.state.Members().Origin(), l.state.Members().Level()
+	l.origin = l.state.Members().Origin()
+	l.level = l.state.Members().Level()
 	logMembersAtStart(l.o.Logger, l.state.Members().Members())
 	l.publishTrust()
 	for resting := false; ; l.state.changed.Send() {
@@ -213,7 +225,8 @@ func (l *Loop) keepOrigin(m *apply.Machine) error {
 	if origin == l.origin && level == l.level {
 		return nil
 	}
-	l.origin, l.level = origin, level
+	l.origin = origin
+	l.level = level
 	return l.endure(m, m.Commit(true))
 }
 

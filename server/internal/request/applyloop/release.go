@@ -58,7 +58,8 @@ func (r *releaser) step(m *apply.Machine) error {
 		return nil
 	}
 	if r.durable.Store(durable); r.jobs.TryAdd(r.releaseWAL) {
-		r.released, r.bytes = durable, 0
+		r.released = durable
+		r.bytes = 0
 	}
 	return nil
 }

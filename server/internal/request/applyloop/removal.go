@@ -82,7 +82,8 @@ type removalState struct {
 func decideRemoval(f removalFacts, s removalState) (rows int, why reason, next removalState) {
 	s.perCommit, s.until, s.seen = f.rowsPerCommit(s), f.endOfPause(s), f.Last
 	full := cmp.Or(s.full, f.now)
-	s.full, s.overdue = time.Time{}, false
+	s.full = time.Time{}
+	s.overdue = false
 	if f.idle {
 		s.ceiling = 0
 	}
@@ -110,7 +111,8 @@ func decideRemoval(f removalFacts, s removalState) (rows int, why reason, next r
 	case f.CopyBehind: // otherwise each step of the copy would find more removals to repeat than the last
 		return 0, defragmenting, s
 	case room <= 0:
-		s.full, s.overdue = full, f.now.Sub(full) >= fullPatience
+		s.full = full
+		s.overdue = f.now.Sub(full) >= fullPatience
 		return 0, commitFull, s
 	}
 	return min(f.step, room), proceeds, s

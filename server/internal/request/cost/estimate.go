@@ -102,7 +102,13 @@ const unlimited = math.MaxInt64 / 2
 
 // estimateOf estimates a put or a transaction. It stops after limit steps, or when they are excessive.
 func estimateOf(ctx context.Context, m Member, r *requestpb.InternalRaftRequest, limit int64) estimate {
-	e := estimator{estimate: estimate{maxSteps: m.MaxSteps()}, ctx: ctx, member: m, request: r, limit: limit}
+	e := estimator{
+		estimate: estimate{maxSteps: m.MaxSteps()},
+		ctx:      ctx,
+		member:   m,
+		request:  r,
+		limit:    limit,
+	}
 	if r.Put != nil {
 		e.put(r.Put)
 		e.Bytes = check.PutCost(r.Put) + e.Copied
@@ -121,7 +127,12 @@ func (e *estimator) txn(r *rpcpb.TxnRequest) (branches [2]int64) {
 		if c.GetTarget() == rpcpb.Compare_VALUE {
 			e.read(read{key: c.GetKey(), end: c.GetRangeEnd(), each: rowSteps})
 		} else {
-			e.read(read{key: c.GetKey(), end: c.GetRangeEnd(), each: indexSteps, options: mvcc.RangeOptions{KeysOnly: true}})
+			e.read(read{
+				key:     c.GetKey(),
+				end:     c.GetRangeEnd(),
+				each:    indexSteps,
+				options: mvcc.RangeOptions{KeysOnly: true},
+			})
 		}
 	}
 	for i, branch := range [...][]*rpcpb.RequestOp{r.GetSuccess(), r.GetFailure()} {
@@ -164,7 +175,12 @@ type read struct {
 
 // readOf returns what package query reads for a range, at most.
 func readOf(r *rpcpb.RangeRequest) read {
-	rd := read{key: r.GetKey(), end: r.GetRangeEnd(), each: rowSteps, seesPuts: true}
+	rd := read{
+		key:      r.GetKey(),
+		end:      r.GetRangeEnd(),
+		each:     rowSteps,
+		seesPuts: true,
+	}
 	rd.options.Rev = max(r.GetRevision(), 0)
 	switch {
 	case r.GetCountOnly():
@@ -172,7 +188,8 @@ func readOf(r *rpcpb.RangeRequest) read {
 	case r.GetSortTarget() != rpcpb.RangeRequest_KEY, r.GetSortOrder() == rpcpb.RangeRequest_DESCEND:
 		rd.each = sortSteps
 	case r.GetMinModRevision()|r.GetMaxModRevision()|r.GetMinCreateRevision()|r.GetMaxCreateRevision() == 0:
-		rd.options.Limit, rd.options.KeysOnly = max(r.GetLimit(), 0), r.GetKeysOnly()
+		rd.options.Limit = max(r.GetLimit(), 0)
+		rd.options.KeysOnly = r.GetKeysOnly()
 	}
 	return rd
 }

@@ -119,7 +119,12 @@ func (d *Detector) check(ctx context.Context) *sighting {
 	}
 	// The wait proves nothing about higher revisions, which have arrived during it.
 	watchers, _ := d.Watchers(own+margin, suspect)
-	return &sighting{at: time.Now(), client: suspect, own: own, watchers: watchers}
+	return &sighting{
+		at:       time.Now(),
+		client:   suspect,
+		own:      own,
+		watchers: watchers,
+	}
 }
 
 // Report returns the last sighting, or nil if there is no recent one.
@@ -128,5 +133,10 @@ func (d *Detector) Report() *coorddpb.ClientsAhead {
 	if s == nil || time.Since(s.at) > memory {
 		return nil
 	}
-	return &coorddpb.ClientsAhead{AgeMs: time.Since(s.at).Milliseconds(), ClientRevision: s.client, Revision: s.own, Watchers: s.watchers}
+	return &coorddpb.ClientsAhead{
+		AgeMs:          time.Since(s.at).Milliseconds(),
+		ClientRevision: s.client,
+		Revision:       s.own,
+		Watchers:       s.watchers,
+	}
 }

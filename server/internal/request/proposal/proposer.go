@@ -189,7 +189,8 @@ func (w *Pending) enqueue(ctx context.Context, later bool) error {
 	if w.req.Header == nil {
 		w.req.Header = &requestpb.RequestHeader{}
 	}
-	w.req.Header.ID, w.req.Header.Proposer = w.IDs.Next(), w.Member
+	w.req.Header.ID = w.IDs.Next()
+	w.req.Header.Proposer = w.Member
 	SetCaller(ctx, w.req.Header)
 	if budget.FromContext(ctx) != nil {
 		w.limited.Store(w.req.Header.ID, ctx)
@@ -205,7 +206,8 @@ func (w *Pending) enqueue(ctx context.Context, later bool) error {
 // SetCaller writes the caller of ctx into the header of a request.
 func SetCaller(ctx context.Context, h *requestpb.RequestHeader) {
 	caller := auth.FromContext(ctx)
-	h.Username, h.AuthRevision = caller.User, caller.Revision
+	h.Username = caller.User
+	h.AuthRevision = caller.Revision
 	h.ByMember = caller.Member || h.LeaseTerm != 0 // only leaders set LeaseTerm
 }
 
