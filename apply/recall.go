@@ -245,7 +245,7 @@ func (p *past) Range(key, end []byte, o mvcc.RangeOptions, visit func(row []byte
 		if err != nil {
 			return all, err
 		}
-		all.Count = all.Count + res.Count
+		all.Count += res.Count
 		rest.from = to
 	}
 	all.More = o.Limit > 0 && !o.CountOnly && all.Count > o.Limit

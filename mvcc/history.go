@@ -69,7 +69,7 @@ func (h *history) scan(v *backend.View) error {
 			return false
 		}
 		h.next = Revision{Main: r.Main, Sub: r.Sub + 1}
-		h.rows = h.rows + 1
+		h.rows++
 		more = h.visit(e)
 		return more
 	})

@@ -89,7 +89,7 @@ func (r *Rows) Add(key, row []byte) {
 			r.runs = append(r.runs, run{})
 		}
 	}
-	r.n = r.n + 1
+	r.n++
 	r.prev = id.Revision
 	r.last = max(r.last, id.Main)
 	into := &r.runs[r.at]

@@ -35,7 +35,7 @@ func (n *Node) withoutDeferred(props []*Proposal, term uint64) []*Proposal {
 		}
 		p.term.Store(term)
 		d.props = append(d.props, p)
-		d.bytes = d.bytes + p.size()
+		d.bytes += p.size()
 		return true
 	})
 }

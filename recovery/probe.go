@@ -90,7 +90,7 @@ func presenceAt(ctx context.Context, port *ask.Port, peerURL string, newest *sou
 	network := "tcp"
 	if u.Scheme == "unix" || u.Scheme == "unixs" {
 		network = "unix"
-		u.Host = u.Host + u.Path
+		u.Host += u.Path
 	}
 	conn, err := patience.Dial(ctx, network, u.Host)
 	if lookup, ok := errors.AsType[*net.DNSError](err); ok && lookup.IsTimeout {

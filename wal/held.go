@@ -137,7 +137,7 @@ func (l *Log) deleteHeld(gently context.Context, needed uint64) (err error) {
 	for x.held > 0 && x.files[0].Segment < needed {
 		x.stale = append(x.stale, x.files[0])
 		x.files = x.files[1:]
-		x.held = x.held - 1
+		x.held--
 	}
 	victims, all := slices.Clone(x.stale), x.held == 0
 	x.mu.Unlock()

@@ -47,11 +47,11 @@ func (b *Backend) recordRemovals(t *batch, commits int, took time.Duration) {
 	if len(t.removed) > 0 {
 		last.Rows = len(t.removed)
 		last.Commits = commits
-		last.TotalTime = last.TotalTime + took
+		last.TotalTime += took
 	}
 	if slices.ContainsFunc(t.changes, change.endsCompaction) {
 		last.Rows = 0
-		last.Compactions = last.Compactions + 1
+		last.Compactions++
 	}
 	b.removed.Store(&last)
 }

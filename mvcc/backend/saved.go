@@ -61,9 +61,9 @@ type Amount struct {
 
 // Add adds a row with its checksum.
 func (a *Amount) Add(row []byte, checksum uint32) {
-	a.Rows = a.Rows + 1
-	a.Bytes = a.Bytes + int64(len(row))
-	a.Sum = a.Sum + uint64(numberOf(checksum))
+	a.Rows++
+	a.Bytes += int64(len(row))
+	a.Sum += uint64(numberOf(checksum))
 }
 
 // Appended returns the amount of rows that were appended since Open. Its Sum continues across restarts while the

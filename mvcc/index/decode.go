@@ -168,7 +168,7 @@ func (d *decoder) entry(key []byte, n uint64) {
 			},
 		}
 		c.Checksum = binary.BigEndian.Uint32(d.data[d.at:])
-		d.at = d.at + 4
+		d.at += 4
 		if n == 1 && !c.Tombstone {
 			c.Create = main - int64(d.number())
 			c.Version = int64(d.number())

@@ -96,7 +96,7 @@ func (s *segment) next() (rec record, ok bool, err error) {
 	if size <= uint64(len(rest)) {
 		rec, ok = parseRecord(frame[frameHeader : frameHeader+length])
 		if ok && s.matches(rec) {
-			s.off = s.off + len(frame)
+			s.off += len(frame)
 			s.sum = rec.crc
 			return rec, true, nil
 		}

@@ -67,8 +67,8 @@ func (s *Service) Find(ctx context.Context, r *coorddpb.ListLocksRequest, leased
 			break
 		}
 		found.Suffixes = append(found.Suffixes, []byte(suffix))
-		found.More = found.More - 1
-		size = size + len(suffix)
+		found.More--
+		size += len(suffix)
 	}
 	// The keys may be newer than the caller's loss of the permission.
 	if err := s.store.MayRead(ctx, count.Key, count.RangeEnd); err != nil {

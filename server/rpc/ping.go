@@ -204,7 +204,7 @@ func (f *frames) add(p []byte) (response bool) {
 			if f.header[3] == typePing && f.payload <= len(f.data) {
 				copy(f.data[len(f.data)-f.payload:], p[:n])
 			}
-			f.payload = f.payload - n
+			f.payload -= n
 			p = p[n:]
 			if f.payload == 0 && f.header[3] == typePing && f.header[4]&flagAck != 0 && string(f.data[:]) == pingData {
 				response = true
@@ -212,7 +212,7 @@ func (f *frames) add(p []byte) (response bool) {
 			continue
 		}
 		n := copy(f.header[f.have:], p)
-		f.have = f.have + n
+		f.have += n
 		p = p[n:]
 		if f.have < len(f.header) {
 			break

@@ -100,7 +100,7 @@ func keysSlip(ctx context.Context, keys history.Keys) string {
 	if hint := prefixSlip(keys.Key, keys.Prefix); hint != "" || keys.Prefix {
 		return hint
 	}
-	keys.Key = keys.Key + "/"
+	keys.Key += "/"
 	keys.Prefix = true
 	if n, _, err := keys.Count(ctx, 0); err != nil || n == 0 {
 		return ""

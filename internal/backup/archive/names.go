@@ -103,7 +103,7 @@ func (l *Log) addTime(unixMs int64) {
 // Joined returns the name of l followed by next.
 func (l Log) Joined(next Log) Log {
 	l.To = next.To
-	l.Size = l.Size + next.Size
+	l.Size += next.Size
 	l.addTime(next.Earliest)
 	l.addTime(next.Latest)
 	return l

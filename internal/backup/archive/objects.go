@@ -279,7 +279,7 @@ func readEntry(in *bufio.Reader, index uint64) (*raftpb.Entry, error) {
 	for left := int(head[2]); left > 0; { // in pieces, so that a wrong length takes no memory
 		n := min(left, 4<<20)
 		e.Data = append(e.Data, make([]byte, n)...)
-		left = left - n
+		left -= n
 		if _, err := io.ReadFull(in, e.Data[len(e.Data)-n:]); err != nil {
 			return nil, err
 		}

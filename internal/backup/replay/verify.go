@@ -36,8 +36,8 @@ func Verify(ctx context.Context, a *archive.Archive, p *archive.Period, path str
 		if err := errors.Join(err, r.m.Close(), os.Remove(path)); err != nil {
 			return State{}, err
 		}
-		r.state.Entries = r.state.Entries + all.Entries
-		r.state.Checksums = r.state.Checksums + all.Checksums
+		r.state.Entries += all.Entries
+		r.state.Checksums += all.Checksums
 		all = r.state
 	}
 	return all, nil

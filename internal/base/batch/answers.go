@@ -61,8 +61,8 @@ func (m *Message) add(a *Answer) {
 	}
 	head = protowire.AppendVarint(protowire.AppendTag(head, responseField, protowire.BytesType), uint64(size))
 
-	m.Count = m.Count + 1
-	m.size = m.size + len(head) + size
+	m.Count++
+	m.size += len(head) + size
 	m.tail = protowire.AppendVarint(protowire.AppendTag(m.tail, answersField, protowire.BytesType), uint64(len(head)+size))
 	m.tail = append(m.tail, head...)
 	if size > copyBytes {

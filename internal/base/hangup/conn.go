@@ -119,7 +119,7 @@ const typeGoAway = 7
 func (c *Conn) beginsGoAway(p []byte) (found bool) {
 	for {
 		skip := min(c.payload, len(p))
-		c.payload = c.payload - skip
+		c.payload -= skip
 		p = p[skip:]
 		n := copy(c.header[c.have:], p)
 		if c.have, p = c.have+n, p[n:]; c.have < len(c.header) {

@@ -166,7 +166,7 @@ func (j *Job) Worked(worked time.Duration) (pause time.Duration) {
 	j.seen = delayed
 	j.saved = min(j.saved+worked, maxSaved)
 	pause = min(j.owed, j.saved)
-	j.owed = j.owed - pause
-	j.saved = j.saved - pause
+	j.owed -= pause
+	j.saved -= pause
 	return pause
 }

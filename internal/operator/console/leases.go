@@ -175,7 +175,7 @@ func (v *visit) firstLeases(ctx context.Context, ids []int64) (p page[*lease], e
 	for ; len(found) > 0 && !size.full(); found, ids = found[1:], ids[1:] {
 		if l := found[0]; l != nil {
 			p.Items = append(p.Items, l)
-			size = size + l.size
+			size += l.size
 		}
 	}
 	p.Next = leaseCursor(ids)

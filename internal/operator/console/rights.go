@@ -97,7 +97,7 @@ func (c *rightsCache) put(id identity, r *rights) {
 		c.since = time.Now()
 	}
 	c.all[id] = r
-	c.bytes = c.bytes + n
+	c.bytes += n
 }
 
 // rights returns the current rights of the user.

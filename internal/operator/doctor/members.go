@@ -214,7 +214,7 @@ func (e *exam) startSteps(m *member) []Step {
 	}
 	ask := Step{Text: "A member of another cluster runs at the address of " + m.name + ", for example from an old disk. Its log says whether it stands aside."}
 	if urls := m.Member.GetClientURLs(); len(urls) > 0 {
-		ask.Text = ask.Text + " To examine it:"
+		ask.Text += " To examine it:"
 		ask.Command = e.at(urls, "doctor")
 	}
 	return []Step{ask, {Text: "To keep this cluster, stop that process, and move its data directory and its WAL to a safe place. Then start " + m.name +

@@ -88,7 +88,7 @@ func (s *Search) addGroup(ctx context.Context, name string, revision int64) erro
 			item.Note = fmt.Sprintf("waits until most instances have %d shards", in.Count)
 		}
 		g.Instances = append(g.Instances, item)
-		s.bytes = s.bytes + itemBytes + len(item.Record) + 8*len(item.Shards)
+		s.bytes += itemBytes + len(item.Record) + 8*len(item.Shards)
 	}
 	stuck, crashing, err := s.lookBack(ctx, name, state)
 	switch {
@@ -107,7 +107,7 @@ func (s *Search) addGroup(ctx context.Context, name string, revision int64) erro
 		g.Problem = doctor.Problem{Check: doctor.ShardsFail, Text: "Shards keep failing on at least one instance."}
 	}
 	s.Groups = append(s.Groups, g)
-	s.bytes = s.bytes + 8*len(g.Unowned)
+	s.bytes += 8 * len(g.Unowned)
 	return err
 }
 

@@ -86,7 +86,7 @@ func (s *Search) Range(ctx context.Context, from, end string) error {
 			return nil
 		}
 		seen[name] = true
-		s.bytes = s.bytes + itemBytes + len(name)
+		s.bytes += itemBytes + len(name)
 		return s.passOver([]byte(name), s.addGroup(ctx, name, revision))
 	}, client.WithKeysOnly())
 	if err != nil {

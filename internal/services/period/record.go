@@ -84,7 +84,7 @@ func (r *Record) Fail(err error) {
 	text := err.Error()
 	r.State = Failed
 	r.Error = strings.ToValidUTF8(text[:min(len(text), maxErrorText)], "")
-	r.Failures = r.Failures + 1
+	r.Failures++
 	r.Crashes = 0
 }
 
@@ -92,8 +92,8 @@ func (r *Record) Fail(err error) {
 func (r *Record) Abandon(now time.Time) {
 	r.State = Abandoned
 	r.TookMs = max(now.Sub(r.Start), 0).Milliseconds()
-	r.Failures = r.Failures + 1
-	r.Crashes = r.Crashes + 1
+	r.Failures++
+	r.Crashes++
 }
 
 // Period returns the period with which the run was started.

@@ -70,7 +70,7 @@ func (t *Table) Count(ctx context.Context) ([]*requestpb.QuotaCountRequest, erro
 			Base:   sums[i] - q.written,
 		}
 		last.Counts = append(last.Counts, count)
-		room = room - count.SizeVT()
+		room -= count.SizeVT()
 	}
 	return requests, nil
 }

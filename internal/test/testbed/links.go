@@ -93,7 +93,7 @@ func (l *Links) state(from, to string) (sum Fault, healed <-chan struct{}) {
 	defer l.mu.Unlock()
 	for f, where := range l.faults {
 		if where(from, to) {
-			sum.Delay = sum.Delay + f.Delay
+			sum.Delay += f.Delay
 			sum.Stall = sum.Stall || f.Stall
 			sum.DropDial = sum.DropDial || f.DropDial
 			sum.Pace += f.Pace

@@ -130,7 +130,7 @@ func (s *session) tryBase(ctx context.Context) error {
 	s.locked(func() {
 		if s.period == before.period {
 			s.based = &b
-			s.bytes = s.bytes - before.bytes
+			s.bytes -= before.bytes
 			s.dated = 0
 			s.noteRestorable()
 		}

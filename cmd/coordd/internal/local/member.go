@@ -106,7 +106,7 @@ func observe(ctx context.Context, started chan *embed.Node) (s state) {
 		list, _ := node.Client().MemberList(ctx) // After an error, the list is empty.
 		for _, m := range list.GetMembers() {
 			if !m.IsLearner {
-				s.Voters = s.Voters + 1
+				s.Voters++
 				s.Serves = s.Serves || m.ID == node.ID()
 			}
 		}

@@ -111,8 +111,8 @@ func (f *Frame) add(name string, a *coorddpb.ActivityResponse) {
 			f.Methods = append(f.Methods, Method{Name: name})
 		}
 		sum := &f.Methods[i]
-		sum.PerSecond = sum.PerSecond + rate(m.Calls)
-		sum.Errors = sum.Errors + rate(m.Errors)
+		sum.PerSecond += rate(m.Calls)
+		sum.Errors += rate(m.Errors)
 		sum.MedianUs = max(sum.MedianUs, m.MedianUs)
 		sum.P99Us = max(sum.P99Us, m.P99Us)
 	}

@@ -108,8 +108,8 @@ func (t *Tree) removalIn(leaf node, rows Keys, first int) (r Removal, _ leafFate
 			if order := bytes.Compare(next.Bytes(), key); order > 0 || i > first && rows.order(i) <= 0 {
 				break
 			} else if order == 0 {
-				i = i + 1
-				r.Size = r.Size + int64(len(row))
+				i++
+				r.Size += int64(len(row))
 				return nil
 			}
 		}

@@ -83,7 +83,7 @@ func (r *refusal) update(clientSymptom string, dispensable bool, now time.Time) 
 		r.logger.Info("this member serves all clients again, because the other voters may be no better")
 	case now.Sub(r.seen) >= pause<<min(r.returns, maxDoublings):
 		r.reason = ""
-		r.returns = r.returns + 1
+		r.returns++
 		r.logger.Info("this member is no longer slow, and serves all clients again")
 	}
 	return r.reason

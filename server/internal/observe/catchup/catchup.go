@@ -143,12 +143,12 @@ func (t *Tracker) Transferred(x peer.Transfer) {
 	f.TransferredBytes = x.Done
 	switch {
 	case x.Err != nil:
-		f.Failures = f.Failures + 1
+		f.Failures++
 		f.Error = status.Convert(x.Err).Message()
 		f.NoRoom = x.NoRoom()
 		t.enter(c, coorddpb.CatchUp_WAITING)
 	case x.Ended:
-		f.Snapshots = f.Snapshots + 1
+		f.Snapshots++
 		f.Failures = 0
 		f.Error = ""
 		f.NoRoom = false
