@@ -2,6 +2,7 @@ package archtest
 
 import (
 	"fmt"
+	"go/parser"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -91,20 +92,20 @@ func compare(t *testing.T, root fs.FS, want [][3]string) {
 	}
 }
 
-// function returns the source of a function with the given number of lines.
-func function(name string, lines int) string {
-	return "func " + name + "() {\n" + strings.Repeat("\tx()\n", lines-2) + "}\n"
+// function returns the source of a function with the given number of statements.
+func function(name string, statements int) string {
+	return "func " + name + "() {\n" + strings.Repeat("\tx()\n", statements) + "}\n"
 }
 
 func TestSize(t *testing.T) {
 	source := "// Package wal is a fixture.\npackage wal\n\n"
-	long := strings.Repeat("\n", maxFile)
+	long := strings.Repeat("type _ int\n", maxFile+1)
 	root := fstest.MapFS{
 		"wal/fits.go":       {Data: []byte(source + function("fits", maxFunction) + function("tooLong", maxFunction+1))},
 		"wal/long.go":       {Data: []byte("package wal\n" + long)},
 		"wal/long_test.go":  {Data: []byte("package wal\n" + long + function("f", maxFunction+1))},
 		"wal/long.pb.go":    {Data: []byte("package wal\n" + long + function("g", maxFunction+1))},
-		"wal/justfits.go":   {Data: []byte("package wal\n" + long[1:])},
+		"wal/justfits.go":   {Data: []byte("package wal\n" + strings.Repeat("type _ int\n\n", maxFile))},
 		"wal/exceptions.go": {Data: []byte("package wal\n" + function("excepted", maxFunction+9) + function("shrunk", 5))},
 	}
 	tree, err := Load(root)
@@ -119,16 +120,38 @@ func TestSize(t *testing.T) {
 	}
 	run(map[string]string{"wal/exceptions.go excepted": "a fixture", "wal/exceptions.go shrunk": "a fixture", "wal/gone.go f": "a fixture"})
 	want := []string{
-		"wal/exceptions.go:81 unneeded exception for func shrunk, which has 5 lines",
-		"wal/fits.go:74 func tooLong has 71 lines",
-		"wal/long.go:601 601 lines",
+		"wal/exceptions.go:83 unneeded exception for func shrunk, which has 5 statements",
+		"wal/fits.go:76 func tooLong has 71 statements",
+		"wal/long.go:0 401 statements",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
 	run(map[string]string{"a": "1", "b": "2", "c": "3", "d": "4"})
-	if !slices.Contains(got, "internal/archtest/declarations.go:0 4 exceptions for long functions") {
+	if !slices.Contains(got, "internal/archtest/size.go:0 4 exceptions for long functions") {
 		t.Errorf("no finding for four exceptions: %q", got)
+	}
+}
+
+func TestPackingGainsNothing(t *testing.T) {
+	for _, x := range []struct {
+		packed, unpacked string
+		want             int
+	}{
+		{"a.x, a.y = 1, 2", "a.x = 1\na.y = 2", 2},
+		{"var x, y int", "var x int\nvar y int", 2},
+		{"a = T{x: 1, y: 2}", "a = T{\nx: 1,\ny: 2,\n}", 1},
+		{"if x, ok = f(); ok { return }", "x, ok = f()\n\n// A comment.\nif ok {\nreturn\n}", 3},
+	} {
+		for _, body := range []string{x.packed, x.unpacked} {
+			syntax, err := parser.ParseExpr("func() {" + body + "}")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := statements(syntax); got != x.want {
+				t.Errorf("%q has %d statements, want %d", body, got, x.want)
+			}
+		}
 	}
 }
 

@@ -1,7 +1,6 @@
 package archtest
 
 import (
-	"fmt"
 	"go/ast"
 	"go/token"
 	"path"
@@ -164,52 +163,4 @@ func words(name string) []string {
 	}
 	cut(len(rs))
 	return list
-}
-
-// longFunctions are the functions above the limit, as "path name", with the reason. There may be at
-// most maxLong.
-var longFunctions = map[string]string{}
-
-const (
-	maxFile = 600 // lines
-	// lines from func to the closing brace
-	maxFunction = 70
-	maxLong     = 3 // number of entries in longFunctions
-)
-
-// sizeRule reports long files and functions, except in tests and generated files.
-func sizeRule(long map[string]string) rule {
-	return func(t *Tree, report func(Finding)) {
-		if len(long) > maxLong {
-			report(Finding{"internal/archtest/declarations.go", 0, "size", fmt.Sprintf("%d exceptions for long functions", len(long)),
-				"exceptions are only for the few places where the rule makes code worse", fmt.Sprintf("keep at most %d", maxLong)})
-		}
-		for _, f := range t.files {
-			if f.test || f.generated {
-				continue
-			}
-			if f.lines > maxFile {
-				report(Finding{f.path, maxFile + 1, "size", fmt.Sprintf("%d lines", f.lines),
-					"a file should contain one idea, which fits in 300 lines, or in 600 at most", "split it by idea"})
-			}
-			for _, d := range f.syntax.Decls {
-				if fn, ok := d.(*ast.FuncDecl); ok {
-					checkFunction(t, f, fn, long, report)
-				}
-			}
-		}
-	}
-}
-
-func checkFunction(t *Tree, f *file, fn *ast.FuncDecl, long map[string]string, report func(Finding)) {
-	lines := t.line(fn.End()) - t.line(fn.Pos()) + 1
-	_, excepted := long[f.path+" "+fn.Name.Name]
-	switch {
-	case excepted && lines <= maxFunction:
-		report(Finding{f.path, t.line(fn.Pos()), "size", fmt.Sprintf("unneeded exception for func %s, which has %d lines", fn.Name.Name, lines),
-			"unneeded exceptions hide the others", "remove it from longFunctions in internal/archtest/declarations.go"})
-	case !excepted && lines > maxFunction:
-		report(Finding{f.path, t.line(fn.Pos()), "size", fmt.Sprintf("func %s has %d lines", fn.Name.Name, lines),
-			"a function that does not fit on a screen is hard to understand; aim at 40 lines, with a limit of 70", "split it into steps"})
-	}
 }

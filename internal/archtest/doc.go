@@ -10,7 +10,7 @@
 //	init      there are no init functions
 //	globals   package variables have an initial value
 //	docs      every package and every exported identifier has a comment
-//	size      files have up to 600 lines, and functions up to 70
+//	size      files have up to 400 statements, and functions up to 70
 //	names     no name contains Manager, Helper or Util
 //	sleep     tests wait for conditions and do not sleep
 //	marks     no comment marks unfinished work

@@ -30,7 +30,6 @@ type file struct {
 	path      string // relative to the root, with slashes
 	dir       string // its directory, "." for the root
 	syntax    *ast.File
-	lines     int
 	test      bool // its name ends in _test.go
 	generated bool // a program wrote it
 }
@@ -112,7 +111,6 @@ func (t *Tree) add(name string, content []byte) error {
 		path:      name,
 		dir:       path.Dir(name),
 		syntax:    syntax,
-		lines:     bytes.Count(content, []byte("\n")),
 		test:      strings.HasSuffix(name, "_test.go"),
 		generated: ast.IsGenerated(syntax) || strings.HasSuffix(name, ".pb.go") || strings.HasSuffix(name, ".pb.gw.go"),
 	}
