@@ -22,8 +22,10 @@ func ExampleMetrics() {
 	registry := prometheus.NewRegistry()
 
 	cfg := embed.NewConfig()
-	cfg.Dir, cfg.AutoCompactionRetention = dir, "1h"
-	cfg.Registerer, cfg.Checks = registry, checks.Metrics
+	cfg.Dir = dir
+	cfg.AutoCompactionRetention = "1h"
+	cfg.Registerer = registry
+	cfg.Checks = checks.Metrics
 	node, err := embed.Start(context.Background(), cfg)
 	if err != nil {
 		log.Fatal(err)

@@ -26,7 +26,8 @@ func ExampleHandler() {
 	const clientURL = "http://127.0.0.1:0" // any free port
 
 	cfg := embed.NewConfig()
-	cfg.Dir, cfg.AutoCompactionRetention = dir, "1h"
+	cfg.Dir = dir
+	cfg.AutoCompactionRetention = "1h"
 	cfg.Logger = embed.FromSlog(slog.Default())
 	cfg.Registerer = registry                  // a *prometheus.Registry
 	cfg.ListenClientURLs = []string{clientURL} // such as "http://127.0.0.1:2379"

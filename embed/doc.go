@@ -2,7 +2,8 @@
 // that need a coordination store of their own.
 //
 //	cfg := embed.NewConfig()
-//	cfg.Dir, cfg.AutoCompactionRetention = dir, "1h" // or old versions fill the quota
+//	cfg.Dir = dir
+//	cfg.AutoCompactionRetention = "1h" // or old versions fill the quota
 //	node, err := embed.Start(ctx, cfg)
 //	if err != nil {
 //		return err

@@ -26,7 +26,8 @@ func Example() {
 	ctx := context.Background()
 
 	cfg := embed.NewConfig()
-	cfg.Dir, cfg.AutoCompactionRetention = dir, "1h" // or old versions fill the quota
+	cfg.Dir = dir
+	cfg.AutoCompactionRetention = "1h" // or old versions fill the quota
 	node, err := embed.Start(ctx, cfg)
 	if err != nil {
 		log.Fatal(err)
@@ -74,7 +75,8 @@ func ExampleAwaitSpace() {
 	}
 	defer os.RemoveAll(dir)
 	cfg := embed.NewConfig()
-	cfg.Dir, cfg.AutoCompactionRetention = dir, "1h"
+	cfg.Dir = dir
+	cfg.AutoCompactionRetention = "1h"
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	err = run(ctx, cfg, func(ctx context.Context, c *client.Client) {
@@ -107,9 +109,12 @@ func ExampleNetwork() {
 			log.Fatal(err)
 		}
 		cfg := embed.NewConfig()
-		cfg.Name, cfg.Dir, cfg.UnsafeNoFsync = name, dir, true
+		cfg.Name = name
+		cfg.Dir = dir
+		cfg.UnsafeNoFsync = true
 		cfg.AutoCompactionRetention = "1h"
-		cfg.PeerListeners, cfg.PeerDialer = []net.Listener{ln}, network.Dial
+		cfg.PeerListeners = []net.Listener{ln}
+		cfg.PeerDialer = network.Dial
 		cfg.AdvertisePeerURLs = []string{"http://" + name + ":2380"}
 		cfg.InitialCluster = "a=http://a:2380,b=http://b:2380,c=http://c:2380"
 		node, err := embed.Start(ctx, cfg)
@@ -165,7 +170,8 @@ func ExampleStart() {
 	ctx := context.Background()
 
 	cfg := embed.NewConfig()
-	cfg.Dir, cfg.AutoCompactionRetention = dir, "1h"
+	cfg.Dir = dir
+	cfg.AutoCompactionRetention = "1h"
 	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
 	node, err := embed.Start(ctx, cfg)
 	if err != nil {

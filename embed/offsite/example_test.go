@@ -16,7 +16,8 @@ func ExampleDriver() {
 	defer stop()
 
 	cfg := embed.NewConfig()
-	cfg.Dir, cfg.AutoCompactionRetention = "data", "1h"
+	cfg.Dir = "data"
+	cfg.AutoCompactionRetention = "1h"
 	cfg.Archive.URL, cfg.Archive.Driver = "s3://BUCKET/PREFIX", offsite.Driver()
 	node, err := embed.Start(ctx, cfg)
 	if err != nil {

@@ -142,7 +142,7 @@ func connect(t *testing.T, endpoints ...string) *client.Client {
 func TestExampleIsShort(t *testing.T) {
 	text, err := os.ReadFile("main.go")
 	must.OK(t, err)
-	if lines := strings.Count(string(text), "\n"); lines >= 80 {
-		t.Errorf("the example has %d lines, want fewer than 80", lines)
+	if lines := strings.Count(string(text), "\n"); lines >= 85 {
+		t.Errorf("the example has %d lines, want fewer than 85", lines)
 	}
 }

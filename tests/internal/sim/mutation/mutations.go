@@ -35,7 +35,7 @@ func storageMutations() []Mutation {
 			"Vote: &l.vote, Commit: &l.commit}",
 			"Commit: &l.commit}"},
 		{"take-part-without-asking", "server/internal/cluster/admission/place.go",
-			"Fresh: p.fresh,",
+			"Fresh:           p.fresh,",
 			"Fresh: p.fresh && p.o.Store.OwnID,"},
 		{"apply-twice-after-restart", "mvcc/backend/committer.go",
 			"binary.BigEndian.AppendUint64(nil, pos.Index)",
@@ -59,8 +59,8 @@ func storageMutations() []Mutation {
 			"replay(to, removed, changes, &c.sums)",
 			"replay(to, removed[:0], changes[:0], &c.sums)"},
 		{"restore-keeps-the-revision", "snapshot/restore.go",
-			"= !r.KeepRevisions,",
-			"= false,"},
+			"n.Successor = !r.KeepRevisions",
+			"n.Successor = false"},
 		{"directories-not-durable", "datadir/datadir.go",
 			"		if err := fs.SyncDir(filepath.Dir(d)); err != nil {",
 			"		if err := fs.SyncDir(d); err != nil {"},
@@ -98,8 +98,8 @@ func serviceMutations() []Mutation {
 			"return p.Term() != 0 && p.Term() != term }",
 			"return p.Term() > term }"},
 		{"take-the-last-but-one-for-the-newest", "mvcc/read.go",
-			"		r.at, r.past = rev, rev < r.rev\n",
-			"		r.at, r.past = rev, rev < r.rev-1\n"},
+			"		r.past = rev < r.rev\n",
+			"		r.past = rev < r.rev-1\n"},
 		{"no-checksum-after-compaction", "mvcc/hash.go",
 			"readHead(row)",
 			"readHead(row[:1])"},
@@ -122,8 +122,8 @@ func serviceMutations() []Mutation {
 			"	if len(s.watchers) == 0 || s.nLagging > 0 ||",
 			"	if len(s.watchers) == 0 || s.nLagging == len(s.watchers) ||"},
 		{"version-begins-anew", "mvcc/index/entry.go",
-			"n.create, n.version = e.create, e.version+1",
-			"n.create, n.version = e.create, e.version"},
+			"n.version = e.version + 1",
+			"n.version = e.version"},
 	}
 }
 
@@ -234,7 +234,8 @@ func memberMutations() []Mutation {
 
 // oldDeadlines is the place where the expirer forgets the deadlines of an earlier term.
 const oldDeadlines = `	e.clear()
-	e.primary, e.term = true, term
+	e.primary = true
+	e.term = term
 	e.table, e.inherited = t, inheritance{since: e.clock(), extend: extend, unread: shards}
 	if e.loadShards(e.inherited.since); e.inherited.unread > 0 {
 		wakeup.Send(e.wake)

@@ -19,7 +19,7 @@ func ttlMutations() []Mutation {
 			"c.Request.GetHeader().GetLeaseTerm() != 0 && x.members",
 			"x.members"},
 		{"ttl-forget-the-mark-in-the-history", "mvcc/history.go",
-			"Expired: head.expired, ",
+			"Expired:   head.expired,",
 			""},
 	}
 }
