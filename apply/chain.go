@@ -4,6 +4,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply/check"
+	"github.com/coordd/coordd/internal/tables/entrykind"
 )
 
 // assemble returns the chain for the active alarms, first link first:
@@ -29,10 +30,7 @@ type corrupt struct{ next Applier }
 
 // Apply implements [Applier].
 func (a corrupt) Apply(c *Call) Result {
-	r := c.Request
-	switch {
-	case r.GetPut() != nil, r.GetDeleteRange() != nil, r.GetRange() != nil, r.GetTxn() != nil,
-		r.GetCompaction() != nil, r.GetLeaseGrant() != nil, r.GetLeaseRevoke() != nil, r.GetLeaseExpiry() != nil:
+	if entrykind.Has(c.Request, entrykind.RefusedIfCorrupt) {
 		return failed(errs.ErrCorrupt)
 	}
 	return a.next.Apply(c)
@@ -45,9 +43,7 @@ type capped struct{ next Applier }
 // Apply implements [Applier].
 func (a capped) Apply(c *Call) Result {
 	r := c.Request
-	switch {
-	case r.GetPut() != nil, r.GetLeaseGrant() != nil,
-		r.GetTxn() != nil && check.TxnCost(r.GetTxn()) > 0:
+	if entrykind.Has(r, entrykind.RefusedIfNoSpace) || r.GetTxn() != nil && check.TxnCost(r.GetTxn()) > 0 {
 		return failed(errs.ErrNoSpace)
 	}
 	return a.next.Apply(c)

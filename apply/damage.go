@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -46,13 +45,6 @@ func (m *Machine) Damage() error {
 
 // Alone reports whether the cluster has no other member, which could replace damaged data. Any goroutine may call it.
 func (m *Machine) Alone() bool { return len(m.Members.Members()) <= 1 }
-
-// needsKeys reports whether the effect of a request depends on the keys or leases.
-func needsKeys(r *requestpb.InternalRaftRequest) bool {
-	return r.GetPut() != nil || r.GetTxn() != nil || r.GetDeleteRange() != nil || r.GetRange() != nil || r.GetCompaction() != nil ||
-		r.GetLeaseGrant() != nil || r.GetLeaseRevoke() != nil || r.GetLeaseExpiry() != nil || r.GetLeaseCheckpoint() != nil ||
-		r.GetClusterVersionSet() != nil || r.GetWindowEnd() != nil || isQuota(r)
-}
 
 // Err returns the error that stopped the machine, or nil: the data file is damaged, or cannot be
 // written, or an entry is unknown ([ErrUnknownRequest]).

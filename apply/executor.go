@@ -6,6 +6,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/tables/entrykind"
 	"github.com/coordd/coordd/internal/tables/outcome"
 	"github.com/coordd/coordd/internal/tables/quota"
 	"github.com/coordd/coordd/internal/tables/timeline"
@@ -102,9 +103,9 @@ func (x *executor) applyCluster(r *requestpb.InternalRaftRequest) Result {
 		return Result{} // see Machine.Apply
 	case r.GetDowngradeVersionTest() != nil:
 		return Result{} // changes nothing; its presence shows which version the log needs
-	case isQuota(r):
+	case r.GetQuotaSet() != nil, r.GetQuotaDelete() != nil, r.GetQuotaCount() != nil:
 		return x.changeQuotas(r)
-	case isAuth(r):
+	case entrykind.Has(r, entrykind.Auth):
 		return x.changeUsers(r)
 	default:
 		return failed(errMalformed)
@@ -119,18 +120,6 @@ func (x *executor) setAttributes(r *requestpb.InternalRaftRequest) Result {
 	}
 	name := strings.Clone(set.GetMemberAttributes().GetName())
 	return Result{Err: x.members.SetAttributes(member.ID(set.GetMember_ID()), name, urls)}
-}
-
-// isAuth reports whether the request is about authentication, users or roles.
-func isAuth(r *requestpb.InternalRaftRequest) bool {
-	return r.GetAuthEnable() != nil || r.GetAuthDisable() != nil || r.GetAuthStatus() != nil ||
-		r.GetAuthenticate() != nil || r.GetOwnerSet() != nil || r.GetGenerationBegin() != nil || r.GetGenerationRevoke() != nil ||
-		r.GetAuthUserAdd() != nil || r.GetAuthUserDelete() != nil || r.GetAuthUserGet() != nil ||
-		r.GetAuthUserChangePassword() != nil || r.GetAuthUserGrantRole() != nil ||
-		r.GetAuthUserRevokeRole() != nil || r.GetAuthUserList() != nil ||
-		r.GetAuthRoleAdd() != nil || r.GetAuthRoleDelete() != nil || r.GetAuthRoleGet() != nil ||
-		r.GetAuthRoleList() != nil || r.GetAuthRoleGrantPermission() != nil ||
-		r.GetAuthRoleRevokePermission() != nil
 }
 
 // header returns the header of a response to a request that changed no keys.

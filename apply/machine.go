@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/tables/entrykind"
 	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/internal/tables/outcome"
 	"github.com/coordd/coordd/internal/tables/quota"
@@ -198,7 +199,7 @@ func (m *Machine) Apply(e *raftpb.Entry, caller func(proposer, id uint64) contex
 			c.Wanted = true
 		}
 	}
-	if m.Damage() != nil && needsKeys(req) {
+	if m.Damage() != nil && entrykind.Has(req, entrykind.NeedsKeys) {
 		return id, failed(errs.ErrDiverged)
 	}
 	if stamped && m.Members.Level() >= formatlevel.RevisionTimes {
@@ -227,22 +228,7 @@ func (m *Machine) Apply(e *raftpb.Entry, caller func(proposer, id uint64) contex
 //   - A change of users or roles may revoke the right to watch. The events before it may still be
 //     delivered, and those after it may not.
 func BeginsRun(e *raftpb.Entry) bool {
-	if e.GetType() != raftpb.EntryNormal {
-		return false
-	}
-	for data := e.GetData(); len(data) > 0; {
-		number, _, n := protowire.ConsumeField(data)
-		if n < 0 {
-			return false
-		}
-		if number == fieldnum.InternalRaftRequestCompaction || number == fieldnum.InternalRaftRequestClusterVersionSet ||
-			number >= fieldnum.InternalRaftRequestAuthEnable && number <= fieldnum.InternalRaftRequestAuthRoleRevokePermission &&
-				number != fieldnum.InternalRaftRequestAuthenticate {
-			return true
-		}
-		data = data[n:]
-	}
-	return false
+	return entrykind.EntryHas(e, entrykind.StartsBatch)
 }
 
 // Revokes returns the lease that e revokes. ok is false if e revokes none. For expiries of

@@ -11,12 +11,7 @@ import (
 	"github.com/coordd/coordd/mvcc"
 )
 
-// isQuota reports whether a request is about the quotas of prefixes.
-func isQuota(r *requestpb.InternalRaftRequest) bool {
-	return r.GetQuotaSet() != nil || r.GetQuotaDelete() != nil || r.GetQuotaCount() != nil
-}
-
-// changeQuotas carries out such a request.
+// changeQuotas carries out a request about the quotas of prefixes.
 func (x *executor) changeQuotas(r *requestpb.InternalRaftRequest) Result {
 	switch {
 	case x.members.Level() < formatlevel.Quotas:

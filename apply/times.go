@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/coordd/coordd/api/fieldnum"
+	"github.com/coordd/coordd/internal/tables/entrykind"
 	"github.com/coordd/coordd/internal/tables/timeline"
 )
 
@@ -37,22 +38,15 @@ func (s *Stamper) Stamp(term uint64, entries []*raftpb.Entry, now time.Time) (ap
 	}
 }
 
-// isDated reports whether an entry may change keys, their history, leases, users or quotas, which a restore to a time must
-// exclude. A mark for the others would be a change that members compare with another entry, so a cluster would never
-// become idle.
+// isDated reports whether an entry needs the time, see [entrykind.Dated].
 func isDated(e *raftpb.Entry) bool {
-	return BeginsRun(e) && !has(e, fieldnum.InternalRaftRequestClusterVersionSet) || has(e,
-		fieldnum.InternalRaftRequestPut, fieldnum.InternalRaftRequestTxn, fieldnum.InternalRaftRequestDeleteRange,
-		fieldnum.InternalRaftRequestLeaseGrant, fieldnum.InternalRaftRequestLeaseRevoke, fieldnum.InternalRaftRequestLeaseExpiry,
-		fieldnum.InternalRaftRequestQuotaSet, fieldnum.InternalRaftRequestQuotaDelete, fieldnum.InternalRaftRequestOwnerSet,
-		fieldnum.InternalRaftRequestGenerationBegin, fieldnum.InternalRaftRequestGenerationRevoke)
+	return entrykind.EntryHas(e, entrykind.Dated)
 }
 
-func has(e *raftpb.Entry, fields ...protowire.Number) bool {
-	return slices.ContainsFunc(fields, func(field protowire.Number) bool {
-		_, ok := requestField(e, field)
-		return ok
-	})
+// has reports whether the request in e sets a field.
+func has(e *raftpb.Entry, field protowire.Number) bool {
+	_, ok := requestField(e, field)
+	return ok
 }
 
 // StampOf returns the time in front of an entry, in milliseconds since 1970. ok is false if it has none.

@@ -9,39 +9,8 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/tables/entrykind"
 )
-
-// kindOther is the kind of rare requests.
-const kindOther = "Other"
-
-// kindOf returns the kind of a request, under which its duration is recorded.
-func kindOf(r *requestpb.InternalRaftRequest) string {
-	switch {
-	case r.Put != nil:
-		return "Put"
-	case r.Txn != nil:
-		return "Txn"
-	case r.DeleteRange != nil:
-		return "DeleteRange"
-	case r.Compaction != nil:
-		return "Compaction"
-	case r.LeaseGrant != nil:
-		return "LeaseGrant"
-	case r.LeaseRevoke != nil, r.LeaseExpiry != nil:
-		return "LeaseRevoke"
-	case r.LeaseCheckpoint != nil:
-		return "LeaseCheckpoint"
-	case r.Alarm != nil:
-		return "Alarm"
-	case r.ClusterVersionSet != nil:
-		return "ClusterVersionSet"
-	case r.ClusterMemberAttrSet != nil:
-		return "ClusterMemberAttrSet"
-	case r.DowngradeInfoSet != nil:
-		return "DowngradeInfoSet"
-	}
-	return kindOther
-}
 
 // timings has the histograms of a vector by kind and success. They are looked up once, since a
 // lookup by labels costs more than the rest of a measurement.
@@ -49,10 +18,8 @@ type timings map[string][2]prometheus.Observer
 
 func newTimings(v prometheus.ObserverVec) timings {
 	t := timings{}
-	for _, kind := range []string{
-		"Range", "ReadonlyTxn", "Put", "Txn", "DeleteRange", "Compaction", "LeaseGrant", "LeaseRevoke", "LeaseCheckpoint",
-		"Alarm", "ClusterVersionSet", "ClusterMemberAttrSet", "DowngradeInfoSet", kindOther,
-	} {
+	// Reads have no log entry, so they need labels of their own.
+	for _, kind := range append(entrykind.Labels(), "Range", "ReadonlyTxn") {
 		t[kind] = [2]prometheus.Observer{v.WithLabelValues(kind, "false"), v.WithLabelValues(kind, "true")}
 	}
 	return t
@@ -69,7 +36,7 @@ func (t timings) observe(kind string, begin time.Time, err error) {
 
 // observeRequest records the time since begin under the kind of r.
 func (t timings) observeRequest(r *requestpb.InternalRaftRequest, begin time.Time, err error) {
-	t.observe(kindOf(r), begin, err)
+	t.observe(entrykind.Label(r), begin, err)
 }
 
 // outcomes returns the histograms of a vector for failure and success.

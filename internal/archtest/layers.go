@@ -51,6 +51,7 @@ var layers = []layer{
 	{"mvcc/backend", 2, "the bbolt file and its tail, which store uninterpreted rows"},
 	{"mvcc", 3, "revisions over the backend"},
 	{"lease", 3, "the lease table, which stores ids and keys and leaves deletions to apply"},
+	{"internal/tables/entrykind", 2, "the traits of each kind of log entry"},
 	{"internal/tables/timeline", 3, "the times of revisions, over the backend"},
 	{"internal/tables/leaserights", 4, "what users may do with leases, from the tables of both"},
 	{"internal/tables/quota", 4, "the quotas of prefixes, over the keys"},

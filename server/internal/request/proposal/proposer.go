@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/tables/entrykind"
 	"github.com/coordd/coordd/pkg/budget"
 	"github.com/coordd/coordd/pkg/idutil"
 	"github.com/coordd/coordd/pkg/trace"
@@ -132,10 +133,11 @@ func (p *Proposer) Propose(ctx context.Context, req *requestpb.InternalRaftReque
 
 // admit returns errs.ErrDiverged if the data of this member are wrong, and the result of req depends on them.
 func (p *Proposer) admit(req *requestpb.InternalRaftRequest) error {
-	if req.Alarm != nil || req.Divergence != nil || req.WindowEnd != nil || req.ClusterVersionSet != nil || req.ClusterMemberAttrSet != nil {
+	err := p.Trusted()
+	if err != nil && entrykind.Has(req, entrykind.AllowedIfDiverged) {
 		return nil
 	}
-	return p.Trusted()
+	return err
 }
 
 // Pending is a request that waits for its result.
