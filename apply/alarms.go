@@ -159,21 +159,21 @@ func (x *executor) alarm(r *rpcpb.AlarmRequest) Result {
 	subject := Alarm{Member: r.GetMemberID(), Type: r.GetAlarm()}
 	switch r.GetAction() {
 	case rpcpb.AlarmRequest_GET:
-		for _, a := range x.alarms.List() {
+		for _, a := range x.m.Alarms.List() {
 			if r.GetAlarm() == rpcpb.AlarmType_NONE || r.GetAlarm() == a.Type {
 				resp.Alarms = append(resp.Alarms, a.message())
 			}
 		}
 	case rpcpb.AlarmRequest_ACTIVATE:
 		if r.GetAlarm() != rpcpb.AlarmType_NONE {
-			x.alarms.raise(subject)
+			x.m.Alarms.raise(subject)
 			resp.Alarms = append(resp.Alarms, subject.message())
 		}
 	case rpcpb.AlarmRequest_DEACTIVATE:
-		if _, diverged := x.alarms.Diverged(subject.Member); diverged && subject.Type == rpcpb.AlarmType_CORRUPT {
+		if _, diverged := x.m.Alarms.Diverged(subject.Member); diverged && subject.Type == rpcpb.AlarmType_CORRUPT {
 			break
 		}
-		if x.alarms.clear(subject) {
+		if x.m.Alarms.clear(subject) {
 			resp.Alarms = append(resp.Alarms, subject.message())
 		}
 	}
@@ -194,17 +194,17 @@ func (x *executor) divergence(r *requestpb.DivergenceRequest) Result {
 		Until:   r.GetUntil(),
 		Answers: r.GetAnswers(),
 	}
-	before, found := x.alarms.Find(a.Member, a.Type)
+	before, found := x.m.Alarms.Find(a.Member, a.Type)
 	switch {
 	case found && before.Until == 0:
 	case r.GetRepaired():
 		if before.Until == a.Until { // otherwise the request is late, and there is a newer alarm
-			x.alarms.clear(a)
+			x.m.Alarms.clear(a)
 		}
-	case a.Until != 0 && (a.Member == 0 || x.members.Get(member.ID(a.Member)) != nil && x.alarms.HealthyWithout(a.Member, x.members.ConfState().GetVoters())):
-		x.alarms.raise(a)
-		if unknown, found := x.alarms.Find(0, a.Type); found && x.alarms.explain(unknown) {
-			x.alarms.clear(unknown)
+	case a.Until != 0 && (a.Member == 0 || x.m.Members.Get(member.ID(a.Member)) != nil && x.m.Alarms.HealthyWithout(a.Member, x.m.Members.ConfState().GetVoters())):
+		x.m.Alarms.raise(a)
+		if unknown, found := x.m.Alarms.Find(0, a.Type); found && x.m.Alarms.explain(unknown) {
+			x.m.Alarms.clear(unknown)
 		}
 	}
 	return Result{}

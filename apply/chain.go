@@ -13,7 +13,7 @@ import (
 //
 // So alarms take precedence over permissions, and nothing is read before the permission is checked.
 func assemble(x *executor, alarms *Alarms) Applier {
-	var chain Applier = guarded{next: recording{x}, auth: x.auth, leases: x.leases}
+	var chain Applier = guarded{next: recording{x}, auth: x.m.Auth, leases: x.m.Leases}
 	if alarms.Active(rpcpb.AlarmType_NOSPACE) {
 		chain = capped{next: chain}
 	}

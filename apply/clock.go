@@ -57,7 +57,7 @@ func FirstRevision(level member.Level, revision int64, now time.Time) int64 {
 
 // raised returns the first revision of a successor, for which the given one was proposed.
 func (x *executor) raised(proposed int64) int64 {
-	if x.members.Level() >= formatlevel.ShortClock && proposed > x.rev {
+	if x.m.Members.Level() >= formatlevel.ShortClock && proposed > x.rev {
 		return proposed
 	}
 	return max(proposed, x.rev+minRaise)

@@ -7,9 +7,6 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/tables/entrykind"
-	"github.com/coordd/coordd/internal/tables/outcome"
-	"github.com/coordd/coordd/internal/tables/quota"
-	"github.com/coordd/coordd/internal/tables/timeline"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
@@ -17,21 +14,14 @@ import (
 
 // executor is the last link of the chain and carries out requests. Only the apply loop uses it.
 type executor struct {
-	kv      *mvcc.Store
-	leases  *lease.Table
-	members *member.Set
-	alarms  *Alarms
-	auth    *auth.Store
-	times   *timeline.Table
-	quotas  *quota.Table
-	index   uint64 // of the current entry
-	until   int64  // see Machine.ApplyUntil
+	m     *Machine
+	index uint64 // of the current entry
+	until int64  // see Machine.ApplyUntil
 
 	caller  auth.Caller    // of the current entry
 	implied []lease.Change // that the writes of the current entry have caused, see leaseFor
 
-	outcomes *outcome.Table
-	outcome  []byte // memory for the outcome of the current entry
+	outcome []byte // memory for the outcome of the current entry
 
 	// rev and compacted are the revisions after the last request. The store's own revisions change
 	// only with Publish. Outcomes must not depend on them, since they depend on how entries are
@@ -92,12 +82,12 @@ func (x *executor) applyCluster(r *requestpb.InternalRaftRequest) Result {
 		if d.Enabled {
 			d.TargetVersion = strings.Clone(info.GetVer())
 		}
-		x.members.SetDowngrade(d)
+		x.m.Members.SetDowngrade(d)
 		return Result{}
 	case r.GetDivergence() != nil:
 		return x.divergence(r.GetDivergence())
 	case r.GetEpochEnd() != nil:
-		x.outcomes.EndEpoch(r.GetEpochEnd().GetEpoch())
+		x.m.Outcomes.EndEpoch(r.GetEpochEnd().GetEpoch())
 		return Result{}
 	case r.GetWindowEnd() != nil:
 		return Result{} // see Machine.Apply
@@ -119,7 +109,7 @@ func (x *executor) setAttributes(r *requestpb.InternalRaftRequest) Result {
 		urls = append(urls, strings.Clone(u))
 	}
 	name := strings.Clone(set.GetMemberAttributes().GetName())
-	return Result{Err: x.members.SetAttributes(member.ID(set.GetMember_ID()), name, urls)}
+	return Result{Err: x.m.Members.SetAttributes(member.ID(set.GetMember_ID()), name, urls)}
 }
 
 // header returns the header of a response to a request that changed no keys.
@@ -136,10 +126,10 @@ func (x *executor) finish(t *mvcc.Txn) []mvcc.Event {
 		if e.PrevLease == e.Lease {
 			continue
 		}
-		x.leases.Detach(lease.ID(e.PrevLease), e.Key)
-		x.leases.Attach(lease.ID(e.Lease), e.Key) // 0 for a tombstone: attaches nothing
+		x.m.Leases.Detach(lease.ID(e.PrevLease), e.Key)
+		x.m.Leases.Attach(lease.ID(e.Lease), e.Key) // 0 for a tombstone: attaches nothing
 	}
 	x.endSpent(events)
-	x.quotas.Written(events)
+	x.m.Quotas.Written(events)
 	return events
 }

@@ -23,7 +23,7 @@ var errExpiryInvalid = errors.New("apply: an expiry of leases needs format level
 
 // leaseExpiry ends leases as one revoke for each would. It skips leases that do not exist.
 func (x *executor) leaseExpiry(c *Call, r *requestpb.LeaseExpiryRequest) Result {
-	if x.members.Level() < formatlevel.BatchedExpiry || c.Request.GetHeader().GetLeaseTerm() == 0 {
+	if x.m.Members.Level() < formatlevel.BatchedExpiry || c.Request.GetHeader().GetLeaseTerm() == 0 {
 		return failed(errExpiryInvalid)
 	}
 	if err := fence(c); err != nil {
@@ -34,7 +34,7 @@ func (x *executor) leaseExpiry(c *Call, r *requestpb.LeaseExpiryRequest) Result 
 		if len(all.Events) >= maxExpiredKeys {
 			break
 		}
-		if x.until != 0 && x.rev >= x.until && len(x.leases.Keys(lease.ID(id))) > 0 {
+		if x.until != 0 && x.rev >= x.until && len(x.m.Leases.Keys(lease.ID(id))) > 0 {
 			all.cut = true
 			break
 		}

@@ -66,31 +66,31 @@ func (m *Machine) Found(index, term uint64, members []member.Member, successor b
 // A request with a [member.Raise] in place of the version only raises the format level.
 func (x *executor) setVersion(r *memberpb.ClusterVersionSetRequest) Result {
 	if raise, ok := member.ParseRaise(r.GetVer()); ok {
-		x.members.Raise(raise)
+		x.m.Members.Raise(raise)
 		x.convert()
 		return Result{}
 	}
-	if x.members.Successor() || r.GetSuccessor() {
+	if x.m.Members.Successor() || r.GetSuccessor() {
 		rev := x.raised(r.GetRevision())
-		if err := x.kv.Raise(rev); err != nil {
+		if err := x.m.KV.Raise(rev); err != nil {
 			return failed(err)
 		}
 		x.rev = rev
 		x.compacted = rev
-		x.quotas.Compacted(rev)
-		x.times.DropAll() // the last mark would date the raised revision
+		x.m.Quotas.Compacted(rev)
+		x.m.Times.DropAll() // the last mark would date the raised revision
 	}
-	if beginsOrigin(r, x.members.Version()) {
-		x.members.SetOrigin(r.GetOrigin())
+	if beginsOrigin(r, x.m.Members.Version()) {
+		x.m.Members.SetOrigin(r.GetOrigin())
 	}
-	x.members.SetVersion(strings.Clone(r.GetVer()))
+	x.m.Members.SetVersion(strings.Clone(r.GetVer()))
 	return Result{}
 }
 
 // convert brings the data into the form of their format level. It writes nothing if they have that form.
 func (x *executor) convert() {
-	if x.members.Level() >= formatlevel.MergedPermissions {
-		x.auth.MergePermissions()
+	if x.m.Members.Level() >= formatlevel.MergedPermissions {
+		x.m.Auth.MergePermissions()
 	}
 }
 

@@ -18,7 +18,7 @@ func (x *executor) put(c *Call, r *rpcpb.PutRequest) Result {
 	if err := check.Put(r); err != nil {
 		return failed(err)
 	}
-	t := x.kv.Begin()
+	t := x.m.KV.Begin()
 	if err := x.preparePut(t, r); err != nil {
 		t.End()
 		return failed(err)
@@ -97,7 +97,7 @@ func (x *executor) deleteRange(c *Call, r *rpcpb.DeleteRangeRequest) Result {
 	if err := check.DeleteRange(r); err != nil {
 		return failed(err)
 	}
-	t := x.kv.Begin()
+	t := x.m.KV.Begin()
 	resp, err := deleteIn(c.Caller, t, r, c.Wanted)
 	return x.answer(t, resp, err)
 }
@@ -158,7 +158,7 @@ func (x *executor) rangeInLog(c *Call, r *rpcpb.RangeRequest) Result {
 	if err := x.readable(max(r.GetRevision(), 0)); err != nil || !c.Wanted {
 		return failed(err)
 	}
-	t := x.kv.Begin()
+	t := x.m.KV.Begin()
 	defer t.End()
 	resp, err := query.Response(context.Background(), t, r)
 	if err != nil {
@@ -192,12 +192,12 @@ func (x *executor) compact(r *rpcpb.CompactionRequest) Result {
 	case rev > x.rev:
 		return failed(errs.ErrFutureRev)
 	default:
-		if err := x.kv.Compact(rev); err != nil {
+		if err := x.m.KV.Compact(rev); err != nil {
 			return failed(err)
 		}
 		x.compacted = rev
-		x.times.Compact(rev)
-		x.quotas.Compacted(rev)
+		x.m.Times.Compact(rev)
+		x.m.Quotas.Compacted(rev)
 	}
 	return Result{Response: &rpcpb.CompactionResponse{Header: x.header()}}
 }

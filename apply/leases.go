@@ -14,10 +14,10 @@ func (x *executor) leaseGrant(r *rpcpb.LeaseGrantRequest) Result {
 		return failed(errs.ErrTooManyLeases)
 	}
 	d := lease.Details{Owner: x.owner()}
-	if x.members.Level() >= formatlevel.LeaseNames {
+	if x.m.Members.Level() >= formatlevel.LeaseNames {
 		d.Name = strings.Clone(r.GetName())
 	}
-	change, err := x.leases.GrantWith(lease.ID(r.GetID()), r.GetTTL(), d)
+	change, err := x.m.Leases.GrantWith(lease.ID(r.GetID()), r.GetTTL(), d)
 	if err != nil {
 		return failed(err)
 	}
@@ -36,13 +36,13 @@ func (x *executor) leaseRevoke(c *Call, r *rpcpb.LeaseRevokeRequest) Result {
 		return failed(errs.ErrLeaseNotFound)
 	}
 	id := lease.ID(r.GetID())
-	keys := x.leases.Keys(id)
-	change, err := x.leases.Revoke(id)
+	keys := x.m.Leases.Keys(id)
+	change, err := x.m.Leases.Revoke(id)
 	if err != nil {
 		return failed(err)
 	}
-	t := x.kv.Begin()
-	if c.Request.GetHeader().GetLeaseTerm() != 0 && x.members.Level() >= formatlevel.ExpiryEvents { // by the leader's clock
+	t := x.m.KV.Begin()
+	if c.Request.GetHeader().GetLeaseTerm() != 0 && x.m.Members.Level() >= formatlevel.ExpiryEvents { // by the leader's clock
 		t.Expiring()
 	}
 	for _, key := range keys {
@@ -63,7 +63,7 @@ func (x *executor) leaseCheckpoint(c *Call, r *rpcpb.LeaseCheckpointRequest) Res
 	}
 	var changes []lease.Change
 	for _, p := range r.GetCheckpoints() {
-		if change, ok := x.leases.Checkpoint(lease.ID(p.GetID()), p.GetRemaining_TTL()); ok {
+		if change, ok := x.m.Leases.Checkpoint(lease.ID(p.GetID()), p.GetRemaining_TTL()); ok {
 			changes = append(changes, change)
 		}
 	}

@@ -136,14 +136,7 @@ func load(b *backend.Backend, o Options) (*Machine, error) {
 		m.Quotas.Flush()
 	})
 	m.exec = &executor{
-		kv:        m.KV,
-		leases:    m.Leases,
-		members:   m.Members,
-		alarms:    m.Alarms,
-		auth:      m.Auth,
-		outcomes:  m.Outcomes,
-		times:     m.Times,
-		quotas:    m.Quotas,
+		m:         m,
 		rev:       m.KV.Revision(),
 		compacted: m.KV.CompactedRevision(),
 	}

@@ -28,12 +28,12 @@ type recalling struct {
 // earlier returns the outcome of an earlier attempt of a write, or nil if there was none.
 func (a recalling) earlier(h *requestpb.RequestHeader) (outcome []byte, err error) {
 	switch {
-	case h.GetWrite() != nil && h.GetWrite().GetOrigin() != a.x.members.Origin():
+	case h.GetWrite() != nil && h.GetWrite().GetOrigin() != a.x.m.Members.Origin():
 		err = errs.ErrOutcomeDropped // its outcome, if any, is in another cluster
 	case h.GetWrite() != nil:
-		outcome, err = a.x.outcomes.OfWrite(h.GetWrite(), h.GetUsername())
+		outcome, err = a.x.m.Outcomes.OfWrite(h.GetWrite(), h.GetUsername())
 	case h.GetKey() != nil:
-		outcome, err = a.x.outcomes.OfKey(h.GetKey(), h.GetUsername(), h.GetRoom())
+		outcome, err = a.x.m.Outcomes.OfKey(h.GetKey(), h.GetUsername(), h.GetRoom())
 	}
 	return outcome, err
 }
@@ -80,9 +80,9 @@ func (a recording) Apply(c *Call) Result {
 		x.outcome = appendFacts(binary.AppendUvarint(append(x.outcome[:0], applied), uint64(before)), res.made)
 	}
 	if h.GetWrite() != nil {
-		x.outcomes.SetWrite(h.GetWrite(), h.GetUsername(), c.Index, x.outcome, h.GetRoom())
+		x.m.Outcomes.SetWrite(h.GetWrite(), h.GetUsername(), c.Index, x.outcome, h.GetRoom())
 	} else {
-		x.outcomes.SetKey(h.GetKey(), h.GetUsername(), x.outcome)
+		x.m.Outcomes.SetKey(h.GetKey(), h.GetUsername(), x.outcome)
 	}
 	return res
 }

@@ -9,21 +9,21 @@ import (
 
 // callersLeases returns the leases as the caller of the current entry sees them.
 func (x *executor) callersLeases() leaserights.View {
-	return leaserights.View{Users: x.auth.Current(), Caller: x.caller, Leases: x.leases}
+	return leaserights.View{Users: x.m.Auth.Current(), Caller: x.caller, Leases: x.m.Leases}
 }
 
 // owner returns the owner of the leases that the current entry grants.
 func (x *executor) owner() string {
-	if x.members.Level() < formatlevel.LeaseOwners {
+	if x.m.Members.Level() < formatlevel.LeaseOwners {
 		return ""
 	}
-	return x.auth.Current().OwnerFor(x.caller)
+	return x.m.Auth.Current().OwnerFor(x.caller)
 }
 
 // setOwner isolates the leases of a user, or shares them again.
 func (x *executor) setOwner(r *coorddpb.SetOwnerRequest) error {
-	if x.members.Level() < formatlevel.LeaseOwners {
+	if x.m.Members.Level() < formatlevel.LeaseOwners {
 		return errs.ErrOwnersUnsupported
 	}
-	return x.auth.SetMaxLeases(r.GetUser(), r.GetMaxLeases())
+	return x.m.Auth.SetMaxLeases(r.GetUser(), r.GetMaxLeases())
 }

@@ -14,43 +14,43 @@ import (
 // changeQuotas carries out a request about the quotas of prefixes.
 func (x *executor) changeQuotas(r *requestpb.InternalRaftRequest) Result {
 	switch {
-	case x.members.Level() < formatlevel.Quotas:
+	case x.m.Members.Level() < formatlevel.Quotas:
 		return failed(errs.ErrQuotasUnsupported)
 	case r.GetQuotaSet() != nil:
-		q, err := x.quotas.Set(r.GetQuotaSet(), x.rev)
+		q, err := x.m.Quotas.Set(r.GetQuotaSet(), x.rev)
 		if err != nil {
 			return failed(err)
 		}
 		return Result{Response: &coorddpb.SetQuotaResponse{Header: x.header(), Quota: q}}
 	case r.GetQuotaDelete() != nil:
-		deleted := x.quotas.Delete(r.GetQuotaDelete().GetPrefix())
+		deleted := x.m.Quotas.Delete(r.GetQuotaDelete().GetPrefix())
 		return Result{Response: &coorddpb.DeleteQuotaResponse{Header: x.header(), Deleted: deleted}}
 	}
-	x.quotas.Counted(r.GetQuotaCount())
+	x.m.Quotas.Counted(r.GetQuotaCount())
 	return Result{}
 }
 
 // putFits returns an error unless a put fits into the quotas of its prefixes.
 func (x *executor) putFits(t *mvcc.Txn, r *rpcpb.PutRequest) error {
-	if x.quotas.Empty() {
+	if x.m.Quotas.Empty() {
 		return nil
 	}
-	x.quotas.Ask(t, r)
-	return x.quotas.Decide()
+	x.m.Quotas.Ask(t, r)
+	return x.m.Quotas.Decide()
 }
 
 // planFits is putFits for all puts of the chosen branches together. Their deletions make no room for them.
 func (x *executor) planFits(t *mvcc.Txn, p *plan) error {
-	if x.quotas.Empty() {
+	if x.m.Quotas.Empty() {
 		return nil
 	}
 	_ = p.each(func(op *rpcpb.RequestOp) error { // returns no error
 		if put := op.GetRequestPut(); put != nil {
-			x.quotas.Ask(t, put)
+			x.m.Quotas.Ask(t, put)
 		}
 		return nil
 	})
-	return x.quotas.Decide()
+	return x.m.Quotas.Decide()
 }
 
 // LacksRoom returns the error that r would get as the next entry, if the cause is a quota or the alarm
@@ -63,7 +63,7 @@ func (m *Machine) LacksRoom(r *requestpb.InternalRaftRequest) error {
 		return nil
 	case m.Alarms.Active(rpcpb.AlarmType_NOSPACE):
 		return errs.ErrNoSpace
-	case guarded{auth: x.auth, leases: x.leases}.check(r) != nil:
+	case guarded{auth: x.m.Auth, leases: x.m.Leases}.check(r) != nil:
 		return nil
 	}
 	if err := x.rehearse(r); errors.Is(err, errs.ErrPrefixQuota) {
@@ -75,13 +75,13 @@ func (m *Machine) LacksRoom(r *requestpb.InternalRaftRequest) error {
 // rehearse runs the checks of a put or a transaction. It leaves a damaged row to the entry that needs it.
 func (x *executor) rehearse(r *requestpb.InternalRaftRequest) (err error) {
 	x.caller = callerOf(r)
-	t := x.kv.Begin()
+	t := x.m.KV.Begin()
 	defer t.End()
 	defer func() {
 		switch p := recover().(type) {
 		case nil:
 		case mvcc.Damage:
-			_ = x.quotas.Decide() // forgets the puts that were noted
+			_ = x.m.Quotas.Decide() // forgets the puts that were noted
 			err = p
 		default:
 			panic(p)

@@ -21,16 +21,16 @@ func (x *executor) recall(c *Call, outcome []byte) Result {
 	if outcome[0] == rejected {
 		return failed(rejectionOf(outcome[1:]))
 	}
-	t := x.kv.Begin()
+	t := x.m.KV.Begin()
 	defer t.End()
 	r := &recollection{
 		ctx:    c.Caller,
 		facts:  outcome[1:],
-		denied: guarded{auth: x.auth, leases: x.leases}.check(c.Request),
+		denied: guarded{auth: x.m.Auth, leases: x.m.Leases}.check(c.Request),
 	}
 	r.past = past{
 		now:       t,
-		store:     x.kv,
+		store:     x.m.KV,
 		compacted: x.compacted,
 		before:    r.fact(),
 	}

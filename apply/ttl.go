@@ -15,14 +15,14 @@ import (
 // A member of an earlier release proposes the field without knowing it. So the field has no effect below the level,
 // and any value is valid.
 func (x *executor) leaseFor(r *rpcpb.PutRequest, otherwise int64) int64 {
-	if r.GetTtlSeconds() <= 0 || x.members.Level() < formatlevel.PutTTL {
+	if r.GetTtlSeconds() <= 0 || x.m.Members.Level() < formatlevel.PutTTL {
 		return otherwise
 	}
 	// All members must choose the same id. Ids rise with the revision, so a commit changes few pages of the table of
 	// leases. Their ends look random, so that they do not take one that a client will ask for.
 	rising := uint64(x.rev)<<20 | uint64(crc32.ChecksumIEEE(r.GetKey())>>12)
 	for id := lease.ID(1<<61 | rising%(1<<61)); ; id++ {
-		if change, err := x.leases.GrantWith(id, min(r.GetTtlSeconds(), lease.MaxTTL), lease.Details{Implicit: true, Owner: x.owner()}); err == nil {
+		if change, err := x.m.Leases.GrantWith(id, min(r.GetTtlSeconds(), lease.MaxTTL), lease.Details{Implicit: true, Owner: x.owner()}); err == nil {
 			x.implied = append(x.implied, change)
 			return int64(id)
 		}
@@ -33,8 +33,8 @@ func (x *executor) leaseFor(r *rpcpb.PutRequest, otherwise int64) int64 {
 // again and again would leave a lease behind each time.
 func (x *executor) endSpent(events []mvcc.Event) {
 	for i := range events {
-		if id := lease.ID(events[i].PrevLease); id != 0 && x.leases.Spent(id) {
-			change, _ := x.leases.Revoke(id) // it exists
+		if id := lease.ID(events[i].PrevLease); id != 0 && x.m.Leases.Spent(id) {
+			change, _ := x.m.Leases.Revoke(id) // it exists
 			x.implied = append(x.implied, change)
 		}
 	}

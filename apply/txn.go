@@ -81,7 +81,7 @@ func (x *executor) prepare(t *mvcc.Txn, r *rpcpb.TxnRequest) (*plan, error) {
 
 // txn carries out a transaction. The package comment describes the three steps.
 func (x *executor) txn(c *Call, r *rpcpb.TxnRequest) Result {
-	t := x.kv.Begin()
+	t := x.m.KV.Begin()
 	p, err := x.prepare(t, r)
 	if err != nil {
 		t.End()

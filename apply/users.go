@@ -40,7 +40,7 @@ func (x *executor) changeUsers(r *requestpb.InternalRaftRequest) Result {
 // authenticate stores the token of a user whose password the proposing member has verified. The
 // password may have changed since then. The response has only the last part of the token.
 func (x *executor) authenticate(r *requestpb.InternalRaftRequest) Result {
-	st, login := x.auth.Current(), r.GetAuthenticate()
+	st, login := x.m.Auth.Current(), r.GetAuthenticate()
 	if !st.Enabled {
 		return failed(errs.ErrAuthNotEnabled)
 	}
@@ -58,59 +58,59 @@ func (x *executor) authenticate(r *requestpb.InternalRaftRequest) Result {
 func (x *executor) userRequest(r *requestpb.InternalRaftRequest) (resp any, err error) {
 	switch {
 	case r.GetAuthEnable() != nil:
-		return &rpcpb.AuthEnableResponse{Header: x.header()}, x.auth.Enable()
+		return &rpcpb.AuthEnableResponse{Header: x.header()}, x.m.Auth.Enable()
 	case r.GetAuthDisable() != nil:
-		x.auth.Disable()
+		x.m.Auth.Disable()
 		return &rpcpb.AuthDisableResponse{Header: x.header()}, nil
 	case r.GetAuthUserAdd() != nil:
 		a := r.GetAuthUserAdd()
-		return &rpcpb.AuthUserAddResponse{Header: x.header()}, x.auth.AddUser(a.GetName(), []byte(a.GetHashedPassword()), a.GetOptions().GetNoPassword())
+		return &rpcpb.AuthUserAddResponse{Header: x.header()}, x.m.Auth.AddUser(a.GetName(), []byte(a.GetHashedPassword()), a.GetOptions().GetNoPassword())
 	case r.GetOwnerSet() != nil:
 		return &coorddpb.SetOwnerResponse{Header: x.header()}, x.setOwner(r.GetOwnerSet())
 	case r.GetGenerationBegin() != nil:
 		b := r.GetGenerationBegin()
-		return x.changeGeneration(x.auth.BeginGeneration, b.GetUser(), b.GetGeneration())
+		return x.changeGeneration(x.m.Auth.BeginGeneration, b.GetUser(), b.GetGeneration())
 	case r.GetGenerationRevoke() != nil:
 		v := r.GetGenerationRevoke()
-		return x.changeGeneration(x.auth.RevokeGeneration, v.GetUser(), v.GetGeneration())
+		return x.changeGeneration(x.m.Auth.RevokeGeneration, v.GetUser(), v.GetGeneration())
 	case r.GetAuthUserDelete() != nil:
-		return &rpcpb.AuthUserDeleteResponse{Header: x.header()}, x.auth.DeleteUser(r.GetAuthUserDelete().GetName())
+		return &rpcpb.AuthUserDeleteResponse{Header: x.header()}, x.m.Auth.DeleteUser(r.GetAuthUserDelete().GetName())
 	case r.GetAuthUserChangePassword() != nil:
 		c := r.GetAuthUserChangePassword()
-		return &rpcpb.AuthUserChangePasswordResponse{Header: x.header()}, x.auth.SetPassword(c.GetName(), []byte(c.GetHashedPassword()))
+		return &rpcpb.AuthUserChangePasswordResponse{Header: x.header()}, x.m.Auth.SetPassword(c.GetName(), []byte(c.GetHashedPassword()))
 	case r.GetAuthUserGrantRole() != nil:
 		g := r.GetAuthUserGrantRole()
-		return &rpcpb.AuthUserGrantRoleResponse{Header: x.header()}, x.auth.GrantRole(g.GetUser(), g.GetRole())
+		return &rpcpb.AuthUserGrantRoleResponse{Header: x.header()}, x.m.Auth.GrantRole(g.GetUser(), g.GetRole())
 	case r.GetAuthUserRevokeRole() != nil:
 		v := r.GetAuthUserRevokeRole()
-		return &rpcpb.AuthUserRevokeRoleResponse{Header: x.header()}, x.auth.RevokeRole(v.GetName(), v.GetRole())
+		return &rpcpb.AuthUserRevokeRoleResponse{Header: x.header()}, x.m.Auth.RevokeRole(v.GetName(), v.GetRole())
 	}
 	return nil, nil
 }
 
 // changeGeneration calls change, and responds with the generation that the user has afterwards.
 func (x *executor) changeGeneration(change func(user, generation string) error, user, generation string) (any, error) {
-	if x.members.Level() < formatlevel.CredentialGenerations {
+	if x.m.Members.Level() < formatlevel.CredentialGenerations {
 		return nil, errs.ErrCredentialsUnsupported
 	}
 	if err := change(user, generation); err != nil {
 		return nil, err
 	}
-	return &coorddpb.GenerationResponse{Header: x.header(), Generation: x.auth.Current().User(user).Generation}, nil
+	return &coorddpb.GenerationResponse{Header: x.header(), Generation: x.m.Auth.Current().User(user).Generation}, nil
 }
 
 func (x *executor) roleRequest(r *requestpb.InternalRaftRequest) (resp any, err error) {
 	switch {
 	case r.GetAuthRoleAdd() != nil:
-		return &rpcpb.AuthRoleAddResponse{Header: x.header()}, x.auth.AddRole(r.GetAuthRoleAdd().GetName())
+		return &rpcpb.AuthRoleAddResponse{Header: x.header()}, x.m.Auth.AddRole(r.GetAuthRoleAdd().GetName())
 	case r.GetAuthRoleDelete() != nil:
-		return &rpcpb.AuthRoleDeleteResponse{Header: x.header()}, x.auth.DeleteRole(r.GetAuthRoleDelete().GetRole())
+		return &rpcpb.AuthRoleDeleteResponse{Header: x.header()}, x.m.Auth.DeleteRole(r.GetAuthRoleDelete().GetRole())
 	case r.GetAuthRoleGrantPermission() != nil:
 		g := r.GetAuthRoleGrantPermission()
-		return &rpcpb.AuthRoleGrantPermissionResponse{Header: x.header()}, x.auth.GrantPermission(g.GetName(), g.GetPerm())
+		return &rpcpb.AuthRoleGrantPermissionResponse{Header: x.header()}, x.m.Auth.GrantPermission(g.GetName(), g.GetPerm())
 	case r.GetAuthRoleRevokePermission() != nil:
 		v := r.GetAuthRoleRevokePermission()
-		return &rpcpb.AuthRoleRevokePermissionResponse{Header: x.header()}, x.auth.RevokePermission(v.GetRole(), v.GetKey(), v.GetRangeEnd())
+		return &rpcpb.AuthRoleRevokePermissionResponse{Header: x.header()}, x.m.Auth.RevokePermission(v.GetRole(), v.GetKey(), v.GetRangeEnd())
 	}
 	return nil, nil // a read that etcd has proposed; coordd reads users and roles without the log
 }

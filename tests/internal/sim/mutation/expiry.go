@@ -5,8 +5,8 @@ func expiryMutations() []Mutation {
 	return []Mutation{
 		{"expiry-share-one-revision", "apply/expiry.go",
 			"	var all Result\n",
-			"	var all Result\n	for _, id := range r.Ids {\n		for _, key := range x.leases.Keys(lease.ID(id)) {\n" +
-				"			x.leases.Attach(lease.ID(r.Ids[0]), []byte(key))\n		}\n	}\n"},
+			"	var all Result\n	for _, id := range r.Ids {\n		for _, key := range x.m.Leases.Keys(lease.ID(id)) {\n" +
+				"			x.m.Leases.Attach(lease.ID(r.Ids[0]), []byte(key))\n		}\n	}\n"},
 		{"expiry-announce-only-the-last-lease", "apply/expiry.go",
 			"append(all.Events, one.Events...)",
 			"one.Events"},

@@ -149,7 +149,7 @@ func leaseMutations() []Mutation {
 			"		l.expirer.GiveBack(id)\n",
 			""},
 		{"leave-keys-with-their-old-lease", "apply/executor.go",
-			"		x.leases.Detach(lease.ID(e.PrevLease), e.Key)\n",
+			"		x.m.Leases.Detach(lease.ID(e.PrevLease), e.Key)\n",
 			""},
 		{"renew-what-the-log-has-less-of", "server/lessor/renew.go",
 			"	case r.Reset:\n",

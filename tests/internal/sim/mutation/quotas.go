@@ -7,7 +7,7 @@ func quotaMutations() []Mutation {
 			"		m.Quotas.Flush()\n",
 			""},
 		{"quota-keep-compacted-bytes", "apply/kv.go",
-			"		x.quotas.Compacted(rev)\n",
+			"		x.m.Quotas.Compacted(rev)\n",
 			""},
 		{"quota-drop-writes-during-a-count", "internal/tables/quota/count.go",
 			"q.base = count.GetBase()",
@@ -19,7 +19,7 @@ func quotaMutations() []Mutation {
 			"		err = x.planFits(t, p)\n",
 			"		_ = x.planFits(t, p)\n"},
 		{"quota-keep-the-bytes-of-a-restored-history", "apply/found.go",
-			"		x.quotas.Compacted(rev)\n",
+			"		x.m.Quotas.Compacted(rev)\n",
 			""},
 	}
 }

@@ -4,8 +4,8 @@ package mutation
 func ttlMutations() []Mutation {
 	return []Mutation{
 		{"ttl-keep-the-lease-of-a-replaced-key", "apply/ttl.go",
-			"id != 0 && x.leases.Spent(id)",
-			"id == 0 && x.leases.Spent(id)"},
+			"id != 0 && x.m.Leases.Spent(id)",
+			"id == 0 && x.m.Leases.Spent(id)"},
 		{"ttl-hide-the-lease-from-the-leader", "apply/ttl.go",
 			"			x.implied = append(x.implied, change)\n			return int64(id)",
 			"			_ = change\n			return int64(id)"},
@@ -16,8 +16,8 @@ func ttlMutations() []Mutation {
 			"Details{Name: pb.Name, Implicit: pb.Implicit, ",
 			"Details{"},
 		{"ttl-mark-a-revoke-as-an-expiry", "apply/leases.go",
-			"c.Request.GetHeader().GetLeaseTerm() != 0 && x.members",
-			"x.members"},
+			"c.Request.GetHeader().GetLeaseTerm() != 0 && x.m.Members",
+			"x.m.Members"},
 		{"ttl-forget-the-mark-in-the-history", "mvcc/history.go",
 			"Expired:   head.expired,",
 			""},
