@@ -93,7 +93,7 @@ func (m *Machine) SetClockKeepingLevel(c Clock) error {
 	if err := m.KV.Raise(firstLongRevision); err != nil {
 		return err
 	}
-	m.Quotas.Compacted(firstLongRevision)
+	m.tables.raised(firstLongRevision)
 	return nil
 }
 
@@ -113,9 +113,5 @@ func (c Clock) check(revision int64) error {
 // removes the state that the releases of that level would treat differently.
 func (m *Machine) LowerLevel(level member.Level) {
 	m.Members.SetLevel(level)
-	m.Leases.DropDetails()
-	m.Auth.ShareAllLeases()
-	m.Auth.DropGenerations()
-	m.Times.DropAll()
-	m.Quotas.DropAll()
+	m.tables.downgrade()
 }

@@ -17,6 +17,9 @@
 //   - [Result]: response, error, events and lease changes. The package calls nothing in the rest of
 //     the member. It returns what the member has to do.
 //
+// tables.go lists the replicated tables, and states how each is opened, flushed, compared, verified, restored and
+// downgraded. Package internal/tables/entrykind lists the kinds of entries with their traits.
+//
 // # Determinism
 //
 // This package reads no clock, random source, network, option of the process or size of a local

@@ -10,7 +10,6 @@ import (
 
 	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/memberpb"
-	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -40,21 +39,16 @@ func (m *Machine) Found(index, term uint64, members []member.Member, successor b
 	if successor || level >= formatlevel.WriteOutcomes {
 		m.Members.SetLevel(level) // it selects the Clock, and idempotency keys need it
 	}
-	m.Outcomes.Restart(m.Members.Level() >= formatlevel.WriteOutcomes)
-	if m.Quotas.Distrust(); m.Members.Level() < formatlevel.Quotas {
-		m.Quotas.DropAll()
-	}
-	m.Auth.MergePermissions()
-	for _, a := range m.Alarms.List() {
-		if a.Type == rpcpb.AlarmType_NOSPACE || a.Until != 0 {
-			m.Alarms.clear(a)
-		}
-	}
+	m.tables.restore()
 	m.pos = backend.Position{Index: index, Term: term, ConfState: m.confState()}
 	m.Backend.EndWindow(index) // so the first window is complete
 	m.KV.Publish()
 	return m.Commit(true)
 }
+
+// AdoptFromEtcd prepares the data of a member of etcd for coordd. If etcd was restored from a snapshot of coordd, it has
+// kept the state that only coordd knows, without maintaining it. AdoptFromEtcd removes the parts that may be wrong now.
+func (m *Machine) AdoptFromEtcd() { m.tables.fromEtcd() }
 
 // setVersion sets the version of the cluster. If the cluster takes the place of another one, or
 // continues without members that it has lost, setVersion also raises the revision, and makes all
@@ -77,7 +71,7 @@ func (x *executor) setVersion(r *memberpb.ClusterVersionSetRequest) Result {
 		}
 		x.rev = rev
 		x.compacted = rev
-		x.m.Quotas.Compacted(rev)
+		x.m.tables.raised(rev)
 		x.m.Times.DropAll() // the last mark would date the raised revision
 	}
 	if beginsOrigin(r, x.m.Members.Version()) {

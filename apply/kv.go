@@ -196,8 +196,7 @@ func (x *executor) compact(r *rpcpb.CompactionRequest) Result {
 			return failed(err)
 		}
 		x.compacted = rev
-		x.m.Times.Compact(rev)
-		x.m.Quotas.Compacted(rev)
+		x.m.tables.compacted(rev)
 	}
 	return Result{Response: &rpcpb.CompactionResponse{Header: x.header()}}
 }

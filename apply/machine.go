@@ -49,6 +49,7 @@ type Machine struct {
 	// Quotas has the quotas of prefixes.
 	Quotas *quota.Table
 
+	tables tableList
 	verify verify.Level
 	exec   *executor
 	chain  Applier
@@ -103,38 +104,18 @@ func open(path string, o Options) (*Machine, error) {
 
 func load(b *backend.Backend, o Options) (*Machine, error) {
 	m := &Machine{Backend: b, pos: b.Position(), verify: o.Verify}
-	var failed [9]error // all are reported, so that the user learns of all damaged parts
-	if m.Members, failed[0] = member.Open(b); failed[0] != nil && !isDamage(failed[0]) {
-		return nil, failed[0] // the other tables may have a newer format, too
-	}
-	m.Alarms, failed[1] = openAlarms(b)
-	m.Auth, failed[2] = auth.Open(b)
-	if m.Leases, failed[3] = lease.Open(b); failed[3] == nil {
-		o.Store.OnLive = func(key []byte, id int64) {
-			m.Leases.Attach(lease.ID(id), key)
-			if o.Backend.ReadOnly && m.orphan == nil {
-				m.orphan = m.checkAttached(key, id)
-			}
-		}
-	}
-	if m.KV, failed[4] = mvcc.Open(b, o.Store); failed[4] != nil && !isDamage(failed[4]) {
-		return nil, failed[4] // a read has failed only once
-	}
-	m.Outcomes, failed[5] = outcome.Open(b)
-	m.Times, failed[6] = timeline.Open(b)
-	if m.KV != nil {
-		m.Quotas, failed[7] = quota.Open(b, m.KV)
-	}
-	if o.Backend.Member != 0 && m.Members != nil {
-		failed[8] = m.checkMemberFields()
-	}
-	if err := undecodable(b, failed[:]); err != nil {
+	m.tables = m.listTables()
+	damage, err := m.tables.open(o)
+	if err != nil {
 		return nil, err
 	}
-	b.OnSeal(func() {
-		m.Outcomes.Flush()
-		m.Quotas.Flush()
-	})
+	if o.Backend.Member != 0 && m.Members != nil {
+		damage = append(damage, m.checkMemberFields())
+	}
+	if err := undecodable(b, damage); err != nil {
+		return nil, err
+	}
+	b.OnSeal(m.tables.flush)
 	m.exec = &executor{
 		m:         m,
 		rev:       m.KV.Revision(),
@@ -205,7 +186,7 @@ func (m *Machine) Apply(e *raftpb.Entry, caller func(proposer, id uint64) contex
 	switch {
 	case req.GetWindowEnd() != nil:
 		ended := m.Backend.EndWindow(e.GetIndex())
-		ended.Outcomes = max(1, m.Outcomes.Sum()^m.Quotas.Sum())
+		ended.Outcomes = m.tables.sum()
 		res.Window = &ended
 	case req.GetAlarm() != nil, req.GetDivergence() != nil:
 		m.chain = assemble(m.exec, m.Alarms)

@@ -13,7 +13,10 @@ import (
 
 // Check reads all data, and returns an error if the index and the rows disagree, or the leases and the
 // keys attached to them, or the quotas and their keys. Only the apply loop may call it, after Publish.
-func (m *Machine) Check() error {
+func (m *Machine) Check() error { return m.tables.verify() }
+
+// checkKeysAndLeases compares the index with the rows, and the leases with the keys that are attached to them.
+func (m *Machine) checkKeysAndLeases() error {
 	attached := map[lease.ID]int{}
 	var bad error
 	err := m.KV.Verify(func(key []byte, id int64) {
@@ -30,7 +33,7 @@ func (m *Machine) Check() error {
 			return fmt.Errorf("lease %x lists %d keys, but %d keys have it", uint64(l.ID), n, attached[l.ID])
 		}
 	}
-	return m.Quotas.Verify()
+	return nil
 }
 
 // checkAttached returns an error unless key is attached to its lease.

@@ -208,11 +208,7 @@ func (e *Etcd) Convert(ctx context.Context, path string, progress func(done, tot
 	if err != nil {
 		return err
 	}
-	m.Times.DropAll()  // etcd keeps those of a snapshot of coordd, which would date all its writes
-	m.Quotas.DropAll() // likewise, and they would refuse writes that etcd has accepted
-	m.Auth.ShareAllLeases()
-	m.Auth.DropGenerations()
-	m.Leases.DropOwners()
+	m.AdoptFromEtcd()
 	err = e.replay(m, func(size int) error {
 		advance(size)
 		return cmp.Or(context.Cause(ctx), m.CommitIfDue())

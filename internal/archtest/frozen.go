@@ -20,7 +20,7 @@ const unsupportedMark = "This package is not a supported API: programs should us
 // enough, because tests/releases lets no released name disappear.
 var frozenExports = map[string]int{
 	".":                      1,
-	"apply":                  101,
+	"apply":                  102,
 	"apply/check":            10,
 	"auth":                   65,
 	"cmd/coordd/bench":       60,

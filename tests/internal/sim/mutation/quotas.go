@@ -3,11 +3,11 @@ package mutation
 // quotaMutations returns bugs of the quotas of prefixes.
 func quotaMutations() []Mutation {
 	return []Mutation{
-		{"quota-forget-writes-at-a-restart", "apply/machine.go",
-			"		m.Quotas.Flush()\n",
-			""},
-		{"quota-keep-compacted-bytes", "apply/kv.go",
-			"		x.m.Quotas.Compacted(rev)\n",
+		{"quota-forget-writes-at-a-restart", "apply/tables.go",
+			"func() { m.Quotas.Flush() }",
+			"nil"},
+		{"quota-keep-compacted-bytes", "apply/tables.go",
+			"compacted: func(rev int64) { m.Quotas.Compacted(rev) },",
 			""},
 		{"quota-drop-writes-during-a-count", "internal/tables/quota/count.go",
 			"q.base = count.GetBase()",
@@ -19,7 +19,7 @@ func quotaMutations() []Mutation {
 			"		err = x.planFits(t, p)\n",
 			"		_ = x.planFits(t, p)\n"},
 		{"quota-keep-the-bytes-of-a-restored-history", "apply/found.go",
-			"		x.m.Quotas.Compacted(rev)\n",
+			"		x.m.tables.raised(rev)\n",
 			""},
 	}
 }
