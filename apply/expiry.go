@@ -4,11 +4,11 @@ import (
 	"errors"
 
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/tables/entrykind"
 	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/lease"
 )
@@ -82,15 +82,12 @@ func Grants(e *raftpb.Entry) (id lease.ID, ok bool) {
 // TimedRequest returns the request of e if it is an expiry, a revoke or a checkpoint that a leader has
 // proposed by its clock. Otherwise it returns nil.
 func TimedRequest(e *raftpb.Entry) *requestpb.InternalRaftRequest {
-	for _, field := range [...]protowire.Number{
-		fieldnum.InternalRaftRequestLeaseExpiry, fieldnum.InternalRaftRequestLeaseRevoke, fieldnum.InternalRaftRequestLeaseCheckpoint,
-	} {
-		if _, ok := requestField(e, field); !ok {
-			continue
-		}
-		if r := new(requestpb.InternalRaftRequest); r.UnmarshalVT(e.GetData()) == nil && r.GetHeader().GetLeaseTerm() != 0 {
-			return r
-		}
+	if !entrykind.EntryHas(e, entrykind.Timed) {
+		return nil
 	}
-	return nil
+	r := new(requestpb.InternalRaftRequest)
+	if r.UnmarshalVT(e.GetData()) != nil || r.GetHeader().GetLeaseTerm() == 0 {
+		return nil
+	}
+	return r
 }

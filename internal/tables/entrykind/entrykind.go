@@ -40,6 +40,8 @@ const (
 	RefusedIfNoSpace
 	// AllowedIfDiverged means that a member may propose the entry although its own data are known to be wrong.
 	AllowedIfDiverged
+	// Timed means that a leader may propose the entry by its clock. The header then has the term of that leader.
+	Timed
 	// Auth means that the entry is about authentication, users or roles.
 	Auth
 )

@@ -55,6 +55,7 @@ func TestReleasedKindsKeepTheirTraits(t *testing.T) {
 		{"RefusedIfCorrupt", RefusedIfCorrupt, fields{3, 4, 5, 6, 7, 8, 9, 20010}},
 		{"RefusedIfNoSpace", RefusedIfNoSpace, fields{4, 8}},
 		{"AllowedIfDiverged", AllowedIfDiverged, fields{10, 1300, 1301, 20000, 20001}},
+		{"Timed", Timed, fields{9, 11, 20010}},
 		{"Auth", Auth, append(fields{1012, 20020, 20021, 20022}, users...)},
 	}
 	released := fields{100, 1302, 9900, 20002} // these have no traits

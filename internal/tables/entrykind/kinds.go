@@ -27,9 +27,9 @@ var kinds = []kind{
 
 	// Leases.
 	{fieldnum.InternalRaftRequestLeaseGrant, "LeaseGrant", keyChange | RefusedIfNoSpace},
-	{fieldnum.InternalRaftRequestLeaseRevoke, "LeaseRevoke", keyChange},
-	{fieldnum.InternalRaftRequestLeaseExpiry, "LeaseRevoke", keyChange},
-	{fieldnum.InternalRaftRequestLeaseCheckpoint, "LeaseCheckpoint", NeedsKeys},
+	{fieldnum.InternalRaftRequestLeaseRevoke, "LeaseRevoke", keyChange | Timed},
+	{fieldnum.InternalRaftRequestLeaseExpiry, "LeaseRevoke", keyChange | Timed},
+	{fieldnum.InternalRaftRequestLeaseCheckpoint, "LeaseCheckpoint", NeedsKeys | Timed},
 
 	// Alarms, and the comparison of the members' data.
 	{fieldnum.InternalRaftRequestAlarm, "Alarm", AllowedIfDiverged},
