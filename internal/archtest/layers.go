@@ -54,7 +54,7 @@ var layers = []layer{
 	{"internal/tables/entrykind", 2, "the traits of each kind of log entry"},
 	{"internal/tables/timeline", 3, "the times of revisions, over the backend"},
 	{"internal/tables/leaserights", 4, "what users may do with leases, from the tables of both"},
-	{"internal/tables/quota", 4, "the quotas of prefixes, over the keys"},
+	{"internal/tables", 4, "replicated tables that may read the keys, such as the quotas of prefixes"},
 	{"internal/tables/outcome", 3, "the outcomes of writes that may be sent again, over the backend"},
 	{"auth", 3, "users and roles over the backend"},
 	{"member", 3, "membership over the backend"},
