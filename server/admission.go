@@ -35,7 +35,7 @@ func (n *Node) newPlace() (*admission.Place, error) {
 		FS:                 c.FS,
 		Store:              n.store,
 		Data:               n.data,
-		Network:            c.network.cards,
+		Network:            c.network.infos,
 		LookupHost:         c.LookupHost,
 		Listeners:          c.network.relays,
 		Listens:            c.network.listens,
@@ -51,14 +51,14 @@ func (n *Node) newFailover(r *registry) *admission.Failover {
 	return admission.NewFailover(n.place, n.leadership.Changed, count.Inc)
 }
 
-// ownSide is a Transport whose Info fails if a member of another cluster with the same id answers, so that its state
+// ownCluster is a Transport whose Info fails if a member of another cluster with the same id answers, so that its state
 // is not taken for that of our member. If one of the two stands aside, its report says so.
-type ownSide struct {
+type ownCluster struct {
 	Transport
 	place *admission.Place
 }
 
-func (s ownSide) Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
+func (s ownCluster) Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
 	c, err := s.Transport.Info(ctx, to, r)
 	if err == nil && c.MemberId == to && len(c.Takeover) == 0 && !c.Aside && s.place.Aside() == "" && s.place.Keeper.Foreign(c) {
 		return nil, errors.New("a member of another cluster with the same ids answers at its address")

@@ -99,8 +99,8 @@ func (m archivedMember) LeaderArchive(ctx context.Context) (*coorddpb.Archive, e
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.n.cfg.electionTimeout())
 	defer cancel()
-	card, err := m.n.transport.Info(ctx, leader, &peerpb.InfoRequest{Report: true})
-	return card.GetReport().GetBackups().GetArchive(), err
+	info, err := m.n.transport.Info(ctx, leader, &peerpb.InfoRequest{Report: true})
+	return info.GetReport().GetBackups().GetArchive(), err
 }
 
 func (m archivedMember) Space() (pinned, room int64) {

@@ -192,7 +192,7 @@ type Config struct {
 
 // tuning are settings of the parts that only tests change. Zero values stand for the defaults of the parts.
 type tuning struct {
-	standing func() (aside, split string) // replaces what the member has decided about its cluster
+	standing func() (quarantined, split string) // replaces what the member has decided about its cluster
 
 	stall                 time.Duration // limit of a write of the WAL
 	repair, quota, sample time.Duration

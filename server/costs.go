@@ -26,7 +26,7 @@ func (k *Keys) awaitTurn(ctx context.Context, req *requestpb.InternalRaftRequest
 		return cost.Cost{}, cost.Turn{}, nil
 	}
 	user := auth.FromContext(ctx).User
-	c, turn, err := k.turns.Await(ctx, costMember{k}, user, req, k.proposer.Timeout)
+	c, turn, err := k.limiter.Await(ctx, costMember{k}, user, req, k.proposer.Timeout)
 	c.Bytes += int64(len(ttlPuts(req)) * len(user)) // each implicit lease stores its owner
 	return c, turn, err
 }

@@ -82,7 +82,7 @@ func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 			Compared: a.Until != 0,
 		})
 	}
-	report.Gather(ctx, ownSide{n.transport, n.place}, d.Members)
+	report.Gather(ctx, ownCluster{n.transport, n.place}, d.Members)
 	d.AuthEnabled = report.Newest(d.Members).GetAuthEnabled()
 	return d
 }

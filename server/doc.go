@@ -12,10 +12,10 @@
 //	lessor.Lessor        manages the leases; Leases checks what callers may do with them (leases.go)
 //	Contents             reads the whole data file: checksums and snapshots (contents.go)
 //	access.Access        verifies the credentials of callers (users.go)
-//	rights               decides on this member what callers may do (rights.go)
+//	authorizer           decides on this member what callers may do (authorizer.go)
 //	proposal.Proposer    replicates requests and returns their results
 //	readindex.Indexer    makes local reads linearizable
-//	applyloop.Loop       applies committed entries, and installs or replaces the data (replica.go)
+//	applyloop.Loop       applies committed entries, and installs or replaces the data (applier.go)
 //	applyloop.State      lets the other parts read the data
 //
 // These make the member a part of its cluster:

@@ -46,8 +46,8 @@ func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.F
 	if leader := s.n.members.Get(s.n.Leader()); leader != nil {
 		r.LeaderUrls = leader.PeerURLs
 	}
-	if card := s.n.place.Keeper.Card(); card.Leader != 0 {
-		for _, m := range card.Members {
+	if info := s.n.place.Keeper.Card(); info.Leader != 0 {
+		for _, m := range info.Members {
 			r.ServedUrls = append(r.ServedUrls, m.PeerURLs...)
 		}
 	}

@@ -28,18 +28,18 @@ import (
 // Keys reads and writes the keys of a cluster through one member. It belongs to a Node. The caller
 // must have checked the requests with package apply/check. Any goroutine may call its methods.
 type Keys struct {
-	data     *applyloop.State
-	rights   *rights
-	reads    *readindex.Indexer
-	proposer *proposal.Proposer
-	counter  *quotacount.Counter
-	space    *space.Quota
-	contents *Contents
-	metrics  *metrics
-	room     uint64 // see Config.OutcomeBytes
-	times    *leaseTimes
+	data       *applyloop.State
+	authorizer *authorizer
+	reads      *readindex.Indexer
+	proposer   *proposal.Proposer
+	counter    *quotacount.Counter
+	space      *space.Quota
+	contents   *Contents
+	metrics    *metrics
+	room       uint64 // see Config.OutcomeBytes
+	times      *leaseTimes
 
-	turns      *cost.Turns
+	limiter    *cost.Turns
 	maxTxnKeys int64 // see Config.MaxTxnKeys
 
 	withdrawal *health.Withdrawal
@@ -59,7 +59,7 @@ func (k *Keys) Range(ctx context.Context, r *rpcpb.RangeRequest, visit func(row 
 	defer trace.Step(ctx, "read", reading)
 	defer func() { k.metrics.rangeTime[int(bit(err == nil))].Observe(time.Since(reading).Seconds()) }()
 	mayRead := func(st *auth.State, c auth.Caller) error { return st.Read(c, r.GetKey(), r.GetRangeEnd()) }
-	err = k.rights.read(ctx, mayRead, func() error {
+	err = k.authorizer.read(ctx, mayRead, func() error {
 		return k.data.ReadKeys(func(kv *mvcc.Store) (err error) {
 			res, err = query.Range(ctx, kv, r, visit)
 			return err
@@ -121,7 +121,7 @@ func (k *Keys) write(ctx context.Context, req *requestpb.InternalRaftRequest, r 
 	if err := k.prepareTTLs(ctx, req); err != nil { // 1. the form of TTLs
 		return nil, err
 	}
-	if err := k.rights.mayPropose(ctx, req); err != nil { // 2. permissions, before any key is read
+	if err := k.authorizer.mayPropose(ctx, req); err != nil { // 2. permissions, before any key is read
 		return nil, err
 	}
 	c, turn, err := k.awaitTurn(ctx, req) // 3. work for the apply loop
@@ -180,7 +180,7 @@ func (k *Keys) readTxn(ctx context.Context, r *rpcpb.TxnRequest) (resp *rpcpb.Tx
 	defer trace.Step(ctx, "read", time.Now())
 	req := &requestpb.InternalRaftRequest{Txn: r}
 	mayRead := func(st *auth.State, c auth.Caller) error { return apply.Check(st, c, nil, req) }
-	err = k.rights.read(ctx, mayRead, func() error {
+	err = k.authorizer.read(ctx, mayRead, func() error {
 		return k.data.ReadKeys(func(kv *mvcc.Store) (err error) {
 			resp, err = apply.ReadTxn(ctx, kv, r)
 			return err

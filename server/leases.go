@@ -106,7 +106,7 @@ func (m leaseMember) ReadIndex(ctx context.Context) (uint64, error) {
 type Leases struct {
 	*lessor.Lessor
 	keys       *Keys
-	rights     *rights
+	authorizer *authorizer
 	withdrawal *health.Withdrawal
 }
 
@@ -114,8 +114,8 @@ type Leases struct {
 // lease with a name waits for the format level that stores it, but only shortly after the first such call.
 func (l *Leases) LeaseGrant(ctx context.Context, r *rpcpb.LeaseGrantRequest) (*rpcpb.LeaseGrantResponse, error) {
 	if r.GetName() != "" && l.keys.data.Members().Level() == member.FirstLevel {
-		if patience := time.Until(l.keys.times.namesDue()); patience > 0 {
-			if err := l.keys.awaitLevel(ctx, formatlevel.LeaseNames, patience, nil); err != nil {
+		if timeout := time.Until(l.keys.times.namesDue()); timeout > 0 {
+			if err := l.keys.awaitLevel(ctx, formatlevel.LeaseNames, timeout, nil); err != nil {
 				return nil, err
 			}
 		}
@@ -134,7 +134,7 @@ func (l *Leases) LeaseRevoke(ctx context.Context, r *rpcpb.LeaseRevokeRequest) (
 	if err := l.find(ctx, r.GetID()); err != nil {
 		return nil, err
 	}
-	if err := l.rights.mayPropose(ctx, &requestpb.InternalRaftRequest{LeaseRevoke: r}); err != nil {
+	if err := l.authorizer.mayPropose(ctx, &requestpb.InternalRaftRequest{LeaseRevoke: r}); err != nil {
 		return nil, err
 	}
 	return l.Lessor.LeaseRevoke(ctx, r)
@@ -166,7 +166,7 @@ func (l *Leases) mayRenew(ctx context.Context, id int64) error {
 	if err := l.withdrawal.Err(); err != nil {
 		return err
 	}
-	return l.rights.Allow(ctx, func(st *auth.State, c auth.Caller) error {
+	return l.authorizer.Allow(ctx, func(st *auth.State, c auth.Caller) error {
 		return l.viewOf(st, c).MayWrite(id)
 	})
 }
@@ -195,16 +195,16 @@ func (l *Leases) timeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest
 	mayRead := func(st *auth.State, c auth.Caller) error {
 		return l.viewOf(st, c).MayRead(r.GetID())
 	}
-	if err := l.rights.Allow(ctx, mayRead); err != nil {
+	if err := l.authorizer.Allow(ctx, mayRead); err != nil {
 		return nil, err
 	}
 	resp, err := l.Lessor.LeaseTimeToLive(ctx, r)
-	protected := l.rights.Users().Enabled && (len(resp.GetKeys()) > 0 || resp.GetName() != "")
+	protected := l.authorizer.Users().Enabled && (len(resp.GetKeys()) > 0 || resp.GetName() != "")
 	if err != nil || resp.GetTTL() < 0 || !protected && !r.GetWithOwner() {
 		return resp, err
 	}
 	// The leader has answered, and may have applied more than this member.
-	if err := l.rights.wait(ctx); err != nil {
+	if err := l.authorizer.wait(ctx); err != nil {
 		return nil, err
 	}
 	if r.GetWithOwner() {
@@ -213,7 +213,7 @@ func (l *Leases) timeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest
 	if l.mayBeHidden(ctx, r.GetID()) {
 		return nil, errs.ErrLeaseNotFound
 	}
-	st, c := l.rights.Users(), auth.FromContext(ctx)
+	st, c := l.authorizer.Users(), auth.FromContext(ctx)
 	if resp.GetName() != "" || resp.GetOwner() != "" {
 		if err := mayRead(st, c); err != nil {
 			return nil, err
@@ -248,13 +248,13 @@ func (l *Leases) LeaseLeases(ctx context.Context) (resp *rpcpb.LeaseLeasesRespon
 		}
 		return st.Known(c)
 	}
-	if err := l.rights.Allow(ctx, mayRead); err != nil {
+	if err := l.authorizer.Allow(ctx, mayRead); err != nil {
 		return nil, err
 	}
 	if resp, err = l.Lessor.LeaseLeases(ctx); err != nil {
 		return nil, err
 	}
-	if st := l.rights.Users(); st.Enabled { // the list may have leases with keys that are newer than the check
+	if st := l.authorizer.Users(); st.Enabled { // the list may have leases with keys that are newer than the check
 		v := l.viewOf(st, auth.FromContext(ctx))
 		resp.Leases = slices.DeleteFunc(resp.Leases, func(s *rpcpb.LeaseStatus) bool { return !v.Has(s.ID) })
 		err = mayRead(st, v.Caller)

@@ -30,15 +30,15 @@ const (
 
 // Members lists and changes the members of the cluster. Any goroutine may call its methods.
 type Members struct {
-	changes *membership.Changes
-	decider *splitbrain.Keeper
-	leaving atomic.Bool // see ExpectRemoval
+	changes    *membership.Changes
+	splitBrain *splitbrain.Keeper
+	leaving    atomic.Bool // see ExpectRemoval
 }
 
 // newMembers returns the Members of n. n.members must be set.
 func newMembers(n *Node) *Members {
 	return &Members{
-		decider: n.place.Keeper,
+		splitBrain: n.place.Keeper,
 		changes: membership.NewChanges(n.members, membership.ChangeOptions{
 			Replicated:  proposal.ChangeLog{Proposer: n.proposer, Repeat: n.cfg.electionTimeout() / 2},
 			Leader:      leaderView{n},
@@ -70,7 +70,7 @@ func (m *Members) MemberAddReplica(ctx context.Context, peerURLs []string) (*rpc
 // MemberRemove removes a member, see [membership.Changes.Remove].
 func (m *Members) MemberRemove(ctx context.Context, id uint64) ([]*rpcpb.Member, error) {
 	members, err := m.changes.Remove(ctx, id)
-	if errors.Is(err, errs.ErrStopped) && id == m.changes.ID && m.decider.Removed() {
+	if errors.Is(err, errs.ErrStopped) && id == m.changes.ID && m.splitBrain.Removed() {
 		// The leader has closed its connection before this member has learned that the change is committed.
 		members, err = m.changes.List(ctx, false)
 		members = slices.DeleteFunc(members, func(x *rpcpb.Member) bool { return x.ID == id })
@@ -82,7 +82,7 @@ func (m *Members) MemberRemove(ctx context.Context, id uint64) ([]*rpcpb.Member,
 func (m *Members) ExpectRemoval() { m.leaving.Store(true) }
 
 // Removed reports whether this member has ended, or is ending, because the cluster has removed it.
-func (m *Members) Removed() bool { return m.decider.Removed() }
+func (m *Members) Removed() bool { return m.splitBrain.Removed() }
 
 // MemberUpdate replaces the peer URLs of a member.
 func (m *Members) MemberUpdate(ctx context.Context, id uint64, peerURLs []string) ([]*rpcpb.Member, error) {

@@ -27,7 +27,7 @@ type FormingNetwork interface {
 // peerNetwork is how a member reaches the others. Only withNetwork knows whether it is real.
 type peerNetwork struct {
 	ask.Network
-	cards        ask.Network // for the questions of a running member
+	infos        ask.Network // for the questions of a running member
 	newTransport func(peer.Config) (Transport, error)
 	relays       []*transport.Relay // the peer listeners
 	listens      bool               // other members can call this one
@@ -63,14 +63,14 @@ func (c Config) withNetwork() Config {
 		Listeners: n.relays,
 		Reason:    func() string { return reason.Load().(string) },
 	}
-	n.cards = n.Network
+	n.infos = n.Network
 	if c.FetchInfo != nil {
 		n.Network = ask.ReplaceInfo(n.Network, c.FetchInfo)
 	}
 	if c.NewTransport != nil { // a FetchInfo of another module cannot ask for a confirmed answer, so the real transport does without it
 		n.newTransport = c.NewTransport
 		n.listens = true
-		n.cards = n.Network
+		n.infos = n.Network
 	}
 	if c.FormingNetwork != nil {
 		n.Network = replacedForming{c.FormingNetwork, n.Network}

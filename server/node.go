@@ -54,7 +54,7 @@ type Node struct {
 	*Keys
 	*Contents
 	*defragmenter
-	*rights
+	*authorizer
 	*Members
 
 	cfg       Config
@@ -206,7 +206,7 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) (_
 		pace:   transfer.NewPacer(cfg.pacer, cfg.SnapshotRate, leaderView{n}.IsSelf),
 	}
 	n.space, n.defragmenter = n.newQuota(), n.newDefragmenter()
-	n.rights = &rights{
+	n.authorizer = &authorizer{
 		data:   n.data,
 		leader: n.Leader,
 		wait:   func(ctx context.Context) error { return n.reads.Wait(ctx) },
@@ -351,7 +351,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 func (n *Node) newKeys() *Keys {
 	return &Keys{
 		data:       n.data,
-		rights:     n.rights,
+		authorizer: n.authorizer,
 		reads:      n.reads,
 		proposer:   n.proposer,
 		space:      n.space,
@@ -360,12 +360,12 @@ func (n *Node) newKeys() *Keys {
 		withdrawal: n.withdrawal,
 		room:       n.cfg.OutcomeBytes,
 		ahead:      &futurerev.Detector{},
-		turns:      new(cost.Turns),
+		limiter:    new(cost.Turns),
 		maxTxnKeys: int64(n.cfg.MaxTxnKeys),
 		counter:    newQuotaCounter(n),
 		times: &leaseTimes{
 			minTTL:   func() int64 { return n.leases.MinTTL() },
-			namesDue: sync.OnceValue(func() time.Time { return time.Now().Add(levelPatience) }),
+			namesDue: sync.OnceValue(func() time.Time { return time.Now().Add(levelTimeout) }),
 		},
 	}
 }
@@ -524,7 +524,7 @@ func (n *Node) Leases() *Leases {
 	return &Leases{
 		Lessor:     n.leases,
 		keys:       n.Keys,
-		rights:     n.rights,
+		authorizer: n.authorizer,
 		withdrawal: n.withdrawal,
 	}
 }

@@ -39,17 +39,17 @@ func (k *Keys) identify(ctx context.Context, req *requestpb.InternalRaftRequest)
 			Key:  outcome.NewKey(id.Key, auth.FromContext(ctx).User, request),
 			Room: k.room,
 		}
-		return k.awaitLevel(ctx, formatlevel.WriteOutcomes, levelPatience, errs.ErrIdempotencyKeyUnsupported)
+		return k.awaitLevel(ctx, formatlevel.WriteOutcomes, levelTimeout, errs.ErrIdempotencyKeyUnsupported)
 	}
 	return nil
 }
 
-// levelPatience is how long a request waits for the format level that it needs. A new cluster raises
+// levelTimeout is how long a request waits for the format level that it needs. A new cluster raises
 // the level right after its start.
-const levelPatience = time.Second
+const levelTimeout = time.Second
 
-// awaitLevel returns refusal unless the cluster has a format level, or gets it within patience.
-func (k *Keys) awaitLevel(ctx context.Context, level member.Level, patience time.Duration, refusal error) error {
+// awaitLevel returns refusal unless the cluster has a format level, or gets it within the timeout.
+func (k *Keys) awaitLevel(ctx context.Context, level member.Level, timeout time.Duration, refusal error) error {
 	reached := func() bool { return k.data.Members().Level() >= level }
 	if reached() {
 		return nil
@@ -57,11 +57,11 @@ func (k *Keys) awaitLevel(ctx context.Context, level member.Level, patience time
 	if err := k.reads.Wait(ctx); err != nil { // this member may lag behind
 		return err
 	}
-	for end := time.Now().Add(patience); !reached(); {
+	for end := time.Now().Add(timeout); !reached(); {
 		if !time.Now().Before(end) {
 			return refusal
 		}
-		if backoff.Sleep(ctx, patience/50) != nil {
+		if backoff.Sleep(ctx, timeout/50) != nil {
 			return ctx.Err()
 		}
 	}

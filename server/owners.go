@@ -18,7 +18,7 @@ import (
 
 // SetOwner isolates the leases of a user, or shares them again.
 func (l *Leases) SetOwner(ctx context.Context, r *coorddpb.SetOwnerRequest) (*coorddpb.SetOwnerResponse, error) {
-	if err := l.keys.awaitLevel(ctx, formatlevel.LeaseOwners, levelPatience, errs.ErrOwnersUnsupported); err != nil {
+	if err := l.keys.awaitLevel(ctx, formatlevel.LeaseOwners, levelTimeout, errs.ErrOwnersUnsupported); err != nil {
 		return nil, err
 	}
 	return response[*coorddpb.SetOwnerResponse](l.keys.proposer.Propose(ctx, &requestpb.InternalRaftRequest{OwnerSet: r}, false))
@@ -30,7 +30,7 @@ func (l *Leases) ListOwners(ctx context.Context) ([]*coorddpb.Owner, error) {
 	if err := l.catchUp(ctx); err != nil {
 		return nil, err
 	}
-	if err := l.keys.awaitLevel(ctx, formatlevel.LeaseOwners, levelPatience, errs.ErrOwnersUnsupported); err != nil {
+	if err := l.keys.awaitLevel(ctx, formatlevel.LeaseOwners, levelTimeout, errs.ErrOwnersUnsupported); err != nil {
 		return nil, err
 	}
 	v := l.view(ctx)
@@ -76,16 +76,16 @@ func listedIDs(t *lease.Table, owner string) (ids []int64) {
 
 // LeaseOwner returns the owner of a lease as this member knows it, or "". It checks no permissions.
 func (l *Leases) LeaseOwner(id int64) string {
-	return l.rights.data.Leases().Details(lease.ID(id)).Owner
+	return l.authorizer.data.Leases().Details(lease.ID(id)).Owner
 }
 
 // view returns the leases of this member as the caller of ctx sees them.
 func (l *Leases) view(ctx context.Context) leaserights.View {
-	return l.viewOf(l.rights.Users(), auth.FromContext(ctx))
+	return l.viewOf(l.authorizer.Users(), auth.FromContext(ctx))
 }
 
 func (l *Leases) viewOf(st *auth.State, c auth.Caller) leaserights.View {
-	return leaserights.View{Users: st, Caller: c, Leases: l.rights.data.Leases()}
+	return leaserights.View{Users: st, Caller: c, Leases: l.authorizer.data.Leases()}
 }
 
 // mayBeHidden reports whether a lease may be hidden from the caller. That includes a lease that this
@@ -104,7 +104,7 @@ func (l *Leases) find(ctx context.Context, id int64) error {
 	if err := l.catchUp(ctx); err != nil || !l.mayBeHidden(ctx, id) {
 		return err
 	}
-	return cmp.Or[error](l.rights.Users().Known(auth.FromContext(ctx)), errs.ErrLeaseNotFound)
+	return cmp.Or[error](l.authorizer.Users().Known(auth.FromContext(ctx)), errs.ErrLeaseNotFound)
 }
 
 // catchUp waits until this member has all that was committed before the call. It returns an error if
@@ -113,7 +113,7 @@ func (l *Leases) catchUp(ctx context.Context) error {
 	if err := l.withdrawal.Err(); err != nil {
 		return err
 	}
-	return cmp.Or(l.rights.wait(ctx), l.rights.data.Trusted())
+	return cmp.Or(l.authorizer.wait(ctx), l.authorizer.data.Trusted())
 }
 
 // ownLeaseBytes is the memory for a lease in a list and in the encoded response.

@@ -173,10 +173,10 @@ func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.I
 			s.n.lg.Warn("a member of another version cannot join this cluster", zap.String("its-error", err.Error()))
 		}
 	}
-	card := s.n.place.Answer(ctx, r)
-	card.Priority, card.Fit = int64(s.n.cfg.LeaderPriority), s.n.fitToLead() && !s.n.fitness.Faulty()
+	info := s.n.place.Answer(ctx, r)
+	info.Priority, info.Fit = int64(s.n.cfg.LeaderPriority), s.n.fitToLead() && !s.n.fitness.Faulty()
 	if r.Report {
-		card.Report = s.n.report(r.Routine)
+		info.Report = s.n.report(r.Routine)
 	}
-	return s.n.withLevels(r, card), nil
+	return s.n.withLevels(r, info), nil
 }

@@ -33,7 +33,7 @@ func (k *Keys) DeleteQuota(ctx context.Context, r *coorddpb.DeleteQuotaRequest) 
 }
 
 func (k *Keys) changeQuota(ctx context.Context, req *requestpb.InternalRaftRequest) (any, error) {
-	if err := k.awaitLevel(ctx, formatlevel.Quotas, levelPatience, errs.ErrQuotasUnsupported); err != nil {
+	if err := k.awaitLevel(ctx, formatlevel.Quotas, levelTimeout, errs.ErrQuotasUnsupported); err != nil {
 		return nil, err
 	}
 	return k.proposer.Propose(ctx, req, false)

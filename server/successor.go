@@ -92,7 +92,7 @@ func (n *Node) followFormerReplicas(ctx context.Context) error {
 	for len(former.Members) > 0 {
 		var left []*coorddpb.FormerReplica
 		for _, a := range ask.All(ctx, 2*n.cfg.electionTimeout(), former.Members, func(ctx context.Context, m *member.Member) (*peerpb.InfoResponse, error) {
-			return n.cfg.network.cards.Info(ctx, ask.Address{URL: m.PeerURLs[0]}, &peerpb.InfoRequest{})
+			return n.cfg.network.infos.Info(ctx, ask.Address{URL: m.PeerURLs[0]}, &peerpb.InfoRequest{})
 		}) {
 			runs := a.Err == nil && a.Value.MemberId == uint64(a.To.ID)
 			if r := (&coorddpb.FormerReplica{Name: a.To.Name, PeerUrls: a.To.PeerURLs, Runs: runs}); runs ||

@@ -37,7 +37,7 @@ func (k *Keys) prepareTTLs(ctx context.Context, req *requestpb.InternalRaftReque
 		put.Lease = 0
 		put.IgnoreLease = false
 	}
-	return k.awaitLevel(ctx, formatlevel.PutTTL, levelPatience, errs.ErrPutTTLUnsupported)
+	return k.awaitLevel(ctx, formatlevel.PutTTL, levelTimeout, errs.ErrPutTTLUnsupported)
 }
 
 // raiseTTLs replaces TTLs that are too short in a prepared request. The shortest depends on this member, so it must not

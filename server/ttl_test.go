@@ -94,7 +94,7 @@ func TestLeaseFeaturesBelowTheirLevel(t *testing.T) {
 				t.Fatalf("%v, %v", r, err)
 			}
 		}
-		if took := time.Since(begin); took >= 2*levelPatience {
+		if took := time.Since(begin); took >= 2*levelTimeout {
 			t.Errorf("the grants took %v", took)
 		}
 	})

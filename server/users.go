@@ -19,7 +19,7 @@ func (n *Node) ChangeUsers(ctx context.Context, r *requestpb.InternalRaftRequest
 		return nil, err
 	}
 	if r.GetGenerationBegin() != nil || r.GetGenerationRevoke() != nil {
-		if err := n.awaitLevel(ctx, formatlevel.CredentialGenerations, levelPatience, errs.ErrCredentialsUnsupported); err != nil {
+		if err := n.awaitLevel(ctx, formatlevel.CredentialGenerations, levelTimeout, errs.ErrCredentialsUnsupported); err != nil {
 			return nil, err
 		}
 	}

@@ -39,7 +39,7 @@ type Rights interface {
 
 // callers finds out who calls, and checks whether they may. Any goroutine may use it.
 type callers struct {
-	rights      Rights
+	authorizer  Rights
 	credentials Credentials
 	passwords   compat.Passwords // or nil
 	trusted     bool             // see Services.RegisterTrusted
@@ -49,7 +49,7 @@ type callers struct {
 // disabled. A caller without credentials is the one that ctx has already.
 func (a callers) caller(ctx context.Context) (*auth.Caller, error) {
 	c, err := a.credentials.Caller(ctx)
-	if err != nil && a.rights.Users().Enabled {
+	if err != nil && a.authorizer.Users().Enabled {
 		return nil, err
 	}
 	if err != nil || c.User == "" {
@@ -84,13 +84,13 @@ func (a callers) identify(ctx context.Context, m *method) (context.Context, erro
 
 // admit returns nil if the caller has what m needs. req is the request, or nil for a stream.
 func (a callers) admit(ctx context.Context, m *method, req any) error {
-	if !a.rights.Users().Enabled {
+	if !a.authorizer.Users().Enabled {
 		return nil
 	}
-	err := a.rights.Allow(ctx, func(st *auth.State, c auth.Caller) error { return m.Need.Check(st, c, req) })
+	err := a.authorizer.Allow(ctx, func(st *auth.State, c auth.Caller) error { return m.Need.Check(st, c, req) })
 	if err == nil && m.CatchUp {
-		if err = a.rights.LinearizableWait(ctx); err == nil {
-			err = m.Need.Check(a.rights.Users(), auth.FromContext(ctx), req)
+		if err = a.authorizer.LinearizableWait(ctx); err == nil {
+			err = m.Need.Check(a.authorizer.Users(), auth.FromContext(ctx), req)
 		}
 	}
 	return err
@@ -99,7 +99,7 @@ func (a callers) admit(ctx context.Context, m *method, req any) error {
 // recheck is admit after the users and roles before have been replaced, for an answer that may be newer
 // than the change. It does not wait.
 func (a callers) recheck(ctx context.Context, m *method, req any, before *auth.State) error {
-	if now := a.rights.Users(); now != before && now.Enabled {
+	if now := a.authorizer.Users(); now != before && now.Enabled {
 		return m.Need.Check(now, auth.FromContext(ctx), req)
 	}
 	return nil

@@ -20,7 +20,7 @@
 //
 // # What happens in each call
 //
-// This package wraps the handler of each method before it registers the service (instrument.go).
+// This package wraps the handler of each method before it registers the service (interceptor.go).
 // The wrapper has the task of a chain of interceptors. It looks up everything that depends on the
 // method only once, at registration, and a call allocates nothing for it. In each call:
 //

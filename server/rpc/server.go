@@ -202,7 +202,7 @@ func New(cfg Config) (*Services, error) {
 func newHandlers(cfg *Config, n *fullNode, m *metrics, limits *clients) *handlers {
 	return &handlers{
 		callers: callers{
-			rights:      n.Node,
+			authorizer:  n.Node,
 			credentials: cfg.Credentials,
 			passwords:   compat.Or[compat.Passwords](cfg.Credentials, nil),
 		},

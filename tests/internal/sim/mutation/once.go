@@ -24,7 +24,7 @@ func onceMutations() []Mutation {
 			"				t.addKey(one)\n",
 			"				t.addKey(one)\n				t.sum -= t.keySum(one)\n"},
 		{"once-accept-a-key-below-the-level", "server/once.go",
-			"return k.awaitLevel(ctx, formatlevel.WriteOutcomes, levelPatience, errs.ErrIdempotencyKeyUnsupported)",
+			"return k.awaitLevel(ctx, formatlevel.WriteOutcomes, levelTimeout, errs.ErrIdempotencyKeyUnsupported)",
 			"return nil"},
 	}
 }

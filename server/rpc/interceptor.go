@@ -98,17 +98,17 @@ func (h *handlers) method(service, name string, stream, clientStreams, serverStr
 
 // call is a running unary call.
 type call struct {
-	h     *handlers
-	read  func(v any) error // the method decode; stored, since each use of a method value allocates
-	m     *method
-	ctx   context.Context
-	dec   func(v any) error // gRPC's
-	users *auth.State       // the published users and roles at the start
-	who   error             // why the caller was not identified, or nil
-	req   any               // the decoded request; nil before
-	from  *client           // nil unless the call is counted for its client
-	begin time.Time
-	span  trace.Span // nil unless the call is traced
+	h         *handlers
+	read      func(v any) error // the method decode; stored, since each use of a method value allocates
+	m         *method
+	ctx       context.Context
+	dec       func(v any) error // gRPC's
+	users     *auth.State       // the published users and roles at the start
+	rejectErr error             // why the caller was not identified, or nil
+	req       any               // the decoded request; nil before
+	from      *client           // nil unless the call is counted for its client
+	begin     time.Time
+	span      trace.Span // nil unless the call is traced
 }
 
 // span returns the span of a new call, or nil if the call is not traced.
@@ -133,26 +133,26 @@ func (h *handlers) unary(m *method, next grpc.MethodHandler) grpc.MethodHandler 
 		c.m = m
 		c.ctx = ctx
 		c.dec = dec
-		c.users = h.rights.Users()
+		c.users = h.authorizer.Users()
 		state := h.gate.node.Health()
-		if c.who = refusalIn(state, m); c.who == nil && state.Contact != health.InTouch {
-			c.who = c.screen(state.Contact, srv, next)
+		if c.rejectErr = refusalIn(state, m); c.rejectErr == nil && state.Contact != health.InTouch {
+			c.rejectErr = c.screen(state.Contact, srv, next)
 		}
-		if c.who == nil && state.Slow != "" {
-			c.who = h.detour.refuse(ctx, m, state.Slow)
+		if c.rejectErr == nil && state.Slow != "" {
+			c.rejectErr = h.detour.refuse(ctx, m, state.Slow)
 		}
-		if c.who == nil && c.users.Enabled {
-			c.ctx, c.who = h.identify(ctx, m)
+		if c.rejectErr == nil && c.users.Enabled {
+			c.ctx, c.rejectErr = h.identify(ctx, m)
 		}
-		if c.who == nil {
+		if c.rejectErr == nil {
 			conn, lasting := h.connection(c.ctx, m), m.Waits && !m.Diagnostic
-			if c.who = enter(ctx, conn, lasting); c.who == nil {
+			if c.rejectErr = enter(ctx, conn, lasting); c.rejectErr == nil {
 				defer conn.Leave(lasting)
 			}
 		}
 		reply, err := next(srv, c.ctx, c.read, interceptor)
 		err = c.recheck(err)
-		if !c.users.Enabled && errors.Is(err, errs.ErrUserEmpty) && h.rights.Users().Enabled {
+		if !c.users.Enabled && errors.Is(err, errs.ErrUserEmpty) && h.authorizer.Users().Enabled {
 			reply, err = c.repeat(srv, next, interceptor)
 		}
 		if err != nil {
@@ -169,7 +169,7 @@ func (h *handlers) connection(ctx context.Context, m *method) *connshare.Conn {
 	conn := connshare.FromContext(ctx)
 	if conn.Anonymous() {
 		user := auth.FromContext(ctx).User
-		if user == "" && m.stream && h.rights.Users().Enabled { // some streams identify their caller later or never
+		if user == "" && m.stream && h.authorizer.Users().Enabled { // some streams identify their caller later or never
 			if c, err := h.caller(ctx); err == nil {
 				user = c.User
 			}
@@ -199,8 +199,8 @@ func (c *call) decode(v any) error {
 	}
 	c.m.started.Add(1)
 	c.m.received.Add(1)
-	if c.who != nil {
-		return c.who
+	if c.rejectErr != nil {
+		return c.rejectErr
 	}
 	var err error
 	if c.from, err = c.h.limits.enter(c.ctx, c.m, v); err != nil {
@@ -216,7 +216,7 @@ func (c *call) decode(v any) error {
 // this member learned of it then. So the first call was refused, although the caller may have
 // credentials.
 func (c *call) repeat(srv any, next grpc.MethodHandler, interceptor grpc.UnaryServerInterceptor) (reply any, err error) {
-	c.users = c.h.rights.Users()
+	c.users = c.h.authorizer.Users()
 	if c.ctx, err = c.h.identify(c.ctx, c.m); err != nil {
 		return nil, err
 	}
@@ -230,7 +230,7 @@ func (c *call) repeat(srv any, next grpc.MethodHandler, interceptor grpc.UnarySe
 // recheck returns the error of a call whose handler has returned err. If this member has answered from
 // its own state, and rights have changed since the call was admitted, it checks them again.
 func (c *call) recheck(err error) error {
-	if c.m.Recheck && c.req != nil && c.who == nil {
+	if c.m.Recheck && c.req != nil && c.rejectErr == nil {
 		if denied := c.h.recheck(c.ctx, c.m, c.req, c.users); denied != nil {
 			return denied
 		}
@@ -309,8 +309,8 @@ func (h *handlers) stream(m *method, srv any, stream grpc.ServerStream, next grp
 	if refused != nil {
 		return h.gate.answer(ctx, m, refused)
 	}
-	users := h.rights.Users()
-	ctx, who := h.identify(ctx, m)
+	users := h.authorizer.Users()
+	ctx, identifyErr := h.identify(ctx, m)
 	if conn := h.connection(ctx, m); !m.Carrier { // the calls in a batch count by themselves
 		if err := enter(ctx, conn, true); err != nil {
 			return err
@@ -326,7 +326,7 @@ func (h *handlers) stream(m *method, srv any, stream grpc.ServerStream, next grp
 	if err != nil {
 		return m.status(err)
 	}
-	if err = who; err == nil {
+	if err = identifyErr; err == nil {
 		err = h.admit(ctx, m, nil)
 	}
 	if err != nil {
@@ -376,7 +376,7 @@ func (h *handlers) watcher(ctx context.Context, r *rpcpb.WatchCreateRequest) (*a
 	c, err := h.caller(ctx)
 	if err == nil {
 		ctx = auth.NewContext(ctx, c)
-		err = h.rights.MayRead(ctx, r.GetKey(), r.GetRangeEnd())
+		err = h.authorizer.MayRead(ctx, r.GetKey(), r.GetRangeEnd())
 	}
 	err = grpcerr.ToStatus(err)
 	create := &rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: r}}
@@ -386,7 +386,7 @@ func (h *handlers) watcher(ctx context.Context, r *rpcpb.WatchCreateRequest) (*a
 
 // SendMsg implements grpc.ServerStream.
 func (s *countedStream) SendMsg(v any) error {
-	if now := s.h.rights.Users(); now != s.users {
+	if now := s.h.authorizer.Users(); now != s.users {
 		if err := s.h.recheck(s.ctx, s.m, nil, s.users); err != nil {
 			return err
 		}
