@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
@@ -129,7 +130,7 @@ func TestClientVersion(t *testing.T) {
 	s := serve(t, nil)
 	// gRPC's client refuses to send such metadata, others do not.
 	ctx := incoming(t, protocol.APIVersion, "\xff")
-	m := s.handlers.method("etcdserverpb.KV", "Range", false, false, false)
+	m := s.handlers.method("etcdserverpb.KV", grpc.MethodInfo{Name: "Range"})
 	if _, err := s.handlers.gate.admit(ctx, m, nil); !errors.Is(err, errs.ErrInvalidClientAPIVersion) {
 		t.Errorf("got %v", err)
 	}

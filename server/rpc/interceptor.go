@@ -67,7 +67,7 @@ func (h *handlers) wrap(desc *grpc.ServiceDesc) *grpc.ServiceDesc {
 	d.Methods = slices.Clone(d.Methods)
 	for i := range d.Methods {
 		md := &d.Methods[i]
-		m := h.method(d.ServiceName, md.MethodName, false, false, false)
+		m := h.method(d.ServiceName, grpc.MethodInfo{Name: md.MethodName})
 		if h.intake != nil && m.Large {
 			md.Handler = h.intake.limit(md.Handler)
 		}
@@ -76,21 +76,27 @@ func (h *handlers) wrap(desc *grpc.ServiceDesc) *grpc.ServiceDesc {
 	d.Streams = slices.Clone(d.Streams)
 	for i := range d.Streams {
 		sd := &d.Streams[i]
-		sd.Handler = h.streaming(h.method(d.ServiceName, sd.StreamName, true, sd.ClientStreams, sd.ServerStreams), sd.Handler)
+		m := h.method(d.ServiceName, grpc.MethodInfo{
+			Name:           sd.StreamName,
+			IsClientStream: sd.ClientStreams,
+			IsServerStream: sd.ServerStreams,
+		})
+		sd.Handler = h.streaming(m, sd.Handler)
 	}
 	return &d
 }
 
-// method returns the method with the given name.
-func (h *handlers) method(service, name string, stream, clientStreams, serverStreams bool) *method {
+// method returns a method of a service.
+func (h *handlers) method(service string, info grpc.MethodInfo) *method {
 	m := &method{
-		counters: h.gate.metrics.of(service+"/"+name, clientStreams, serverStreams),
-		name:     "/" + service + "/" + name,
-		stream:   stream,
-		many:     clientStreams,
+		counters: h.gate.metrics.of(service, info),
+		name:     "/" + service + "/" + info.Name,
+		stream:   info.IsClientStream || info.IsServerStream,
+		many:     info.IsClientStream,
 		status:   grpcerr.ToStatus,
 	}
-	if m.Row = methods.Of(m.name); m.NoCodes {
+	m.Row = methods.Of(m.name)
+	if m.NoCodes {
 		m.status = grpcerr.ToUnknown
 	}
 	return m
@@ -312,10 +318,11 @@ func (h *handlers) stream(m *method, srv any, stream grpc.ServerStream, next grp
 	users := h.authorizer.Users()
 	ctx, identifyErr := h.identify(ctx, m)
 	if conn := h.connection(ctx, m); !m.Carrier { // the calls in a batch count by themselves
-		if err := enter(ctx, conn, true); err != nil {
+		const lasting = true
+		if err := enter(ctx, conn, lasting); err != nil {
 			return err
 		}
-		defer conn.Leave(true)
+		defer conn.Leave(lasting)
 	}
 	from, err := h.limits.enter(ctx, m, nil)
 	if err != nil {
@@ -336,7 +343,7 @@ func (h *handlers) stream(m *method, srv any, stream grpc.ServerStream, next grp
 	}
 	if required || m.Renews {
 		var done func()
-		ctx, done = h.leader.watch(ctx, streamRule{required, refusesFrom(ctx, m)})
+		ctx, done = h.leader.watch(ctx, streamRule{required: required, from: refusesFrom(ctx, m)})
 		defer done()
 	}
 	if m.Need == methods.NeedEach {

@@ -3,11 +3,11 @@ package rpc
 import (
 	"errors"
 	"maps"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"
 
 	"github.com/coordd/coordd/api/codec"
@@ -67,17 +67,15 @@ func newMetrics(to prometheus.Registerer, users func() *auth.State, extensive bo
 	return m, registered(err)
 }
 
-// of returns the metrics of a method. They are exported with the value 0 from then on. full is
-// "service/method".
-func (m *metrics) of(full string, clientStreams, serverStreams bool) *counters {
-	service, method, _ := strings.Cut(full, "/")
-	labels := methodLabels{"unary", service, method}
+// of returns the metrics of a method. They are exported with the value 0 from then on.
+func (m *metrics) of(service string, info grpc.MethodInfo) *counters {
+	labels := methodLabels{typ: "unary", service: service, method: info.Name}
 	switch {
-	case clientStreams && serverStreams:
+	case info.IsClientStream && info.IsServerStream:
 		labels.typ = "bidi_stream"
-	case clientStreams:
+	case info.IsClientStream:
 		labels.typ = "client_stream"
-	case serverStreams:
+	case info.IsServerStream:
 		labels.typ = "server_stream"
 	}
 	return m.calls.of(labels, m.seconds)
