@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/server/internal/cluster/admission"
 )
 
-// newPlace returns the place of this member in its cluster. n.store and n.data must be set.
+// newPlace returns the place of this member in its cluster.
 func (n *Node) newPlace() (*admission.Place, error) {
 	c := n.cfg
 	return admission.New(admission.Options{
@@ -46,9 +46,9 @@ func (n *Node) newPlace() (*admission.Place, error) {
 }
 
 // newFailover returns the part that times quick elections.
-func (n *Node) newFailover(r *registry) *admission.Failover {
+func (n *Node) newFailover(place *admission.Place, r *registry) *admission.Failover {
 	count := r.counter("coordd_quick_elections_total", "Number of leaders that were replaced before the election timeout because they were gone or silent.")
-	return admission.NewFailover(n.place, n.leadership.Changed, count.Inc)
+	return admission.NewFailover(place, n.leadership.Changed, count.Inc)
 }
 
 // ownCluster is a Transport whose Info fails if a member of another cluster with the same id answers, so that its state

@@ -7,23 +7,45 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/raftnode"
+	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/request/applyloop"
+	"github.com/coordd/coordd/server/internal/request/proposal"
+	"github.com/coordd/coordd/watch"
 )
 
 // backgroundJobs is the number of background jobs that may wait.
 const backgroundJobs = 16
 
-// newApplier returns the apply loop. n.raft and n.hub must be set.
-func (n *Node) newApplier() *applyloop.Loop {
+// newHub returns the part to which the apply loop passes the events for watchers.
+func (n *Node) newHub(authorizer *authorizer) *watch.Hub {
+	return watch.New(n.store.Machine.KV, watch.Options{
+		KeepRows:         true,
+		ProgressInterval: n.cfg.WatchProgressInterval,
+		FragmentBytes:    int(n.cfg.MaxRequestBytes) + protocol.RequestOverhead,
+		MayWatch:         authorizer.mayWatch,
+		Explain:          n.data.ClientError,
+		Logger:           n.lg,
+	})
+}
+
+// newApplier returns the apply loop.
+func (n *Node) newApplier(
+	raftNode *raftnode.Node,
+	hub *watch.Hub,
+	proposer *proposal.Proposer,
+	withdrawal *health.Withdrawal,
+) *applyloop.Loop {
 	n.data.Restore = n.cfg.restoreAdvice()
 	return applyloop.NewLoop(n.data, applyloop.Options{
-		Raft:            n.raft,
-		Hub:             n.hub,
-		Admit:           n.withdrawal.Err,
+		Raft:            raftNode,
+		Hub:             hub,
+		Admit:           withdrawal.Err,
 		Waits:           n.waits,
-		Caller:          n.proposer.Caller,
+		Caller:          proposer.Caller,
 		Observer:        applied{n},
 		Meter:           applyMeter{n.metrics},
 		BeforeApply:     n.cfg.BeforeApply,

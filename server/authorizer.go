@@ -8,6 +8,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/server/internal/request/applyloop"
+	"github.com/coordd/coordd/server/internal/request/readindex"
 )
 
 // authorizer decides on this member whether callers may do something. The caller is that of the context,
@@ -16,6 +17,11 @@ type authorizer struct {
 	data   *applyloop.State
 	leader func() uint64
 	wait   func(ctx context.Context) error // see readindex.Indexer.Wait
+}
+
+// newAuthorizer returns the part that checks permissions.
+func (n *Node) newAuthorizer(reads *readindex.Indexer) *authorizer {
+	return &authorizer{data: n.data, leader: n.Leader, wait: reads.Wait}
 }
 
 // Users returns the published users and roles.

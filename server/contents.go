@@ -18,6 +18,16 @@ type Contents struct {
 	metrics *metrics
 }
 
+// newContents returns the part that reads the whole data file.
+func (n *Node) newContents(applier *applyloop.Loop) *Contents {
+	return &Contents{
+		data:    n.data,
+		loop:    applier,
+		header:  n.Header,
+		metrics: n.metrics,
+	}
+}
+
 // Hash returns a checksum of the whole data file, and the revision of its contents.
 func (c *Contents) Hash(ctx context.Context) (hash uint32, revision int64, err error) {
 	begin := time.Now()

@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/server/internal/cluster/admission"
 	"github.com/coordd/coordd/server/internal/observe/catchup"
 	"github.com/coordd/coordd/server/internal/observe/report"
 	"github.com/coordd/coordd/server/retention"
@@ -196,48 +197,38 @@ func (n *Node) slowLookup() *coorddpb.SlowLookup {
 	return &coorddpb.SlowLookup{Name: d.Name, TookMs: d.Took.Milliseconds(), Unanswered: d.Unanswered}
 }
 
-// detectClientsAhead looks for clients with revisions far ahead of the cluster, until ctx ends.
-func (n *Node) detectClientsAhead(ctx context.Context) error {
-	d := n.Keys.ahead
-	d.Revision = n.Revision
-	d.Wait = n.Keys.LinearizableWait
-	d.Watchers = n.hub.Future
-	d.Logger = n.lg
-	return d.Run(ctx)
-}
-
 // peerHooks returns the functions by which the peer layer records its metrics and its transfers.
 func (n *Node) peerHooks() peer.Hooks {
-	t := &n.reporting.catchUps
-	t.ID = n.id
-	t.RateLimit = max(n.cfg.SnapshotRate, 0)
-	t.Logger = n.lg
 	n.metrics.network.removed.Store(new(func() []member.ID { return n.data.Members().RemovedIDs() }))
 	hooks := n.metrics.network.hooks(n.id)
-	hooks.Transfer = t.Transferred
+	hooks.Transfer = n.reporting.catchUps.Transferred
 	return hooks
 }
 
-// followCatchUps logs the progress of members that are behind, until ctx ends.
-func (n *Node) followCatchUps(ctx context.Context) error {
-	t := &n.reporting.catchUps
-	t.Leader = n.Leader
-	t.Applied = n.data.AppliedIndex
-	t.Peers = n.transport
-	t.Members = func() []uint64 {
+// connectReporting gives the parts behind the reports their sources.
+func (n *Node) connectReporting(peers Transport, place *admission.Place) {
+	r := &n.reporting
+	r.handshakes = n.newHandshakes(peers, place)
+	r.samples.Take = n.sample
+	r.samples.Every = n.cfg.tuning.sample
+	r.catchUps.ID = n.id
+	r.catchUps.Leader = n.Leader
+	r.catchUps.Applied = n.data.AppliedIndex
+	r.catchUps.Peers = peers
+	r.catchUps.RateLimit = max(n.cfg.SnapshotRate, 0)
+	r.catchUps.Logger = n.lg
+	r.catchUps.Members = func() []uint64 {
 		all := n.data.Members().ConfState()
 		return slices.Concat(all.GetVoters(), all.GetLearners())
 	}
-	return t.Run(ctx)
 }
 
 // newHandshakes returns the part that tries new connections. Learners need none to each other.
-// n.transport must be set.
-func (n *Node) newHandshakes() *report.Handshakes {
-	t, ok := n.transport.(*peer.Transport)
+func (n *Node) newHandshakes(peers Transport, place *admission.Place) *report.Handshakes {
+	t, ok := peers.(*peer.Transport)
 	return report.NewHandshakes(func() (ids []uint64) {
 		for _, m := range n.data.Members().Members() {
-			if id := uint64(m.ID); ok && id != n.id && n.place.Connected(id) && (!m.IsLearner || !n.IsLearner()) {
+			if id := uint64(m.ID); ok && id != n.id && place.Connected(id) && (!m.IsLearner || !n.IsLearner()) {
 				ids = append(ids, id)
 			}
 		}

@@ -3,10 +3,19 @@
 //
 // This package is not a supported API: programs should use client or embed.
 //
+// # Start and stop
+//
+// Read these files in this order:
+//
+//	lifecycle.go  the steps of the start and of the stop, each with its reason
+//	assemble.go   the stages that create the parts: storage, Raft, requests, cluster, maintenance
+//	cycles.go     the five cycles in which a part calls one that is created later
+//	loops.go      the goroutines, and the order in which they make the member ready
+//
 // # Parts
 //
 // Each part is a type that owns its state, and declares what it needs of the others. This package connects them, in
-// the files named below or in node.go. These parts run requests:
+// the files named below or in raft.go. These parts run requests:
 //
 //	Keys                 checks reads and writes of keys (kv.go), and dates their revisions (times.go)
 //	lessor.Lessor        manages the leases; Leases checks what callers may do with them (leases.go)
@@ -85,13 +94,12 @@
 //
 // # Goroutines and locks
 //
-// Open starts the drive loop of Raft, its ticks, the apply loop, the queue of background jobs, the loop that ends
-// the epochs of idempotency keys, and the loops of the parts, which their packages describe. The first error of one
-// of them stops the member. One more goroutine stores each received snapshot. Another keeps the turn of a costly write
-// whose caller has given up, until the member has caught up or stops, or the request times out.
+// Open starts the loops in loops.go. CPU and goroutine profiles have their names in the label "loop", which
+// "go tool pprof -tags" lists. The first error of a loop stops the member. One more goroutine stores each received
+// snapshot. Another keeps the turn of a costly write whose caller has given up, until the member has caught up or
+// stops, or the request times out.
 //
-// Close flushes the archive, hands the leadership over, ends the loops and waits for them, and then closes the files.
-// It does not wait for a read or a backup on a disk that hangs.
+// Close waits for the loops, but not for a read or a backup on a disk that hangs.
 //
 // No mutex of this package is held during a blocking call of another package.
 package server

@@ -4,11 +4,18 @@ import (
 	"math"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/raftnode"
+	"github.com/coordd/coordd/server/internal/cluster/admission"
 	"github.com/coordd/coordd/server/internal/cluster/grayfailure"
+	"github.com/coordd/coordd/server/internal/cluster/leadership"
+	"github.com/coordd/coordd/server/internal/request/compat"
+	"github.com/coordd/coordd/server/internal/request/readindex"
+	"github.com/coordd/coordd/server/lessor"
+	"github.com/coordd/coordd/server/membership"
 )
 
-// newJudge returns the part that lets the fittest voter lead. n.transport and n.failover must be set.
-func (n *Node) newJudge() *grayfailure.Judge {
+// newJudge returns the part that lets the fittest voter lead.
+func (n *Node) newJudge(peers Transport, routes compat.Links, failover *admission.Failover) *grayfailure.Judge {
 	j := grayfailure.New(grayfailure.Options{
 		ID:              n.id,
 		Priority:        int64(n.cfg.LeaderPriority),
@@ -17,15 +24,38 @@ func (n *Node) newJudge() *grayfailure.Judge {
 		Tick:            n.cfg.Tick,
 		ElectionTimeout: n.cfg.electionTimeout(),
 		Logger:          n.lg,
-		Peers:           n.transport,
+		Peers:           peers,
 		Flushes:         n.cfg.flushes,
 		State:           n.fitnessState,
-		Heard:           n.routes.Heard,
-		Replace:         n.failover.ReportSilent,
+		Heard:           routes.Heard,
+		Replace:         failover.ReportSilent,
 		MoveLeader:      n.MoveLeader,
 	})
 	n.AddToReports(func(r *coorddpb.MemberReport) { r.Fitness = j.Report() })
 	return j
+}
+
+// newHandover returns the part that transfers the leadership.
+func (n *Node) newHandover(
+	raftNode *raftnode.Node,
+	leases *lessor.Lessor,
+	reads *readindex.Indexer,
+	members *membership.Membership,
+	place *admission.Place,
+) *leadership.Handover {
+	return &leadership.Handover{
+		Raft:            raftNode,
+		Tracker:         n.leadership,
+		Leases:          leases,
+		Confirm:         reads.Wait,
+		Member:          members.Get,
+		QuorumConnected: members.QuorumConnected,
+		ConnectedTo:     place.Connected,
+		Rank:            n.rank,
+		ElectionTimeout: n.cfg.electionTimeout(),
+		Ending:          n.ending,
+		Logger:          n.lg,
+	}
 }
 
 func (n *Node) fitnessState() grayfailure.State {

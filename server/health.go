@@ -8,6 +8,8 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/observe/stall"
+	"github.com/coordd/coordd/server/membership"
+	"github.com/coordd/coordd/watch"
 )
 
 // Health returns the state of this member, from which its services derive their health checks and the calls that
@@ -71,32 +73,37 @@ func (c Config) watchDisks() (Config, *stall.Guard) {
 	return c, &stall.Guard{Disks: []*stall.Disk{log, data}, Interval: c.Tick, Logger: c.Logger}
 }
 
-// newRelief returns the part that asks the others whether they serve. n.transport must be set.
-func (n *Node) newRelief() stall.Relief {
+// newRelief returns the part that asks the others whether they serve.
+func (n *Node) newRelief(peers Transport) stall.Relief {
 	return stall.Relief{
 		ID:      n.id,
 		Voters:  func() []uint64 { return n.data.Members().ConfState().GetVoters() },
-		Info:    n.transport.Info,
+		Info:    peers.Info,
 		Timeout: n.cfg.requestTimeout(),
 	}
 }
 
-// newMonitor returns the part that announces the state. n.hub, n.raft and n.members must be set.
-func (n *Node) newMonitor() *health.Monitor {
+// newMonitor returns the part that announces the state.
+func (n *Node) newMonitor(
+	peers Transport,
+	hub *watch.Hub,
+	members *membership.Membership,
+	withdrawal *health.Withdrawal,
+) *health.Monitor {
 	n.AddToReports(func(r *coorddpb.MemberReport) { r.CutOff = n.Health().CutOff() })
 	return health.NewMonitor(health.Options{
 		State:     n.Health,
 		Leader:    n.Leader,
-		Published: n.members.Ready(),
+		Published: members.Ready(),
 		Tick:      n.cfg.Tick,
-		Wake:      n.withdrawal.Wake,
-		Suspend:   n.hub.Suspend,
+		Wake:      withdrawal.Wake,
+		Suspend:   hub.Suspend,
 		OnLeader:  n.cfg.OnLeader,
 		Logger:    n.lg,
 		Probe: &health.ContactProbe{
 			Silence:         n.silence,
 			Isolated:        n.isolated,
-			OthersServe:     n.newRelief().Relieve,
+			OthersServe:     n.newRelief(peers).Relieve,
 			ElectionTimeout: n.cfg.electionTimeout(),
 		},
 	})

@@ -8,18 +8,20 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/server/integrity"
+	"github.com/coordd/coordd/server/internal/cluster/leadership"
 	"github.com/coordd/coordd/server/internal/data/repair"
+	"github.com/coordd/coordd/server/internal/data/scrub"
+	"github.com/coordd/coordd/server/internal/request/applyloop"
 )
 
 // newChecker returns the part that compares the data of the members.
-func (n *Node) newChecker() *integrity.Checker {
+func (n *Node) newChecker(peers Transport) *integrity.Checker {
 	o := integrity.Options{
 		ID:              n.id,
 		Member:          checkedMember{n},
 		Data:            checkedMember{n},
-		Peers:           n.transport,
+		Peers:           peers,
 		CompactInterval: n.cfg.CompactCheck,
 		RowsInterval:    n.cfg.CorruptCheck,
 		Alone:           n.cfg.Archive.Archive != nil,
@@ -31,32 +33,40 @@ func (n *Node) newChecker() *integrity.Checker {
 	return integrity.New(o)
 }
 
-// dataSource returns the part that sends the data file to members whose data are wrong.
-func (n *Node) dataSource() *repair.Source {
-	return &repair.Source{
-		Data:     n.data,
-		IsLeader: leaderView{n}.IsSelf,
-		Agreed:   func() uint64 { return n.checker.Agreed() }, // n.checker is set later
-		Proven:   func() uint64 { return n.checker.Proven() },
-		Snapshot: func(ctx context.Context) (*peer.Snapshot, error) {
-			image, err := n.applier.Snapshot(ctx)
-			if err != nil {
-				return nil, err
-			}
-			return prepareImage(ctx, image, n.snapshots.pace.ForRepair())
-		},
+// newScrubber returns the part that finds data that have changed on the disk.
+func (n *Node) newScrubber() *scrub.Scrubber {
+	return &scrub.Scrubber{
+		Data:      n.data,
+		Intervals: n.cfg.tuning.scrub,
+		Pacer:     n.cfg.pacer,
+		Logger:    n.lg,
 	}
 }
 
-// repairer returns the part that replaces the data of this member if they are wrong.
-func (n *Node) repairer() *repair.Repairer {
+// newDataSource returns the part that sends the data file to members whose data are wrong.
+func (n *Node) newDataSource() *repair.Source {
+	return &repair.Source{
+		Data:     n.data,
+		IsLeader: leaderView{n}.IsSelf,
+		Agreed:   n.agreedIndex,
+		Proven:   n.provenIndex,
+		Snapshot: n.repairImage,
+	}
+}
+
+// newRepairer returns the part that replaces the data of this member if they are wrong.
+func (n *Node) newRepairer(
+	applier *applyloop.Loop,
+	checker *integrity.Checker,
+	handover *leadership.Handover,
+) *repair.Repairer {
 	return &repair.Repairer{
 		Data:     n.data,
-		Loop:     n.applier,
+		Loop:     applier,
 		Leader:   n.Leader,
-		Agrees:   n.checker.Agrees,
+		Agrees:   checker.Agrees,
 		Fetch:    n.fetchData,
-		Resign:   n.handover.Retire,
+		Resign:   handover.Retire,
 		Propose:  n.propose,
 		Interval: n.cfg.tuning.repair,
 		Logger:   n.lg,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
@@ -23,6 +24,8 @@ import (
 	"github.com/coordd/coordd/server/internal/request/futurerev"
 	"github.com/coordd/coordd/server/internal/request/proposal"
 	"github.com/coordd/coordd/server/internal/request/readindex"
+	"github.com/coordd/coordd/server/lessor"
+	"github.com/coordd/coordd/watch"
 )
 
 // Keys reads and writes the keys of a cluster through one member. It belongs to a Node. The caller
@@ -43,7 +46,44 @@ type Keys struct {
 	maxTxnKeys int64 // see Config.MaxTxnKeys
 
 	withdrawal *health.Withdrawal
-	ahead      *futurerev.Detector // see Node.detectClientsAhead
+	ahead      *futurerev.Detector // finds clients whose revisions are far ahead of the cluster
+}
+
+// newKeys returns the part that reads and writes keys.
+func (n *Node) newKeys(
+	proposer *proposal.Proposer,
+	reads *readindex.Indexer,
+	authorizer *authorizer,
+	contents *Contents,
+	hub *watch.Hub,
+	leases *lessor.Lessor,
+	quota *space.Quota,
+	withdrawal *health.Withdrawal,
+) *Keys {
+	return &Keys{
+		data:       n.data,
+		authorizer: authorizer,
+		reads:      reads,
+		proposer:   proposer,
+		counter:    n.newQuotaCounter(),
+		space:      quota,
+		contents:   contents,
+		metrics:    n.metrics,
+		room:       n.cfg.OutcomeBytes,
+		limiter:    new(cost.Turns),
+		maxTxnKeys: int64(n.cfg.MaxTxnKeys),
+		withdrawal: withdrawal,
+		times: &leaseTimes{
+			minTTL:   leases.MinTTL,
+			namesDue: sync.OnceValue(func() time.Time { return time.Now().Add(levelTimeout) }),
+		},
+		ahead: &futurerev.Detector{
+			Revision: n.Revision,
+			Wait:     reads.Wait,
+			Watchers: hub.Future,
+			Logger:   n.lg,
+		},
+	}
 }
 
 // Range reads keys. It calls visit for each row, a marshalled kvpb.KeyValue that is valid only

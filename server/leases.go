@@ -22,15 +22,15 @@ import (
 	"github.com/coordd/coordd/server/lessor"
 )
 
-// newLessor returns the part that manages the leases. n.transport must be set.
-func newLessor(n *Node) (*lessor.Lessor, error) {
+// newLessor returns the part that manages the leases.
+func (n *Node) newLessor(peers Transport) (*lessor.Lessor, error) {
 	now := n.cfg.Clock
 	if now == nil {
 		now = clock.New().Now
 	}
 	return lessor.New(lessor.Options{
 		Member:          leaseMember{n},
-		Peers:           n.transport,
+		Peers:           peers,
 		Applied:         n.data.Applied(),
 		Clock:           now,
 		ElectionTimeout: n.cfg.electionTimeout(),

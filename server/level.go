@@ -2,11 +2,25 @@ package server
 
 import (
 	"cmp"
+
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/server/membership"
 )
+
+// newVersions returns the part that raises the version and the format level of the cluster.
+func (n *Node) newVersions(members *membership.Membership, peers Transport) *membership.Versions {
+	return &membership.Versions{
+		Membership: members,
+		Own:        n.cfg.release(),
+		Informant:  peers,
+		IsLeader:   leaderView{n}.IsSelf,
+		Interval:   n.cfg.VersionInterval,
+		Accepted:   n.cfg.acceptedLevel(),
+	}
+}
 
 // FormatLevel returns the format level of the cluster, as far as this member has applied the log.
 func (n *Node) FormatLevel() member.Level { return n.data.Members().Level() }

@@ -12,9 +12,13 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/raftnode"
+	"github.com/coordd/coordd/server/internal/cluster/admission"
 	"github.com/coordd/coordd/server/internal/request/proposal"
 	"github.com/coordd/coordd/server/membership"
 )
@@ -35,12 +39,35 @@ type Members struct {
 	leaving    atomic.Bool // see ExpectRemoval
 }
 
-// newMembers returns the Members of n. n.members must be set.
-func newMembers(n *Node) *Members {
+// newMembership returns the part that connects to the other members, and publishes this one.
+func (n *Node) newMembership(peers Transport, place *admission.Place) *membership.Membership {
+	return membership.New(membership.Options{
+		ID:         n.id,
+		Name:       n.cfg.Name,
+		ClientURLs: place.ClientURLs(),
+		Version:    n.cfg.release().Release(),
+		State:      n.data.Members,
+		Revision:   n.data.Revision,
+		Begun:      n.data.Applied().Wait(raftnode.FoundingIndex + 1),
+		Log:        replicatedLog{n},
+		Peers:      peers,
+		Timeout:    n.cfg.requestTimeout(),
+		Pause:      n.cfg.Tick,
+		Logger:     n.lg,
+		Prepare:    accessMember{n}.prepareCluster,
+	})
+}
+
+// newMembers returns the Members of n.
+func (n *Node) newMembers(
+	members *membership.Membership,
+	proposer *proposal.Proposer,
+	place *admission.Place,
+) *Members {
 	return &Members{
-		splitBrain: n.place.Keeper,
-		changes: membership.NewChanges(n.members, membership.ChangeOptions{
-			Replicated:  proposal.ChangeLog{Proposer: n.proposer, Repeat: n.cfg.electionTimeout() / 2},
+		splitBrain: place.Keeper,
+		changes: membership.NewChanges(members, membership.ChangeOptions{
+			Replicated:  proposal.ChangeLog{Proposer: proposer, Repeat: n.cfg.electionTimeout() / 2},
 			Leader:      leaderView{n},
 			MaxLearners: n.cfg.MaxLearners,
 			Strict:      !n.cfg.NoStrictChanges,
@@ -143,4 +170,11 @@ func (v leaderView) CaughtUp(ctx context.Context, id uint64) (bool, error) {
 // follows reports whether a member with this progress has almost all committed entries.
 func follows(p tracker.Progress, commit uint64) bool {
 	return p.State == tracker.StateReplicate && p.Match+readyLag >= commit
+}
+
+// replicatedLog implements [membership.Log].
+type replicatedLog struct{ *Node }
+
+func (l replicatedLog) Propose(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error) {
+	return l.propose(auth.AsMember(ctx), r)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -222,4 +223,9 @@ func bit(b bool) float64 {
 		return 1
 	}
 	return 0
+}
+
+// observeSeconds returns a function that adds durations to h.
+func observeSeconds(h prometheus.Histogram) func(time.Duration) {
+	return func(d time.Duration) { h.Observe(d.Seconds()) }
 }

@@ -153,15 +153,6 @@ func (h *heartbeats) observe(msgs []*raftpb.Message, now time.Time, tick time.Du
 	}
 }
 
-// send gives messages to the peer layer. The drive loop calls it.
-func (n *Node) send(msgs []*raftpb.Message) {
-	now := time.Now()
-	n.metrics.heartbeats.observe(msgs, now, n.cfg.Tick)
-	if msgs = n.place.Origin.WithoutBlindVotes(msgs, n.raft.Status().Commit); len(msgs) > 0 {
-		n.transport.Send(n.fitness.Attach(msgs, now))
-	}
-}
-
 // registerPeers registers the metrics of the members, and of the connections to them.
 func registerPeers(r *registry, n *Node) {
 	local, labels := member.ID(n.id), []string{"Local", "Remote"}

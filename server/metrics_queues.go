@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/api/errs"
 )
@@ -26,12 +25,6 @@ func newBatches(r *registry) batches {
 		reads:      sizes("coordd_read_batch_requests", "Number of linearizable reads that share one question to the leader."),
 		deliveries: sizes("coordd_watch_batch_deliveries", "Number of events that one batch of changes has queued for watchers. An event counts once for each watcher."),
 	}
-}
-
-// appended receives the entries that this member appends as the leader. The drive loop calls it.
-func (n *Node) appended(entries []*raftpb.Entry) {
-	n.metrics.batches.appended.Observe(float64(len(entries)))
-	n.leases.Appended(entries)
 }
 
 // registerQueues registers the metrics of queues.

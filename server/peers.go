@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -21,6 +20,7 @@ import (
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/server/integrity"
+	"github.com/coordd/coordd/server/internal/cluster/admission"
 )
 
 // Transport exchanges messages with the other members. *peer.Transport implements it and describes
@@ -43,29 +43,33 @@ type Transport interface {
 	Close() error
 }
 
-// peerConfig returns the configuration of the peer layer.
-func (n *Node) peerConfig() peer.Config {
-	return peer.Config{
+// newTransport returns the peer layer, which is not started yet.
+func (n *Node) newTransport(
+	place *admission.Place,
+	snaps *snapshots,
+	failover *admission.Failover,
+) (Transport, error) {
+	return n.cfg.network.newTransport(peer.Config{
 		ClusterID:  n.clusterID,
 		MemberID:   n.id,
 		Raft:       raftEnd{n},
 		Service:    peerService{n},
-		Source:     n.snapshots.open,
+		Source:     snaps.open,
 		Store:      n.storeSnapshot,
-		Data:       n.dataSource().Open,
-		Admit:      func(from uint64) error { return cmp.Or(n.members.Admit(from), n.place.Keeper.Admit(from)) }, // n.members is set later
-		Mute:       n.place.Keeper.Mute,
-		URLs:       n.place.PeerURLs,
-		Leader:     func() uint64 { return n.Leader() }, // and so is n.raft
-		Origin:     n.place.Origin.Get,
-		Called:     n.place.Keeper.Called,
+		Data:       n.newDataSource().Open,
+		Admit:      n.admitPeer,
+		Mute:       place.Keeper.Mute,
+		URLs:       place.PeerURLs,
+		Leader:     n.Leader,
+		Origin:     place.Origin.Get,
+		Called:     place.Keeper.Called,
 		Level:      n.FormatLevel,
-		Gone:       n.failover.ReportGone,
+		Gone:       failover.ReportGone,
 		Dialing:    n.cfg.dialing(),
 		QueueBytes: n.cfg.fit(64 << 20),
 		Hooks:      n.peerHooks(),
 		Logger:     n.lg.Named("peer"),
-	}
+	})
 }
 
 // dialing returns how to connect to other members.
@@ -78,7 +82,7 @@ func (c Config) dialing() peer.Dialing {
 	}
 }
 
-// raftEnd passes messages from the peer layer to Raft. n.raft is set later.
+// raftEnd passes messages from the peer layer to Raft.
 type raftEnd struct{ n *Node }
 
 // Step passes on the messages that package splitbrain allows. Another member may ask for the leadership, see

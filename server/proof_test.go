@@ -17,7 +17,7 @@ func TestRepairNeedsComparedRows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newCluster(t, 1).run().nodes[0]
 		put(t, n, "k", "1")
-		s := n.dataSource()
+		s := n.newDataSource()
 		for _, test := range []struct {
 			agreed, proven uint64
 			want           codes.Code

@@ -60,7 +60,7 @@ func (k *Keys) ReadableQuotas(ctx context.Context) (list []*coorddpb.Quota) {
 }
 
 // newQuotaCounter returns the part that counts the bytes of quotas.
-func newQuotaCounter(n *Node) *quotacount.Counter {
+func (n *Node) newQuotaCounter() *quotacount.Counter {
 	return &quotacount.Counter{
 		Due:     func() bool { return n.data.Quotas().Due() },
 		Leads:   leaderView{n}.IsSelf,

@@ -36,6 +36,18 @@ type snapshots struct {
 	arriving atomic.Pointer[arrival]
 }
 
+// newSnapshots returns the part that exchanges data files with other members.
+func (n *Node) newSnapshots() *snapshots {
+	return &snapshots{
+		data:   n.data,
+		files:  n.store.Snaps,
+		saved:  n.metrics.disk.snapSave,
+		commit: n.commitIndex,
+		settle: n.settleSnapshot,
+		pace:   transfer.NewPacer(n.cfg.pacer, n.cfg.SnapshotRate, leaderView{n}.IsSelf),
+	}
+}
+
 // latest returns the position of the data file, for a snapshot that Raft wants to send. The peer
 // layer opens the file later. Its position may then be newer.
 //

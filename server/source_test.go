@@ -19,12 +19,12 @@ func TestDamagedFileIsNotSent(t *testing.T) {
 		c := newCluster(t, 3).run().withAccounts()
 		n, request := c.leader(), &peerpb.DataRequest{Damaged: true}
 		c.flip(t, c.index(n), "a")
-		file := must.Get(n.dataSource().Open(t.Context(), request))(t)
+		file := must.Get(n.newDataSource().Open(t.Context(), request))(t)
 		if sent, err := file.Data.WriteTo(io.Discard); !errors.Is(err, backend.ErrChanged) || sent >= file.Size {
 			t.Errorf("sent %d of %d bytes: %v", sent, file.Size, err)
 		}
 		must.OK(t, file.Close())
-		if file, err := n.dataSource().Open(t.Context(), request); err == nil {
+		if file, err := n.newDataSource().Open(t.Context(), request); err == nil {
 			t.Error("begins to send a file that it knows to be damaged", file.Close())
 		}
 	})

@@ -22,9 +22,9 @@ func (n *Node) newQuota() *space.Quota {
 		MaxRequestBytes: n.cfg.MaxRequestBytes,
 		Alarm:           n.Alarm,
 		Reserve:         space.NewReserve(n.data, spaceMember{n}, n.cfg.requestTimeout()),
-		Defragment:      func(ctx context.Context) error { return n.Defragment(ctx) },
+		Defragment:      n.defragment,
 		Leads:           leaderView{n}.IsSelf,
-		Connected:       func(id uint64) bool { return !n.transport.ActiveSince(id).IsZero() },
+		Connected:       n.hasConnection,
 		Interval:        n.cfg.tuning.quota,
 		Logger:          n.lg,
 	}

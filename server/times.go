@@ -13,8 +13,14 @@ import (
 	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/internal/tables/timeline"
 	"github.com/coordd/coordd/server/internal/request/applyloop"
+	"github.com/coordd/coordd/server/internal/request/wallclock"
 	"github.com/coordd/coordd/server/lessor"
 )
+
+// newClock returns the clock that dates writes and the archive.
+func (n *Node) newClock() *wallclock.Clock {
+	return &wallclock.Clock{Own: n.cfg.WallClock, Describe: n.Describe, Logger: n.lg}
+}
 
 // stamps returns the function for raftnode.Config.Stamp. It screens entries about leases, and adds the time.
 func stamps(data *applyloop.State, leases *lessor.Lessor, now func() time.Time) func(term uint64, entries []*raftpb.Entry) (appended func()) {

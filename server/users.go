@@ -10,6 +10,19 @@ import (
 	"github.com/coordd/coordd/server/access"
 )
 
+// newAccess returns the part that verifies credentials.
+func (n *Node) newAccess() (*access.Access, error) {
+	return access.New(access.Options{
+		Member:     accessMember{n},
+		Tokens:     n.cfg.AuthToken,
+		TokenTTL:   n.cfg.AuthTokenTTL,
+		BcryptCost: n.cfg.BcryptCost,
+		CertUsers:  n.cfg.CertUsers,
+		Replayed:   n.store.Start.Index + uint64(len(n.store.Start.Entries)),
+		Logger:     n.lg,
+	})
+}
+
 // Access returns the part that verifies the credentials of callers.
 func (n *Node) Access() *access.Access { return n.access }
 
@@ -29,7 +42,7 @@ func (n *Node) ChangeUsers(ctx context.Context, r *requestpb.InternalRaftRequest
 // accessMember implements [access.Member] for a Node.
 type accessMember struct{ n *Node }
 
-func (m accessMember) Users() *auth.State { return m.n.Users() }
+func (m accessMember) Users() *auth.State { return m.n.data.Users() }
 
 func (m accessMember) Propose(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error) {
 	return m.n.propose(ctx, r)

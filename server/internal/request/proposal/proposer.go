@@ -41,34 +41,62 @@ type Raft interface {
 	Status() raftnode.Status
 }
 
-// Proposer replicates requests and returns their results. Set all fields and call Begin before any other method.
-type Proposer struct {
-	Raft     Raft
-	Member   uint64 // id of this member; it makes the ids of requests unique in the cluster
-	IDs      *idutil.Generator
-	Waits    *wait.Wait[apply.Result] // the apply loop returns results here, by request id
-	MaxBytes int                      // of an encoded request, without its [IdentityBytes]
+// Options are the dependencies and settings of a [Proposer].
+type Options struct {
+	Raft Raft
+	// Member is the id of this member. It makes the ids of requests unique in the cluster.
+	Member uint64
+	IDs    *idutil.Generator
+	// Waits is where the apply loop returns the results, by request id.
+	Waits *wait.Wait[apply.Result]
+	// StartTerm is the term of the last entry that was applied before the start.
+	StartTerm uint64
+
+	// MaxBytes is the maximum size of an encoded request, without its [IdentityBytes].
+	MaxBytes int
 	Timeout  time.Duration
-	TimedOut func(begin time.Time) error // returns the error for a request without a result
-	Ending   <-chan struct{}             // closed when the member begins to stop
-	Gone     <-chan struct{}             // closed when this member has applied its own removal
-	Trusted  func() error                // see applyloop.State.Trusted
+	// NoRetry makes a lost request fail instead of being proposed again.
+	NoRetry bool
+	// PriorityRevoke accepts revokes of leases for longer in an overload.
+	PriorityRevoke bool
+
+	// TimedOut returns the error for a request without a result.
+	TimedOut func(begin time.Time) error
+	// Ending is closed when the member begins to stop.
+	Ending <-chan struct{}
+	// Gone is closed when this member has applied its own removal.
+	Gone <-chan struct{}
+	// Trusted returns an error if the data of this member are wrong.
+	Trusted func() error
 	// Applied returns the index up to which clients can see the effects of entries. Raft learns of it later, so by
 	// Raft's count a member that has just caught up and reported ready could still seem overloaded.
-	Applied func() uint64
+	Applied    func() uint64
+	Withdrawal *health.Withdrawal
 
-	Withdrawal     *health.Withdrawal
-	NoRetry        bool // a lost request fails instead of being proposed again
-	PriorityRevoke bool // revokes of leases are accepted for longer in an overload
-
-	Waiting prometheus.Gauge   // requests that wait for their result
-	Failed  prometheus.Counter // requests that have ended without one
+	// Waiting counts the requests that wait for their result.
+	Waiting prometheus.Gauge
+	// Failed counts the requests that have ended without a result.
+	Failed prometheus.Counter
 	// Observe is called at the end of each call of Propose.
 	Observe func(req *requestpb.InternalRaftRequest, begin time.Time, err error)
+}
 
-	limited sync.Map // request id -> context of its caller, if that carries a budget share
+// Proposer replicates requests and returns their results. Create one with [New].
+type Proposer struct {
+	Options
+
+	// limited maps the id of a request to the context of its caller, if that carries a budget share.
+	limited sync.Map
 	applied atomic.Pointer[appliedTerm]
-	lull    atomic.Pointer[lull] // the last one, or nil
+	// lull is the latest lull, or nil before the first.
+	lull atomic.Pointer[lull]
+}
+
+// New returns a Proposer that is ready for requests.
+func New(o Options) *Proposer {
+	p := &Proposer{Options: o}
+	p.advance(appliedTerm{term: o.StartTerm})
+	return p
 }
 
 // appliedTerm is the progress of the apply loop, which decides whether a request was lost.
@@ -77,9 +105,6 @@ type appliedTerm struct {
 	snapshots int           // number of snapshots installed since the start
 	next      chan struct{} // closed when term or snapshots has changed
 }
-
-// Begin sets the term of the last entry that was applied before the start.
-func (p *Proposer) Begin(term uint64) { p.advance(appliedTerm{term: term}) }
 
 // Reached is called by the apply loop when it has returned the results of all entries up to one of
 // the given term.

@@ -22,15 +22,14 @@ import (
 
 // newProposer returns the Proposer of the healthy member 1, which has applied an entry of term 5.
 func newProposer(raft Raft) *Proposer {
-	p := &Proposer{
-		Raft: raft, Member: 1, IDs: idutil.New(1, time.Now()), Waits: wait.New[apply.Result](), MaxBytes: 1000,
+	return New(Options{
+		StartTerm: 5,
+		Raft:      raft, Member: 1, IDs: idutil.New(1, time.Now()), Waits: wait.New[apply.Result](), MaxBytes: 1000,
 		Timeout: 8 * time.Second, TimedOut: func(time.Time) error { return errs.ErrTimeout },
 		Withdrawal: health.NewWithdrawal(func() health.State { return health.State{} }), Trusted: func() error { return nil },
 		Waiting: prometheus.NewGauge(prometheus.GaugeOpts{}), Failed: prometheus.NewCounter(prometheus.CounterOpts{}),
 		Observe: func(*requestpb.InternalRaftRequest, time.Time, error) {}, Applied: func() uint64 { return 0 },
-	}
-	p.Begin(5)
-	return p
+	})
 }
 
 // A request that Raft has taken waits for its result, even if the apply loop lags. The caller gets that result unless

@@ -91,7 +91,7 @@ func serviceMutations() []Mutation {
 		{"refuse-what-was-proposed", "server/internal/request/proposal/proposer.go",
 			"		w.cancel()\n		return err\n	}\n",
 			"		w.cancel()\n		return err\n	}\n	if st := w.Raft.Status(); st.Commit > st.Applied {\n		w.cancel()\n		return errs.ErrTooManyRequests\n	}\n"},
-		{"repeat-too-early", "server/node.go",
+		{"repeat-too-early", "server/raft.go",
 			"	n.leadership.Set(leader, term, time.Now())\n",
 			"	n.leadership.Set(leader, term, time.Now())\n	n.proposer.Reached(term)\n"},
 		{"accept-a-proposal-of-an-old-term", "raftnode/proposal.go",

@@ -1,0 +1,160 @@
+package server
+
+// This file connects Raft with the other parts, and has the two ways through it: proposals and linearizable reads.
+
+import (
+	"context"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/raftnode"
+	"github.com/coordd/coordd/server/internal/cluster/admission"
+	"github.com/coordd/coordd/server/internal/data/space"
+	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/server/internal/request/proposal"
+	"github.com/coordd/coordd/server/internal/request/readindex"
+	"github.com/coordd/coordd/server/internal/request/wallclock"
+	"github.com/coordd/coordd/server/lessor"
+)
+
+// newRaft returns Raft at the stored state. Its drive loop does not run yet.
+func (n *Node) newRaft(
+	place *admission.Place,
+	leases *lessor.Lessor,
+	snaps *snapshots,
+	quota *space.Quota,
+	clock *wallclock.Clock,
+) (*raftnode.Node, error) {
+	return raftnode.New(n.cfg.fitRaft(raftnode.Config{
+		ID:             n.id,
+		ElectionTicks:  n.cfg.ElectionTicks,
+		HeartbeatTicks: 1,
+		PreVote:        n.cfg.PreVote,
+		CheckQuorum:    true,
+		CatchUpEntries: n.cfg.CatchUpEntries,
+		Log:            n.store.Log,
+		Start:          n.store.Start,
+		HoldWhileDown:  n.cfg.holdsWhileDown(),
+		DataBytes:      n.dataBytes,
+		Spare:          quota.Reserve.Spare,
+		DownMargin:     space.DownMargin,
+		ReaderBytes:    n.cfg.Archive.heldBytes(),
+		Send:           n.send,
+		Snapshot:       snaps.latest,
+		OnRead:         n.answerRead,
+		OnLeader:       n.onLeader,
+		OnAppend:       n.appended,
+		OnCommit:       place.Keeper.Commit,
+		Floor:          place.Keeper.Floor,
+		Defer:          leases.Deferred,
+		Logger:         n.lg.Named("raft"),
+		OnFailure:      n.beginStop,
+		Stamp:          stamps(n.data, leases, clock.Now),
+		Bystander:      n.IsReplica,
+	}))
+}
+
+// tickLoop advances Raft's time by a tick per interval until ctx ends.
+func (n *Node) tickLoop(ctx context.Context) error {
+	for next := wakeup.Ticker(ctx, n.cfg.Tick, nil, nil); next(); {
+		n.raft.Tick()
+	}
+	return nil
+}
+
+// send gives messages to the peer layer. The drive loop calls it.
+func (n *Node) send(msgs []*raftpb.Message) {
+	now := time.Now()
+	n.metrics.heartbeats.observe(msgs, now, n.cfg.Tick)
+	if msgs = n.place.Origin.WithoutBlindVotes(msgs, n.raft.Status().Commit); len(msgs) > 0 {
+		n.transport.Send(n.fitness.Attach(msgs, now))
+	}
+}
+
+// appended receives the entries that this member appends as the leader. The drive loop calls it.
+func (n *Node) appended(entries []*raftpb.Entry) {
+	n.metrics.batches.appended.Observe(float64(len(entries)))
+	n.leases.Appended(entries)
+}
+
+// onLeader is called by the drive loop after each change of the leader or term.
+func (n *Node) onLeader(leader, term uint64, isSelf bool) {
+	n.leadership.Set(leader, term, time.Now())
+	n.fitness.NoteLeader(leader, term)
+	n.monitor.AnnounceLeader(leader)
+	if leader != 0 {
+		n.place.NoteLeader()
+		n.metrics.leaderChanges.Inc()
+	}
+	n.leases.NoteLeader()
+	if !isSelf {
+		n.leases.Demote()
+	}
+	n.lg.Info("leader changed", zap.Stringer("leader", member.ID(leader)), zap.Uint64("term", term), zap.Bool("is-self", isSelf))
+}
+
+// newProposer returns the part that replicates requests.
+func (n *Node) newProposer(
+	raftNode *raftnode.Node,
+	place *admission.Place,
+	withdrawal *health.Withdrawal,
+) *proposal.Proposer {
+	return proposal.New(proposal.Options{
+		Raft:           raftNode,
+		StartTerm:      n.store.Machine.Position().Term,
+		Member:         n.id,
+		IDs:            n.ids,
+		Waits:          n.waits,
+		MaxBytes:       int(n.cfg.MaxRequestBytes),
+		Timeout:        n.cfg.requestTimeout(),
+		TimedOut:       n.timeoutError,
+		Ending:         n.ending,
+		Gone:           place.Gone(),
+		Trusted:        n.data.Trusted,
+		Withdrawal:     withdrawal,
+		NoRetry:        n.cfg.NoWriteRetry,
+		PriorityRevoke: n.cfg.PriorityRevoke,
+		Applied:        n.data.AppliedIndex,
+		Waiting:        n.metrics.proposalsPending,
+		Failed:         n.metrics.proposalsFailed,
+		Observe:        n.metrics.request.observeRequest,
+	})
+}
+
+// propose replicates a request and returns its result.
+func (n *Node) propose(ctx context.Context, req *requestpb.InternalRaftRequest) (any, error) {
+	return n.proposer.Propose(ctx, req, false)
+}
+
+// timeoutError returns the error for a request that started at begin and has no result.
+func (n *Node) timeoutError(begin time.Time) error {
+	switch {
+	case n.leadership.LostSince(begin):
+		return errs.ErrTimeoutDueToLeaderFail
+	case !n.members.QuorumConnected():
+		return errs.ErrTimeoutDueToConnectionLost
+	}
+	return errs.ErrTimeout
+}
+
+// newReads returns the part that makes local reads linearizable.
+func (n *Node) newReads(raftNode *raftnode.Node, withdrawal *health.Withdrawal) *readindex.Indexer {
+	return readindex.New(readindex.Options{
+		Ask:           raftNode.ReadIndex,
+		IDs:           n.ids,
+		LeaderChanged: n.leadership.Changed,
+		Applied:       n.data.Applied(),
+		Timeout:       n.cfg.requestTimeout(),
+		Ending:        n.ending,
+		Withdrawal:    withdrawal,
+		Slow:          n.metrics.readIndexSlow,
+		Failed:        n.metrics.readIndexFailed,
+		Shared:        n.metrics.batches.reads,
+	})
+}
