@@ -102,6 +102,7 @@ func newFront(c *Config, ls *listeners, lg *zap.Logger) (*front, error) {
 	}
 	if c.OnState != nil {
 		f.serving.Go(func() error {
+			nameLoop("report-state")
 			f.report(c.OnState)
 			return nil
 		})
@@ -142,6 +143,7 @@ func (f *front) serveClients(l listener) {
 // serve runs a server on a listener until one of them is closed.
 func (f *front) serve(what string, serve func(net.Listener) error, ln net.Listener) {
 	f.serving.Go(func() error {
+		nameLoop("serve-" + strings.ToLower(what))
 		err := serve(ln)
 		if err == nil || errors.Is(err, http.ErrServerClosed) || errors.Is(err, grpc.ErrServerStopped) || isClosed(err) {
 			return nil
