@@ -133,12 +133,12 @@ func wildcards(listen []string) (indexes []int) {
 	return indexes
 }
 
-// withGuesser returns the context for opening the member, which then keeps its guessed URLs up to date. c must have
+// completeGuesser returns g with the URLs that the member must keep up to date, or nil if none is a guess. c must have
 // its final ports.
-func (c *Config) withGuesser(ctx context.Context, g *ownaddr.Guesser, tls security) context.Context {
+func (c *Config) completeGuesser(g *ownaddr.Guesser, tls security) *ownaddr.Guesser {
 	g.Peer, g.Client = c.guessedURLs()
 	if len(g.Peer.Guessed)+len(g.Client.Guessed) == 0 {
-		return ctx
+		return nil
 	}
 	if tls.peers != nil && c.PeerTLS.CertFile != "" {
 		g.Peer.Certificate = tls.peers.Certificate
@@ -146,7 +146,7 @@ func (c *Config) withGuesser(ctx context.Context, g *ownaddr.Guesser, tls securi
 	if tls.clients != nil && c.ClientTLS.CertFile != "" {
 		g.Client.Certificate = tls.clients.Certificate
 	}
-	return ownaddr.NewContext(ctx, g)
+	return g
 }
 
 // awaitAddress returns the first guess, or "" if the member needs none. It waits until the machine has an address,

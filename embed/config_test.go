@@ -76,7 +76,7 @@ func TestEveryFieldHasFlagAndSentence(t *testing.T) {
 		}
 		v.Set(old)
 		if len(changed) != 1 {
-			t.Errorf("field %s has %d settings in the table", path, len(changed))
+			t.Errorf("field %s has %d rows in embed/table.go, want 1", path, len(changed))
 			continue
 		}
 		if other := used[changed[0]]; other != "" {

@@ -69,8 +69,8 @@ func TestGuessFollowsCertificates(t *testing.T) {
 		}
 		return m
 	}
-	ctx := c.withGuesser(t.Context(), g, must.Get(newSecurity(c, zap.NewNop()))(t))
-	got := ownaddr.FromContext(ctx).Follow(nil).Choose(nil, nil)
+	g = c.completeGuesser(g, must.Get(newSecurity(c, zap.NewNop()))(t))
+	got := g.Follow(nil).Choose(nil, nil)
 	if got.Peer[0] != "https://10.2.0.1:1" || got.Client[0] != "https://10.3.0.1:2" {
 		t.Errorf("got %v and %v", got.Peer, got.Client)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/embed/inproc"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/base/workdir"
+	"github.com/coordd/coordd/internal/forming/memberconfig"
 	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/pkg/verify"
 	"github.com/coordd/coordd/server"
@@ -255,7 +256,11 @@ func (n *Node) openMember(ctx context.Context, tls security, guesser *ownaddr.Gu
 	if cfg.AutoCompaction, err = n.cfg.autoCompaction(); err != nil {
 		return nil, err
 	}
-	return server.Open(n.cfg.withGuesser(ctx, guesser, tls), cfg)
+	internal := memberconfig.Config{Guesser: n.cfg.completeGuesser(guesser, tls)}
+	if internal.Flags, err = copyFields[memberconfig.Flags](n.cfg); err != nil {
+		return nil, err
+	}
+	return server.Open(memberconfig.NewContext(ctx, internal), cfg)
 }
 
 // secure connects the TLS of the node with the member's users, files and reports.

@@ -39,7 +39,7 @@ func (n *Node) newPlace() (*admission.Place, error) {
 		LookupHost:         c.LookupHost,
 		Listeners:          c.network.relays,
 		Listens:            c.network.listens,
-		Guesser:            c.guesser,
+		Guesser:            c.internal.Guesser,
 		Leader:             n.Leader,
 		Logger:             n.lg,
 	})

@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/disk/pace"
-	"github.com/coordd/coordd/internal/forming/ownaddr"
+	"github.com/coordd/coordd/internal/forming/memberconfig"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/peer"
@@ -180,8 +180,10 @@ type Config struct {
 	Logger     *zap.Logger
 	Registerer prometheus.Registerer // nil = metrics are kept but not registered
 
+	// internal has the newer settings, because Config gets no more exported fields. Open takes it from its context.
+	internal memberconfig.Config
+
 	tuning  tuning
-	guesser *ownaddr.Guesser     // set by Open; nil if no URL is a guess
 	network peerNetwork          // set by Open
 	flushes *grayfailure.Flushes // of the WAL; set by withDefaults
 	pacer   *pace.Pacer          // of bulk work; set by withDefaults

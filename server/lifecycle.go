@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/internal/forming/memberconfig"
 	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/server/internal/observe/report"
 )
@@ -28,13 +29,14 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 
 	// 1. Complete the configuration. The network comes before the files, because a member without data gets its id
 	// by talking to the others.
+	cfg.internal = memberconfig.FromContext(ctx)
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
 	cfg = cfg.anchored().withDefaults()
 	cfg, disks := cfg.watchDisks()
 	cfg = cfg.withNetwork()
-	cfg.guesser = ownaddr.FromContext(ctx)
+	ctx = ownaddr.NewContext(ctx, cfg.internal.Guesser) // for package founding
 
 	// 2. Lock and open the files, or create them, which may wait for other members. The parts need the ids and the
 	// state that are stored there.
