@@ -9,6 +9,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
 
@@ -70,9 +71,7 @@ func TestOnlyText(t *testing.T) {
 
 // A shell reads the words of a command as they were.
 func TestCommand(t *testing.T) {
-	if _, err := exec.LookPath("bash"); err != nil {
-		t.Skip(err)
-	}
+	testprog.Debian(t, "bash", "bash")
 	words := []string{"", "a b", "it's", "$HOME", "*", "~", "--x=1,2", "\x1b1'\\\n", "\xff", "é", "#", "{a,b}"}
 	out, err := exec.Command("bash", "-c", `printf '%s\0' `+Command(words...)).Output()
 	if want := strings.Join(words, "\x00") + "\x00"; err != nil || string(out) != want {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testprog"
 )
 
 // spellings are lines with their mount points. That is "" if mount skips the line.
@@ -50,9 +51,7 @@ func TestSpellings(t *testing.T) {
 }
 
 func TestSameAsFindmnt(t *testing.T) {
-	if _, err := exec.LookPath("findmnt"); err != nil {
-		t.Skip(err)
-	}
+	testprog.Debian(t, "findmnt", "util-linux")
 	var text strings.Builder
 	for line := range spellings {
 		text.WriteString(line + "\n")

@@ -44,6 +44,15 @@ func Debian(t testing.TB, program, debianPackage string) string {
 	return lookUp(t, program, "apt-get install "+debianPackage)
 }
 
+// Missing skips a test that cannot run a program, or fails it if COORDD_TEST_CLIENTS is "required".
+func Missing(t testing.TB, format string, args ...any) {
+	t.Helper()
+	if os.Getenv("COORDD_TEST_CLIENTS") == "required" {
+		t.Fatalf(format, args...)
+	}
+	t.Skipf(format, args...)
+}
+
 func find(t testing.TB, release, program string) string {
 	t.Helper()
 	dir := os.Getenv("COORDD_TEST_PROGRAMS")
@@ -58,11 +67,7 @@ func lookUp(t testing.TB, program, install string) string {
 	t.Helper()
 	path, err := exec.LookPath(program)
 	if err != nil {
-		stop := t.Skipf
-		if os.Getenv("COORDD_TEST_CLIENTS") == "required" {
-			stop = t.Fatalf
-		}
-		stop("%v; install it with: %s", err, install)
+		Missing(t, "%v; install it with: %s", err, install)
 	}
 	return path
 }

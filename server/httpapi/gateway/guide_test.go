@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/coordd/coordd/internal/test/testprog"
 )
 
 // run runs a command until it ends, or until its output matches.
@@ -41,9 +43,7 @@ func run(t *testing.T, command string, want *regexp.Regexp) (output string, err 
 // TestGuide runs the commands of docs/http.md in order, and compares their output. In the output, "…"
 // stands for any text, and "^C" for the end of a command that does not end by itself.
 func TestGuide(t *testing.T) {
-	if _, err := exec.LookPath("curl"); err != nil {
-		t.Skip("curl is not installed")
-	}
+	testprog.Debian(t, "curl", "curl")
 	text, err := os.ReadFile("../../../docs/http.md")
 	if err != nil {
 		t.Fatal(err)
@@ -68,9 +68,7 @@ func TestGuide(t *testing.T) {
 
 // TestPythonExample runs examples/python twice.
 func TestPythonExample(t *testing.T) {
-	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip("python3 is not installed")
-	}
+	testprog.Debian(t, "python3", "python3")
 	url := start(t, nil)
 	for _, want := range []string{"visits: 1 in the event: 1\n", "visits: 2 in the event: 2\n"} {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)

@@ -3,6 +3,7 @@ package job
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"syscall"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testprog"
 )
 
 // eachWrapper runs a test for each program that runs $JOB in a new session, and waits for it.
@@ -25,9 +27,12 @@ func eachWrapper(t *testing.T, job string, test func(t *testing.T, script string
 	} {
 		t.Run(name, func(t *testing.T) {
 			if os.Getuid() != 0 && (name == "su" || name == "runuser") {
-				t.Skip("needs root")
+				testprog.Missing(t, "%s needs root", name)
 			}
-			need(t, "env", "JOB=true", "HOLDER=patient", "bash", "-c", wrapper)
+			probe := exec.Command("env", "JOB=true", "HOLDER=patient", "bash", "-c", wrapper)
+			if out, err := probe.CombinedOutput(); err != nil {
+				testprog.Missing(t, "cannot run %s: %v: %s", wrapper, err, out)
+			}
 			t.Setenv("JOB", job)
 			test(t, wrapper)
 		})
