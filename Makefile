@@ -1,9 +1,10 @@
 # Common tasks. .ci/run runs the checks that a change must pass, and .ci/run full those for a release.
 #
+#   make help        print this list
 #   make build       build the program bin/coordd
 #   make dist        write archives, packages and images to dist/. PLATFORMS selects some, as in linux/amd64.
 #   make test        run the quick tests of each package, and one real cluster. With LONG=1, run all tests of
-#                    the packages, the manual and whole members. The next ten targets have the other suites.
+#                    the packages, the manual and whole members. The targets below have the other suites.
 #   make test-long   test real processes with etcd's client, and run the tests of the simulation
 #   make interop     test with other people's programs, such as etcd, Kubernetes, Prometheus and Chromium.
 #                    A test is skipped if its program is not installed. SHORT=1 leaves out the long tests.
@@ -13,6 +14,8 @@
 #   make hosts       test secure clusters in network namespaces, with DNS and behind proxies, under faults, as
 #                    root, for about two minutes. FOR is the duration of a longer run. SEED repeats a run.
 #                    ONLY is a pattern for the names of the deployments.
+#   make soak        test that a cluster under load and faults stays correct and leaks nothing, as root.
+#                    FOR is the duration, as in 2h; the default is about a minute. SEED repeats a run.
 #   make power       cut the power of members on real ext4 and XFS, as root, for less than a minute.
 #                    CUTS is the number of cuts of a longer run.
 #   make damage      damage the files of real processes, for less than a minute. FAULTS is the number of
@@ -21,10 +24,15 @@
 #                    RELEASES=-all the others, too.
 #   make test-install test the results of make dist, go install, and the source for other platforms.
 #                    ONLY is a pattern for the names of the tests.
+#   make test-guest  run the commands of the manual under systemd, Docker and a kubelet, in a virtual machine
 #   make cross       compile and link the program and the client for other platforms
 #   make test-arm    test linux/arm64 with qemu-user: storage, a mixed cluster and conformance
-#   make check       check the format, and run vet, staticcheck and the rules of internal/archtest
-#   make race        test the core packages with the race detector. SHORT=1 leaves out the long tests.
+#   make check       check the format and each go.mod, and run vet, staticcheck and the rules of internal/archtest
+#   make vuln        look for known vulnerabilities with govulncheck. It needs the internet, so .ci/run omits it.
+#   make cover       measure the coverage of the quick tests, and write bin/cover.html. LONG=1 adds the long
+#                    tests. PACKAGES selects packages, as in ./mvcc/...
+#   make race        test all packages of the root module, or PACKAGES, with the race detector. SHORT=1 runs
+#                    only the quick tests of the core packages.
 #   make fuzz        run each fuzz target for FUZZTIME
 #   make sim         simulate clusters under faults, in virtual time. SEED is the first seed, or 0 for the
 #                    current time. N is the number of seeds. After the time FOR, no new seed starts.
@@ -46,6 +54,7 @@ SEED        ?= 1
 N           ?= 20
 FOR         ?= 0
 ONLY        ?= .
+PACKAGES    ?=
 LONG        ?=
 SHORT       ?=
 ETCD        ?=
@@ -56,8 +65,9 @@ DAMAGE      ?=
 BENCH       ?= -rounds 3 -time 20s -page ../docs/performance.md
 SICK        ?= -parallel 2
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
+GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 
-# The modules beside the root module, and the packages for the race detector.
+# The modules beside the root module, and the packages of make race SHORT=1.
 modules := tests tests/clients tests/kubestorage tools tools/dist
 core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode peer apply) ./client
 
@@ -85,10 +95,14 @@ lazy_gc := GOGC=400
 # SIGINT, because it runs in the background, so tests of that signal must be in A.
 beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 
-.PHONY: build dist test test-long test-install test-guest test-arm cross interop conformance kubestorage faults hosts power damage releases check race race-build fuzz sim whole mutations bench bench-sick gen
+.PHONY: help build dist test test-long test-install test-guest test-arm cross interop conformance kubestorage faults
+.PHONY: hosts soak power damage releases check vuln cover race race-build fuzz sim whole mutations bench bench-sick gen
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
+
+help:
+	@sed -n -e '/^$$/q' -e 's/^# \{0,1\}//p' Makefile
 
 dist:
 	rm -rf dist
@@ -100,7 +114,7 @@ test_packages = $(lazy_gc) $(GO) test -vet=off $(at_once) $(1) ./server ./embed 
 
 ifeq ($(filter-out 0,$(LONG)),)
 test: build
-	$(call beside,$(call test_packages,-short),cd tests && $(test_program) ./cluster)
+	$(call beside,$(call test_packages,-short),cd tests && $(test_program) ./cluster ./soak)
 	@echo
 	@echo 'The quick tests have passed. They leave out:'
 	@echo '  the long tests of each package, the manual, and whole members    make test LONG=1'
@@ -128,9 +142,14 @@ faults: build
 	cd tests && $(test_program) ./robustness
 
 # The default of SEED is for the simulation. Each wait has its own time limit, so a run with FOR has none.
+timed_run = $(if $(filter 0,$(FOR)),,-timeout 0) -duration $(FOR) $(if $(filter file,$(origin SEED)),,$(SEED:%=-seed %))
+
 hosts: build
-	cd tests && $(test_program) $(if $(filter 0,$(FOR)),,-timeout 0) -parallel $(jobs) -v -run '/$(ONLY)' ./hosts \
-		-duration $(FOR) $(if $(filter file,$(origin SEED)),,-seed $(SEED))
+	cd tests && $(test_program) -parallel $(jobs) -v -run '/$(ONLY)' ./hosts $(timed_run)
+
+# Without the flag -soak, as in make test, the package runs only its unit tests.
+soak: build
+	cd tests && $(test_program) -parallel $(jobs) -v ./soak $(timed_run) -soak
 
 # Each step has its own time limit, so a run with CUTS has none.
 power: build
@@ -158,25 +177,42 @@ cross:
 
 check:
 	@bad=$$(gofmt -l .) && test -z "$$bad" || { echo "not formatted; run gofmt -w on: $$bad"; exit 1; }
+	for m in . $(modules); do $(GO) -C $$m mod tidy -diff || { echo "run: go -C $$m mod tidy"; exit 1; }; done
 	$(GO) vet ./...
 	$(GO) run $(STATICCHECK) ./...
 	for m in $(modules); do (cd $$m && $(GO) vet ./... && $(GO) run $(STATICCHECK) ./...) || exit 1; done
 	$(GO) test -vet=off ./internal/archtest
 
+# Only the root module reaches users.
+vuln:
+	$(GO) run $(GOVULNCHECK) ./...
+
+# A statement counts as covered only by the tests of its own package. The total leaves out generated code.
+cover:
+	@mkdir -p bin
+	$(lazy_gc) $(GO) test -vet=off $(at_once) $(if $(filter-out 0,$(LONG)),-timeout 20m,-short) \
+		-coverprofile bin/cover-all.out $(or $(PACKAGES),./...)
+	grep -Ev '\.pb(\.gw)?\.go:' bin/cover-all.out >bin/cover.out
+	$(GO) tool cover -html bin/cover.out -o bin/cover.html
+	@$(GO) tool cover -func bin/cover.out | tail -n 1 | tr -s '\t' ' '
+
+# The complete run has no list of packages, so it cannot miss a new one.
+race_packages := $(or $(PACKAGES),$(if $(short),$(core),./...))
+
 # In Go 1.26, all timers of a synctest bubble share one context of the race detector, which can crash if two threads
 # use it at once. So each package with tests in virtual time gets one processor. The detector does not need parallel
-# threads.
-test_imports = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(core)
-test_race    = CGO_ENABLED=1 $(GO) test -vet=off -race -timeout 20m $(short)
+# threads. Both groups of packages may test signals, so the one in the background must not ignore them.
+test_imports = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(race_packages)
+test_race    = CGO_ENABLED=1 $(GO) test -vet=off -race -timeout $(if $(short),20m,1h) $(short)
 
 race: race-build
 	$(call beside,\
-		$(test_race) -cpu 1 $$($(test_imports) | grep testing/synctest | cut -d ' ' -f 1),\
-		$(test_race) $$($(test_imports) | grep -v testing/synctest | cut -d ' ' -f 1))
+		$(test_imports) | awk '/testing\/synctest/ {print $$1}' | xargs -r env $(test_race) -cpu 1,\
+		trap - INT QUIT; $(test_imports) | awk '!/testing\/synctest/ {print $$1}' | xargs -r env $(test_race))
 
 # Compiles the tests of make race into the build cache, so that .ci/run can do that while other tests wait.
 race-build:
-	CGO_ENABLED=1 $(GO) list -race -test -export -f '{{""}}' $(core) >/dev/null
+	CGO_ENABLED=1 $(GO) list -race -test -export -f '{{""}}' $(race_packages) >/dev/null
 
 # go test fuzzes one target of one package at a time.
 fuzz:
