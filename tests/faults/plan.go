@@ -162,6 +162,22 @@ func linkFault(r *rand.Rand, s Shape) Fault {
 	return f
 }
 
+// Sparing returns a plan in which no fault ends the process of the member with this index.
+func (p Plan) Sparing(member int) Plan {
+	spared := Plan{Links: p.Links}
+	for _, f := range p.Processes {
+		switch f.Kind {
+		case Kill, KillAll, Restart, SyncFails:
+			f.Leader = false
+			f.Victims = slices.DeleteFunc(slices.Clone(f.Victims), func(victim int) bool { return victim == member })
+		}
+		if len(f.Victims) > 0 {
+			spared.Processes = append(spared.Processes, f)
+		}
+	}
+	return spared
+}
+
 // String returns the faults in order of time, one per line.
 func (p Plan) String() string {
 	all := slices.Concat(p.Processes, p.Links)

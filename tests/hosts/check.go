@@ -33,6 +33,12 @@ func (l *Load) Check() {
 	l.checkGrants()
 }
 
+// Keys returns the last revision that the watches have received, and the keys at that revision.
+func (l *Load) Keys() (int64, map[string]history.Pair) {
+	rev := l.ledger.Complete()
+	return rev, l.ledger.All(rev)
+}
+
 // awaitLocks waits until each way has taken a new lock on each route.
 func (l *Load) awaitLocks() error {
 	probes := map[string]probe{}

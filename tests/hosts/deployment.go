@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
@@ -25,7 +26,11 @@ type Config struct {
 	IPv6   bool
 	// InMemory keeps the data of all members in memory, so that a busy disk is no further fault.
 	InMemory bool
-	Flags    []string // further flags of the members
+	// Survivor keeps the first member running. Faults still pause it, slow it down and cut it off.
+	Survivor bool
+	// Rest is added to the pause between two duels of a holder, which makes the load lighter.
+	Rest  time.Duration
+	Flags []string // further flags of the members
 }
 
 // String returns a name for a test.
@@ -43,15 +48,15 @@ func (c Config) String() string {
 // Deployment is a running cluster of three members with its proxies.
 type Deployment struct {
 	Config
-	Site   *faults.Site // has the members, and the clock of the run
-	Routes []*Route     // the first one is direct
+	Site       *faults.Site // has the members, and the clock of the run
+	Routes     []*Route     // the first one is direct
+	SecretFile string       // set with Config.Secret
 
 	t       *testing.T
 	network *network
 	proxies []*proxy
 
-	secretFile  string              // set with Config.Secret
-	ca          *testcert.Authority // set without it
+	ca          *testcert.Authority // set without Config.Secret
 	credentials string              // the clients' folder with ca.pem, cert.pem and key.pem
 }
 
@@ -67,8 +72,8 @@ func Deploy(t *testing.T, config Config) *Deployment {
 	kinds := []proxyKind{haproxy, nginx}
 	if d.Secret {
 		kinds = []proxyKind{haproxy, gateway}
-		d.secretFile = filepath.Join(dir, "cluster.secret")
-		d.administer("secret", "new", d.secretFile)
+		d.SecretFile = filepath.Join(dir, "cluster.secret")
+		d.administer("secret", "new", d.SecretFile)
 	} else {
 		d.ca = testcert.New(t)
 	}
@@ -112,7 +117,7 @@ func (d *Deployment) startMembers() {
 // securityFlags returns the flags of a member that depend on Config.Secret.
 func (d *Deployment) securityFlags(m *cluster.Member) []string {
 	if d.Secret {
-		return []string{"--secret-file", d.secretFile, "--tls-san", haproxy.name + domain + "," + gateway.name + domain}
+		return []string{"--secret-file", d.SecretFile, "--tls-san", haproxy.name + domain + "," + gateway.name + domain}
 	}
 	pair := d.ca.Issue(d.t.TempDir(), m.Name, m.Name+domain, haproxy.name+domain)
 	all := d.network.wildcard()
@@ -134,7 +139,7 @@ func (d *Deployment) securityFlags(m *cluster.Member) []string {
 func (d *Deployment) issueCredentials() {
 	t, c := d.t, d.Site.Cluster
 	if d.Secret {
-		d.administer("credentials", "app", "--role", "root", "--out", d.credentials, "--secret-file", d.secretFile,
+		d.administer("credentials", "app", "--role", "root", "--out", d.credentials, "--secret-file", d.SecretFile,
 			"--endpoints", strings.Join(c.Endpoints(), ","), "--dial-timeout", "1m", "--command-timeout", "1m")
 	} else {
 		must.OK(t, os.Mkdir(d.credentials, 0o700))

@@ -52,6 +52,7 @@ func (s *duels) newLock() string { return fmt.Sprint(lockPrefix, s.locks.Add(1))
 func (s *duels) run(ctx context.Context, holder contender, rng *rand.Rand) {
 	for sleep(ctx, between(rng, 0, time.Second)) {
 		s.duel(ctx, holder, pick(rng, s.contenders), between(rng, leaseTTL/2, 3*leaseTTL))
+		sleep(ctx, s.d.Rest)
 	}
 }
 

@@ -2,6 +2,7 @@ package hosts
 
 import (
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -46,6 +47,28 @@ func Faults(c Config) []Fault {
 	)
 }
 
+// Endure injects a fault, and waits until service has resumed.
+func (d *Deployment) Endure(f Fault, rng *rand.Rand) error {
+	d.Logf("%s", f.Name)
+	if err := f.Inject(d, rng); err != nil {
+		return fmt.Errorf("during %s:\n%w", f.Name, err)
+	}
+	over := time.Now()
+	if err := d.AwaitService(); err != nil {
+		return fmt.Errorf("after %s:\n%w", f.Name, err)
+	}
+	d.Logf("  service has resumed after %.1fs", time.Since(over).Seconds())
+	return nil
+}
+
+// mortals returns the members that faults may end or move.
+func (d *Deployment) mortals() []*cluster.Member {
+	if d.Survivor {
+		return d.Site.Cluster.Members[1:]
+	}
+	return d.Site.Cluster.Members
+}
+
 // between returns a random duration.
 func between(rng *rand.Rand, least, most time.Duration) time.Duration {
 	return least + time.Duration(rng.Int64N(int64(most-least)))
@@ -84,6 +107,9 @@ func mixed(d *Deployment, rng *rand.Rand) error {
 	const length = 25 * time.Second
 	defer d.network.names.disturb(dnsFault{delay: between(rng, 0, 300*time.Millisecond)})()
 	plan := faults.Draw(rng.Uint64(), d.Site.Shape(length, leaseTTL))
+	if d.Survivor {
+		plan = plan.Sparing(0)
+	}
 	var planErr, proxyErr error
 	var busy sync.WaitGroup
 	busy.Go(func() { planErr = d.runPlan(plan) })
@@ -126,8 +152,9 @@ func slowDNS(d *Deployment, rng *rand.Rand) error {
 // Without the crash, open connections would hide the fault.
 func (d *Deployment) servesDespite(f dnsFault) error {
 	defer d.network.names.disturb(f)()
-	d.Site.Cluster.Kill()
-	if err := start(d.Site.Cluster.Members...); err != nil {
+	victims := cluster.Cluster{Members: d.mortals()}
+	victims.Kill()
+	if err := start(victims.Members...); err != nil {
 		return err
 	}
 	return d.AwaitService()
@@ -136,7 +163,7 @@ func (d *Deployment) servesDespite(f dnsFault) error {
 // bootWithoutDNS starts a member some time before any name server answers.
 func bootWithoutDNS(d *Deployment, rng *rand.Rand) error {
 	defer d.network.names.disturb(dnsFault{dead: 2})()
-	m := pick(rng, d.Site.Cluster.Members)
+	m := pick(rng, d.mortals())
 	d.Logf("  %s restarts", m.Name)
 	m.Kill()
 	err := m.Start()
@@ -146,7 +173,7 @@ func bootWithoutDNS(d *Deployment, rng *rand.Rand) error {
 
 // bootWithoutAddress starts a member while its machine has only the address of its bridge for containers.
 func bootWithoutAddress(d *Deployment, rng *rand.Rand) error {
-	m := pick(rng, d.Site.Cluster.Members)
+	m := pick(rng, d.mortals())
 	host := d.network.machines[m.Name]
 	d.Logf("  %s restarts", m.Name)
 	m.Kill()
@@ -156,10 +183,10 @@ func bootWithoutAddress(d *Deployment, rng *rand.Rand) error {
 }
 
 func moveMember(d *Deployment, rng *rand.Rand) error {
-	return d.move(pick(rng, d.Site.Cluster.Members))
+	return d.move(pick(rng, d.mortals()))
 }
 
-func moveAll(d *Deployment, _ *rand.Rand) error { return d.move(d.Site.Cluster.Members...) }
+func moveAll(d *Deployment, _ *rand.Rand) error { return d.move(d.mortals()...) }
 
 // move restarts members at new addresses, with the same names and flags, and updates the proxies.
 func (d *Deployment) move(members ...*cluster.Member) error {
@@ -176,7 +203,7 @@ func (d *Deployment) move(members ...*cluster.Member) error {
 
 // moveRunning changes the address of a member that keeps running, as DHCP may. Nobody closes its connections.
 func moveRunning(d *Deployment, rng *rand.Rand) error {
-	return errors.Join(d.renumber(pick(rng, d.Site.Cluster.Members)), reloadProxies(d, rng))
+	return errors.Join(d.renumber(pick(rng, d.mortals())), reloadProxies(d, rng))
 }
 
 // renumber gives the machine of a member another address. The last digit remains, so no two members get the

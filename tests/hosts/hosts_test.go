@@ -108,16 +108,9 @@ func selectFaults(t *testing.T, config hosts.Config) []hosts.Fault {
 
 // inject injects a fault, and checks that service resumes.
 func inject(t *testing.T, d *hosts.Deployment, f hosts.Fault, rng *rand.Rand) {
-	d.Logf("%s", f.Name)
-	if err := f.Inject(d, rng); err != nil {
-		t.Errorf("during %s:\n%v", f.Name, err)
+	if err := d.Endure(f, rng); err != nil {
+		t.Error(err)
 		return
 	}
-	over := time.Now()
-	if err := d.AwaitService(); err != nil {
-		t.Errorf("after %s:\n%v", f.Name, err)
-		return
-	}
-	d.Logf("  service has resumed after %.1fs", time.Since(over).Seconds())
 	time.Sleep(calm)
 }

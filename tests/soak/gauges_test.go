@@ -1,0 +1,151 @@
+package soak
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/tests/cluster"
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+)
+
+// minSamples is the smallest number of samples from which growth is judged.
+const minSamples = 16
+
+type metrics = map[string]*dto.MetricFamily
+
+type gauge struct {
+	name      string
+	read      func(metrics) int64
+	tolerance int64 // the permitted growth from one quarter to the next
+}
+
+// gaugesFor returns the gauges for a run of this length.
+func gaugesFor(length time.Duration) []gauge {
+	heapTolerance := int64(512 << 10)
+	if length < time.Hour {
+		// The history, the log in memory and the recorded results of writes take ten minutes to fill.
+		heapTolerance = 8 << 20
+	}
+	return []gauge{
+		{"heap", valueOf("go_memstats_heap_alloc_bytes"), heapTolerance},
+		{"goroutines", valueOf("go_goroutines"), 20},
+		{"files", valueOf("os_fd_used"), 5},
+		{"series", countSeries, 20},
+	}
+}
+
+func valueOf(name string) func(metrics) int64 {
+	return func(m metrics) int64 { return int64(m[name].GetMetric()[0].GetGauge().GetValue()) }
+}
+
+func countSeries(m metrics) (count int64) {
+	for _, family := range m {
+		count += int64(len(family.GetMetric()))
+	}
+	return count
+}
+
+// sample is the state of the survivor at one time.
+type sample struct {
+	values []int64           // one for each gauge
+	files  map[string][]byte // profiles and metrics, which show what has grown
+}
+
+// monitor takes samples of the survivor.
+type monitor struct {
+	client  *http.Client
+	url     string
+	gauges  []gauge
+	samples []sample
+}
+
+// takeSample adds a sample, unless a fault keeps the survivor from answering.
+func (m *monitor) takeSample(ctx context.Context) error {
+	s := sample{files: map[string][]byte{}}
+	for _, page := range []struct{ file, path string }{
+		{"goroutines.pprof", "/debug/pprof/goroutine"},
+		{"heap.pprof", "/debug/pprof/heap?gc=1"}, // collects the garbage, just before the heap is measured
+		{"metrics.txt", "/metrics"},
+	} {
+		body, err := m.get(ctx, page.path)
+		if err != nil {
+			return err
+		}
+		s.files[page.file] = body
+	}
+	parser := expfmt.NewTextParser(model.LegacyValidation)
+	families, err := parser.TextToMetricFamilies(bytes.NewReader(s.files["metrics.txt"]))
+	if err != nil {
+		return err
+	}
+	for _, g := range m.gauges {
+		s.values = append(s.values, g.read(families))
+	}
+	m.samples = append(m.samples, s)
+	return nil
+}
+
+func (m *monitor) get(ctx context.Context, path string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, m.url+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	response, err := m.client.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s: %s", path, response.Status)
+	}
+	return io.ReadAll(response.Body)
+}
+
+// newest describes the last sample.
+func (m *monitor) newest() (text string) {
+	for i, g := range m.gauges {
+		text += fmt.Sprintf(" %s=%d", g.name, m.samples[len(m.samples)-1].values[i])
+	}
+	return text
+}
+
+// growing returns the names of the gauges that keep growing.
+func (m *monitor) growing(t *testing.T) (names []string) {
+	if len(m.samples) < minSamples {
+		t.Fatalf("cannot judge growth from %d samples; run for longer", len(m.samples))
+	}
+	for i, g := range m.gauges {
+		var values []int64
+		for _, s := range m.samples {
+			values = append(values, s.values[i])
+		}
+		l := levelsOf(values)
+		t.Logf("%s by quarter: %v, with a tolerance of %d", g.name, l, g.tolerance)
+		if l.keepGrowing(g.tolerance) {
+			names = append(names, g.name)
+		}
+	}
+	return names
+}
+
+// keepEvidence saves the files of an early and of the last sample, for go tool pprof -diff_base.
+func (m *monitor) keepEvidence(t *testing.T) {
+	dir := cluster.Artifacts(t)
+	for prefix, i := range map[string]int{"early-": len(m.samples) / 4, "last-": len(m.samples) - 1} {
+		for name, body := range m.samples[i].files {
+			must.OK(t, os.WriteFile(filepath.Join(dir, prefix+name), body, 0o600))
+		}
+	}
+}
