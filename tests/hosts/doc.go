@@ -7,7 +7,7 @@
 //
 //   - [Deploy] starts three members, two name servers and two proxies.
 //   - [StartLoad] starts clients, which record what they observe.
-//   - Each of [Faults] disturbs the deployment for a while.
+//   - Each of [Faults] disturbs the deployment for a while ([Deployment.Endure]).
 //   - [Deployment.AwaitService] checks that service has resumed, and [Load.Check] checks the records.
 //
 // # Terms
