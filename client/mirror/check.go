@@ -15,33 +15,35 @@ import (
 	"github.com/coordd/coordd/internal/services/keyspace"
 )
 
+// ErrDestinationChanged ends a Run if the destination has another namespace than at the first Run of the Mirror.
+var ErrDestinationChanged = errors.New("the destination has changed")
+
 // checkSource returns an error if the source is no longer the one that the mirror follows. A client reconnects without
 // notice, so the mirror calls it between reading data and writing them. For a restored source, it returns
 // ErrCompacted, which starts a comparison.
 func (r *run) checkSource(ctx context.Context) error {
-	var now identity
-	var head int64
+	rev := r.m.rev.Load()
+	var now observation
 	err := untilAnswered(ctx, func() (err error) {
-		now, head, err = r.identify(ctx)
+		now, err = r.observe(ctx, r.m.landmark, rev)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if change := cmp.Or(r.source.changeTo(now), namespaceChange(r.source.view(), now.view())); change != "" {
-		if !r.looksRestored(ctx, r.source, now, r.m.rev.Load()) {
-			return r.errReplaced(change)
-		}
-		r.source = now
-		r.m.followed = now
-		r.head = head
-		return errs.ErrCompacted
+	seen := r.head
+	r.head = now.head
+	change := cmp.Or(r.source.changeTo(now.identity), namespaceChange(r.source.view(), now.view()))
+	if change == "" {
+		return r.checkHistory(now, seen)
 	}
-	if head < r.head {
-		return r.errBehind(head, r.head)
+	if !r.looksRestored(ctx, r.source, now.identity, rev) {
+		return r.errReplaced(change)
 	}
-	r.head = head
-	return nil
+	r.warnOfNewSource(change)
+	r.source = now.identity
+	r.m.followed = now.identity
+	return errs.ErrCompacted
 }
 
 // checkDestination returns an error if the destination has another namespace than at the first call.
@@ -58,8 +60,8 @@ func (m *Mirror) checkDestination(ctx context.Context) error {
 		m.destination = &now
 	}
 	if change := namespaceChange(*m.destination, now); change != "" {
-		return fmt.Errorf("the destination has changed: %s. Check --namespace of its proxy before you start "+
-			"a new mirror, which would write and delete in the new namespace", change)
+		return fmt.Errorf("%w: %s. Check --namespace of its proxy before you start "+
+			"a new mirror, which would write and delete in the new namespace", ErrDestinationChanged, change)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 // compare makes the copy equal to the source at one revision, and returns that revision.
 func (r *run) compare(ctx context.Context) (int64, error) {
 	r.m.compare.Add(1)
+	r.m.landmark = landmark{}
 	// The copy is not complete until the end. Without this record, a run after a failure would
 	// follow from the revision of the old one.
 	if err := r.write(ctx, nil, 0); err != nil {
@@ -25,7 +26,9 @@ func (r *run) compare(ctx context.Context) (int64, error) {
 	r.head = max(r.head, source.Revision())
 	b := r.newBatch()
 	b.scanned = true
-	for c, err := range r.differences(source, copied) {
+	var newest landmark
+	expected := r.expectsExtraKeys()
+	for c, err := range r.differences(source, copied, &newest) {
 		if err == nil && b.bytes+len(c.key)+len(c.value) > batchBytes {
 			err = b.flush(ctx, 0)
 		}
@@ -35,8 +38,22 @@ func (r *run) compare(ctx context.Context) (int64, error) {
 		if err != nil {
 			return 0, err
 		}
+		if c.remove && !expected {
+			expected = true
+			r.m.warn(fmt.Sprintf("the destination has no record of this mirror, but has keys that the source lacks, "+
+				"such as %.100q. The mirror deletes them. If that is a mistake, stop the mirror, and revert the "+
+				"prefix %q to revision %d of the destination",
+				r.m.destination.Namespace+c.key, r.m.destination.Namespace+*r.m.copy, copied.Revision()))
+		}
 	}
+	r.m.landmark = newest
 	return source.Revision(), b.flush(ctx, source.Revision())
+}
+
+// expectsExtraKeys reports whether a comparison may delete keys without a warning. A new Mirror cannot tell its first
+// start from one in a wrong namespace, because its record would be in the right one.
+func (r *run) expectsExtraKeys() bool {
+	return r.copyExists || r.m.key == "" && r.m.destination.Namespace == ""
 }
 
 // scan starts to read the source at rev and the copy at copyRev, where 0 is the current revision.
@@ -53,8 +70,8 @@ func (r *run) scan(ctx context.Context, rev, copyRev int64) (source, copied *cli
 }
 
 // differences iterates over the changes that make the copy equal to the source. It reads both sides
-// in the order of their keys.
-func (r *run) differences(source, copied *client.Scan) iter.Seq2[change, error] {
+// in the order of their keys, and advances newest with those of the source.
+func (r *run) differences(source, copied *client.Scan, newest *landmark) iter.Seq2[change, error] {
 	return func(yield func(change, error) bool) {
 		nextSource, stop := iter.Pull2(source.All())
 		defer stop()
@@ -83,6 +100,7 @@ func (r *run) differences(source, copied *client.Scan) iter.Seq2[change, error] 
 				}
 			}
 			if order <= 0 {
+				newest.advance(s, false)
 				s, err = r.pull(nextSource, "source", r.copied)
 			}
 			if order >= 0 {
@@ -119,33 +137,29 @@ func (r *run) follow(ctx context.Context, rev int64) error {
 	w := r.m.from.Watch(ctx, r.m.source, client.WithPrefix(), client.WithRev(rev+1), client.WithProgressNotify())
 	defer w.Close()
 	for {
-		responses, err := receive(ctx, w)
+		events, reached, err := receive(ctx, w)
 		// A replaced source may also be the cause of err.
 		if err := r.checkSource(ctx); err != nil {
 			return err
 		}
-		if err != nil {
+		switch {
+		case err != nil:
 			return fmt.Errorf("mirror: watch the source: %w", err)
-		}
-		if len(responses) == 0 {
+		case len(events) > 0:
+			err = r.events(ctx, rev, events)
+		case reached > rev && r.m.key != "":
+			// Progress notifications keep the record ahead of compaction.
+			err = r.write(ctx, nil, reached)
+		default:
 			if err := r.m.checkDestination(ctx); err != nil {
 				return fmt.Errorf("mirror: %w", err)
 			}
 		}
-		for _, resp := range responses {
-			if err := r.events(ctx, rev, resp.Events); err != nil {
-				return err
-			}
-			if resp.Revision <= rev {
-				continue
-			}
-			// Progress notifications keep the record ahead of compaction.
-			if len(resp.Events) == 0 && r.m.key != "" {
-				if err := r.write(ctx, nil, resp.Revision); err != nil {
-					return err
-				}
-			}
-			rev = resp.Revision
+		if err != nil {
+			return err
+		}
+		if reached > rev {
+			rev = reached
 			r.head = max(r.head, rev)
 			r.m.rev.Store(rev)
 		}
@@ -155,27 +169,28 @@ func (r *run) follow(ctx context.Context, rev int64) error {
 // maxResponses is the maximum number of responses that share one check of the source.
 const maxResponses = 32
 
-// receive waits up to checkInterval for a response, and returns it together with those that have already arrived.
-func receive(ctx context.Context, w *client.Watcher) ([]*client.WatchResponse, error) {
+// receive waits up to checkInterval for a response. It returns its events together with those that have already
+// arrived, and the revision up to which they are complete, or 0 without a response.
+func receive(ctx context.Context, w *client.Watcher) (events []*kvpb.Event, reached int64, _ error) {
 	wait, cancel := context.WithTimeout(ctx, checkInterval)
 	defer cancel()
-	var responses []*client.WatchResponse
-	for len(responses) < maxResponses {
+	for range maxResponses {
 		resp, err := w.Next(wait)
 		if err != nil && wait.Err() == nil {
-			return nil, err
+			return nil, 0, err
 		}
 		if err != nil {
 			// If the watcher has ended, the next call returns its error.
 			break
 		}
-		responses = append(responses, resp)
+		events = append(events, resp.Events...)
+		reached = max(reached, resp.Revision)
 		cancel()
 	}
-	return responses, ctx.Err()
+	return events, reached, ctx.Err()
 }
 
-// events applies the events of one response, revision by revision. The copy is complete up to rev.
+// events applies events, revision by revision. The copy is complete up to rev.
 func (r *run) events(ctx context.Context, rev int64, events []*kvpb.Event) error {
 	b := r.newBatch()
 	for len(events) > 0 {
@@ -187,6 +202,7 @@ func (r *run) events(ctx context.Context, rev int64, events []*kvpb.Event) error
 			}
 		}
 		for _, e := range first {
+			r.m.landmark.advance(e.Kv, e.Type == kvpb.Event_DELETE)
 			key := r.copied(e.Kv.Key)
 			if r.skips(e.Kv, key) {
 				continue

@@ -40,25 +40,30 @@
 //
 // # If the source is replaced
 //
-// The record names the cluster id, the origin and the namespace of the source. A mirror checks them at
-// its start, before it writes what it has read, and every five seconds. If they have changed, or the
-// revision has gone back, Run ends with [ErrSourceReplaced] and leaves the copy as it is. So does each
-// later Run, until the old source is back or the record is deleted. Without Progress, a new Mirror
-// knows no earlier source.
+// The record names the cluster id, the origin and the namespace of the source, and a landmark: the newest
+// change that the mirror has read. A mirror checks them at its start, before it writes what it has read,
+// and every five seconds. If the source is another one, lacks the landmark, or has gone back to an earlier
+// revision, Run ends with [ErrSourceReplaced] and leaves the copy as it is. So does each later Run, until the
+// old source is back or the record is deleted. Without Progress, a new Mirror knows no earlier source.
 //
 // In two cases, the mirror instead compares, and so copies the new source: if that has compacted the
 // mirror's revision, as after a restore, and if a Run starts with a source of another cluster id.
+// [OnWarning] reports a new cluster id or origin. etcd and older proxies have no origin.
 //
-// etcd and older proxies report no origin, and records up to release 0.7.0 have none. A Run then reads
-// both sides, and follows only if the copy has what the source had at the revision of the record.
-// Otherwise it ends with ErrSourceReplaced, or with KeepExtra calls OnMissed and compares. If the user
-// may not read the copy, the Run follows without this check. If the revision is compacted, it compares.
+// Records up to release 0.7.0 have neither an origin nor a landmark. A Run then reads both sides, warns if
+// the copy does not match the source at the revision of the record, and follows from there.
 //
-// A mirror does not notice a source that loses data and passes its former revision between two checks,
-// if it keeps its origin, as with old data directories, or reports none to a running mirror.
+// A mirror does not notice old data directories that still have the landmark, if the source passes its former
+// revision between two checks. The copy then lacks the new changes up to that revision.
 //
-// Run also ends if the namespace of the destination changes. With WithoutRecord, one transaction can
-// still reach the new namespace, if the proxy restarts right after a check.
+// # If the destination changes
+//
+// If the namespace of the destination changes, Run ends with [ErrDestinationChanged]. So does each later Run,
+// until the namespace is back. With WithoutRecord, one transaction can still reach the new namespace, if the
+// proxy restarts right after a check.
+//
+// A new Mirror knows no earlier namespace. If it has Progress or a namespace, and finds no record, it warns
+// before it deletes keys.
 //
 // # Atomicity
 //

@@ -58,6 +58,10 @@ func KeepExtra() Option { return func(m *Mirror) { m.keep = true } }
 // if it has followed or compared before, or has found a progress record.
 func OnMissed(f func(since int64)) Option { return func(m *Mirror) { m.missed = f } }
 
+// OnWarning sets a function that Run calls if the source or the destination may not be the intended one, but nothing
+// proves that. Run then continues. The text is for people.
+func OnWarning(f func(text string)) Option { return func(m *Mirror) { m.warn = f } }
+
 // Stats are the counters of a mirror.
 type Stats struct {
 	// Revision is the revision of the source up to which the copy is complete, or 0 if it is not
@@ -78,11 +82,14 @@ type Mirror struct {
 	begin    int64
 	keep     bool
 	missed   func(since int64)
+	warn     func(text string)
 
 	unrecorded bool
 
 	// followed is the source to which rev belongs. Only Run uses it.
 	followed identity
+	// landmark belongs to followed and rev. Only Run uses it.
+	landmark landmark
 	// destination is what checkDestination compares with. Only Run uses it.
 	destination *keyspace.View
 
@@ -95,14 +102,15 @@ type Mirror struct {
 
 // New returns a mirror that copies from one cluster to another, or within one. Within one, Run refuses prefixes
 // that overlap, also through namespaces. If two clients report the same cluster id and revision, it writes a
-// temporary key to find out. If a proxy hides the namespace of such a client, Run refuses all prefixes, unless
-// both clients have the same endpoints.
+// temporary key to find out. If a proxy may hide the namespace of such a client, Run also reads the names of
+// the keys on both sides.
 func New(from, to *client.Client, opts ...Option) *Mirror {
 	m := &Mirror{
 		from:   from,
 		to:     to,
 		maxOps: DefaultMaxOps,
 		missed: func(int64) {},
+		warn:   func(string) {},
 	}
 	for _, o := range opts {
 		o(m)
@@ -119,8 +127,8 @@ func (m *Mirror) Stats() Stats {
 }
 
 // Run copies until ctx ends or an error occurs that does not go away. It returns the cause of ctx,
-// ErrSuperseded, ErrSourceReplaced, or an error of the source or the copy. After that, Run may be
-// called again and continues.
+// ErrSuperseded, ErrSourceReplaced, ErrDestinationChanged, or an error of the source or the copy.
+// After that, Run may be called again and continues.
 func (m *Mirror) Run(ctx context.Context) error {
 	if m.running.Swap(true) {
 		return errors.New("mirror: already running")
@@ -157,10 +165,10 @@ type run struct {
 	copyExists bool
 	// checked means that continuation has checked a record against the source.
 	checked bool
-	// accepted means that the mirror could follow from that record.
-	accepted bool
-	// around is set if the copy may surround the source; see checkChange.
-	around *overlap
+	// around has the places where the copy may surround the source; see surrounds.
+	around []overlap
+	// searchDue means that findSourceInCopy must run before the next change.
+	searchDue bool
 	// witness is a condition that holds only in the namespace of the copy, or empty; see sendUnrecorded.
 	witness []client.Cmp
 	// writeOnly means that the user may not read the copy, so there can be no witness.
@@ -168,10 +176,13 @@ type run struct {
 }
 
 // all implements Run.
-func (r *run) all(ctx context.Context) (err error) {
-	if r.source, r.head, err = r.identify(ctx); err != nil {
+func (r *run) all(ctx context.Context) error {
+	now, err := r.observe(ctx, landmark{}, 0)
+	if err != nil {
 		return err
 	}
+	r.source = now.identity
+	r.head = now.head
 	if err := r.m.checkDestination(ctx); err != nil {
 		return fmt.Errorf("mirror: %w", err)
 	}
@@ -189,8 +200,8 @@ func (r *run) all(ctx context.Context) (err error) {
 			if r.copyExists && r.m.keep {
 				r.m.missed(r.m.rev.Load())
 			}
-			r.copyExists = true
 			rev, err = r.compare(ctx)
+			r.copyExists = true
 			if errors.Is(err, errs.ErrCompacted) { // by a compaction during the comparison
 				rev = 0
 				if err := retries.Wait(ctx, failures); err != nil {

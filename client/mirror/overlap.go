@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/internal/services/keyspace"
 )
 
-// probeTime is the time limit for deleting the key of sharesKey.
+// probeTime is the time limit for deleting the key of withProbe.
 const probeTime = 5 * time.Second
 
 // checkOverlap returns an error if the mirror would copy its copies without end, or delete its source. revision
@@ -38,43 +38,69 @@ func (r *run) checkOverlap(ctx context.Context, revision int64) error {
 		return errUnchecked(err)
 	}
 	if (!from.Known || !to.Known) && !r.sameEndpoints() {
-		return errUnchecked(fmt.Errorf("both have the same cluster id and revision, and %w", keyspace.ErrUnknown))
+		r.searchDue = true
+		if err := r.findCopyInSource(ctx); err != nil {
+			return err
+		}
 	}
-	o := &overlap{from.Namespace, to.Namespace, from.Namespace + r.m.source, to.Namespace + *r.m.copy}
-	inside, around := strings.HasPrefix(o.dest, o.source), strings.HasPrefix(o.source, o.dest)
-	if inside || around && !r.m.keep {
-		return r.probe(ctx, o)
-	}
-	if around {
-		r.around = o
+	source := from.Namespace + r.m.source
+	dest := to.Namespace + *r.m.copy
+	switch {
+	case strings.HasPrefix(dest, source):
+		return r.probe(ctx, overlap{atSource: dest[len(from.Namespace):], atCopy: *r.m.copy, err: errOverlap(source, dest)})
+	case strings.HasPrefix(source, dest):
+		return r.surrounds(ctx, overlap{atSource: r.m.source, atCopy: source[len(to.Namespace):], err: errOverlap(source, dest)})
 	}
 	return nil
 }
 
-// overlap describes prefixes that overlap if they are in one cluster.
+// overlap describes keys that may belong to both the source and the copy.
 type overlap struct {
-	fromNamespace, toNamespace string
-	source, dest               string // full names
+	// atSource and atCopy are the prefix of these keys for the two clients.
+	atSource, atCopy string
+	// err is the error if they do.
+	err error
 }
 
-// probe returns an error if the prefixes are in one cluster.
-func (r *run) probe(ctx context.Context, o *overlap) error {
-	key := max(o.source, o.dest) + temporary + r.id
-	if shared, err := r.sharesKey(ctx, key[len(o.fromNamespace):], key[len(o.toNamespace):]); err != nil || !shared {
-		return errUnchecked(err)
+// probe returns an error if a temporary key proves an overlap.
+func (r *run) probe(ctx context.Context, o overlap) error {
+	end := temporary + r.id
+	return r.withProbe(ctx, o.atCopy+end, func() error {
+		found, err := r.m.from.Get(ctx, o.atSource+end)
+		if err != nil || len(found.Kvs) == 0 {
+			return errUnchecked(err)
+		}
+		return o.err
+	})
+}
+
+// surrounds handles a copy that may surround its source. With KeepExtra that is permitted, as with etcdctl. It is
+// harmless until a key repeats the prefix: without a/, the key a/a/x would overwrite a/x.
+func (r *run) surrounds(ctx context.Context, o overlap) error {
+	if !r.m.keep {
+		return r.probe(ctx, o)
 	}
-	return errOverlap(o.source, o.dest)
+	r.around = append(r.around, o)
+	return nil
 }
 
-// checkChange returns an error if a key of the copy is in the source. With KeepExtra, a copy may surround its source,
-// as with etcdctl. That is harmless until a key repeats the prefix: without a/, the key a/a/x would overwrite a/x.
+// checkChange returns an error if a key of the copy is in the source.
 func (r *run) checkChange(ctx context.Context, key string) error {
-	o := r.around
-	if o == nil || !strings.HasPrefix(o.toNamespace+key, o.source) {
-		return nil
+	if r.searchDue {
+		if err := untilAnswered(ctx, func() error { return r.findSourceInCopy(ctx) }); err != nil {
+			return err
+		}
 	}
-	r.around = nil
-	return r.probe(ctx, o)
+	for i, o := range slices.Backward(r.around) {
+		if !strings.HasPrefix(key, o.atCopy) {
+			continue
+		}
+		if err := r.probe(ctx, o); err != nil {
+			return err
+		}
+		r.around = slices.Delete(r.around, i, i+1)
+	}
+	return nil
 }
 
 // sameEndpoints reports whether both clients connect to the same addresses. A hidden namespace is then the same for
@@ -111,22 +137,21 @@ func (r *run) maybeOneCluster(ctx context.Context, before int64) (bool, error) {
 	if to.Header.ClusterId != r.source.Cluster || to.Header.Revision < before {
 		return false, nil
 	}
-	_, after, err := r.identify(ctx)
-	return after >= to.Header.Revision, err
+	after, err := r.observe(ctx, landmark{}, 0)
+	return after.head >= to.Header.Revision, err
 }
 
-// sharesKey writes a temporary key at the copy, and reports whether the source then has it under the name atSource.
-func (r *run) sharesKey(ctx context.Context, atSource, key string) (_ bool, err error) {
+// withProbe calls look while the copy has a temporary key.
+func (r *run) withProbe(ctx context.Context, key string, look func() error) (err error) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTime)
 		defer cancel()
-		err = errors.Join(err, r.repeat(ctx, client.OpDelete(key)))
+		err = cmp.Or(err, errUnchecked(r.repeat(ctx, client.OpDelete(key))))
 	}()
 	if err := r.repeat(ctx, client.OpPut(key, "")); err != nil {
-		return false, err
+		return errUnchecked(err)
 	}
-	from, err := r.m.from.Get(ctx, atSource)
-	return len(from.GetKvs()) > 0, err
+	return look()
 }
 
 // repeat sends an idempotent operation to the cluster of the copy until its outcome is known.

@@ -22,6 +22,8 @@ type progress struct {
 	identity
 	// Revision is the revision of the source up to which the copy is complete, or 0 if it is not.
 	Revision int64 `json:"revision"`
+	// Landmark is missing in temporary records, and in those up to 0.7.0.
+	Landmark landmark `json:"landmark,omitzero"`
 	// Source and Copy are the prefixes.
 	Source string `json:"source"`
 	Copy   string `json:"copy"`
@@ -122,11 +124,12 @@ func (r *run) read(ctx context.Context) (int64, error) {
 			return 0, nil
 		}
 		r.copyExists = true
-		return r.continuation(ctx, n.identity, n.Revision, found.Header.Revision)
+		return r.continuation(ctx, n, found.Header.Revision)
 	}
 	if r.m.followed.Cluster != 0 {
 		r.copyExists = true
-		return r.continuation(ctx, r.m.followed, r.m.rev.Load(), found.Header.Revision)
+		remembered := progress{identity: r.m.followed, Revision: r.m.rev.Load(), Landmark: r.m.landmark}
+		return r.continuation(ctx, remembered, found.Header.Revision)
 	}
 	return max(r.m.begin-1, 0), nil
 }
@@ -142,7 +145,11 @@ func (r *run) recordError(verb string, err error) error {
 // record returns the next progress record for a revision.
 func (r *run) record(rev int64) string {
 	r.writes++
-	b, err := json.Marshal(progress{r.source, rev, r.m.source, *r.m.copy, r.id, r.writes})
+	next := progress{identity: r.source, Revision: rev, Source: r.m.source, Copy: *r.m.copy, Run: r.id, Write: r.writes}
+	if r.m.key != "" {
+		next.Landmark = r.m.landmark
+	}
+	b, err := json.Marshal(next)
 	if err != nil {
 		panic(err) // cannot happen with numbers and strings
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/services/keyspace"
 )
@@ -53,43 +54,76 @@ func (a identity) changeTo(b identity) string {
 	return namespaceChange(a.view(), b.view())
 }
 
-// identify returns the identity of the source, and its current revision.
-func (r *run) identify(ctx context.Context) (identity, int64, error) {
-	head, err := r.m.from.Get(ctx, r.m.source+"\x00", client.WithCountOnly())
+// observation is the present state of the source.
+type observation struct {
+	identity
+	// head is the current revision.
+	head int64
+	// loss describes a landmark that the source lacks, or is empty.
+	loss string
+}
+
+// observe returns the state of a source that the mirror has read up to rev.
+func (r *run) observe(ctx context.Context, mark landmark, rev int64) (observation, error) {
+	header, lacks, err := mark.seek(ctx, r.m.from, rev)
+	if err == nil && header == nil {
+		var resp *rpcpb.RangeResponse
+		resp, err = r.m.from.Get(ctx, r.m.source+"\x00", client.WithCountOnly())
+		header = resp.GetHeader()
+	}
 	if err != nil {
-		return identity{}, 0, fmt.Errorf("mirror: read the source: %w", err)
+		return observation{}, fmt.Errorf("mirror: read the source: %w", err)
 	}
 	view, err := keyspace.Announced(ctx, r.m.from)
 	if err != nil {
-		return identity{}, 0, fmt.Errorf("mirror: identify the source: %w", err)
+		return observation{}, fmt.Errorf("mirror: identify the source: %w", err)
 	}
-	return identity{head.Header.ClusterId, view.Origin, []byte(view.Namespace)}, head.Header.Revision, nil
+	now := observation{
+		identity: identity{Cluster: header.ClusterId, Origin: view.Origin, Namespace: []byte(view.Namespace)},
+		head:     header.Revision,
+	}
+	if lacks {
+		now.loss = "it lacks " + mark.String()
+	}
+	return now, nil
 }
 
-// continuation returns rev if the mirror can follow from that revision of an earlier source, or 0 if it must compare.
-// The copy was complete up to rev when its own cluster was at copyRev.
-func (r *run) continuation(ctx context.Context, earlier identity, rev, copyRev int64) (_ int64, err error) {
-	if change := earlier.changeTo(r.source); change != "" {
-		if earlier.Cluster != r.source.Cluster || r.looksRestored(ctx, earlier, r.source, rev) {
-			return 0, nil
-		}
-		return 0, r.errReplaced(change)
+// checkHistory returns an error if the source lacks its landmark, or a revision that the mirror has seen.
+func (r *run) checkHistory(now observation, seen int64) error {
+	if now.head < seen {
+		return r.errReplaced(fmt.Sprintf("it is at revision %d, but was at %d", now.head, seen))
 	}
-	if rev == 0 {
+	if now.loss != "" {
+		return r.errReplaced(now.loss)
+	}
+	return nil
+}
+
+// continuation returns the revision of a record if the mirror can follow from there, or 0 if it must compare. The
+// record was current when the cluster of the copy was at copyRev.
+func (r *run) continuation(ctx context.Context, earlier progress, copyRev int64) (int64, error) {
+	if change := earlier.changeTo(r.source); change != "" {
+		if earlier.Cluster == r.source.Cluster && !r.looksRestored(ctx, earlier.identity, r.source, earlier.Revision) {
+			return 0, r.errReplaced(change)
+		}
+		r.warnOfNewSource(change)
 		return 0, nil
 	}
 	// Only a run that still follows the source changes the record again. Checking each of its records would take so
 	// long that this run could never replace one.
-	if !r.checked {
+	if !r.checked && earlier.Revision != 0 {
 		r.checked = true
-		if r.accepted, err = r.canFollow(ctx, earlier, rev, copyRev); err != nil {
+		if err := r.checkRecord(ctx, earlier, copyRev); err != nil {
 			return 0, err
 		}
 	}
-	if earlier.same(r.source) || r.accepted {
-		return rev, nil
-	}
-	return 0, nil
+	r.m.landmark = earlier.Landmark
+	return earlier.Revision, nil
+}
+
+// warnOfNewSource reports that the mirror is about to copy another source than before.
+func (r *run) warnOfNewSource(change string) {
+	r.m.warn("the source was restored or replaced: " + change + ". The mirror now overwrites the copy with its keys")
 }
 
 // looksRestored reports whether a new source has the namespace of the earlier one, and has compacted its revision rev.
@@ -102,60 +136,62 @@ func (r *run) looksRestored(ctx context.Context, earlier, now identity, rev int6
 	return errors.Is(err, errs.ErrCompacted)
 }
 
-// canFollow reports whether a revision of an earlier source is one of the current source.
-func (r *run) canFollow(ctx context.Context, earlier identity, rev, copyRev int64) (bool, error) {
-	// Another run may have advanced the record beyond r.head.
-	_, head, err := r.identify(ctx)
-	switch {
-	case err != nil:
-		return false, err
-	case rev == r.m.begin-1:
+// checkRecord returns an error if the revision of a record provably is not one of the current source. It warns if
+// the record has no evidence, and the copy does not match the source.
+func (r *run) checkRecord(ctx context.Context, earlier progress, copyRev int64) error {
+	if earlier.Revision == r.m.begin-1 {
 		// From may name a future revision.
-		return true, nil
-	case head < rev:
-		return false, r.errBehind(head, rev)
-	case earlier.same(r.source):
-		return true, nil
+		return nil
 	}
-	matches, err := r.matches(ctx, rev, copyRev)
-	switch {
-	case errors.Is(err, errs.ErrCompacted):
-		return false, nil
-	case errors.Is(err, errs.ErrPermissionDenied):
-		// Following needs no permission to read the copy.
-		return true, nil
-	case err == nil && !matches && !r.m.keep:
-		// A comparison could empty the copy. With KeepExtra it deletes nothing, and OnMissed reports it.
-		return false, r.errReplaced(fmt.Sprintf("its keys of revision %d differ from the copy (or somebody has edited the copy)", rev))
+	// Another run may have advanced the record beyond r.head.
+	now, err := r.observe(ctx, earlier.Landmark, earlier.Revision)
+	if err != nil {
+		return err
 	}
-	return matches, err
+	if err := r.checkHistory(now, earlier.Revision); err != nil {
+		return err
+	}
+	if earlier.same(r.source) || earlier.Landmark.Key != nil {
+		return nil
+	}
+	key, err := r.firstDifference(ctx, earlier.Revision, copyRev)
+	if key != "" {
+		r.m.warn(fmt.Sprintf("the key %.100q of the copy does not match revision %d of the source: "+
+			"somebody has edited the copy, or the source was replaced. The mirror copies only later changes. %s",
+			key, earlier.Revision, r.overwriteStep()))
+	}
+	if errors.Is(err, errs.ErrCompacted) || errors.Is(err, errs.ErrPermissionDenied) {
+		// The watch finds out whether its events are compacted, and needs no permission to read the copy.
+		return nil
+	}
+	return err
 }
 
-// matches reports whether the copy had at copyRev what the source had at rev. With From, older keys need not be copied.
-func (r *run) matches(ctx context.Context, rev, copyRev int64) (bool, error) {
+// firstDifference returns a key in which the copy at copyRev differs from the source at rev, or "". With From, older
+// keys need not be copied.
+func (r *run) firstDifference(ctx context.Context, rev, copyRev int64) (string, error) {
 	source, copied, err := r.scan(ctx, rev, copyRev)
 	if err != nil {
-		return false, err
+		return "", err
 	}
-	for c, err := range r.differences(source, copied) {
+	for c, err := range r.differences(source, copied, new(landmark)) {
 		if err != nil || c.revision >= r.m.begin {
-			return false, err
+			return c.key, err
 		}
 	}
-	return true, nil
-}
-
-// errBehind returns the error for a source at revision head, of which the mirror has seen a later revision.
-func (r *run) errBehind(head, seen int64) error {
-	return r.errReplaced(fmt.Sprintf("it is at revision %d, but was at %d", head, seen))
+	return "", nil
 }
 
 // errReplaced returns ErrSourceReplaced with a reason and the next step.
 func (r *run) errReplaced(reason string) error {
-	step := "start a new mirror"
-	if r.m.key != "" {
-		step = fmt.Sprintf("delete the progress key %q at the destination, and %s", r.m.key, step)
+	return fmt.Errorf("%w: %s. Check the source, and save the copy if you need its data. %s",
+		ErrSourceReplaced, reason, r.overwriteStep())
+}
+
+// overwriteStep returns the advice that leads to a comparison.
+func (r *run) overwriteStep() string {
+	if r.m.key == "" {
+		return "To overwrite the copy, start a new mirror"
 	}
-	return fmt.Errorf("%w: %s. Check the source, and save the copy if you need its data. "+
-		"To overwrite the copy, %s", ErrSourceReplaced, reason, step)
+	return fmt.Sprintf("To overwrite the copy, delete the progress key %q at the destination, and start a new mirror", r.m.key)
 }

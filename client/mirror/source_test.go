@@ -93,6 +93,14 @@ func TestSourceRebuiltBetweenRuns(t *testing.T) {
 			t.Fatalf("got %v, and the copy %v", err, got)
 		}
 		p.put(t, p.from, "x=1", "x=2", "x=3")
+		if oldRecord {
+			// Nothing distinguishes this source from an edited copy.
+			p.awaitWarning(t, "does not match")
+			if got := p.read(t, p.to, "s/"); got["a"] != "old" || got["b"] != "old" {
+				t.Fatalf("the copy has %v", got)
+			}
+			continue
+		}
 		err = p.recorded(p.from.Client()).Run(p.ctx)
 		if got := p.read(t, p.to, "s/"); !errors.Is(err, mirror.ErrSourceReplaced) || got["a"] != "old" || got["b"] != "old" {
 			t.Fatalf("past the old revision: got %v, and the copy %v", err, got)

@@ -53,16 +53,16 @@ A run starts by comparing both clusters. Keys that only exist in the destination
 With --progress-key, the next run instead continues where this one ended, including deletions. If the source has compacted
 that history, the run compares both clusters, and prints a message if deletions may be missing.
 
-If the source is rebuilt, its namespace changes, or its revision goes back, the run ends and leaves the copy as it is.
+If the source is rebuilt, its namespace changes, or it has lost data, the run ends and leaves the copy as it is.
 With --progress-key, later runs also end, until you delete that key. Without it, the next run copies the new source.
 A restored source is compared, as after a compaction, and so is one with another cluster id at the start of a run.
-A run also ends if the namespace of the destination changes.
+If the namespace of the destination changes, the run prints a message, and waits until the old one is back.
 
 Without --progress-key, the destination gets only copied keys. If it does not answer a request, it also gets a temporary key
 until the end of the run, whose name starts with "\x00mirror/". For a tenant, that key is below the prefix of the copies.
 
 A copy within its own source is refused. If both clusters have the same cluster id and revision, a temporary key shows
-whether they are one cluster. Within one cluster, a proxy that does not report its namespace must serve both sides.`,
+whether they are one cluster.`,
 		Example: "  coordd make-mirror 10.1.0.1:2379 --prefix config/ --progress-key mirrors/config\n  coordd make-mirror 10.1.0.1:2379 --prefix config/ --dest-prefix copy/ --delete-extra",
 		Args:    cliargs.Arguments(1, 1, "the endpoints of the destination"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -129,13 +129,17 @@ func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client,
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ended, troubles := make(chan error, 1), make(chan string)
-	m := mirror.New(from, to, append(f.options(), mirror.OnMissed(func(since int64) {
+	tell := func(text string) {
 		select {
-		case troubles <- f.missedText(since):
+		case troubles <- text:
 		case <-ctx.Done():
 		}
-	}))...)
-	wg.Go(func() { ended <- m.Run(ctx) })
+	}
+	options := append(f.options(),
+		mirror.OnMissed(func(since int64) { tell(f.missedText(since)) }),
+		mirror.OnWarning(func(text string) { tell("Warning: " + text + ".") }))
+	m := mirror.New(from, to, options...)
+	wg.Go(func() { ended <- stayInNamespace(ctx, m.Run, tell) })
 	wg.Go(func() { reportTrouble(ctx, "source", from, mirrorCheck, troubles) })
 	wg.Go(func() { reportTrouble(ctx, "destination", to, mirrorCheck, troubles) })
 	report := time.NewTicker(mirrorReport)
@@ -159,6 +163,27 @@ func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client,
 	}
 }
 
+// stayInNamespace calls run again for as long as the destination has another namespace. Only this process knows the
+// right one. If it ended, a supervisor would start a new mirror, which would write and delete in the wrong namespace.
+func stayInNamespace(ctx context.Context, run func(context.Context) error, tell func(string)) error {
+	var told time.Time
+	for {
+		err := run(ctx)
+		if !errors.Is(err, mirror.ErrDestinationChanged) {
+			return err
+		}
+		if time.Since(told) >= mirrorReport {
+			told = time.Now()
+			tell(fmt.Sprintf("Nothing is copied until the old namespace is back: %v.", err))
+		}
+		select {
+		case <-time.After(mirrorCheck):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
 // missedText returns the message that the copy may lack the deletions after a revision, which is 0 if it is not known.
 func (f *mirrorFlags) missedText(since int64) string {
 	step := "To remove them, restart the mirror with --delete-extra"
@@ -171,7 +196,7 @@ func (f *mirrorFlags) missedText(since int64) string {
 	}
 	if since == 0 {
 		return "Keys that the source does not have may still be in the copy: the source was replaced, " +
-			"or the copy does not match the stored progress. " + step + "."
+			"or a comparison was interrupted. " + step + "."
 	}
 	return fmt.Sprintf("Keys deleted at the source after revision %d may still be in the copy: the source has compacted that history. %s.", since, step)
 }

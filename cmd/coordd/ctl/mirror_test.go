@@ -3,10 +3,12 @@ package ctl
 import (
 	"bytes"
 	"context"
+	"errors"
 	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/mirror"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 )
 
@@ -171,4 +174,21 @@ func (tl *tool) runWith(ctx context.Context, dial func(ctx context.Context, netw
 	root.SetArgs(args)
 	code = Report(&errOut, root.ExecuteContext(ctx))
 	return out.String(), errOut.String(), code
+}
+
+func TestMirrorWaitsForItsNamespace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		back := time.Now().Add(2 * mirrorReport)
+		run := func(context.Context) error {
+			if time.Now().Before(back) {
+				return mirror.ErrDestinationChanged
+			}
+			return mirror.ErrSuperseded
+		}
+		messages := 0
+		err := stayInNamespace(t.Context(), run, func(string) { messages++ })
+		if !errors.Is(err, mirror.ErrSuperseded) || messages != 2 {
+			t.Errorf("got %v after %d messages", err, messages)
+		}
+	})
 }
