@@ -211,6 +211,7 @@ func (r *reverting) load(ctx context.Context, c *client.Client, p *output.Printe
 	if err != nil {
 		return err
 	}
+	r.namespace = namespace
 	warning, err := r.report.file.CheckNamespace(namespace)
 	if err != nil {
 		return fmt.Errorf("nothing was written: %w", err)

@@ -93,7 +93,9 @@ func TestNamesBehindProxy(t *testing.T) {
 			if out := check("revert c/ --prefix --yes --from-snapshot "+file, true, "c/mode"); strings.Contains(out, "another cluster") {
 				t.Errorf("the snapshot is of this cluster: %s", out)
 			}
-			check("make-mirror member:1 --prefix c/ --dest-prefix "+own+"copy/", false, "overlap in one cluster")
+			if out, code := run("make-mirror member:1 --prefix c/ --dest-prefix " + own + "copy/"); code == 0 || !strings.Contains(out, "overlap in one cluster") {
+				t.Errorf("with the copy in the source: exit %d: %s", code, out)
+			}
 			if out, _ := run("make-mirror proxy:1 --endpoints proxy:1 --prefix c/"); !strings.Contains(out, "overlap in one cluster") {
 				t.Errorf("with the proxy on both sides: %s", out)
 			}
@@ -170,6 +172,11 @@ func TestLoadInAnotherNamespace(t *testing.T) {
 		t.Errorf("in the namespace of the dump: %s", out)
 	}
 	tl.stdin = strings.Replace(tl.stdin, mark, "", 1)
+	check(shop, "put c/extra 1", 0, "OK")
 	check(shop, load, 0, "the file names none")
-	check(plain, "dump c/", 0, "coordd dump v1 prefix c/\nc/b = outside\nend of dump\n")
+	tl.stdin = check(plain, "dump c/", 0, "coordd dump v1 prefix c/\nc/b = outside\nend of dump\n")
+	check(shop, load, 1, "has none of the file's keys")
+	check(shop, "dump c/", 0, "c/a = 1\nend")
+	check(shop, "load - --yes", 0, "Changed 1 key")
+	check(shop, load, 0, "Changed 1 key")
 }

@@ -21,8 +21,8 @@
 //     same base. The keys that it has written equal the old state, so they are no conflicts.
 //   - With [Request.OnlyMissing], a plan has only changes of missing keys, so the compares protect every key that
 //     exists. That needs no history from before the preview.
-//   - A snapshot has the full names of keys. It is read in the namespace of the client, and not at all if a
-//     proxy hides that namespace.
+//   - A snapshot has the full names of keys. It is read in the namespace of the client. If a proxy may hide
+//     a namespace, the snapshot is read only if a key shows that the proxy has none.
 //   - A key is attached to its old lease. If that has ended, the key is left as it is.
 //   - A key of a lock or an election is left as it is, unless the request includes such keys. Its session
 //     would not learn of the write. It would block the queue with a restored key, or continue to work

@@ -67,16 +67,11 @@ func (s *Snapshot) state(ctx context.Context, keys history.Keys, rev int64) (sta
 	if rev = cmp.Or(rev, last); rev < first || rev > last {
 		return state{}, fmt.Errorf("the snapshot has the revisions from %d to %d, but not %d: choose one of them, or another snapshot", first, last, rev)
 	}
-	ctx, cancel := context.WithTimeout(ctx, keys.Timeout)
-	defer cancel()
-	view, err := keyspace.Of(ctx, keys.Client)
+	namespace, err := s.namespace(ctx, keys)
 	if err != nil {
 		return state{}, err
 	}
-	if !view.Known {
-		return state{}, fmt.Errorf("nothing was written: cannot find these keys in the backup, because %w", keyspace.ErrUnknown)
-	}
-	key, end := fullRange(keys, view.Namespace)
+	key, end := fullRange(keys, namespace)
 	all, err := s.m.KV.Range([]byte(key), []byte(end), mvcc.RangeOptions{Rev: rev, CountOnly: true}, nil)
 	return state{rev, all.Count, func(yield func(*kvpb.KeyValue, error) bool) {
 		stopped := errors.New("stopped")
@@ -85,7 +80,7 @@ func (s *Snapshot) state(ctx context.Context, keys history.Keys, rev int64) (sta
 			if err := kv.UnmarshalVT(row); err != nil {
 				return err
 			}
-			kv.Key = kv.Key[len(view.Namespace):]
+			kv.Key = kv.Key[len(namespace):]
 			if !yield(kv, nil) {
 				return stopped
 			}

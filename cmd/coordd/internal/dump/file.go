@@ -126,7 +126,7 @@ func (f *File) checkScope() error {
 
 // CheckNamespace compares the namespace of the file with the one that the endpoint reports. It returns an error if the
 // load would delete keys in another namespace. A file without a namespace causes at most a warning, because exports
-// and dumps up to 0.7.0 never name theirs.
+// and dumps up to 0.7.0 never name theirs. [File.CheckPlan] decides about such a file.
 func (f *File) CheckNamespace(reported string) (warning string, err error) {
 	switch {
 	case f.Dest != nil, f.namespace == reported, f.namespace == "" && !f.DeleteExtra:
@@ -145,6 +145,17 @@ func (f *File) CheckNamespace(reported string) (warning string, err error) {
 	}
 	return "", fmt.Errorf("%s, so --delete-extra could delete the wrong keys: use a proxy with the namespace of the dump, "+
 		"or say where the keys go, such as with --dest-prefix %q at a member", mismatch, f.namespace+f.Prefix)
+}
+
+// CheckPlan returns an error if a load would delete keys in the reported namespace, and nothing connects the file with
+// that namespace: the file does not name it, and none of its keys exists there.
+func (f *File) CheckPlan(reported string, plan *revert.Plan) error {
+	named := f.Dest != nil || f.namespace == reported
+	if named || plan.Counts[revert.Delete] == 0 || plan.Counts[revert.Create] < f.Keys {
+		return nil
+	}
+	return fmt.Errorf("the namespace %q has none of the file's keys, so --delete-extra would replace all that it has "+
+		"below %q: check the endpoint. If the keys belong there, load them without --delete-extra first", reported, f.Prefix)
 }
 
 // Fill makes r the request that loads the file. Its keys lack the client and the timeout.
