@@ -113,6 +113,9 @@ func writeStatus(w *output.Lines, s doctor.Summary) {
 	if len(s.WrongSettings) > 0 {
 		w.Line("Settings:     wrong on %s (see coordd doctor)", strings.Join(s.WrongSettings, ", "))
 	}
+	if len(s.Urgent) > 0 {
+		w.Wrapped("Urgent:       ", strings.Join(s.Urgent, ", ")+" (see coordd doctor)")
+	}
 	if s.Condition != doctor.Healthy {
 		w.Wrapped("Findings:     ", strings.Join(s.DegradedBy, ", "))
 		w.Line("\nThis is the view of %s. For causes and next steps, run coordd doctor with the same flags.", s.SeenBy)

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/coordd/coordd/internal/base/errtext"
@@ -97,6 +98,13 @@ func (e *exam) split(m *member) {
 
 // knowsNamesake reports whether the member has the alarm SPLIT only because of an unrelated cluster.
 func (m *member) knowsNamesake() bool { return errtext.NamesNamesake(m.Report.GetSplit()) }
+
+// namesakeAt reports whether a member of an unrelated cluster serves at the address of m. A restart there would hit
+// that cluster.
+func (c *cluster) namesakeAt(m *member) bool {
+	foreign := m.Report == nil && errtext.OtherCluster(cmp.Or(c.self.link(m).GetError(), m.Silence))
+	return foreign && len(c.those((*member).knowsNamesake)) > 0
+}
 
 // namesake reports an alarm SPLIT for an unrelated cluster. save is the command that saves a snapshot of m.
 func (e *exam) namesake(m *member, save string) {

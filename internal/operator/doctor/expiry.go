@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
@@ -13,43 +14,99 @@ import (
 // namedCallers is the number of clients' certificates that a finding names.
 const namedCallers = 5
 
-// certificates reports the certificates in the files of members that expire.
-func (e *exam) certificates() {
-	for _, m := range e.members {
-		var reported []string
-		for _, c := range m.Report.GetSetup().GetCertificates() {
-			left := m.timeLeft(c)
-			if left >= expiresSoon || slices.Contains(reported, c.File+c.Subject) {
+// expiring is a certificate that expires soon, and the places where members have it.
+type expiring struct {
+	cert   *coorddpb.Certificate
+	needed bool
+	// left is the shortest remaining validity by the clock of a member, and first is that member.
+	left    time.Duration
+	first   *member
+	members []*member
+	files   []string
+}
+
+// expiringCertificates returns the certificates in the files of members that expire. A CA appears once for all
+// members and files, because one rotation replaces it.
+func (c *cluster) expiringCertificates() (all []*expiring) {
+	for _, m := range c.members {
+		for _, cert := range m.Report.GetSetup().GetCertificates() {
+			left := m.timeLeft(cert)
+			if left >= expiresSoon {
 				continue
 			}
-			reported = append(reported, c.File+c.Subject)
-			severity := Advice
-			switch {
-			case left <= 0:
-				severity = Broken
-			case left < expiresUrgently:
-				severity = Urgent
+			i := slices.IndexFunc(all, func(x *expiring) bool { return x.covers(m, cert) })
+			if i < 0 {
+				i = len(all)
+				all = append(all, &expiring{cert: cert, left: expiresSoon})
 			}
-			means := "Open connections stay open after that time, but new ones fail."
-			next := Step{"Replace the file and its key. The member reads them without a restart (docs/tls.md). To see the dates, on its machine:",
-				keytext.Command("openssl", "x509", "-noout", "-dates", "-in", c.File)}
-			switch {
-			case c.Generated:
-				next = e.restart([]*member{m}, "after moving "+c.File+" away, so that it makes a new certificate")
-			case !m.needs(c):
-				severity = Advice
-				means = "Certificates of this CA are refused after that time. The file also has a newer CA, " +
-					"and the member's release does not report which ones are in use."
-				next = Step{Text: "Replace the certificates that this CA has signed, and then remove the CA from the " +
-					"file (docs/tls.md)."}
-			case c.Authority:
-				means = "All certificates of this CA are refused after that time."
-				next = Step{Text: "Add a new CA to the CA files on all machines, replace the certificates, and then " +
-					"remove the old CA (docs/tls.md#rotate-the-ca). For an intermediate CA, it is enough to get " +
-					"certificates with a new chain from the same root."}
-			}
-			e.add("certificate-expires", severity, m.expiry(c), means, next)
+			all[i].add(m, cert)
 		}
+	}
+	return all
+}
+
+// covers reports whether a certificate of m belongs to the finding about x.
+func (x *expiring) covers(m *member, c *coorddpb.Certificate) bool {
+	if c.Subject != x.cert.Subject || c.ExpiryUnixMs != x.cert.ExpiryUnixMs {
+		return false
+	}
+	sharedCA := c.Authority && x.cert.Authority && !c.Generated
+	return sharedCA || m == x.first && c.File == x.cert.File
+}
+
+// add notes that m has the certificate.
+func (x *expiring) add(m *member, c *coorddpb.Certificate) {
+	x.needed = x.needed || m.needs(c)
+	if left := m.timeLeft(c); left < x.left {
+		x.left = left
+		x.first = m
+	}
+	if !slices.Contains(x.members, m) {
+		x.members = append(x.members, m)
+	}
+	if !slices.Contains(x.files, c.File) {
+		x.files = append(x.files, c.File)
+	}
+}
+
+// seen returns a sentence about the end of the certificate.
+func (x *expiring) seen() string {
+	return fmt.Sprintf("On %s, the certificate %q in %s %s.",
+		names(x.members), x.cert.Subject, strings.Join(x.files, " and "), x.first.expires(x.cert))
+}
+
+// certificates reports the certificates in the files of members that expire.
+func (e *exam) certificates() {
+	for _, x := range e.expiringCertificates() {
+		severity := Advice
+		switch {
+		case x.left <= 0:
+			severity = Broken
+		case x.left < expiresUrgently:
+			severity = Urgent
+		}
+		means := "Open connections stay open after that time, but new ones fail."
+		next := Step{
+			Text: "Replace the file and its key. The member reads them without a restart (docs/tls.md). " +
+				"To see the dates, on its machine:",
+			Command: keytext.Command("openssl", "x509", "-noout", "-dates", "-in", x.cert.File),
+		}
+		switch {
+		case x.cert.Generated:
+			next = e.restart(x.members, "after moving "+x.cert.File+" away, so that it makes a new certificate")
+		case !x.needed:
+			severity = Advice
+			means = "Certificates of this CA are refused after that time. The file also has a newer CA, " +
+				"and the member's release does not report which ones are in use."
+			next = Step{Text: "Replace the certificates that this CA has signed, and then remove the CA from the " +
+				"file (docs/tls.md)."}
+		case x.cert.Authority:
+			means = "All certificates of this CA are refused after that time."
+			next = Step{Text: "Add a new CA to the CA files on all machines, replace the certificates, and then " +
+				"remove the old CA (docs/tls.md#rotate-the-ca). For an intermediate CA, it is enough to get " +
+				"certificates with a new chain from the same root."}
+		}
+		e.add("certificate-expires", severity, x.seen(), means, next)
 	}
 }
 
@@ -134,14 +191,11 @@ func (e *exam) endpointCertificates(answers []Answer) {
 	}
 }
 
-// expiryFaults returns a fault for each member with an expired certificate that it needs.
+// expiryFaults returns a fault for each expired certificate that members need.
 func (c *cluster) expiryFaults() (all []Fault) {
-	for _, m := range c.members {
-		for _, cert := range m.Report.GetSetup().GetCertificates() {
-			if m.timeLeft(cert) <= 0 && m.needs(cert) {
-				all = append(all, newFault("certificate-expires", []*member{m}, m.expiry(cert)))
-				break
-			}
+	for _, x := range c.expiringCertificates() {
+		if x.left <= 0 && x.needed {
+			all = append(all, newFault("certificate-expires", x.members, x.seen()))
 		}
 	}
 	return all
@@ -161,11 +215,6 @@ func (m *member) needs(c *coorddpb.Certificate) bool {
 // timeLeft returns the remaining validity of a certificate by the clock of m, but at most expiresSoon.
 func (m *member) timeLeft(c *coorddpb.Certificate) time.Duration {
 	return millis(min(c.ExpiryUnixMs-m.Report.UnixMs, expiresSoon.Milliseconds()))
-}
-
-// expiry returns a sentence about the end of a certificate of m.
-func (m *member) expiry(c *coorddpb.Certificate) string {
-	return fmt.Sprintf("On %s, the certificate %q in %s %s.", m.name, c.Subject, c.File, m.expires(c))
 }
 
 // expires returns a phrase such as "expires in 3 days".

@@ -196,7 +196,7 @@ func (e *exam) silentMembers() {
 			e.add("member-waits", severity, seen+e.held(m), paragraph(e.moved(m), means), waitStep([]*member{m}), e.again())
 			continue
 		}
-		if errtext.OtherCluster(e.silence(m)) && len(e.those((*member).knowsNamesake)) > 0 {
+		if e.namesakeAt(m) {
 			e.add("member-down", severity, seen+e.held(m), means,
 				Step{Text: "A member of another cluster runs at the address of " + m.name + ", and clients may depend on it. Follow the steps of the finding split."})
 			continue

@@ -186,3 +186,35 @@ func TestOldDiskAtTheAddressOfAMember(t *testing.T) {
 		}
 	}
 }
+
+func TestNoRestartOfNamesake(t *testing.T) {
+	d := healthy(3)
+	d.Members[2].Report = nil
+	for _, m := range d.Members[:2] {
+		m.Report.Links[1] = &coorddpb.Link{To: 3, Error: "peer: member 1 of cluster 7 called member a of cluster 8: check"}
+	}
+	if !Summarize(d).Members[2].MayRestart {
+		t.Error("a member with an old disk may not restart")
+	}
+	d.Members[0].Report.Split = errtext.Namesake
+	if Summarize(d).Members[2].MayRestart {
+		t.Error("the machine of another cluster may restart")
+	}
+}
+
+func TestExpiringCAIsOneFinding(t *testing.T) {
+	d := healthy(3)
+	for _, m := range d.Members {
+		for _, file := range []string{"peer.pem", "client.pem"} {
+			ca := &coorddpb.Certificate{Subject: "root", File: file, Authority: true, ExpiryUnixMs: now + 5*day.Milliseconds()}
+			m.Report.Setup.Certificates = append(m.Report.Setup.Certificates, ca)
+		}
+	}
+	const want = `On m1, m2 and m3, the certificate "root" in peer.pem and client.pem expires in 5 days.`
+	if found := Examine([]Answer{{Description: d}}, nil); len(found) != 1 || found[0].Seen != want {
+		t.Errorf("got %+v", found)
+	}
+	if s := Summarize(d); s.Condition != Healthy || fmt.Sprint(s.Urgent) != "[certificate-expires]" {
+		t.Errorf("got %+v", s)
+	}
+}

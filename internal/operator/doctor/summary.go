@@ -37,6 +37,8 @@ type Summary struct {
 	Members     []Member  `json:"members"`
 	// DegradedBy has the checks of the findings that degrade the cluster, the most severe first.
 	DegradedBy []string `json:"degraded_by,omitempty"`
+	// Urgent has the checks of the urgent findings that do not degrade the cluster yet.
+	Urgent []string `json:"urgent,omitempty"`
 	// WrongSettings are the members with a setting for backups that misses its purpose.
 	WrongSettings []string `json:"wrong_settings,omitempty"`
 	// FullPrefixes have reached a limit of their quota. That is their tenants' concern, so the cluster stays healthy.
@@ -86,6 +88,9 @@ func SummarizeAll(answers []Answer) (s Summary, endpoint string) {
 		if f.degrades() && !slices.Contains(s.DegradedBy, f.Check) {
 			s.DegradedBy = append(s.DegradedBy, f.Check)
 		}
+		if f.Severity == Urgent && !slices.Contains(s.DegradedBy, f.Check) && !slices.Contains(s.Urgent, f.Check) {
+			s.Urgent = append(s.Urgent, f.Check)
+		}
 	}
 	switch {
 	case s.Leader == "":
@@ -125,7 +130,7 @@ func figures(d *coorddpb.DescribeResponse, answers []Answer) Summary {
 		if slices.Contains(steady, m) {
 			working = steady
 		}
-		row.MayRestart = c.mayRestart(m, working) && c.wouldReturn(m)
+		row.MayRestart = c.mayRestart(m, working) && c.wouldReturn(m) && !c.namesakeAt(m)
 		if m.Report.GetBackups().GetError() != "" {
 			s.BackupFails = append(s.BackupFails, row.Name)
 		}
