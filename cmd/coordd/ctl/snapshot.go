@@ -20,6 +20,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/snapshot"
 )
 
@@ -56,6 +57,7 @@ func newSnapshotSave(s *settings) *cobra.Command {
 			if err := cmp.Or(offline.RefuseTerminal(cmd, args[0]), offline.RefuseOverwrite(args[0], s.cert, s.key, s.ca, s.secretFile)); err != nil {
 				return err
 			}
+			warnOfMissingVolume(cmd, args[0])
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
 				if err := etcd.CatchUp(ctx, c, s.commandTimeout); err != nil {
 					return err
@@ -81,6 +83,17 @@ func newSnapshotSave(s *settings) *cobra.Command {
 	etcd.Register(c.Flags())
 	c.Flags().BoolVar(&force, "force", false, "save damaged data, too, if they are the only copy")
 	return c
+}
+
+// warnOfMissingVolume warns if a file would be written below an empty mount point. A backup on the wrong disk is better
+// than none, so that is no error.
+func warnOfMissingVolume(cmd *cobra.Command, path string) {
+	if offline.IsStream(path) {
+		return
+	}
+	if err := fstab.Check(path); err != nil {
+		terminal.Warn(cmd, fmt.Sprintf("the snapshot goes to another disk, and a later mount will hide it: %v.", err))
+	}
 }
 
 // currentEndpoint returns the endpoint whose member first confirms that it has all acknowledged writes. So a member
