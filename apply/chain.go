@@ -9,39 +9,39 @@ import (
 
 // assemble returns the chain for the active alarms, first link first:
 //
-//	corrupt → recalling → capped → guarded → recording → executor
+//	corruptApplier → dedupApplier → noSpaceApplier → authApplier → outcomeApplier → executor
 //
 // So alarms take precedence over permissions, and nothing is read before the permission is checked.
 func assemble(x *executor, alarms *Alarms) Applier {
-	var chain Applier = guarded{next: recording{x}, auth: x.m.Auth, leases: x.m.Leases}
+	var chain Applier = authApplier{next: outcomeApplier{x}, auth: x.m.Auth, leases: x.m.Leases}
 	if alarms.Active(rpcpb.AlarmType_NOSPACE) {
-		chain = capped{next: chain}
+		chain = noSpaceApplier{next: chain}
 	}
-	chain = recalling{next: chain, x: x}
+	chain = dedupApplier{next: chain, x: x}
 	if alarms.Active(rpcpb.AlarmType_CORRUPT) {
-		chain = corrupt{next: chain}
+		chain = corruptApplier{next: chain}
 	}
 	return chain
 }
 
-// corrupt is in the chain while a CORRUPT alarm of the cluster is active. The data of the members differ
+// corruptApplier is in the chain while a CORRUPT alarm of the cluster is active. The data of the members differ
 // then, so requests that read or change keys, or change leases, are refused.
-type corrupt struct{ next Applier }
+type corruptApplier struct{ next Applier }
 
 // Apply implements [Applier].
-func (a corrupt) Apply(c *Call) Result {
+func (a corruptApplier) Apply(c *Call) Result {
 	if entrykind.Has(c.Request, entrykind.RefusedIfCorrupt) {
 		return failed(errs.ErrCorrupt)
 	}
 	return a.next.Apply(c)
 }
 
-// capped is in the chain while a NOSPACE alarm is active. It refuses requests that need space.
+// noSpaceApplier is in the chain while a NOSPACE alarm is active. It refuses requests that need space.
 // Requests that free space still work.
-type capped struct{ next Applier }
+type noSpaceApplier struct{ next Applier }
 
 // Apply implements [Applier].
-func (a capped) Apply(c *Call) Result {
+func (a noSpaceApplier) Apply(c *Call) Result {
 	r := c.Request
 	if entrykind.Has(r, entrykind.RefusedIfNoSpace) || r.GetTxn() != nil && check.TxnCost(r.GetTxn()) > 0 {
 		return failed(errs.ErrNoSpace)

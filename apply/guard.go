@@ -9,16 +9,16 @@ import (
 	"github.com/coordd/coordd/lease"
 )
 
-// guarded is the link of the chain that checks permissions. Nothing is read before it has allowed the
+// authApplier is the link of the chain that checks permissions. Nothing is read before it has allowed the
 // request. It uses the state after the previous entry, so all members decide alike.
-type guarded struct {
+type authApplier struct {
 	next   Applier
 	auth   *auth.Store
 	leases *lease.Table
 }
 
 // Apply implements [Applier].
-func (a guarded) Apply(c *Call) Result {
+func (a authApplier) Apply(c *Call) Result {
 	if err := a.check(c.Request); err != nil {
 		return failed(err)
 	}
@@ -26,7 +26,7 @@ func (a guarded) Apply(c *Call) Result {
 }
 
 // check returns nil if the caller of r has the permission for all of r.
-func (a guarded) check(r *requestpb.InternalRaftRequest) error {
+func (a authApplier) check(r *requestpb.InternalRaftRequest) error {
 	return Check(a.auth.Current(), callerOf(r), a.leases, r)
 }
 

@@ -18,15 +18,15 @@ const (
 	rejected
 )
 
-// recalling is the link of the chain that answers a write which has run before. It precedes the links that refuse
+// dedupApplier is the link of the chain that answers a write which has run before. It precedes the links that refuse
 // requests for the present state, since their errors would say that the write was not applied.
-type recalling struct {
+type dedupApplier struct {
 	next Applier
 	x    *executor
 }
 
 // earlier returns the outcome of an earlier attempt of a write, or nil if there was none.
-func (a recalling) earlier(h *requestpb.RequestHeader) (outcome []byte, err error) {
+func (a dedupApplier) earlier(h *requestpb.RequestHeader) (outcome []byte, err error) {
 	switch {
 	case h.GetWrite() != nil && h.GetWrite().GetOrigin() != a.x.m.Members.Origin():
 		err = errs.ErrOutcomeDropped // its outcome, if any, is in another cluster
@@ -41,12 +41,12 @@ func (a recalling) earlier(h *requestpb.RequestHeader) (outcome []byte, err erro
 // HasApplied reports whether an earlier attempt of the write with this header is known to have been applied. Only the
 // apply loop may call it.
 func (m *Machine) HasApplied(h *requestpb.RequestHeader) bool {
-	outcome, _ := recalling{x: m.exec}.earlier(h) // then nothing is known
+	outcome, _ := dedupApplier{x: m.exec}.earlier(h) // then nothing is known
 	return len(outcome) > 0 && outcome[0] == applied
 }
 
 // Apply implements [Applier].
-func (a recalling) Apply(c *Call) Result {
+func (a dedupApplier) Apply(c *Call) Result {
 	outcome, err := a.earlier(c.Request.GetHeader())
 	switch {
 	case err != nil:
@@ -59,12 +59,12 @@ func (a recalling) Apply(c *Call) Result {
 	return a.x.recall(c, outcome)
 }
 
-// recording is the link of the chain that stores the outcomes of the executor. A write that an earlier link has refused
+// outcomeApplier is the link of the chain that stores the outcomes of the executor. A write that an earlier link has refused
 // has none, so it can be sent again with a new token, or when there is space.
-type recording struct{ x *executor }
+type outcomeApplier struct{ x *executor }
 
 // Apply implements [Applier].
-func (a recording) Apply(c *Call) Result {
+func (a outcomeApplier) Apply(c *Call) Result {
 	x, h := a.x, c.Request.GetHeader()
 	if h.GetWrite() == nil && h.GetKey() == nil {
 		return x.Apply(c)

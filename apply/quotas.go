@@ -58,12 +58,12 @@ func (x *executor) planFits(t *mvcc.Txn, p *plan) error {
 // no replicated state. Only the apply loop may call it.
 func (m *Machine) LacksRoom(r *requestpb.InternalRaftRequest) error {
 	x := m.exec
-	switch outcome, err := (recalling{x: x}).earlier(r.GetHeader()); { // in the order of the chain
+	switch outcome, err := (dedupApplier{x: x}).earlier(r.GetHeader()); { // in the order of the chain
 	case m.broken != nil, m.Alarms.Active(rpcpb.AlarmType_CORRUPT), outcome != nil, err != nil:
 		return nil
 	case m.Alarms.Active(rpcpb.AlarmType_NOSPACE):
 		return errs.ErrNoSpace
-	case guarded{auth: x.m.Auth, leases: x.m.Leases}.check(r) != nil:
+	case authApplier{auth: x.m.Auth, leases: x.m.Leases}.check(r) != nil:
 		return nil
 	}
 	if err := x.rehearse(r); errors.Is(err, errs.ErrPrefixQuota) {

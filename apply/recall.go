@@ -23,10 +23,10 @@ func (x *executor) recall(c *Call, outcome []byte) Result {
 	}
 	t := x.m.KV.Begin()
 	defer t.End()
-	r := &recollection{
+	r := &responseBuilder{
 		ctx:    c.Caller,
 		facts:  outcome[1:],
-		denied: guarded{auth: x.m.Auth, leases: x.m.Leases}.check(c.Request),
+		denied: authApplier{auth: x.m.Auth, leases: x.m.Leases}.check(c.Request),
 	}
 	r.past = past{
 		now:       t,
@@ -58,8 +58,8 @@ func (x *executor) recall(c *Call, outcome []byte) Result {
 	return Result{Response: resp}
 }
 
-// recollection rebuilds a response from the request and the numbers of its outcome.
-type recollection struct {
+// responseBuilder rebuilds a response from the request and the numbers of its outcome.
+type responseBuilder struct {
 	past
 	ctx     context.Context
 	facts   []byte // those that are not used yet
@@ -68,7 +68,7 @@ type recollection struct {
 	err     error  // of the first read that has failed
 }
 
-func (r *recollection) fact() int64 {
+func (r *responseBuilder) fact() int64 {
 	v, n := binary.Uvarint(r.facts)
 	if n <= 0 {
 		r.foreign = true
@@ -78,25 +78,25 @@ func (r *recollection) fact() int64 {
 	return int64(v)
 }
 
-func (r *recollection) header() *rpcpb.ResponseHeader {
+func (r *responseBuilder) header() *rpcpb.ResponseHeader {
 	return &rpcpb.ResponseHeader{Revision: r.revision()}
 }
 
-func (r *recollection) read(req *rpcpb.RangeRequest) (resp *rpcpb.RangeResponse) {
+func (r *responseBuilder) read(req *rpcpb.RangeRequest) (resp *rpcpb.RangeResponse) {
 	if r.err = cmp.Or(r.err, r.denied); r.err == nil {
 		resp, r.err = query.Response(r.ctx, &r.past, req)
 	}
 	return resp
 }
 
-func (r *recollection) previous(wanted bool, key, end []byte) []*kvpb.KeyValue {
+func (r *responseBuilder) previous(wanted bool, key, end []byte) []*kvpb.KeyValue {
 	if !wanted {
 		return nil
 	}
 	return r.read(&rpcpb.RangeRequest{Key: key, RangeEnd: end}).GetKvs()
 }
 
-func (r *recollection) put(req *rpcpb.PutRequest) *rpcpb.PutResponse {
+func (r *responseBuilder) put(req *rpcpb.PutRequest) *rpcpb.PutResponse {
 	resp := new(rpcpb.PutResponse)
 	if prev := r.previous(req.GetPrevKv(), req.GetKey(), nil); len(prev) > 0 {
 		resp.PrevKv = prev[0]
@@ -106,7 +106,7 @@ func (r *recollection) put(req *rpcpb.PutRequest) *rpcpb.PutResponse {
 	return resp
 }
 
-func (r *recollection) deleteRange(req *rpcpb.DeleteRangeRequest) *rpcpb.DeleteRangeResponse {
+func (r *responseBuilder) deleteRange(req *rpcpb.DeleteRangeRequest) *rpcpb.DeleteRangeResponse {
 	resp := &rpcpb.DeleteRangeResponse{Deleted: r.fact()}
 	if resp.Deleted > 0 {
 		resp.PrevKvs = r.previous(req.GetPrevKv(), req.GetKey(), req.GetRangeEnd())
@@ -117,7 +117,7 @@ func (r *recollection) deleteRange(req *rpcpb.DeleteRangeRequest) *rpcpb.DeleteR
 }
 
 // txn returns the response with the empty header of a nested transaction.
-func (r *recollection) txn(req *rpcpb.TxnRequest) *rpcpb.TxnResponse {
+func (r *responseBuilder) txn(req *rpcpb.TxnRequest) *rpcpb.TxnResponse {
 	resp, ops := &rpcpb.TxnResponse{Header: new(rpcpb.ResponseHeader), Succeeded: r.fact() == 1}, req.GetFailure()
 	if resp.Succeeded {
 		ops = req.GetSuccess()

@@ -47,24 +47,24 @@ func (t *Table) Decide() (err error) {
 
 // admit returns an error unless the demand on a quota fits. Keys above a lowered limit can still be changed.
 func (t *Table) admit(q *quota) error {
-	var state, cure string
+	var state, fix string
 	switch used := q.base + q.written; {
 	case q.maxBytes > 0 && q.asked.bytes > q.maxBytes:
 		state = fmt.Sprintf("a limit of %d bytes, and the write alone has %d", q.maxBytes, q.asked.bytes)
-		cure = "write less"
+		fix = "write less"
 	case q.asked.keys > 0 && q.keys+q.asked.keys > q.maxKeys:
 		state = fmt.Sprintf("%d of %d keys, and the write adds %d", q.keys, q.maxKeys, q.asked.keys)
-		cure = "delete keys"
+		fix = "delete keys"
 	case q.maxBytes > 0 && used+q.asked.bytes > q.maxBytes:
 		state = fmt.Sprintf("%d of %d bytes with its history, and the write adds %d", used, q.maxBytes, q.asked.bytes)
-		cure = "delete keys and wait for a compaction"
+		fix = "delete keys and wait for a compaction"
 	default:
 		return nil
 	}
 	t.mu.Lock()
 	q.refused++
 	t.mu.Unlock()
-	return errs.PrefixQuota(fmt.Sprintf("%q has %s; %s, or let root raise the limit with coordd quota set", q.prefix, state, cure))
+	return errs.PrefixQuota(fmt.Sprintf("%q has %s; %s, or let root raise the limit with coordd quota set", q.prefix, state, fix))
 }
 
 // Tight reports whether a quota of key may refuse a write that puts key, and that has at most the given
