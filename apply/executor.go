@@ -14,14 +14,19 @@ import (
 
 // executor is the last link of the chain and carries out requests. Only the apply loop uses it.
 type executor struct {
-	m     *Machine
-	index uint64 // of the current entry
-	until int64  // see Machine.ApplyUntil
+	m *Machine
+	// index is the index of the current entry.
+	index uint64
+	// until is the last revision that an entry may create, or 0 for no limit. See [Machine.ApplyUntil].
+	until int64
 
-	caller  auth.Caller    // of the current entry
-	implied []lease.Change // that the writes of the current entry have caused, see leaseFor
+	// caller is the sender of the current entry.
+	caller auth.Caller
+	// implied has the changes of leases that the writes of the current entry have caused, see leaseFor.
+	implied []lease.Change
 
-	outcome []byte // memory for the outcome of the current entry
+	// outcome is a buffer for the outcome of the current entry.
+	outcome []byte
 
 	// rev and compacted are the revisions after the last request. The store's own revisions change
 	// only with Publish. Outcomes must not depend on them, since they depend on how entries are

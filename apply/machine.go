@@ -53,16 +53,23 @@ type Machine struct {
 	verify verify.Level
 	exec   *executor
 	chain  Applier
-	pos    backend.Position // last applied
-	events []mvcc.Event     // since the last Publish
-	broken error            // the reason why the machine stopped, see Err
-	damage error            // see Damage
-	orphan error            // names a key whose lease is missing, see CheckFile
+	// pos is the position of the last applied entry.
+	pos backend.Position
+	// events has the events since the last Publish.
+	events []mvcc.Event
+	// broken is the reason why the machine has stopped, see [Machine.Err].
+	broken error
+	// damage is set if that reason is a damaged data file, see [Machine.Damage].
+	damage error
+	// orphan names a key whose lease is missing, see [Machine.CheckFile].
+	orphan error
 
-	unknown bool // the entry after pos is unknown, see stopAt
+	// unknown is set if the entry after pos is unknown, see stopAt.
+	unknown bool
 
-	request decoded // of the entry being applied
-	call    Call    // the same
+	// request and call belong to the entry that is being applied. Each entry reuses their memory.
+	request decoded
+	call    Call
 }
 
 // Open opens or creates the data file at path and returns its state. [Machine.Position] is then the

@@ -61,11 +61,15 @@ func (x *executor) recall(c *Call, outcome []byte) Result {
 // responseBuilder rebuilds a response from the request and the numbers of its outcome.
 type responseBuilder struct {
 	past
-	ctx     context.Context
-	facts   []byte // those that are not used yet
-	foreign bool   // the numbers belong to another request
-	denied  error  // why the caller may not read now, or nil
-	err     error  // of the first read that has failed
+	ctx context.Context
+	// facts has the numbers of the outcome that are not used yet.
+	facts []byte
+	// foreign is set if the numbers belong to another request.
+	foreign bool
+	// denied is the reason why the caller may not read now, or nil.
+	denied error
+	// err is the error of the first read that has failed.
+	err error
 }
 
 func (r *responseBuilder) fact() int64 {
@@ -146,11 +150,14 @@ func (r *responseBuilder) txn(req *rpcpb.TxnRequest) *rpcpb.TxnResponse {
 type past struct {
 	now       query.Source
 	compacted int64
-	before    int64      // the revision before the transaction
-	changed   []interval // by the operations so far, ordered by their first keys
+	// before is the revision before the transaction.
+	before int64
+	// changed has the intervals that the operations so far have changed, ordered by their first keys.
+	changed []interval
 
-	store               *mvcc.Store
-	intervals, searched int64 // see search
+	store *mvcc.Store
+	// intervals and searched count the intervals that were read, and the keys that search has charged for them.
+	intervals, searched int64
 }
 
 // interval is [from, to). It has no end if to is nil.

@@ -15,7 +15,8 @@ import (
 // Stamper puts the leader's time in front of entries, see package internal/tables/timeline. It belongs to the goroutine
 // that appends them. The zero value is ready to use.
 type Stamper struct {
-	term   uint64 // of the last mark
+	// term and unixMs are the term and the time of the last mark.
+	term   uint64
 	unixMs int64
 }
 

@@ -21,7 +21,8 @@ const maxDepth = 1000
 type plan struct {
 	succeeded bool
 	ops       []*rpcpb.RequestOp
-	nested    []*plan // nested[i] is the plan of ops[i], or nil if that is no transaction
+	// nested[i] is the plan of ops[i], or nil if that is no transaction.
+	nested []*plan
 }
 
 // decide evaluates the compares of r against src and returns the plan.
@@ -121,11 +122,14 @@ func (x *executor) mayRun(t *mvcc.Txn, op *rpcpb.RequestOp) error {
 
 // runner carries out the operations of a plan and makes the response.
 type runner struct {
-	ctx    context.Context // of the caller; nil unless wanted is set
-	read   query.Source
-	wanted bool      // make the response
-	write  *mvcc.Txn // nil if the plan only reads
-	x      *executor // likewise
+	// ctx is the context of the caller. It is nil unless wanted is set.
+	ctx  context.Context
+	read query.Source
+	// wanted is set if a caller waits for the response.
+	wanted bool
+	// write and x are nil if the plan only reads.
+	write *mvcc.Txn
+	x     *executor
 	// err is the first error of a read for the response. Further reads are skipped after it, but
 	// the changes continue: all members must make the same changes.
 	err error

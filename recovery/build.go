@@ -42,12 +42,15 @@ func Label(m *member.Member) string { return cmp.Or(m.Name, m.ID.String()) }
 // data is the data of the newest source, in a file of its own.
 type data struct {
 	Report
-	newest   *source
-	path     string
-	members  []*member.Member // of the old cluster
-	origin   uint64           // 0 for etcd
+	newest *source
+	path   string
+	// members are the members of the old cluster.
+	members []*member.Member
+	// origin is the origin of the old cluster, or 0 for etcd.
+	origin   uint64
 	revision int64
-	wrong    error // the reason why the data are known to be wrong, or nil
+	// wrong is the reason why the data are known to be wrong, or nil.
+	wrong error
 
 	// changed is the index of the last change of the members, and former are the voters before it. They are not
 	// set if the data file of the source has that change, or for etcd.

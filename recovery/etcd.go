@@ -27,14 +27,22 @@ import (
 // until Close.
 type Etcd struct {
 	ID, Cluster member.ID
-	Index, Term uint64           // of the last entry; 0 if the member has received nothing yet
-	Commit      uint64           // index of the last entry that the member knew to be committed
-	HardTerm    uint64           // the highest term that the member has seen
-	Revision    int64            // of the data file, without the entries after it
-	Size        int64            // of the data file and the entries after it, in bytes
-	Origin      uint64           // of the cluster of coordd whose snapshot etcd has restored, or 0
-	Members     []*member.Member // after the last entry
-	Warnings    []string         // for the operator
+	// Index and Term are the position of the last entry, or 0 if the member has received nothing yet.
+	Index, Term uint64
+	// Commit is the index of the last entry that the member knew to be committed.
+	Commit uint64
+	// HardTerm is the highest term that the member has seen.
+	HardTerm uint64
+	// Revision is the revision of the data file, without the entries after it.
+	Revision int64
+	// Size is the size of the data file and the entries after it, in bytes.
+	Size int64
+	// Origin is the origin of the cluster of coordd whose snapshot etcd has restored, or 0.
+	Origin uint64
+	// Members are the members after the last entry.
+	Members []*member.Member
+	// Warnings are messages for the operator.
+	Warnings []string
 
 	source  *source
 	removed []member.ID

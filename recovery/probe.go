@@ -31,10 +31,14 @@ const withoutDNS = "fix DNS, or list that name in /etc/hosts while this command 
 type presence int
 
 const (
-	gone      presence = iota // nothing listens, or a member that cannot vote for the cluster
-	unclear                   // something listens and does not describe itself, for example because it needs TLS; or DNS is silent
-	available                 // a member with data of the cluster
-	ahead                     // such a member with committed entries that the recovered data lack
+	// gone means that nothing listens, or a member that cannot vote for the cluster.
+	gone presence = iota
+	// unclear means that DNS is silent, or that a listener does not describe itself, for example because it needs TLS.
+	unclear
+	// available means that a member with data of the cluster answers.
+	available
+	// ahead means that such a member has committed entries that the recovered data lack.
+	ahead
 )
 
 // portWith returns a port that asks with the secret in a file, or without TLS if the name is empty.

@@ -17,7 +17,8 @@ type restored struct {
 	dir      string
 	origin   uint64
 	revision int64
-	replaced bool // the new member takes its directory
+	// replaced is set if the new member takes the directory of this one.
+	replaced bool
 	lock     io.Closer
 }
 

@@ -23,18 +23,27 @@ var (
 
 // source is the data of a stopped member. No process can use that data until close.
 type source struct {
-	dir         string // data directory
-	files       string // directory of the member's files
+	// dir is the data directory.
+	dir string
+	// files is the directory of the member's files.
+	files       string
 	id, cluster member.ID
-	committed   uint64 // index of the last entry that the member knew to be committed
-	index, term uint64 // position of the last entry
-	torn        string // place of an interrupted write at the end of the WAL, or empty
+	// committed is the index of the last entry that the member knew to be committed.
+	committed uint64
+	// index and term are the position of the last entry.
+	index, term uint64
+	// torn is the place of an interrupted write at the end of the WAL, or empty.
+	torn string
 
-	file    *backend.Backend // open for reading
-	entries []*raftpb.Entry  // after the position of the file
-	log     []*raftpb.Entry  // all that were read, also those before that position
-	lock    io.Closer
-	etcd    *Etcd // nil for a member of coordd
+	// file is the data file, which is open for reading.
+	file *backend.Backend
+	// entries are the entries after the position of the file.
+	entries []*raftpb.Entry
+	// log has all entries that were read, also those before that position.
+	log  []*raftpb.Entry
+	lock io.Closer
+	// etcd is nil for a member of coordd.
+	etcd *Etcd
 }
 
 // setEntries sets the entries of the WAL, and the position of the last one.

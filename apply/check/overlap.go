@@ -24,8 +24,9 @@ type deletion struct {
 
 // bound is the end of an interval: the first key after it, or no end.
 type bound struct {
-	key  []byte
-	none bool // the interval has no end
+	key []byte
+	// none is set if the interval has no end.
+	none bool
 }
 
 // holds reports whether key is before the end.

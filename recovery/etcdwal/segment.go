@@ -35,9 +35,10 @@ const (
 
 // name is the decoded name of a segment.
 type name struct {
-	file  string
-	seq   uint64
-	index uint64 // entries from here on that are in earlier segments were replaced by later ones
+	file string
+	seq  uint64
+	// index is the index from which the entries of earlier segments were replaced by later ones.
+	index uint64
 }
 
 // parseName decodes the name of a segment, which is <sequence number>-<index>.wal in hex.
@@ -65,9 +66,12 @@ type record struct {
 type segment struct {
 	path string
 	data []byte
-	off  int    // of the next frame
-	sum  uint32 // checksum up to off; 0 before the first record that was read
-	last bool   // the last segment of the log; only there may a record be torn
+	// off is the offset of the next frame.
+	off int
+	// sum is the checksum up to off. It is 0 before the first record that was read.
+	sum uint32
+	// last is set for the last segment of the log. Only there may a record be torn.
+	last bool
 }
 
 func (s *segment) damaged(format string, args ...any) error {

@@ -9,7 +9,8 @@ import (
 // ID identifies a write that its client may send again. At most one field is set.
 type ID struct {
 	Write *coorddpb.WriteID
-	Key   string // idempotency key
+	// Key is an idempotency key.
+	Key string
 }
 
 type idKey struct{}

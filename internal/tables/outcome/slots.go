@@ -29,10 +29,12 @@ func (id slotID) row() []byte {
 type slot struct {
 	id       slotID
 	sequence uint64
-	used     uint64 // index of the entry
-	user     string
-	outcome  []byte
-	sum      uint32 // its part of Table.sum
+	// used is the index of the entry with the write.
+	used    uint64
+	user    string
+	outcome []byte
+	// sum is the checksum of the slot, which is a part of Table.sum.
+	sum uint32
 
 	prev, next *slot
 }

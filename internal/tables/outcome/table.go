@@ -28,20 +28,26 @@ const overhead = 128
 type Table struct {
 	b       *backend.Backend
 	horizon uint64
-	moved   bool // the row with the horizon and the epoch is out of date
+	// moved is set if the row with the horizon and the epoch is out of date.
+	moved bool
 
-	slots     map[slotID]*slot
-	byUse     slot // head of a ring; next was used least recently
+	slots map[slotID]*slot
+	// byUse is the head of a ring of all slots. byUse.next is the least recently used one.
+	byUse     slot
 	slotBytes int
-	changed   map[slotID]bool // the first slots of rows that are out of date
+	// changed has the first slot of each row that is out of date.
+	changed map[slotID]bool
 
-	keys      map[digest]*key
-	byAge     []*key // the oldest first
+	keys map[digest]*key
+	// byAge has all keys, the oldest first.
+	byAge     []*key
 	userBytes map[string]int
 	keyBytes  int
 
-	sum     uint32 // of the checksums of all slots and keys
-	scratch []byte // memory for computing one
+	// sum is the sum of the checksums of all slots and keys.
+	sum uint32
+	// scratch is a buffer for computing a checksum.
+	scratch []byte
 
 	epoch               atomic.Uint64
 	slotCount, keyCount atomic.Int64

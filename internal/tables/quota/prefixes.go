@@ -9,9 +9,11 @@ import (
 
 // prefixes finds the prefixes of a key in a sorted list. It never changes.
 type prefixes struct {
-	links  []link
-	shared []byte   // all prefixes begin with it
-	heads  []uint64 // of each prefix, so that a search seldom reads the prefixes, which lie all over the memory
+	links []link
+	// shared has the bytes with which all prefixes begin.
+	shared []byte
+	// heads has the head of each prefix, so that a search seldom reads the prefixes, which lie all over the memory.
+	heads []uint64
 }
 
 // link is a prefix with the place of the longest other one that it begins with, or -1.

@@ -30,14 +30,19 @@ func size(key []byte, valueBytes int) int64 { return int64(len(key) + valueBytes
 
 // quota is the limits and the usage of one prefix.
 type quota struct {
-	prefix            []byte // never changes
-	maxKeys, maxBytes int64  // 0 for no limit
-	since             int64  // the revision at which it was created
-	counted           int64  // the compacted revision that base is for
-	base, written     int64
+	// prefix never changes.
+	prefix []byte
+	// maxKeys and maxBytes are 0 if there is no limit.
+	maxKeys, maxBytes int64
+	// since is the revision at which the quota was created.
+	since int64
+	// counted is the compacted revision for which base was counted.
+	counted       int64
+	base, written int64
 
-	keys    int64
-	refused int64 // writes since the table was opened; not replicated
+	keys int64
+	// refused counts the refused writes since the table was opened. It is not replicated.
+	refused int64
 	asked   demand
 }
 
@@ -46,15 +51,21 @@ type Table struct {
 	b  *backend.Backend
 	kv *mvcc.Store
 
-	changed bool     // the tally, since the last Flush
-	asked   []*quota // by the current write
+	// changed is set if the tally has changed since the last Flush.
+	changed bool
+	// asked has the quotas in which the current write needs room.
+	asked []*quota
 
-	mu        sync.Mutex
-	quotas    []*quota  // in the order of prefixes
-	prefixes  *prefixes // of quotas
-	revision  int64     // no version below a prefix is newer
+	mu sync.Mutex
+	// quotas is sorted by prefix.
+	quotas []*quota
+	// prefixes finds the quotas of a key.
+	prefixes *prefixes
+	// No version of a key that has a quota is newer than revision.
+	revision  int64
 	compacted int64
-	due       int // the number of quotas whose count is due
+	// due is the number of quotas whose count is due.
+	due int
 }
 
 // Open reads the table from b, which has the rows of kv. The caller must call Flush before each commit.

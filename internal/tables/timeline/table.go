@@ -19,8 +19,10 @@ type mark struct{ revision, unixMs int64 }
 
 // marks is an immutable list. The last mark is apart, because a new one replaces it if it dates no revision.
 type marks struct {
-	older []mark // only grows at its end, so later lists share its memory
-	last  mark   // zero in an empty list
+	// older only grows at its end, so later lists share its memory.
+	older []mark
+	// last is zero in an empty list.
+	last mark
 }
 
 func (l *marks) len() int { return len(l.older) + int(min(l.last.revision, 1)) }

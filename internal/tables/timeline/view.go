@@ -13,8 +13,9 @@ import (
 
 // View dates the revisions of a store at one moment.
 type View struct {
-	marks              *marks
-	n                  int // of the marks whose revision is published
+	marks *marks
+	// n is the number of marks whose revision is published.
+	n                  int
 	compacted, current int64
 }
 

@@ -31,10 +31,12 @@ import (
 
 // Cluster is the membership at a position of etcd's log.
 type Cluster struct {
-	members  map[member.ID]*member.Member
-	removed  map[member.ID]bool
-	v2Keys   bool  // clients have written with the API version 2
-	v2Unread error // why the bucket was used in place of the store for that API
+	members map[member.ID]*member.Member
+	removed map[member.ID]bool
+	// v2Keys is set if clients have written with the API version 2.
+	v2Keys bool
+	// v2Unread is the reason why the bucket was used in place of the store for that API, or nil.
+	v2Unread error
 }
 
 func newCluster() *Cluster {

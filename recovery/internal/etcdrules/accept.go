@@ -40,12 +40,15 @@ func (p Replay) accepts(r *requestpb.InternalRaftRequest) (bool, error) {
 
 // checker makes the checks of etcd for one request.
 type checker struct {
-	users            *auth.State
-	leases           *lease.Table
-	caller           auth.Caller
-	outdated         bool // users or roles have changed since the credentials were verified
-	noSpace, corrupt bool // active alarms
-	early            bool // omit the checks that early patch releases omit
+	users  *auth.State
+	leases *lease.Table
+	caller auth.Caller
+	// outdated is set if users or roles have changed since the credentials were verified.
+	outdated bool
+	// noSpace and corrupt are set while these alarms are active.
+	noSpace, corrupt bool
+	// early omits the checks that early patch releases of etcd omit.
+	early bool
 }
 
 func (ck checker) passesAlarms(r *requestpb.InternalRaftRequest) bool {
