@@ -201,7 +201,7 @@ func (x *executor) divergence(r *requestpb.DivergenceRequest) Result {
 		if before.Until == a.Until { // otherwise the request is late, and there is a newer alarm
 			x.m.Alarms.clear(a)
 		}
-	case a.Until != 0 && (a.Member == 0 || x.m.Members.Get(member.ID(a.Member)) != nil && x.m.Alarms.HealthyWithout(a.Member, x.m.Members.ConfState().GetVoters())):
+	case a.Until != 0 && (a.Member == 0 || x.canDoWithout(a.Member)):
 		x.m.Alarms.raise(a)
 		if unknown, found := x.m.Alarms.Find(0, a.Type); found && x.m.Alarms.explain(unknown) {
 			x.m.Alarms.clear(unknown)
@@ -210,8 +210,13 @@ func (x *executor) divergence(r *requestpb.DivergenceRequest) Result {
 	return Result{}
 }
 
-// explain reports whether all voters that had answered when an alarm for member 0 was raised agree, but for those with an
-// alarm of their own.
+// canDoWithout reports whether a member exists, and more than half of the voters have right data without it.
+func (x *executor) canDoWithout(id uint64) bool {
+	return x.m.Members.Get(member.ID(id)) != nil && x.m.Alarms.HealthyWithout(id, x.m.Members.ConfState().GetVoters())
+}
+
+// explain reports whether all voters that had answered when an alarm for member 0 was raised agree, but for those with
+// an alarm of their own.
 func (a *Alarms) explain(unknown Alarm) bool {
 	sums := map[uint32]bool{}
 	for _, answer := range unknown.Answers {

@@ -34,9 +34,11 @@ const firstLongRevision = 1e15
 
 // At returns the value of the clock at a time.
 func (c Clock) At(now time.Time) int64 {
-	seconds, shift := now.Unix(), 20
+	seconds := now.Unix()
+	shift := 20
 	if c == ShortClock {
-		seconds, shift = seconds-time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC).Unix(), 16
+		seconds -= time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC).Unix()
+		shift = 16
 	}
 	return seconds<<shift + int64(now.Nanosecond())<<shift/int64(time.Second)
 }

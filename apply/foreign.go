@@ -38,9 +38,11 @@ func (p path) renumber(message []byte) (changed bool) {
 		var tag uint64
 		size := 0
 		for more := true; more; size++ {
-			tag, more = tag|uint64(field[size]&0x7f)<<(7*size), field[size] >= 0x80
+			tag |= uint64(field[size]&0x7f) << (7 * size)
+			more = field[size] >= 0x80
 		}
-		number, typ := protowire.Number(tag>>3), protowire.Type(tag&7)
+		number := protowire.Number(tag >> 3)
+		typ := protowire.Type(tag & 7)
 		if inner, ok := p[number]; ok && typ == protowire.BytesType {
 			content, _ := protowire.ConsumeBytes(field[size:])
 			changed = inner.renumber(content) || changed

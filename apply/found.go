@@ -28,11 +28,12 @@ const maxInherited = 1 << 61
 // a gap. Then no client of the other cluster may use it, if the other cluster has written anything
 // after this data.
 //
-// Keys, leases, users, roles, quotas and idempotency keys remain. Alarms about a lack of space or different data end, since their
-// members are not part of the new cluster.
+// Keys, leases, users, roles, quotas and idempotency keys remain. Alarms about a lack of space or different data end,
+// since their members are not part of the new cluster.
 func (m *Machine) Found(index, term uint64, members []member.Member, successor bool) error {
 	if rev := m.KV.Revision(); rev > maxInherited {
-		return fmt.Errorf("apply: revision %d is too large for a new cluster; the largest possible one is %d", rev, int64(maxInherited))
+		return fmt.Errorf("apply: revision %d is too large for a new cluster; the largest possible one is %d",
+			rev, int64(maxInherited))
 	}
 	level := m.Members.Level()
 	m.Members.Replace(members, successor)
@@ -46,8 +47,9 @@ func (m *Machine) Found(index, term uint64, members []member.Member, successor b
 	return m.Commit(true)
 }
 
-// AdoptFromEtcd prepares the data of a member of etcd for coordd. If etcd was restored from a snapshot of coordd, it has
-// kept the state that only coordd knows, without maintaining it. AdoptFromEtcd removes the parts that may be wrong now.
+// AdoptFromEtcd prepares the data of a member of etcd for coordd. If etcd was restored from a snapshot of coordd, it
+// has kept the state that only coordd knows, without maintaining it. AdoptFromEtcd removes the parts that may be wrong
+// now.
 func (m *Machine) AdoptFromEtcd() { m.tables.fromEtcd() }
 
 // setVersion sets the version of the cluster. If the cluster takes the place of another one, or
@@ -96,7 +98,8 @@ func beginsOrigin(r *memberpb.ClusterVersionSetRequest, version string) bool {
 // OriginAfter returns the origin of the cluster after the given entries, which it does not apply. It skips
 // those at or below the position.
 func (m *Machine) OriginAfter(entries []*raftpb.Entry) uint64 {
-	origin, version := m.Members.Origin(), m.Members.Version()
+	origin := m.Members.Origin()
+	version := m.Members.Version()
 	for _, e := range entries {
 		data, ok := requestField(e, fieldnum.InternalRaftRequestClusterVersionSet)
 		r := new(memberpb.ClusterVersionSetRequest)

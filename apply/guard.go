@@ -92,7 +92,13 @@ func (p permits) leaseKeys(id int64) error {
 // be a user, even if there are no keys. Any goroutine may call it.
 //
 // Deprecated: CheckLease copies all keys and ignores owners. Use [Check] or [lease.Table.KeysWithin].
-func CheckLease(st *auth.State, c auth.Caller, leases *lease.Table, id int64, may func(c auth.Caller, key, end []byte) error) error {
+func CheckLease(
+	st *auth.State,
+	c auth.Caller,
+	leases *lease.Table,
+	id int64,
+	may func(c auth.Caller, key, end []byte) error,
+) error {
 	if err := st.Known(c); err != nil || st.Admin(c) == nil {
 		return err
 	}

@@ -56,7 +56,8 @@ func (x *executor) mayPut(t *mvcc.Txn, r *rpcpb.PutRequest) error {
 // putIn carries out a put within t.
 func (x *executor) putIn(t *mvcc.Txn, r *rpcpb.PutRequest, wanted bool) *rpcpb.PutResponse {
 	resp := new(rpcpb.PutResponse)
-	value, leaseID := r.GetValue(), r.GetLease()
+	value := r.GetValue()
+	leaseID := r.GetLease()
 	if r.GetIgnoreValue() || r.GetIgnoreLease() || wanted && r.GetPrevKv() {
 		prev := previous(t, r.GetKey())
 		if r.GetIgnoreValue() {
@@ -125,7 +126,12 @@ func outOfMemory(err error) bool {
 
 // deleteIn carries out a deletion within t. It deletes the keys even if it returns an error, which
 // is the reason why the previous pairs are missing in the response.
-func deleteIn(caller context.Context, t *mvcc.Txn, r *rpcpb.DeleteRangeRequest, wanted bool) (*rpcpb.DeleteRangeResponse, error) {
+func deleteIn(
+	caller context.Context,
+	t *mvcc.Txn,
+	r *rpcpb.DeleteRangeRequest,
+	wanted bool,
+) (*rpcpb.DeleteRangeResponse, error) {
 	resp := new(rpcpb.DeleteRangeResponse)
 	var err error
 	if wanted && r.GetPrevKv() {

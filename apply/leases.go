@@ -42,7 +42,8 @@ func (x *executor) leaseRevoke(c *Call, r *rpcpb.LeaseRevokeRequest) Result {
 		return failed(err)
 	}
 	t := x.m.KV.Begin()
-	if c.Request.GetHeader().GetLeaseTerm() != 0 && x.m.Members.Level() >= formatlevel.ExpiryEvents { // by the leader's clock
+	// A revoke with a term comes from the leader's clock.
+	if c.Request.GetHeader().GetLeaseTerm() != 0 && x.m.Members.Level() >= formatlevel.ExpiryEvents {
 		t.Expiring()
 	}
 	for _, key := range keys {

@@ -59,13 +59,14 @@ func (a dedupApplier) Apply(c *Call) Result {
 	return a.x.recall(c, outcome)
 }
 
-// outcomeApplier is the link of the chain that stores the outcomes of the executor. A write that an earlier link has refused
-// has none, so it can be sent again with a new token, or when there is space.
+// outcomeApplier is the link of the chain that stores the outcomes of the executor. A write that an earlier link has
+// refused has none, so it can be sent again with a new token, or when there is space.
 type outcomeApplier struct{ x *executor }
 
 // Apply implements [Applier].
 func (a outcomeApplier) Apply(c *Call) Result {
-	x, h := a.x, c.Request.GetHeader()
+	x := a.x
+	h := c.Request.GetHeader()
 	if h.GetWrite() == nil && h.GetKey() == nil {
 		return x.Apply(c)
 	}

@@ -122,7 +122,8 @@ func (r *responseBuilder) deleteRange(req *rpcpb.DeleteRangeRequest) *rpcpb.Dele
 
 // txn returns the response with the empty header of a nested transaction.
 func (r *responseBuilder) txn(req *rpcpb.TxnRequest) *rpcpb.TxnResponse {
-	resp, ops := &rpcpb.TxnResponse{Header: new(rpcpb.ResponseHeader), Succeeded: r.fact() == 1}, req.GetFailure()
+	resp := &rpcpb.TxnResponse{Header: new(rpcpb.ResponseHeader), Succeeded: r.fact() == 1}
+	ops := req.GetFailure()
 	if resp.Succeeded {
 		ops = req.GetSuccess()
 	}
@@ -134,7 +135,8 @@ func (r *responseBuilder) txn(req *rpcpb.TxnRequest) *rpcpb.TxnResponse {
 		case op.GetRequestPut() != nil:
 			one.Response = &rpcpb.ResponseOp_ResponsePut{ResponsePut: r.put(op.GetRequestPut())}
 		case op.GetRequestDeleteRange() != nil:
-			one.Response = &rpcpb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: r.deleteRange(op.GetRequestDeleteRange())}
+			deleted := r.deleteRange(op.GetRequestDeleteRange())
+			one.Response = &rpcpb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: deleted}
 		case op.GetRequestTxn() != nil:
 			one.Response = &rpcpb.ResponseOp_ResponseTxn{ResponseTxn: r.txn(op.GetRequestTxn())}
 		default:
@@ -178,7 +180,9 @@ func intervalOf(key, end []byte) interval {
 func (i interval) has(key []byte) bool { return i.to == nil || bytes.Compare(key, i.to) < 0 }
 
 func (p *past) change(key, end []byte) {
-	at, _ := slices.BinarySearchFunc(p.changed, key, func(i interval, key []byte) int { return bytes.Compare(i.from, key) })
+	at, _ := slices.BinarySearchFunc(p.changed, key, func(i interval, key []byte) int {
+		return bytes.Compare(i.from, key)
+	})
 	p.changed = slices.Insert(p.changed, at, intervalOf(key, end))
 }
 
@@ -212,7 +216,8 @@ func (p *past) search(key, end []byte) error {
 	if len(end) == 0 {
 		return nil
 	}
-	if p.intervals++; p.intervals > freeIntervals {
+	p.intervals++
+	if p.intervals > freeIntervals {
 		p.searched += p.store.Searched(key, end, p.before, maxSearched+1-p.searched)
 	}
 	if p.searched > maxSearched {
@@ -236,7 +241,8 @@ func (p *past) Range(key, end []byte, o mvcc.RangeOptions, visit func(row []byte
 		return res, err
 	}
 	for rest := intervalOf(key, end); rest.from != nil && rest.has(rest.from); {
-		part, to := o, []byte(nil)
+		part := o
+		var to []byte
 		if part.Rev, to = p.piece(rest.from); to == nil || !rest.has(to) {
 			to = rest.to
 		}

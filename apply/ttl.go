@@ -18,11 +18,13 @@ func (x *executor) leaseFor(r *rpcpb.PutRequest, otherwise int64) int64 {
 	if r.GetTtlSeconds() <= 0 || x.m.Members.Level() < formatlevel.PutTTL {
 		return otherwise
 	}
+	ttl := min(r.GetTtlSeconds(), lease.MaxTTL)
+	details := lease.Details{Implicit: true, Owner: x.owner()}
 	// All members must choose the same id. Ids rise with the revision, so a commit changes few pages of the table of
 	// leases. Their ends look random, so that they do not take one that a client will ask for.
 	rising := uint64(x.rev)<<20 | uint64(crc32.ChecksumIEEE(r.GetKey())>>12)
 	for id := lease.ID(1<<61 | rising%(1<<61)); ; id++ {
-		if change, err := x.m.Leases.GrantWith(id, min(r.GetTtlSeconds(), lease.MaxTTL), lease.Details{Implicit: true, Owner: x.owner()}); err == nil {
+		if change, err := x.m.Leases.GrantWith(id, ttl, details); err == nil {
 			x.implied = append(x.implied, change)
 			return int64(id)
 		}

@@ -28,7 +28,8 @@ func (m *Machine) stopAt(e *raftpb.Entry, reason error) error {
 	m.unknown = true
 	m.damage = nil
 	m.broken = fmt.Errorf("%w: entry %d of term %d: %w; the entry was not applied, and the data are intact: "+
-		"start this member with the newest release that its cluster has run", ErrUnknownRequest, e.GetIndex(), e.GetTerm(), reason)
+		"start this member with the newest release that its cluster has run",
+		ErrUnknownRequest, e.GetIndex(), e.GetTerm(), reason)
 	return m.broken
 }
 
@@ -73,7 +74,8 @@ func (d *decoded) decode(data []byte) error {
 	}
 	if set := r.GetClusterVersionSet(); set != nil {
 		if raise, ok := member.ParseRaise(set.GetVer()); ok && raise.Level > member.MaxLevel {
-			return fmt.Errorf("it raises the format level to %d, and this release supports at most level %d", raise.Level, member.MaxLevel)
+			return fmt.Errorf("it raises the format level to %d, and this release supports at most level %d",
+				raise.Level, member.MaxLevel)
 		}
 	}
 	if r.Header == nil {
@@ -104,10 +106,12 @@ func knownFields(m protoreflect.Message, data []byte) error {
 func knownChange(cc raftpb.ConfChangeI) error {
 	v2 := cc.AsV2()
 	if len(v2.GetChanges()) != 1 || v2.GetTransition() != raftpb.ConfChangeTransitionAuto {
-		return fmt.Errorf("%w: %d operations with transition %s", member.ErrMalformedChange, len(v2.GetChanges()), v2.GetTransition())
+		return fmt.Errorf("%w: %d operations with transition %s",
+			member.ErrMalformedChange, len(v2.GetChanges()), v2.GetTransition())
 	}
 	switch typ := v2.GetChanges()[0].GetType(); typ {
-	case raftpb.ConfChangeAddNode, raftpb.ConfChangeAddLearnerNode, raftpb.ConfChangeUpdateNode, raftpb.ConfChangeRemoveNode:
+	case raftpb.ConfChangeAddNode, raftpb.ConfChangeAddLearnerNode,
+		raftpb.ConfChangeUpdateNode, raftpb.ConfChangeRemoveNode:
 		return nil
 	default:
 		return fmt.Errorf("%w: unknown type %d", member.ErrMalformedChange, typ)

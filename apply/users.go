@@ -40,7 +40,8 @@ func (x *executor) changeUsers(r *requestpb.InternalRaftRequest) Result {
 // authenticate stores the token of a user whose password the proposing member has verified. The
 // password may have changed since then. The response has only the last part of the token.
 func (x *executor) authenticate(r *requestpb.InternalRaftRequest) Result {
-	st, login := x.m.Auth.Current(), r.GetAuthenticate()
+	st := x.m.Auth.Current()
+	login := r.GetAuthenticate()
 	if !st.Enabled {
 		return failed(errs.ErrAuthNotEnabled)
 	}
@@ -64,7 +65,8 @@ func (x *executor) userRequest(r *requestpb.InternalRaftRequest) (resp any, err 
 		return &rpcpb.AuthDisableResponse{Header: x.header()}, nil
 	case r.GetAuthUserAdd() != nil:
 		a := r.GetAuthUserAdd()
-		return &rpcpb.AuthUserAddResponse{Header: x.header()}, x.m.Auth.AddUser(a.GetName(), []byte(a.GetHashedPassword()), a.GetOptions().GetNoPassword())
+		err := x.m.Auth.AddUser(a.GetName(), []byte(a.GetHashedPassword()), a.GetOptions().GetNoPassword())
+		return &rpcpb.AuthUserAddResponse{Header: x.header()}, err
 	case r.GetOwnerSet() != nil:
 		return &coorddpb.SetOwnerResponse{Header: x.header()}, x.setOwner(r.GetOwnerSet())
 	case r.GetGenerationBegin() != nil:
@@ -77,7 +79,8 @@ func (x *executor) userRequest(r *requestpb.InternalRaftRequest) (resp any, err 
 		return &rpcpb.AuthUserDeleteResponse{Header: x.header()}, x.m.Auth.DeleteUser(r.GetAuthUserDelete().GetName())
 	case r.GetAuthUserChangePassword() != nil:
 		c := r.GetAuthUserChangePassword()
-		return &rpcpb.AuthUserChangePasswordResponse{Header: x.header()}, x.m.Auth.SetPassword(c.GetName(), []byte(c.GetHashedPassword()))
+		err := x.m.Auth.SetPassword(c.GetName(), []byte(c.GetHashedPassword()))
+		return &rpcpb.AuthUserChangePasswordResponse{Header: x.header()}, err
 	case r.GetAuthUserGrantRole() != nil:
 		g := r.GetAuthUserGrantRole()
 		return &rpcpb.AuthUserGrantRoleResponse{Header: x.header()}, x.m.Auth.GrantRole(g.GetUser(), g.GetRole())
@@ -107,10 +110,12 @@ func (x *executor) roleRequest(r *requestpb.InternalRaftRequest) (resp any, err 
 		return &rpcpb.AuthRoleDeleteResponse{Header: x.header()}, x.m.Auth.DeleteRole(r.GetAuthRoleDelete().GetRole())
 	case r.GetAuthRoleGrantPermission() != nil:
 		g := r.GetAuthRoleGrantPermission()
-		return &rpcpb.AuthRoleGrantPermissionResponse{Header: x.header()}, x.m.Auth.GrantPermission(g.GetName(), g.GetPerm())
+		err := x.m.Auth.GrantPermission(g.GetName(), g.GetPerm())
+		return &rpcpb.AuthRoleGrantPermissionResponse{Header: x.header()}, err
 	case r.GetAuthRoleRevokePermission() != nil:
 		v := r.GetAuthRoleRevokePermission()
-		return &rpcpb.AuthRoleRevokePermissionResponse{Header: x.header()}, x.m.Auth.RevokePermission(v.GetRole(), v.GetKey(), v.GetRangeEnd())
+		err := x.m.Auth.RevokePermission(v.GetRole(), v.GetKey(), v.GetRangeEnd())
+		return &rpcpb.AuthRoleRevokePermissionResponse{Header: x.header()}, err
 	}
 	return nil, nil // a read that etcd has proposed; coordd reads users and roles without the log
 }

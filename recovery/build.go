@@ -91,7 +91,8 @@ func build(ctx context.Context, sources []*source, dir string) (*data, error) {
 			d.AbsentLearners = append(d.AbsentLearners, m)
 		}
 	}
-	if len(d.Voters) > 1 || d.changed > committed && len(d.former) > 1 { // a single voter commits everything that it has
+	// A single voter commits everything that it has.
+	if len(d.Voters) > 1 || d.changed > committed && len(d.former) > 1 {
 		d.Uncertain = newest.index - min(committed, newest.index)
 	}
 	return d, nil

@@ -23,10 +23,14 @@ func (s *source) contains(other *source) error {
 		return err
 	}
 	lacks := func(e *raftpb.Entry) bool { return e.GetIndex() <= other.committed && s.contradicts(e) }
-	if term == 0 && other.committed <= s.index && !slices.ContainsFunc(other.log, lacks) && (s.etcd == nil || !s.etcd.excludes(other.etcd)) {
+	if term == 0 &&
+		other.committed <= s.index &&
+		!slices.ContainsFunc(other.log, lacks) &&
+		(s.etcd == nil || !s.etcd.excludes(other.etcd)) {
 		return nil
 	}
-	return fmt.Errorf("%s and %s have committed different entries, so each may have acknowledged writes that the other lacks; "+
+	return fmt.Errorf("%s and %s have committed different entries, "+
+		"so each may have acknowledged writes that the other lacks; "+
 		"name only the directory whose data you want to use, and keep the other one", s.dir, other.dir)
 }
 

@@ -81,7 +81,8 @@ func openEtcd(d datadir.Dir) (_ *source, err error) {
 	}
 	log, err := etcdwal.Read(d.WALDir(), s.file.Position().Index)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("%w; if the member has a WAL in another directory (--wal-dir; for an import, --from-wal-dir), name it, since the latest writes are only there", err)
+		return nil, fmt.Errorf("%w; if the member has a WAL in another directory "+
+			"(--wal-dir; for an import, --from-wal-dir), name it, since the latest writes are only there", err)
 	}
 	if err != nil {
 		return nil, err
@@ -113,10 +114,13 @@ func (s *source) etcdCluster() (*member.Set, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", s.file.Path(), err)
 	}
-	pos, minor := s.file.Position(), etcdrules.Minor(stored.Version())
+	pos := s.file.Position()
+	minor := etcdrules.Minor(stored.Version())
 	if pos.Term == 0 && minor < 5 && (pos.Index > 0 || minor > 0) {
-		return nil, fmt.Errorf("%s has data of etcd 3.4 or older, which do not show reliably which entries were applied; "+
-			"upgrade the cluster to etcd 3.5 first, or run etcdctl snapshot save while etcd runs, and then coordd snapshot restore", s.dir)
+		return nil, fmt.Errorf("%s has data of etcd 3.4 or older, "+
+			"which do not show reliably which entries were applied; "+
+			"upgrade the cluster to etcd 3.5 first, or run etcdctl snapshot save while etcd runs, "+
+			"and then coordd snapshot restore", s.dir)
 	}
 	return stored, nil
 }
@@ -164,7 +168,8 @@ func (s *source) describeEtcd(d datadir.Dir, log *etcdwal.Log) error {
 func (s *source) installSnapshot(dir string, index uint64) error {
 	file, err := backend.Open(filepath.Join(dir, fmt.Sprintf("%016x.snap.db", index)), readOnly)
 	if err != nil {
-		return fmt.Errorf("the WAL continues after entry %d, but the data file ends at entry %d: %w", index, s.file.Position().Index, err)
+		return fmt.Errorf("the WAL continues after entry %d, but the data file ends at entry %d: %w",
+			index, s.file.Position().Index, err)
 	}
 	old := s.file
 	s.file = file
@@ -181,7 +186,9 @@ func (e *Etcd) rehearse() error {
 	}
 	needed := slices.ContainsFunc(s.entries, func(entry *raftpb.Entry) bool {
 		r, _ := etcdrules.Decode(entry) // openEtcd has decoded it before
-		return users.Current().Enabled || r.GetAuthEnable() != nil || r.GetAlarm().GetAction() == rpcpb.AlarmRequest_ACTIVATE
+		return users.Current().Enabled ||
+			r.GetAuthEnable() != nil ||
+			r.GetAlarm().GetAction() == rpcpb.AlarmRequest_ACTIVATE
 	})
 	err = s.file.ForEach(backend.BucketAlarm, func(_, _ []byte) error {
 		needed = true
@@ -199,10 +206,16 @@ func (e *Etcd) rehearse() error {
 
 // Convert writes a data file with everything that the member has to path, which it replaces. It calls
 // finish before it closes the file. The file need not be durable. progress counts bytes, and may be nil.
-func (e *Etcd) Convert(ctx context.Context, path string, progress func(done, total int64), finish func(*apply.Machine) error) error {
+func (e *Etcd) Convert(
+	ctx context.Context,
+	path string,
+	progress func(done, total int64),
+	finish func(*apply.Machine) error,
+) error {
 	done := int64(0)
 	advance := func(n int) {
-		if done += int64(n); progress != nil {
+		done += int64(n)
+		if progress != nil {
 			progress(min(done, e.Size), e.Size)
 		}
 	}
@@ -242,12 +255,15 @@ func (e *Etcd) replay(m *apply.Machine, applied func(size int) error) error {
 		}
 	}
 	if _, found := m.Alarms.Find(uint64(e.ID), rpcpb.AlarmType_CORRUPT); found {
-		return fmt.Errorf("etcd has found that the data in %s differ from those of the other members (alarm CORRUPT for member %s); "+
-			"use the data of the other members, or replace this member in etcd first", e.source.dir, e.ID)
+		return fmt.Errorf("etcd has found that the data in %s differ from those of the other members "+
+			"(alarm CORRUPT for member %s); use the data of the other members, "+
+			"or replace this member in etcd first", e.source.dir, e.ID)
 	}
 	if _, found := m.Alarms.Find(0, rpcpb.AlarmType_CORRUPT); found {
-		return fmt.Errorf("etcd has found that the data of its members differ, but not whose are wrong (alarm CORRUPT for member 0 in %s); "+
-			"start etcd again, compare with etcdctl endpoint hashkv --cluster, replace the wrong members, and run etcdctl alarm disarm", e.source.dir)
+		return fmt.Errorf("etcd has found that the data of its members differ, "+
+			"but not whose are wrong (alarm CORRUPT for member 0 in %s); "+
+			"start etcd again, compare with etcdctl endpoint hashkv --cluster, replace the wrong members, "+
+			"and run etcdctl alarm disarm", e.source.dir)
 	}
 	rules.Finish()
 	m.Members.Inherit(e.Members, e.removed)

@@ -35,7 +35,8 @@ func openOwn(d datadir.Dir, lock func(datadir.Dir) (io.Closer, error)) (_ *sourc
 	}
 	log, err := wal.Read(vfs.OS(), d.WALDir())
 	if err != nil {
-		return nil, fmt.Errorf("%w; to give up the writes that are only in this WAL, run coordd snapshot restore %s --skip-hash-check", err, d.Data())
+		return nil, fmt.Errorf("%w; to give up the writes that are only in this WAL, "+
+			"run coordd snapshot restore %s --skip-hash-check", err, d.Data())
 	}
 	path, err := newestData(d, snap.Position(log.Start))
 	if err != nil {
@@ -56,9 +57,11 @@ func openOwn(d datadir.Dir, lock func(datadir.Dir) (io.Closer, error)) (_ *sourc
 
 func errNoWAL(d datadir.Dir) error {
 	if _, err := etcdwal.Digests(d.WALDir()); err == nil {
-		return fmt.Errorf("%s has the files of etcd, not of coordd; omit this directory, or read it with coordd import", d.Root)
+		return fmt.Errorf("%s has the files of etcd, not of coordd; omit this directory, or read it with coordd import",
+			d.Root)
 	}
-	return fmt.Errorf("there is no member in %s: it has no WAL in %s; if the WAL is elsewhere, name it with --wal-dir, or with --from-wal-dir for a directory of --from",
+	return fmt.Errorf("there is no member in %s: it has no WAL in %s; "+
+		"if the WAL is elsewhere, name it with --wal-dir, or with --from-wal-dir for a directory of --from",
 		d.Root, d.WALDir())
 }
 

@@ -114,12 +114,13 @@ func presenceAt(ctx context.Context, port *ask.Port, peerURL string, newest *sou
 		}
 		return unclear, err
 	}
+	isNewer := func(s *peerpb.Span) bool { return s.Last > newest.index || s.Term > newest.term }
 	switch {
 	case member.ID(info.ClusterId) != newest.cluster || info.Blank || info.Aside:
 		return gone, nil
 	case info.AppliedIndex > newest.index:
 		return ahead, nil
-	case slices.ContainsFunc(info.Spans, func(s *peerpb.Span) bool { return s.Last > newest.index || s.Term > newest.term }):
+	case slices.ContainsFunc(info.Spans, isNewer):
 		return ahead, nil
 	}
 	return available, nil

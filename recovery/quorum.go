@@ -36,8 +36,11 @@ func (p places) majority(voters []*member.Member) bool {
 // of the voters before the change to elect a leader, and a majority of those after it to continue. Only the last
 // change in a log can be in that state, because a leader proposes one at a time.
 func checkQuorum(ctx context.Context, port *ask.Port, sources []*source, d *data) error {
-	sources = slices.DeleteFunc(slices.Clone(sources), func(s *source) bool { return splitbrain.HeldBack(vfs.OS(), s.files) })
-	electors, voters := d.electors(sources), d.Voters
+	sources = slices.DeleteFunc(slices.Clone(sources), func(s *source) bool {
+		return splitbrain.HeldBack(vfs.OS(), s.files)
+	})
+	electors := d.electors(sources)
+	voters := d.Voters
 	there := places{}
 	var absent []*member.Member
 	leaving := slices.DeleteFunc(slices.Clone(electors), func(m *member.Member) bool { return has(voters, m.ID) })
@@ -54,6 +57,8 @@ func checkQuorum(ctx context.Context, port *ask.Port, sources []*source, d *data
 	maps.Copy(there, running[ahead])
 	possible := maps.Clone(there)
 	maps.Copy(possible, running[unclear])
+	isPossible := func(m *member.Member) bool { return possible[m.ID] != "" }
+	isUnclearReplica := func(m *member.Member) bool { return m.IsReplica && running[unclear][m.ID] != "" }
 	switch {
 	case ctx.Err() != nil: // the members had no time to answer
 		return context.Cause(ctx)
@@ -63,21 +68,26 @@ func checkQuorum(ctx context.Context, port *ask.Port, sources []*source, d *data
 			start = "all available members, because a change of the members is unfinished"
 		}
 		return fmt.Errorf("the cluster can have a quorum again without losing anything: start %s. Available are %s. "+
-			"If a restored cluster has served in its place, the revision would fall: name a stopped member of that cluster with --instead-of",
+			"If a restored cluster has served in its place, the revision would fall: "+
+			"name a stopped member of that cluster with --instead-of",
 			start, there)
 	case possible.majority(voters) && possible.majority(electors):
-		return fmt.Errorf("cannot tell whether the cluster can have a quorum again: %s may have data, but this command gets no answer there, "+
-			"as with TLS (see --secret-file) or a process that hangs. If the logs there report data, start this member instead. Otherwise stop those members, and repeat the command",
+		return fmt.Errorf("cannot tell whether the cluster can have a quorum again: "+
+			"%s may have data, but this command gets no answer there, "+
+			"as with TLS (see --secret-file) or a process that hangs. "+
+			"If the logs there report data, start this member instead. "+
+			"Otherwise stop those members, and repeat the command",
 			running[unclear])
-	case possible.majority(voters) && slices.ContainsFunc(d.Absent, func(m *member.Member) bool { return possible[m.ID] != "" }):
-		return fmt.Errorf("the last change of the members may be unfinished, and only a running member can know: of %s, "+
+	case possible.majority(voters) && slices.ContainsFunc(d.Absent, isPossible):
+		return fmt.Errorf("the last change of the members may be unfinished, "+
+			"and only a running member can know: of %s, "+
 			"stop those that run, and name their data directories with --from", possible)
 	case len(running[ahead]) > 0:
 		return fmt.Errorf("other members have newer data than %s: stop %s, and name their data directories with --from",
 			d.From, running[ahead])
-	case slices.ContainsFunc(d.AbsentLearners, func(m *member.Member) bool { return m.IsReplica && running[unclear][m.ID] != "" }):
-		return fmt.Errorf("other members may have newer data than %s, but this command gets no answer there, as with TLS: "+
-			"stop %s, and name their data directories with --from", d.From, running[unclear])
+	case slices.ContainsFunc(d.AbsentLearners, isUnclearReplica):
+		return fmt.Errorf("other members may have newer data than %s, but this command gets no answer there, "+
+			"as with TLS: stop %s, and name their data directories with --from", d.From, running[unclear])
 	}
 	return nil
 }

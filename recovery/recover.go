@@ -28,7 +28,12 @@ import (
 //
 // If nothing can be missing, the revisions continue without a gap. Otherwise the new cluster is a
 // successor, see [datadir.New].
-func Import(ctx context.Context, from []datadir.Dir, to datadir.Dir, found func(data string) (datadir.New, error)) (r Report, err error) {
+func Import(
+	ctx context.Context,
+	from []datadir.Dir,
+	to datadir.Dir,
+	found func(data string) (datadir.New, error),
+) (r Report, err error) {
 	err = with(from, openEtcd, func(members []*source) (err error) {
 		for i := 0; i < len(from) && len(from) > 1; i++ { // for the comparison of the members
 			if members[i].log, err = etcdwal.Digests(from[i].WALDir()); err != nil {
@@ -41,7 +46,8 @@ func Import(ctx context.Context, from []datadir.Dir, to datadir.Dir, found func(
 				return n, err
 			}
 			r = data.Report
-			n, err = found(fmt.Sprintf("%s/%d/%d/%d/%t", data.newest.cluster, r.Term, r.Index, data.revision, r.Complete()))
+			n, err = found(fmt.Sprintf("%s/%d/%d/%d/%t",
+				data.newest.cluster, r.Term, r.Index, data.revision, r.Complete()))
 			n.Fill = data.move
 			n.Successor = !r.Complete()
 			return n, err
@@ -102,7 +108,8 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 	if err := c.To.Undo(); err != nil {
 		return r, self, err
 	}
-	dirs, create := c.From, c.To.RestoreWith
+	dirs := c.From
+	create := c.To.RestoreWith
 	var mistake *restored
 	if c.InsteadOf.Root != "" {
 		if mistake, err = openRestored(c.InsteadOf.Source(), c.To); err != nil {
@@ -116,14 +123,16 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 			return r, self, errors.New("name the data directories from before the restore with --from")
 		}
 	case wal.Exists(vfs.OS(), c.To.WALDir()):
-		dirs, create = append([]datadir.Dir{c.To}, dirs...), c.To.Replace
+		dirs = append([]datadir.Dir{c.To}, dirs...)
+		create = c.To.Replace
 	}
 	if len(dirs) == 0 {
 		return r, self, errNoWAL(c.To)
 	}
 	open := func(d datadir.Dir) (*source, error) {
 		if mistake != nil && mistake.replaced && d.Member() == c.To.Member() {
-			return nil, fmt.Errorf("%s has the restored member: --from needs the directories from before the restore", d.Root)
+			return nil, fmt.Errorf("%s has the restored member: --from needs the directories from before the restore",
+				d.Root)
 		}
 		if d.Root == c.To.Root { // its files will be moved
 			return openOwn(d, datadir.Dir.Lock)
@@ -149,12 +158,16 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 			self = c.describe(members, data)
 			urls, err := member.ParsePeerURLs(self.PeerURLs)
 			if err != nil {
-				return n, fmt.Errorf("the new member needs an address for other members (--initial-advertise-peer-urls): %w", err)
+				return n, fmt.Errorf("the new member needs an address for other members "+
+					"(--initial-advertise-peer-urls): %w", err)
 			}
 			self.PeerURLs = urls
 			self.ID = member.BootstrapID(urls, rand.Text()) // a new id
 			r.Elsewhere = !anyMemberAt(data.members, urls)
-			r.FromReplica = anyMemberAt(slices.DeleteFunc(slices.Clone(data.members), func(m *member.Member) bool { return !m.IsReplica }), urls)
+			replicas := slices.DeleteFunc(slices.Clone(data.members), func(m *member.Member) bool {
+				return !m.IsReplica
+			})
+			r.FromReplica = anyMemberAt(replicas, urls)
 			n = datadir.Founder(self.ID, []member.Member{self})
 			n.Fill = data.move
 			n.Successor = true
@@ -213,10 +226,12 @@ func (c *Recovery) admit(ctx context.Context, port *ask.Port, members []*source,
 // member, or if it is known to be wrong. mistake may be nil.
 func check(ctx context.Context, port *ask.Port, members []*source, data *data, mistake *restored) error {
 	if data.find(data.newest.id) == nil {
-		return fmt.Errorf("member %s in %s was removed from its cluster, so its data is old", data.newest.id, data.newest.dir)
+		return fmt.Errorf("member %s in %s was removed from its cluster, so its data is old",
+			data.newest.id, data.newest.dir)
 	}
 	if err := cmp.Or(data.wrong, data.newest.verify(ctx)); err != nil {
-		return fmt.Errorf("%w: use the data directory of another member, or restore a backup that is older than the damage", err)
+		return fmt.Errorf("%w: use the data directory of another member, "+
+			"or restore a backup that is older than the damage", err)
 	}
 	if mistake != nil {
 		return mistake.check(members[0], data)

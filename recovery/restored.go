@@ -42,9 +42,13 @@ func openRestored(d, to datadir.Dir) (_ *restored, err error) {
 	if err != nil {
 		return nil, errors.Join(err, r.lock.Close())
 	}
-	if r.origin, r.revision = m.Members.Origin(), m.KV.Revision(); m.Members.Version() == "" {
-		err = fmt.Errorf("the member in %s has never served, so it lacks the revisions of the restored cluster: if this command has made it, "+
-			"the restore is undone, so start it; otherwise name another member with --instead-of; if no restored member has ever served, move the old data directories back and start the members", d.Root)
+	r.origin = m.Members.Origin()
+	r.revision = m.KV.Revision()
+	if m.Members.Version() == "" {
+		err = fmt.Errorf("the member in %s has never served, so it lacks the revisions of the restored cluster: "+
+			"if this command has made it, "+
+			"the restore is undone, so start it; otherwise name another member with --instead-of; "+
+			"if no restored member has ever served, move the old data directories back and start the members", d.Root)
 	}
 	if err := errors.Join(err, m.Close()); err != nil {
 		return nil, errors.Join(err, r.lock.Close())
@@ -59,11 +63,15 @@ func (r *restored) check(first *source, d *data) error {
 	case err != nil:
 		return err
 	case swapped:
-		return fmt.Errorf("%s was restored from the cluster of %s, so the two are swapped: --from needs the directories from before the restore, and --instead-of one from after it", first.dir, r.dir)
+		return fmt.Errorf("%s was restored from the cluster of %s, so the two are swapped: "+
+			"--from needs the directories from before the restore, and --instead-of one from after it",
+			first.dir, r.dir)
 	case r.origin != 0 && r.origin == d.origin:
-		return fmt.Errorf("%s and %s belong to the same cluster: --from needs the directories from before the restore, and --instead-of one from after it", d.From, r.dir)
+		return fmt.Errorf("%s and %s belong to the same cluster: "+
+			"--from needs the directories from before the restore, and --instead-of one from after it", d.From, r.dir)
 	case !d.Complete():
-		return fmt.Errorf("the other members of the old cluster may have newer writes: name the old data directories of at least %d of its %d members with --from",
+		return fmt.Errorf("the other members of the old cluster may have newer writes: "+
+			"name the old data directories of at least %d of its %d members with --from",
 			len(d.Voters)/2+1, len(d.Voters))
 	}
 	return nil

@@ -54,7 +54,8 @@ func (s *source) setEntries(entries []*raftpb.Entry, committed uint64) error {
 		entries = entries[1:]
 	}
 	if len(entries) > 0 && entries[0].GetIndex() != pos.Index+1 {
-		return fmt.Errorf("the data file of %s ends at entry %d, but its WAL begins with entry %d: the entries in between are missing; restore a snapshot instead",
+		return fmt.Errorf("the data file of %s ends at entry %d, but its WAL begins with entry %d: "+
+			"the entries in between are missing; restore a snapshot instead",
 			s.dir, pos.Index, entries[0].GetIndex())
 	}
 	if len(entries) > 0 && entries[0].GetTerm() < pos.Term {
@@ -95,7 +96,8 @@ func newestOf(sources []*source) (*source, error) {
 	newest := sources[0]
 	for _, s := range sources[1:] {
 		if s.cluster != newest.cluster {
-			return nil, fmt.Errorf("%s belongs to cluster %s, but %s belongs to cluster %s; name only directories of one cluster",
+			return nil, fmt.Errorf("%s belongs to cluster %s, but %s belongs to cluster %s; "+
+				"name only directories of one cluster",
 				newest.dir, newest.cluster, s.dir, s.cluster)
 		}
 		if s.compare(newest) > 0 {
@@ -129,7 +131,8 @@ func (s *source) write(ctx context.Context, d *data) error {
 	}
 	for i, e := range slices.Backward(s.entries) {
 		if e.GetType() != raftpb.EntryNormal {
-			d.changed, d.former = e.GetIndex(), votersOf(m.MembersAfter(s.entries[:i]))
+			d.changed = e.GetIndex()
+			d.former = votersOf(m.MembersAfter(s.entries[:i]))
 			break
 		}
 	}
@@ -138,7 +141,8 @@ func (s *source) write(ctx context.Context, d *data) error {
 	d.origin = m.Members.Origin()
 	d.revision = m.KV.Revision()
 	if _, diverged := m.Alarms.Diverged(uint64(s.id)); diverged {
-		d.wrong = fmt.Errorf("the data in %s differ from those of the other members (alarm CORRUPT for member %s)", s.dir, s.id)
+		d.wrong = fmt.Errorf("the data in %s differ from those of the other members (alarm CORRUPT for member %s)",
+			s.dir, s.id)
 	}
 	return errors.Join(err, m.Close())
 }

@@ -62,7 +62,8 @@ func branchPairs(ops []*rpcpb.RequestOp) (n int) {
 		default:
 			continue
 		}
-		if n++; len(end) > 0 {
+		n++
+		if len(end) > 0 {
 			n++
 		}
 	}

@@ -86,7 +86,8 @@ func list(dir string, after uint64) ([]name, error) {
 			continue
 		}
 		if k := len(names); k > 0 && n.seq != names[k-1].seq+1 {
-			return nil, fmt.Errorf("%w: %s: segment %016x before %s is missing", ErrDamaged, dir, names[k-1].seq+1, n.file)
+			return nil, fmt.Errorf("%w: %s: segment %016x before %s is missing",
+				ErrDamaged, dir, names[k-1].seq+1, n.file)
 		}
 		if n.index <= after+1 {
 			names = names[:0] // the earlier ones have older entries only
@@ -159,7 +160,8 @@ func (r *reader) add(rec record) error {
 	case kindChecksum:
 		return nil
 	default:
-		return fmt.Errorf("a record has the unknown type %d; use a release of coordd that knows this version of etcd", rec.kind)
+		return fmt.Errorf("a record has the unknown type %d; use a release of coordd that knows this version of etcd",
+			rec.kind)
 	}
 }
 

@@ -91,7 +91,9 @@ func (s *segment) next() (rec record, ok bool, err error) {
 		}
 		return rec, false, nil
 	}
-	length, size, flags := field&(1<<56-1), uint64(frameHeader), field>>56
+	length := field & (1<<56 - 1)
+	size := uint64(frameHeader)
+	flags := field >> 56
 	size += length + flags&7
 	if flags != 0 && flags&^7 != 0x80 || size%8 != 0 {
 		return rec, false, s.damaged("a record has the invalid length %x", field)
@@ -138,7 +140,8 @@ func (s *segment) torn(frame []byte, length, size uint64) bool {
 		if isZero(frame[:n]) {
 			return true
 		}
-		at, frame = at+n, frame[n:]
+		at += n
+		frame = frame[n:]
 	}
 	return false
 }

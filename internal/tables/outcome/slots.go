@@ -22,7 +22,9 @@ func (id slotID) compare(o slotID) int {
 }
 
 func (id slotID) row() []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(append(make([]byte, 0, 17), slotRow), id.client), id.slot/rowSlots)
+	row := append(make([]byte, 0, 17), slotRow)
+	row = binary.BigEndian.AppendUint64(row, id.client)
+	return binary.BigEndian.AppendUint64(row, id.slot/rowSlots)
 }
 
 // slot is the last write of a slot.
@@ -43,14 +45,17 @@ func (s *slot) size() int { return overhead + len(s.user) + len(s.outcome) }
 
 func (s *slot) appendTo(v []byte) []byte {
 	v = append(v, byte(s.id.slot%rowSlots))
-	return appendTail(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(v, s.sequence), s.used), s.user, s.outcome)
+	v = binary.BigEndian.AppendUint64(v, s.sequence)
+	v = binary.BigEndian.AppendUint64(v, s.used)
+	return appendTail(v, s.user, s.outcome)
 }
 
 func decodeSlots(k, v []byte) (all []*slot, ok bool) {
 	if len(k) != 17 {
 		return nil, false
 	}
-	client, first := binary.BigEndian.Uint64(k[1:]), binary.BigEndian.Uint64(k[9:])*rowSlots
+	client := binary.BigEndian.Uint64(k[1:])
+	first := binary.BigEndian.Uint64(k[9:]) * rowSlots
 	for least := byte(0); len(v) > 17 && v[0] >= least && v[0] < rowSlots; {
 		s := &slot{
 			id:       slotID{client, first + uint64(v[0])},

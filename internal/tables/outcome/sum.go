@@ -12,12 +12,17 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 //
 // Members of different releases compare it. So a change of its definition needs a new backend.WindowVersion.
 func (t *Table) Sum() uint32 {
-	head := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(append(t.scratch[:0], headRow), t.horizon), t.epoch.Load())
+	head := append(t.scratch[:0], headRow)
+	head = binary.BigEndian.AppendUint64(head, t.horizon)
+	head = binary.BigEndian.AppendUint64(head, t.epoch.Load())
 	return max(1, t.sum+t.checksum(head))
 }
 
 func (t *Table) slotSum(s *slot) uint32 {
-	return t.checksum(s.appendTo(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(append(t.scratch[:0], slotRow), s.id.client), s.id.slot)))
+	data := append(t.scratch[:0], slotRow)
+	data = binary.BigEndian.AppendUint64(data, s.id.client)
+	data = binary.BigEndian.AppendUint64(data, s.id.slot)
+	return t.checksum(s.appendTo(data))
 }
 
 func (t *Table) keySum(k *key) uint32 {

@@ -126,7 +126,9 @@ func (t *Table) Flush() {
 	clear(t.changed)
 	if t.moved {
 		t.moved = false
-		t.b.Put(backend.BucketOutcomes, []byte{headRow}, binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, t.horizon), t.epoch.Load()))
+		head := binary.BigEndian.AppendUint64(nil, t.horizon)
+		head = binary.BigEndian.AppendUint64(head, t.epoch.Load())
+		t.b.Put(backend.BucketOutcomes, []byte{headRow}, head)
 	}
 }
 

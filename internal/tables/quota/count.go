@@ -52,7 +52,10 @@ func (t *Table) Due() bool {
 func (t *Table) Count(ctx context.Context) ([]*requestpb.QuotaCountRequest, error) {
 	quotas, at := t.copy(func(q *quota) bool { return q.counted < t.compacted })
 	sums, err := t.measure(ctx, quotas, at)
-	for n := 0; errors.Is(err, errs.ErrFutureRev) && n < publishChecks && backoff.Sleep(ctx, time.Millisecond) == nil; n++ {
+	for n := 0; errors.Is(err, errs.ErrFutureRev) && n < publishChecks; n++ {
+		if backoff.Sleep(ctx, time.Millisecond) != nil {
+			break
+		}
 		sums, err = t.measure(ctx, quotas, at) // under load, a newer copy would not be published either
 	}
 	if err != nil {
@@ -62,9 +65,11 @@ func (t *Table) Count(ctx context.Context) ([]*requestpb.QuotaCountRequest, erro
 	room := 0
 	for i, q := range quotas {
 		if room <= 0 {
-			requests, room = append(requests, &requestpb.QuotaCountRequest{Compacted: at.Compacted}), entryBytes
+			requests = append(requests, &requestpb.QuotaCountRequest{Compacted: at.Compacted})
+			room = entryBytes
 		}
-		last, count := requests[len(requests)-1], &requestpb.QuotaCount{
+		last := requests[len(requests)-1]
+		count := &requestpb.QuotaCount{
 			Prefix: q.prefix,
 			Since:  q.since,
 			Base:   sums[i] - q.written,
@@ -98,7 +103,8 @@ func (t *Table) measure(ctx context.Context, quotas []*quota, at mvcc.Extent) ([
 	for _, q := range quotas {
 		at.Ranges = append(at.Ranges, [2][]byte{q.prefix, kvpb.PrefixEnd(q.prefix)})
 	}
-	list, sums := prefixesOf(quotas), make([]int64, len(quotas))
+	list := prefixesOf(quotas)
+	sums := make([]int64, len(quotas))
 	return sums, t.kv.EachVersion(ctx, at, func(key []byte, valueBytes int) {
 		for i := range list.of(key) {
 			sums[i] += size(key, valueBytes)
@@ -127,8 +133,8 @@ func (t *Table) Counted(r *requestpb.QuotaCountRequest) {
 	}
 }
 
-// Verify returns an error unless the numbers of keys, and the bytes for which no count is due, equal a recount. Only the
-// apply loop may call it, after it has published the keys.
+// Verify returns an error unless the numbers of keys, and the bytes for which no count is due, equal a recount. Only
+// the apply loop may call it, after it has published the keys.
 func (t *Table) Verify() error {
 	for _, q := range t.quotas {
 		if keys := t.countKeys(q.prefix); keys != q.keys {
@@ -139,7 +145,8 @@ func (t *Table) Verify() error {
 	sums, err := t.measure(context.Background(), quotas, at)
 	for i, q := range quotas {
 		if err == nil && sums[i] != q.base+q.written {
-			err = fmt.Errorf("the quota of %q has counted %d bytes, but there are %d", q.prefix, q.base+q.written, sums[i])
+			err = fmt.Errorf("the quota of %q has counted %d bytes, but there are %d",
+				q.prefix, q.base+q.written, sums[i])
 		}
 	}
 	return err

@@ -17,7 +17,8 @@ func (t *Table) Empty() bool { return len(t.quotas) == 0 }
 // Ask notes a put of the write that txn is about to run. Call [Table.Decide] after the last one.
 func (t *Table) Ask(txn *mvcc.Txn, put *rpcpb.PutRequest) {
 	for i := range t.prefixes.of(put.Key) {
-		q, value := t.quotas[i], len(put.Value)
+		q := t.quotas[i]
+		value := len(put.Value)
 		if q.asked == (demand{}) {
 			t.asked = append(t.asked, q)
 		}
@@ -64,7 +65,8 @@ func (t *Table) admit(q *quota) error {
 	t.mu.Lock()
 	q.refused++
 	t.mu.Unlock()
-	return errs.PrefixQuota(fmt.Sprintf("%q has %s; %s, or let root raise the limit with coordd quota set", q.prefix, state, fix))
+	return errs.PrefixQuota(fmt.Sprintf("%q has %s; %s, or let root raise the limit with coordd quota set",
+		q.prefix, state, fix))
 }
 
 // Tight reports whether a quota of key may refuse a write that puts key, and that has at most the given

@@ -121,7 +121,9 @@ func decodeRow(key, value []byte) (row []mark) {
 		if n <= 0 || k <= 0 || next.revision < m.revision || (revisions == 0) != (row == nil) {
 			return nil
 		}
-		m, row, value = next, append(row, next), value[n+k:]
+		m = next
+		row = append(row, next)
+		value = value[n+k:]
 	}
 	return row
 }

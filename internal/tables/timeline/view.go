@@ -60,7 +60,8 @@ const namedCandidates = 5
 // At returns the last revision that was certainly not written after t. It includes all that were written a [Span]
 // before t. The error wraps errs.ErrTimeTooEarly or errs.ErrTimeAmbiguous, and has times in the zone of t.
 func (v View) At(t time.Time) (revision int64, err error) {
-	limit, first := t.Add(-Span).UnixMilli(), max(v.upTo(v.compacted)-1, 0)
+	limit := t.Add(-Span).UnixMilli()
+	first := max(v.upTo(v.compacted)-1, 0)
 	var fits []int // marks up to the limit whose next one is after it; first-1 stands for all earlier revisions
 	for i := first - 1; i < v.n && len(fits) <= namedCandidates; i++ {
 		if (i < first || v.marks.at(i).unixMs <= limit) && (i+1 == v.n || v.marks.at(i+1).unixMs > limit) {
@@ -75,9 +76,11 @@ func (v View) At(t time.Time) (revision int64, err error) {
 	case v.end(i) == 1 && v.compacted == 1: // the empty store
 		return 1, nil
 	case v.n == 0:
-		return 0, fmt.Errorf("%w: no change has a time yet; the current revision is %d", errs.ErrTimeTooEarly, v.current)
+		return 0, fmt.Errorf("%w: no change has a time yet; the current revision is %d",
+			errs.ErrTimeTooEarly, v.current)
 	case v.end(i) < v.compacted:
-		return 0, fmt.Errorf("%w: it is compacted up to revision %d, of %s", errs.ErrTimeTooEarly, v.compacted, v.text(first, t.Location()))
+		return 0, fmt.Errorf("%w: it is compacted up to revision %d, of %s",
+			errs.ErrTimeTooEarly, v.compacted, v.text(first, t.Location()))
 	case v.marks.at(first).unixMs <= t.UnixMilli():
 		return v.end(i), nil
 	default:
@@ -109,14 +112,17 @@ func (v View) text(i int, zone *time.Location) string {
 // Aged returns a revision up to which all were written before t, or 0. A mark whose time has fallen, or lies after now,
 // has a wrong clock or follows one. Its revisions count as old only if those of a later mark are.
 func (v View) Aged(t, now time.Time) (revision int64) {
-	limit, latest, newest := t.Add(-Span).UnixMilli(), now.UnixMilli(), int64(math.MinInt64)
+	limit := t.Add(-Span).UnixMilli()
+	latest := now.UnixMilli()
+	newest := int64(math.MinInt64)
 	for i := range v.n {
 		switch ms := v.marks.at(i).unixMs; {
 		case ms < newest || ms > latest:
 		case ms > limit:
 			return revision
 		default:
-			newest, revision = ms, v.end(i)
+			newest = ms
+			revision = v.end(i)
 		}
 	}
 	return revision

@@ -59,7 +59,8 @@ func Read(d datadir.Dir, stored *member.Set, pos backend.Position, tail []*raftp
 		return nil, err
 	}
 	for id, m := range c.members {
-		m.IsLearner = slices.Contains(conf.GetLearners(), uint64(id)) || m.IsLearner && !slices.Contains(conf.GetVoters(), uint64(id))
+		m.IsLearner = slices.Contains(conf.GetLearners(), uint64(id)) ||
+			m.IsLearner && !slices.Contains(conf.GetVoters(), uint64(id))
 	}
 	for _, e := range tail {
 		if err := c.apply(e); err != nil {
@@ -80,7 +81,8 @@ func (c *Cluster) Removed() []member.ID { return slices.Sorted(maps.Keys(c.remov
 // Warnings returns what an operator must know about the files.
 func (c *Cluster) Warnings() (all []string) {
 	if c.v2Keys {
-		all = append(all, "clients have written keys with etcd's API version 2, which coordd does not have; these keys remain only in etcd's files")
+		all = append(all, "clients have written keys with etcd's API version 2, which coordd does not have; "+
+			"these keys remain only in etcd's files")
 	}
 	if c.v2Unread != nil {
 		all = append(all, fmt.Sprintf("the names and URLs of etcd's members may be outdated: %v", c.v2Unread))
@@ -166,7 +168,8 @@ func (c *Cluster) apply(e *raftpb.Entry) error {
 	}
 	r, err := etcdrules.Decode(e)
 	if set := r.GetClusterMemberAttrSet(); set != nil {
-		c.publish(member.ID(set.GetMember_ID()), set.GetMemberAttributes().GetName(), set.GetMemberAttributes().GetClientUrls())
+		attributes := set.GetMemberAttributes()
+		c.publish(member.ID(set.GetMember_ID()), attributes.GetName(), attributes.GetClientUrls())
 	}
 	return err
 }
@@ -205,7 +208,8 @@ func (c *Cluster) change(e *raftpb.Entry) error {
 	switch {
 	case c.removed[id], c.taken(to.PeerURLs, id):
 	case m == nil:
-		if !to.IsPromote && (cc.GetType() == raftpb.ConfChangeAddNode || cc.GetType() == raftpb.ConfChangeAddLearnerNode) {
+		if !to.IsPromote &&
+			(cc.GetType() == raftpb.ConfChangeAddNode || cc.GetType() == raftpb.ConfChangeAddLearnerNode) {
 			c.members[id] = &to.Member
 		}
 	case cc.GetType() == raftpb.ConfChangeRemoveNode:

@@ -33,7 +33,8 @@ func (p Replay) accepts(r *requestpb.InternalRaftRequest) (bool, error) {
 	ck.early = true
 	minor := Minor(p.m.Members.Version())
 	if minor < 7 && ck.passesAlarms(r) && (ck.permits(r) || minor < 6 && (ck.noSpace || ck.corrupt)) {
-		return false, fmt.Errorf("some releases of etcd 3.%d accept this request, and others refuse it; %w", max(minor, 5), ErrUndecided)
+		return false, fmt.Errorf("some releases of etcd 3.%d accept this request, and others refuse it; %w",
+			max(minor, 5), ErrUndecided)
 	}
 	return false, nil
 }
@@ -81,7 +82,8 @@ func (ck checker) permits(r *requestpb.InternalRaftRequest) bool {
 		return ck.lease(r.LeaseRevoke.ID)
 	case r.AuthEnable != nil, r.AuthDisable != nil, r.AuthUserAdd != nil, r.AuthUserDelete != nil,
 		r.AuthUserChangePassword != nil, r.AuthUserGrantRole != nil, r.AuthUserRevokeRole != nil,
-		r.AuthRoleAdd != nil, r.AuthRoleDelete != nil, r.AuthRoleGrantPermission != nil, r.AuthRoleRevokePermission != nil:
+		r.AuthRoleAdd != nil, r.AuthRoleDelete != nil,
+		r.AuthRoleGrantPermission != nil, r.AuthRoleRevokePermission != nil:
 		return ck.admin()
 	}
 	return true
@@ -98,7 +100,9 @@ func (ck checker) write(key, end []byte) bool {
 }
 
 func (ck checker) lease(id int64) bool {
-	return ck.admin() || !slices.ContainsFunc(ck.leases.Keys(lease.ID(id)), func(key string) bool { return !ck.write([]byte(key), nil) })
+	return ck.admin() || !slices.ContainsFunc(ck.leases.Keys(lease.ID(id)), func(key string) bool {
+		return !ck.write([]byte(key), nil)
+	})
 }
 
 func (ck checker) put(r *rpcpb.PutRequest) bool {

@@ -16,7 +16,8 @@ import (
 )
 
 // ErrUndecided is wrapped by the error for an entry whose outcome only etcd can determine.
-var ErrUndecided = errors.New("start the members of etcd again and stop them with SIGTERM, so that etcd stores the outcome")
+var ErrUndecided = errors.New("start the members of etcd again and stop them with SIGTERM, " +
+	"so that etcd stores the outcome")
 
 // shortestTTL is that of etcd with the default election timeout, in seconds.
 const shortestTTL = 2
@@ -45,7 +46,8 @@ func Decode(e *raftpb.Entry) (*requestpb.InternalRaftRequest, error) {
 	add, change := r.GetAuthUserAdd(), r.GetAuthUserChangePassword()
 	if add.GetPassword() != "" && add.GetHashedPassword() == "" && !add.GetOptions().GetNoPassword() ||
 		change.GetPassword() != "" && change.GetHashedPassword() == "" {
-		return nil, errors.New("the request has a password in the form of etcd 3.4; start the member once with etcd 3.5 or later, and stop it again")
+		return nil, errors.New("the request has a password in the form of etcd 3.4; " +
+			"start the member once with etcd 3.5 or later, and stop it again")
 	}
 	return r, nil
 }
