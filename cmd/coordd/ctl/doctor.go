@@ -82,6 +82,7 @@ func (s *settings) examineCluster(cmd *cobra.Command, prefix string) error {
 	if err != nil {
 		return err
 	}
+	s.addHashes(cmd.Context(), answers)
 	services, denied, err := s.examineServices(cmd.Context(), answers, prefix)
 	if err != nil {
 		return exit.OrInterrupted(cmd.Context(), err)

@@ -116,6 +116,7 @@ func TestDoctorDataDiffer(t *testing.T) {
 			differ(l, "m1", "m2")
 			f := l.findings("", "data-differ", "even-voters")[0]
 			l.follow(f, "hashkv")
+			l.follow(f, "snapshot save")
 			l.follow(f, "member remove", "WRONG_MEMBER", "m2")
 			l.settle()
 			l.follow(f, "alarm disarm")

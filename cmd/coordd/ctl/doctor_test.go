@@ -121,7 +121,8 @@ func TestDoctorOverrule(t *testing.T) {
 		}
 		l.want("snapshot save "+l.path("other.db"), 0)
 		l.stop("m1")
-		l.follow(aside, "overrule")
+		l.follow(aside, "overrule --dry-run")
+		l.follow(aside, "overrule --data-dir")
 		l.settle()
 		l.follow(l.findings("--endpoints m2:2379", "member-down")[0], "member remove")
 		l.rejoin("m1", "m2", "m3")

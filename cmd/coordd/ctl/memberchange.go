@@ -39,6 +39,7 @@ func newMemberAdd(s *settings) *cobra.Command {
 				} else if learner {
 					add = c.MemberAddAsLearner
 				}
+				before := s.beforeChange(ctx, c)
 				r, err := add(ctx, urls...)
 				if err != nil {
 					return err
@@ -49,6 +50,9 @@ func newMemberAdd(s *settings) *cobra.Command {
 							"%x; remove it: %w", r.Member.GetID(), err)
 					}
 					return errs.ErrReplicasUnsupported
+				}
+				if !learner && !replica {
+					defer noteSettings(p, before, r.Members, r.Member.GetID())
 				}
 				return p.Show(memberAddView(r, args[0], learner, s.Hex))
 			})
@@ -99,9 +103,8 @@ func memberAddView(r *rpcpb.MemberAddResponse, name string, learner, hex bool) o
 
 func newMemberRemove(s *settings) *cobra.Command {
 	var ifExists bool
-	remove := onMember(s, func(ctx context.Context, c *client.Client, id uint64) (output.View, error) {
-		r, err := c.MemberRemove(ctx, id)
-		return memberView(r, id, r.GetMembers(), "removed from", s.Hex), err
+	remove := changeMember(s, "removed from", func(ctx context.Context, c *client.Client, id uint64) (changedMembers, error) {
+		return c.MemberRemove(ctx, id)
 	})
 	c := &cobra.Command{
 		Use:     "remove <name or id>",
@@ -153,12 +156,11 @@ func newMemberUpdate(s *settings) *cobra.Command {
 		Short:   "Replace the peer URLs of a member",
 		Example: "  coordd member update 8e9e05c52164694d --peer-urls http://10.0.0.5:2380",
 		Args:    cliargs.Arguments(1, 1, "the name or id of a member"),
-		RunE: onMember(s, func(ctx context.Context, c *client.Client, id uint64) (output.View, error) {
+		RunE: changeMember(s, "updated in", func(ctx context.Context, c *client.Client, id uint64) (changedMembers, error) {
 			if len(urls) == 0 {
-				return output.View{}, exit.Errorf(exit.Arguments, "member peer urls not provided; set --peer-urls")
+				return nil, exit.Errorf(exit.Arguments, "member peer urls not provided; set --peer-urls")
 			}
-			r, err := c.MemberUpdate(ctx, id, urls...)
-			return memberView(r, id, r.GetMembers(), "updated in", s.Hex), err
+			return c.MemberUpdate(ctx, id, urls...)
 		}),
 	}
 	c.Flags().StringSliceVar(&urls, "peer-urls", nil, "URLs at which the other members reach the member")
@@ -172,9 +174,8 @@ func newMemberPromote(s *settings) *cobra.Command {
 		Long:    "Makes a learner a voter. The learner must have caught up with the leader.",
 		Example: "  coordd member promote 8e9e05c52164694d",
 		Args:    cliargs.Arguments(1, 1, "the name or id of a learner"),
-		RunE: onMember(s, func(ctx context.Context, c *client.Client, id uint64) (output.View, error) {
-			r, err := c.MemberPromote(ctx, id)
-			return memberView(r, id, r.GetMembers(), "promoted in", s.Hex), err
+		RunE: changeMember(s, "promoted in", func(ctx context.Context, c *client.Client, id uint64) (changedMembers, error) {
+			return c.MemberPromote(ctx, id)
 		}),
 	}
 }
@@ -187,6 +188,29 @@ func onMember(s *settings, do func(ctx context.Context, c *client.Client, id uin
 			return output.View{}, err
 		}
 		return do(ctx, c, id)
+	})
+}
+
+// changedMembers is the response to a change of one member.
+type changedMembers interface {
+	output.Response
+	GetMembers() []*rpcpb.Member
+}
+
+// changeMember is like onMember for a command that changes the member. For what, see memberView.
+func changeMember(s *settings, what string, change func(context.Context, *client.Client, uint64) (changedMembers, error)) runE {
+	return s.running(func(ctx context.Context, c *client.Client, p *output.Printer, args []string) error {
+		id, err := memberID(ctx, c, args[0])
+		if err != nil {
+			return err
+		}
+		before := s.beforeChange(ctx, c)
+		r, err := change(ctx, c, id)
+		if err != nil {
+			return err
+		}
+		defer noteSettings(p, before, r.GetMembers(), 0)
+		return p.Show(memberView(r, id, r.GetMembers(), what, s.Hex))
 	})
 }
 

@@ -31,6 +31,20 @@ func TestOverrule(t *testing.T) {
 		line := fmt.Appendf(nil, "%08x %s\n", crc32.ChecksumIEEE([]byte(record)), record)
 		must.OK(t, os.WriteFile(filepath.Join(dir, "member", "standing"), line, 0o600))
 	}
+	for record, effect := range map[string]string{
+		`{"floor":9}`:                     "would give up the committed entries up to 9",
+		`{"original":"http://m2:2380"}`:   "Stop the original first",
+		`{"rival":{"card":{}}}`:           "fencing tokens would fall",
+		`{"rival":{"card":{}},"floor":9}`: "would still wait for a leader",
+	} {
+		store(record)
+		before, _ := filepath.Glob(filepath.Join(dir, "member", "*"))
+		out, errOut, code := tl.run(t.Context(), "", "overrule", "--dry-run", "--data-dir", dir, "-w", "json")
+		after, _ := filepath.Glob(filepath.Join(dir, "member", "*"))
+		if code != 0 || !strings.Contains(out, effect) || len(after) != len(before) {
+			t.Errorf("dry run for %s: exit code %d, files %q: %s%s", record, code, after, out, errOut)
+		}
+	}
 	store(`{"floor":9,"reason":"entries are missing"}`)
 	expect(dir, 0, "Overruled: entries are missing")
 	expect(dir, 0, "no longer waits for the committed entries up to 9")

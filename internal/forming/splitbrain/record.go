@@ -119,19 +119,33 @@ var ErrNotHeld = errors.New("the member does not stand aside")
 // not. A running member follows the order within seconds, and any other at its next start. Against a successor, the
 // order becomes a [Choice].
 func Overrule(files vfs.FS, dir string) (reason string, err error) {
-	r, err := load(files, dir)
+	r, reason, err := loadHeld(files, dir)
 	if err != nil {
 		return "", err
-	}
-	if !r.holdsBack() {
-		return "", ErrNotHeld
 	}
 	if err := askForChoice(files, dir, r); err != nil {
 		return "", err
 	}
+	return reason, createEmpty(files, dir, overruleFile)
+}
+
+// WhyHeld returns what [Overrule] would return, and changes nothing.
+func WhyHeld(files vfs.FS, dir string) (reason string, err error) {
+	_, reason, err = loadHeld(files, dir)
+	return reason, err
+}
+
+// loadHeld returns the record in dir and the reason why it holds its member back, or [ErrNotHeld].
+func loadHeld(files vfs.FS, dir string) (r record, reason string, err error) {
+	if r, err = load(files, dir); err != nil {
+		return r, "", err
+	}
+	if !r.holdsBack() {
+		return r, "", ErrNotHeld
+	}
 	// Only the first sentence is the reason. The rest is advice.
 	reason, _, _ = strings.Cut(r.Reason, ". ")
-	return reason, createEmpty(files, dir, overruleFile)
+	return r, reason, nil
 }
 
 // createEmpty creates an empty file durably.

@@ -16,13 +16,12 @@ import (
 func (e *exam) asideSteps(m *member) []Step {
 	why := m.Report.Aside
 	noted, restored := errtext.NamesNotedSuccessor(why), errtext.NamesRunningSuccessor(why)
-	overrule := keytext.Command("coordd", "overrule", "--data-dir", m.dataDir())
 	if (noted || restored) && m.Member.GetIsReplica() {
 		return []Step{{Text: FormerReplica{Name: m.Member.Name}.Next()}}
 	}
 	if noted {
-		return append(e.laterDataSteps(m), Step{"Only if the later cluster was a drill, and you want none of its writes: stop it, and run this on the machine of " +
-			m.name + ". One member is enough: the rest of this cluster follows, and the archive records the choice:", overrule})
+		return append(e.laterDataSteps(m), overruleSteps(m.dataDir(), "Only if the later cluster was a drill, and you want none of its writes: stop it, and run this on the machine of "+
+			m.name+". One member is enough: the rest of this cluster follows, and the archive records the choice.")...)
 	}
 	leave := "check that it is healthy, stop " + m.name + ", move its data directory and its WAL to a safe place, " +
 		"and start it again. With --join, it joins that cluster automatically. Without --join, replace it as " +
@@ -43,8 +42,16 @@ func (e *exam) asideSteps(m *member) []Step {
 			"cluster was restored from this one and clients have used it: follow docs/undo.md#undo-a-restore " +
 			"instead of the next step. That raises the revision, so fencing tokens do not repeat."})
 	}
-	return append(next, Step{keep + " a snapshot of the other cluster, stop all its members, and run this on the machine of " +
-		m.name + ". One member is enough, because the rest of its cluster follows:", overrule})
+	return append(next, overruleSteps(m.dataDir(), keep+" a snapshot of the other cluster, stop all its members, and run this on the machine of "+
+		m.name+". One member is enough, because the rest of its cluster follows.")...)
+}
+
+// overruleSteps returns a dry run of overrule, which the given sentences introduce, and then the command itself.
+func overruleSteps(dir, text string) []Step {
+	return []Step{
+		{text + " First see what would happen:", keytext.Command("coordd", "overrule", "--dry-run", "--data-dir", dir)},
+		{"Only if you accept what the dry run has printed:", keytext.Command("coordd", "overrule", "--data-dir", dir)},
+	}
 }
 
 // laterDataSteps returns the steps that lead to the data of a restored cluster which only the archive of m shows.

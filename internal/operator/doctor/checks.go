@@ -551,7 +551,7 @@ var Checks = []Check{
 		Severities: of(Advice),
 		Section:    "configuration.md#settings-that-must-agree",
 		Meaning: "A member could not rejoin after the loss of its disk, or could not restore the archive, because " +
-			"its `--join` does not fit the members.",
+			"its `--join` does not fit the members. Or its `--expect` is too low.",
 	},
 	{
 		Name:       "clocks-differ",

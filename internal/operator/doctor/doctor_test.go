@@ -91,7 +91,8 @@ func TestMemberCopied(t *testing.T) {
 		}
 		if len(found) != 1 || found[0].Check != "member-copied" || found[0].Severity != x.want ||
 			!strings.Contains(found[0].Seen, "uses the one at http://m3:2380. The one at http://clone:2380") ||
-			found[0].Next[1].Command != "coordd overrule --data-dir '/my data'" {
+			found[0].Next[1].Command != "coordd overrule --dry-run --data-dir '/my data'" ||
+			found[0].Next[2].Command != "coordd overrule --data-dir '/my data'" {
 			t.Errorf("%s: %+v", name, found)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 	lookups "github.com/coordd/coordd/internal/base/patience"
@@ -57,6 +58,9 @@ type Answer struct {
 	Lookup      lookups.Delay       // of the name of the endpoint, on the machine that has asked
 	Time        time.Time           // of the answer, on that machine
 	Expiring    []*x509.Certificate // those in the endpoint's chain that expire soon
+
+	// Hashes has the hashes of the voters' keys by member id. It is optional, see [NeedsHashes].
+	Hashes map[uint64]*rpcpb.HashKVResponse
 }
 
 // exam is the state of Examine.
@@ -74,7 +78,8 @@ var checks = []func(*exam){
 	(*exam).progress, (*exam).leftBehind, (*exam).voterCount, (*exam).timeouts, (*exam).priorities,
 	(*exam).disks, (*exam).returns, (*exam).space, (*exam).quotas, (*exam).history, (*exam).compactions,
 	(*exam).integrity, (*exam).backupSettings, (*exam).backups, (*exam).archive,
-	(*exam).addresses, (*exam).foundingFlags, (*exam).releases, (*exam).heldLevel, (*exam).sharedSettings, (*exam).clocks,
+	(*exam).addresses, (*exam).foundingFlags, (*exam).outdatedExpect,
+	(*exam).releases, (*exam).heldLevel, (*exam).sharedSettings, (*exam).clocks,
 	(*exam).certificates, (*exam).callerCertificates,
 	(*exam).handshakes, (*exam).listeners, (*exam).sharedAuthority, (*exam).plainLinks,
 	(*exam).secrets, (*exam).credentials, (*exam).clients, (*exam).clientsAhead, (*exam).starts, (*exam).pastMoves,

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // copyReported is how long a copy that no longer answers is reported.
@@ -104,11 +103,13 @@ func (e *exam) copied(severity Severity, name, original string, c *coorddpb.Memb
 	case c.DataDir == "":
 		state = "does not stand aside, so it may serve other data"
 	}
+	keepOriginal := Step{Text: fmt.Sprintf("To keep the one at %s, stop the one at %s, disable its service, "+
+		"and move its data directory and its WAL to a safe place (docs/split.md#split-brain).", original, at)}
+	keepCopy := fmt.Sprintf("To keep the one at %s, stop the one at %s and disable its service. "+
+		"The other members must keep running, since only they have the later writes. "+
+		"Run this on the machine that you keep, and wait until it serves before you replace another member.", at, original)
 	e.add("member-copied", severity,
 		fmt.Sprintf("Two processes have the data of %s. The cluster uses the one at %s. The one at %s %s.", name, original, at, state),
 		"A machine or its disk was copied. A copy that first starts while its member is down takes its place, so check which machine should be the member.",
-		Step{Text: fmt.Sprintf("To keep the one at %s, stop the one at %s, disable its service, and move its data directory and its WAL to a safe place (docs/split.md#split-brain).", original, at)},
-		Step{fmt.Sprintf("To keep the one at %s, stop the one at %s and disable its service. The other members must keep running, since only they have the later writes. "+
-			"Run this on the machine that you keep, and wait until it serves before you replace another member:", at, original),
-			keytext.Command("coordd", "overrule", "--data-dir", cmp.Or(c.DataDir, "DATA_DIR"))})
+		append([]Step{keepOriginal}, overruleSteps(cmp.Or(c.DataDir, "DATA_DIR"), keepCopy)...)...)
 }

@@ -233,11 +233,7 @@ func (e *exam) integrity() {
 			e.add("alarm-corrupt", Broken, "A client has raised the alarm CORRUPT.", "The cluster refuses writes until a client clears it.",
 				Step{"Check that all members have the same hash:", e.command("endpoint", "hashkv", "--cluster")}, Step{"If so:", e.command("alarm", "disarm")})
 		case a.MemberId == 0:
-			e.add("data-differ", Broken, "The members have different data, and no majority agrees.", "The cluster refuses writes, and reads depend on the member.",
-				Step{Text: "Start the members that are down. Their answers can make a majority."},
-				Step{"Otherwise see which members differ, and choose the right ones as docs/integrity.md#corrupt-data says:", e.command("endpoint", "hashkv", "--cluster")},
-				Step{"Remove each wrong member while it runs, and keep its data directory:", e.command("member", "remove", "WRONG_MEMBER")},
-				Step{"Then allow writes again, and add new members (docs/members.md):", e.command("alarm", "disarm")})
+			e.dataDiffer()
 		case m == nil || m.Report != nil && !m.Report.Repairing && m.Report.Damage == "":
 			e.add("member-repairs", Urgent, fmt.Sprintf("The member %x has the alarm CORRUPT, and does not report a repair.", a.MemberId),
 				"That is normal for some seconds before and after a repair.", Step{"If it lasts, see docs/integrity.md#corrupt-data. To check again:", e.command("doctor")})

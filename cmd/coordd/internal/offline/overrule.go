@@ -24,8 +24,7 @@ const overruleHelp = "A member stands aside (it quarantines itself) if another c
 	"A member also stands aside if it is a copy of one that runs at another address. Stop that one, and run the command on the\n" +
 	"machine of the copy, which then takes its place.\n\n" +
 	"If a member logs that it waits for a leader with entries that it lacks, this command gives up those " +
-	"entries instead,\nwhich can include acknowledged writes. It does not ask, so first read\n" +
-	"docs/troubleshooting.md#a-member-waits-for-a-leader."
+	"entries instead,\nwhich can include acknowledged writes. It does not ask, so run it with --dry-run first."
 
 // NewOverrule returns the command overrule.
 func NewOverrule(s *Settings) *cobra.Command {
@@ -34,10 +33,11 @@ func NewOverrule(s *Settings) *cobra.Command {
 		Use:     "overrule",
 		Short:   "Let a member that stands aside use its data again",
 		Long:    overruleHelp,
-		Example: "  coordd overrule --data-dir /var/lib/coordd",
+		Example: "  coordd overrule --dry-run --data-dir /var/lib/coordd",
 		Args:    cliargs.Arguments(0, 0, "no arguments (name the data directory with --data-dir)"),
 	}
 	c.Flags().StringVar(&dir.Root, "data-dir", "", "data directory of the member")
+	dryRun := c.Flags().Bool("dry-run", false, "print what the command would do and give up, and change nothing")
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
 		if dir.Root == "" {
 			return exit.Errorf(exit.Arguments, "name the data directory of the member with --data-dir")
@@ -51,13 +51,28 @@ func NewOverrule(s *Settings) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		reason, err := splitbrain.Overrule(vfs.OS(), dir.Member())
+		overrule := splitbrain.Overrule
+		if *dryRun {
+			overrule = splitbrain.WhyHeld
+		}
+		reason, err := overrule(vfs.OS(), dir.Member())
 		if errors.Is(err, splitbrain.ErrNotHeld) {
 			return fmt.Errorf("nothing to overrule in %s: %w; if it has the alarm SPLIT, stop the other cluster, and if they share an archive, "+
 				"record your choice with coordd backup choose (docs/split.md#the-alarm-split); otherwise run coordd doctor", dir.Root, err)
 		}
 		if err != nil {
 			return err
+		}
+		if *dryRun {
+			preview := overrulePreview{
+				dir:       dir.Root,
+				reason:    reason,
+				isCopy:    isCopy,
+				aside:     floorKept,
+				floor:     floor,
+				successor: rival,
+			}
+			return s.Printer(cmd).Show(preview.view())
 		}
 		if floor != 0 {
 			cmd.PrintErrln(floorWarning(floor, floorKept))
