@@ -44,7 +44,7 @@ func (c *contact) receive(m *raftpb.Message, now *role) {
 	case raftpb.MsgHeartbeatResp, raftpb.MsgAppResp:
 		delete(c.ages, m.GetFrom())
 	case raftpb.MsgHeartbeat:
-		c.unheard.Store(max(0, int64(m.GetLogTerm())))
+		c.unheard.Store(unheardTicks(m))
 		fallthrough
 	case raftpb.MsgApp:
 		if unheard := c.unheard.Load(); unheard < c.silence.Load() {
@@ -56,7 +56,7 @@ func (c *contact) receive(m *raftpb.Message, now *role) {
 // report adds the age of the receiver's last response to a heartbeat. One tick is the usual age.
 func (c *contact) report(heartbeat *raftpb.Message) {
 	if age := c.ages[heartbeat.GetTo()]; age > 1 {
-		heartbeat.LogTerm = new(uint64(age))
+		setUnheardTicks(heartbeat, age)
 	}
 }
 

@@ -125,7 +125,7 @@ func (n *Node) step(msgs []*raftpb.Message, props []*Proposal) []*Proposal {
 		n.holds.hear(m.GetFrom())
 		n.contact.receive(m, n.role.Load())
 		if m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= n.loop.term {
-			n.holds.follow(m.GetIndex(), n.mem.floor.Index)
+			n.holds.follow(announcedHold(m), n.mem.floor.Index)
 		}
 		if m.GetType() == raftpb.MsgProp {
 			props = append(props, received(m)...)

@@ -1,7 +1,6 @@
 package raftnode
 
 import (
-	"bytes"
 	"slices"
 	"sync/atomic"
 
@@ -122,7 +121,7 @@ func (n *Node) forward(m *raftpb.Message, now raft.BasicStatus, later bool) {
 	m.To = &now.Lead
 	m.Term = now.Term
 	if later {
-		m.Context = laterMark
+		setLater(m)
 		n.loop.late = append(n.loop.late, m) // sent in one frame with the answers of this turn
 		return
 	}
@@ -136,13 +135,6 @@ func (n *Node) sendForwarded() {
 		clear(*msgs)
 		*msgs = (*msgs)[:0]
 	}
-}
-
-// laterMark is the context of a forwarded MsgProp whose entries are for later.
-var laterMark = []byte("later")
-
-func isLater(m *raftpb.Message) bool {
-	return m.GetType() == raftpb.MsgProp && bytes.Equal(m.GetContext(), laterMark)
 }
 
 func allLater(props []*Proposal) bool {

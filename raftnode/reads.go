@@ -94,13 +94,12 @@ func (r *reads) answer(rs raft.ReadState, onRead func(id, index uint64)) {
 	r.waiting = append(r.waiting[:0], r.waiting[served:]...)
 }
 
-// addTerm writes this member's term into its own question, in the field LogTerm, which raft does
-// not use there. The package comment explains why the leader needs the term. A question of another
-// member, which this member only forwards, already has the term of that member.
+// addTerm writes this member's term into its own question. The package comment explains why the
+// leader needs the term. A question of another member, which this member only forwards, already has
+// the term of that member.
 func (n *Node) addTerm(m *raftpb.Message) {
 	if m.GetFrom() == n.cfg.ID {
-		term := n.role.Load().term
-		m.LogTerm = &term
+		setReaderTerm(m, n.role.Load().term)
 	}
 }
 
@@ -113,7 +112,7 @@ func (n *Node) addTerm(m *raftpb.Message) {
 //   - The two members are a majority of the voters.
 func (n *Node) answerRead(m *raftpb.Message) bool {
 	r, from := n.role.Load(), m.GetFrom()
-	if r.state != raft.StateLeader || m.GetLogTerm() != r.term || n.loop.handedTerm != r.term ||
+	if r.state != raft.StateLeader || readerTerm(m) != r.term || n.loop.handedTerm != r.term ||
 		!slices.Contains(n.loop.pairs, from) || !slices.Contains(n.loop.pairs, n.cfg.ID) {
 		return false
 	}

@@ -38,7 +38,7 @@ func (n *Node) serve(rd raft.Ready) error {
 			n.addTerm(m)
 			early = append(early, m)
 		case raftpb.MsgHeartbeat:
-			m.Index = new(n.holds.shared.need) // raft does not use this field of heartbeats
+			setAnnouncedHold(m, n.holds.shared.need)
 			n.contact.report(m)
 			early = append(early, m)
 		case raftpb.MsgApp, raftpb.MsgSnap, raftpb.MsgHeartbeatResp, raftpb.MsgReadIndexResp:
