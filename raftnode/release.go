@@ -21,42 +21,68 @@ func (n *Node) Compact(index uint64) error { return n.CompactWithin(index, n.cfg
 // CompactWithin is Compact for a nearly full disk. It lowers Config.CatchUpBytes to catchUpBytes for the entries that
 // stay without a hold. Holds have their own limits, also those for members that are down (Config.HoldWhileDown).
 func (n *Node) CompactWithin(index, catchUpBytes uint64) error {
-	return n.releaseWithinSpare(index, catchUpBytes)
+	return n.release(compaction{index: index, catchUpBytes: catchUpBytes}, n.diskHeadroom())
+}
+
+// unlimitedBytes is more than any disk holds, and small enough to be added to a real size.
+const unlimitedBytes = math.MaxInt64 / 2
+
+// compaction says which entries may be removed. The zero value removes no further ones, and only reviews the holds.
+type compaction struct {
+	// index is the durable position of the data file.
+	index uint64
+	// catchUpBytes limits the entries before index that stay without a hold.
+	catchUpBytes uint64
+}
+
+// headroom says by how many bytes the held segments may grow.
+type headroom struct {
+	// spare applies to all holds. If it is negative, the held segments must shrink.
+	spare int64
+	// extra is added for members that are not down.
+	extra int64
 }
 
 // FreeHeld deletes held segments of at least the given size, or all that it can. It ends the holds that need them.
-func (n *Node) FreeHeld(bytes int64) error { return n.free(bytes, 0) }
+func (n *Node) FreeHeld(bytes int64) error {
+	return n.free(headroom{spare: -bytes})
+}
 
 // FreeHeldForDown is like FreeHeld, but a leader ends only the holds of members that are down.
-func (n *Node) FreeHeldForDown(bytes int64) error { return n.free(bytes, math.MaxInt64/2) }
+func (n *Node) FreeHeldForDown(bytes int64) error {
+	return n.free(headroom{spare: -bytes, extra: unlimitedBytes})
+}
 
-func (n *Node) free(bytes, extra int64) error {
+// free ends the holds that do not fit into room.
+func (n *Node) free(room headroom) error {
 	if n.cfg.Log.HeldBytes() == 0 {
 		return nil
 	}
-	return n.release(0, 0, -bytes, extra)
+	return n.release(compaction{}, room)
 }
 
-// releaseWithinSpare is release with the room that the disk has now.
-func (n *Node) releaseWithinSpare(index, catchUpBytes uint64) error {
+// diskHeadroom returns the room that the disk has now.
+func (n *Node) diskHeadroom() headroom {
 	if n.cfg.Spare == nil {
-		return n.release(index, catchUpBytes, math.MaxInt64, 0)
+		return headroom{spare: unlimitedBytes}
 	}
-	return n.release(index, catchUpBytes, n.cfg.Spare()-n.cfg.DownMargin, n.cfg.DownMargin)
+	return headroom{
+		spare: n.cfg.Spare() - n.cfg.DownMargin,
+		extra: n.cfg.DownMargin,
+	}
 }
 
-// release is CompactWithin if the held segments may grow by spare bytes, and by extra bytes more for members that are
-// not down. With the index 0, it only reviews the holds.
-func (n *Node) release(index, catchUpBytes uint64, spare, extra int64) error {
+// release carries out a compaction, and ends the holds that do not fit into room.
+func (n *Node) release(c compaction, room headroom) error {
 	held := n.cfg.Log.HeldBytes()
 	b := budget{
 		held:  held,
-		disk:  held + min(spare, math.MaxInt64/2),
-		extra: extra,
+		disk:  held + min(room.spare, unlimitedBytes),
+		extra: room.extra,
 		data:  n.cfg.DataBytes(),
 	}
-	var from uint64
-	if err := n.wait(context.Background(), func() { index, from = n.compact(index, catchUpBytes, b) }); err != nil {
+	var index, from uint64
+	if err := n.wait(context.Background(), func() { index, from = n.compact(c, b) }); err != nil {
 		return err
 	}
 	if err := n.cfg.Log.ReleaseHolding(index, from); err != nil {
@@ -67,10 +93,10 @@ func (n *Node) release(index, catchUpBytes uint64, spare, extra int64) error {
 
 // compact does the part of release that belongs to the drive loop. It returns the arguments for
 // wal.Log.ReleaseHolding.
-func (n *Node) compact(index, catchUpBytes uint64, b budget) (released, from uint64) {
+func (n *Node) compact(c compaction, b budget) (released, from uint64) {
 	cfg := n.cfg
-	cfg.CatchUpBytes = min(cfg.CatchUpBytes, catchUpBytes)
-	n.loop.released = max(n.loop.released, n.mem.catchUp(min(index, n.loop.applied), cfg))
+	cfg.CatchUpBytes = min(cfg.CatchUpBytes, c.catchUpBytes)
+	n.loop.released = max(n.loop.released, n.mem.catchUp(min(c.index, n.loop.applied), cfg))
 	b.floor = n.mem.floor.Index
 	b.cut = max(n.loop.released, n.mem.base())
 	var floor uint64
@@ -123,7 +149,7 @@ func (n *Node) reviewHolds() {
 			return
 		}
 		before := err
-		if err = n.releaseWithinSpare(0, 0); err != nil && err != ErrStopped && before == nil {
+		if err = n.release(compaction{}, n.diskHeadroom()); err != nil && err != ErrStopped && before == nil {
 			n.cfg.Logger.Warn("failed to delete held WAL segments; will retry", zap.Error(err))
 		}
 	}
