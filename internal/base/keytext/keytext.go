@@ -2,7 +2,7 @@
 //
 // Keys and values are arbitrary bytes, which any client may have written. The results of this
 // package contain only printable characters and spaces. So they contain no escape sequence, no line
-// break and no character that changes the direction of the text.
+// break and no character that changes the direction of the text. The exception is [Quote].
 package keytext
 
 import (
@@ -33,6 +33,12 @@ func Command(words ...string) string {
 	return strings.Join(quoted, " ")
 }
 
+// Quote returns s in single quotes, as one word for any POSIX shell. Unlike the other functions, it keeps characters
+// that are not printable, so it is for an operator's own paths and URLs, and not for keys.
+func Quote(s string) string {
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
 // shellWord returns s as one word for a shell.
 func shellWord(s string) string {
 	special := func(r rune) bool {
@@ -42,7 +48,7 @@ func shellWord(s string) string {
 	case s != "" && s[0] != '=' && !strings.ContainsFunc(s, special): // zsh expands =name
 		return s
 	case Printable(s) == s:
-		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+		return Quote(s)
 	}
 	var b strings.Builder
 	for _, c := range []byte(s) {

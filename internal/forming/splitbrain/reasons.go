@@ -7,6 +7,7 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/member"
 )
 
@@ -116,7 +117,7 @@ func (f facts) behind(floor uint64) string {
 
 // overrule returns the command that overrules a decision, for a shell.
 func (f facts) overrule() string {
-	return "coordd overrule --data-dir '" + strings.ReplaceAll(f.dir, "'", `'\''`) + "'"
+	return "coordd overrule --data-dir " + keytext.Quote(f.dir)
 }
 
 func (f facts) removed() string {

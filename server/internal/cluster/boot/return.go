@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
@@ -158,9 +159,9 @@ func mayReturn(cfg Config, p Plan, f splitbrain.Former, damage error) error {
 
 // removeCommand returns the command that removes the old files of a return.
 func removeCommand(d datadir.Dir) string {
-	command := "coordd remove-damaged --data-dir " + quoted(d.Root)
+	command := "coordd remove-damaged --data-dir " + keytext.Quote(d.Root)
 	if d.WAL != "" {
-		command += " --wal-dir " + quoted(d.WAL)
+		command += " --wal-dir " + keytext.Quote(d.WAL)
 	}
 	return command
 }

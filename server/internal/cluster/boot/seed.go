@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/backup/replay"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -152,18 +153,15 @@ func (c *seeder) newest(ctx context.Context) (archive.Plan, error) {
 	return plan, nil
 }
 
-// quoted returns a word as a shell must get it.
-func quoted(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
-
 // byHand returns the advice to restore one of several positions with the command.
 func (c *seeder) byHand() string {
-	command := "coordd backup restore " + quoted(c.Restore.URL) + " --position POSITION"
+	command := "coordd backup restore " + keytext.Quote(c.Restore.URL) + " --position POSITION"
 	for _, flag := range [][2]string{
 		{"data-dir", c.Dir.Root}, {"wal-dir", c.Dir.WAL}, {"identity-file", c.Restore.IdentityFile},
 		{"name", c.Name}, {"initial-advertise-peer-urls", strings.Join(c.PeerURLs, ",")},
 	} {
 		if flag[1] != "" {
-			command += " --" + flag[0] + " " + quoted(flag[1])
+			command += " --" + flag[0] + " " + keytext.Quote(flag[1])
 		}
 	}
 	if c.Expect > 1 {
