@@ -2,7 +2,6 @@ package mvcc
 
 import (
 	"errors"
-	"math/bits"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -36,17 +35,15 @@ func fieldSize(n int) int {
 	if n == 0 {
 		return 0
 	}
-	return 1 + varintSize(uint64(n)) + n
+	return 1 + protowire.SizeVarint(uint64(n)) + n
 }
 
 func intSize(v int64) int {
 	if v == 0 {
 		return 0
 	}
-	return 1 + varintSize(uint64(v))
+	return 1 + protowire.SizeVarint(uint64(v))
 }
-
-func varintSize(v uint64) int { return (bits.Len64(v|1) + 6) / 7 }
 
 // appendRow appends the row of key and value to dst. It does not use h.key.
 func appendRow[K string | []byte](dst []byte, key K, h *head, value []byte) []byte {
@@ -92,7 +89,7 @@ func newTombstone(key string, expired bool) (row, keyIn []byte) {
 
 // keyOf returns the key, which is n bytes long, within a row that this file has written.
 func keyOf(row []byte, n int) []byte {
-	at := 1 + varintSize(uint64(n))
+	at := 1 + protowire.SizeVarint(uint64(n))
 	return row[at : at+n : at+n]
 }
 
