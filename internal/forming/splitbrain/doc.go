@@ -6,6 +6,21 @@
 // member asks the others who they are, before its Raft runs and for as long as it runs. One pure function,
 // decide, turns its own state and their answers into a [Verdict]. The table named rules decides about a rival.
 //
+// # Example
+//
+// A cluster has the members m1, m2 and m3. The machines of m2 and m3 fail, so an operator recovers a new cluster from
+// the data of m1, at m1's address. Clients write to it. A day later, m2 and m3 boot with their old disks. They are a
+// majority of the old cluster, so Raft alone would let them elect a leader and serve old data. Instead:
+//
+//  1. Before its Raft runs, m2 asks the addresses of m1 and m3.
+//  2. m3 answers with the same cluster id and origin, so it is on the side of m2.
+//  3. m1 answers with another origin, and names the old cluster as its predecessor. So a successor runs at the
+//     address of an old member, and the rules must decide between the two clusters.
+//  4. Neither m2 nor m3 has had a leader since its start. The rule "starts late" matches, and m2 quarantines itself.
+//     m3 does the same, and m1 keeps serving.
+//  5. m2 stores the answer of m1. So it stays quarantined after a restart, even if m1 is down then. It keeps its files,
+//     which may have writes that m1 never received.
+//
 // # Terms
 //
 //   - Card: what a member answers about itself, a peerpb.InfoResponse.

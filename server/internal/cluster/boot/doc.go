@@ -34,7 +34,7 @@
 // disk and a newer format are no damage.
 //
 //  1. The member finds its ids, its origin and the addresses of the others in whatever is left. The record of package
-//     standing repeats them. Settings and callers add addresses.
+//     splitbrain repeats them. Settings and callers add addresses.
 //  2. It waits until a member of its own side has a confirmed leader, and lists the old id.
 //  3. It stores a new id in the file returning, and asks the leader for membership.Changes.Readmit.
 //  4. It stores that it is admitted, renames its files, stores that, and creates those of a member that joins.
