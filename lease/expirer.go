@@ -144,7 +144,8 @@ func (e *Expirer) Promote(term uint64, t *Table, extend time.Duration) {
 	e.clear()
 	e.primary = true
 	e.term = term
-	e.table, e.inherited = t, inheritance{since: e.clock(), extend: extend, unread: shards}
+	e.table = t
+	e.inherited = inheritance{since: e.clock(), extend: extend, unread: shards}
 	if e.loadShards(e.inherited.since); e.inherited.unread > 0 {
 		wakeup.Send(e.wake)
 	}

@@ -118,7 +118,9 @@ func (s *Store) load(rows *Rows, onLive func(key []byte, lease int64)) (last int
 	if rows.unreadable != nil {
 		return 0, s.undecodable(rows.unreadable)
 	}
-	if s.tree, s.flaw = new(index.Tree), rows.flaw; rows.n > 0 {
+	s.tree = new(index.Tree)
+	s.flaw = rows.flaw
+	if rows.n > 0 {
 		s.tree = merge(rows.runs, sortRuns(rows.runs), len(rows.runs), onLive)
 	}
 	if s.flaw == nil {

@@ -161,7 +161,9 @@ func (n *Node) read(index uint64) *chunk {
 	go func() { // Run does not wait for it, since the disk may hang
 		ents, err := n.cfg.Log.ReadSpan(span)
 		_ = n.inbox.call(func() { // fails only after Run has returned
-			if c.ents, c.reading = ents, false; err != nil {
+			c.ents = ents
+			c.reading = false
+			if err != nil {
 				n.lose(span, err)
 			}
 		})

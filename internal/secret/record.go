@@ -57,7 +57,9 @@ func (r *Record) use(c Claim) {
 			Last:   now,
 		}
 	}
-	u.Generation, u.Last, u.Pause = c.Generation, now, max(u.Pause, now-u.Last)
+	u.Generation = c.Generation
+	u.Pause = max(u.Pause, now-u.Last)
+	u.Last = now
 	put(r, &r.used, u.ID, u, !known)
 }
 
@@ -151,7 +153,10 @@ func (r *Record) Restore(s Saved) {
 	r.refused = map[string]Use{}
 	now := time.Now().UnixMilli()
 	for _, u := range slices.Concat(s.Used, s.Refused) {
-		if u.First, u.Opened, u.Last = min(u.First, now), min(u.Opened, now), min(u.Last, now); u.Refusal == "" {
+		u.First = min(u.First, now)
+		u.Opened = min(u.Opened, now)
+		u.Last = min(u.Last, now)
+		if u.Refusal == "" {
 			r.used[u.ID] = u
 		} else {
 			r.refused[u.User] = u

@@ -209,7 +209,9 @@ func (b *Backend) seal(pos Position) error {
 		b.onSeal()
 	}
 	t := b.active
-	t.pos, t.window, t.written = pos, b.window.encode(pos.Index), contentSum(b.appended.Sum)
+	t.pos = pos
+	t.window = b.window.encode(pos.Index)
+	t.written = contentSum(b.appended.Sum)
 	b.active = newBatch(min(len(t.rows), b.o.BatchOps))
 	b.active.removed = make([]CheckedRow, 0, min(len(t.removed), b.o.BatchOps))
 	b.sealed = t

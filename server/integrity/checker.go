@@ -121,7 +121,10 @@ func (c *Checker) Run(ctx context.Context) error {
 	for next := wakeup.Ticker(ctx, interval, nil, nil); next(); {
 		e := c.electorate()
 		if !c.Member.IsLeader() || len(e.all()) < 2 {
-			if c.seen, c.fixed, c.open = nil, nil, nil; c.Alone && c.Member.IsLeader() {
+			c.seen = nil
+			c.fixed = nil
+			c.open = nil
+			if c.Alone && c.Member.IsLeader() {
 				c.endWindow(ctx)
 			}
 			continue

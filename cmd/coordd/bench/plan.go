@@ -72,7 +72,9 @@ func (p *Plan) Validate() error {
 		flag            string
 		value, min, max time.Duration
 	}{
-		{"duration", p.Duration, 0, maxDuration}, {"interval", p.Interval, minInterval, maxDuration}, {"command-timeout", p.Timeout, time.Millisecond, maxDuration},
+		{"duration", p.Duration, 0, maxDuration},
+		{"interval", p.Interval, minInterval, maxDuration},
+		{"command-timeout", p.Timeout, time.Millisecond, maxDuration},
 	} {
 		if f.value < f.min || f.value > f.max {
 			return fmt.Errorf("--%s is %v: use a duration from %v to %v", f.flag, f.value, f.min, f.max)

@@ -25,7 +25,8 @@ func Start(ctx context.Context, cause error, expired func(quiet time.Duration) b
 	w := &Watchdog{cause: cause}
 	ctx, w.cancel = context.WithCancelCause(ctx)
 	// Feed starts the timer, because the function must not run before w.timer is set.
-	w.Ctx, w.timer = ctx, time.AfterFunc(math.MaxInt64, func() {
+	w.Ctx = ctx
+	w.timer = time.AfterFunc(math.MaxInt64, func() {
 		if expired(time.Duration(w.quiet.Add(int64(time.Second)))) {
 			w.cancel(cause)
 		} else if ctx.Err() == nil {

@@ -194,7 +194,10 @@ func (k *Keeper) Admitted() <-chan struct{} { return k.open }
 // Card returns what this member answers about itself.
 func (k *Keeper) Card() *peerpb.InfoResponse {
 	c, s := k.o.Self(), k.state.Load()
-	c.Process, c.Configured, c.Predecessor, c.Spans = k.process, s.configured, s.predecessor, k.toProto()
+	c.Process = k.process
+	c.Configured = s.configured
+	c.Predecessor = s.predecessor
+	c.Spans = k.toProto()
 	// Rules depend on Split, also those of earlier releases, so a namesake does not set it.
 	c.Aside = s.verdict == Aside
 	c.Split = s.split != ""

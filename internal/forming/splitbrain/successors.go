@@ -70,7 +70,8 @@ func (f facts) withSuccessors(successors []Successor) facts {
 // successor. A card names only the last predecessor.
 func (f facts) withLineage(a answer) answer {
 	if _, noted := f.noted(a.Card.GetOrigin()); noted && a.Known && !succeeds(a.Card, f.self) {
-		a.Sibling, a.Card = samePredecessor(f.self, a.Card), proto.CloneOf(a.Card)
+		a.Sibling = samePredecessor(f.self, a.Card)
+		a.Card = proto.CloneOf(a.Card)
 		a.Card.Predecessor = &peerpb.Predecessor{Origin: f.self.Origin, Members: a.Card.Predecessor.GetMembers()}
 	}
 	return a

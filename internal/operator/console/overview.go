@@ -66,7 +66,8 @@ func (v *visit) overview(ctx context.Context, q *query) (any, error) {
 		}
 	}
 	o.Endpoint = answer.Endpoint
-	o.Revision, o.Findings = o.Summary.Revision, doctor.Examine([]doctor.Answer{answer}, v.commandFlags(answer.Endpoint, q.Password != ""))
+	o.Revision = o.Summary.Revision
+	o.Findings = doctor.Examine([]doctor.Answer{answer}, v.commandFlags(answer.Endpoint, q.Password != ""))
 	return o, nil
 }
 

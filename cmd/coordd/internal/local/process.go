@@ -99,7 +99,9 @@ func (p *process) state(ctx context.Context) state {
 		}
 		select {
 		case s := <-p.answers:
-			if p.owes, p.served = false, p.served || s.Serves; !late {
+			p.owes = false
+			p.served = p.served || s.Serves
+			if !late {
 				return s
 			}
 		case <-p.life.Done():

@@ -47,7 +47,9 @@ func Run(ctx context.Context, c Cluster, out io.Writer) (err error) {
 	if c.TLS {
 		hosts := []string{"127.0.0.1", "localhost"}
 		t, err := transport.SelfSigned(absolute(filepath.Join(c.Dir, "tls")), hosts, 10*365*24*time.Hour, begin)
-		if s.CertFile, s.KeyFile = t.CertFile, t.KeyFile; err != nil {
+		s.CertFile = t.CertFile
+		s.KeyFile = t.KeyFile
+		if err != nil {
 			return err
 		}
 	}

@@ -197,7 +197,9 @@ func (a *applicant) apply(ctx context.Context, card *peerpb.InfoResponse) error 
 	case len(leader.GetPeerURLs()) == 0:
 		return errors.New("the cluster is electing a leader")
 	case next == nil && (!usable(card, a.state.New) || !slices.Equal(a.state.PeerURLs, old.PeerURLs)):
-		for a.state.PeerURLs, a.state.Replica = old.PeerURLs, old.IsReplica; !usable(card, a.state.New); {
+		a.state.PeerURLs = old.PeerURLs
+		a.state.Replica = old.IsReplica
+		for !usable(card, a.state.New) {
 			a.state.New = member.ID(rand.Uint64())
 		}
 		if err := a.state.store(a.Dir); err != nil {

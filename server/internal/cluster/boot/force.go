@@ -112,7 +112,8 @@ func (s *Storage) removeOthers(ctx context.Context, cfg Config) error {
 	}
 	s.Start.Entries = append(s.Start.Entries, entries...)
 	s.Start.HardState = hard
-	s.Start.Applied, s.Start.ConfState = last, s.Machine.Members.ConfState()
+	s.Start.Applied = last
+	s.Start.ConfState = s.Machine.Members.ConfState()
 	cfg.Logger.Warn("turned this member into a cluster of its own; never start the other members with their old data again",
 		zap.Stringer("local-member-id", member.ID(s.Meta.MemberID)), zap.Int("removed-members", len(members)-1), zap.Uint64("commit-index", last))
 	return nil

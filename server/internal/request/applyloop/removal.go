@@ -80,7 +80,9 @@ type removalState struct {
 
 // decideRemoval returns the size of the next step of a compaction, or 0 and the reason, and the next state.
 func decideRemoval(f removalFacts, s removalState) (rows int, why reason, next removalState) {
-	s.perCommit, s.until, s.seen = f.rowsPerCommit(s), f.endOfPause(s), f.Last
+	s.perCommit = f.rowsPerCommit(s)
+	s.until = f.endOfPause(s)
+	s.seen = f.Last
 	full := cmp.Or(s.full, f.now)
 	s.full = time.Time{}
 	s.overdue = false

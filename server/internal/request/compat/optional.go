@@ -115,8 +115,19 @@ func OfNode(n interface{ Leader() uint64 }) NodeMethods {
 	state := Or[healthy](n, plainNode{})
 	d := plainNode{n, state}
 	return NodeMethods{
-		state, Or[followed](n, d), Or[awaiting](n, d), Or[founded](n, d), Or[leveled](n, d), Or[writes](n, d), Or[replicas](n, d),
-		Or[leased](n, nil), Or[history](n, nil), Or[quotas](n, nil), Or[reports](n, nil), Or[guarded](n, nil), Or[verified](n, nil),
+		healthy:  state,
+		followed: Or[followed](n, d),
+		awaiting: Or[awaiting](n, d),
+		founded:  Or[founded](n, d),
+		leveled:  Or[leveled](n, d),
+		writes:   Or[writes](n, d),
+		replicas: Or[replicas](n, d),
+		Leased:   Or[leased](n, nil),
+		History:  Or[history](n, nil),
+		Quotas:   Or[quotas](n, nil),
+		Reports:  Or[reports](n, nil),
+		Guarded:  Or[guarded](n, nil),
+		Verified: Or[verified](n, nil),
 	}
 }
 
@@ -166,7 +177,14 @@ type Links struct {
 func OfTransport(t any) Links {
 	var d plainTransport
 	_, hears := t.(hearing)
-	return Links{Or[failures](t, d), Or[routes](t, d), Or[connections](t, d), Or[timed](t, d), Or[hearing](t, d), hears}
+	return Links{
+		failures:    Or[failures](t, d),
+		routes:      Or[routes](t, d),
+		connections: Or[connections](t, d),
+		timed:       Or[timed](t, d),
+		hearing:     Or[hearing](t, d),
+		Hears:       hears,
+	}
 }
 
 type plainTransport struct{}
