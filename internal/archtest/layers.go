@@ -21,7 +21,7 @@ var layers = []layer{
 	{"internal/base/certexpiry", 0, "the certificates on which connections depend"},
 	{"internal/base/web", 0, "rules that the HTTP handlers of members and proxies share"},
 	{"internal/base/profiles", 0, "Go's profiles over HTTP, without the default mux"},
-	{"internal/base/keytext", 0, "keys, values and their differences as text for a terminal"},
+	{"internal/base/keytext", 0, "keys, values and commands as text for a terminal"},
 	{"internal/base/spelling", 0, "numbers, paths and endpoints as people type them"},
 	{"internal/base/memnet", 0, "a network in memory, for embedded members and tests"},
 	{"internal/base/protocol", 0, "names, limits and formats on which clients, proxies and members agree"},

@@ -16,7 +16,6 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/operator/history"
 )
 
@@ -153,7 +152,7 @@ func writeVersion(l *output.Lines, e *kvpb.Event, keysOnly bool) {
 	case keysOnly:
 	case e.PrevKv == nil && e.Kv.Version != 1:
 		l.Line("    (the version before is compacted)")
-		l.Indented(keytext.Value("=", []byte(l.Text(e.Kv.Value))))
+		l.Indented(output.ValueLines("=", []byte(l.Text(e.Kv.Value))))
 	case e.PrevKv != nil && after != nil && string(e.PrevKv.Value) == string(after.Value) && e.PrevKv.Lease == after.Lease:
 		l.Line("    (the same value)")
 	default:

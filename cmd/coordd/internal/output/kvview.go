@@ -7,7 +7,6 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 )
 
@@ -147,11 +146,11 @@ func (l *Lines) Difference(before, after *kvpb.KeyValue) {
 	was, is := []byte(l.Text(before.GetValue())), []byte(l.Text(after.GetValue()))
 	switch {
 	case before == nil:
-		l.Indented(keytext.Value("+", is))
+		l.Indented(ValueLines("+", is))
 	case after == nil:
-		l.Indented(keytext.Value("-", was))
+		l.Indented(ValueLines("-", was))
 	default:
-		l.Indented(keytext.Diff(was, is))
+		l.Indented(diffLines(was, is))
 		if before.Lease != after.Lease {
 			l.Line("    lease: %s -> %s", LeaseName(before.Lease), LeaseName(after.Lease))
 		}

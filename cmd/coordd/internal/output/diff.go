@@ -1,4 +1,4 @@
-package keytext
+package output
 
 import (
 	"fmt"
@@ -6,6 +6,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/aymanbagabas/go-udiff"
+
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // Limits of a difference.
@@ -17,8 +19,8 @@ const (
 	contextBytes = 40  // unchanged bytes before the first difference in a line that is cut
 )
 
-// Value returns the lines of a value, each after a mark and a space. Long values are cut.
-func Value(mark string, value []byte) []string {
+// ValueLines returns the lines of a value, each after a mark and a space. Long values are cut.
+func ValueLines(mark string, value []byte) []string {
 	if len(value) == 0 {
 		return nil
 	}
@@ -34,10 +36,10 @@ func Value(mark string, value []byte) []string {
 	return out
 }
 
-// Diff returns the lines in which two values differ, with some unchanged lines around them. Removed
+// diffLines returns the lines in which two values differ, with some unchanged lines around them. Removed
 // lines begin with "-", and added ones with "+". Long differences are cut. Of a long line, the part
 // around the first difference remains. The result is empty if the values are equal.
-func Diff(before, after []byte) []string {
+func diffLines(before, after []byte) []string {
 	a, b := string(before), string(after)
 	// Each line needs an end. If only one value has a final line break, it appears as an empty line.
 	if !strings.HasSuffix(a, "\n") || !strings.HasSuffix(b, "\n") {
@@ -45,7 +47,7 @@ func Diff(before, after []byte) []string {
 	}
 	diff, err := udiff.ToUnifiedDiff("", "", a, udiff.Lines(a, b), contextLines)
 	if err != nil { // the library has refused its own edits
-		return append(Value("-", before), Value("+", after)...)
+		return append(ValueLines("-", before), ValueLines("+", after)...)
 	}
 	var out []string
 	for _, h := range diff.Hunks {
@@ -101,7 +103,7 @@ func omitted(mark string, n int) string { return fmt.Sprintf("%s ... (%d more li
 // excerpt returns up to maxWidth bytes of a line from an offset, escaped.
 func excerpt(line string, from int) string {
 	from, to := runeStart(line, from), runeStart(line, min(from+maxWidth, len(line)))
-	text := Printable(line[from:to])
+	text := keytext.Printable(line[from:to])
 	if from > 0 {
 		text = "..." + text
 	}
