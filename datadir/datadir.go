@@ -100,6 +100,9 @@ func (d Dir) checkComplete() error {
 	switch {
 	case d.incomplete || exists(d.Member()):
 		return nil
+	case exists(filepath.Join(d.Root, newName, memberName)):
+		return fmt.Errorf("`coordd rebuild` or `coordd rejoin` has not finished in data directory %s: "+
+			"if it was interrupted, repeat that command", d.Root)
 	case exists(d.Old()) && d.interrupted():
 		return fmt.Errorf("a recovery of data directory %s was interrupted: repeat it, or rename %s to %s to return to the old files", d.Root, d.Old(), memberName)
 	case exists(d.Old()):

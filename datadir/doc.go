@@ -14,10 +14,12 @@
 //	member/returned the ids of the last return, which the directory of the WAL has, too (likewise)
 //	member/seed     marks restored data that have no cluster yet (internal/forming/restored)
 //	member/former-replicas the replicas of the cluster that this one has replaced (likewise)
+//	member/rebuilt  the plan of the rebuild that has created the member (internal/forming/rebuild)
 //	member/snap/    the data file db, its saved index db.index, and received snapshots
 //	member/wal/     the WAL, unless it has a directory of its own
 //	member.new/     a member that is being created with the data of another cluster
 //	member.old/     the files of a member that another one has replaced, for the operator
+//	member.before-* the files that the commands rebuild and rejoin have replaced, likewise
 //
 // # Why a crash leaves no half member
 //

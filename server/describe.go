@@ -149,6 +149,7 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 		r.DamagedBytes = old.Bytes
 		r.DamagedRemovable = old.CaughtUp
 	}
+	r.Rebuild = n.describeRebuild()
 	if left := n.reporting.leftBehind.Load(); left != nil {
 		for _, m := range *left {
 			r.LeftBehind = append(r.LeftBehind, proto.CloneOf(m))

@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/patience"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/membership"
 )
@@ -55,9 +56,10 @@ func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.F
 }
 
 // Join adds a member without data to the cluster. Only the leader does that, and only if it was started
-// with Config.Join, too. A member that replaces itself after damage needs no such setting.
+// with Config.Join, too. A member that replaces itself after damage needs no such setting, and neither does a
+// voter for which a rebuild waits.
 func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
-	if len(s.n.cfg.Join) == 0 && r.Replaces == 0 {
+	if len(s.n.cfg.Join) == 0 && r.Replaces == 0 && !restored.Awaits(s.n.place.Keeper.Card(), r.PeerUrls) {
 		add := "coordd member add"
 		if r.Replica {
 			add += " --replica"

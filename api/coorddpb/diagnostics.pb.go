@@ -94,7 +94,7 @@ func (x Symptom_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Symptom_Kind.Descriptor instead.
 func (Symptom_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11, 0}
 }
 
 // Phase is what the catch-up waits for.
@@ -155,7 +155,7 @@ func (x CatchUp_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CatchUp_Phase.Descriptor instead.
 func (CatchUp_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14, 0}
 }
 
 // DescribeRequest asks for the state of all members.
@@ -597,6 +597,8 @@ type MemberReport struct {
 	// left_behind contains the replicas of the cluster from which its own was recovered or restored,
 	// as long as they have not joined it.
 	LeftBehind []*FormerReplica `protobuf:"bytes,80,rep,name=left_behind,json=leftBehind,proto3" json:"left_behind,omitempty"`
+	// rebuild is set if the command rebuild has created its cluster.
+	Rebuild *Rebuild `protobuf:"bytes,88,opt,name=rebuild,proto3" json:"rebuild,omitempty"`
 	// crashes is the number of its recent runs in a row that have ended without an orderly stop. It
 	// returns to 0 when the member has run for five minutes.
 	Crashes uint32 `protobuf:"varint,100,opt,name=crashes,proto3" json:"crashes,omitempty"`
@@ -897,6 +899,13 @@ func (x *MemberReport) GetLeftBehind() []*FormerReplica {
 	return nil
 }
 
+func (x *MemberReport) GetRebuild() *Rebuild {
+	if x != nil {
+		return x.Rebuild
+	}
+	return nil
+}
+
 func (x *MemberReport) GetCrashes() uint32 {
 	if x != nil {
 		return x.Crashes
@@ -1000,6 +1009,197 @@ func (x *Crowding) GetAgeMs() int64 {
 	return 0
 }
 
+// Rebuild describes how the command rebuild has created a cluster.
+type Rebuild struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// source is the path or URL from which the data were taken.
+	Source string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
+	// origin is the origin of these data.
+	Origin uint64 `protobuf:"fixed64,2,opt,name=origin,proto3" json:"origin,omitempty"`
+	// index is the index of their last entry.
+	Index uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	// term is the term of that entry.
+	Term uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
+	// earlier is true if the operator has given up the later writes of that origin.
+	Earlier bool `protobuf:"varint,5,opt,name=earlier,proto3" json:"earlier,omitempty"`
+	// given_up contains the origins of other clusters whose writes the operator has given up.
+	GivenUp []uint64 `protobuf:"fixed64,6,rep,packed,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`
+	// unix_ms is the time of the rebuild.
+	UnixMs int64 `protobuf:"varint,7,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
+	// expected_voters is the number of voters with which the rebuild is finished.
+	ExpectedVoters uint32 `protobuf:"varint,8,opt,name=expected_voters,json=expectedVoters,proto3" json:"expected_voters,omitempty"`
+	// voters contains the voters of the earlier cluster.
+	Voters []*FormerVoter `protobuf:"bytes,9,rep,name=voters,proto3" json:"voters,omitempty"`
+	// unfinished is true until the expected voters have joined. Only a MemberReport sets it.
+	Unfinished bool `protobuf:"varint,10,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
+	// missing contains those of voters that have not joined, while unfinished is true.
+	Missing       []*FormerVoter `protobuf:"bytes,11,rep,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rebuild) Reset() {
+	*x = Rebuild{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rebuild) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rebuild) ProtoMessage() {}
+
+func (x *Rebuild) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rebuild.ProtoReflect.Descriptor instead.
+func (*Rebuild) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Rebuild) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *Rebuild) GetOrigin() uint64 {
+	if x != nil {
+		return x.Origin
+	}
+	return 0
+}
+
+func (x *Rebuild) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *Rebuild) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *Rebuild) GetEarlier() bool {
+	if x != nil {
+		return x.Earlier
+	}
+	return false
+}
+
+func (x *Rebuild) GetGivenUp() []uint64 {
+	if x != nil {
+		return x.GivenUp
+	}
+	return nil
+}
+
+func (x *Rebuild) GetUnixMs() int64 {
+	if x != nil {
+		return x.UnixMs
+	}
+	return 0
+}
+
+func (x *Rebuild) GetExpectedVoters() uint32 {
+	if x != nil {
+		return x.ExpectedVoters
+	}
+	return 0
+}
+
+func (x *Rebuild) GetVoters() []*FormerVoter {
+	if x != nil {
+		return x.Voters
+	}
+	return nil
+}
+
+func (x *Rebuild) GetUnfinished() bool {
+	if x != nil {
+		return x.Unfinished
+	}
+	return false
+}
+
+func (x *Rebuild) GetMissing() []*FormerVoter {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+// FormerVoter is a voter of the cluster whose place another one has taken.
+type FormerVoter struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is its name, or empty if it has never started.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// peer_urls contains its URLs for other members.
+	PeerUrls      []string `protobuf:"bytes,2,rep,name=peer_urls,json=peerUrls,proto3" json:"peer_urls,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FormerVoter) Reset() {
+	*x = FormerVoter{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FormerVoter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FormerVoter) ProtoMessage() {}
+
+func (x *FormerVoter) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FormerVoter.ProtoReflect.Descriptor instead.
+func (*FormerVoter) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *FormerVoter) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *FormerVoter) GetPeerUrls() []string {
+	if x != nil {
+		return x.PeerUrls
+	}
+	return nil
+}
+
 // FormerReplica is a replica of the cluster whose place another one has taken.
 type FormerReplica struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1015,7 +1215,7 @@ type FormerReplica struct {
 
 func (x *FormerReplica) Reset() {
 	*x = FormerReplica{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1027,7 +1227,7 @@ func (x *FormerReplica) String() string {
 func (*FormerReplica) ProtoMessage() {}
 
 func (x *FormerReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1040,7 +1240,7 @@ func (x *FormerReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerReplica.ProtoReflect.Descriptor instead.
 func (*FormerReplica) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *FormerReplica) GetName() string {
@@ -1082,7 +1282,7 @@ type Fitness struct {
 
 func (x *Fitness) Reset() {
 	*x = Fitness{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1094,7 +1294,7 @@ func (x *Fitness) String() string {
 func (*Fitness) ProtoMessage() {}
 
 func (x *Fitness) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1107,7 +1307,7 @@ func (x *Fitness) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fitness.ProtoReflect.Descriptor instead.
 func (*Fitness) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Fitness) GetSymptoms() []*Symptom {
@@ -1160,7 +1360,7 @@ type Symptom struct {
 
 func (x *Symptom) Reset() {
 	*x = Symptom{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1172,7 +1372,7 @@ func (x *Symptom) String() string {
 func (*Symptom) ProtoMessage() {}
 
 func (x *Symptom) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1185,7 +1385,7 @@ func (x *Symptom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Symptom.ProtoReflect.Descriptor instead.
 func (*Symptom) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Symptom) GetKind() Symptom_Kind {
@@ -1247,7 +1447,7 @@ type LeaderMove struct {
 
 func (x *LeaderMove) Reset() {
 	*x = LeaderMove{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1259,7 +1459,7 @@ func (x *LeaderMove) String() string {
 func (*LeaderMove) ProtoMessage() {}
 
 func (x *LeaderMove) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1272,7 +1472,7 @@ func (x *LeaderMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderMove.ProtoReflect.Descriptor instead.
 func (*LeaderMove) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LeaderMove) GetCause() *Symptom {
@@ -1320,7 +1520,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1332,7 +1532,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1345,7 +1545,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Hold) GetMember() uint64 {
@@ -1411,7 +1611,7 @@ type CatchUp struct {
 
 func (x *CatchUp) Reset() {
 	*x = CatchUp{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1423,7 +1623,7 @@ func (x *CatchUp) String() string {
 func (*CatchUp) ProtoMessage() {}
 
 func (x *CatchUp) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1436,7 +1636,7 @@ func (x *CatchUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatchUp.ProtoReflect.Descriptor instead.
 func (*CatchUp) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CatchUp) GetMember() uint64 {
@@ -1541,7 +1741,7 @@ type ClientsAhead struct {
 
 func (x *ClientsAhead) Reset() {
 	*x = ClientsAhead{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1553,7 +1753,7 @@ func (x *ClientsAhead) String() string {
 func (*ClientsAhead) ProtoMessage() {}
 
 func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1566,7 +1766,7 @@ func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsAhead.ProtoReflect.Descriptor instead.
 func (*ClientsAhead) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ClientsAhead) GetAgeMs() int64 {
@@ -1622,7 +1822,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1634,7 +1834,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1647,7 +1847,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Link) GetTo() uint64 {
@@ -1716,7 +1916,7 @@ type MemberCopy struct {
 
 func (x *MemberCopy) Reset() {
 	*x = MemberCopy{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1728,7 +1928,7 @@ func (x *MemberCopy) String() string {
 func (*MemberCopy) ProtoMessage() {}
 
 func (x *MemberCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1741,7 +1941,7 @@ func (x *MemberCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberCopy.ProtoReflect.Descriptor instead.
 func (*MemberCopy) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *MemberCopy) GetPeerUrls() []string {
@@ -1807,7 +2007,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1819,7 +2019,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1832,7 +2032,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Sample) GetAgeMs() int64 {
@@ -1952,7 +2152,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1964,7 +2164,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1977,7 +2177,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Space) GetFileBytes() int64 {
@@ -2060,7 +2260,7 @@ type Backups struct {
 
 func (x *Backups) Reset() {
 	*x = Backups{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2072,7 +2272,7 @@ func (x *Backups) String() string {
 func (*Backups) ProtoMessage() {}
 
 func (x *Backups) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2085,7 +2285,7 @@ func (x *Backups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backups.ProtoReflect.Descriptor instead.
 func (*Backups) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Backups) GetIntervalMs() int64 {
@@ -2184,7 +2384,7 @@ type Archive struct {
 
 func (x *Archive) Reset() {
 	*x = Archive{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2196,7 +2396,7 @@ func (x *Archive) String() string {
 func (*Archive) ProtoMessage() {}
 
 func (x *Archive) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2209,7 +2409,7 @@ func (x *Archive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Archive.ProtoReflect.Descriptor instead.
 func (*Archive) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Archive) GetLocation() string {
@@ -2360,7 +2560,7 @@ type ArchiveVerdict struct {
 
 func (x *ArchiveVerdict) Reset() {
 	*x = ArchiveVerdict{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2372,7 +2572,7 @@ func (x *ArchiveVerdict) String() string {
 func (*ArchiveVerdict) ProtoMessage() {}
 
 func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2385,7 +2585,7 @@ func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveVerdict.ProtoReflect.Descriptor instead.
 func (*ArchiveVerdict) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ArchiveVerdict) GetProblem() string {
@@ -2443,7 +2643,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2455,7 +2655,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2468,7 +2668,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Refusal) GetClient() string {
@@ -2539,7 +2739,7 @@ type Setup struct {
 
 func (x *Setup) Reset() {
 	*x = Setup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2551,7 +2751,7 @@ func (x *Setup) String() string {
 func (*Setup) ProtoMessage() {}
 
 func (x *Setup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2564,7 +2764,7 @@ func (x *Setup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setup.ProtoReflect.Descriptor instead.
 func (*Setup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Setup) GetDataDir() string {
@@ -2708,7 +2908,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2720,7 +2920,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2733,7 +2933,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Setting) GetFlag() string {
@@ -2785,7 +2985,7 @@ type UsedCredentials struct {
 
 func (x *UsedCredentials) Reset() {
 	*x = UsedCredentials{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2797,7 +2997,7 @@ func (x *UsedCredentials) String() string {
 func (*UsedCredentials) ProtoMessage() {}
 
 func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2810,7 +3010,7 @@ func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsedCredentials.ProtoReflect.Descriptor instead.
 func (*UsedCredentials) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *UsedCredentials) GetUser() string {
@@ -2900,7 +3100,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2912,7 +3112,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2925,7 +3125,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Certificate) GetFile() string {
@@ -2991,7 +3191,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3003,7 +3203,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3016,7 +3216,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ActivityRequest) GetDurationMs() int64 {
@@ -3063,7 +3263,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3075,7 +3275,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3088,7 +3288,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{27}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ActivityResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -3173,7 +3373,7 @@ type MethodActivity struct {
 
 func (x *MethodActivity) Reset() {
 	*x = MethodActivity{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3185,7 +3385,7 @@ func (x *MethodActivity) String() string {
 func (*MethodActivity) ProtoMessage() {}
 
 func (x *MethodActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3198,7 +3398,7 @@ func (x *MethodActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodActivity.ProtoReflect.Descriptor instead.
 func (*MethodActivity) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{28}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MethodActivity) GetMethod() string {
@@ -3249,7 +3449,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3261,7 +3461,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3274,7 +3474,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{29}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Tally) GetName() []byte {
@@ -3306,7 +3506,7 @@ type SlowLookup struct {
 
 func (x *SlowLookup) Reset() {
 	*x = SlowLookup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3318,7 +3518,7 @@ func (x *SlowLookup) String() string {
 func (*SlowLookup) ProtoMessage() {}
 
 func (x *SlowLookup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3331,7 +3531,7 @@ func (x *SlowLookup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowLookup.ProtoReflect.Descriptor instead.
 func (*SlowLookup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{30}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SlowLookup) GetName() string {
@@ -3384,7 +3584,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xaf\f\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xe1\f\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -3424,7 +3624,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\rdamaged_bytes\x18G \x01(\x03R\fdamagedBytes\x12+\n" +
 	"\x11damaged_removable\x18H \x01(\bR\x10damagedRemovable\x12=\n" +
 	"\vleft_behind\x18P \x03(\v2\x1c.coordd.native.FormerReplicaR\n" +
-	"leftBehind\x12\x18\n" +
+	"leftBehind\x120\n" +
+	"\arebuild\x18X \x01(\v2\x16.coordd.native.RebuildR\arebuild\x12\x18\n" +
 	"\acrashes\x18d \x01(\rR\acrashes\x123\n" +
 	"\bcrowding\x18e \x01(\v2\x17.coordd.native.CrowdingR\bcrowding\x12:\n" +
 	"\vslow_lookup\x18n \x01(\v2\x19.coordd.native.SlowLookupR\n" +
@@ -3435,7 +3636,25 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x05total\x18\x03 \x01(\x03R\x05total\x12\x1d\n" +
 	"\n" +
 	"file_limit\x18\x04 \x01(\x03R\tfileLimit\x12\x15\n" +
-	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\"T\n" +
+	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\"\xe4\x02\n" +
+	"\aRebuild\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
+	"\x06origin\x18\x02 \x01(\x06R\x06origin\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x12\n" +
+	"\x04term\x18\x04 \x01(\x04R\x04term\x12\x18\n" +
+	"\aearlier\x18\x05 \x01(\bR\aearlier\x12\x19\n" +
+	"\bgiven_up\x18\x06 \x03(\x06R\agivenUp\x12\x17\n" +
+	"\aunix_ms\x18\a \x01(\x03R\x06unixMs\x12'\n" +
+	"\x0fexpected_voters\x18\b \x01(\rR\x0eexpectedVoters\x122\n" +
+	"\x06voters\x18\t \x03(\v2\x1a.coordd.native.FormerVoterR\x06voters\x12\x1e\n" +
+	"\n" +
+	"unfinished\x18\n" +
+	" \x01(\bR\n" +
+	"unfinished\x124\n" +
+	"\amissing\x18\v \x03(\v2\x1a.coordd.native.FormerVoterR\amissing\">\n" +
+	"\vFormerVoter\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
+	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\"T\n" +
 	"\rFormerReplica\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x12\n" +
@@ -3679,7 +3898,7 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(Symptom_Kind)(0),            // 0: coordd.native.Symptom.Kind
 	(CatchUp_Phase)(0),           // 1: coordd.native.CatchUp.Phase
@@ -3690,82 +3909,87 @@ var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(*StoredAlarm)(nil),          // 6: coordd.native.StoredAlarm
 	(*MemberReport)(nil),         // 7: coordd.native.MemberReport
 	(*Crowding)(nil),             // 8: coordd.native.Crowding
-	(*FormerReplica)(nil),        // 9: coordd.native.FormerReplica
-	(*Fitness)(nil),              // 10: coordd.native.Fitness
-	(*Symptom)(nil),              // 11: coordd.native.Symptom
-	(*LeaderMove)(nil),           // 12: coordd.native.LeaderMove
-	(*Hold)(nil),                 // 13: coordd.native.Hold
-	(*CatchUp)(nil),              // 14: coordd.native.CatchUp
-	(*ClientsAhead)(nil),         // 15: coordd.native.ClientsAhead
-	(*Link)(nil),                 // 16: coordd.native.Link
-	(*MemberCopy)(nil),           // 17: coordd.native.MemberCopy
-	(*Sample)(nil),               // 18: coordd.native.Sample
-	(*Space)(nil),                // 19: coordd.native.Space
-	(*Backups)(nil),              // 20: coordd.native.Backups
-	(*Archive)(nil),              // 21: coordd.native.Archive
-	(*ArchiveVerdict)(nil),       // 22: coordd.native.ArchiveVerdict
-	(*Refusal)(nil),              // 23: coordd.native.Refusal
-	(*Setup)(nil),                // 24: coordd.native.Setup
-	(*Setting)(nil),              // 25: coordd.native.Setting
-	(*UsedCredentials)(nil),      // 26: coordd.native.UsedCredentials
-	(*Certificate)(nil),          // 27: coordd.native.Certificate
-	(*ActivityRequest)(nil),      // 28: coordd.native.ActivityRequest
-	(*ActivityResponse)(nil),     // 29: coordd.native.ActivityResponse
-	(*MethodActivity)(nil),       // 30: coordd.native.MethodActivity
-	(*Tally)(nil),                // 31: coordd.native.Tally
-	(*SlowLookup)(nil),           // 32: coordd.native.SlowLookup
-	(*rpcpb.ResponseHeader)(nil), // 33: coordd.rpc.ResponseHeader
-	(*Quota)(nil),                // 34: coordd.native.Quota
-	(*rpcpb.Member)(nil),         // 35: coordd.rpc.Member
+	(*Rebuild)(nil),              // 9: coordd.native.Rebuild
+	(*FormerVoter)(nil),          // 10: coordd.native.FormerVoter
+	(*FormerReplica)(nil),        // 11: coordd.native.FormerReplica
+	(*Fitness)(nil),              // 12: coordd.native.Fitness
+	(*Symptom)(nil),              // 13: coordd.native.Symptom
+	(*LeaderMove)(nil),           // 14: coordd.native.LeaderMove
+	(*Hold)(nil),                 // 15: coordd.native.Hold
+	(*CatchUp)(nil),              // 16: coordd.native.CatchUp
+	(*ClientsAhead)(nil),         // 17: coordd.native.ClientsAhead
+	(*Link)(nil),                 // 18: coordd.native.Link
+	(*MemberCopy)(nil),           // 19: coordd.native.MemberCopy
+	(*Sample)(nil),               // 20: coordd.native.Sample
+	(*Space)(nil),                // 21: coordd.native.Space
+	(*Backups)(nil),              // 22: coordd.native.Backups
+	(*Archive)(nil),              // 23: coordd.native.Archive
+	(*ArchiveVerdict)(nil),       // 24: coordd.native.ArchiveVerdict
+	(*Refusal)(nil),              // 25: coordd.native.Refusal
+	(*Setup)(nil),                // 26: coordd.native.Setup
+	(*Setting)(nil),              // 27: coordd.native.Setting
+	(*UsedCredentials)(nil),      // 28: coordd.native.UsedCredentials
+	(*Certificate)(nil),          // 29: coordd.native.Certificate
+	(*ActivityRequest)(nil),      // 30: coordd.native.ActivityRequest
+	(*ActivityResponse)(nil),     // 31: coordd.native.ActivityResponse
+	(*MethodActivity)(nil),       // 32: coordd.native.MethodActivity
+	(*Tally)(nil),                // 33: coordd.native.Tally
+	(*SlowLookup)(nil),           // 34: coordd.native.SlowLookup
+	(*rpcpb.ResponseHeader)(nil), // 35: coordd.rpc.ResponseHeader
+	(*Quota)(nil),                // 36: coordd.native.Quota
+	(*rpcpb.Member)(nil),         // 37: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	33, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	35, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
 	4,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
 	6,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	34, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
-	35, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	36, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
+	37, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
 	7,  // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
 	5,  // 6: coordd.native.MemberDescription.waiting:type_name -> coordd.native.Waiting
-	17, // 7: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
-	16, // 8: coordd.native.MemberReport.links:type_name -> coordd.native.Link
-	18, // 9: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
-	19, // 10: coordd.native.MemberReport.space:type_name -> coordd.native.Space
-	20, // 11: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
-	23, // 12: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
-	24, // 13: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	31, // 14: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
-	15, // 15: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
-	14, // 16: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
-	13, // 17: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
-	10, // 18: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
-	9,  // 19: coordd.native.MemberReport.left_behind:type_name -> coordd.native.FormerReplica
-	8,  // 20: coordd.native.MemberReport.crowding:type_name -> coordd.native.Crowding
-	32, // 21: coordd.native.MemberReport.slow_lookup:type_name -> coordd.native.SlowLookup
-	11, // 22: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
-	12, // 23: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
-	0,  // 24: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
-	11, // 25: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
-	1,  // 26: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
-	21, // 27: coordd.native.Backups.archive:type_name -> coordd.native.Archive
-	22, // 28: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
-	27, // 29: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	26, // 30: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
-	26, // 31: coordd.native.Setup.refused_credentials:type_name -> coordd.native.UsedCredentials
-	27, // 32: coordd.native.Setup.caller_certificates:type_name -> coordd.native.Certificate
-	25, // 33: coordd.native.Setup.shared:type_name -> coordd.native.Setting
-	33, // 34: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	30, // 35: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	31, // 36: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	31, // 37: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	31, // 38: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	31, // 39: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	31, // 40: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	31, // 41: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
-	42, // [42:42] is the sub-list for method output_type
-	42, // [42:42] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	19, // 7: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
+	18, // 8: coordd.native.MemberReport.links:type_name -> coordd.native.Link
+	20, // 9: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
+	21, // 10: coordd.native.MemberReport.space:type_name -> coordd.native.Space
+	22, // 11: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
+	25, // 12: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
+	26, // 13: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
+	33, // 14: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	17, // 15: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
+	16, // 16: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
+	15, // 17: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
+	12, // 18: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
+	11, // 19: coordd.native.MemberReport.left_behind:type_name -> coordd.native.FormerReplica
+	9,  // 20: coordd.native.MemberReport.rebuild:type_name -> coordd.native.Rebuild
+	8,  // 21: coordd.native.MemberReport.crowding:type_name -> coordd.native.Crowding
+	34, // 22: coordd.native.MemberReport.slow_lookup:type_name -> coordd.native.SlowLookup
+	10, // 23: coordd.native.Rebuild.voters:type_name -> coordd.native.FormerVoter
+	10, // 24: coordd.native.Rebuild.missing:type_name -> coordd.native.FormerVoter
+	13, // 25: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
+	14, // 26: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
+	0,  // 27: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
+	13, // 28: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
+	1,  // 29: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
+	23, // 30: coordd.native.Backups.archive:type_name -> coordd.native.Archive
+	24, // 31: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
+	29, // 32: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	28, // 33: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
+	28, // 34: coordd.native.Setup.refused_credentials:type_name -> coordd.native.UsedCredentials
+	29, // 35: coordd.native.Setup.caller_certificates:type_name -> coordd.native.Certificate
+	27, // 36: coordd.native.Setup.shared:type_name -> coordd.native.Setting
+	35, // 37: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	32, // 38: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	33, // 39: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	33, // 40: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	33, // 41: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	33, // 42: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	33, // 43: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	33, // 44: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	45, // [45:45] is the sub-list for method output_type
+	45, // [45:45] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -3780,7 +4004,7 @@ func file_coordd_native_diagnostics_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   31,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

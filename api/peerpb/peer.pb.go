@@ -997,7 +997,9 @@ type Predecessor struct {
 	Members []*rpcpb.Member `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
 	// recovered is set if the data were taken from the disk of a member, by an operator who may not know of other
 	// successors. Release 0.6 never sets it.
-	Recovered     bool `protobuf:"varint,3,opt,name=recovered,proto3" json:"recovered,omitempty"`
+	Recovered bool `protobuf:"varint,3,opt,name=recovered,proto3" json:"recovered,omitempty"`
+	// rebuild is set if the command rebuild has created the successor. Release 0.7 drops it.
+	Rebuild       *coorddpb.Rebuild `protobuf:"bytes,4,opt,name=rebuild,proto3" json:"rebuild,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1051,6 +1053,13 @@ func (x *Predecessor) GetRecovered() bool {
 		return x.Recovered
 	}
 	return false
+}
+
+func (x *Predecessor) GetRebuild() *coorddpb.Rebuild {
+	if x != nil {
+		return x.Rebuild
+	}
+	return nil
 }
 
 // Span describes committed entries of one term. The term may have more entries.
@@ -2368,11 +2377,12 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x04copy\x18\x1d \x01(\bR\x04copy\x12\x19\n" +
 	"\bcopy_dir\x18\x1e \x01(\tR\acopyDir\x12\x1a\n" +
 	"\bpriority\x18\x1f \x01(\x03R\bpriority\x12\x10\n" +
-	"\x03fit\x18  \x01(\bR\x03fit\"q\n" +
+	"\x03fit\x18  \x01(\bR\x03fit\"\xa3\x01\n" +
 	"\vPredecessor\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12,\n" +
 	"\amembers\x18\x02 \x03(\v2\x12.coordd.rpc.MemberR\amembers\x12\x1c\n" +
-	"\trecovered\x18\x03 \x01(\bR\trecovered\"n\n" +
+	"\trecovered\x18\x03 \x01(\bR\trecovered\x120\n" +
+	"\arebuild\x18\x04 \x01(\v2\x16.coordd.native.RebuildR\arebuild\"n\n" +
 	"\x04Span\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x12\n" +
@@ -2528,7 +2538,8 @@ var file_coordd_peer_peer_proto_goTypes = []any{
 	(*PulseLink)(nil),              // 26: coordd.peer.PulseLink
 	(*rpcpb.Member)(nil),           // 27: coordd.rpc.Member
 	(*coorddpb.MemberReport)(nil),  // 28: coordd.native.MemberReport
-	(*coorddpb.LeaderMove)(nil),    // 29: coordd.native.LeaderMove
+	(*coorddpb.Rebuild)(nil),       // 29: coordd.native.Rebuild
+	(*coorddpb.LeaderMove)(nil),    // 30: coordd.native.LeaderMove
 }
 var file_coordd_peer_peer_proto_depIdxs = []int32{
 	2,  // 0: coordd.peer.SnapshotChunk.header:type_name -> coordd.peer.SnapshotHeader
@@ -2539,22 +2550,23 @@ var file_coordd_peer_peer_proto_depIdxs = []int32{
 	13, // 5: coordd.peer.InfoResponse.overruled:type_name -> coordd.peer.Side
 	28, // 6: coordd.peer.InfoResponse.report:type_name -> coordd.native.MemberReport
 	27, // 7: coordd.peer.Predecessor.members:type_name -> coordd.rpc.Member
-	16, // 8: coordd.peer.WindowsResponse.windows:type_name -> coordd.peer.Window
-	18, // 9: coordd.peer.FoundingRecord.members:type_name -> coordd.peer.FoundingMember
-	19, // 10: coordd.peer.FoundRequest.record:type_name -> coordd.peer.FoundingRecord
-	0,  // 11: coordd.peer.FoundRequest.step:type_name -> coordd.peer.FoundRequest.Step
-	1,  // 12: coordd.peer.FoundRequest.verdict:type_name -> coordd.peer.FoundRequest.Verdict
-	18, // 13: coordd.peer.FoundResponse.member:type_name -> coordd.peer.FoundingMember
-	1,  // 14: coordd.peer.FoundResponse.vote:type_name -> coordd.peer.FoundRequest.Verdict
-	22, // 15: coordd.peer.FoundResponse.seed:type_name -> coordd.peer.FoundingSeed
-	27, // 16: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
-	26, // 17: coordd.peer.Pulse.links:type_name -> coordd.peer.PulseLink
-	29, // 18: coordd.peer.Pulse.move:type_name -> coordd.native.LeaderMove
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	29, // 8: coordd.peer.Predecessor.rebuild:type_name -> coordd.native.Rebuild
+	16, // 9: coordd.peer.WindowsResponse.windows:type_name -> coordd.peer.Window
+	18, // 10: coordd.peer.FoundingRecord.members:type_name -> coordd.peer.FoundingMember
+	19, // 11: coordd.peer.FoundRequest.record:type_name -> coordd.peer.FoundingRecord
+	0,  // 12: coordd.peer.FoundRequest.step:type_name -> coordd.peer.FoundRequest.Step
+	1,  // 13: coordd.peer.FoundRequest.verdict:type_name -> coordd.peer.FoundRequest.Verdict
+	18, // 14: coordd.peer.FoundResponse.member:type_name -> coordd.peer.FoundingMember
+	1,  // 15: coordd.peer.FoundResponse.vote:type_name -> coordd.peer.FoundRequest.Verdict
+	22, // 16: coordd.peer.FoundResponse.seed:type_name -> coordd.peer.FoundingSeed
+	27, // 17: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
+	26, // 18: coordd.peer.Pulse.links:type_name -> coordd.peer.PulseLink
+	30, // 19: coordd.peer.Pulse.move:type_name -> coordd.native.LeaderMove
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_coordd_peer_peer_proto_init() }

@@ -74,6 +74,7 @@ var layers = []layer{
 	{"datadir", 5, "the files of a member, and how they are created"},
 	{"snapshot", 5, "snapshot files for users: write, verify, restore"},
 	{"recovery", 5, "a new cluster from the data of stopped members"},
+	{"internal/forming/rebuild", 5, "disaster recovery: a new cluster from the best data, and the return of the other members"},
 	{"internal/forming/takeover", 5, "members agree on the data with which they continue a cluster of etcd"},
 	{"server", 6, "a member, assembled from all lower layers"},
 	{"server/internal", 6, "parts of a member that other programs cannot import"},
@@ -160,6 +161,12 @@ var alsoAllowed = []edge{
 		to:    []string{"apply", "datadir", "snapshot"},
 		exact: true,
 		why:   "the entries after a snapshot are applied, and a new member begins with the result",
+	},
+	{
+		from:  []string{"internal/forming/rebuild"},
+		to:    []string{"apply", "datadir", "snapshot", "internal/backup/replay"},
+		exact: true,
+		why:   "a new member begins with the data of a directory, a snapshot or the archive",
 	},
 	{
 		from:  []string{"recovery"},

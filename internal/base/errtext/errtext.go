@@ -145,3 +145,11 @@ var connectTimeout = regexp.MustCompile(`^connection error: desc = "(transport: 
 
 // ConnectTimedOut reports whether a call was not sent because the last attempt to connect has timed out.
 func ConnectTimedOut(err error) bool { return err != nil && connectTimeout.MatchString(Message(err)) }
+
+// DamagedWaits is the answer of a member that waits to be replaced, to a member that looks for a cluster.
+const DamagedWaits = "it has data, which are damaged"
+
+// WaitsWithDamage reports whether an error is that answer.
+func WaitsWithDamage(err error) bool {
+	return err != nil && strings.Contains(err.Error(), DamagedWaits)
+}

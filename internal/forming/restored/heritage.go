@@ -38,11 +38,13 @@ type Seed struct {
 	Successor bool   `json:"successor"`
 	Clock     string `json:"clock,omitempty"`
 	KeepLevel bool   `json:"keepLevel,omitempty"`
+	// Rejoin is set in place of all other fields if the directory has no data.
+	Rejoin *Rejoin `json:"rejoin,omitempty"`
 }
 
 // Check implements statefile.Value.
 func (s Seed) Check() error {
-	if s.Name == "" {
+	if s.Name == "" && s.Rejoin == nil {
 		return errors.New("it does not name the restored data")
 	}
 	return nil

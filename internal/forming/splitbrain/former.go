@@ -57,8 +57,18 @@ func (f Former) CheckSameSide(c *peerpb.InfoResponse) error {
 	case f.Origin != 0 && c.Origin != f.Origin,
 		f.Origin == 0 && find(c.Members, f.Member) != nil && find(c.Members, f.Member).Name == "":
 		return errors.New("it belongs to another cluster with the same ids")
-	case slices.ContainsFunc(spansOf(c), func(s span) bool { return slices.ContainsFunc(f.spans, s.contradicts) }):
+	case f.ContradictsCard(c):
 		return errors.New("it has committed other entries than this member")
 	}
 	return nil
+}
+
+// Contradicts reports whether two members of one origin have committed different entries.
+func (f Former) Contradicts(other Former) bool {
+	return slices.ContainsFunc(other.spans, func(s span) bool { return slices.ContainsFunc(f.spans, s.contradicts) })
+}
+
+// ContradictsCard is like Contradicts for a running member.
+func (f Former) ContradictsCard(c *peerpb.InfoResponse) bool {
+	return f.Contradicts(Former{spans: spansOf(c)})
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/disk/statefile"
@@ -97,6 +98,21 @@ func Begin(files vfs.FS, dir string, origin uint64, old []*member.Member, urls [
 		p.Members = append(p.Members, was)
 	}
 	return store(files, dir, record{Predecessor: p})
+}
+
+// NoteRebuild adds the description of a rebuild to the record of [Begin]. All members of the new cluster learn it with
+// their predecessor.
+func NoteRebuild(files vfs.FS, dir string, rebuild *coorddpb.Rebuild, recovered bool) error {
+	r, err := load(files, dir)
+	if err != nil {
+		return err
+	}
+	if r.Predecessor == nil {
+		r.Predecessor = new(peerpb.Predecessor)
+	}
+	r.Predecessor.Rebuild = rebuild
+	r.Predecessor.Recovered = recovered
+	return store(files, dir, r)
 }
 
 // Diverged returns the first term in which the members with the directories a and b have committed different entries,

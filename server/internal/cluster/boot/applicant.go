@@ -113,7 +113,7 @@ func (a *applicant) run(ctx context.Context) (_ comeback, err error) {
 func (a *applicant) answer(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 	id := a.asking.Load()
 	if id == 0 {
-		return nil, status.Error(codes.Unavailable, "it has data, which are damaged")
+		return nil, status.Error(codes.Unavailable, errtext.DamagedWaits)
 	}
 	return &peerpb.FoundResponse{
 		Member: &peerpb.FoundingMember{Id: id, PeerUrls: a.own},

@@ -32,6 +32,9 @@ func (s *Storage) create(ctx context.Context, cfg Config, how Action) (err error
 	if err := cfg.Dir.CheckUnused(); err != nil && planted.Name == "" {
 		return err
 	}
+	if planted.Rejoin != nil {
+		cfg, how = rejoining(cfg, planted.Rejoin)
+	}
 	seeds := newSeeder(cfg)
 	defer seeds.discard()
 	var n datadir.New

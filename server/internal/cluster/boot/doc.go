@@ -23,6 +23,7 @@
 //     newest state, this member has replayed it, none of its members has survived, and all founders
 //     see the same. Until then nothing binds it, so it goes on by itself when the cause is cured.
 //   - Data that a command has restored for --join found a cluster only with equal data, and never join one.
+//   - A directory that the command rejoin has prepared joins only the recorded cluster, whatever the flags say.
 //
 // Whether the opened member may take part in its cluster is decided later, see internal/forming/splitbrain.
 //

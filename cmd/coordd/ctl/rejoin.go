@@ -1,0 +1,115 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/forming/rebuild"
+	"github.com/coordd/coordd/pkg/backoff"
+)
+
+// rejoinedCluster implements offline.Cluster with the flags of the connection.
+type rejoinedCluster struct{ s *settings }
+
+// hasEndpoints reports whether the operator has named endpoints.
+func (r rejoinedCluster) hasEndpoints(cmd *cobra.Command) bool {
+	_, variable := r.s.variable("endpoints")
+	return cmd.Flags().Changed("endpoints") || variable != "" || r.s.srv != ""
+}
+
+// adopt takes the member's secret or certificates, unless the flags name others.
+func (r rejoinedCluster) adopt(member *embed.Config) error {
+	s, files := r.s, member.ClientTLS
+	plain := slices.ContainsFunc(s.endpoints, func(e string) bool { return strings.HasPrefix(e, "http:") })
+	if plain || cmp.Or(s.secretFile, s.credentials, s.ca, s.cert) != "" {
+		return nil
+	}
+	s.secretFile = member.SecretFile
+	s.ca = files.TrustedCAFile
+	if s.secretFile == "" && s.ca != "" {
+		s.cert = cmp.Or(files.ClientCertFile, files.CertFile)
+		s.key = cmp.Or(files.ClientKeyFile, files.KeyFile)
+	}
+	return s.readIdentity("--")
+}
+
+// PeerURLs implements offline.Cluster.
+func (r rejoinedCluster) PeerURLs(cmd *cobra.Command, member *embed.Config) (urls []string, err error) {
+	if !r.hasEndpoints(cmd) {
+		return nil, nil
+	}
+	if err := r.adopt(member); err != nil {
+		return nil, err
+	}
+	err = r.s.run(cmd, func(ctx context.Context, c *client.Client, _ *output.Printer) error {
+		list, err := c.MemberList(ctx)
+		for _, m := range list.GetMembers() {
+			urls = append(urls, m.PeerURLs...)
+		}
+		return err
+	})
+	return urls, err
+}
+
+// Enroll implements offline.Cluster.
+func (r rejoinedCluster) Enroll(cmd *cobra.Command, member *embed.Config, e rebuild.Enrollment) error {
+	if !r.hasEndpoints(cmd) {
+		r.s.endpoints = e.Endpoints
+	}
+	if len(r.s.endpoints) == 0 {
+		return exit.Errorf(exit.Arguments, "it advertises no client URL: set --endpoints, or give the member's --join after --")
+	}
+	if err := r.adopt(member); err != nil {
+		return err
+	}
+	// The cluster refuses changes for some seconds after another member has joined.
+	const attempts = 30
+	for attempt := 1; ; attempt++ {
+		var early bool
+		err := r.s.run(cmd, func(ctx context.Context, c *client.Client, _ *output.Printer) error {
+			err := enroll(ctx, c, &e)
+			early = errors.Is(err, errs.ErrUnhealthy) || errors.Is(err, errs.ErrMemberNotEnoughStarted)
+			return err
+		})
+		if !early || attempt == attempts || backoff.Sleep(cmd.Context(), time.Second) != nil {
+			return err
+		}
+	}
+}
+
+// enroll adds a member. It clears e.Replaces when it has removed that one.
+func enroll(ctx context.Context, c *client.Client, e *rebuild.Enrollment) error {
+	list, err := c.MemberList(ctx)
+	if err != nil {
+		return err
+	}
+	if id := list.GetHeader().GetClusterId(); id != uint64(e.Cluster) {
+		return fmt.Errorf("the endpoints belong to cluster %x, and not to %v: set --endpoints to a member of that one", id, e.Cluster)
+	}
+	if e.Replaces != 0 {
+		if _, err := c.MemberRemove(ctx, uint64(e.Replaces)); err != nil {
+			return err
+		}
+		e.Replaces = 0
+	}
+	add := c.MemberAdd
+	if e.Replica {
+		add = c.MemberAddAsReplica
+	} else if e.Learner {
+		add = c.MemberAddAsLearner
+	}
+	_, err = add(ctx, e.PeerURLs...)
+	return err
+}

@@ -1,0 +1,275 @@
+package offline
+
+// This file has what the commands rebuild and rejoin share: the member's settings, the question, and the progress.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
+	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/ownurls"
+	"github.com/coordd/coordd/internal/forming/rebuild"
+	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/server/founding"
+)
+
+// The unit of the packages uses these paths.
+const (
+	unitEnvFile = "/etc/coordd/coordd.env"
+	unitDataDir = "/var/lib/coordd"
+)
+
+const machineHelp = `The command needs the member's settings. With the packages, it finds them in /etc/coordd/coordd.env.
+Otherwise give --env-file, --config-file, --from-env, or the member's flags after --. Run it as root or as the
+member's user. The old files stay in the data directory and in any --wal-dir, under a dated name.
+If the command is interrupted, repeat it.`
+
+// machineFlags are the flags that rebuild and rejoin share.
+type machineFlags struct {
+	settings          memberSettings
+	name, dir, walDir string
+	yes, dryRun       bool
+}
+
+func (o *machineFlags) register(f *pflag.FlagSet) {
+	o.settings.register(f)
+	f.StringVar(&o.name, "name", "", "name of the member (default that in its settings or data)")
+	f.StringVar(&o.dir, "data-dir", "", "data directory of the member (default that in its settings)")
+	f.StringVar(&o.walDir, "wal-dir", "", "directory of the member's WAL (default that in its settings)")
+	f.BoolVar(&o.yes, "yes", false, "act without asking")
+	f.BoolVar(&o.dryRun, "dry-run", false, "only show the plan; the member may be running")
+}
+
+// onlyMemberFlags accepts no arguments but the member's flags.
+func onlyMemberFlags(cmd *cobra.Command, args []string) error {
+	own, _ := cliargs.SplitMemberFlags(cmd, args)
+	return cliargs.Arguments(0, 0, "no arguments")(cmd, own)
+}
+
+// checkAsking returns an error if the command would have to ask, but cannot. yes has the flags that avoid the question.
+func (o *machineFlags) checkAsking(cmd *cobra.Command, s *Settings, yes string) error {
+	if !o.yes && !o.dryRun && (s.Format == "json" || terminal.Stdin(cmd) == nil) {
+		return exit.Errorf(exit.Arguments, "%s asks only on a terminal, and not with -w json: "+
+			"add --dry-run to see the plan, or %s to carry it out", cmd.Name(), yes)
+	}
+	return s.TextOrJSON()
+}
+
+// confirm asks a question, unless --yes has answered it.
+func (o *machineFlags) confirm(cmd *cobra.Command, question string) error {
+	if o.yes {
+		return nil
+	}
+	cmd.PrintErrf("%s [y/N] ", question)
+	answer, err := terminal.ReadLine(cmd)
+	if answer = strings.ToLower(strings.TrimSpace(answer)); err == nil && answer != "y" && answer != "yes" {
+		return fmt.Errorf("the %s was not confirmed, and nothing was changed", cmd.Name())
+	}
+	return err
+}
+
+// useUnit selects the environment file of the packages if the command line names no other member. It adds the name
+// that the unit sets, and reports whether that file is in use.
+func (o *machineFlags) useUnit(cmd *cobra.Command, args []string) (bool, error) {
+	_, flags := cliargs.SplitMemberFlags(cmd, args)
+	named := filepath.Clean(o.settings.envFile) == unitEnvFile
+	if !named && (o.settings.given(cmd, flags) || o.dir != "" && filepath.Clean(o.dir) != unitDataDir) {
+		return false, nil
+	}
+	content, err := os.ReadFile(unitEnvFile)
+	if errors.Is(err, os.ErrNotExist) {
+		return false, nil
+	}
+	if err != nil {
+		return false, exit.Advise(exit.OfFile(err), "run the command as root")
+	}
+	variables := map[string]string{}
+	for _, v := range parseEnvFile(string(content), func(int, string) {}) {
+		name, value, _ := strings.Cut(v, "=")
+		variables[name] = value
+	}
+	if !named && variables["COORDD_JOIN"] == "" {
+		return false, nil
+	}
+	host, _ := os.Hostname()
+	if cmp.Or(o.name, variables["COORDD_NAME"], variables["COORDD_CONFIG_FILE"]) == "" {
+		err = cmd.Flags().Set("name", host)
+	}
+	return true, errors.Join(err, cmd.Flags().Set("env-file", unitEnvFile))
+}
+
+// load returns the member's settings, completed by the flags of the command.
+func (o *machineFlags) load(cmd *cobra.Command, args []string) (*embed.Config, error) {
+	unit, err := o.useUnit(cmd, args)
+	if err != nil {
+		return nil, err
+	}
+	c, err := o.settings.load(cmd, args)
+	if err != nil {
+		return nil, err
+	}
+	if c == nil {
+		c = new(embed.Config)
+	}
+	c.Name = cmp.Or(o.name, c.Name)
+	c.Dir = cmp.Or(o.dir, c.Dir)
+	c.WALDir = cmp.Or(o.walDir, c.WALDir)
+	c.SecretFile = cmp.Or(c.SecretFile, cmd.Flags().Lookup("secret-file").Value.String())
+	if unit {
+		c.Dir = cmp.Or(c.Dir, unitDataDir)
+	}
+	if c.Dir == "" {
+		return nil, exit.Errorf(exit.Arguments, "the member's data directory is unknown: give its settings with --env-file, "+
+			"--config-file, --from-env or after --, and add --data-dir if they name none")
+	}
+	return c, nil
+}
+
+// machineOf translates the settings of a member.
+func machineOf(ctx context.Context, c *embed.Config) (m rebuild.Machine, err error) {
+	m = rebuild.Machine{
+		Dir:             datadir.Dir{Root: c.Dir, WAL: c.WALDir},
+		Name:            c.Name,
+		PeerURLs:        c.AdvertisePeerURLs,
+		DefaultPeerURLs: []string{embed.DefaultPeerURL},
+		Joins:           len(c.Join) > 0,
+		Replica:         c.Replica,
+		Listens:         listens,
+	}
+	m.Host, _ = os.Hostname()
+	if len(m.PeerURLs) == 1 && strings.Replace(m.PeerURLs[0], "https", "http", 1) == embed.DefaultPeerURL {
+		// The default is no setting.
+		m.DefaultPeerURLs = m.PeerURLs
+		m.PeerURLs = nil
+	}
+	// A member with data also runs with a list that is outdated or invalid.
+	initial, _ := member.ParseInitialCluster(c.InitialCluster, "")
+	for _, other := range initial {
+		for _, peerURL := range other.PeerURLs {
+			m.Addresses = append(m.Addresses, ask.Address{URL: peerURL})
+		}
+		if other.Name != c.Name {
+			continue
+		}
+		m.DefaultPeerURLs = other.PeerURLs
+		if urls, err := ownurls.Respell(ctx, net.DefaultResolver, c.Name, c.InitialCluster, m.PeerURLs); err == nil {
+			m.PeerURLs = urls
+		}
+	}
+	joined := founding.Resolve(ctx, founding.Config{
+		PeerURLs:   slices.Concat(m.PeerURLs, m.DefaultPeerURLs),
+		Join:       c.Join,
+		LookupHost: patience.LookupHost,
+		Timeout:    5 * time.Second,
+	})
+	for _, name := range slices.Sorted(maps.Keys(joined)) {
+		m.Addresses = append(m.Addresses, ask.Address(joined[name]))
+	}
+	m.Network, err = peerPort(c)
+	return m, err
+}
+
+// peerPort returns a network that contacts other members with the secret or the certificates of this one.
+func peerPort(c *embed.Config) (_ *ask.Port, err error) {
+	port := new(ask.Port)
+	options := transport.TLSOptions{
+		CertFile:           c.PeerTLS.CertFile,
+		KeyFile:            c.PeerTLS.KeyFile,
+		ClientCertFile:     c.PeerTLS.ClientCertFile,
+		ClientKeyFile:      c.PeerTLS.ClientKeyFile,
+		TrustedCAFile:      c.PeerTLS.TrustedCAFile,
+		CRLFile:            c.PeerTLS.CRLFile,
+		InsecureSkipVerify: c.PeerTLS.Auto && c.PeerTLS.CertFile == "",
+	}
+	if c.SecretFile != "" {
+		source, err := secret.Open(c.SecretFile, nil)
+		if err != nil {
+			return nil, exit.With(exit.Arguments, err)
+		}
+		options.Issuer = &secret.Dialer{Source: source, Port: secret.PeerPort}
+		port.Dialing.OnlyTLS = len(c.ListenPeerURLs) > 0 && !slices.ContainsFunc(c.ListenPeerURLs, func(u string) bool {
+			return strings.HasPrefix(u, "http:") || strings.HasPrefix(u, "unix:")
+		})
+	}
+	if port.Dialing.ClientTLS, err = options.Client(); err != nil {
+		return nil, exit.Errorf(exit.Arguments, "cannot use the member's peer certificates: %w", err)
+	}
+	return port, nil
+}
+
+// listens reports whether a process may be at an address. The silence of a name server says nothing about that.
+func listens(ctx context.Context, to ask.Address) bool {
+	u, err := url.Parse(to.URL)
+	// An embedded member without a peer listener advertises this host.
+	if err != nil || u.Hostname() == "in-process" {
+		return false
+	}
+	network, address := "tcp", cmp.Or(to.Dial, u.Host)
+	if strings.HasPrefix(u.Scheme, "unix") {
+		network, address = "unix", u.Host+u.Path
+	}
+	conn, err := patience.Dial(ctx, network, address)
+	if err != nil {
+		lookup, ok := errors.AsType[*net.DNSError](err)
+		return ok && lookup.IsTimeout
+	}
+	// Nothing was sent.
+	_ = conn.Close()
+	return true
+}
+
+// showStages returns a function that names each stage that takes long, also without a terminal, and shows its progress
+// on a terminal. The caller must call pause before it prints.
+func showStages(cmd *cobra.Command) (progress func(stage string, done, size int64), pause func()) {
+	const patienceOfUser = 2 * time.Second
+	bar, current := terminal.NewProgress(cmd), ""
+	silence := func() {}
+	pause = func() {
+		silence()
+		if bar.Out != nil {
+			bar.End()
+		}
+	}
+	return func(stage string, done, size int64) {
+		if stage != current {
+			pause()
+			current = stage
+			bar.NextStage(stage)
+			timer := time.AfterFunc(patienceOfUser, func() { terminal.Note(cmd, "Still %s...", stage) })
+			silence = func() { timer.Stop() }
+		}
+		if size > 0 && bar.Out != nil {
+			silence()
+			bar.Update(done, size)
+		}
+	}, pause
+}
+
+// refusalOf returns the name of the guard that has refused, or "".
+func refusalOf(err error) rebuild.Guard {
+	if refusal, ok := errors.AsType[*rebuild.Refusal](err); ok {
+		return refusal.Guard
+	}
+	return ""
+}

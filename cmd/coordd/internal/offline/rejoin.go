@@ -1,0 +1,138 @@
+package offline
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/rebuild"
+)
+
+const rejoinHelp = `Sets the old data of this member aside, so that it joins the cluster that serves: after "coordd rebuild" on
+another machine, or on the losing side of a split brain. It also prepares an empty machine. It shows a plan, and asks
+before it acts.
+
+  1. Make sure that the rebuilt member runs.
+  2. Stop the member on this machine, and run "coordd rejoin".
+  3. Start the member with its usual settings. It then joins only that cluster. A read replica stays one.
+
+The command refuses if this machine has writes that the cluster lacks, unless the rebuild has given them up.
+On a member of the serving cluster, it changes nothing.
+
+It looks for the cluster at the addresses in the member's settings and data, and at --endpoints. Without --join, a
+rebuilt cluster admits only its former voters, so the command adds any other member through the client API, with the
+member's secret or certificate, or with the flags below. Start each such member before you prepare the next.
+
+` + machineHelp
+
+// Cluster is the client API of the cluster that a member rejoins. The member's settings supply default credentials.
+type Cluster interface {
+	// PeerURLs returns the peer URLs of the cluster at --endpoints, or nil without that flag.
+	PeerURLs(cmd *cobra.Command, member *embed.Config) ([]string, error)
+	// Enroll adds the member.
+	Enroll(cmd *cobra.Command, member *embed.Config, e rebuild.Enrollment) error
+}
+
+// NewRejoin returns the command rejoin. The caller adds the flags of the connection.
+func NewRejoin(s *Settings, cluster Cluster) *cobra.Command {
+	var o machineFlags
+	c := &cobra.Command{
+		Use:   "rejoin",
+		Short: "Set this member's data aside, to join the rebuilt cluster",
+		Long:  rejoinHelp,
+		Example: "  coordd rejoin\n" +
+			"  coordd rejoin --yes --config-file /etc/coordd/coordd.yaml --endpoints 10.0.0.1:2379",
+		Args: onlyMemberFlags,
+	}
+	o.register(c.Flags())
+	force := c.Flags().Bool("force", false, "join even if the cluster is unrelated, or lacks writes that this machine has")
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		config, err := o.load(cmd, args)
+		if err := cmp.Or(err, o.checkAsking(cmd, s, "--yes")); err != nil {
+			return err
+		}
+		m, err := machineOf(cmd.Context(), config)
+		if err != nil {
+			return err
+		}
+		// A variable may name endpoints that are lost, so their failure matters only if no cluster is found.
+		urls, unreachable := cluster.PeerURLs(cmd, config)
+		for _, url := range urls {
+			m.Addresses = append(m.Addresses, ask.Address{URL: url})
+		}
+		var pause func()
+		m.Progress, pause = showStages(cmd)
+		plan, err := rebuild.Rejoin(cmd.Context(), m, rebuild.RejoinOptions{
+			Force:  *force,
+			DryRun: o.dryRun,
+			Enroll: func(_ context.Context, e rebuild.Enrollment) error { return cluster.Enroll(cmd, config, e) },
+			Confirm: func(p *rebuild.RejoinPlan) error {
+				pause()
+				if s.Format == "json" {
+					return nil
+				}
+				if err := s.Printer(cmd).Show(rejoinView(p, nil, false)); err != nil {
+					return err
+				}
+				return o.confirm(cmd, "Join that cluster?")
+			},
+		})
+		pause()
+		if err != nil && unreachable != nil {
+			cmd.PrintErrln("Warning: cannot use --endpoints:", unreachable)
+		}
+		shown := s.Printer(cmd).Show(rejoinView(plan, err, o.dryRun))
+		return cmp.Or(exit.OrInterrupted(cmd.Context(), err), shown)
+	}
+	return c
+}
+
+func rejoinView(p *rebuild.RejoinPlan, err error, dryRun bool) output.View {
+	return output.View{
+		JSON: struct {
+			*rebuild.RejoinPlan
+			Refusal rebuild.Guard `json:"refusal,omitempty"`
+		}{p, refusalOf(err)},
+		Simple: func(w *output.Lines) {
+			switch {
+			case err != nil:
+			case p.Member:
+				w.Line("Nothing was changed: %s belongs to the serving cluster of %s. Start the member, unless it runs.",
+					p.DataDir, p.Via)
+			case p.Outcome != rebuild.Planned:
+				w.Line("%s is ready to join the cluster of %s.", p.DataDir, p.Via)
+				w.Line("Next: start this member with its usual settings (with the packages: systemctl start coordd).")
+			default:
+				printRejoinPlan(w, p)
+				if dryRun {
+					w.Line("Nothing was changed. To go on, stop this member, and repeat the command without --dry-run.")
+				}
+			}
+		},
+	}
+}
+
+func printRejoinPlan(w *output.Lines, p *rebuild.RejoinPlan) {
+	role := "member"
+	if p.Replica {
+		role = "read replica"
+	}
+	w.Line("Plan:")
+	w.Line("  Join the cluster of %s, as a %s at %s.", p.Via, role, strings.Join(p.PeerURLs, ","))
+	if p.Source != "" {
+		w.Line("  That cluster was rebuilt from %s.", p.Source)
+	}
+	if len(p.Kept) > 0 {
+		w.Line("  Keep the old files in %s.", strings.Join(p.Kept, " and "))
+	}
+	if p.Loss != "" {
+		w.Line("The cluster LACKS %s.", p.Loss)
+	}
+	w.Line("")
+}

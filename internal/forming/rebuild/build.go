@@ -1,0 +1,228 @@
+package rebuild
+
+// This file creates the files of the rebuilt member.
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/backup/replay"
+	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// build creates the new member in the staged directories.
+func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.Dir) error {
+	path := filepath.Join(staged.Snap(), "rebuilt.db")
+	state, err := r.writeData(ctx, chosen, path)
+	if err != nil {
+		return err
+	}
+	r.describe(chosen, state)
+	if chosen.Kind == Archive {
+		chosen.members = state.members
+	}
+	// Time has passed, and only now are the members and the alarms of an archive known.
+	if r.peers, err = r.askAll(ctx, r.sources); err != nil {
+		return err
+	}
+	chosen.corrupt = state.corrupt
+	if _, err := r.decide(); err != nil {
+		return err
+	}
+	if state.Empty && r.explicit == nil {
+		return refuse(guardNoData, "%v has no keys, so the new cluster would be empty: check --backup-url, "+
+			"or accept that with %s", chosen, chosen.option())
+	}
+	r.stage("writing the new member")
+	if err := r.raise(path, state.Revision); err != nil {
+		return err
+	}
+	self := member.Member{ID: member.BootstrapID(r.PeerURLs, rand.Text()), PeerURLs: r.PeerURLs}
+	n := datadir.Founder(self.ID, []member.Member{self})
+	n.Fill = func(to string) error { return os.Rename(path, to) }
+	n.Successor = true
+	n.Clock = r.Clock
+	n.Lowering.KeepLevel = true
+	// The index of the last pass is garbage, and need not stay in memory beside the next one.
+	runtime.GC()
+	log, err := staged.Create(n, datadir.Options{})
+	if err != nil {
+		return err
+	}
+	if err := log.Close(); err != nil {
+		return err
+	}
+	r.plan.Member = self.ID
+	// Without an explicit choice, the writes to other successors in the archive are not given up.
+	if err := splitbrain.NoteRebuild(staged.FS, staged.Member(), r.report(chosen, state), r.explicit == nil); err != nil {
+		return err
+	}
+	done := receipt{Request: r.request(), Replaced: replacedFiles(r.replaced, r.plan.Kept), Plan: r.plan}
+	done.Plan.Outcome = Done
+	return cmp.Or(context.Cause(ctx), statefile.Write(staged.FS, filepath.Join(staged.Member(), receiptFile), done))
+}
+
+// replacedFiles returns the directory with which a member has last run on this machine, or "". before is the result
+// for an earlier command whose new files were never used.
+func replacedFiles(before string, kept []string) string {
+	if before != "" || len(kept) == 0 {
+		return before
+	}
+	return kept[0]
+}
+
+// writeData writes the chosen state to a data file, and describes that.
+func (r *rebuilding) writeData(ctx context.Context, chosen *Source, path string) (_ *Source, err error) {
+	changed := chosen.Time
+	if chosen.Kind == Archive {
+		if r.Retrying != nil {
+			ctx = archive.WithRetries(ctx, archive.RestoreRetries, r.Retrying)
+		}
+		var replayed replay.State
+		replayed, err = replay.Build(ctx, r.Archive, r.replay, path, replay.Options{
+			Progress: func(s replay.Stage, done, size int64) { r.Progress(string(s), done, size) },
+			Skipped:  func(err error) { r.stage(fmt.Sprintf("trying an earlier snapshot, because %v", err)) },
+		})
+		changed = replayed.Time
+	} else if err = r.copyData(ctx, chosen, path); err == nil {
+		err = r.applyEntries(ctx, chosen.after(chosen.applied), path)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot rebuild from %v: %w", chosen, err)
+	}
+	state := &Source{Kind: chosen.Kind, Path: chosen.Path, data: path}
+	err = state.readTables()
+	state.Time = changed
+	return state, err
+}
+
+// copyData copies the verified data file of a source, and closes it.
+func (r *rebuilding) copyData(ctx context.Context, s *Source, path string) error {
+	size, _ := s.file.Size()
+	if err := vfs.CheckSpace(r.Dir.FS.Free, filepath.Dir(path), size); err != nil {
+		return err
+	}
+	f, err := r.Dir.FS.Create(path)
+	if err != nil {
+		return err
+	}
+	image, err := s.file.Snapshot()
+	if err == nil {
+		progress := r.stage("copying " + s.Path)
+		_, err = image.WriteTo(&copier{
+			to: f,
+			wrote: func(done int64) error {
+				progress(done, size)
+				return context.Cause(ctx)
+			},
+		})
+		err = errors.Join(err, image.Close())
+	}
+	err = errors.Join(err, f.Close(), s.file.Close())
+	s.file = nil
+	if err != nil || s.damage == nil {
+		return err
+	}
+	return backend.AcceptContents(path, backend.Options{NoSync: true})
+}
+
+// copier writes a file from its beginning, and reports its length after each write.
+type copier struct {
+	to    io.WriterAt
+	done  int64
+	wrote func(done int64) error
+}
+
+func (c *copier) Write(p []byte) (int, error) {
+	n, err := c.to.WriteAt(p, c.done)
+	c.done += int64(n)
+	return n, cmp.Or(err, c.wrote(c.done))
+}
+
+// applyEntries applies the entries that only the WAL has, including those that may be uncommitted: a client may have
+// a response to them.
+func (r *rebuilding) applyEntries(ctx context.Context, entries []*raftpb.Entry, path string) (err error) {
+	if len(entries) == 0 {
+		return nil
+	}
+	r.stage("applying the WAL")
+	m, err := apply.Open(path, apply.Options{Backend: backend.Options{NoSync: true}})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, m.Close()) }()
+	for _, e := range entries {
+		if e.GetType() != raftpb.EntryNormal {
+			m.ApplyConf(e)
+		} else if _, result := m.Apply(e, nil); errors.Is(result.Err, apply.ErrUnknownRequest) {
+			// Other errors are outcomes of the request.
+			return result.Err
+		}
+		m.Publish()
+		if err := cmp.Or(context.Cause(ctx), m.Err(), m.CommitIfDue()); err != nil {
+			return err
+		}
+	}
+	return m.Commit(true)
+}
+
+// raise makes the new cluster begin above the revisions of all sources. Usually the revision clock does that at the
+// start of the member. A revision ahead of the clock must be in the data.
+func (r *rebuilding) raise(path string, revision int64) error {
+	floor := r.floor
+	for _, s := range r.sources {
+		floor = max(floor, s.Revision)
+	}
+	if floor <= revision || floor < apply.ShortClock.At(r.Now()) {
+		return nil
+	}
+	m, err := apply.Open(path, apply.Options{Backend: backend.Options{NoSync: true, Adopt: true}})
+	if err != nil {
+		return err
+	}
+	if floor > m.KV.Revision() {
+		err = m.KV.Raise(floor)
+		m.Publish()
+	}
+	return errors.Join(err, m.Commit(true), m.Close())
+}
+
+// report returns what the new cluster tells others about its source.
+func (r *rebuilding) report(chosen, state *Source) *coorddpb.Rebuild {
+	report := &coorddpb.Rebuild{
+		Source:         chosen.Path,
+		Origin:         state.Origin,
+		Index:          state.Index,
+		Term:           state.Term,
+		Earlier:        r.earlier(chosen),
+		UnixMs:         r.Now().UnixMilli(),
+		ExpectedVoters: uint32(r.plan.Voters),
+	}
+	for _, s := range r.sources {
+		if r.explicit != nil && s.Origin != 0 && s.Origin != state.Origin && !slices.Contains(report.GivenUp, s.Origin) {
+			report.GivenUp = append(report.GivenUp, s.Origin)
+		}
+	}
+	for _, m := range votersOf(state.members) {
+		report.Voters = append(report.Voters, &coorddpb.FormerVoter{Name: m.Name, PeerUrls: m.PeerURLs})
+	}
+	return report
+}

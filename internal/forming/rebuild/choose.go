@@ -1,0 +1,136 @@
+package rebuild
+
+// This file chooses the source of a rebuild. It does no I/O.
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"strings"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/backup/archive"
+)
+
+// choose returns the first usable source that covers all others, or else says why the operator must choose.
+func choose(all []*Source) (*Source, error) {
+	sources := slices.DeleteFunc(slices.Clone(all), func(s *Source) bool { return s.Empty })
+	if len(sources) == 0 {
+		return nil, refuse(guardNoData, "this machine has no data to rebuild from: run the command on a machine that has "+
+			"data, or name a directory or a snapshot with --from, or an archive with --backup-url")
+	}
+	usable := slices.DeleteFunc(slices.Clone(sources), func(s *Source) bool { return s.Problem != "" })
+	var newest []*Source
+	for _, s := range usable {
+		if !coveredBy(s, newest) {
+			newest = append(slices.DeleteFunc(newest, s.covers), s)
+		}
+	}
+	for _, s := range sources {
+		if s.Problem != "" && !coveredBy(s, usable) {
+			return nil, refuse(guardUnusable, "%v may have the newest writes, but cannot be used: %s.\n%s",
+				s, s.Problem, waysAround(s, newest))
+		}
+	}
+	if i := slices.IndexFunc(sources, func(s *Source) bool { return s.corrupt }); i >= 0 {
+		return nil, refuse(guardCorrupt, "%v has the alarm CORRUPT, so the newest data may be wrong.\n"+
+			"Look at each source with `coordd backup open`, and choose the right one: %s. "+
+			"With an archive, --at chooses a time before the alarm", sources[i], options(usable))
+	}
+	if len(newest) > 1 {
+		why := "neither provably has all writes of the other"
+		if !sameCluster(newest[0], newest[1]) {
+			why = "they belong to different clusters"
+		}
+		return nil, refuse(guardUndecided, "cannot tell whether %v or %v is right, because %s.\n"+
+			"Choose one, and give up the writes that only the others have: %s. `coordd backup open PATH` shows the keys of each",
+			newest[0], newest[1], why, options(newest))
+	}
+	return newest[0], nil
+}
+
+// waysAround returns the next steps for a source with a problem.
+func waysAround(s *Source, newest []*Source) string {
+	text := "Fix that, and repeat the command."
+	if s.Kind == Directory {
+		text = "If another machine has intact data, run the command there, or name a copy of them with --from."
+	}
+	if len(newest) > 0 {
+		text += " To give up its writes, choose another source: " + options(newest) + "."
+	}
+	switch {
+	case s.Kind == Archive || s.members == nil || s.unopened:
+	case s.damage != nil:
+		text += " As a last resort, " + s.option() + " --force takes the damaged values for correct."
+	default:
+		text += " To take its data file without the WAL, add " + s.option() + "."
+	}
+	return strings.TrimSuffix(text, ".")
+}
+
+func options(sources []*Source) string {
+	var flags []string
+	for _, s := range sources {
+		flags = append(flags, s.option())
+	}
+	return strings.Join(flags, ", or ")
+}
+
+func coveredBy(s *Source, others []*Source) bool {
+	return slices.ContainsFunc(others, func(o *Source) bool { return o.covers(s) })
+}
+
+// sameCluster reports whether the positions of two sources refer to one Raft log. Old data have no origin, and only
+// directories have the id of their cluster.
+func sameCluster(a, b *Source) bool {
+	if a.cluster != 0 && b.cluster != 0 {
+		return a.cluster == b.cluster && a.Origin == b.Origin
+	}
+	return a.Origin == b.Origin && a.Origin != 0
+}
+
+// covers reports whether s provably has all acknowledged writes of another source.
+func (s *Source) covers(other *Source) bool {
+	switch {
+	case s == other || other.Empty:
+		return true
+	case other.openEnded || !sameCluster(s, other):
+		return false
+	case other.Kind == Archive:
+		e := s.entry(other.Index)
+		return e != nil && archive.PositionOf(s.Origin, e) == other.end
+	case s.Kind == Archive:
+		return !other.writesAfter(s.Index, 0) && !slices.Contains(s.contradicted, other)
+	}
+	advanced := cmp.Or(cmp.Compare(s.Term, other.Term), cmp.Compare(s.Index, other.Index)) >= 0
+	return advanced && other.committed <= s.Index && !s.contradicts(other)
+}
+
+// contradicts reports whether s has other entries than those that another source has committed.
+func (s *Source) contradicts(other *Source) bool {
+	if e := s.entry(other.Index); e != nil && other.committed >= other.Index && e.GetTerm() != other.Term {
+		return true
+	}
+	return s.record.Contradicts(other.record) || slices.ContainsFunc(other.log, func(e *raftpb.Entry) bool {
+		own := s.entry(e.GetIndex())
+		if own != nil && own.GetTerm() == e.GetTerm() {
+			return !bytes.Equal(own.GetData(), e.GetData())
+		}
+		return own != nil && e.GetIndex() <= other.committed
+	})
+}
+
+// writesAfter reports whether s may have acknowledged writes of clients after the entry with an index and a term.
+//
+// A follower learns of a commit later than the client, so uncommitted entries count. Those of an earlier term do not,
+// since a later leader has replaced them.
+func (s *Source) writesAfter(index, term uint64) bool {
+	if s.Index > index && s.entry(index+1) == nil {
+		return true
+	}
+	return slices.ContainsFunc(s.after(index), func(e *raftpb.Entry) bool {
+		return apply.IsClientWrite(e) && (e.GetTerm() >= term || e.GetIndex() <= s.committed)
+	})
+}

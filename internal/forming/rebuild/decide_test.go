@@ -1,0 +1,211 @@
+package rebuild
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/member"
+)
+
+const oldOrigin, newOrigin = 7, 8
+
+// dir returns the directory of one of three voters. Each digit of terms is the term of a committed write.
+func dir(id member.ID, terms string, changes ...func(*Source)) *Source {
+	s := &Source{Kind: Directory, Path: fmt.Sprint("m", uint64(id)), Origin: oldOrigin, id: id, cluster: oldOrigin}
+	s.members = []*member.Member{{ID: 1}, {ID: 2}, {ID: 3}}
+	write := must.Value((&requestpb.InternalRaftRequest{Put: &rpcpb.PutRequest{Key: []byte("k")}}).MarshalVT())
+	for _, digit := range terms {
+		s.Index++
+		s.Term = uint64(digit - '0')
+		s.log = append(s.log, &raftpb.Entry{Index: new(s.Index), Term: new(s.Term), Data: write})
+	}
+	s.committed = s.Index
+	s.Empty = terms == ""
+	for _, change := range changes {
+		change(s)
+	}
+	return s
+}
+
+// backup returns an archive or a snapshot.
+func backup(kind Kind, terms string, changes ...func(*Source)) *Source {
+	s := dir(0, terms, changes...)
+	s.Kind, s.Path = kind, string(kind)
+	s.end = archive.PositionOf(s.Origin, s.entry(s.Index))
+	s.cluster, s.log = 0, nil
+	return s
+}
+
+func damaged(s *Source)     { s.Problem = "damaged" }
+func unreadable(s *Source)  { s.Problem, s.openEnded = "unreadable", true }
+func foreign(s *Source)     { s.Origin, s.cluster = newOrigin, newOrigin }
+func uncommitted(s *Source) { s.committed = 1 }
+func released(s *Source)    { s.log = s.log[len(s.log)-1:] }
+
+// survivor returns a running member of the old cluster.
+func survivor(id, index uint64, serves bool) peer {
+	return peer{serves: serves, listed: true, card: &peerpb.InfoResponse{
+		ClusterId: oldOrigin, Origin: oldOrigin, MemberId: id, AppliedIndex: index,
+		Members: []*rpcpb.Member{{ID: 1}, {ID: 2}, {ID: 3}},
+	}}
+}
+
+// successor returns a serving member of a cluster that was made from the data of an origin.
+func successor(of uint64, r *coorddpb.Rebuild) peer {
+	return peer{serves: true, card: &peerpb.InfoResponse{
+		ClusterId: 99, Origin: 99, Predecessor: &peerpb.Predecessor{Origin: of, Rebuild: r},
+	}}
+}
+
+func guardOf(err error) Guard {
+	if r, ok := errors.AsType[*Refusal](err); ok {
+		return r.Guard
+	}
+	return ""
+}
+
+func TestChoose(t *testing.T) {
+	type all = []*Source
+	forked := dir(1, "11")
+	for name, c := range map[string]struct {
+		sources all
+		want    string
+		guard   Guard
+	}{
+		"nothing":                   {all{dir(1, "")}, "", guardNoData},
+		"longer log":                {all{dir(1, "1"), dir(2, "11")}, "m2", ""},
+		"later term":                {all{dir(1, "111", uncommitted), dir(2, "12")}, "m2", ""},
+		"revisions order nothing":   {all{dir(1, "1", func(s *Source) { s.Revision = 99 }), dir(2, "11")}, "m2", ""},
+		"diverged":                  {all{dir(1, "11"), dir(2, "122")}, "", guardUndecided},
+		"two leaders of a term":     {all{dir(1, "11", func(s *Source) { s.log[1].Data = nil }), dir(2, "111")}, "", guardUndecided},
+		"another cluster":           {all{dir(1, "1"), dir(2, "11", foreign)}, "", guardUndecided},
+		"empty other cluster":       {all{dir(1, "", foreign), backup(Archive, "1")}, "archive", ""},
+		"newer archive":             {all{dir(1, "1"), backup(Archive, "11")}, "archive", ""},
+		"older archive":             {all{dir(1, "11"), backup(Archive, "1")}, "m1", ""},
+		"archive has another end":   {all{dir(1, "111"), backup(Archive, "12")}, "", guardUndecided},
+		"archive ends before WAL":   {all{dir(1, "111", released), backup(Archive, "1")}, "", guardUndecided},
+		"archive of the other side": {all{forked, backup(Archive, "122", func(s *Source) { s.contradicted = all{forked} })}, "", guardUndecided},
+		"newer, but encrypted":      {all{dir(1, "1"), backup(Archive, "11", damaged)}, "", guardUnusable},
+		"older and encrypted":       {all{dir(1, "11"), backup(Archive, "1", damaged)}, "m1", ""},
+		"unreadable":                {all{dir(1, "11"), backup(Archive, "1", unreadable)}, "", guardUnusable},
+		"newer, but damaged":        {all{dir(1, "11", damaged), dir(2, "1")}, "", guardUnusable},
+		"equal and damaged":         {all{dir(1, "11", damaged), dir(2, "11")}, "m2", ""},
+		"newer snapshot":            {all{dir(1, "1"), backup(Snapshot, "11")}, "snapshot", ""},
+		"older snapshot":            {all{backup(Archive, "11"), backup(Snapshot, "1")}, "archive", ""},
+		"foreign snapshot":          {all{dir(1, "11"), backup(Snapshot, "1", foreign)}, "", guardUndecided},
+		"alarm":                     {all{dir(1, "11", func(s *Source) { s.corrupt = true })}, "", guardCorrupt},
+	} {
+		for range 2 {
+			got, err := choose(c.sources)
+			if guardOf(err) != c.guard || err == nil && got.Path != c.want {
+				t.Errorf("%s: got %v, %v", name, got, err)
+			}
+			slices.Reverse(c.sources)
+		}
+	}
+}
+
+func TestGuards(t *testing.T) {
+	runs := func(p peer) func(*facts) { return func(f *facts) { f.peers = []peer{p} } }
+	has := func(s *Source) func(*facts) { return func(f *facts) { f.sources = append(f.sources, s) } }
+	uses := func(s ...*Source) func(*facts) {
+		return func(f *facts) { f.sources, f.explicit = append(f.sources, s...), s[0] }
+	}
+	for name, c := range map[string]struct {
+		change        func(*facts)
+		guard, forced Guard
+	}{
+		"serves":              {runs(survivor(2, 2, true)), guardServes, guardServes},
+		"successor runs":      {runs(successor(oldOrigin, nil)), guardRebuilt, guardRebuilt},
+		"reused address":      {runs(successor(newOrigin, nil)), "", ""},
+		"archived successor":  {func(f *facts) { f.successor = newOrigin }, guardRebuilt, ""},
+		"prepared to rejoin":  {func(f *facts) { f.awaited = []string{"url"} }, guardRebuilt, ""},
+		"repeated":            {func(f *facts) { f.repeated = true }, guardRebuilt, ""},
+		"hangs":               {runs(peer{unclear: "timeout"}), guardUnclear, ""},
+		"voter runs":          {runs(survivor(2, 1, false)), guardQuorum, ""},
+		"majority of disks":   {has(dir(2, "1")), guardQuorum, ""},
+		"copy of this member": {has(dir(1, "1")), "", ""},
+		"damaged voter":       {has(dir(2, "1", damaged)), "", ""},
+		"quarantined voter":   {has(dir(2, "1", func(s *Source) { s.heldBack = true })), "", ""},
+		"newer read replica":  {runs(survivor(4, 3, false)), guardNewer, ""},
+		"removed":             {has(dir(4, "111")), guardRemoved, ""},
+		"earlier on purpose":  {uses(backup(Snapshot, "1"), dir(2, "11")), "", ""},
+		"newest on purpose":   {uses(dir(2, "111")), guardQuorum, ""},
+		"empty on purpose":    {uses(dir(2, "")), guardNoData, guardNoData},
+		"undo by a minority":  {uses(dir(1, "1", foreign)), guardMinority, ""},
+		"undo by a majority":  {uses(dir(1, "1", foreign), dir(2, "1", foreign)), "", ""},
+		"force is no choice":  {has(dir(2, "1", unreadable)), guardUnusable, guardUnusable},
+	} {
+		for force, want := range map[bool]Guard{false: c.guard, true: c.forced} {
+			own := dir(1, "11")
+			f := &facts{own: own, sources: []*Source{own}, force: force}
+			c.change(f)
+			if _, err := f.decide(); guardOf(err) != want {
+				t.Errorf("%s, force %t: got %v, want %q", name, force, err, want)
+			}
+		}
+	}
+}
+
+func TestLosses(t *testing.T) {
+	own, old := dir(1, "111"), backup(Snapshot, "1")
+	own.generations = map[string]string{"same": "a", "revoked": "b"}
+	old.generations = map[string]string{"same": "a", "revoked": "a", "deleted": "a", "password": ""}
+	got := (&facts{sources: []*Source{own, old}}).losses(old, old)
+	if !slices.Equal(got.Writes, []string{"the last 2 of the writes in the directory m1"}) ||
+		!slices.Equal(got.Revocations, []string{"deleted", "revoked"}) || len(got.Unseen) != 2 {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestAdmit(t *testing.T) {
+	rebuilt := []peer{successor(oldOrigin, &coorddpb.Rebuild{Index: 2, Term: 2})}
+	chosen := []peer{successor(oldOrigin, &coorddpb.Rebuild{Index: 2, Term: 2, Earlier: true, GivenUp: []uint64{newOrigin}})}
+	for name, c := range map[string]struct {
+		own   *Source
+		peers []peer
+		guard Guard
+		loses bool
+	}{
+		"nobody serves":       {dir(1, "1"), []peer{survivor(2, 1, false)}, guardNoCluster, false},
+		"both sides serve":    {dir(1, "1"), []peer{survivor(2, 1, true), rebuilt[0]}, guardSeveral, false},
+		"empty machine":       {dir(1, "", foreign), rebuilt, "", false},
+		"equal":               {dir(1, "12"), rebuilt, "", false},
+		"behind":              {dir(1, "1"), rebuilt, "", false},
+		"ahead":               {dir(1, "122"), rebuilt, guardLostWrites, true},
+		"maybe acknowledged":  {dir(1, "122", uncommitted), rebuilt, guardLostWrites, true},
+		"replaced entries":    {dir(1, "111", uncommitted), rebuilt, "", false},
+		"ahead without write": {dir(1, "123", func(s *Source) { s.log[2].Data = nil }), rebuilt, "", false},
+		"ahead in data file":  {dir(1, "1222", released), rebuilt, guardLostWrites, true},
+		"diverged":            {dir(1, "11"), rebuilt, guardLostWrites, true},
+		"later term":          {dir(1, "3"), rebuilt, guardLostWrites, true},
+		"damaged WAL":         {dir(1, "1", unreadable), rebuilt, "", true},
+		"WAL not named":       {dir(1, "1", func(s *Source) { s.noWAL = true }), rebuilt, guardUnusable, true},
+		"unrelated":           {dir(1, "1", foreign), rebuilt, guardUnrelated, true},
+		"source not reported": {dir(1, "1"), []peer{successor(oldOrigin, nil)}, guardLostWrites, true},
+		"earlier on purpose":  {dir(1, "122"), chosen, "", true},
+		"undone":              {dir(1, "1", foreign), chosen, "", true},
+		"removed":             {dir(4, "1"), []peer{survivor(2, 5, true)}, "", false},
+	} {
+		a, err := admit(c.own, c.peers, false)
+		if guardOf(err) != c.guard || (a.loss != "") != c.loses || a.member {
+			t.Errorf("%s: got %+v, %v", name, a, err)
+		}
+		if _, err := admit(c.own, c.peers, true); (err != nil) != (c.guard == guardNoCluster || c.guard == guardSeveral) {
+			t.Errorf("%s with force: got %v", name, err)
+		}
+	}
+	if a, err := admit(dir(1, "1"), []peer{survivor(1, 1, true)}, true); err != nil || !a.member {
+		t.Errorf("on a member of the cluster: got %+v, %v", a, err)
+	}
+}

@@ -1,0 +1,39 @@
+// Package rebuild implements disaster recovery as one procedure: [Rebuild] makes a cluster of one member from the best
+// data on one machine, and [Rejoin] prepares each other machine to join that cluster.
+//
+// Both have three steps. A survey reads the files and asks the other members. A pure function decides: choose and
+// check for a rebuild, and admit for a rejoin. Then a swap replaces the files.
+//
+// # Terms
+//
+//   - Source: data from which a cluster can begin: a member's directory, a data file or snapshot, or the archive.
+//   - Covers: one source covers another if it provably has all of its acknowledged writes. Only positions in the Raft
+//     log of one origin prove that. Times and revisions order nothing.
+//   - Explicit choice: the operator has named a source or a state. Only that gives up writes of a visible source.
+//   - Card: what a running member answers about itself.
+//   - Guard: one reason to refuse, see [Guard].
+//   - Kept files: the old files of the member, under a dated name in their own directory. Nothing here deletes them.
+//
+// # Invariants
+//
+//   - A source that cannot be read is never treated as missing, and an address that answers unclearly never as down.
+//   - Sources are only read. The new files are complete and durable before an old one moves.
+//   - At every moment, a start finds the old member or the new one, or it refuses. It never finds an empty directory.
+//   - A directory that Rejoin has prepared joins only the recorded cluster, and never bootstraps or restores.
+//
+// # The swap
+//
+// The data directory and a separate WAL directory may be mount points, so all files move within them:
+//
+//  1. The new files are built in member.new of both directories. The journal is written there last.
+//  2. The directory member gets its dated name. Until now, a start or a second command would discard member.new. From
+//     now on, every release refuses to start, since it finds member.new without member, and a second command resumes.
+//  3. The files of a separate WAL move to a folder with the dated name, and the journal records that.
+//  4. The new WAL moves into place, and then the new directory member.
+//  5. What is left of member.new is deleted.
+//
+// # Goroutines and locks
+//
+// Questions to members run concurrently, and have ended when a call returns. A shared lock on each directory that is
+// read keeps its member from starting. An exclusive lock in member.new keeps two commands from swapping at once.
+package rebuild

@@ -1,0 +1,76 @@
+package rebuild
+
+// This file names what a rebuild loses. It does no I/O.
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/coordd/coordd/apply"
+)
+
+// Losses is what the new cluster lacks, as far as the sources show it.
+type Losses struct {
+	// Writes describes the writes of each source that the chosen state lacks.
+	Writes []string `json:"lost_writes,omitempty"`
+	// Revocations names the users whose revoked credentials are valid again.
+	Revocations []string `json:"lost_revocations,omitempty"`
+	// Unseen names the voters and read replicas whose data are no source.
+	Unseen []string `json:"unseen_members,omitempty"`
+}
+
+// losses compares the sources with state, which is the chosen source or what was built from it.
+func (f *facts) losses(chosen, state *Source) (l Losses) {
+	for _, s := range f.sources {
+		text := f.lostWrites(s, chosen, state)
+		if text == "" {
+			continue
+		}
+		l.Writes = append(l.Writes, text)
+		for user, generation := range state.generations {
+			if generation != "" && s.generations != nil && s.generations[user] != generation {
+				l.Revocations = append(l.Revocations, user)
+			}
+		}
+	}
+	slices.Sort(l.Revocations)
+	l.Revocations = slices.Compact(l.Revocations)
+	seen := f.seen(chosen)
+	for _, m := range f.membersOf(state) {
+		switch {
+		case seen[m.ID] != "" || m.ID == chosen.id:
+		case m.IsReplica:
+			l.Unseen = append(l.Unseen, "read replica "+labelOf(m))
+		case m.Voter() || m.Started():
+			l.Unseen = append(l.Unseen, labelOf(m))
+		}
+	}
+	return l
+}
+
+// lostWrites describes the writes of s that the new cluster lacks, or returns "".
+func (f *facts) lostWrites(s, chosen, state *Source) string {
+	switch {
+	case s.Empty:
+		return ""
+	case s.openEnded:
+		return fmt.Sprintf("any writes in the unreadable part of %v", s)
+	case s != chosen && !sameCluster(s, chosen):
+		return fmt.Sprintf("all writes that only %v has, which belongs to another cluster", s)
+	case state.Index == 0:
+		return fmt.Sprintf("any writes after the chosen revision in %v", s)
+	case s.writesAfter(state.Index, state.Term) && s.entry(state.Index+1) != nil:
+		n := 0
+		for _, e := range s.after(state.Index) {
+			if apply.IsClientWrite(e) {
+				n++
+			}
+		}
+		return fmt.Sprintf("the last %d of the writes in %v", n, s)
+	case s.writesAfter(state.Index, state.Term):
+		return fmt.Sprintf("the writes in the entries %d to %d of %v", state.Index+1, s.Index, s)
+	case !chosen.covers(s):
+		return fmt.Sprintf("any writes that only %v has", s)
+	}
+	return ""
+}

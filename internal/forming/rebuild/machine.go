@@ -1,0 +1,154 @@
+package rebuild
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/fstab"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// Machine has the settings of the member on this machine, and its surroundings. Dir and Network are required.
+type Machine struct {
+	// Dir names the files. Its FS must be that of the operating system, with or without faults.
+	Dir datadir.Dir
+	// Name and PeerURLs default to those in the member's data.
+	Name     string
+	PeerURLs []string
+	// DefaultPeerURLs count if neither the settings nor the data have an address.
+	DefaultPeerURLs []string
+	// Host stands for the name of a member that has none, or the default one.
+	Host string
+	// Addresses are those of --join or --initial-cluster.
+	Addresses []ask.Address
+	// Joins and Replica are set if the member has --join and --replica.
+	Joins, Replica bool
+
+	Network ask.Network
+	// Listens reports whether a process may be at an address. If it is nil, a member that does not answer is down.
+	Listens  func(context.Context, ask.Address) bool
+	Now      func() time.Time
+	Progress func(stage string, done, size int64)
+}
+
+// defaultName is the name of a member without --name.
+const defaultName = "default"
+
+// prepare sets the defaults, and checks that the directories are usable.
+func (m *Machine) prepare() error {
+	if m.Dir.FS == nil {
+		m.Dir.FS = vfs.OS()
+	}
+	if m.Now == nil {
+		m.Now = time.Now
+	}
+	if m.Progress == nil {
+		m.Progress = func(string, int64, int64) {}
+	}
+	m.Dir.Root = absolute(m.Dir.Root)
+	m.Dir.WAL = absolute(m.Dir.WAL)
+	switch within, err := filepath.Rel(m.Dir.Member(), m.Dir.WAL); {
+	case within == "wal":
+		m.Dir.WAL = ""
+	case err == nil && filepath.IsLocal(within):
+		return fmt.Errorf("--wal-dir %s is inside %s, which this command renames: move the WAL out of it first",
+			m.Dir.WAL, m.Dir.Member())
+	}
+	return fstab.Check(m.Dir.Root, m.Dir.Snap(), m.Dir.WALDir())
+}
+
+// identify completes the name and the peer URLs from the member's own data, which may be nil.
+func (m *Machine) identify(own *Source) (err error) {
+	self := cmp.Or(own.self(), new(member.Member))
+	m.Name = cmp.Or(m.Name, self.Name, defaultName)
+	if len(m.PeerURLs) == 0 {
+		m.PeerURLs = self.PeerURLs
+	}
+	if len(m.PeerURLs) == 0 {
+		m.PeerURLs = m.DefaultPeerURLs
+	}
+	if m.PeerURLs, err = member.ParsePeerURLs(m.PeerURLs); err != nil {
+		return fmt.Errorf("the member needs an address for other members (--initial-advertise-peer-urls): %w", err)
+	}
+	return nil
+}
+
+// label returns the name by which --on selects this machine. All machines may share the default name.
+func (m *Machine) label() string {
+	if m.Name == defaultName {
+		return cmp.Or(m.Host, m.Name)
+	}
+	return m.Name
+}
+
+// stage returns the function that reports the progress of a stage.
+func (m *Machine) stage(name string) func(done, size int64) {
+	m.Progress(name, 0, 0)
+	return func(done, size int64) { m.Progress(name, done, size) }
+}
+
+// absolute returns a path that does not depend on the working directory. The empty path stays empty.
+func absolute(path string) string {
+	if abs, err := filepath.Abs(path); err == nil && path != "" {
+		return abs
+	}
+	return path
+}
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(s string) bool { return slices.Contains(b, s) })
+}
+
+// Outcome is what a command has done.
+type Outcome string
+
+// The outcomes.
+const (
+	Planned     Outcome = "planned"      // nothing has changed
+	Done        Outcome = "done"         // the files are replaced
+	AlreadyDone Outcome = "already-done" // an earlier run has done the work
+	Skipped     Outcome = "skipped"      // the command is meant for another machine
+)
+
+// Guard names a reason to refuse.
+type Guard string
+
+// The guards.
+const (
+	guardNoData     Guard = "no-data"
+	guardUnusable   Guard = "unusable-source"
+	guardUndecided  Guard = "undecided"
+	guardCorrupt    Guard = "corrupt"
+	guardRunning    Guard = "member-runs"
+	guardServes     Guard = "cluster-serves"
+	guardRebuilt    Guard = "already-rebuilt"
+	guardUnclear    Guard = "unclear-answer"
+	guardQuorum     Guard = "quorum-possible"
+	guardNewer      Guard = "newer-elsewhere"
+	guardRemoved    Guard = "removed-member"
+	guardMinority   Guard = "minority"
+	guardNoCluster  Guard = "no-cluster"
+	guardSeveral    Guard = "several-clusters"
+	guardUnrelated  Guard = "unrelated"
+	guardLostWrites Guard = "lost-writes"
+)
+
+// Refusal is the error of a guard. The member's files are unchanged.
+type Refusal struct {
+	Guard Guard
+	Text  string
+}
+
+// Error returns the reason and the next step.
+func (r *Refusal) Error() string { return r.Text }
+
+func refuse(g Guard, format string, args ...any) error {
+	return &Refusal{Guard: g, Text: fmt.Sprintf(format, args...)}
+}

@@ -1,0 +1,229 @@
+package rebuild
+
+// This file reads directories and data files. It reads the WAL and the small tables, but no keys until verify.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/snap"
+	"github.com/coordd/coordd/snapshot"
+	"github.com/coordd/coordd/wal"
+)
+
+// readDirectory locks and describes the directory of a member, which may be missing or empty.
+// Damage is no error, but the Problem of the source.
+func readDirectory(d datadir.Dir) (*Source, error) {
+	hasWAL, err := d.HasWAL()
+	if err != nil {
+		return nil, err
+	}
+	s := &Source{Kind: Directory, Path: d.Root, data: d.Data()}
+	s.lock, err = d.LockToRead()
+	s.Running = errors.Is(err, vfs.ErrLocked)
+	if err != nil && !s.Running {
+		return nil, err
+	}
+	if _, err := os.Stat(s.data); errors.Is(err, fs.ErrNotExist) && !hasWAL {
+		s.Empty = true
+		return s, nil
+	}
+	// A damaged record shows nothing, and holds its member back.
+	s.record, _ = splitbrain.Recall(d.FS, d.Member())
+	s.heldBack = splitbrain.HeldBack(d.FS, d.Member())
+	s.Origin = s.record.Origin
+	s.id = member.ID(s.record.Member)
+	s.cluster = member.ID(s.record.Cluster)
+	s.noWAL = !hasWAL
+	if err := s.readWAL(d); err != nil {
+		s.fail(err)
+		s.openEnded = true
+	}
+	if s.Running {
+		return s, nil
+	}
+	if err := s.readTables(); err != nil {
+		s.fail(err)
+	}
+	return s, nil
+}
+
+// readWAL reads the entries, and finds the data file to which they belong.
+func (s *Source) readWAL(d datadir.Dir) error {
+	if s.noWAL {
+		return fmt.Errorf("there is no WAL of coordd in %s (see --wal-dir and --from-wal-dir)", d.WALDir())
+	}
+	if err := d.CheckPair(); err != nil {
+		return err
+	}
+	log, err := wal.Read(d.FS, d.WALDir())
+	if err != nil {
+		return err
+	}
+	s.id = member.ID(log.Meta.MemberID)
+	s.cluster = member.ID(log.Meta.ClusterID)
+	s.log = log.Entries
+	s.committed = log.HardState.GetCommit()
+	s.Index = log.Start.Index
+	s.Term = log.Start.Term
+	if n := len(s.log); n > 0 {
+		s.Index = s.log[n-1].GetIndex()
+		s.Term = s.log[n-1].GetTerm()
+	}
+	if !s.Running {
+		s.data = cmp.Or(pendingSnapshot(d, snap.Position(log.Start)), s.data)
+	}
+	return nil
+}
+
+// pendingSnapshot returns the snapshot that a member has received but not installed, or "". Its WAL begins at start.
+func pendingSnapshot(d datadir.Dir, start snap.Position) string {
+	if at, err := backend.PositionOf(d.Data()); err == nil && at.Index >= start.Index {
+		return ""
+	}
+	if _, err := os.Stat(d.Snap()); err != nil {
+		return ""
+	}
+	snaps, err := snap.Open(vfs.OS(), d.Snap(), snap.Options{})
+	if err != nil {
+		return ""
+	}
+	// Without the snapshot, readTables reports the missing entries.
+	path, _ := snaps.Find(start)
+	return path
+}
+
+// readFile describes a snapshot or a data file.
+func readFile(path string) *Source {
+	s := &Source{Kind: Snapshot, Path: path, data: path}
+	if err := s.readTables(); err != nil {
+		s.fail(err)
+		s.openEnded = true
+	}
+	return s
+}
+
+// readTables adds what the data file shows.
+func (s *Source) readTables() error {
+	if info, err := os.Stat(s.data); err == nil {
+		s.Time = info.ModTime()
+	}
+	b, err := backend.Open(s.data, backend.Options{ReadOnly: true, TablesOnly: true})
+	if err != nil {
+		return err
+	}
+	defer b.Close() //nolint:errcheck // The file is only read.
+	s.Revision = revisionOf(b)
+	s.join(b.Position())
+	members, err := member.Open(b)
+	if err != nil {
+		return err
+	}
+	users, err := auth.Open(b)
+	if err != nil {
+		return err
+	}
+	s.generations = map[string]string{}
+	for _, name := range users.Current().Users() {
+		s.generations[name] = users.Current().User(name).Generation
+	}
+	pending := s.after(s.applied)
+	machine := &apply.Machine{Members: members}
+	s.Origin = machine.OriginAfter(pending)
+	s.members = machine.MembersAfter(pending)
+	for i, e := range pending {
+		if e.GetType() != raftpb.EntryNormal && e.GetIndex() > s.committed {
+			s.electors = machine.MembersAfter(pending[:i])
+		}
+	}
+	s.Empty = s.Problem == "" && s.Revision <= 1 && len(s.generations) == 0 &&
+		!slices.ContainsFunc(s.log, apply.IsClientWrite)
+	return b.ForEach(backend.BucketAlarm, func(key, _ []byte) error {
+		var alarm rpcpb.AlarmMember
+		err := alarm.UnmarshalVT(key)
+		s.corrupt = s.corrupt || alarm.Alarm == rpcpb.AlarmType_CORRUPT
+		return err
+	})
+}
+
+// join combines the WAL with the position of the data file.
+func (s *Source) join(at backend.Position) {
+	s.applied = at.Index
+	s.committed = max(s.committed, at.Index)
+	switch next := s.entry(at.Index + 1); {
+	case next == nil && s.Index > at.Index:
+		s.fail(fmt.Errorf("its data file ends at entry %d, and its WAL lacks the next entries", at.Index))
+		s.log = nil
+	case next == nil && (s.Index < at.Index || s.Term != at.Term), next != nil && next.GetTerm() < at.Term:
+		// The entries of a later leader have reached only the data file.
+		s.log = nil
+		s.Index = at.Index
+		s.Term = at.Term
+	}
+}
+
+// revisionOf returns the revision of a data file, as far as it can be read.
+func revisionOf(b *backend.Backend) int64 {
+	// No clock reaches this revision, so it is the unchecked key of a damaged row.
+	const impossible = 1 << 53
+	v := b.View()
+	defer v.Release()
+	_, last, _ := v.Bounds()
+	value, _ := b.Get(backend.BucketMeta, []byte(backend.MetaScheduledCompactRev))
+	compacted, _ := backend.DecodeRowKey(value)
+	if last.Main >= impossible {
+		return compacted.Main
+	}
+	return max(last.Main, compacted.Main)
+}
+
+// verify checks all contents of the data file, and leaves it open for a copy. Damage becomes the source's Problem.
+func (s *Source) verify(ctx context.Context, m *Machine) {
+	s.verified = true
+	s.damage = s.openVerified(ctx, m.stage("checking "+s.Path))
+	s.unopened = s.file == nil
+	if s.damage != nil {
+		s.fail(s.damage)
+	}
+}
+
+func (s *Source) openVerified(ctx context.Context, progress func(done, size int64)) (err error) {
+	s.file, err = backend.Open(s.data, backend.Options{
+		ReadOnly:   true,
+		ReadValues: true,
+		Member:     uint64(s.id),
+		Sweep: backend.Sweep{
+			Pace:     func(int) error { return context.Cause(ctx) },
+			Progress: progress,
+		},
+	})
+	if err != nil {
+		return err
+	}
+	image, err := s.file.Snapshot()
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(image.VerifyWith(ctx, backend.Sweep{}), image.Close()); err != nil || s.Kind != Snapshot {
+		return err
+	}
+	if err := snapshot.VerifyContext(ctx, s.data, progress); !errors.Is(err, snapshot.ErrNoChecksum) {
+		return err
+	}
+	return nil
+}

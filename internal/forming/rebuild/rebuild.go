@@ -1,0 +1,293 @@
+package rebuild
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/member"
+)
+
+// Options are the sources of a rebuild, and the choices of the operator. All are optional.
+type Options struct {
+	// From has further directories. A Root may also name a snapshot or a data file.
+	From      []datadir.Dir
+	Archive   *archive.Archive
+	BackupDir string
+	// Use chooses a source by its path, or is "archive" or "snapshot". Target chooses a state of the archive instead.
+	Use    string
+	Target archive.Target
+	// On names the only machine that acts.
+	On string
+	// Voters is the expected number of voters. The default is that of the source.
+	Voters int
+	Clock  apply.Clock
+	// Force overrides the guards that lack proof. It never chooses a source.
+	Force  bool
+	DryRun bool
+	// Confirm is called before anything changes. Its error ends the rebuild.
+	Confirm func(*Plan) error
+	// Retrying, if it is set, makes a replay outlast faults of the archive, and is called with each.
+	Retrying func(error)
+}
+
+// Plan describes a rebuild, before or after it has happened.
+type Plan struct {
+	Outcome Outcome `json:"outcome"`
+	// Name is the name of this machine for Options.On.
+	Name     string    `json:"name"`
+	DataDir  string    `json:"data_dir"`
+	PeerURLs []string  `json:"peer_urls,omitempty"`
+	Member   member.ID `json:"member_id,omitempty"`
+	Sources  []*Source `json:"sources,omitempty"`
+	// Chosen is the state with which the cluster begins, or nil. Its revision is exact after the rebuild.
+	Chosen *Source `json:"chosen,omitempty"`
+	Losses
+	// Kept has the directories with the old files, and KeptBefore those of earlier commands that are no sources.
+	Kept       []string `json:"kept,omitempty"`
+	KeptBefore []string `json:"kept_before,omitempty"`
+	// Others names the other members of the old cluster.
+	Others []string `json:"other_members,omitempty"`
+	Voters int      `json:"expected_voters,omitempty"`
+}
+
+// receiptFile is the name of the receipt in the directory of a rebuilt member.
+const receiptFile = "rebuilt"
+
+// receipt lets a second command recognize the work of the first.
+type receipt struct {
+	// Request stands for the sources and choices on the command line.
+	Request string `json:"request"`
+	// Replaced has the last files with which a member has run on this machine, or is empty.
+	Replaced string `json:"replaced,omitempty"`
+	Plan     Plan   `json:"plan"`
+}
+
+// Check implements statefile.Value.
+func (r receipt) Check() error {
+	if r.Plan.Chosen == nil {
+		return errors.New("it names no source")
+	}
+	return nil
+}
+
+// readReceipt returns the receipt of the member in a directory, or nil. unused reports whether it has never served.
+// Such a member has no origin yet, so own gets the position of the data from which it was built.
+func readReceipt(d datadir.Dir, own *Source) (_ *receipt, unused bool) {
+	r, found, err := statefile.Read[receipt](d.FS, filepath.Join(d.Member(), receiptFile))
+	if !found || err != nil || r.Plan.Member != own.id {
+		return nil, false
+	}
+	if own.Origin != 0 || own.Problem != "" || own.Running {
+		return &r, false
+	}
+	own.Problem = fmt.Sprintf("it is the unused result of a rebuild from %v, so name that source again", r.Plan.Chosen)
+	own.Origin = r.Plan.Chosen.Origin
+	own.Index = r.Plan.Chosen.Index
+	own.Term = r.Plan.Chosen.Term
+	own.cluster = 0
+	own.log = nil
+	own.members = nil
+	return &r, true
+}
+
+// rebuilding is one call of Rebuild.
+type rebuilding struct {
+	Machine
+	Options
+	facts
+	plan Plan
+	// replaced names the kept files of an earlier command whose result was never used.
+	replaced string
+	replay   archive.Plan
+	// floor is the highest known revision of all clusters in the archive.
+	floor int64
+}
+
+// Rebuild replaces the member of a machine by the only member of a new cluster, which has the best available data.
+// The plan is never nil: with an error, it has what is known so far.
+func Rebuild(ctx context.Context, m Machine, o Options) (*Plan, error) {
+	r := &rebuilding{Machine: m, Options: o}
+	r.force = o.Force
+	r.pointInTime = o.Target != archive.Target{}
+	r.plan.Outcome = Planned
+	defer func() {
+		for _, s := range r.sources {
+			s.close()
+		}
+	}()
+	if err := r.begin(); err != nil || r.plan.Outcome != Planned {
+		return &r.plan, err
+	}
+	return &r.plan, r.run(ctx)
+}
+
+// request returns the text by which a repeated command is recognized.
+func (r *rebuilding) request() string {
+	text := fmt.Sprintln(r.Use, r.Target.Position, r.Target.At.UnixMilli(), r.Target.Revision, r.Clock, r.Voters, r.PeerURLs)
+	for _, d := range r.From {
+		text += absolute(d.Root) + "\n"
+	}
+	if r.Archive != nil {
+		text += fmt.Sprint(r.Archive.Location)
+	}
+	return text + r.BackupDir
+}
+
+// skips reports whether the command is meant for another machine.
+func (r *rebuilding) skips() bool {
+	r.plan.Name = r.label()
+	if r.On != "" && r.Name != "" && r.On != r.label() {
+		r.plan.Outcome = Skipped
+	}
+	return r.plan.Outcome == Skipped
+}
+
+// begin reads the member's own directory. It sets the outcome if nothing else is to be done.
+func (r *rebuilding) begin() (err error) {
+	if r.skips() {
+		return nil
+	}
+	if err := r.prepare(); err != nil {
+		return err
+	}
+	r.plan.DataDir = r.Dir.Root
+	resumed, err := resume(r.Dir, r.DryRun)
+	if err != nil {
+		return err
+	}
+	if r.own, err = readDirectory(r.Dir); err != nil {
+		return err
+	}
+	r.sources = []*Source{r.own}
+	named := r.Name != ""
+	if err := r.identify(r.own); err != nil {
+		return err
+	}
+	before, unused := readReceipt(r.Dir, r.own)
+	if unused && !named {
+		r.Name = before.Plan.Name
+	}
+	switch {
+	case r.own.Running && !r.DryRun && !named:
+		// The name is in the locked data file.
+		return checkStopped(r.own, nil, nil)
+	case r.skips():
+	case unused && before.Request == r.request():
+		r.plan = before.Plan
+		if !resumed {
+			r.plan.Outcome = AlreadyDone
+		}
+	case unused:
+		r.replaced = before.Replaced
+	case before != nil:
+		r.repeated = before.Request == r.request() && (r.Use != "" || r.pointInTime)
+	}
+	// A damaged record blocks the start of its member, and a rebuild is one way out.
+	if seed, _ := restored.ReadSeed(r.Dir.FS, r.Dir.Member()); seed.Rejoin != nil {
+		r.awaited = seed.Rejoin.PeerURLs
+		r.replaced = seed.Rejoin.Replaced
+	}
+	return nil
+}
+
+// run surveys, decides, asks and acts.
+func (r *rebuilding) run(ctx context.Context) (err error) {
+	if err := r.listSources(ctx); err != nil {
+		return err
+	}
+	if r.peers, err = r.askAll(ctx, r.sources); err != nil {
+		return err
+	}
+	for _, s := range r.sources {
+		s.describeRunning(r.peers)
+		if err := checkStopped(s, r.PeerURLs, r.peers); err != nil && !r.DryRun {
+			return cmp.Or(r.checkAlone(), err)
+		}
+	}
+	swap := newSwap(r.Dir, "rebuild", r.Now())
+	r.plan.PeerURLs = r.PeerURLs
+	r.plan.Sources = r.sources
+	r.plan.KeptBefore = slices.DeleteFunc(listKept(r.Dir), func(path string) bool {
+		return slices.ContainsFunc(r.sources, func(s *Source) bool { return s.Path == path })
+	})
+	chosen, err := r.decideVerified(ctx)
+	if chosen != nil {
+		r.describe(chosen, r.expectedState(chosen))
+	}
+	if err != nil {
+		return err
+	}
+	r.plan.Kept = swap.keptPaths()
+	if r.DryRun {
+		return nil
+	}
+	if r.Confirm != nil {
+		if err := r.Confirm(&r.plan); err != nil {
+			return err
+		}
+	}
+	if err := swap.run(func(staged datadir.Dir) error { return r.build(ctx, chosen, staged) }); err != nil {
+		return err
+	}
+	r.plan.Outcome = Done
+	return nil
+}
+
+// decideVerified decides until the result rests on verified files: the chosen one, or all that are said to form a
+// quorum. The archive is verified by its replay.
+func (r *rebuilding) decideVerified(ctx context.Context) (*Source, error) {
+	for {
+		chosen, err := r.decide()
+		refusal, _ := errors.AsType[*Refusal](err)
+		i := slices.IndexFunc(r.sources, func(s *Source) bool {
+			votes := refusal != nil && refusal.Guard == guardQuorum && s.id != 0
+			return (votes || s == chosen && err == nil) && !s.verified && !s.Running && s.Kind != Archive
+		})
+		if i < 0 {
+			return chosen, err
+		}
+		r.sources[i].verify(ctx, &r.Machine)
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// expectedState returns what is known of the new data before they are built.
+func (r *rebuilding) expectedState(chosen *Source) *Source {
+	state := *chosen
+	switch {
+	case r.pointInTime:
+		state.Index = r.replay.Until
+		state.Revision = r.Target.Revision
+		state.Time = r.Target.At
+		if r.Target.Revision != 0 {
+			state.Index = 0
+		}
+	case chosen.Kind == Directory && chosen.log == nil && !chosen.Running:
+		state.Index = chosen.applied
+	}
+	return &state
+}
+
+// describe adds the chosen state to the plan.
+func (r *rebuilding) describe(chosen, state *Source) {
+	r.plan.Chosen = state
+	r.plan.Losses = r.losses(chosen, state)
+	r.plan.Voters = cmp.Or(r.Voters, len(votersOf(r.membersOf(state))))
+	r.plan.Others = nil
+	for _, m := range r.membersOf(state) {
+		if !overlap(m.PeerURLs, r.PeerURLs) && m.ID != r.own.id {
+			r.plan.Others = append(r.plan.Others, labelOf(m))
+		}
+	}
+}

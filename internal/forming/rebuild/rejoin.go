@@ -1,0 +1,218 @@
+package rebuild
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/member"
+)
+
+// RejoinOptions are the choices of the operator for a rejoin.
+type RejoinOptions struct {
+	// Force gives up writes that only this machine has.
+	Force  bool
+	DryRun bool
+	// Confirm, unless it is nil, is called before anything changes. Its error ends the rejoin.
+	Confirm func(*RejoinPlan) error
+	// Enroll adds a member to a cluster that would not admit it at its start.
+	Enroll func(context.Context, Enrollment) error
+}
+
+// Enrollment describes a member to add to a cluster.
+type Enrollment struct {
+	// Cluster is the id of the cluster, and Endpoints are the client URLs of its voters.
+	Cluster   member.ID
+	Endpoints []string
+	// Replaces is a member at the same address that must be removed first, or 0.
+	Replaces member.ID
+	PeerURLs []string
+	// Learner is set for a member without a vote, and Replica for such a member that serves clients.
+	Learner, Replica bool
+}
+
+// RejoinPlan describes a rejoin, before or after it has happened.
+type RejoinPlan struct {
+	Outcome  Outcome   `json:"outcome"`
+	DataDir  string    `json:"data_dir"`
+	PeerURLs []string  `json:"peer_urls,omitempty"`
+	Cluster  member.ID `json:"cluster_id,omitempty"`
+	// Via names a member of the cluster, and Source the data from which that was rebuilt, if it was.
+	Via    string `json:"via,omitempty"`
+	Source string `json:"source,omitempty"`
+	// Member is set if the directory has a member of the cluster already.
+	Member  bool `json:"member,omitempty"`
+	Replica bool `json:"replica,omitempty"`
+	// Loss describes the writes that only the old files have.
+	Loss string   `json:"lost_writes,omitempty"`
+	Kept []string `json:"kept,omitempty"`
+}
+
+// rejoining is one call of Rejoin.
+type rejoining struct {
+	Machine
+	RejoinOptions
+	plan RejoinPlan
+	own  *Source
+	// before is the record of an earlier rejoin whose member has not joined yet, or the zero value.
+	before  restored.Rejoin
+	resumed bool
+	// rebuilt is set if the directory has the unused result of a rebuild.
+	rebuilt bool
+}
+
+// Rejoin sets the files of a stopped member aside, so that its next start joins the cluster that serves.
+// The plan is never nil: with an error, it has what is known so far.
+func Rejoin(ctx context.Context, m Machine, o RejoinOptions) (*RejoinPlan, error) {
+	r := &rejoining{Machine: m, RejoinOptions: o}
+	r.plan.Outcome = Planned
+	defer func() { r.own.close() }()
+	if err := r.begin(); err != nil {
+		return &r.plan, err
+	}
+	return &r.plan, r.run(ctx)
+}
+
+// begin reads the member's directory.
+func (r *rejoining) begin() (err error) {
+	if err := r.prepare(); err != nil {
+		return err
+	}
+	r.plan.DataDir = r.Dir.Root
+	if r.resumed, err = resume(r.Dir, r.DryRun); err != nil {
+		return err
+	}
+	if r.own, err = readDirectory(r.Dir); err != nil {
+		return err
+	}
+	// A damaged record is replaced like any other file.
+	if seed, _ := restored.ReadSeed(r.Dir.FS, r.Dir.Member()); seed.Rejoin != nil {
+		r.before = *seed.Rejoin
+		r.DefaultPeerURLs = r.before.Self
+		r.Addresses = slices.Clone(r.Addresses)
+		for _, url := range r.before.PeerURLs {
+			r.Addresses = append(r.Addresses, ask.Address{URL: url})
+		}
+	}
+	if err := r.identify(r.own); err != nil {
+		return err
+	}
+	if receipt, unused := readReceipt(r.Dir, r.own); unused {
+		r.rebuilt = true
+		r.before.Replaced = receipt.Replaced
+	}
+	return nil
+}
+
+// run surveys, decides, asks and acts.
+func (r *rejoining) run(ctx context.Context) error {
+	peers, err := r.askAll(ctx, []*Source{r.own})
+	if err != nil {
+		return err
+	}
+	r.own.describeRunning(peers)
+	a, err := admit(r.own, peers, r.Force)
+	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.Guard == guardNoCluster && r.rebuilt {
+		return refuse(guardNoCluster, "%s has the rebuilt member: start it, and run `coordd rejoin` on the other machines",
+			r.Dir.Root)
+	}
+	if err != nil {
+		return err
+	}
+	record := r.describe(a)
+	if a.member {
+		r.plan.Outcome = AlreadyDone
+		return nil
+	}
+	if err := checkStopped(r.own, r.PeerURLs, peers); err != nil && !r.DryRun {
+		return err
+	}
+	enrollment, listed := r.enrollment(a.cluster)
+	needed := record.Added && !listed
+	if r.before.Origin == record.Origin && r.before.Cluster == record.Cluster && r.before.Added == record.Added && !needed {
+		r.plan.Outcome = AlreadyDone
+		if r.resumed {
+			r.plan.Outcome = Done
+		}
+		return nil
+	}
+	swap := newSwap(r.Dir, "rejoin", r.Now())
+	r.plan.Kept = swap.keptPaths()
+	record.Replaced = replacedFiles(r.before.Replaced, r.plan.Kept)
+	if r.DryRun {
+		return nil
+	}
+	if r.Confirm != nil {
+		if err := r.Confirm(&r.plan); err != nil {
+			return err
+		}
+	}
+	err = swap.run(func(staged datadir.Dir) error {
+		err := statefile.Write(staged.FS, filepath.Join(staged.Member(), restored.SeedFile), restored.Seed{Rejoin: record})
+		if err != nil || !needed {
+			return err
+		}
+		r.stage("adding this member to the cluster")
+		if err := r.Enroll(ctx, enrollment); err != nil {
+			return fmt.Errorf("cannot add this member to the cluster of %v: %w", a.cluster, err)
+		}
+		return nil
+	})
+	if err == nil {
+		r.plan.Outcome = Done
+	}
+	return err
+}
+
+// describe adds the decision to the plan, and returns the record for the member's start.
+func (r *rejoining) describe(a admission) *restored.Rejoin {
+	card := a.cluster.card
+	self := r.own.self()
+	r.plan.PeerURLs = r.PeerURLs
+	r.plan.Cluster = member.ID(card.ClusterId)
+	r.plan.Via = a.cluster.String()
+	r.plan.Source = card.GetPredecessor().GetRebuild().GetSource()
+	r.plan.Member = a.member
+	r.plan.Loss = a.loss
+	r.plan.Replica = r.Replica || r.before.Replica || self != nil && self.IsReplica
+	record := &restored.Rejoin{
+		Cluster: card.ClusterId,
+		Origin:  card.Origin,
+		Self:    r.PeerURLs,
+		Added:   !r.Joins && !restored.Awaits(card, r.PeerURLs),
+	}
+	for _, m := range card.Members {
+		if overlap(m.PeerURLs, r.PeerURLs) {
+			r.plan.Replica = r.plan.Replica || m.IsReplica
+		} else {
+			record.PeerURLs = append(record.PeerURLs, m.PeerURLs...)
+		}
+	}
+	record.Replica = r.plan.Replica
+	return record
+}
+
+// enrollment describes how to add the member. listed reports whether an earlier command has done that.
+func (r *rejoining) enrollment(cluster peer) (e Enrollment, listed bool) {
+	e = Enrollment{Cluster: r.plan.Cluster, PeerURLs: r.PeerURLs, Replica: r.plan.Replica}
+	if self := r.own.self(); self != nil {
+		e.Learner = self.IsLearner && !self.AutoPromote
+	}
+	for _, m := range cluster.card.Members {
+		switch {
+		case slices.Equal(m.PeerURLs, r.PeerURLs) && m.Name == "" && m.IsLearner:
+			return e, true
+		case overlap(m.PeerURLs, r.PeerURLs):
+			e.Replaces = member.ID(m.ID)
+		case !m.IsLearner:
+			e.Endpoints = append(e.Endpoints, m.ClientURLs...)
+		}
+	}
+	return e, false
+}

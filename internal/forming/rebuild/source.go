@@ -1,0 +1,137 @@
+package rebuild
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
+)
+
+// Kind is the form of a source.
+type Kind string
+
+// The kinds of sources. The last two are also values of Options.Use.
+const (
+	Directory Kind = "directory"
+	Archive   Kind = "archive"
+	Snapshot  Kind = "snapshot" // also a data file
+)
+
+// Source describes data from which a cluster can begin. A field is zero if it is unknown.
+type Source struct {
+	Kind   Kind   `json:"kind"`
+	Path   string `json:"path"`
+	Origin uint64 `json:"origin,omitempty"`
+	// Index and Term are those of the last entry.
+	Index uint64 `json:"raft_index,omitempty"`
+	Term  uint64 `json:"raft_term,omitempty"`
+	// Revision is a lower bound, because the survey applies no entries.
+	Revision int64     `json:"revision,omitempty"`
+	Time     time.Time `json:"time,omitzero"`
+	// Problem is the reason why the source cannot be used as it is.
+	Problem string `json:"problem,omitempty"`
+	// Running is set for a directory that a member uses.
+	Running bool `json:"running,omitempty"`
+	// Empty is set if no client has written to the source.
+	Empty bool `json:"empty,omitempty"`
+
+	// openEnded is set if the source may have entries after Index. It then has a Problem.
+	openEnded bool
+	// noWAL is set for a directory with a data file whose WAL is missing.
+	noWAL bool
+	// corrupt is set while the alarm CORRUPT is active.
+	corrupt bool
+	// heldBack is set for a member that would not vote.
+	heldBack    bool
+	id, cluster member.ID
+	committed   uint64
+	// log has the entries of the WAL, and applied is the index of the data file.
+	log     []*raftpb.Entry
+	applied uint64
+	record  splitbrain.Former
+	members []*member.Member
+	// electors are the members before a last change that may be uncommitted, or nil.
+	electors []*member.Member
+	// generations has the generation of the credentials of each user.
+	generations map[string]string
+
+	// end is the last position of an archive. contradicted has the sources whose last entries differ from its own.
+	end          archive.Position
+	contradicted []*Source
+
+	data string
+	lock io.Closer
+	// file is open once verify has read it.
+	file     *backend.Backend
+	verified bool
+	damage   error
+	// unopened is set if the damage is too great to copy the file.
+	unopened bool
+}
+
+// close releases the files of a source, which may be nil. They were only read, so errors do not matter.
+func (s *Source) close() {
+	if s != nil && s.file != nil {
+		_ = s.file.Close()
+	}
+	if s != nil && s.lock != nil {
+		_ = s.lock.Close()
+	}
+}
+
+// fail records the first problem of a source, without the advice that follows it in errors for running members.
+func (s *Source) fail(err error) {
+	reason, _, _ := strings.Cut(err.Error(), "; ")
+	s.Problem = cmp.Or(s.Problem, reason)
+}
+
+// self returns the member to which a directory belongs, or nil.
+func (s *Source) self() *member.Member {
+	if s == nil {
+		return nil
+	}
+	if i := slices.IndexFunc(s.members, func(m *member.Member) bool { return m.ID == s.id }); i >= 0 {
+		return s.members[i]
+	}
+	return nil
+}
+
+// entry returns the entry of the WAL with an index, or nil.
+func (s *Source) entry(index uint64) *raftpb.Entry {
+	if len(s.log) == 0 || index < s.log[0].GetIndex() || index > s.log[len(s.log)-1].GetIndex() {
+		return nil
+	}
+	return s.log[index-s.log[0].GetIndex()]
+}
+
+// after returns the entries of the WAL after an index.
+func (s *Source) after(index uint64) []*raftpb.Entry {
+	if i := slices.IndexFunc(s.log, func(e *raftpb.Entry) bool { return e.GetIndex() > index }); i >= 0 {
+		return s.log[i:]
+	}
+	return nil
+}
+
+// option returns the flag that chooses the source.
+func (s *Source) option() string {
+	if s.Kind == Archive {
+		return "--use archive"
+	}
+	return "--use " + s.Path
+}
+
+// String returns the kind and the path.
+func (s *Source) String() string { return fmt.Sprintf("the %s %s", s.Kind, s.Path) }
+
+func votersOf(members []*member.Member) []*member.Member {
+	return slices.DeleteFunc(slices.Clone(members), func(m *member.Member) bool { return !m.Voter() })
+}

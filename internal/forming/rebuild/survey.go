@@ -1,0 +1,202 @@
+package rebuild
+
+// This file lists the sources of a rebuild.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/disk/fstab"
+)
+
+// listSources adds all sources but the member's own, and finds the one that the operator has chosen.
+func (r *rebuilding) listSources(ctx context.Context) (err error) {
+	for _, d := range r.From {
+		if _, err := r.addPath(d); err != nil {
+			return err
+		}
+	}
+	if _, missing := os.Stat(r.replaced); missing == nil {
+		if r.own, err = r.addPath(datadir.Dir{Root: r.replaced}); err != nil {
+			return err
+		}
+	}
+	if r.Use != "" && r.Use != string(Archive) && r.Use != string(Snapshot) {
+		if r.explicit, err = r.addPath(datadir.Dir{Root: r.Use}); err != nil {
+			return err
+		}
+	}
+	if s := r.addSnapshot(); r.Use == string(Snapshot) {
+		if s == nil {
+			return errors.New("the member has no snapshot in a --backup-dir: give the path of a snapshot to --use")
+		}
+		r.explicit = s
+	}
+	s, err := r.addArchive(ctx)
+	if err == nil && (r.Use == string(Archive) || r.pointInTime) {
+		if s == nil {
+			return errors.New("the member has no archive with backups: name one with --backup-url")
+		}
+		r.explicit = s
+	}
+	return cmp.Or(context.Cause(ctx), err)
+}
+
+// addPath adds a directory or a file, unless it is a source already.
+func (r *rebuilding) addPath(d datadir.Dir) (*Source, error) {
+	d.Root = absolute(d.Root)
+	d.FS = r.Dir.FS
+	info, err := os.Stat(d.Root)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read a source: %w", err)
+	}
+	for _, s := range r.sources {
+		if other, err := os.Stat(s.Path); err == nil && os.SameFile(info, other) {
+			return s, nil
+		}
+	}
+	if !info.IsDir() {
+		s := readFile(d.Root)
+		r.sources = append(r.sources, s)
+		return s, nil
+	}
+	if d.WAL == "" && r.Dir.WAL != "" && filepath.Dir(d.Root) == r.Dir.Root {
+		// These are kept files, whose WAL has the same dated name.
+		d.WAL = filepath.Join(r.Dir.WAL, filepath.Base(d.Root))
+	}
+	s, err := readDirectory(d.Source())
+	if err != nil {
+		return nil, err
+	}
+	r.sources = append(r.sources, s)
+	if s.Empty && s.id == 0 && d.Root != r.replaced {
+		return nil, fmt.Errorf("%s has no files of a member: correct the path, or mount its volume", d.Root)
+	}
+	return s, nil
+}
+
+// snapshotName matches the end of the name of a scheduled snapshot, and captures its time.
+var snapshotName = regexp.MustCompile(`-(\d{8}T\d{6}Z)-\d+\.db(\.unconfirmed)?$`)
+
+// addSnapshot adds the newest scheduled snapshot. It returns nil if there is none.
+func (r *rebuilding) addSnapshot() *Source {
+	if r.BackupDir == "" {
+		return nil
+	}
+	names, err := r.Dir.FS.List(r.BackupDir)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	err = cmp.Or(fstab.Check(r.BackupDir), err)
+	var newest, newestTime string
+	for _, name := range names {
+		if match := snapshotName.FindStringSubmatch(name); match != nil && match[1] >= newestTime {
+			newest = name
+			newestTime = match[1]
+		}
+	}
+	var s *Source
+	if err == nil && newest != "" {
+		s, err = r.addPath(datadir.Dir{Root: filepath.Join(r.BackupDir, newest)})
+	}
+	if err != nil {
+		s = &Source{Kind: Snapshot, Path: r.BackupDir, openEnded: true}
+		s.fail(err)
+		r.sources = append(r.sources, s)
+	}
+	return s
+}
+
+// addArchive adds the newest state of the archive, and plans its replay. It returns nil if there are no backups. It
+// must be called last, because it compares the archive with the other sources.
+func (r *rebuilding) addArchive(ctx context.Context) (*Source, error) {
+	if r.Archive == nil {
+		return nil, nil
+	}
+	s := &Source{Kind: Archive, Path: fmt.Sprint(r.Archive.Location)}
+	r.stage("listing " + s.Path)
+	err := r.readArchive(ctx, s)
+	switch {
+	case err != nil && (r.pointInTime || r.Use == string(Archive)):
+		return nil, err
+	case errors.Is(err, archive.ErrEmpty):
+		s.Empty = true
+	case err != nil:
+		s.Problem = err.Error()
+		s.openEnded = true
+	case r.replay.Base.Recipients != 0 && r.Archive.Decrypt == nil:
+		s.Problem = "it is encrypted, and needs --identity-file"
+	}
+	r.sources = append(r.sources, s)
+	return s, nil
+}
+
+func (r *rebuilding) readArchive(ctx context.Context, s *Source) error {
+	load := r.Archive.LoadWhole
+	if r.pointInTime {
+		load = r.Archive.Load
+	}
+	catalog, err := load(ctx)
+	if err != nil {
+		return err
+	}
+	succession, err := r.Archive.Succession(ctx)
+	if err != nil {
+		return err
+	}
+	for _, c := range catalog.Clusters {
+		for _, p := range c.Periods {
+			for _, b := range p.Bases {
+				r.floor = max(r.floor, b.Revision)
+			}
+		}
+	}
+	if r.own.Origin != 0 {
+		if later := succession.Successors(r.own.Origin, nil); len(later) > 0 {
+			r.successor = later[0].Origin
+		}
+	}
+	if r.replay, err = catalog.Choose(ctx, r.Target); err != nil {
+		return err
+	}
+	period := r.replay.Period
+	s.end = period.End()
+	s.Origin = s.end.Origin
+	s.Index = s.end.Index
+	s.committed = s.end.Index
+	s.Revision = period.Bases[len(period.Bases)-1].Revision
+	s.Time = period.LastChange()
+	return r.compareArchive(ctx, s)
+}
+
+// compareArchive finds the sources that the archive does not continue, although it may reach further.
+func (r *rebuilding) compareArchive(ctx context.Context, s *Source) error {
+	period := r.replay.Period
+	for _, other := range r.sources {
+		// Without an entry to compare, only an archive with one timeline shows where the source belongs.
+		continues := !period.Fork
+		for _, e := range slices.Backward(other.log) {
+			if len(e.GetData()) == 0 || e.GetIndex() > s.Index || e.GetIndex() <= period.First() {
+				continue
+			}
+			var err error
+			if continues, err = r.Archive.Has(ctx, period, archive.PositionOf(other.Origin, e)); err != nil {
+				return err
+			}
+			break
+		}
+		if !continues {
+			s.contradicted = append(s.contradicted, other)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,233 @@
+//go:build unix
+
+package rebuild
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// changing has the operations that change a disk.
+const changing = vfs.OpCreate | vfs.OpRename | vfs.OpRemove | vfs.OpMkdir | vfs.OpSyncDir | vfs.OpSync | vfs.OpWrite | vfs.OpLock
+
+// putEmbedded starts an embedded member, writes a key, and returns its version.
+func putEmbedded(t *testing.T, d datadir.Dir) int64 {
+	cfg := embed.NewConfig()
+	cfg.Dir, cfg.WALDir = d.Root, d.WAL
+	node := must.Get(embed.Start(t.Context(), cfg))(t)
+	defer node.Close()
+	must.Get(node.Client().Put(t.Context(), "k", "v"))(t)
+	return must.Get(node.Client().Get(t.Context(), "k"))(t).Kvs[0].Version
+}
+
+// machineAt returns a machine whose only neighbour answers with a card, unless that is nil.
+func machineAt(d datadir.Dir, card *peerpb.InfoResponse) Machine {
+	return Machine{
+		Dir:       d,
+		Joins:     true,
+		Addresses: []ask.Address{{URL: "http://neighbour:1"}},
+		Network: ask.ReplaceInfo(nil, func(_ context.Context, url string) (*peerpb.InfoResponse, error) {
+			if card == nil || url != "http://neighbour:1" {
+				return nil, errors.New("down")
+			}
+			return card, nil
+		}),
+	}
+}
+
+// linkTree makes the directory to look like from, with hard links.
+func linkTree(t *testing.T, from, to string) {
+	must.OK(t, os.RemoveAll(to), filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
+		target := to + strings.TrimPrefix(path, from)
+		if err == nil && e.IsDir() {
+			return os.Mkdir(target, 0o700)
+		}
+		if err := os.Link(path, target); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return nil
+	}))
+}
+
+// filesBelow returns the identity, size and time of each file.
+func filesBelow(t *testing.T, dir string) (files []string) {
+	must.OK(t, filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
+		if err == nil && !info.IsDir() {
+			files = append(files, fmt.Sprint(info.Name(), " ", info.Sys().(*syscall.Stat_t).Ino, info.Size(), info.ModTime()))
+		}
+		return err
+	}))
+	return files
+}
+
+// volatile remembers the renames that a power cut can undo.
+type volatile struct {
+	vfs.FS
+	mu      sync.Mutex
+	renames [][2]string
+}
+
+func (v *volatile) Rename(from, to string) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.renames = append(v.renames, [2]string{from, to})
+	return v.FS.Rename(from, to)
+}
+
+func (v *volatile) SyncDir(dir string) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.renames = slices.DeleteFunc(v.renames, func(r [2]string) bool { return filepath.Dir(r[1]) == dir })
+	return nil
+}
+
+// crashImages runs a command, and returns copies of disk as a kill or a power cut at each step would leave it.
+func crashImages(t *testing.T, disk string, command func(vfs.FS) error) (images []string) {
+	files, plan, store := &volatile{FS: vfs.OS()}, new(vfs.Plan), t.TempDir()
+	save := func() string {
+		images = append(images, filepath.Join(store, fmt.Sprint(len(images))))
+		linkTree(t, disk, images[len(images)-1])
+		return images[len(images)-1]
+	}
+	plan.Add(vfs.Fault{Op: changing &^ (vfs.OpWrite | vfs.OpSync), Hook: func(vfs.Op, string) {
+		files.mu.Lock()
+		defer files.mu.Unlock()
+		save()
+		for _, r := range files.renames {
+			image := save()
+			must.OK(t, os.Rename(image+strings.TrimPrefix(r[1], disk), image+strings.TrimPrefix(r[0], disk)))
+		}
+	}})
+	must.OK(t, command(vfs.WithFaults(files, plan)))
+	if len(files.renames) > 0 {
+		t.Errorf("these renames are not durable: %q", files.renames)
+	}
+	return images
+}
+
+// stateOf returns what a start would find.
+func stateOf(t *testing.T, d datadir.Dir) string {
+	if err := d.Make(); err != nil {
+		return "refusal"
+	}
+	d.FS = vfs.OS()
+	s := must.Get(readDirectory(d))(t)
+	defer s.close()
+	switch seed := must.Get(restored.ReadSeed(d.FS, d.Member()))(t); {
+	case s.Empty && seed.Rejoin != nil:
+		return "rejoin"
+	case s.Problem != "" || s.Revision != 2:
+		t.Fatalf("a start finds %+v", *s)
+	case s.Origin == 0:
+		return "rebuild"
+	}
+	return "old"
+}
+
+func TestInterruptions(t *testing.T) {
+	for _, name := range []string{"rebuild", "rejoin", "rebuild with WAL", "rejoin with WAL"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			disk, pristine := t.TempDir(), t.TempDir()
+			d := datadir.Dir{Root: filepath.Join(disk, "data")}
+			kind, separate := strings.CutSuffix(name, " with WAL")
+			if separate {
+				d.WAL = filepath.Join(disk, "wal")
+			}
+			putEmbedded(t, d)
+			linkTree(t, disk, pristine)
+			old := filesBelow(t, disk)
+			command := func(files vfs.FS) (err error) {
+				d := datadir.Dir{Root: d.Root, WAL: d.WAL, FS: files}
+				if kind == "rebuild" {
+					_, err = Rebuild(t.Context(), machineAt(d, nil), Options{Force: true})
+				} else {
+					card := &peerpb.InfoResponse{ClusterId: 1, Origin: 1, Leader: 1}
+					_, err = Rejoin(t.Context(), machineAt(d, card), RejoinOptions{Force: true})
+				}
+				return err
+			}
+			seen := map[string]int{}
+			finish := func() {
+				seen[stateOf(t, d)]++
+				must.OK(t, command(&volatile{FS: vfs.OS()}))
+				if state, kept := stateOf(t, d), listKept(d); state != kind || len(kept) != 1 {
+					t.Fatalf("the repeated command leaves the state %q, and keeps %q", state, kept)
+				}
+				now := filesBelow(t, disk)
+				for _, file := range old {
+					if !slices.Contains(now, file) {
+						t.Fatalf("%s is lost or changed", file)
+					}
+				}
+			}
+			for _, image := range crashImages(t, disk, command) {
+				linkTree(t, image, disk)
+				finish()
+			}
+			for step, full := 0, true; full; step++ {
+				linkTree(t, pristine, disk)
+				plan := new(vfs.Plan)
+				hits := plan.Add(vfs.Fault{Op: changing, After: step, Err: syscall.ENOSPC})
+				if err := command(vfs.WithFaults(&volatile{FS: vfs.OS()}, plan)); err != nil && !errors.Is(err, syscall.ENOSPC) {
+					t.Fatal(err)
+				}
+				full = hits() > 0
+				finish()
+			}
+			if t.Log(seen); len(seen) != 3 {
+				t.Error("the interruptions have not led to all states")
+			}
+			if kind == "rebuild" && putEmbedded(t, d) != 2 {
+				t.Error("the rebuilt member lacks the key")
+			}
+		})
+	}
+}
+
+func TestNewFilesGetTheOwner(t *testing.T) {
+	disk := t.TempDir()
+	d := datadir.Dir{Root: filepath.Join(disk, "data"), WAL: filepath.Join(disk, "wal")}
+	putEmbedded(t, d)
+	service := owner{uid: 4711, gid: 4712}
+	if err := service.give(disk); err != nil {
+		t.Skip("needs root:", err)
+	}
+	must.Get(Rebuild(t.Context(), machineAt(d, nil), Options{Force: true}))(t)
+	must.OK(t, filepath.Walk(disk, func(path string, info fs.FileInfo, err error) error {
+		if err == nil && ownerOfFile(info) != service {
+			t.Errorf("%s belongs to %v", path, ownerOfFile(info))
+		}
+		return err
+	}))
+}
+
+// Another command finishes while the first one waits for its answer.
+func TestTwoCommandsOnOneMachine(t *testing.T) {
+	d := datadir.Dir{Root: t.TempDir()}
+	putEmbedded(t, d)
+	_, err := Rebuild(t.Context(), machineAt(d, nil), Options{Force: true, Confirm: func(*Plan) error {
+		_, err := Rebuild(t.Context(), machineAt(d, nil), Options{Force: true})
+		return err
+	}})
+	if guardOf(err) != guardRunning || putEmbedded(t, d) != 2 {
+		t.Errorf("got %v", err)
+	}
+}

@@ -1,0 +1,46 @@
+package restored
+
+import (
+	"slices"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/peerpb"
+)
+
+// Rejoin binds a member without data to one running cluster. The member neither bootstraps nor restores.
+//
+// It is stored as a [Seed] without a name. Releases 0.6 and 0.7 refuse to start with such a seed. They would ignore a
+// new file, and could then bootstrap an empty cluster.
+type Rejoin struct {
+	Cluster uint64 `json:"cluster"`
+	Origin  uint64 `json:"origin"`
+	// PeerURLs are those of the cluster's members, and Self those of this one.
+	PeerURLs []string `json:"peerURLs"`
+	Self     []string `json:"self"`
+	Replica  bool     `json:"replica,omitempty"`
+	// Added is set if the command has added the member. Otherwise the member asks to be added, as with --join.
+	Added bool `json:"added,omitempty"`
+	// Replaced is the directory with the member's old files, or empty.
+	Replaced string `json:"replaced,omitempty"`
+}
+
+// JoinedVoters returns the number of voters that the cluster on a card has had. Removed members count, so that a
+// rebuild does not become unfinished again when its cluster shrinks.
+func JoinedVoters(card *peerpb.InfoResponse) uint32 {
+	n := uint32(len(card.Removed))
+	for _, m := range card.Members {
+		if !m.IsLearner {
+			n++
+		}
+	}
+	return n
+}
+
+// Awaits reports whether the cluster on a card has an unfinished rebuild, and its predecessor had a voter with these
+// peer URLs. Such a cluster admits that voter even without --join. An operator could add only one member at a time,
+// and would have to start it before the next.
+func Awaits(card *peerpb.InfoResponse, urls []string) bool {
+	rebuild := card.GetPredecessor().GetRebuild()
+	return JoinedVoters(card) < rebuild.GetExpectedVoters() &&
+		slices.ContainsFunc(rebuild.Voters, func(v *coorddpb.FormerVoter) bool { return slices.Equal(v.GetPeerUrls(), urls) })
+}

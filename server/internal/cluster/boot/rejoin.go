@@ -1,0 +1,66 @@
+package boot
+
+// This file restricts the start of a member that the command rejoin has prepared.
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/member"
+)
+
+// rejoining returns the configuration and the action with which a member can only join the recorded cluster.
+func rejoining(cfg Config, record *restored.Rejoin) (Config, Action) {
+	cfg.Network = oneCluster{cfg.Network, record}
+	cfg.Expect = 0
+	cfg.Restore = nil
+	cfg.Replica = record.Replica
+	if record.Added && len(cfg.Join) == 0 {
+		cfg.InitialCluster = "cluster=" + strings.Join(record.PeerURLs, ",cluster=")
+		return cfg, join
+	}
+	cfg.Join = slices.Concat(cfg.Join, record.PeerURLs)
+	return cfg, form
+}
+
+// oneCluster is a network in which the answers of other clusters than the recorded one are errors.
+type oneCluster struct {
+	ask.Network
+	record *restored.Rejoin
+}
+
+func (n oneCluster) errOther() error {
+	return fmt.Errorf("it does not belong to cluster %v, for which this member was prepared; "+
+		"if that cluster was replaced, stop this member, and run `coordd rejoin` again", member.ID(n.record.Cluster))
+}
+
+// Info implements ask.Network.
+func (n oneCluster) Info(ctx context.Context, to ask.Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
+	card, err := n.Network.Info(ctx, to, r)
+	if err == nil && (card.ClusterId != n.record.Cluster || n.record.Origin != 0 && card.Origin != n.record.Origin) {
+		return nil, n.errOther()
+	}
+	return card, err
+}
+
+// Found implements ask.Network.
+func (n oneCluster) Found(ctx context.Context, to ask.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+	answer, err := n.Network.Found(ctx, to, r)
+	if err == nil && answer.ClusterId != 0 && answer.ClusterId != n.record.Cluster {
+		return nil, n.errOther()
+	}
+	return answer, err
+}
+
+// Join implements ask.Network. It first checks the origin, which the answer to Found lacks.
+func (n oneCluster) Join(ctx context.Context, url string, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
+	if _, err := n.Info(ctx, ask.Address{URL: url}, &peerpb.InfoRequest{}); err != nil {
+		return nil, err
+	}
+	return n.Network.Join(ctx, url, r)
+}

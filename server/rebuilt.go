@@ -1,0 +1,37 @@
+package server
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/forming/restored"
+)
+
+// describeRebuild returns how the command rebuild has created this cluster, and which voters it still lacks. It returns
+// nil for other clusters.
+func (n *Node) describeRebuild() *coorddpb.Rebuild {
+	card := n.place.Keeper.Card()
+	if card.GetPredecessor().GetRebuild() == nil {
+		return nil
+	}
+	r := proto.CloneOf(card.Predecessor.Rebuild)
+	if n.cfg.Expect > 0 && n.cfg.Expect >= len(n.cfg.Join) {
+		r.ExpectedVoters = min(r.ExpectedVoters, uint32(n.cfg.Expect))
+	}
+	voters := slices.DeleteFunc(slices.Clone(card.Members), (*rpcpb.Member).GetIsLearner)
+	r.Unfinished = restored.JoinedVoters(card) < r.ExpectedVoters
+	for _, old := range r.Voters {
+		joined := slices.ContainsFunc(voters, func(m *rpcpb.Member) bool {
+			// All members may have the default name.
+			return m.Name == old.GetName() && m.Name != "default" ||
+				slices.ContainsFunc(m.PeerURLs, func(url string) bool { return slices.Contains(old.GetPeerUrls(), url) })
+		})
+		if r.Unfinished && !joined {
+			r.Missing = append(r.Missing, old)
+		}
+	}
+	return r
+}
