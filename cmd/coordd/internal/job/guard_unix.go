@@ -162,7 +162,7 @@ func newGuard(s setup, anchor *os.File) *guard {
 		inquiries:  make(chan struct{}, 1),
 		verdicts:   make(chan *verdict),
 		keys:       make(chan os.Signal),
-		asleep:     make(chan bool),
+		asleep:     make(chan bool, 1),
 	}
 }
 
@@ -223,6 +223,7 @@ func (g *guard) run(c *exec.Cmd) error {
 	exits := make(chan os.Signal, 1)
 	signal.Notify(exits, syscall.SIGCHLD)
 	defer signal.Stop(exits)
+	g.job.lost = g.lost
 	if err := g.job.start(c, g.setup); err != nil {
 		return err
 	}

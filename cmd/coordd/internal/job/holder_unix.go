@@ -73,7 +73,7 @@ func (g *guard) listen(holder *os.File) {
 			}
 			if asleep && m.Until.left() > 0 {
 				asleep = false
-				g.asleep <- false
+				g.announce(asleep)
 			}
 			g.enqueue(syscall.Signal(m.Signal))
 		case left <= 0:
@@ -82,8 +82,18 @@ func (g *guard) listen(holder *os.File) {
 			return
 		case err == nil && !asleep && left > silence && isStopped(g.Holder):
 			asleep = true
-			g.asleep <- true
+			g.announce(asleep)
 		}
+	}
+}
+
+// announce tells wait that the holder was suspended or continued. It never waits, because listen must watch the time.
+// The two changes alternate, so one that is still in the queue cancels the new one.
+func (g *guard) announce(asleep bool) {
+	select {
+	case <-g.asleep:
+	default:
+		g.asleep <- asleep
 	}
 }
 

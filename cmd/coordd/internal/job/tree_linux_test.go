@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
 )
@@ -58,4 +60,28 @@ func TestSignalGivesUpOnAJobThatKeepsGrowing(t *testing.T) {
 			t.Errorf("process %d ended with %v", i, err)
 		}
 	}
+}
+
+// This process stands for a wrapper that does not stop.
+func TestLostLockEndsWaitForWrapper(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const left = 10 * time.Millisecond
+		lost := make(chan struct{})
+		g := newGuard(setup{}, nil)
+		g.job.lost = lost
+		time.AfterFunc(left, func() {
+			for _, asleep := range []bool{false, true, false} {
+				g.announce(asleep)
+			}
+			close(lost)
+		})
+		begin := time.Now()
+		g.job.awaitStop(os.Getpid(), begin.Add(wrapperWait))
+		if waited := time.Since(begin); waited != left {
+			t.Errorf("waited for %v, want %v", waited, left)
+		}
+		if <-g.asleep {
+			t.Error("the holder counts as suspended")
+		}
+	})
 }

@@ -14,7 +14,7 @@ import (
 // maxRounds limits the attempts to stop all processes. One that cannot be stopped may start others for ever.
 const maxRounds = 20
 
-// wrapperWait is the time that wrappers have to stop. It is short, because the guard cannot kill the job meanwhile.
+// wrapperWait is the time that wrappers have to stop. The wait ends at once if the lock is lost.
 const wrapperWait = 500 * time.Millisecond
 
 // process is an entry of the process table.
@@ -34,6 +34,9 @@ type tree struct {
 	inner         []int        // the known inner sessions
 	adopts        bool         // orphans become children of the guard
 	asked         map[int]bool // nil before askToEnd
+
+	// lost is closed when the lock is lost.
+	lost <-chan struct{}
 }
 
 // start starts the command. A guard leaves the home group before that, unless the command can only inherit the group.
@@ -127,7 +130,7 @@ func (t *tree) stop(spare func(process) bool, wait time.Duration) (stopped []pro
 		t.walk(func(p process) {
 			t.include(p.session)
 			if p.pid == p.session && slices.ContainsFunc(stopped, func(s process) bool { return s.pid == p.parent }) {
-				awaitStop(p.parent, deadline)
+				t.awaitStop(p.parent, deadline)
 			}
 			if !seen[p.pid] && !spare(p) && p.signal(syscall.SIGSTOP) {
 				stopped = append(stopped, p)
@@ -138,10 +141,14 @@ func (t *tree) stop(spare func(process) bool, wait time.Duration) (stopped []pro
 	return stopped, seen
 }
 
-// awaitStop waits until a process is stopped, or the deadline has passed.
-func awaitStop(pid int, deadline time.Time) {
+// awaitStop waits until a process is stopped, the deadline has passed, or the job must be killed.
+func (t *tree) awaitStop(pid int, deadline time.Time) {
 	for time.Now().Before(deadline) && !isStopped(pid) {
-		time.Sleep(time.Millisecond)
+		select {
+		case <-t.lost:
+			return
+		case <-time.After(time.Millisecond):
+		}
 	}
 }
 
