@@ -62,3 +62,27 @@ func TestEachMemberLogsChangesOfMembers(t *testing.T) {
 		}
 	})
 }
+
+func TestLogOfJoiningAndRemovedVoter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		core, logs := observer.New(zap.InfoLevel)
+		g := testnode.StartGroup(t, 3, func(cfg *embed.Config) { cfg.Logger = zap.New(core) })
+		time.Sleep(10 * time.Second)
+		c := g.Node(0).Client()
+		var added uint64
+		g.Add([]int{0, 1, 2}, func(url string) { added = must.Get(c.MemberAdd(t.Context(), url))(t).Member.ID })
+		time.Sleep(10 * time.Second)
+		g.Stop(3)
+		must.Get(c.MemberRemove(t.Context(), added))(t)
+		time.Sleep(10 * time.Second)
+		for _, e := range logs.FilterMessageSnippet("cluster membership").All() {
+			if line := fmt.Sprint(e.ContextMap()); strings.Contains(line, "learner") {
+				t.Errorf("no member is a learner: %s", line)
+			}
+		}
+		removals := logs.FilterField(zap.String("change", "removed"))
+		if n := removals.FilterField(zap.String("member-name", testnode.Name(3))).Len(); n != 3 {
+			t.Errorf("%d of 3 members have named the removed one", n)
+		}
+	})
+}

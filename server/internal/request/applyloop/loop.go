@@ -87,7 +87,7 @@ func (l *Loop) Run(ctx context.Context) error {
 	committed := l.o.Raft.Committed()
 	l.origin = l.state.Members().Origin()
 	l.level = l.state.Members().Level()
-	logMembersAtStart(l.o.Logger, l.state.Members().Members())
+	logMembersAtStart(l.o.Logger, l.state.Members().Members(), l.state.appliedIndex.Load() == 0)
 	l.publishTrust()
 	for resting := false; ; l.state.changed.Send() {
 		m := l.state.machine.Load()

@@ -15,10 +15,16 @@ import (
 const membersChanged = "cluster membership changed"
 
 // logMembersAtStart logs the members in the data file. A bootstrap, a recovery and a restore set them without an entry.
-func logMembersAtStart(lg *zap.Logger, members []*member.Member) {
+// The list of a new member shows only who votes.
+func logMembersAtStart(lg *zap.Logger, members []*member.Member, isNew bool) {
 	var list []string
 	for _, m := range members {
-		list = append(list, fmt.Sprintf("%s %s (%s) at %s", role(m), m.ID, cmp.Or(m.Name, "not started"), strings.Join(m.PeerURLs, ",")))
+		kind := role(m)
+		if isNew && !m.Voter() {
+			kind = "non-voter"
+		}
+		name := cmp.Or(m.Name, "not started")
+		list = append(list, fmt.Sprintf("%s %s (%s) at %s", kind, m.ID, name, strings.Join(m.PeerURLs, ",")))
 	}
 	lg.Info("cluster membership at start", zap.Strings("members", list))
 }
@@ -55,23 +61,24 @@ func logSkippedMembers(lg *zap.Logger, before, after *member.Set) {
 }
 
 func logMember(lg *zap.Logger, change string, m *member.Member, more ...zap.Field) {
-	fields := []zap.Field{
-		zap.String("change", change),
-		zap.Stringer("member", m.ID),
+	fields := []zap.Field{zap.String("change", change)}
+	if m.Started() {
+		// The logger would add the name to an id, but knows only some removed members. It leaves bytes as they are.
+		fields = append(fields, zap.String("member-name", m.Name), zap.ByteString("member", []byte(m.ID.String())))
+	} else {
+		fields = append(fields, zap.Stringer("member", m.ID))
+	}
+	fields = append(fields,
 		zap.String("role", role(m)),
 		zap.Strings("peer-urls", m.PeerURLs),
-		zap.Strings("client-urls", m.ClientURLs),
-	}
-	if change == "removed" && m.Started() {
-		// The logger adds only the names of present members.
-		fields = append(fields, zap.String("previous-name", m.Name))
-	}
+		zap.Strings("client-urls", m.ClientURLs))
 	lg.Info(membersChanged, append(fields, more...)...)
 }
 
 // previous returns the old value of each property that has changed.
 func previous(old, m *member.Member) (fields []zap.Field) {
-	if role(old) != role(m) {
+	// Only a promotion changes a role. Other differences come from the list of a new member.
+	if old.Voter() != m.Voter() {
 		fields = append(fields, zap.String("previous-role", role(old)))
 	}
 	if old.Name != m.Name {
