@@ -292,6 +292,9 @@ func (g *guard) ask(elapsed time.Duration) bool {
 // kill is a step of poll that kills the job, and sets Doubt if that takes too long.
 func (g *guard) kill(elapsed time.Duration) bool {
 	g.Killed = !g.Cut
+	if g.job.orphans == nil {
+		g.job.orphans = map[int]uint64{}
+	}
 	if g.job.signal(syscall.SIGKILL, nobody); elapsed < g.Kill {
 		return true
 	}

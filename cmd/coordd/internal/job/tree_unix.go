@@ -37,6 +37,9 @@ type tree struct {
 
 	// lost is closed when the lock is lost.
 	lost <-chan struct{}
+	// orphans has the start of each orphan in another session, by its id. It is nil until the job is killed. The orphans
+	// of an inner lock then pass from one dying parent to the next, and would look like the children of a wrapper.
+	orphans map[int]uint64
 }
 
 // start starts the command. A guard leaves the home group before that, unless the command can only inherit the group.
@@ -99,7 +102,11 @@ func (t *tree) walkTable(table func() ([]int, func(int) process), visit func(pro
 		}
 		if k.descends && pid != t.command && !t.includes(p.session) {
 			orphan := p.parent == t.guard || parent.guard && !isEldest(p, pids, read)
-			k.detached = orphan || parent.detached
+			if orphan && t.orphans != nil {
+				t.orphans[pid] = p.start
+			}
+			start, noted := t.orphans[pid]
+			k.detached = orphan || noted && start == p.start || parent.detached
 		}
 		known[pid], daemons = k, daemons || k.descends && k.detached
 		if k.descends && !k.detached && (!p.zombie || parent.descends && !parent.detached) { // others may never reap
