@@ -153,3 +153,9 @@ const DamagedWaits = "it has data, which are damaged"
 func WaitsWithDamage(err error) bool {
 	return err != nil && strings.Contains(err.Error(), DamagedWaits)
 }
+
+// WithoutAdvice returns the text of an error up to its first semicolon, for a message that gives other advice.
+func WithoutAdvice(err error) string {
+	reason, _, _ := strings.Cut(err.Error(), "; ")
+	return reason
+}

@@ -44,6 +44,7 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 		return err
 	}
 	chosen.corrupt = state.corrupt
+	chosen.wrong = state.wrong
 	if _, err := r.decide(); err != nil {
 		return err
 	}
@@ -108,7 +109,12 @@ func (r *rebuilding) writeData(ctx context.Context, chosen *Source, path string)
 	if err != nil {
 		return nil, fmt.Errorf("cannot rebuild from %v: %w", chosen, err)
 	}
-	state := &Source{Kind: chosen.Kind, Path: chosen.Path, data: path}
+	state := &Source{
+		Kind: chosen.Kind,
+		Path: chosen.Path,
+		data: path,
+		id:   chosen.id,
+	}
 	err = state.readTables()
 	state.Time = changed
 	return state, err

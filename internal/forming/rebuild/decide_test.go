@@ -141,6 +141,8 @@ func TestGuards(t *testing.T) {
 		"removed":             {has(dir(4, "111")), guardRemoved, ""},
 		"earlier on purpose":  {uses(backup(Snapshot, "1"), dir(2, "11")), "", ""},
 		"newest on purpose":   {uses(dir(2, "111")), guardQuorum, ""},
+		"stalled archive":     {uses(dir(2, "111", released), backup(Archive, "1")), guardQuorum, ""},
+		"named by the alarm":  {uses(dir(2, "11", func(s *Source) { s.corrupt, s.wrong = true, true })), guardCorrupt, ""},
 		"empty on purpose":    {uses(dir(2, "")), guardNoData, guardNoData},
 		"undo by a minority":  {uses(dir(1, "1", foreign)), guardMinority, ""},
 		"undo by a majority":  {uses(dir(1, "1", foreign), dir(2, "1", foreign)), "", ""},

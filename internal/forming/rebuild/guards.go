@@ -61,7 +61,7 @@ func (f *facts) earlier(chosen *Source) bool {
 		return false
 	}
 	return f.pointInTime || chosen.Kind == Snapshot || slices.ContainsFunc(f.sources, func(s *Source) bool {
-		return sameCluster(chosen, s) && (s.corrupt || s.Problem == "" && !chosen.covers(s))
+		return sameCluster(chosen, s) && (s.corrupt || s.Problem == "" && s.writesAfter(chosen.Index, chosen.Term))
 	})
 }
 
@@ -136,6 +136,9 @@ func (f *facts) checkUsable(s *Source) error {
 	switch {
 	case s.Empty && (s.Index == 0 || !f.force):
 		return refuse(guardNoData, "%v has no data, so the new cluster would be empty: choose another source", s)
+	case s.wrong && !f.force:
+		return refuse(guardCorrupt, "the alarm CORRUPT says that %v differs from the data of the other members: "+
+			"choose another source. If you have checked that its values are right, add --force", s)
 	case s.Problem == "":
 	case s.Kind == Archive, s.members == nil, s.unopened:
 		return refuse(guardUnusable, "cannot use %v: %s", s, s.Problem)

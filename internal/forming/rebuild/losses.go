@@ -68,7 +68,7 @@ func (f *facts) lostWrites(s, chosen, state *Source) string {
 		}
 		return fmt.Sprintf("the last %d of the writes in %v", n, s)
 	case s.writesAfter(state.Index, state.Term):
-		return fmt.Sprintf("the writes in the entries %d to %d of %v", state.Index+1, s.Index, s)
+		return fmt.Sprintf("any writes after entry %d in %v, which ends at entry %d", state.Index, s, s.Index)
 	case !chosen.covers(s):
 		return fmt.Sprintf("any writes that only %v has", s)
 	}

@@ -66,7 +66,8 @@ func readDirectory(d datadir.Dir) (*Source, error) {
 // readWAL reads the entries, and finds the data file to which they belong.
 func (s *Source) readWAL(d datadir.Dir) error {
 	if s.noWAL {
-		return fmt.Errorf("there is no WAL of coordd in %s (see --wal-dir and --from-wal-dir)", d.WALDir())
+		return fmt.Errorf("there is no WAL of coordd in %s (name it with --wal-dir or --from-wal-dir, "+
+			"or read a directory of etcd with coordd import)", d.WALDir())
 	}
 	if err := d.CheckPair(); err != nil {
 		return err
@@ -152,13 +153,22 @@ func (s *Source) readTables() error {
 		}
 	}
 	s.Empty = s.Problem == "" && s.Revision <= 1 && len(s.generations) == 0 &&
-		!slices.ContainsFunc(s.log, apply.IsClientWrite)
+		!slices.ContainsFunc(s.log, apply.IsClientWrite) && hasIntactRows(s.data)
 	return b.ForEach(backend.BucketAlarm, func(key, _ []byte) error {
 		var alarm rpcpb.AlarmMember
 		err := alarm.UnmarshalVT(key)
-		s.corrupt = s.corrupt || alarm.Alarm == rpcpb.AlarmType_CORRUPT
+		if alarm.Alarm == rpcpb.AlarmType_CORRUPT {
+			s.corrupt = true
+			s.wrong = s.wrong || s.id != 0 && alarm.MemberID == uint64(s.id)
+		}
 		return err
 	})
+}
+
+// hasIntactRows reports whether the rows of a data file can be read. A file with damaged ones may seem to have none.
+func hasIntactRows(path string) bool {
+	b, err := backend.Open(path, backend.Options{ReadOnly: true})
+	return err == nil && b.Close() == nil
 }
 
 // join combines the WAL with the position of the data file.

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -48,8 +48,8 @@ type Source struct {
 	openEnded bool
 	// noWAL is set for a directory with a data file whose WAL is missing.
 	noWAL bool
-	// corrupt is set while the alarm CORRUPT is active.
-	corrupt bool
+	// corrupt is set while the alarm CORRUPT is active, and wrong if it names the member of this directory.
+	corrupt, wrong bool
 	// heldBack is set for a member that would not vote.
 	heldBack    bool
 	id, cluster member.ID
@@ -68,9 +68,10 @@ type Source struct {
 	end          archive.Position
 	contradicted []*Source
 
+	// data is the path of the data file.
 	data string
 	lock io.Closer
-	// file is open once verify has read it.
+	// file is open once verify has read it, and damage is what verify has found.
 	file     *backend.Backend
 	verified bool
 	damage   error
@@ -90,8 +91,7 @@ func (s *Source) close() {
 
 // fail records the first problem of a source, without the advice that follows it in errors for running members.
 func (s *Source) fail(err error) {
-	reason, _, _ := strings.Cut(err.Error(), "; ")
-	s.Problem = cmp.Or(s.Problem, reason)
+	s.Problem = cmp.Or(s.Problem, errtext.WithoutAdvice(err))
 }
 
 // self returns the member to which a directory belongs, or nil.

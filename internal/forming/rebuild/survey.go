@@ -35,6 +35,10 @@ func (r *rebuilding) listSources(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	if r.explicit == r.sources[0] {
+		// The operator means the member's data, which an earlier command may have moved.
+		r.explicit = r.own
+	}
 	if s := r.addSnapshot(); r.Use == string(Snapshot) {
 		if s == nil {
 			return errors.New("the member has no snapshot in a --backup-dir: give the path of a snapshot to --use")
@@ -69,9 +73,10 @@ func (r *rebuilding) addPath(d datadir.Dir) (*Source, error) {
 		r.sources = append(r.sources, s)
 		return s, nil
 	}
-	if d.WAL == "" && r.Dir.WAL != "" && filepath.Dir(d.Root) == r.Dir.Root {
-		// These are kept files, whose WAL has the same dated name.
-		d.WAL = filepath.Join(r.Dir.WAL, filepath.Base(d.Root))
+	// The separate WAL of this member's kept files has the same dated name.
+	keptWAL := filepath.Join(r.Dir.WALDir(), filepath.Base(d.Root))
+	if d.WAL == "" && filepath.Dir(d.Root) == r.Dir.Root && exists(keptWAL) {
+		d.WAL = keptWAL
 	}
 	s, err := readDirectory(d.Source())
 	if err != nil {

@@ -250,7 +250,8 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 	}
 	w.Line("")
 	v.losses(w, p.Losses)
-	w.Line("Writes that no source shows may be lost, and a lock that they granted can get a second holder.")
+	w.Line("Writes that no source shows may be lost, too. If a lost write has revoked credentials, they are valid again.")
+	w.Line("If it has granted a lock, that lock can get a second holder.")
 	w.Line("Stop lock holders that do not use fencing tokens before you start the member.")
 	if v.flags.dryRun {
 		w.Line("\nNothing was changed. To go on, stop all members, and repeat the command here without --dry-run "+
