@@ -23,7 +23,8 @@ var tasks = []struct{ label, title, commands string }{
 	{"inspect", "Inspect a cluster:", "status doctor top console endpoint bench check hashkv"},
 	{"access", "Control access:", "secret credentials tenant user role auth quota"},
 	{"maintain", "Maintain a cluster:", "member move-leader alarm compaction defrag downgrade"},
-	{"back up", "Back up and repair:", "snapshot backup dump load revert rebuild rejoin recover overrule remove-damaged"},
+	{"back up", "Back up:", "snapshot backup dump load revert"},
+	{"repair", "Repair a cluster:", "rebuild rejoin recover overrule remove-damaged"},
 	{"migrate", "Move from etcd or another cluster:", "import abort-takeover migrate make-mirror"},
 	{"about", "About this program:", aboutProgram},
 }

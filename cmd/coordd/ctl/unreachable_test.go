@@ -223,7 +223,8 @@ func checkUnreachable(t *testing.T, dial func(context.Context, string, string) (
 func TestOnlineCommands(t *testing.T) {
 	var visit func(c *cobra.Command, path string)
 	visit = func(c *cobra.Command, path string) {
-		if _, ok := c.Annotations[onlyFiles]; ok {
+		// rejoin looks for its cluster on real peer ports, so tests/archive runs it without a cluster.
+		if _, ok := c.Annotations[onlyFiles]; ok || path == "rejoin" {
 			return
 		}
 		if !c.HasSubCommands() && !regexp.MustCompile(`(?m)^(\+ )?`+path+`\b`).MatchString(onlineCommands) {

@@ -45,13 +45,13 @@ func TestVariablesReachOnlyTheirFlags(t *testing.T) {
 			if own == nil || own.Usage == want.Usage {
 				return
 			}
-			if c.Name() != "recover" || want.Name != "secret-file" {
+			if c.Name() != "recover" && c.Name() != "rebuild" || want.Name != "secret-file" {
 				t.Errorf("%s has its own --%s", c.CommandPath(), want.Name)
 				return
 			}
 			must.OK(t, s.fromEnvironment(c.Flags()))
 			if own.Value.String() != "set" {
-				t.Error("credentials, which recover cannot use, hide the secret from it")
+				t.Errorf("credentials, which %s cannot use, hide the secret from it", c.Name())
 			}
 		})
 		for _, sub := range c.Commands() {
