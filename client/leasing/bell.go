@@ -62,7 +62,9 @@ func (kv *KV) ringAndWait(ctx context.Context, found map[string]*kvpb.KeyValue, 
 	if allAsked {
 		return kv.wait(ctx, found, rev)
 	}
-	cause := fmt.Errorf("there is no space to ask its holder for it; stop that program, or make room first: %w", noSpace)
+	cause := fmt.Errorf("at a full quota, the holder cannot be asked if it uses etcd's client or that of coordd 0.7.0 or earlier, "+
+		"or if one of the two users may write only a part of %q. Stop the holder's program, or make room first; "+
+		"do not revoke its lease while it runs, or it may read old values: %w", kv.prefix, noSpace)
 	limited, cancel := context.WithTimeoutCause(ctx, bellPatience, cause)
 	defer cancel()
 	return kv.wait(limited, found, rev)

@@ -2,6 +2,7 @@ package leasing_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -75,6 +76,8 @@ func TestHolderWithoutBell(t *testing.T) {
 		w.fillPrefix()
 		if _, err := b.Delete(w.ctx, "log"); !errors.Is(err, errs.ErrNoSpace) || !errors.Is(err, leasing.ErrHeld) {
 			w.Errorf("got %v", err)
+		} else if !strings.Contains(err.Error(), "etcd's client") {
+			w.Errorf("the error does not name the cause: %v", err)
 		}
 	})
 }
