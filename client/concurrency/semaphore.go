@@ -121,7 +121,11 @@ func (m *Semaphore) send(ctx context.Context, sl *slot, r *lockpb.LockRequest) (
 	name, rev := sl.attempt.Condition()
 	r.ConditionKey = []byte(name)
 	r.ConditionModRevision = rev
-	return m.s.c.Lock(ctx, r)
+	resp, err := m.s.c.Lock(ctx, r)
+	if m.missedNamespace(ctx, r, err) {
+		return nil, errOldProxy
+	}
+	return resp, err
 }
 
 // remove deletes the owner key after a failed call, whether the key exists or a request to create it

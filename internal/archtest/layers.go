@@ -230,6 +230,7 @@ var alsoAllowed = []edge{
 		to:   []string{"internal/services/keyspace"},
 		why:  "they compare the keys of a client with keys from elsewhere",
 	},
+	{from: []string{"client/concurrency"}, to: []string{"internal/services/keyspace"}, why: "a semaphore names an old proxy as the cause of a refusal"},
 	{from: []string{"proxy"}, to: []string{"client"}, why: "a proxy is a client of the servers behind it"},
 	{
 		from:  []string{"internal/operator/history"},
