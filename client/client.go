@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"github.com/coordd/coordd/client/internal/namespaced"
 	"github.com/coordd/coordd/internal/base/protocol"
 )
 
@@ -65,6 +66,8 @@ type Client struct {
 	route  route
 	dials  bool // it opens its connections itself
 
+	inNamespace bool // package namespace rewrites its calls
+
 	largeReads largeReads
 	tracked    tracked
 	parent     *Client // whose Drain and Close also apply to this client, or nil
@@ -91,6 +94,7 @@ func New(endpoints []string, opts ...Option) (*Client, error) {
 		return nil, err
 	}
 	c.dials = true
+	c.inNamespace = namespaced.HasOption(c.opts.dialOptions)
 	if f, ok := c.opts.secure.(folder); ok {
 		first := f.certificate() // before any connection
 		c.wg.Go(func() { c.pool.followRenewals(f, first) })
@@ -123,6 +127,10 @@ func NewFromConn(conn grpc.ClientConnInterface, opts ...Option) (*Client, error)
 	c, err := newClient(opts)
 	if err != nil {
 		return nil, err
+	}
+	c.inNamespace = namespaced.IsConn(conn)
+	if !c.inNamespace && namespaced.HasOption(c.opts.dialOptions) {
+		c.opts.log.Warn("NewFromConn ignores namespace.Option; to put a prefix before keys, wrap the connection with namespace.Conn")
 	}
 	e := c.pool.newEndpoint("in-process", borrowedConn{conn, c.ctx})
 	_, e.setsPeer = conn.(interface{ SetsPeerWhenSent() })
@@ -189,7 +197,15 @@ func (c *Client) Endpoints() []string { return c.pool.names() }
 
 // SetEndpoints replaces the endpoints. Calls in flight at removed endpoints finish there. Watches
 // and keepalives move to another endpoint.
-func (c *Client) SetEndpoints(endpoints ...string) error { return c.pool.set(endpoints) }
+//
+// If a client from [NewFromConn] would leave the namespace of its connection, SetEndpoints and Sync return an error.
+func (c *Client) SetEndpoints(endpoints ...string) error {
+	if c.inNamespace && !namespaced.HasOption(c.opts.dialOptions) {
+		return errors.New("client: other endpoints would be outside of the namespace of this connection: " +
+			"create a client for them with client.New and namespace.Option")
+	}
+	return c.pool.set(endpoints)
+}
 
 // Sync replaces the endpoints with the client URLs of all voting members that have started. If
 // there are none, it returns an error and keeps the endpoints.
@@ -207,7 +223,7 @@ func (c *Client) Sync(ctx context.Context) error {
 	if found = slices.DeleteFunc(found, c.opts.refuses); len(found) == 0 {
 		return fmt.Errorf("client: no voting member advertises a client URL: %w", ErrNoEndpoints)
 	}
-	return c.pool.set(found)
+	return c.SetEndpoints(found...)
 }
 
 // autoSync calls Sync at the interval of WithAutoSync until the client is closed.

@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/client/internal/namespaced"
 	"github.com/coordd/coordd/internal/base/protocol"
 )
 
@@ -35,6 +36,11 @@ func (c *Client) Conn() grpc.ClientConnInterface { return poolConn{c} }
 
 // poolConn is the connection that Conn returns.
 type poolConn struct{ c *Client }
+
+var _ namespaced.Conn = poolConn{}
+
+// InNamespace reports whether the client puts a prefix before keys.
+func (p poolConn) InNamespace() bool { return p.c.inNamespace }
 
 // Invoke sends a unary call. Of the options it supports only grpc.Header, and not for calls that wait for a lock, whose
 // attempts overlap.

@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/internal/namespaced"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/protocol"
 )
@@ -26,7 +27,7 @@ func Option(prefix string) client.Option {
 	streamed := func(ctx context.Context, d *grpc.StreamDesc, cc *grpc.ClientConn, method string, next grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 		return s.stream(method, func() (grpc.ClientStream, error) { return next(ctx, d, cc, method, opts...) })
 	}
-	return client.WithGRPC(grpc.WithChainUnaryInterceptor(unary), grpc.WithChainStreamInterceptor(streamed))
+	return client.WithGRPC(grpc.WithChainUnaryInterceptor(unary), grpc.WithChainStreamInterceptor(streamed), namespaced.Option{Prefix: prefix})
 }
 
 // Conn returns a connection that is restricted to the keys below a prefix, for client.NewFromConn.
@@ -42,6 +43,11 @@ type within struct {
 }
 
 var _ protocol.Child[*client.Client] = (*within)(nil)
+
+var _ namespaced.Conn = (*within)(nil)
+
+// InNamespace reports whether the connection puts a prefix before keys.
+func (w *within) InNamespace() bool { return len(w.space.prefix) > 0 || namespaced.IsConn(w.conn) }
 
 // Parent returns the client with which the clients of this connection end, or nil; see client.NewFromConn.
 func (w *within) Parent() *client.Client {
