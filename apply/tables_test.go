@@ -103,6 +103,7 @@ func TestEachTable(t *testing.T) {
 	_ = t.Run("is listed", eachTableIsListed) &&
 		t.Run("has its requests executed", eachRequestIsExecuted) &&
 		t.Run("is stored", eachTableIsStored) &&
+		t.Run("waits for its format level", eachTableWaitsForItsLevel) &&
 		t.Run("is compared", eachTableIsCompared) &&
 		t.Run("ignores the times of commits", checksumsIgnoreCommits) &&
 		t.Run("is removed for other programs", ownTablesAreRemoved)
@@ -139,6 +140,28 @@ func eachTableIsStored(t *testing.T) {
 	for _, b := range bucketsFrom(backend.BucketKey) {
 		if storedRows(t, m, b) == "" {
 			t.Errorf("bucket %s stays empty: add a request to requestsForAllTables, or flush to its table in apply/tables.go", b)
+		}
+	}
+}
+
+func eachTableWaitsForItsLevel(t *testing.T) {
+	firstUnknown := map[member.Level]backend.Bucket{
+		member.FailoverLevel: backend.BucketTimes,
+		member.OwnerLevel:    backend.BucketQuotas + 1,
+	}
+	for level, first := range firstUnknown {
+		r := newReplica(t)
+		r.do(raise(level, testOrigin))
+		for _, req := range requestsForAllTables() {
+			if req.ClusterVersionSet == nil {
+				r.append(1, req)
+			}
+		}
+		for _, b := range bucketsFrom(first) {
+			if storedRows(t, r.m, b) != "" {
+				t.Errorf("bucket %s is written at format level %d, whose releases lack it: "+
+					"give it a level in internal/tables/formatlevel, and check that in the executor", b, level)
+			}
 		}
 	}
 }
