@@ -19,7 +19,8 @@ type Archive struct {
 	// URL and IdentityFile are those of [Access], for commands in messages. A valid URL has no secret.
 	URL, IdentityFile string
 
-	volume *volume // nil unless it is in a directory
+	volume  *volume // nil unless it is in a directory
+	folding folding // zero = defaultFolding
 }
 
 // Access describes how to reach an archive.
@@ -27,6 +28,8 @@ type Access struct {
 	URL          string
 	Recipients   []string // for whom to encrypt
 	IdentityFile string   // with which to decrypt
+	// Command is set outside of a member. A large directory is then listed faster, with more memory.
+	Command bool
 }
 
 // Open returns an archive, without a request to its store. d may be nil for a directory without encryption.
@@ -42,6 +45,9 @@ func (x Access) Open(d Driver) (*Archive, error) {
 	if l.Dir != "" {
 		a.volume = &volume{dir: newDir(l.Dir)}
 		a.Store = a.volume.dir
+		if x.Command {
+			a.volume.dir.maxNames = commandNames
+		}
 	} else if a.Store, err = d.Bucket(l); err != nil {
 		return nil, fmt.Errorf("%s: %w", l, err)
 	}

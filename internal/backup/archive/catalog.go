@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/tables/timeline"
 )
@@ -43,7 +45,7 @@ type Catalog struct {
 	running  *Period             // that of the member that checks the archive, or nil
 }
 
-// Load lists the archive. The result takes about 100 bytes for each object.
+// Load lists the archive. The result takes about 100 bytes for each base, run, and log outside of runs.
 func (a *Archive) Load(ctx context.Context) (c *Catalog, err error) {
 	for range 3 { // a leader may merge logs meanwhile
 		if c, err = a.load(ctx); !Vanished(err) {
@@ -185,8 +187,8 @@ func (c *Catalog) period(ctx context.Context, t Target) (*Period, error) {
 
 // undecided returns an error that names the lines among which an operator must choose, and the command.
 func (c *Catalog) undecided(problem string, lines []*Period) error {
-	return fmt.Errorf("%w; `coordd backup choose '%s' --position POSITION` records which timeline a restore uses, and deletes nothing",
-		c.refusal(problem, lines), strings.ReplaceAll(cmp.Or(c.URL, "URL"), "'", `'\''`))
+	return fmt.Errorf("%w; `coordd backup choose %s --position POSITION` records which timeline a restore uses, and deletes nothing",
+		c.refusal(problem, lines), keytext.Command(cmp.Or(c.URL, "URL")))
 }
 
 // cluster returns the cluster of an origin, or nil.
@@ -289,8 +291,14 @@ func (c *Catalog) indexAt(ctx context.Context, p *Period, at time.Time) (uint64,
 	early, seen := first.UnixMs <= limit, first.At.Index // whether the last mark is up to the limit, and its index
 	var fits []string
 	var index uint64
-	for _, l := range p.LogsFrom(first.At.Index + 1) {
-		if l.Latest == 0 || early && l.Latest <= limit || !early && l.Earliest > limit {
+	mayCross := func(l Log) bool {
+		return l.Latest != 0 && (early && l.Latest > limit || !early && l.Earliest <= limit)
+	}
+	for l, err := range c.logsWhere(ctx, p, first.At.Index+1, math.MaxUint64, mayCross) {
+		if err != nil {
+			return 0, err
+		}
+		if !mayCross(l) {
 			seen = l.To.Index
 			continue
 		}

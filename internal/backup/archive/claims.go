@@ -128,24 +128,43 @@ type write struct {
 func (a *Archive) LastWrite(ctx context.Context, p *Period) uint64 { return a.lastWrite(ctx, p).index }
 
 func (a *Archive) lastWrite(ctx context.Context, p *Period) write {
-	for i, l := range slices.Backward(p.Logs) {
-		if p.written.index != 0 || l.Latest == 0 && i < len(p.Logs)-1 {
+	// Only the last log and those with a time can show a write.
+	needless := func(l Log) bool {
+		return p.written.index != 0 || l.Latest == 0 && l.To != p.End()
+	}
+	for _, item := range slices.Backward(p.Logs) {
+		if needless(item) {
 			continue
 		}
-		chunks, err := a.ReadLog(ctx, l, nil)
+		parts, err := a.unfold(ctx, p, item)
 		if err != nil {
-			return write{index: l.To.Index}
+			return write{index: item.To.Index}
 		}
-		for _, c := range chunks {
-			if c.LastWrite != 0 {
-				p.written = write{c.LastWrite, true}
-			} else if len(c.Marks) > 0 {
-				p.written = write{index: c.Last()}
+		for _, l := range slices.Backward(parts.Logs) {
+			if needless(l) {
+				continue
 			}
+			chunks, err := a.ReadLog(ctx, l, nil)
+			if err != nil {
+				return write{index: l.To.Index}
+			}
+			p.written = lastWriteIn(chunks)
 		}
 	}
 	if p.written.index == 0 {
 		p.written.index = p.First()
 	}
 	return p.written
+}
+
+// lastWriteIn returns the last write that the chunks of a log show, or zero.
+func lastWriteIn(chunks []Chunk) (last write) {
+	for _, c := range chunks {
+		if c.LastWrite != 0 {
+			last = write{c.LastWrite, true}
+		} else if len(c.Marks) > 0 {
+			last = write{index: c.Last()}
+		}
+	}
+	return last
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"iter"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,9 +21,6 @@ import (
 const (
 	// dirCalls is the number of operations on a directory that may run, or hang, at once.
 	dirCalls = 32
-	// listBatch is the number of files that one operation of a listing describes. listAgain is how often a listing may
-	// read the names again.
-	listBatch, listAgain = 256, 10
 	// partFolder has the files that are being written. One that has not changed for partAge is left from a crash.
 	partFolder = ".parts"
 	partAge    = time.Hour
@@ -36,9 +32,11 @@ const (
 type dir struct {
 	root  string
 	calls chan struct{} // has a token for each operation
+	// maxNames is the number of names that a listing may hold.
+	maxNames int
 }
 
-func newDir(root string) *dir { return &dir{root, make(chan struct{}, dirCalls)} }
+func newDir(root string) *dir { return &dir{root, make(chan struct{}, dirCalls), memberNames} }
 
 func (d *dir) path(name string) string { return filepath.Join(d.root, filepath.FromSlash(name)) }
 
@@ -149,78 +147,6 @@ func (f *dirFile) Read(p []byte) (int, error) {
 func (f *dirFile) Close() error {
 	_, err := do(f.ctx, f.dir, func() (struct{}, error) { return struct{}{}, f.file.Close() })
 	return err
-}
-
-// List implements [Store]. A file that is gone before its turn may have been merged, so then it reads the names again.
-func (d *dir) List(ctx context.Context, folder, after string) iter.Seq2[Object, error] {
-	return func(yield func(Object, error) bool) {
-		names, err := do(ctx, d, func() ([]string, error) { return d.names(folder, after) })
-		for last, again := after, listAgain; err == nil && len(names) > 0; {
-			batch := names[:min(len(names), listBatch)]
-			var objects []Object
-			if objects, err = do(ctx, d, func() ([]Object, error) { return d.stat(batch) }); err == nil && len(objects) < len(batch) && again > 0 {
-				from := last
-				again--
-				names, err = do(ctx, d, func() ([]string, error) { return d.names(folder, from) })
-				continue
-			}
-			for _, o := range objects {
-				if !yield(o, nil) {
-					return
-				}
-			}
-			last, names = batch[len(batch)-1], names[len(batch):]
-		}
-		if err != nil {
-			yield(Object{}, err)
-		}
-	}
-}
-
-// names returns the sorted names in a folder that are above after.
-func (d *dir) names(folder, after string) (all []string, err error) {
-	f, err := os.Open(d.path(folder))
-	if errors.Is(err, fs.ErrNotExist) {
-		if _, err = os.Stat(d.root); errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("the directory %s does not exist: correct the path, mount its disk, or create it for a new archive", d.root)
-		}
-		return nil, err
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close() //nolint:errcheck // only read
-	for {
-		names, err := f.Readdirnames(listBatch)
-		if err == io.EOF {
-			slices.Sort(all)
-			return all, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		for _, name := range names {
-			if folder+name > after {
-				all = append(all, folder+name)
-			}
-		}
-	}
-}
-
-// stat describes those names that still exist.
-func (d *dir) stat(names []string) (all []Object, _ error) {
-	for _, name := range names {
-		switch info, err := os.Stat(d.path(name)); {
-		case errors.Is(err, fs.ErrNotExist):
-		case err != nil:
-			return nil, err
-		case info.IsDir():
-			all = append(all, Object{Name: name + "/"})
-		default:
-			all = append(all, Object{name, info.Size()})
-		}
-	}
-	return all, nil
 }
 
 // Delete implements [Store].

@@ -39,6 +39,17 @@
 // left no claims. Only for those, times still show whether the predecessor had ended. Times also keep a line from
 // yielding to a refresh or an overrule that reaches the archive late, if the line has changed meanwhile ([Moment]).
 //
+// # Large archives
+//
+// A busy cluster leaves millions of logs, so a listing folds them while it reads their names (runs.go). A run is one
+// [Log] value that stands for up to about 900 objects: logs that continue each other exactly, and the parts that a
+// merge has left of them. No other log has an entry of a run. So a run joins periods as a single log would, and gaps,
+// overlaps and forks stay visible between runs. Runs exist only in memory.
+//
+// Whoever reads or deletes the logs of a run lists them again (unfold.go). Unless they fold into the same run, they
+// count as vanished, and none is deleted. The last logs of a listing are not folded, and neither are those at indexes
+// that two sides of a fork have both written.
+//
 // # Invariants
 //
 //   - An object appears whole or not at all. Objects with the same name have the same entries or data. So two leaders

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -65,12 +66,15 @@ func parseBase(o Object) (b Base, ok bool) {
 	return b, err == nil && b.Name() == o.Name
 }
 
-// Log is the name of the entries after From, up to To.
+// Log is the name of the entries after From, up to To. In a [Period], it may also be a run, which
+// stands for many objects and has no name.
 type Log struct {
 	From, To Position
 	// Earliest and Latest are the bounds of the times in front of these entries, in milliseconds since 1970, or 0.
 	Earliest, Latest int64
 	Size             int64 // of the object, if it is known
+
+	run run
 }
 
 const logFormat = "%016x/log/%020d-%08x-%d-%08x-%d-%d"
@@ -80,11 +84,31 @@ func (l Log) Name() string {
 	return fmt.Sprintf(logFormat, l.To.Origin, l.To.Index, l.To.Print, l.From.Index, l.From.Print, l.Earliest, l.Latest)
 }
 
+// parseLog reverses [Log.Name]. It avoids fmt.Sscanf, which would take most of the time of a listing.
 func parseLog(o Object) (l Log, ok bool) {
-	_, err := fmt.Sscanf(o.Name, logFormat, &l.To.Origin, &l.To.Index, &l.To.Print, &l.From.Index, &l.From.Print, &l.Earliest, &l.Latest)
-	l.From.Origin = l.To.Origin
+	rest := o.Name
+	// field cuts off the text before a separator. Its first byte may be a minus sign.
+	field := func(separator string) string {
+		if rest == "" {
+			return ""
+		}
+		tail, after, _ := strings.Cut(rest[1:], separator)
+		text := rest[:1+len(tail)]
+		rest = after
+		return text
+	}
+	// The comparison with the name finds all errors of syntax.
+	number := func(separator string, base int) uint64 {
+		n, _ := strconv.ParseUint(field(separator), base, 64)
+		return n
+	}
+	origin := number("/log/", 16)
+	l.To = Position{origin, number("-", 10), uint32(number("-", 16))}
+	l.From = Position{origin, number("-", 10), uint32(number("-", 16))}
+	l.Earliest, _ = strconv.ParseInt(field("-"), 10, 64)
+	l.Latest, _ = strconv.ParseInt(rest, 10, 64)
 	l.Size = o.Size
-	return l, err == nil && l.Name() == o.Name && l.From.Index < l.To.Index
+	return l, l.From.Index < l.To.Index && l.Name() == o.Name
 }
 
 // addTime widens the bounds of the times, unless unixMs is 0.

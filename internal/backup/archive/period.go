@@ -14,13 +14,17 @@ import (
 )
 
 // Period is a part of the history of a cluster without a gap. It has a base or a log.
+//
+// Its Logs may be runs, so readers use [Archive.Logs]. One goroutine at a time may pass it to an [Archive].
 type Period struct {
 	Bases []Base // ascending
 	Logs  []Log  // ascending; each continues the one before it, and may repeat some of its entries
 	Spare []Log  // further logs, whose entries are in Logs or before them
 	Fork  bool   // another period of the origin contradicts this one
 
-	written write // result of lastWrite; zero until it is known
+	written  write           // result of lastWrite; zero until it is known
+	unfolded map[Log]*Period // the objects of the runs that were listed last
+	stale    bool            // Has has found that a log has vanished
 }
 
 // First returns the index after which the logs begin.
@@ -91,23 +95,50 @@ func (p *Period) Size() (size int64) {
 	return size
 }
 
-// LogsFrom returns the logs that have the entry of an index, or later ones.
+// LogsFrom returns the logs and runs that have the entry of an index, or later ones.
 func (p *Period) LogsFrom(index uint64) []Log {
 	return p.Logs[sort.Search(len(p.Logs), func(i int) bool { return p.Logs[i].To.Index >= index }):]
 }
 
-// Has reports whether a position belongs to a period. It may read one log.
-func (a *Archive) Has(ctx context.Context, p *Period, at Position) (bool, error) {
+// LogsBetween returns the logs and runs that have the entries from first to last.
+func (p *Period) LogsBetween(first, last uint64) []Log {
+	logs := p.LogsFrom(first)
+	before := len(logs) - len(p.LogsFrom(max(first, last)))
+	return logs[:min(before+1, len(logs))]
+}
+
+// runSpans reports whether an index lies between the ends of a run.
+func (p *Period) runSpans(index uint64) bool {
+	logs := p.LogsFrom(index)
+	return len(logs) > 0 && logs[0].isRun() && logs[0].spans(index)
+}
+
+func (l Log) spans(index uint64) bool { return l.From.Index < index && index < l.To.Index }
+
+// Has reports whether a position belongs to a period. It may list one run, and read one log.
+func (a *Archive) Has(ctx context.Context, p *Period, at Position) (has bool, err error) {
+	defer func() {
+		if Vanished(err) {
+			p.stale = true
+		}
+	}()
 	logs := p.LogsFrom(at.Index)
 	if len(logs) == 0 {
 		return p.End() == at, nil
+	}
+	if at.Origin == p.End().Origin && p.runSpans(at.Index) {
+		parts, err := a.unfold(ctx, p, logs[0])
+		if err != nil {
+			return false, err
+		}
+		logs = parts.LogsFrom(at.Index)
 	}
 	return a.contains(ctx, logs[0], at)
 }
 
 // contains reports whether a position is that of an entry of a log, or the one before them.
 func (a *Archive) contains(ctx context.Context, l Log, at Position) (bool, error) {
-	if at.Index <= l.From.Index || at.Index >= l.To.Index || at.Origin != l.To.Origin {
+	if !l.spans(at.Index) || at.Origin != l.To.Origin {
 		return at == l.From || at == l.To, nil
 	}
 	chunks, err := a.ReadLog(ctx, l, nil)
@@ -127,13 +158,36 @@ func presumed(has bool, err error) (bool, error) {
 
 // Bases returns the bases of an origin, in ascending order.
 func (a *Archive) Bases(ctx context.Context, origin uint64) (bases []Base, err error) {
-	err = a.list(ctx, fmt.Sprintf("%016x/base/", origin), "", func(o Object) bool {
-		if b, ok := parseBase(o); ok {
-			bases = append(bases, b)
-		}
+	err = a.listBases(ctx, origin, 0, func(b Base) bool {
+		bases = append(bases, b)
 		return true
 	})
 	return bases, err
+}
+
+// listBases calls f for the bases of an origin from an index on, until it returns false.
+func (a *Archive) listBases(ctx context.Context, origin, first uint64, f func(Base) bool) error {
+	return a.listFrom(ctx, fmt.Sprintf("%016x/base/", origin), first, func(o Object) bool {
+		b, ok := parseBase(o)
+		return !ok || f(b)
+	})
+}
+
+// listLogs calls f for the logs of an origin that end at an index or later, until it returns false.
+func (a *Archive) listLogs(ctx context.Context, origin, first uint64, f func(Log) bool) error {
+	return a.listFrom(ctx, fmt.Sprintf("%016x/log/", origin), first, func(o Object) bool {
+		l, ok := parseLog(o)
+		return !ok || f(l)
+	})
+}
+
+func (a *Archive) listFrom(ctx context.Context, folder string, first uint64, f func(Object) bool) error {
+	// LoadWhole also looks at hidden files, whose names come before index 0.
+	after := ""
+	if first > 0 {
+		after = fmt.Sprintf("%s%020d", folder, first)
+	}
+	return a.list(ctx, folder, after, f)
 }
 
 // Range selects the objects of an origin that have an index from First to Last. Last is 0 for no limit.
@@ -142,19 +196,8 @@ type Range struct{ Origin, First, Last uint64 }
 // Periods returns the periods of a range, ordered by their ends. bases are those of its origin. They must have been
 // listed before the call, so that their logs are listed, too.
 func (a *Archive) Periods(ctx context.Context, r Range, bases []Base) ([]*Period, error) {
-	folder, last := fmt.Sprintf("%016x/log/", r.Origin), cmp.Or(r.Last, math.MaxUint64)
-	var logs []Log
-	after := "" // LoadWhole also looks at hidden files
-	if r.First > 0 {
-		after = fmt.Sprintf("%s%020d", folder, r.First)
-	}
-	err := a.list(ctx, folder, after, func(o Object) bool {
-		l, ok := parseLog(o)
-		if ok && l.From.Index < last {
-			logs = append(logs, l)
-		}
-		return !ok || l.From.Index < last || len(logs) == 0 || logs[len(logs)-1].To.Index < last
-	})
+	last := cmp.Or(r.Last, math.MaxUint64)
+	logs, err := a.foldedLogs(ctx, r.Origin, r.First, last)
 	if err != nil {
 		return nil, err
 	}
@@ -172,9 +215,7 @@ func (a *Archive) Periods(ctx context.Context, r Range, bases []Base) ([]*Period
 
 // link joins logs to periods. It begins with the last one, and asks for each whether a period has its end.
 func (a *Archive) link(ctx context.Context, logs []Log) (periods []*Period, _ error) {
-	slices.SortStableFunc(logs, func(a, b Log) int {
-		return cmp.Or(cmp.Compare(b.To.Index, a.To.Index), cmp.Compare(a.From.Index, b.From.Index))
-	})
+	slices.SortStableFunc(logs, linkOrder)
 	var open []*Period // those that reach up to the current log; their Logs are still descending
 	for _, l := range logs {
 		open = slices.DeleteFunc(open, func(p *Period) bool { return p.Logs[len(p.Logs)-1].From.Index > l.To.Index })
@@ -228,14 +269,14 @@ func (a *Archive) owners(ctx context.Context, open []*Period, at Position) (owne
 }
 
 // attach adds a base to its periods, or to a new one. A base is written after the log with its position. So if only one
-// period has its index, nothing is read. A replay compares the prints anyway.
+// period or only one run has its index, nothing is read. A replay compares the prints anyway.
 func (a *Archive) attach(ctx context.Context, periods []*Period, b Base) ([]*Period, error) {
 	around := slices.DeleteFunc(slices.Clone(periods), func(p *Period) bool {
 		return p.End() != b.At && (b.At.Index < p.First() || b.At.Index >= p.End().Index)
 	})
 	attached := false
 	for _, p := range around {
-		has, err := len(around) == 1 && b.At.Index > p.First(), error(nil)
+		has, err := len(around) == 1 && b.At.Index > p.First() || p.runSpans(b.At.Index), error(nil)
 		if !has {
 			has, err = presumed(a.Has(ctx, p, b.At))
 		}

@@ -76,6 +76,10 @@ func (a *Archive) Prune(ctx context.Context, origins ...uint64) (failed error) {
 
 // claimed returns the origin and the index in the name of a base or a log, also if that is a temporary name.
 func claimed(name string) (at Position) {
+	// Nearly all names are those of logs, and the pattern is slow.
+	if l, ok := parseLog(Object{Name: name}); ok {
+		return Position{Origin: l.To.Origin, Index: l.To.Index}
+	}
 	if parts := objectLike.FindStringSubmatch(name); parts != nil {
 		at.Origin, _ = strconv.ParseUint(parts[1], 16, 64) // the pattern has checked it
 		at.Index, _ = strconv.ParseUint(parts[2], 10, 64)  // or the largest number

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -46,9 +47,12 @@ func (a *Archive) mayReach(ctx context.Context, p *Period, rev int64) (bool, err
 		return false, nil
 	}
 	most, counted := base.Revision+count, base.At.Index
-	for _, l := range p.LogsFrom(counted + 1) {
+	for l, err := range a.Logs(ctx, p, counted+1, math.MaxUint64) {
 		if rev <= most {
 			break
+		}
+		if err != nil {
+			return false, err
 		}
 		extra, err := a.extraRevisions(ctx, l, counted)
 		if err != nil {

@@ -20,6 +20,8 @@ type sampler struct {
 	ended Base // the last one whose end was found
 	// A pass reads the logs up to the index until, one for each check. It has read those up to done.
 	done, until uint64
+	// run has only the run that was unfolded last, so that each check need not list it again.
+	run *Period
 }
 
 // read reads the last base of a period or its ends, the last log, and one of the logs between them.
@@ -29,23 +31,61 @@ func (s *sampler) read(ctx context.Context, a *Archive, p *Period) error {
 	if err := s.readBase(ctx, a, b); err != nil || len(logs) == 0 {
 		return err
 	}
-	if _, err := a.ReadLog(ctx, logs[len(logs)-1], nil); err != nil || len(logs) == 1 {
+	newest, err := s.find(ctx, a, logs[len(logs)-1:], func(l Log) bool { return l.To == p.End() })
+	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(logs, func(l Log) bool { return l.Size < chunkEnd })
-	if i < 0 {
-		i = slices.IndexFunc(logs, func(l Log) bool { return s.done < l.To.Index && l.To.Index <= s.until })
+	if _, err := a.ReadLog(ctx, newest, nil); err != nil || newest == logs[0] {
+		return err
 	}
-	if i < 0 {
-		i = 0
-		s.done = 0
-		s.until = logs[len(logs)-2].To.Index
+	next, err := s.find(ctx, a, logs, func(l Log) bool { return l.stub() && l.To.Index > b.At.Index })
+	if err == nil && next == (Log{}) {
+		next, err = s.nextOfPass(ctx, a, logs, b.At.Index)
 	}
-	if _, err := a.ReadLog(ctx, logs[i], nil); err != nil {
-		return err // the next check reads the same log
+	if err != nil {
+		return err
 	}
-	s.done = logs[i].To.Index
+	// After an error, the next check reads the same log.
+	if _, err := a.ReadLog(ctx, next, nil); err != nil {
+		return err
+	}
+	s.done = next.To.Index
 	return nil
+}
+
+// nextOfPass returns the log whose turn it is, among those after the index of a base.
+func (s *sampler) nextOfPass(ctx context.Context, a *Archive, logs []Log, base uint64) (Log, error) {
+	unread := func(l Log) bool { return l.To.Index > max(s.done, base) }
+	next, err := s.find(ctx, a, logs, unread)
+	if err != nil || next != (Log{}) && next.To.Index <= s.until {
+		return next, err
+	}
+	s.done = 0
+	s.until = logs[len(logs)-1].To.Index - 1
+	return s.find(ctx, a, logs, unread)
+}
+
+// find returns the first log that fits, or zero. It looks into those runs that fit.
+func (s *sampler) find(ctx context.Context, a *Archive, logs []Log, fits func(Log) bool) (Log, error) {
+	for _, item := range logs {
+		if !fits(item) {
+			continue
+		}
+		if !item.isRun() {
+			return item, nil
+		}
+		if s.run == nil || s.run.Logs[0] != item {
+			s.run = &Period{Logs: []Log{item}}
+		}
+		parts, err := a.unfold(ctx, s.run, item)
+		if err != nil {
+			return Log{}, err
+		}
+		if i := slices.IndexFunc(parts.Logs, fits); i >= 0 {
+			return parts.Logs[i], nil
+		}
+	}
+	return Log{}, nil
 }
 
 func (s *sampler) readBase(ctx context.Context, a *Archive, b Base) error {

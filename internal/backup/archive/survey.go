@@ -61,7 +61,7 @@ func (s *Survey) catalog(ctx context.Context, a *Archive, own Position) (*Catalo
 	maps.DeleteFunc(s.known, func(origin uint64, _ listed) bool { return !slices.Contains(t.origins, origin) })
 	spare := spareRequests
 	for _, origin := range t.origins {
-		if l, ok := s.known[origin]; origin != own.Origin && (!ok || l.restless) {
+		if l, ok := s.known[origin]; origin != own.Origin && (!ok || l.restless || l.stale()) {
 			if err := s.extend(ctx, a, Position{Origin: origin}); err != nil {
 				return nil, err
 			}
@@ -136,26 +136,19 @@ func (s *Survey) beginTurn(ctx context.Context) bool {
 	return true
 }
 
-// extend lists the cluster of a position from its newest known base on. If that shows anything but one period that
-// continues this base, it lists the whole cluster.
+// extend lists the cluster of a position from its newest known base on. If that is not enough, it
+// lists the whole cluster.
 func (s *Survey) extend(ctx context.Context, a *Archive, own Position) error {
-	if l, ok := s.known[own.Origin]; ok && len(l.Periods) > 0 && len(l.last().Bases) > 0 && !l.forked() {
-		old := l.last()
-		bases, err := a.Bases(ctx, own.Origin)
-		if err != nil {
-			return err
-		}
-		periods, err := a.Periods(ctx, Range{Origin: own.Origin, First: old.lastBase().At.Index}, bases)
-		if err != nil {
-			return err
-		}
-		if len(periods) == 1 && slices.Contains(periods[0].Bases, old.lastBase()) && (own.Print == 0 || own.Index >= old.lastBase().At.Index) {
-			periods[0].Bases = slices.DeleteFunc(bases, func(b Base) bool { return b.At.Index < old.Bases[0].At.Index })
-			l.Periods[len(l.Periods)-1] = periods[0]
-			l.restless = periods[0].End() != old.End()
-			s.known[own.Origin] = l
-			return nil
-		}
+	known := s.known[own.Origin]
+	p, err := a.grown(ctx, known, own)
+	if err != nil {
+		return err
+	}
+	if p != nil {
+		known.restless = p.End() != known.last().End()
+		known.Periods[len(known.Periods)-1] = p
+		s.known[own.Origin] = known
+		return nil
 	}
 	l := s.Archive.listWhole(ctx, own.Origin, s.checks)
 	s.credit = min(s.credit, spareRequests+leastListing-l.requests)

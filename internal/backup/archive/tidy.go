@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -18,7 +19,7 @@ const (
 	mergedLog = 4 << 20
 )
 
-func (l Log) small() bool { return l.Size < smallLog }
+func (l Log) small() bool { return l.Size < smallLog && !l.isRun() }
 
 // DamagedLog is the error of [Archive.Merge] for a log that no replay can pass.
 type DamagedLog struct {
@@ -26,13 +27,37 @@ type DamagedLog struct {
 	Log Log
 }
 
-// Merge replaces runs of small logs of a period by one log each. It also deletes the logs that a larger one contains.
+// Merge replaces series of small logs of a period by one log each. It also deletes the logs that a larger one contains.
 // It leaves a side of a fork alone, since the other side may need the same logs. It skips damaged logs, and returns a
 // [DamagedLog] for the last one.
-func (a *Archive) Merge(ctx context.Context, p *Period) (damage error) {
+func (a *Archive) Merge(ctx context.Context, p *Period) error {
 	if p.Fork {
 		return nil
 	}
+	// The newest logs come first, because a store that refuses to delete ends the merge.
+	result := a.mergeLogs(ctx, p)
+	for _, l := range p.Logs {
+		last, damaged := errors.AsType[DamagedLog](result)
+		if result != nil && !damaged {
+			break
+		}
+		if !l.run.untidy {
+			continue
+		}
+		parts, err := a.unfold(ctx, p, l)
+		if err != nil {
+			return err
+		}
+		err = a.mergeLogs(ctx, parts)
+		if d, ok := errors.AsType[DamagedLog](err); err != nil && (!ok || d.Log.To.Index > last.Log.To.Index) {
+			result = err
+		}
+	}
+	return result
+}
+
+// mergeLogs is [Archive.Merge] for the logs outside of runs.
+func (a *Archive) mergeLogs(ctx context.Context, p *Period) (damage error) {
 	var kept []Log
 	spare := slices.Clone(p.Spare)
 	for rest := p.Logs; len(rest) > 0; {
@@ -112,38 +137,30 @@ func (a *Archive) Expire(ctx context.Context, bases []Base, keep Base, cutoff ti
 		return err
 	}
 	markForks(periods, t.notes)
-	var names []string
-	var logs []Log
-	for _, p := range periods {
-		if p.Fork {
-			return errors.New("nothing is deleted while the archive has a fork: compare the diverged timelines in `coordd backup list`, " +
-				"and delete one when you are sure that nobody needs it")
-		}
-		for _, b := range p.Bases {
-			if b.At.Index < keep.At.Index {
-				names = append(names, b.Name())
-			}
-		}
-		logs = slices.Concat(logs, p.Spare, p.Logs)
+	if slices.ContainsFunc(periods, func(p *Period) bool { return p.Fork }) {
+		return errors.New("nothing is deleted while the archive has a fork: compare the diverged timelines in `coordd backup list`, " +
+			"and delete one when you are sure that nobody needs it")
 	}
-	for _, l := range logs {
-		if l.To.Index >= keep.At.Index {
-			continue
+	// A run may have expired logs although it ends later.
+	expired := func(l Log) bool { return l.isRun() || l.To.Index < keep.At.Index }
+	recent := func(l Log) bool { return expired(l) && l.Latest > cutoff.UnixMilli() }
+	for l, err := range a.storedLogs(ctx, periods, recent) {
+		if err != nil {
+			return err
 		}
-		if l.Latest > cutoff.UnixMilli() && l.Latest < keep.UnixMs+maxClockError.Milliseconds() {
+		if l.Latest < keep.UnixMs+maxClockError.Milliseconds() {
 			return nil // the base is younger than its time says
 		}
-		names = append(names, l.Name())
 	}
 	if err := a.ReadBase(ctx, keep, nil); err != nil {
 		return fmt.Errorf("older objects are kept: %w", err)
 	}
-	for _, n := range t.notes {
-		if n.kind == encrypts && n.origin == keep.At.Origin && n.index < keep.At.Index {
-			names = append(names, n.name())
-		}
-	}
-	return a.removeAll(ctx, names)
+	notes := slices.DeleteFunc(t.notes, func(n note) bool {
+		return n.kind != encrypts || n.origin != keep.At.Origin || n.index >= keep.At.Index
+	})
+	older := slices.DeleteFunc(slices.Clone(bases), func(b Base) bool { return b.At.Index >= keep.At.Index })
+	_, err = a.removeAll(ctx, older, a.storedLogs(ctx, periods, expired), notes)
+	return err
 }
 
 // maxClockError is the time by which a write may seem to be later than a base that contains it. Beyond that, the time
@@ -153,48 +170,87 @@ const maxClockError = 30 * 24 * time.Hour
 // Discard deletes the objects that belong only to one period. It returns their number. The other clusters keep their
 // order.
 func (c *Catalog) Discard(ctx context.Context, p *Period) (int, error) {
-	shared, others := map[string]bool{}, slices.DeleteFunc(slices.Clone(c.cluster(p.End().Origin).Periods), func(o *Period) bool { return o == p })
+	others := slices.DeleteFunc(slices.Clone(c.cluster(p.End().Origin).Periods), func(o *Period) bool { return o == p })
 	if len(p.Bases) > 0 && len(others) > 0 && !slices.ContainsFunc(others, func(o *Period) bool { return len(o.Bases) > 0 }) {
 		return 0, errors.New("no other restore window of that cluster has a snapshot: wait until its leader has written one, or delete those windows first")
 	}
+	// Two periods share all of a run, or nothing of it.
+	sharedLogs := map[Log]bool{}
+	sharedBases := map[Base]bool{}
 	for _, other := range others {
-		for _, name := range other.names() {
-			shared[name] = true
+		for _, l := range slices.Concat(other.Spare, other.Logs) {
+			sharedLogs[l] = true
+		}
+		for _, b := range other.Bases {
+			sharedBases[b] = true
 		}
 	}
-	names := slices.DeleteFunc(p.names(), func(name string) bool { return shared[name] })
+	bases := slices.DeleteFunc(slices.Clone(p.Bases), func(b Base) bool { return sharedBases[b] })
+	logs := c.storedLogs(ctx, []*Period{p}, func(l Log) bool { return !sharedLogs[l] })
 	for _, n := range c.bridges(ctx, p) {
 		if err := c.writeNote(ctx, n); err != nil {
 			return 0, err
 		}
 	}
+	var notes []note
 	for _, n := range c.notes {
 		if n.origin == p.End().Origin && !slices.ContainsFunc(others, func(o *Period) bool { return o.End().Index >= n.index }) {
-			names = append(names, n.name())
+			notes = append(notes, n)
 		}
 	}
 	if len(others) == 0 {
 		defer c.Prune(ctx, p.End().Origin) //nolint:errcheck // the leader reports what is left
 	}
-	return len(names), c.removeAll(ctx, names)
+	return c.removeAll(ctx, bases, logs, notes)
 }
 
-// names returns the names of all objects. If they are deleted in this order, the rest keeps its end.
-func (p *Period) names() (names []string) {
-	for _, b := range p.Bases {
-		names = append(names, b.Name())
-	}
-	for _, l := range slices.Concat(p.Spare, p.Logs) {
-		names = append(names, l.Name())
-	}
-	return names
-}
-
-func (a *Archive) removeAll(ctx context.Context, names []string) error {
-	for _, name := range names {
-		if err := a.Remove(ctx, name); err != nil {
-			return err
+// storedLogs returns the logs of periods that fit, spare ones included. It looks into those runs that
+// fit. If the logs are deleted in this order, the rest of a period keeps its end.
+func (a *Archive) storedLogs(ctx context.Context, periods []*Period, fits func(Log) bool) iter.Seq2[Log, error] {
+	return func(yield func(Log, error) bool) {
+		for _, p := range periods {
+			for _, item := range slices.Concat(p.Spare, p.Logs) {
+				if !fits(item) {
+					continue
+				}
+				parts, err := a.unfold(ctx, p, item)
+				if err != nil {
+					yield(Log{}, err)
+					return
+				}
+				for _, l := range slices.Concat(parts.Spare, parts.Logs) {
+					if fits(l) && !yield(l, nil) {
+						return
+					}
+				}
+			}
+			// Otherwise each of many periods would hold its last runs.
+			p.unfolded = nil
 		}
 	}
-	return nil
+}
+
+// removeAll deletes objects in the order of its arguments, and returns their number.
+func (a *Archive) removeAll(ctx context.Context, bases []Base, logs iter.Seq2[Log, error], notes []note) (int, error) {
+	count := len(bases) + len(notes)
+	for _, b := range bases {
+		if err := a.Remove(ctx, b.Name()); err != nil {
+			return 0, err
+		}
+	}
+	for l, err := range logs {
+		if err != nil {
+			return 0, err
+		}
+		if err := a.Remove(ctx, l.Name()); err != nil {
+			return 0, err
+		}
+		count++
+	}
+	for _, n := range notes {
+		if err := a.Remove(ctx, n.name()); err != nil {
+			return 0, err
+		}
+	}
+	return count, nil
 }

@@ -48,7 +48,9 @@ func (s *Survey) Check(ctx context.Context, want Position) (v Verdict) {
 			v = s.judge(ctx, c, want)
 			s.keep(c)
 		}
-		if !Vanished(v.Problem) {
+		// A claim does not count if the log with its position has vanished.
+		stale := err == nil && slices.ContainsFunc(c.Clusters, (*Cluster).stale)
+		if !stale && !Vanished(v.Problem) {
 			break
 		}
 	}

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"sync"
@@ -36,20 +37,28 @@ type download struct {
 	err    error
 }
 
-// readAhead returns the chunks of logs in order. Goroutines download several logs, and one decodes the next chunk.
+// readAhead returns the chunks of the needed logs of a period in order.
+// Goroutines download several logs, and one decodes the next chunk.
 //
 // It returns each needed entry once, and decrypts only the chunks that have one. A merged log can have chunks for
 // other encryption recipients before and after the needed ones.
-func readAhead(ctx context.Context, a *archive.Archive, logs []archive.Log, need indexRange) iter.Seq2[decodedChunk, error] {
+func readAhead(ctx context.Context, a *archive.Archive, p *archive.Period, need indexRange) iter.Seq2[decodedChunk, error] {
 	return func(yield func(decodedChunk, error) bool) {
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		budget, downloads := semaphore.NewWeighted(readAheadBytes), make(chan *download, readAheadLogs)
+		logs := a.Logs(ctx, p, need.after+1, need.until)
+		// unlisted may be read only after downloads is closed.
+		var unlisted error
 		wg.Go(func() {
 			defer close(downloads)
-			for _, l := range logs {
+			for l, err := range logs {
+				if err != nil {
+					unlisted = err
+					return
+				}
 				f := &download{log: l, done: make(chan struct{})}
 				if budget.Acquire(ctx, min(l.Size, readAheadBytes)) != nil || !send(ctx, downloads, f) {
 					return
@@ -71,7 +80,7 @@ func readAhead(ctx context.Context, a *archive.Archive, logs []archive.Log, need
 				}
 				budget.Release(min(f.log.Size, readAheadBytes))
 			}
-			failed = context.Cause(ctx)
+			failed = cmp.Or(context.Cause(ctx), unlisted)
 		})
 		for part := range parts {
 			if !yield(part, nil) {

@@ -50,14 +50,15 @@ func TestOnlyNeededChunksAreDecrypted(t *testing.T) {
 		need    indexRange
 		entries []uint64
 		chunks  int
+		ends    []uint64
 	}{
-		"exactly one chunk":   {indexRange{2, 4}, []uint64{3, 4}, 1},
-		"parts of two chunks": {indexRange{3, 5}, []uint64{4, 5}, 2},
-		"logs that overlap":   {indexRange{4, 8}, []uint64{5, 6, 7, 8}, 2},
+		"exactly one chunk":   {indexRange{2, 4}, []uint64{3, 4}, 1, []uint64{2, 4, 6}},
+		"parts of two chunks": {indexRange{3, 5}, []uint64{4, 5}, 2, []uint64{2, 4, 6}},
+		"logs that overlap":   {indexRange{4, 8}, []uint64{5, 6, 7, 8}, 2, []uint64{2, 4, 6, 5, 8}},
 	} {
 		decrypted = 0
 		var entries, ends []uint64
-		for part, err := range readAhead(t.Context(), a, logs, c.need) {
+		for part, err := range readAhead(t.Context(), a, &archive.Period{Logs: logs}, c.need) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -69,7 +70,7 @@ func TestOnlyNeededChunksAreDecrypted(t *testing.T) {
 		if !slices.Equal(entries, c.entries) || decrypted != c.chunks {
 			t.Errorf("%s: entries %v from %d decrypted chunks, want %v from %d", name, entries, decrypted, c.entries, c.chunks)
 		}
-		if !slices.Equal(ends, []uint64{2, 4, 6, 5, 8}) { // the replay finds forks by the headers
+		if !slices.Equal(ends, c.ends) { // the replay finds forks by the headers
 			t.Errorf("%s: the chunks end at %v", name, ends)
 		}
 	}

@@ -228,14 +228,14 @@ func (r *replayer) relist(ctx context.Context, plan archive.Plan) *archive.Perio
 
 // applyLogs applies the logs of a period until the plan is done.
 func (r *replayer) applyLogs(ctx context.Context, p *archive.Period, plan archive.Plan) error {
-	logs := p.LogsFrom(r.last.Index + 1)
-	logs = logs[:min(len(logs)-len(p.LogsFrom(max(plan.Until, r.last.Index+1)))+1, len(logs))]
+	need := indexRange{r.last.Index, plan.Until}
+	// Runs can have more logs than the replay needs, so size is an upper bound.
 	var done, size int64
-	for _, l := range logs {
+	for _, l := range p.LogsBetween(need.after+1, need.until) {
 		size += l.Size
 	}
 	report := r.progress(replaying)
-	for part, err := range readAhead(ctx, r.a, logs, indexRange{r.last.Index, plan.Until}) {
+	for part, err := range readAhead(ctx, r.a, p, need) {
 		if err != nil {
 			return err
 		}

@@ -59,7 +59,8 @@ func (o *ArchiveFlags) Register(f *pflag.FlagSet) {
 
 // load lists the archive at a URL. Once the store has answered, the command outlasts its faults.
 func (o *ArchiveFlags) load(cmd *cobra.Command, url string) (*archive.Catalog, error) {
-	a, err := archive.Access{URL: spelling.Home(url), IdentityFile: spelling.Home(o.identity)}.Open(remote.Driver{})
+	access := archive.Access{URL: spelling.Home(url), IdentityFile: spelling.Home(o.identity), Command: true}
+	a, err := access.Open(remote.Driver{})
 	if err != nil {
 		return nil, exit.With(exit.Arguments, err)
 	}

@@ -1,0 +1,186 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"os"
+	"slices"
+	"strings"
+)
+
+// This file lists a directory in order. A file system returns names in any order, and an archive
+// can have millions. So a large folder is read several times, each time for one range of names.
+
+const (
+	// listBatch is the number of files that one operation of a listing describes.
+	listBatch = 256
+	// listAgain is how often a listing may read the names again because files have vanished.
+	listAgain = 10
+	// memberNames and commandNames are the numbers of names that a listing may hold, see
+	// [Access.Command]. Each name takes about 100 bytes.
+	memberNames  = 128 << 10
+	commandNames = 512 << 10
+	// samplesPerLimit is the number of samples that a scan takes of as many names as it may hold.
+	// A range has only samplesPerRange, so that it fits although the samples are uneven.
+	samplesPerLimit = 512
+	samplesPerRange = 448
+)
+
+// List implements [Store].
+func (d *dir) List(ctx context.Context, folder, after string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
+		last, inside := strings.CutPrefix(after, folder)
+		if !inside {
+			if after > folder {
+				return
+			}
+			last = ""
+		}
+		l := dirListing{dir: d, folder: folder, last: last, again: listAgain, yield: yield}
+		if err := l.upTo(ctx, ""); err != nil && err != errEnough {
+			yield(Object{}, err)
+		}
+	}
+}
+
+// errEnough ends a listing whose caller wants no more.
+var errEnough = errors.New("the caller has ended the listing")
+
+// dirListing is the state of a call of [dir.List]. Its names lack the folder.
+type dirListing struct {
+	dir    *dir
+	folder string
+	last   string // the name up to which the listing is done
+	again  int    // what is left of listAgain
+	yield  func(Object, error) bool
+}
+
+// upTo continues the listing up to and including the name end, or to the last one if end is empty.
+func (l *dirListing) upTo(ctx context.Context, end string) error {
+	after := l.last
+	found, err := do(ctx, l.dir, func() (scanned, error) { return l.dir.scan(ctx, l.folder, after, end) })
+	if err != nil {
+		return err
+	}
+	for _, bound := range found.bounds {
+		if err := l.upTo(ctx, bound); err != nil {
+			return err
+		}
+	}
+	stale, err := l.describe(ctx, found.names)
+	if stale {
+		return l.upTo(ctx, end)
+	}
+	return err
+}
+
+// describe yields the objects with the given names. A file that is gone before its turn may have
+// been merged into a new one, so then it stops, and reports that the names are stale.
+func (l *dirListing) describe(ctx context.Context, names []string) (stale bool, _ error) {
+	for batch := range slices.Chunk(names, listBatch) {
+		objects, err := do(ctx, l.dir, func() ([]Object, error) { return l.dir.stat(l.folder, batch) })
+		if err != nil {
+			return false, err
+		}
+		if len(objects) < len(batch) && l.again > 0 {
+			l.again--
+			return true, nil
+		}
+		for _, o := range objects {
+			if !l.yield(o, nil) {
+				return false, errEnough
+			}
+		}
+		l.last = batch[len(batch)-1]
+	}
+	return false, nil
+}
+
+// scanned has the sorted names of a range or, if they are too many, the ends of smaller ranges.
+type scanned struct{ names, bounds []string }
+
+// scan reads a folder once, for the names above after and up to end. An empty end is no limit.
+func (d *dir) scan(ctx context.Context, folder, after, end string) (scanned, error) {
+	var names, samples []string
+	count := 0
+	err := d.readNames(ctx, folder, func(name string) {
+		if name <= after || end != "" && name > end {
+			return
+		}
+		count++
+		if count%(d.maxNames/samplesPerLimit) == 0 {
+			samples = append(samples, name)
+		}
+		if count <= d.maxNames {
+			names = append(names, name)
+		} else {
+			names = nil
+		}
+	})
+	if err != nil {
+		return scanned{}, err
+	}
+	if count <= d.maxNames {
+		slices.Sort(names)
+		return scanned{names: names}, nil
+	}
+	slices.Sort(samples)
+	var bounds []string
+	for i := samplesPerRange; i < len(samples); i += samplesPerRange {
+		bounds = append(bounds, samples[i])
+	}
+	return scanned{bounds: append(bounds, end)}, nil
+}
+
+// readNames calls visit for each name in a folder, in any order.
+func (d *dir) readNames(ctx context.Context, folder string, visit func(string)) error {
+	f, err := os.Open(d.path(folder))
+	if errors.Is(err, fs.ErrNotExist) {
+		if _, err = os.Stat(d.root); errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("the directory %s does not exist: "+
+				"correct the path, mount its disk, or create it for a new archive", d.root)
+		}
+		return err
+	}
+	if err != nil {
+		return err
+	}
+	// The folder is only read, so an error of Close does not matter.
+	defer f.Close()
+	for ctx.Err() == nil {
+		names, err := f.Readdirnames(listBatch)
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		Progress(ctx, 0)
+		for _, name := range names {
+			visit(name)
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// stat describes those names of a folder that still exist.
+func (d *dir) stat(folder string, names []string) ([]Object, error) {
+	all := make([]Object, 0, len(names))
+	path := d.path(folder) + string(os.PathSeparator)
+	for _, name := range names {
+		switch info, err := os.Stat(path + name); {
+		case errors.Is(err, fs.ErrNotExist):
+		case err != nil:
+			return nil, err
+		case info.IsDir():
+			all = append(all, Object{Name: folder + name + "/"})
+		default:
+			all = append(all, Object{folder + name, info.Size()})
+		}
+	}
+	return all, nil
+}

@@ -1,0 +1,74 @@
+package archive
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
+)
+
+func TestCheckListsFewOfManyBases(t *testing.T) {
+	s, store, _ := surveyed(t)
+	for i := range uint64(5 * pageNames) {
+		store.objects[Base{At: s.at(i + 1)}.Name()] = []byte("x")
+	}
+	known := must.Get(s.a.Bases(t.Context(), s.origin))(t)
+	delete(store.objects, known[0].Name())
+	delete(store.objects, known[len(known)-1].Name())
+	s.base(6 * pageNames)
+	want := must.Get(s.a.Bases(t.Context(), s.origin))(t)
+	store.requests = 0
+	got := must.Get(s.a.basesAgain(t.Context(), s.origin, known))(t)
+	if !slices.Equal(got, want) || store.requests != 2 {
+		t.Errorf("got %d of %d bases with %d requests", len(got), len(want), store.requests)
+	}
+}
+
+// An operator has chosen one side of a fork, and has kept the other one.
+func TestCheckBesideAnOldFork(t *testing.T) {
+	const end = 20_000
+	for name, c := range map[string]struct {
+		change func(own, other side, chosen []Log)
+		fork   bool
+	}{
+		"the other side goes on": {func(_, other side, _ []Log) { other.logs(7, 8) }, true},
+		"the other side goes on after a gap": {func(_, other side, _ []Log) {
+			other.logs(10, 11)
+			other.base(11)
+		}, true},
+		"the other side is deleted": {func(_, other side, _ []Log) {
+			c := other.catalog()
+			must.Get(c.Discard(other.t.Context(), c.periods()[0]))(other.t)
+		}, false},
+		"the chosen position is merged": {func(own, _ side, chosen []Log) {
+			must.OK(own.t, own.a.Merge(own.t.Context(), &Period{Logs: chosen}))
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			own, store, survey := surveyed(t)
+			other := own
+			other.name = "other"
+			other.shared = 5
+			chosen := own.logs(1, 5, 9, 12, 15)[2:]
+			own.base(2)
+			other.logs(5, 7)
+			must.Get(own.catalog().Prefer(t.Context(), own.at(15)))(t)
+			own.oldLogs(store, 15, end)
+			own.base(end)
+			must.OK(t, survey.Check(t.Context(), own.at(end)).Problem)
+
+			own.logs(end, end+5)
+			own.base(end + 2)
+			v := survey.Check(t.Context(), own.at(end+5))
+			if v.Problem != nil || v.Requests > 15 || len(v.Period.Bases) != 3 || v.Period.First() != 1 {
+				t.Fatalf("got %+v", v)
+			}
+
+			c.change(own, other, chosen)
+			got := survey.Check(t.Context(), own.at(end+5))
+			if got.Fork != c.fork || (got.Problem != nil) != c.fork {
+				t.Errorf("got %+v", got)
+			}
+		})
+	}
+}
