@@ -78,6 +78,9 @@ func readProfiles(dir workdir.Dir) (profiles, error) {
 }
 
 // readSections reads a file in the INI format of AWS. The map is never nil.
+//
+// It does not use gopkg.in/ini.v1. That library nests every indented line below an empty value, even
+// the next profile with its keys. It also takes some comments for values, and its errors quote secrets.
 func readSections(path string) (map[string]section, error) {
 	all := map[string]section{}
 	f, err := os.Open(path)
