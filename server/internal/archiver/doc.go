@@ -49,6 +49,9 @@
 // whole archive, and a fork or several live clusters cost more. A check is old after two minutes. If a predecessor has
 // grown since the restore, each listing of it also reads its last log. The looks for successors come on top of that.
 //
+// A check lists only the oldest 1,000 bases and the new ones, unless the cluster has a fork. Listings fold old logs
+// into runs, so the memory of a member hardly grows with the archive.
+//
 // The leader puts one log in each interval with writes. Once a minute it merges logs below 256 KiB: it gets and
 // deletes each, and puts and gets the result. It uploads a base in parts, and reads it once before it deletes older
 // objects.
