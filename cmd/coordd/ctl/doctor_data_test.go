@@ -26,12 +26,14 @@ import (
 func compacting(c *embed.Config) { c.AutoCompactionRetention = "1h" }
 
 // diverge gives a stopped member a write that the others lack, like a program error. Its checksums remain right.
-func (l *lab) diverge(name string) {
+func (l *lab) diverge(name string) { l.divergeTo(name, "wrong") }
+
+func (l *lab) divergeTo(name, value string) {
 	l.t.Helper()
 	m, err := apply.Open(datadir.Dir{Root: l.path(name)}.Data(), apply.Options{})
 	must.OK(l.t, err)
 	txn := m.KV.Begin()
-	txn.Put([]byte("k"), []byte("wrong"), 0)
+	txn.Put([]byte("k"), []byte(value), 0)
 	txn.End()
 	m.Publish()
 	must.OK(l.t, m.Commit(true))
@@ -114,7 +116,7 @@ func TestDoctorDataDiffer(t *testing.T) {
 	t.Run("remove", func(t *testing.T) {
 		inLab(t, func(l *lab) {
 			differ(l, "m1", "m2")
-			f := l.findings("", "data-differ", "even-voters")[0]
+			f := l.findings("", "data-differ")[0]
 			l.follow(f, "hashkv")
 			l.follow(f, "snapshot save")
 			l.follow(f, "member remove", "WRONG_MEMBER", "m2")
@@ -126,6 +128,32 @@ func TestDoctorDataDiffer(t *testing.T) {
 			l.want("put other v", 0)
 			l.want("get k --endpoints m2:2379", 0, "right")
 		})
+	})
+}
+
+// One voter is right, two agree on a wrong value, and one has another. Removing the single one first would let the pair win.
+func TestDoctorOrdersRemovals(t *testing.T) {
+	testlong.Skip(t)
+	inLab(t, func(l *lab) {
+		members := []string{"m1", "m2", "m3", "m4"}
+		l.flags = func(c *embed.Config) {
+			compacting(c)
+			c.CorruptCheckTime = 3 * time.Second
+		}
+		l.found(members...)
+		l.stop(members...)
+		for i, value := range []string{"right", "other", "wrong", "wrong"} {
+			l.divergeTo(members[i], value)
+		}
+		l.found(members...)
+		l.writeUntil("data-differ")
+		f := l.findings("", "data-differ")[0]
+		for command := range strings.SplitSeq(l.advised(f, `of m1 are right[^:]*: ([^}]*)`), " && ") {
+			l.want(command, 0)
+			l.settle()
+		}
+		l.follow(f, "alarm disarm")
+		l.want("get k", 0, "right")
 	})
 }
 

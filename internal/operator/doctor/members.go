@@ -256,6 +256,10 @@ func (e *exam) progress() {
 
 // voterCount reports an even number of voters.
 func (e *exam) voterCount() {
+	// While the data differ, adding or removing an arbitrary voter could let wrong data win.
+	if NeedsHashes(e.DescribeResponse) {
+		return
+	}
 	n := len(e.voters())
 	if n%2 == 1 || !e.serves() || slices.ContainsFunc(e.members, func(m *member) bool { return m.Promoting }) {
 		return
