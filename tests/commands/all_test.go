@@ -76,6 +76,7 @@ var testedElsewhere = map[string]string{
 	"secret add":       "TestSecretCommands in cmd/coordd/ctl",
 	"secret list":      "TestSecretCommands in cmd/coordd/ctl",
 	"secret new":       "TestSecretCommands in cmd/coordd/ctl",
+	"secret status":    "TestSecretStatus in cmd/coordd",
 	"secret remove":    "TestSecretCommands in cmd/coordd/ctl",
 }
 

@@ -86,7 +86,7 @@ func giveCredentials(t *testing.T, ms machines) {
 	list := readPassage(t, secretPage, "Renew credentials").code("coordd credentials --list")
 	m.await(list, `(?m)^shop .* valid$`)
 	m.do(readPassage(t, secretPage, "Revoke leaked credentials").scripts(1)[0])
-	m.awaitError(readShop, "revoked")
+	m.await(readShop, "yes")
 	m.awaitError(readOld, "revoked")
 	m.await(list, `(?m)^shop .* refused: revoked$`)
 }
@@ -113,13 +113,16 @@ func changeSecret(t *testing.T, ms machines) {
 	w.awaitWrite()
 
 	ms.changeSecretFile(page.code("coordd secret add"))
-	m.await(page.code("coordd doctor")+withSecret+" || true", `used\s+by\s+"shop"`)
+	m.await("coordd doctor"+withSecret+" || true", `used\s+by\s+"shop"`)
+	status := page.code("coordd secret status")
+	m.await(status+" || true", `used\s+by\s+shop`)
 	ms.issue("")
 	m.do(readOld)
 	w.awaitWrite()
 
-	old := strings.Fields(m.do(page.code("coordd secret list")))[0]
+	old := strings.Fields(m.do("coordd secret list cluster.secret"))[0]
 	ms.changeSecretFile(strings.Replace(page.code("coordd secret remove"), "ID", old, 1))
+	m.await(status+" || true", `(?s)(voter +\w{8}\n.*){3}`)
 	ms.checkOldRefused()
 	w.awaitWrite()
 

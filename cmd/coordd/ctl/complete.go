@@ -55,6 +55,7 @@ func completions() map[string][]values {
 		"secret new":             {nil},
 		"secret add":             {nil},
 		"secret list":            {nil},
+		"secret status":          {nil},
 		"secret remove":          {nil},
 	}
 }

@@ -36,6 +36,9 @@ type issuing struct {
 	order         credfiles.Order
 	out, validFor string
 	revoke, list  bool
+
+	renews  bool // the user had credentials before this run
+	revoked bool // this run has revoked them
 }
 
 func newCredentials(s *settings) *cobra.Command {
@@ -48,14 +51,15 @@ name for --prefix, if they are missing. It never takes rights away.
 Repeat the command to renew the files. They keep their key unless the secret was rotated, and earlier copies stay valid
 until they expire. The expiry also closes their open connections.
 --list, without a name, prints the credentials that members have seen or refused.
---revoke ends all certificates of the user, and closes their connections. The next ones get a new key.
+--revoke ends all certificates of the user, and closes their connections. With --out, it then issues new ones with a
+new key.
 Clients trust the server.pem of a revoked proxy until it expires, or until the secret is rotated.
 
 If members present their own certificates to clients, set --cacert. Its CAs are added to ca.pem.`,
 		Example: "  coordd credentials shop --prefix /shop/ --out shop/ --secret-file cluster.secret\n" +
 			"  coordd credentials kubernetes --role root --out kubernetes/ --secret-file cluster.secret\n" +
 			"  coordd credentials --list --secret-file cluster.secret\n" +
-			"  coordd credentials shop --revoke --secret-file cluster.secret",
+			"  coordd credentials shop --revoke --out shop/ --secret-file cluster.secret",
 	}
 	i, f := &issuing{s: s, cmd: c}, c.Flags()
 	c.Args = func(cmd *cobra.Command, args []string) error {
@@ -74,7 +78,7 @@ If members present their own certificates to clients, set --cacert. Its CAs are 
 	f.BoolVar(&i.revoke, "revoke", false, "revoke all certificates of the user")
 	connect := s.online(c)[0].PersistentPreRunE
 	c.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
-		s.issues = !i.revoke && !i.list
+		s.issues = !i.onlyRevokes() && !i.list
 		return connect(cmd, args)
 	}
 	c.RunE = func(cmd *cobra.Command, args []string) error {
@@ -86,16 +90,24 @@ If members present their own certificates to clients, set --cacert. Its CAs are 
 		if i.list {
 			return s.run(cmd, i.listSeen)
 		}
-		if i.revoke {
+		if i.onlyRevokes() {
 			return s.run(cmd, i.revokeAll)
 		}
 		if err := i.completeOrder(); err != nil {
 			return exit.With(exit.Arguments, err)
 		}
-		return s.follow(cmd, i.issue)
+		err := s.follow(cmd, i.issue)
+		if err != nil && i.revoked {
+			terminal.Warn(cmd, "the earlier credentials are revoked, so the program cannot connect until you issue new ones.")
+		} else if err != nil && i.revoke {
+			terminal.Warn(cmd, "the revocation is not confirmed. To revoke at once, repeat the command without --out.")
+		}
+		return err
 	}
 	return c
 }
+
+func (i *issuing) onlyRevokes() bool { return i.revoke && !i.cmd.Flags().Changed("out") }
 
 func (i *issuing) checkFlags() error {
 	changed := func(names ...string) bool { return slices.ContainsFunc(names, i.cmd.Flags().Changed) }
@@ -108,9 +120,9 @@ func (i *issuing) checkFlags() error {
 		return exit.Errorf(exit.Arguments, "to print the credentials that members have seen, write --list; for a user of this name, name a folder with --out")
 	case name == "" || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
 		return exit.Errorf(exit.Arguments, "%q cannot be the name in a certificate: use a word, such as shop", name)
-	case i.revoke && changed("out", "prefix", "read-only", "role", "valid-for", "proxy"):
-		return exit.Errorf(exit.Arguments, "--revoke takes only the name: issue new credentials with a second command")
-	case i.revoke:
+	case i.onlyRevokes() && changed("prefix", "read-only", "role", "valid-for", "proxy"):
+		return exit.Errorf(exit.Arguments, "--revoke takes only the name, unless you add --out to issue new credentials")
+	case i.onlyRevokes():
 		return nil
 	case i.s.secret == nil:
 		return exit.Errorf(exit.Arguments, "only the secret of the cluster can issue credentials: set --secret-file")
@@ -184,6 +196,12 @@ func (i *issuing) issue(ctx context.Context, c *client.Client, p *output.Printer
 		func(ctx context.Context) error { return i.checkFolder(ctx, c, old) },
 		func(ctx context.Context) error { return i.account.plan(ctx, c) },
 		func(ctx context.Context) (err error) {
+			if i.revoke {
+				i.revoked, err = c.Users().RevokeCredentials(ctx, i.order.User)
+			}
+			return err
+		},
+		func(ctx context.Context) (err error) {
 			if i.order.Generation, err = i.account.create(ctx, c.Users()); err == nil {
 				next, err = old.Renew(i.order)
 			}
@@ -252,6 +270,7 @@ func (i *issuing) checkFolder(ctx context.Context, c *client.Client, old credfil
 	if err != nil && !errors.Is(err, errs.ErrUserNotFound) {
 		return err
 	}
+	i.renews = i.order.Generation != ""
 	if err := old.Check(i.order); err != nil {
 		return exit.Advise(err, "nothing was changed: choose another --out, or move the files away if nobody needs them")
 	}
@@ -316,6 +335,9 @@ func (i *issuing) report(p *output.Printer, written credfiles.Folder) error {
 		"secret":  offline.NewestID(o.Set),
 		"expires": o.Expiry,
 	}
+	if i.revoke {
+		result["revoked"] = i.revoked
+	}
 	return p.Show(output.View{
 		JSON: result,
 		Simple: func(w *output.Lines) {
@@ -326,6 +348,11 @@ func (i *issuing) report(p *output.Printer, written credfiles.Folder) error {
 				w.Line("Trusts:  also the authorities in %s; --cacert= omits them", i.s.ca)
 			}
 			w.Line("Expires: %s; repeat this command before then", o.Expiry.Format(time.RFC3339))
+			if i.revoked {
+				w.Line("Revoked: all earlier certificates of %s", o.User)
+			} else if i.renews {
+				w.Line("Earlier: not revoked by this renewal; after a leak, add --revoke")
+			}
 		},
 	})
 }

@@ -47,6 +47,7 @@ func commands(s *settings) []*cobra.Command {
 	for _, c := range secrets.Commands() {
 		s.offline(c)
 	}
+	secrets.AddCommand(newSecretStatus(s))
 	for _, c := range []*cobra.Command{
 		offline.NewBackup(files), secrets, offline.NewHashKV(files), offline.NewMigrate(files), newCheck(s),
 		offline.NewImport(files), offline.NewRecover(files), offline.NewOverrule(files), offline.NewAbortTakeover(files),

@@ -63,7 +63,7 @@ func noteCertificates(a *doctor.Answer) client.Option {
 
 // describeAll asks all endpoints at once, and returns when all have answered. After a description, it waits for the
 // others at most as long as wait returns for it, besides the wait for DNS. The error is that of the first endpoint if
-// there is no description. For target, see describe.
+// there is no description, and the answers then have all errors. For target, see describe.
 func (s *settings) describeAll(ctx context.Context, target time.Duration, wait func(*coorddpb.DescribeResponse) time.Duration) ([]doctor.Answer, error) {
 	begin := time.Now()
 	asking, stop := context.WithTimeout(ctx, s.commandTimeout)
@@ -98,7 +98,7 @@ func (s *settings) describeAll(ctx context.Context, target time.Duration, wait f
 		}
 	}
 	if !described {
-		return nil, exit.OrInterrupted(ctx, undescribed(answers))
+		return answers, exit.OrInterrupted(ctx, undescribed(answers))
 	}
 	doctor.AddRefusals(answers)
 	return answers, nil
@@ -143,6 +143,9 @@ func (s *settings) summarize(ctx context.Context, target time.Duration) (sum doc
 		}
 		return otherPatience
 	})
+	if err != nil {
+		answers = nil
+	}
 	sum, endpoint = doctor.SummarizeAll(answers)
 	return sum, endpoint, err
 }

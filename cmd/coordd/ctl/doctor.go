@@ -76,7 +76,7 @@ func (s *settings) describeForDoctor(ctx context.Context) ([]doctor.Answer, erro
 
 func (s *settings) examineCluster(cmd *cobra.Command, prefix string) error {
 	answers, err := s.describeForDoctor(cmd.Context())
-	if doctor.AwaitsLookup(answers) && backoff.Sleep(cmd.Context(), patience.Slow) == nil {
+	if err == nil && doctor.AwaitsLookup(answers) && backoff.Sleep(cmd.Context(), patience.Slow) == nil {
 		answers, err = s.describeForDoctor(cmd.Context())
 	}
 	if err != nil {

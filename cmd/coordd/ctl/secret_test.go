@@ -27,7 +27,7 @@ func TestSecretCommands(t *testing.T) {
 		out += l.want("secret add "+file, 0, "remove "+id)
 		out += l.want("secret remove "+file+" "+string(content), 1, "no secret with this id")
 		out += l.want("get k --debug --secret-file "+string(content), exit.Arguments, "the secret itself")
-		out += l.want("secret remove "+file+" "+id, 0, "Next:")
+		out += l.want("secret remove "+file+" "+id, 0, "Next:", "only if they already have", "secret status")
 		if left := l.want("secret list "+file, 0); len(left) != 9 || strings.Contains(left, id) || strings.Contains(out, "coordd-secret-1") {
 			l.t.Errorf("left: %s, output:\n%s", left, out)
 		}
@@ -35,9 +35,11 @@ func TestSecretCommands(t *testing.T) {
 		l.want("get k --credentials c --secret-file "+file, exit.Arguments, "takes the place")
 		l.want("credentials shop --out c", exit.Arguments, "set --secret-file")
 		l.env["COORDD_SECRET_FILE"] = file
+		l.want("credentials shop --revoke --prefix p/", exit.Arguments, "only the name")
+		l.want("credentials shop --revoke --out=", exit.Arguments, "name a folder")
 		for flags, want := range map[string]string{
 			"--prefix=": "is empty", "--valid-for 0s": "--valid-for", "--proxy a:1": "without a scheme",
-			"--proxy a --role root": "no rights", "--revoke": "only the name",
+			"--proxy a --role root": "no rights",
 		} {
 			l.want("credentials shop --out c "+flags, exit.Arguments, want)
 		}

@@ -90,7 +90,12 @@ func (cn *connection) adviseTLS(endpoint, text string) error {
 	case step != "":
 		return exit.Advise(err, step)
 	case cn.secret != nil:
-		return exit.Advise(err, "the command has used the secret in "+cn.secretFile+": check --endpoints, and --secret-file or COORDD_SECRET_FILE")
+		step = "the command has used the secret in " + cn.secretFile + ": check --endpoints, and --secret-file or COORDD_SECRET_FILE"
+		if id := secret.OtherEnd(err); id != "" {
+			step += ".\n  If you have replaced the secret in the member's file, it still accepts " + id +
+				" until it restarts: see `coordd secret status`"
+		}
+		return exit.Advise(err, step)
 	case cn.credentials == "":
 		if _, hasSecret := cn.probeTLS(endpoint); hasSecret {
 			return exit.Advise(err, secretStep)

@@ -39,6 +39,7 @@ watch k -i
 + doctor
 + top
 + console
++ secret status SECRET
 + credentials u --revoke --secret-file SECRET
 history k
 revert k --rev 1 --yes

@@ -72,7 +72,7 @@ func (e *exam) oldSecrets(ids []string) {
 	var users []string
 	used, _ := e.seenCredentials()
 	for _, u := range used {
-		if slices.Contains(ids, u.Secret) && !u.Replaced && (u.Left > 0 || u.Due()) {
+		if slices.Contains(ids, u.Secret) && mayBeInUse(u) {
 			users = append(users, fmt.Sprintf("%q%s", u.User, lastUse(u)))
 		}
 	}
@@ -85,8 +85,12 @@ func (e *exam) oldSecrets(ids []string) {
 	}
 	e.add("old-secret", Advice, fmt.Sprintf("The members still trust the old secret %s. %s", strings.Join(ids, " and "), seen),
 		"Whoever has it can read and change all data. Its credentials end when it is removed.",
-		Step{Text: "Renew all credentials, and then remove the old secret (docs/secret.md#rotate-the-secret)."})
+		Step{"Renew all credentials, and then remove the old secret (docs/secret.md#rotate-the-secret). To see the next step:",
+			e.command("secret", "status")})
 }
+
+// mayBeInUse reports whether a program may still depend on credentials.
+func mayBeInUse(u secret.Use) bool { return !u.Replaced && (u.Left > 0 || u.Due()) }
 
 // seenCredentials returns the certificates that members have seen and refused, by user and expiry.
 func (c *cluster) seenCredentials() (used, refused []secret.Use) {

@@ -9,6 +9,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/secret/credfiles"
 )
@@ -22,7 +23,9 @@ func NewSecret(s *Settings) *cobra.Command {
 To rotate the secret while the cluster serves:
   1. Run "secret add", and copy the file to all members.
   2. Renew all credentials with "coordd credentials", and pass them to their programs.
-  3. Run "secret remove" with the old id, and copy the file to all members.`
+  3. Run "secret remove" with the old id, and copy the file to all members.
+
+After each step, run "secret status". It asks the cluster, and says whether the next step is due.`
 	return c
 }
 
@@ -56,6 +59,8 @@ func (s *Settings) onSecrets(c *cobra.Command, action secretAction) *cobra.Comma
 // NewestID returns the id of the secret that issues credentials.
 func NewestID(set *secret.Set) string { return set.IDs()[len(set.IDs())-1] }
 
+func statusCommand(file string) string { return keytext.Command("coordd", "secret", "status", file) }
+
 func newSecretNew(s *Settings) *cobra.Command {
 	return s.onSecrets(&cobra.Command{
 		Use:     "new <file>",
@@ -83,7 +88,8 @@ func newSecretAdd(s *Settings) *cobra.Command {
 		}
 		return set, fmt.Sprintf("Added the secret %s to %s.\n"+
 			"Next: copy the file to all members, and renew all credentials with `coordd credentials`.\n"+
-			"When all programs use them, remove %s with `coordd secret remove`.", NewestID(set), args[0], set.IDs()[0]), nil
+			"When all programs use them, remove %s with `coordd secret remove`.\n"+
+			"After each step, check the cluster with `%s`.", NewestID(set), args[0], set.IDs()[0], statusCommand(args[0])), nil
 	})
 }
 
@@ -121,6 +127,9 @@ func newSecretRemove(s *Settings) *cobra.Command {
 		}
 		return set, fmt.Sprintf("Removed the secret %s from %s, which now has %v.\n"+
 			"Next: copy the file to all members. They then refuse the credentials of %[1]s.\n"+
-			"Each ca.pem trusts %[1]s until its next renewal. Renew the folders of proxies first.", id, args[0], set), nil
+			"That works only if they already have %[4]s. Otherwise they ignore the file, and %[1]s stays root until they restart.\n"+
+			"This command has not asked them, so run `%[5]s` before and after you copy the file.\n"+
+			"Each ca.pem trusts %[1]s until its next renewal. Renew the folders of proxies first.",
+			id, args[0], set, strings.Join(set.IDs(), " or "), statusCommand(args[0])), nil
 	})
 }
