@@ -20,10 +20,17 @@ import (
 
 const (
 	unitFile   = "/usr/lib/systemd/system/coordd.service"
+	verifyUnit = "/usr/lib/systemd/system/coordd-backup-verify"
 	configFile = "/etc/coordd/coordd.env"
 	dataFile   = "/var/lib/coordd/member/snap/db"
 	traceFile  = "/var/log/coordd/calls"
 )
+
+// removalCalls are the calls of systemctl with which the removal of a package changes units.
+var removalCalls = []string{
+	"stop coordd.service coordd-backup-verify.timer coordd-backup-verify.service",
+	"--no-reload disable coordd.service coordd-backup-verify.timer",
+}
 
 // prepared returns a machine with a package in /run. The scripts of the package find a running systemd, whose
 // systemctl only records its arguments.
@@ -87,7 +94,8 @@ func (m machine) configure(peer, client string, edits ...string) string {
 func TestPackageFiles(t *testing.T) {
 	m, u := installed(t)
 	checkVersion(t, m.command("coordd", "--version"))
-	if out, err := m.command("systemd-analyze", "verify", unitFile).CombinedOutput(); err != nil || strings.Contains(string(out), "coordd") {
+	analyze := m.command("systemd-analyze", "verify", unitFile, verifyUnit+".service", verifyUnit+".timer")
+	if out, err := analyze.CombinedOutput(); err != nil || strings.Contains(string(out), "coordd") {
 		t.Errorf("systemd-analyze verify: %v\n%s", err, out)
 	}
 	for shell, path := range map[string]string{
@@ -122,7 +130,7 @@ func TestRPM(t *testing.T) {
 	if changes := m.manage("rpm", "--reinstall", "--nodeps", file); len(changes) > 0 || read(t, m.path(configFile)) != config {
 		t.Errorf("the reinstallation has run systemctl %q, or has changed the configuration", changes)
 	}
-	if changes := m.manage("rpm", "--erase", "coordd"); !slices.Equal(changes, []string{"stop coordd.service", "--no-reload disable coordd.service"}) {
+	if changes := m.manage("rpm", "--erase", "coordd"); !slices.Equal(changes, removalCalls) {
 		t.Errorf("the removal has run systemctl %q", changes)
 	}
 	if m.has("/usr/bin/coordd") || read(t, m.path(configFile+".rpmsave")) != config || !m.has(dataFile) {
@@ -189,7 +197,7 @@ func TestPackageCluster(t *testing.T) {
 	checkCalls(t, u, read(t, m.path(traceFile)))
 
 	changes := m.dpkg("--remove", "coordd")
-	if !slices.Equal(changes, []string{"stop coordd.service", "--no-reload disable coordd.service"}) {
+	if !slices.Equal(changes, removalCalls) {
 		t.Errorf("the removal has run systemctl %q", changes)
 	}
 	if m.has("/usr/bin/coordd") || !m.has(configFile) || !m.has(dataFile) {

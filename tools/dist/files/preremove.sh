@@ -5,10 +5,10 @@ set -e
 case $1 in
 remove | 0)
 	if [ -d /run/systemd/system ]; then
-		systemctl stop coordd.service || true
+		systemctl stop coordd.service coordd-backup-verify.timer coordd-backup-verify.service || true
 	fi
 	if command -v systemctl >/dev/null; then
-		systemctl --no-reload disable coordd.service || true
+		systemctl --no-reload disable coordd.service coordd-backup-verify.timer || true
 	fi
 	;;
 esac
