@@ -232,6 +232,10 @@ func (c *Config) warnings() []Note {
 	if c.Tracing && c.TracingSamplingRate == 0 {
 		warn("--distributed-tracing-sampling-rate is 0: only calls that belong to a sampled trace of the client are exported")
 	}
+	if c.Log.Level == "debug" && !c.Pprof && len(c.ListenClientURLs) > 0 {
+		warn("--log-level debug also serves profiles under /debug/pprof/ on the client port, without a login: " +
+			"choose another level if strangers reach that port, or set --enable-pprof if you want the profiles")
+	}
 	if c.UnsafeNoFsync && c.Logger != nil { // a program without a logger sets it for tests
 		warn("--unsafe-no-fsync is set: a power failure loses acknowledged writes")
 	}

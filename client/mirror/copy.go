@@ -50,6 +50,16 @@ func (r *run) compare(ctx context.Context) (int64, error) {
 	return source.Revision(), b.flush(ctx, source.Revision())
 }
 
+// warnOfLease warns of the first key with a lease that the mirror copies.
+func (m *Mirror) warnOfLease(kv *kvpb.KeyValue) {
+	if kv.Lease == 0 || m.sawLease {
+		return
+	}
+	m.sawLease = true
+	m.warn(fmt.Sprintf("the source has keys with leases, such as %.100q. Their copies have no lease, so they never "+
+		"expire once the mirror stops. To move locks or Kubernetes, use a takeover or a snapshot instead", kv.Key))
+}
+
 // expectsExtraKeys reports whether a comparison may delete keys without a warning. A new Mirror cannot tell its first
 // start from one in a wrong namespace, because its record would be in the right one.
 func (r *run) expectsExtraKeys() bool {
@@ -100,6 +110,7 @@ func (r *run) differences(source, copied *client.Scan, newest *landmark) iter.Se
 				}
 			}
 			if order <= 0 {
+				r.m.warnOfLease(s)
 				newest.advance(s, false)
 				s, err = r.pull(nextSource, "source", r.copied)
 			}
@@ -207,6 +218,7 @@ func (r *run) events(ctx context.Context, rev int64, events []*kvpb.Event) error
 			if r.skips(e.Kv, key) {
 				continue
 			}
+			r.m.warnOfLease(e.Kv)
 			c := change{key: key, value: string(e.Kv.Value), remove: e.Type == kvpb.Event_DELETE}
 			// If one revision needs several transactions, all but the last record the revision
 			// before it.

@@ -59,7 +59,8 @@ func KeepExtra() Option { return func(m *Mirror) { m.keep = true } }
 func OnMissed(f func(since int64)) Option { return func(m *Mirror) { m.missed = f } }
 
 // OnWarning sets a function that Run calls if the source or the destination may not be the intended one, but nothing
-// proves that. Run then continues. The text is for people.
+// proves that. Run also calls it for the first key that it copies without its lease, and continues in both cases. The
+// text is for people.
 func OnWarning(f func(text string)) Option { return func(m *Mirror) { m.warn = f } }
 
 // Stats are the counters of a mirror.
@@ -92,6 +93,8 @@ type Mirror struct {
 	landmark landmark
 	// destination is what checkDestination compares with. Only Run uses it.
 	destination *keyspace.View
+	// sawLease reports whether the mirror has warned of a key with a lease. Only Run uses it.
+	sawLease bool
 
 	running atomic.Bool
 	rev     atomic.Int64

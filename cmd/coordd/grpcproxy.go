@@ -225,6 +225,7 @@ func (o *grpcProxyFlags) run(ctx context.Context, lg *zap.Logger) error {
 	if server != nil {
 		go o.warnOfExpiry(ctx, server, lg) // ends with ctx
 	}
+	go o.warnOfOpenCluster(ctx, lg) // ends with ctx
 	notifySystemd(ctx, lg)(embed.State{})
 	lg.Info("ready to proxy client requests", zap.Stringer("address", ln.Addr()), zap.Strings("endpoints", o.cfg.Endpoints))
 	select {

@@ -133,13 +133,21 @@ func TestUnsupportedData(t *testing.T) {
 	refused(t, []string{"CORRUPT", "replace this member"}, "import", "--from", e.dir, "--data-dir", t.TempDir())
 }
 
+// The keys are counted in etcd's snapshot and in its WAL.
 func TestKeysOfVersion2(t *testing.T) {
-	e := release{version: "3.5"}.member(t, "e1", "--enable-v2")
-	e.Restart(t)
-	must.Get(http.PostForm(e.ClientURL+"/v2/keys/queue", url.Values{"value": {"v"}}))(t).Body.Close()
-	e.Stop()
-	if out := run(t, "import", "--from", e.Dir, "--data-dir", t.TempDir()); !strings.Contains(out, "API version 2") {
-		t.Errorf("no warning in %q", out)
+	for _, snapshots := range []string{"--snapshot-count=2", "--snapshot-count=1000"} {
+		e := release{version: "3.5"}.member(t, "e1", "--enable-v2", snapshots)
+		e.Restart(t)
+		for range 3 {
+			must.Get(http.PostForm(e.ClientURL+"/v2/keys/queue", url.Values{"value": {"v"}}))(t).Body.Close()
+			put := must.Get(http.NewRequest(http.MethodPut, e.ClientURL+"/v2/keys/same?value=v", nil))(t)
+			must.Get(http.DefaultClient.Do(put))(t).Body.Close()
+		}
+		e.Stop()
+		out := run(t, "import", "--from", e.Dir, "--data-dir", t.TempDir())
+		if !strings.Contains(out, "API version 2") || !strings.Contains(out, "up to 4)") {
+			t.Errorf("%s: no warning of 4 keys in %q", snapshots, out)
+		}
 	}
 }
 

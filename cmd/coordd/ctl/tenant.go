@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/operator/history"
 )
 
 func newTenant(s *settings) *cobra.Command {
@@ -33,6 +34,7 @@ type tenant struct {
 	user                   newUserFlags
 	quota                  client.QuotaLimits
 	leases                 leaseLimit
+	exists                 bool // an earlier run has completed the tenant
 }
 
 func newTenantAdd(s *settings) *cobra.Command {
@@ -62,7 +64,19 @@ func newTenantAdd(s *settings) *cobra.Command {
 				return exit.Errorf(exit.Arguments, "the role %s can read all keys: choose another name for the tenant", t.name)
 			}
 			t.prefix = cmp.Or(t.prefix, "/tenants/"+t.name+"/")
-			return s.run(cmd, t.add)
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+				if err := t.add(ctx, c, p); err != nil || t.exists {
+					return err
+				}
+				prefix := history.Keys{
+					Client:  c,
+					Key:     t.prefix,
+					Prefix:  true,
+					Timeout: s.commandTimeout,
+				}
+				warnOfPredecessor(ctx, prefix, p)
+				return nil
+			})
 		},
 	}
 	c.Flags().StringVar(&t.prefix, "prefix", "", "prefix of the tenant's keys (default /tenants/NAME/)")
@@ -162,6 +176,7 @@ func (t *tenant) checkName(ctx context.Context, u client.Users) error {
 	if err != nil && !errors.Is(err, errs.ErrUserNotFound) {
 		return err
 	}
+	t.exists = slices.Contains(user.GetRoles(), t.name)
 	for _, role := range user.GetRoles() {
 		if role != t.name {
 			return exit.Advise(fmt.Errorf("user %q exists, and has the role %q", t.name, role), cure)

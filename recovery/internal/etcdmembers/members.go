@@ -16,7 +16,6 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"strings"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -33,14 +32,13 @@ import (
 type Cluster struct {
 	members map[member.ID]*member.Member
 	removed map[member.ID]bool
-	// v2Keys is set if clients have written with the API version 2.
-	v2Keys bool
-	// v2Unread is the reason why the bucket was used in place of the store for that API, or nil.
+	v2Keys  v2Keys
+	// v2Unread is the reason why the bucket was used in place of the store for the API version 2, or nil.
 	v2Unread error
 }
 
 func newCluster() *Cluster {
-	return &Cluster{members: map[member.ID]*member.Member{}, removed: map[member.ID]bool{}}
+	return &Cluster{members: map[member.ID]*member.Member{}, removed: map[member.ID]bool{}, v2Keys: v2Keys{}}
 }
 
 // Read returns the membership after the entries in tail. They follow pos, the position of the data file
@@ -80,9 +78,9 @@ func (c *Cluster) Removed() []member.ID { return slices.Sorted(maps.Keys(c.remov
 
 // Warnings returns what an operator must know about the files.
 func (c *Cluster) Warnings() (all []string) {
-	if c.v2Keys {
-		all = append(all, "clients have written keys with etcd's API version 2, which coordd does not have; "+
-			"these keys remain only in etcd's files")
+	if len(c.v2Keys) > 0 {
+		all = append(all, fmt.Sprintf("clients have written keys with etcd's API version 2, which coordd does not have; "+
+			"these keys remain only in etcd's files (there are up to %d)", len(c.v2Keys)))
 	}
 	if c.v2Unread != nil {
 		all = append(all, fmt.Sprintf("the names and URLs of etcd's members may be outdated: %v", c.v2Unread))
@@ -136,7 +134,7 @@ func fromV2(d datadir.Dir, stored *member.Set, index uint64) (*Cluster, error) {
 
 func fromStore(root etcdwal.Node) (*Cluster, error) {
 	c := newCluster()
-	c.v2Keys = len(root.Children["1"].Children) > 0
+	c.v2Keys.addBelow(root.Children["1"])
 	for name, node := range root.Children["0"].Children["members"].Children {
 		id, err := member.ParseID(name)
 		m := &member.Member{ID: id}
@@ -164,6 +162,7 @@ func (c *Cluster) apply(e *raftpb.Entry) error {
 		return c.change(e)
 	}
 	if node, v2 := etcdwal.V2(e); v2 {
+		c.v2Keys.addWrite(e, node.Path)
 		return c.writeV2(node)
 	}
 	r, err := etcdrules.Decode(e)
@@ -175,7 +174,6 @@ func (c *Cluster) apply(e *raftpb.Entry) error {
 }
 
 func (c *Cluster) writeV2(node etcdwal.Node) error {
-	c.v2Keys = c.v2Keys || strings.HasPrefix(node.Path, "/1/")
 	if ok, _ := path.Match("/0/members/*/attributes", node.Path); !ok {
 		return nil
 	}

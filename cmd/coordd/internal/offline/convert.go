@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,14 +16,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/recovery"
 	"github.com/coordd/coordd/snapshot"
 )
@@ -73,7 +70,11 @@ func (e *ForEtcd) Write(ctx context.Context, cmd *cobra.Command, path string, cr
 		return err
 	}
 	convert := func(w io.Writer) error { return cmp.Or(e.convert(ctx, cmd, w, scratch), context.Cause(ctx)) }
-	return exit.OfFile(WriteSnapshot(cmd, path, convert))
+	if err := WriteSnapshot(cmd, path, convert); err != nil {
+		return exit.OfFile(err)
+	}
+	noteEtcdRestore(cmd, scratch, path)
+	return nil
 }
 
 // convert writes the snapshot for the data file at scratch, which it changes.
@@ -195,22 +196,9 @@ func (e *ForEtcd) CatchUp(ctx context.Context, c *client.Client, timeout time.Du
 
 // warnOfLockout warns if no administrator could log in to an etcd with the data file at path.
 func warnOfLockout(cmd *cobra.Command, path string) {
-	b, err := backend.Open(path, backend.Options{ReadOnly: true})
-	if err != nil {
-		return // the conversion has read the file
-	}
-	defer b.Close() //nolint:errcheck // only read
-	store, err := auth.Open(b)
-	if err != nil {
-		return
-	}
-	if st := store.Current(); st.Enabled && !slices.ContainsFunc(st.Users(), func(name string) bool {
-		u := st.User(name)
-		return !u.NoPassword && slices.Contains(u.Roles, auth.Root)
-	}) {
-		terminal.Warn(cmd, "authentication is on, and no user with the role root has a password. etcd cannot use a secret, so only certificates of your own "+
-			"CA could log in. Unless you have those, run `coordd user add admin` and "+
-			"`coordd user grant-role admin root`, "+
-			"and save again (docs/migration.md#return-to-etcd).")
+	if needsCertificate(path) {
+		terminal.Warn(cmd, "authentication is on, and no user with the role root has a password. "+
+			"etcd cannot use a secret, so only certificates of your own CA could log in. "+
+			"Unless you have those, "+createAdministrator+", and save again (docs/migration.md#return-to-etcd).")
 	}
 }

@@ -40,6 +40,7 @@ func NewAbortTakeover(s *Settings) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		cmd.PrintErrln(unitNote)
 		return s.Printer(cmd).Show(output.View{
 			Simple: func(w *output.Lines) {
 				if changed {

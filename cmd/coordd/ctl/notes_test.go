@@ -1,0 +1,111 @@
+package ctl
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
+)
+
+// lacks runs a command line that must succeed without printing a text.
+func (l *lab) lacks(line, text string) {
+	l.t.Helper()
+	if out := l.want(line, 0); strings.Contains(out, text) {
+		l.t.Errorf("%s: want no %q, got:\n%s", line, text, out)
+	}
+}
+
+func TestTenantAddWarnsOfOldValues(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1")
+		const add = "tenant add --keys 9 --no-password "
+		for _, name := range []string{"kept", "overwritten", "overwritten", "compacted", "deleted"} {
+			l.want("put /tenants/"+name+"/k former-value", 0)
+		}
+		l.want("del /tenants/compacted/k", 0)
+		l.want("del /tenants/deleted/k", 0)
+		l.lacks(add+"fresh", "history")
+		l.want(add+"kept", 0, "already has 1 key")
+		l.want(add+"overwritten", 0, "Warning: the tenant can read")
+		out := l.want(add+"deleted", 0, "Warning: the tenant can read")
+		l.lacks(add+"deleted", "history")
+
+		l.want("history /tenants/deleted/k", 0, "former-value")
+		l.want(regexp.MustCompile(`coordd compaction \d+`).FindString(out), 0)
+		l.lacks("history /tenants/deleted/k", "former-value")
+		l.lacks(add+"compacted", "history")
+	})
+}
+
+func TestMemberChangesPrintNewSettings(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1", "m2", "m3")
+		l.restart(func(c *embed.Config) {
+			c.InitialCluster = ""
+			c.Join = []string{"m1:2380", "m2:2380", "m3:2380"}
+			c.Expect = 3
+		})
+		l.lacks("member update m3 --peer-urls http://m3:2380", "Note")
+		l.want("member remove m1", 0, "--join m2:2380,m3:2380 on", "--expect 2")
+		l.settle()
+		l.want("member add m4 --peer-urls http://m4:2380 --endpoints m2:2379", 0,
+			"--join m2:2380,m3:2380,m4:2380 on all members, and")
+	})
+}
+
+func TestSnapshotForEtcdPrintsTheWayBack(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1", "m2")
+		l.want("member add r --replica --peer-urls http://r:2380", 0)
+		const cluster = " --initial-cluster m1=http://m1:2380,m2=http://m2:2380 "
+		l.want("snapshot save --for-etcd 3.6 "+l.path("etcd.db"), 0, "etcdutl snapshot restore etcd.db",
+			"--name m1 --initial-advertise-peer-urls http://m1:2380"+cluster,
+			"--name m2 --initial-advertise-peer-urls http://m2:2380"+cluster,
+			"systemctl edit etcd")
+		l.lacks("snapshot save "+l.path("own.db"), "etcdutl")
+	})
+}
+
+func TestRestoreForOldReleaseWarnsOfLockout(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1")
+		l.want("user add root --no-password", 0)
+		l.want("user add admin:pw", 0)
+		l.want("role add coordd:backup", 0)
+		l.want("user grant-role admin coordd:backup", 0)
+		l.want("auth enable", 0)
+		restore := func(release string) string {
+			dir := l.t.TempDir()
+			l.want("snapshot save --user admin:pw "+dir+"/s.db", 0)
+			return "snapshot restore " + dir + "/s.db --data-dir " + dir + "/data --for-release " + release
+		}
+		const warning = "no user with the role root has a password"
+		l.want(restore("0.4"), 0, warning)
+		l.lacks(restore("0.5"), warning)
+		if _, err := l.nodes["m1"].Client().Users().GrantRole(l.t.Context(), "admin", root); err != nil {
+			l.t.Fatal(err)
+		}
+		l.lacks(restore("0.4"), warning)
+	})
+}
+
+// The command of the packages' timer succeeds only for an archive that can be restored.
+func TestCommandOfTheVerifyTimer(t *testing.T) {
+	unit := must.Get(os.ReadFile("../../../tools/dist/files/coordd-backup-verify.service"))(t)
+	command := regexp.MustCompile(`(?m)^ExecStart=/usr/bin/(.*)`).FindSubmatch(unit)[1]
+	inLab(t, func(l *lab) {
+		variables := map[string]string{"COORDD_BACKUP_URL": l.path("archive")}
+		line := os.Expand(string(command), func(name string) string { return variables[name] })
+		must.OK(l.t, os.Mkdir(l.path("archive"), 0o700))
+		if out, code := l.run(line); code == 0 {
+			l.t.Errorf("an empty archive has passed: %s", out)
+		}
+		l.flags = func(c *embed.Config) { c.Archive.URL = l.path("archive") }
+		l.found("m1")
+		l.settle()
+		l.want(line, 0, "Verified")
+	})
+}
