@@ -233,9 +233,11 @@ type Config struct {
 	filled optionGroups  // the groups before the program has changed them
 	unused []unusedInput // what Load has ignored about backups
 
-	derivedPeerURLs   []string // AdvertisePeerURLs if they follow from the listen URLs, see address.go
-	derivedClientURLs []string // the same for AdvertiseClientURLs
-	firstGuess        string   // the host in derived URLs with which the node starts, or "" before its start
+	// derivedPeerURLs is AdvertisePeerURLs if they follow from the listen URLs, see address.go.
+	derivedPeerURLs []string
+	// derivedClientURLs is AdvertiseClientURLs if they follow from the listen URLs.
+	derivedClientURLs []string
+	firstGuess        string // the host in derived URLs with which the node starts, or "" before its start
 }
 
 // DiscoveryOptions describe a discovery service: a running cluster with the help of which the
@@ -282,7 +284,7 @@ func (o TLSOptions) used() bool {
 type AuditOptions struct {
 	Path       string // file; "" disables the log
 	Reads      uint   // 1 logs each read, 100 logs one of 100, 0 logs none
-	Writes     uint   // the same for writes of keys, leases and locks
+	Writes     uint   // 1 logs each write of keys, leases and locks, 100 logs one of 100, 0 logs none
 	MaxSize    uint   // size from which a new file is started, in MB
 	MaxBackups uint   // number of old files to keep; 0 keeps all
 	MaxAge     uint   // days to keep old files; 0 keeps all

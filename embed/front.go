@@ -31,21 +31,26 @@ type front struct {
 	lg        *zap.Logger
 	listeners *listeners
 	http      *http.Server
-	metrics   *http.Server                // for the metrics URLs
-	pages     page                        // handler of http
-	checks    page                        // handler of metrics
-	refusing  *grpc.Server                // answers gRPC clients while there is no member, see admit
-	service   *service                    // nil without a member
-	failed    chan error                  // receives the first error of a listener
-	serving   errgroup.Group              // the goroutines of serve, report and warnOfLongStart
-	split     []net.Listener              // listeners made by package transport
-	callers   []net.Listener              // those of them for the gRPC server of the member
-	reason    atomic.Value                // a func() string, see waitFor
-	member    atomic.Pointer[server.Node] // set by attach
-	started   chan struct{}               // closed when the member is ready or stands aside, see endStart
-	start     sync.Once                   // of endStart
-	ending    context.Context             // ends when the front begins to end
-	end       func()                      // ends ending
+	// metrics serves the metrics URLs.
+	metrics  *http.Server
+	pages    page           // handler of http
+	checks   page           // handler of metrics
+	refusing *grpc.Server   // answers gRPC clients while there is no member, see admit
+	service  *service       // nil without a member
+	failed   chan error     // receives the first error of a listener
+	serving  errgroup.Group // the goroutines of serve, report and warnOfLongStart
+	split    []net.Listener // listeners made by package transport
+	// callers are the listeners in split that the gRPC server of the member serves.
+	callers []net.Listener
+	// reason holds the func() string that waitFor has set.
+	reason atomic.Value
+	// member is nil until attach sets it.
+	member  atomic.Pointer[server.Node]
+	started chan struct{} // closed when the member is ready or stands aside, see endStart
+	// start lets endStart act only once.
+	start  sync.Once
+	ending context.Context // ends when the front begins to end
+	end    func()          // ends ending
 }
 
 // service is the part of a front that needs a member.

@@ -60,19 +60,24 @@ type Node struct {
 	metrics   *registrations
 	listeners *listeners
 	memory    *bufconn.Listener // listener for connections of Dialer
-	dialed    chan struct{}     // see service
-	member    *server.Node
-	services  *rpc.Services
-	drain     *drain
-	conn      *inproc.Conn
-	web       *inproc.Conn // for HTTP clients, which need credentials
-	client    *client.Client
-	parent    *client.Client // of all clients of conn; unlike client, the program cannot close it
-	front     *front         // serves the listeners
-	leaders   leaders
+	// dialed gets a value when memory has a client.
+	dialed   chan struct{}
+	member   *server.Node
+	services *rpc.Services
+	drain    *drain
+	conn     *inproc.Conn
+	// web carries the calls of HTTP clients, which need credentials.
+	web    *inproc.Conn
+	client *client.Client
+	// parent is the parent of all clients of conn. Unlike client, the program cannot close it.
+	parent  *client.Client
+	front   *front // serves the listeners
+	leaders leaders
 
-	certificates certificateList                     // for reports
-	checks       protocol.Attachable[*client.Client] // or nil
+	// certificates has the certificates that reports list.
+	certificates certificateList
+	// checks is the result of Config.Checks if that needs a client, and otherwise nil.
+	checks protocol.Attachable[*client.Client]
 
 	stop     sync.Once
 	stopping chan struct{} // closed by Close

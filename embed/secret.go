@@ -24,9 +24,10 @@ type sharedSecret struct {
 	source                    *secret.Source
 	gate                      *secret.Gate
 	clients, peers, dialPeers transport.Issuer
-	changed                   chan struct{}                       // contains a value when users have changed
-	news                      chan struct{}                       // contains a value when the record has a new certificate
-	replaced                  *atomic.Pointer[map[secret.ID]bool] // see findReplaced
+	changed                   chan struct{} // contains a value when users have changed
+	news                      chan struct{} // contains a value when the record has a new certificate
+	// replaced has the credentials whose renewal another member has seen, see findReplaced.
+	replaced *atomic.Pointer[map[secret.ID]bool]
 }
 
 // openSecret reads the secret of a configuration.

@@ -15,12 +15,13 @@ type setting struct {
 	flag string
 	// key is the key in the file, with dots for nesting. It is empty if the setting, as in etcd,
 	// exists only as a flag.
-	key      string
-	value    *value
-	help     string // a phrase that describes the value
-	idle     string // the reason why no value has an effect; "" = the setting has an effect
-	differs  string // see shared; "" = the voters may differ
-	obsolete bool   // whether etcd accepts and ignores the flag; it has no field
+	key   string
+	value *value
+	help  string // a phrase that describes the value
+	idle  string // the reason why no value has an effect; "" = the setting has an effect
+	// differs describes the effect of different values on the voters. It is empty if they may differ.
+	differs  string
+	obsolete bool // whether etcd accepts and ignores the flag; it has no field
 	// emptyCounts reports whether an empty text in the file is a value. Otherwise it stands for the default.
 	emptyCounts bool
 }

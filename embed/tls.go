@@ -64,15 +64,20 @@ func (c *Config) tlsFiles(kind string, o TLSOptions, urls []string, lg *zap.Logg
 
 // security is the TLS of a node. A field is nil if the node does not need it.
 type security struct {
-	clients   *transport.ServerTLS // for client and metrics listeners
-	peers     *transport.ServerTLS // for peer listeners
-	dialPeers *transport.ClientTLS // for connections to other members
+	// clients secures the client and metrics listeners.
+	clients *transport.ServerTLS
+	// peers secures the peer listeners.
+	peers *transport.ServerTLS
+	// dialPeers secures the connections to other members.
+	dialPeers *transport.ClientTLS
 
-	servers, dialers []transport.TLSOptions // of the fields above, unless their certificate is generated
+	// servers and dialers are the options of the fields above, except those with a generated certificate.
+	servers, dialers []transport.TLSOptions
 
 	clientFiles TLSOptions
 	peerFiles   TLSOptions
-	callers     *certexpiry.Callers // of the client listeners
+	// callers tracks the certificates of callers at the client listeners.
+	callers *certexpiry.Callers
 
 	secret   sharedSecret
 	files    *usertext.Files

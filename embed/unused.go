@@ -28,7 +28,7 @@ var (
 
 // unusedInput is a flag, variable or key of the file whose value Load has not used.
 type unusedInput struct {
-	name string // as written
+	name string // the name as the user has written it
 	text string // the value, which may be a secret
 	why  string // continues a sentence that begins with the name
 }

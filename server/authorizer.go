@@ -16,7 +16,8 @@ import (
 type authorizer struct {
 	data   *applyloop.State
 	leader func() uint64
-	wait   func(ctx context.Context) error // see readindex.Indexer.Wait
+	// wait returns when this member has applied all that was committed before the call.
+	wait func(ctx context.Context) error
 }
 
 // newAuthorizer returns the part that checks permissions.

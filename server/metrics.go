@@ -29,14 +29,15 @@ type metrics struct {
 	putBytes         prometheus.Gauge
 	hash, hashKV     prometheus.Histogram
 	apply, request   timings
-	rangeTime        [2]prometheus.Observer // of failed and of successful reads
-	compaction       compaction
-	heartbeats       heartbeats
-	disk             disk
-	network          network
-	batches          batches
-	promotions       promotions
-	backup           backup.Metrics
+	// rangeTime has the durations of failed reads at index 0, and of successful reads at index 1.
+	rangeTime  [2]prometheus.Observer
+	compaction compaction
+	heartbeats heartbeats
+	disk       disk
+	network    network
+	batches    batches
+	promotions promotions
+	backup     backup.Metrics
 }
 
 // registry registers collectors and remembers errors. So a second node with the same Registerer

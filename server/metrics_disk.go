@@ -52,11 +52,13 @@ func (d *disk) phases(rebalance, spill, write time.Duration) {
 
 // compaction has the metrics of compactions. Only the apply loop uses it.
 type compaction struct {
-	rows                     prometheus.Counter
-	last                     prometheus.Gauge
-	total, rowPause, ixPause prometheus.Histogram // in milliseconds
+	rows prometheus.Counter
+	last prometheus.Gauge
+	// total and the two pauses are measured in milliseconds.
+	total, rowPause, ixPause prometheus.Histogram
 
-	begin time.Time // of the running compaction; zero if there is none
+	// begin is the start of the running compaction, or zero if there is none.
+	begin time.Time
 }
 
 func newCompaction(r *registry) compaction {

@@ -132,7 +132,8 @@ type heartbeats struct {
 	late prometheus.Counter
 
 	term uint64
-	last map[uint64]time.Time // by member
+	// last has the time of the latest heartbeat to each member.
+	last map[uint64]time.Time
 }
 
 // observe checks messages that are sent at the time now. A heartbeat is late if more than two ticks

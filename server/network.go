@@ -27,7 +27,8 @@ type FormingNetwork interface {
 // peerNetwork is how a member reaches the others. Only withNetwork knows whether it is real.
 type peerNetwork struct {
 	ask.Network
-	infos        ask.Network // for the questions of a running member
+	// infos carries the questions of a running member.
+	infos        ask.Network
 	newTransport func(peer.Config) (Transport, error)
 	relays       []*transport.Relay // the peer listeners
 	listens      bool               // other members can call this one

@@ -28,8 +28,9 @@ type snapshots struct {
 	data   *applyloop.State
 	files  *snap.Store // received snapshots
 	saved  prometheus.Histogram
-	commit func() uint64      // returns Raft's commit index
-	settle func(index uint64) // see applyloop.Loop.SettleSnapshot
+	commit func() uint64 // returns Raft's commit index
+	// settle tells the apply loop that the peer layer has finished with a received snapshot.
+	settle func(index uint64)
 	pace   transfer.Pacer
 	// arriving is the data file that this member is receiving, or nil. There is at most one, since each
 	// takes as much disk space as the data.

@@ -15,8 +15,10 @@ import (
 
 // leaseTimes has the times that puts with a TTL and named leases need. Keys points to it, so that it stays comparable.
 type leaseTimes struct {
-	minTTL   func() int64     // of a lease, in seconds
-	namesDue func() time.Time // see Leases.LeaseGrant
+	// minTTL returns the shortest TTL of a lease, in seconds.
+	minTTL func() int64
+	// namesDue returns the time until which a lease with a name waits for its format level.
+	namesDue func() time.Time
 }
 
 // prepareTTLs checks the puts with a TTL in req, and gives them the form for the log. The caller's messages stay as

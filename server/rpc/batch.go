@@ -46,8 +46,9 @@ type callsService struct {
 	methods  map[coorddpb.BatchCall_Method]grpc.MethodHandler // wrapped like those of plain calls
 	batches  bool
 	stopping context.Context
-	idle     atomic.Int32              // number of workers that wait
-	overflow atomic.Pointer[time.Time] // when a stream has last exceeded maxLargeReads, or nil
+	idle     atomic.Int32 // number of workers that wait
+	// overflow is when a stream has last exceeded maxLargeReads, or nil.
+	overflow atomic.Pointer[time.Time]
 }
 
 // registerCalls registers the service. The calls of the service KV that it carries have the handlers of plain ones, so
@@ -117,18 +118,20 @@ func (s *callsService) Batch(stream services.Calls_BatchServer) error {
 // sends what has been answered meanwhile.
 type batchStream struct {
 	*callsService
-	stream  services.Calls_BatchServer
-	work    chan *batchCall // to idle workers
-	wake    chan struct{}   // holds a token if the sender has something to do
-	room    chan struct{}   // holds a token for each call whose answer is not sent
+	stream services.Calls_BatchServer
+	// work passes calls to idle workers.
+	work    chan *batchCall
+	wake    chan struct{} // holds a token if the sender has something to do
+	room    chan struct{} // holds a token for each call whose answer is not sent
 	workers sync.WaitGroup
 
 	mu      sync.Mutex // guards the fields below, and the start of calls
 	running map[uint64]*batchCall
 	alarm   *batch.Alarm[*batchCall]
 	answers batch.Answers
-	small   bool  // the client has set small_answers
-	bytes   int   // of the requests without small_answers
+	small   bool // the client has set small_answers
+	// bytes is the size of the requests without small_answers.
+	bytes   int
 	flooded bool  // maxLargeReads was exceeded
 	closed  bool  // no further call starts
 	err     error // the reason, or nil if the running calls may finish

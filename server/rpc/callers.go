@@ -41,8 +41,10 @@ type Rights interface {
 type callers struct {
 	authorizer  Rights
 	credentials Credentials
-	passwords   compat.Passwords // or nil
-	trusted     bool             // see Services.RegisterTrusted
+	// passwords is nil if credentials does not implement it.
+	passwords compat.Passwords
+	// trusted reports whether calls need no credentials, see Services.RegisterTrusted.
+	trusted bool
 }
 
 // caller returns the caller of a call. Invalid credentials are no error while authentication is

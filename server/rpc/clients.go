@@ -31,11 +31,13 @@ const requestBurst = 16 * time.Second
 
 // clients limits the calls of each client. Any goroutine may use it.
 type clients struct {
-	calls   int        // maximum number of open calls of a client
-	rate    rate.Limit // maximum number of request bytes of a client per second
-	burst   int
-	watched int64                  // see maxWatched
-	refused *prometheus.CounterVec // by flag
+	calls int        // maximum number of open calls of a client
+	rate  rate.Limit // maximum number of request bytes of a client per second
+	burst int
+	// watched is the memory for the watchers of one client, in bytes.
+	watched int64
+	// refused counts refused calls, by the flag that sets the limit.
+	refused *prometheus.CounterVec
 
 	mu       sync.Mutex // guards the fields below and those of each client
 	all      map[string]*client

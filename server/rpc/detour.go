@@ -22,10 +22,13 @@ const detourTime = 3 * time.Second
 type detour struct {
 	follow func() (health.State, <-chan struct{})
 
-	mu        sync.Mutex     // guards the fields below
-	renewed   time.Time      // when they were reset; they are valid for detourTime
-	own       []net.Addr     // of the interfaces of this machine
-	returning map[string]int // by host, the dismissed clients of etcd that have not connected again
+	mu sync.Mutex // guards the fields below
+	// renewed is when own and returning were reset. They are valid for detourTime.
+	renewed time.Time
+	// own has the addresses of this machine's interfaces.
+	own []net.Addr
+	// returning counts, for each host, the dismissed clients of etcd that have not connected again.
+	returning map[string]int
 }
 
 // refuse returns the error for a unary call at a member that is slow for the given reason, or nil to serve it.

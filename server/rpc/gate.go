@@ -26,8 +26,10 @@ type gate struct {
 	node    *fullNode
 	metrics *metrics
 
-	capable atomic.Bool // the cluster has a version; this stays so
-	serves  atomic.Bool // and this member is a voter or a replica; this stays so, too
+	// capable is set for good when the cluster has a version.
+	capable atomic.Bool
+	// serves is set for good when capable is set and this member is a voter or a read replica.
+	serves atomic.Bool
 }
 
 // admit returns nil if the call is to be served, or the error for the client. req is the request,

@@ -21,8 +21,9 @@ type healthService struct {
 	healthpb.UnimplementedHealthServer
 	follow func() (health.State, <-chan struct{})
 
-	mu       sync.Mutex    // guards the fields below
-	off      bool          // see Services.SetServing
+	mu sync.Mutex // guards the fields below
+	// off reports whether Services.SetServing has turned the service off.
+	off      bool
 	switched chan struct{} // closed and replaced when off is set
 }
 

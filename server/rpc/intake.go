@@ -110,9 +110,11 @@ func (in *intake) refuse() error {
 // arrival is the memory of one call.
 type arrival struct {
 	*intake
-	mu      sync.Mutex // guards the fields below
-	held    int64      // of room
-	late    bool       // it counts as waiting instead
+	mu sync.Mutex // guards the fields below
+	// held is the number of bytes that the call has taken from room.
+	held int64
+	// late reports whether the call counts as waiting instead of holding room.
+	late    bool
 	arrived bool
 }
 

@@ -37,16 +37,17 @@ type method struct {
 // handlers wraps the handlers of services as the package comment describes.
 type handlers struct {
 	callers
-	gate     *gate
-	limits   *clients
-	intake   *intakes // nil for calls in batches
-	slow     *slowLog
-	audit    *audit.Log
-	trace    trace.Start // nil if disabled
-	leader   *leaderWatch
-	cutoff   *cutoff
-	detour   *detour
-	calls    *sync.Pool // of *call
+	gate   *gate
+	limits *clients
+	intake *intakes // nil for calls in batches
+	slow   *slowLog
+	audit  *audit.Log
+	trace  trace.Start // nil if disabled
+	leader *leaderWatch
+	cutoff *cutoff
+	detour *detour
+	// calls has unused values of *call.
+	calls    *sync.Pool
 	activity *activity.Recorder
 }
 
@@ -104,15 +105,17 @@ func (h *handlers) method(service string, info grpc.MethodInfo) *method {
 
 // call is a running unary call.
 type call struct {
-	h         *handlers
-	read      func(v any) error // the method decode; stored, since each use of a method value allocates
-	m         *method
-	ctx       context.Context
-	dec       func(v any) error // gRPC's
-	users     *auth.State       // the published users and roles at the start
-	rejectErr error             // why the caller was not identified, or nil
-	req       any               // the decoded request; nil before
-	from      *client           // nil unless the call is counted for its client
+	h    *handlers
+	read func(v any) error // the method decode; stored, since each use of a method value allocates
+	m    *method
+	ctx  context.Context
+	// dec is gRPC's function that decodes the request.
+	dec   func(v any) error
+	users *auth.State // the published users and roles at the start
+	// rejectErr is why the call is rejected, or nil. decode returns it after it has counted the request.
+	rejectErr error
+	req       any     // the decoded request; nil before
+	from      *client // nil unless the call is counted for its client
 	begin     time.Time
 	span      trace.Span // nil unless the call is traced
 }

@@ -51,11 +51,12 @@ type keepAlive struct {
 	service *LeaseService
 	stream  services.Lease_LeaseKeepAliveServer
 	ids     chan int64 // leases to renew; closed when the client sends no more, or when larger follows
-	larger  chan int64 // set by receive before it closes the first queue
-	failed  chan error // the error that ended receive
-	batch   []renewal
-	slow    int          // renewals that wait
-	late    chan renewal // results of renewals that waited
+	// larger is the queue that follows ids. receive sets it before it closes ids.
+	larger chan int64
+	failed chan error // the error that ended receive
+	batch  []renewal
+	slow   int          // renewals that wait
+	late   chan renewal // results of renewals that waited
 	// response is used again for each answer, since Send encodes it before it returns.
 	response rpcpb.LeaseKeepAliveResponse
 }

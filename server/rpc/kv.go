@@ -43,7 +43,8 @@ type KVService struct {
 	maxTxnOps int
 	chunk     int // approximate size of each message of a RangeStream, in bytes
 	pieces    piecePool
-	buffers   sync.Pool // of *rowBuffer
+	// buffers has unused values of *rowBuffer.
+	buffers sync.Pool
 }
 
 var _ services.KVServer = (*KVService)(nil)

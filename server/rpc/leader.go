@@ -17,7 +17,8 @@ const leaderChecks = 3
 type leaderWatch struct {
 	state  State
 	follow func() (health.State, <-chan struct{})
-	every  time.Duration // between checks: the election timeout
+	// every is the time between two checks, which is the election timeout.
+	every time.Duration
 
 	mu      sync.Mutex // guards the fields below
 	streams map[*leaderStream]struct{}
@@ -32,8 +33,10 @@ type leaderStream struct {
 
 // streamRule decides when a stream ends.
 type streamRule struct {
-	required bool           // it ends with errs.ErrNoLeader when the leader is lost
-	from     health.Contact // otherwise it ends with a refusal at this contact
+	// required makes the stream end with errs.ErrNoLeader when the leader is lost.
+	required bool
+	// from is the contact at which any other stream ends with a refusal.
+	from health.Contact
 }
 
 // watch returns a context derived from ctx. It ends by the rule, with the error for the client

@@ -30,8 +30,9 @@ type Leases interface {
 // gRPC.
 type LeaseService struct {
 	services.UnimplementedLeaseServer
-	leases  Leases
-	owners  compat.Owners // or nil
+	leases Leases
+	// owners is nil if leases does not implement it.
+	owners  compat.Owners
 	state   State
 	id      Identity
 	answers *budget.Budget

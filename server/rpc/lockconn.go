@@ -112,10 +112,12 @@ func (o *openConns) remove(c *trackedConn) {
 // trackedConn is a connection whose end can be observed.
 type trackedConn struct {
 	*pingConn
-	in     *openConns
-	since  time.Time
-	host   string       // see transport.Origin
-	ends   *hangup.Conn // below pingConn, so that it sees all frames
+	in    *openConns
+	since time.Time
+	// host is the address of the client without its port, see transport.Origin.
+	host string
+	// ends lies below pingConn, so that it sees all frames.
+	ends   *hangup.Conn
 	long   budget.Sender
 	shared *connshare.Conn // may be nil
 	fate   atomic.Int32    // 0 at first, then withLocks or dismissed

@@ -35,7 +35,8 @@ type pingConn struct {
 	mu sync.Mutex // guards the fields below
 	// current is closed when the client responds to the last ping. It is nil if there is none.
 	current chan struct{}
-	next    chan struct{} // the same for the ping after that, which is not written yet
+	// next is closed when the client responds to the following ping, which is not written yet.
+	next chan struct{}
 }
 
 // newPingConn returns a pingConn for a connection on which nothing was sent.
@@ -187,7 +188,7 @@ const (
 
 // frames finds the ends of HTTP/2 frames in a stream of bytes.
 type frames struct {
-	header  [9]byte // of the current frame
+	header  [9]byte // the header of the current frame
 	have    int     // length of the part of the next header that was added
 	payload int     // length of the missing part of the payload
 	data    [len(pingData)]byte

@@ -15,7 +15,8 @@ import (
 // ChangeLog replicates changes of the members. It implements membership.ChangeLog.
 type ChangeLog struct {
 	*Proposer
-	Repeat time.Duration // between two proposals of the same change
+	// Repeat is the time between two proposals of the same change.
+	Repeat time.Duration
 }
 
 // ChangeMembers proposes a change until it has a result. Raft drops a change while another one is not

@@ -168,11 +168,12 @@ func (p *Proposer) admit(req *requestpb.InternalRaftRequest) error {
 // Pending is a request that waits for its result.
 type Pending struct {
 	*Proposer
-	req       *requestpb.InternalRaftRequest
-	proposal  *raftnode.Proposal
-	result    <-chan apply.Result
-	begin     time.Time
-	applying  time.Time    // when this member began to apply it; zero if unknown
+	req      *requestpb.InternalRaftRequest
+	proposal *raftnode.Proposal
+	result   <-chan apply.Result
+	begin    time.Time
+	// applying is when this member began to apply the request, or zero if that is unknown.
+	applying  time.Time
 	seen      *appliedTerm // the last value of applied that was considered
 	snapshots int          // number of snapshots installed before the request was proposed
 }
