@@ -34,26 +34,66 @@ func (l *loader) adjust() error {
 		use    any
 		reason string
 	}{
-		{"auth-token", usedTokenOptions(c.AuthToken) != c.AuthToken, usedTokenOptions(c.AuthToken), "the other options have no effect"},
+		{
+			"auth-token",
+			usedTokenOptions(c.AuthToken) != c.AuthToken,
+			usedTokenOptions(c.AuthToken),
+			"the other options have no effect",
+		},
 		{"auth-token-ttl", c.AuthTokenTTL > maxTokenTTL, maxTokenTTL, "that is the maximum"},
-		{"auto-compaction-retention", c.AutoCompactionMode == "revision" && isPeriod, int64(period), "the mode revision counts a duration in nanoseconds; set --auto-compaction-mode to periodic"},
+		{
+			"auto-compaction-retention",
+			c.AutoCompactionMode == "revision" && isPeriod,
+			int64(period),
+			"the mode revision counts a duration in nanoseconds; set --auto-compaction-mode to periodic",
+		},
 		{"backend-batch-interval", c.BatchInterval < 0, 0, "it is negative"},
 		{"backend-batch-limit", c.BatchOps < 0, 0, "it is negative"},
 		{"compaction-batch-limit", c.CompactionBatch < 0, 0, "it is negative"},
-		{"discovery-dial-timeout", c.Discovery.DialTimeout == 0, d.Discovery.DialTimeout, "a dead connection must not block the start"},
-		{"discovery-keepalive-time", c.Discovery.KeepAliveTime == 0, d.Discovery.KeepAliveTime, "a dead connection must not block the start"},
-		{"discovery-keepalive-timeout", c.Discovery.KeepAliveTimeout == 0, d.Discovery.KeepAliveTimeout, "a dead connection must not block the start"},
+		{
+			"discovery-dial-timeout",
+			c.Discovery.DialTimeout == 0,
+			d.Discovery.DialTimeout,
+			"a dead connection must not block the start",
+		},
+		{
+			"discovery-keepalive-time",
+			c.Discovery.KeepAliveTime == 0,
+			d.Discovery.KeepAliveTime,
+			"a dead connection must not block the start",
+		},
+		{
+			"discovery-keepalive-timeout",
+			c.Discovery.KeepAliveTimeout == 0,
+			d.Discovery.KeepAliveTimeout,
+			"a dead connection must not block the start",
+		},
 		{"discovery-fallback", c.DiscoveryFallback == "proxy", d.DiscoveryFallback, "etcd's v2 proxy is not supported"},
-		{"distributed-tracing-sampling-rate", !c.Tracing && (c.TracingSamplingRate < 0 || c.TracingSamplingRate > 1_000_000), 0, "it is out of range"},
+		{
+			"distributed-tracing-sampling-rate",
+			!c.Tracing && (c.TracingSamplingRate < 0 || c.TracingSamplingRate > 1_000_000),
+			0,
+			"it is out of range",
+		},
 		{"downgrade-check-time", c.DowngradeCheckTime <= 0, d.DowngradeCheckTime, "upgrades need the check"},
 		{"logger", c.Log.Logger == "capnslog", d.Log.Logger, "there is no other logger"},
 		{"max-learners", c.MaxLearners < 1, 1, "each new member begins as a learner"},
-		{"max-request-bytes", c.MaxRequestBytes > largestRequest, largestRequest, "members cannot exchange larger entries"},
+		{
+			"max-request-bytes",
+			c.MaxRequestBytes > largestRequest,
+			largestRequest,
+			"members cannot exchange larger entries",
+		},
 		{"metrics", c.Metrics != "basic" && c.Metrics != "extensive", d.Metrics, "it is neither basic nor extensive"},
 		{"self-signed-cert-validity", c.SelfSignedYears == 0 && l.file != "", 1, "that is the minimum"},
 		{"self-signed-cert-validity", c.SelfSignedYears > 100, 100, "that is the maximum"},
 		{"watch-progress-notify-interval", c.WatchProgressInterval < 0, 0, "it is negative"},
-		{"watch-progress-notify-interval", c.WatchProgressInterval > 0 && c.WatchProgressInterval < minProgress, minProgress, "that is the minimum"},
+		{
+			"watch-progress-notify-interval",
+			c.WatchProgressInterval > 0 && c.WatchProgressInterval < minProgress,
+			minProgress,
+			"that is the minimum",
+		},
 	} {
 		if !a.when {
 			continue
@@ -76,7 +116,8 @@ func usedTokenOptions(text string) string {
 		d, err := time.ParseDuration(value)
 		isDefault := name == "ttl" && (value == "" || err == nil && d == 0)
 		// Validation refuses a known name in another spelling.
-		known := slices.Contains([]string{"pub-key", "priv-key", "sign-method", "ttl"}, strings.ToLower(strings.TrimSpace(name)))
+		names := []string{"pub-key", "priv-key", "sign-method", "ttl"}
+		known := slices.Contains(names, strings.ToLower(strings.TrimSpace(name)))
 		if !valid || parts[0] == "jwt" && known && !isDefault {
 			used = append(used, option)
 		}
@@ -88,7 +129,8 @@ func usedTokenOptions(text string) string {
 // etcd may have created a directory with them. It refuses a new path, where the member would miss its data.
 func (l *loader) checkStray() error {
 	paths := []string{"data-dir", "wal-dir", "backup-dir", "audit-log-path"}
-	for _, name := range append([]string{"name", "initial-cluster-token", "discovery-token", "log-outputs", "cors", "host-whitelist"}, paths...) {
+	texts := []string{"name", "initial-cluster-token", "discovery-token", "log-outputs", "cors", "host-whitelist"}
+	for _, name := range append(texts, paths...) {
 		text := byFlag(l.all, name).value.String()
 		found := spelling.Stray(text)
 		if found == "" {

@@ -58,8 +58,10 @@ func (c *Config) checkArchive() error {
 	case o.Interval < 10*time.Millisecond || o.Interval > time.Hour:
 		return fmt.Errorf("--backup-upload-interval is %v: set it to a time from 10ms to 1h", o.Interval)
 	case o.Retention != 0 && o.Retention < time.Second:
-		return fmt.Errorf("--backup-retention is %v: set it to a time such as 7d, or to 0 to keep everything", o.Retention)
-	case slices.ContainsFunc(o.Recipients, func(r string) bool { return !strings.HasPrefix(r, "age1") || strings.ContainsAny(r, " \n") }):
+		return fmt.Errorf("--backup-retention is %v: set it to a time such as 7d, or to 0 to keep everything",
+			o.Retention)
+	case slices.ContainsFunc(o.Recipients,
+		func(r string) bool { return !strings.HasPrefix(r, "age1") || strings.ContainsAny(r, " \n") }):
 		return errors.New("--backup-recipients must be age public keys, which begin with age1, separated by commas: " +
 			"`age-keygen -y FILE` prints the public key of an identity file")
 	case strings.Contains(strings.ToUpper(o.IdentityFile), "AGE-SECRET-KEY-"):

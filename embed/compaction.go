@@ -18,7 +18,8 @@ const maxHours = uint64((1<<63 - 1) / time.Hour)
 func (c *Config) autoCompaction() (retention.Policy, error) {
 	value := strings.TrimPrefix(c.AutoCompactionRetention, "+")
 	invalid := func(expected string) (retention.Policy, error) {
-		return retention.Policy{}, fmt.Errorf("error parsing CompactionRetention: --auto-compaction-retention is %q: set it to a number of %s", value, expected)
+		return retention.Policy{}, fmt.Errorf("error parsing CompactionRetention: --auto-compaction-retention is %q: set it to a number of %s",
+			value, expected)
 	}
 	switch c.AutoCompactionMode {
 	case "periodic":
@@ -37,5 +38,6 @@ func (c *Config) autoCompaction() (retention.Policy, error) {
 		}
 		return retention.Policy{Revisions: int64(revisions)}, nil
 	}
-	return retention.Policy{}, fmt.Errorf("unknown auto-compaction-mode %q: set --auto-compaction-mode to periodic or revision", c.AutoCompactionMode)
+	return retention.Policy{}, fmt.Errorf("unknown auto-compaction-mode %q: set --auto-compaction-mode to periodic or revision",
+		c.AutoCompactionMode)
 }

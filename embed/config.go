@@ -20,8 +20,8 @@ import (
 // environment variables and a file, and change its fields before [Start]. The zero Config is not
 // valid, because many fields need a value.
 //
-// The fields before Logger belong to flags, which "coordd --help" describes. The fields from Logger on can only be set in Go. Fields without an
-// effect exist for flags of etcd.
+// The fields before Logger belong to flags, which "coordd --help" describes. The fields from Logger on can only be set
+// in Go. Fields without an effect exist for flags of etcd.
 //
 // Config has a field for each setting. A table (table.go) connects each field with a flag, an
 // environment variable, a key in the configuration file, and a help text. Names and defaults are
@@ -93,9 +93,10 @@ type Config struct {
 	// Join has the addresses of all members, as host:port or as dns://host:port for all addresses of
 	// a DNS name. A member without data then joins or founds their cluster by itself, and ignores the
 	// three fields above.
-	Join                []string
-	Expect              int    // number of members that found a cluster by Join; 0 if this member may only join one
-	Replica             bool   // whether a member without data joins by Join as a replica, which serves clients and has no vote
+	Join   []string
+	Expect int // number of members that found a cluster by Join; 0 if this member may only join one
+	// Replica makes a member without data join by Join as a read replica, which serves clients and has no vote.
+	Replica             bool
 	LeaderPriority      int    // the leader hands over to a healthy voter with a higher priority
 	KeepSlowLeader      bool   // whether only the election timeout replaces a slow or silent leader
 	RefuseWhenSlow      bool   // whether a slow follower refuses clients of other machines, which must know all members
@@ -125,9 +126,11 @@ type Config struct {
 
 	CORS          []string // origins from which browsers may send requests; "*" allows all
 	HostWhitelist []string // host names accepted in HTTP requests without TLS; "*" accepts all
-	AuthToken     string   // kind of tokens: "simple"; "jwt" with sign-method, pub-key, priv-key and ttl as ",name=value"; or "" for client certificates only
-	AuthTokenTTL  uint     // idle time after which a simple token expires, in seconds
-	BcryptCost    uint     // cost of hashing a password, from 4 to 31
+	// AuthToken is the kind of tokens: "simple"; "jwt" with sign-method, pub-key, priv-key and ttl as ",name=value"; or
+	// "" for client certificates only.
+	AuthToken    string
+	AuthTokenTTL uint // idle time after which a simple token expires, in seconds
+	BcryptCost   uint // cost of hashing a password, from 4 to 31
 
 	Audit   AuditOptions // audit log
 	Log     LogOptions   // log of the command coordd; programs set Logger instead

@@ -30,7 +30,8 @@ func (c ownConn) Invoke(ctx context.Context, method string, args, reply any, opt
 		if err == nil || errors.Is(grpcerr.FromStatus(err), errs.ErrCompacted) {
 			_ = c.n.member.AwaitCompaction(ctx) // the compaction is committed in any case
 		}
-	case status.Code(err) == codes.ResourceExhausted && grpcerr.FromStatus(err) == errs.ErrNoSpace: // not the quota of a prefix
+	// The quota of a prefix has another error.
+	case status.Code(err) == codes.ResourceExhausted && grpcerr.FromStatus(err) == errs.ErrNoSpace:
 		return advised{err, c.n.spaceAdvice()}
 	}
 	return err

@@ -40,11 +40,13 @@ func (c *Config) discover(ctx context.Context, lg *zap.Logger) (err error) {
 		return nil
 	}
 	if !c.discovers() {
-		c.AdvertisePeerURLs, err = ownurls.Respell(ctx, net.DefaultResolver, c.Name, c.InitialCluster, c.AdvertisePeerURLs)
+		c.AdvertisePeerURLs, err = ownurls.Respell(ctx, net.DefaultResolver, c.Name, c.InitialCluster,
+			c.AdvertisePeerURLs)
 		return err
 	}
 	if c.DiscoverySRV != "" {
-		c.InitialCluster, c.AdvertisePeerURLs, err = discovery.Members(ctx, net.DefaultResolver, c.DiscoverySRV, c.DiscoverySRVName, c.Name, c.AdvertisePeerURLs)
+		c.InitialCluster, c.AdvertisePeerURLs, err = discovery.Members(ctx, net.DefaultResolver, c.DiscoverySRV,
+			c.DiscoverySRVName, c.Name, c.AdvertisePeerURLs)
 		if err != nil {
 			return fmt.Errorf("--discovery-srv: %w", err)
 		}
@@ -59,7 +61,9 @@ func (c *Config) discover(ctx context.Context, lg *zap.Logger) (err error) {
 func (c *Config) register(ctx context.Context, lg *zap.Logger) error {
 	d := c.Discovery
 	opts := []client.Option{
-		client.WithDialTimeout(d.DialTimeout), client.WithKeepAlive(d.KeepAliveTime, d.KeepAliveTimeout), client.WithLogger(lg.Named("discovery")),
+		client.WithDialTimeout(d.DialTimeout),
+		client.WithKeepAlive(d.KeepAliveTime, d.KeepAliveTimeout),
+		client.WithLogger(lg.Named("discovery")),
 	}
 	if !d.InsecureTransport || d.InsecureSkipVerify || d.CAFile != "" || d.CertFile != "" {
 		opts = append(opts, client.WithTLSFiles(transport.TLSOptions{

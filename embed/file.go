@@ -35,7 +35,10 @@ const (
 func (l *loader) readFile(vars []variable) error {
 	for name := range l.given {
 		if name != configFile {
-			l.note(zap.WarnLevel, "ignored command-line flag in favor of config file", zap.String("flag", "--"+name), zap.String("config-file", l.file))
+			l.note(zap.WarnLevel,
+				"ignored command-line flag in favor of config file",
+				zap.String("flag", "--"+name),
+				zap.String("config-file", l.file))
 		}
 	}
 	for _, s := range l.all {
@@ -46,7 +49,10 @@ func (l *loader) readFile(vars []variable) error {
 	for _, v := range vars {
 		if v.name != "ETCD_CONFIG_FILE" && v.name != "COORDD_CONFIG_FILE" && !slices.Contains(envKnown, v.name) {
 			l.skip(v.name, v.text, besideFile)
-			l.note(zap.WarnLevel, "ignored environment variable in favor of config file", zap.String("environment-variable", v.name), zap.String("config-file", l.file))
+			l.note(zap.WarnLevel,
+				"ignored environment variable in favor of config file",
+				zap.String("environment-variable", v.name),
+				zap.String("config-file", l.file))
 		}
 	}
 	l.reset()
@@ -54,7 +60,9 @@ func (l *loader) readFile(vars []variable) error {
 	if err != nil {
 		return fmt.Errorf("configuration file: %w: check --config-file", err)
 	}
-	l.note(zap.InfoLevel, "loaded configuration from a file, other configuration command line flags and environment variables will be ignored if provided", zap.String("path", l.file))
+	l.note(zap.InfoLevel,
+		"loaded configuration from a file, other configuration command line flags and environment variables will be ignored if provided",
+		zap.String("path", l.file))
 	if err := l.decode(usertext.Decode(data)); err != nil {
 		return fmt.Errorf("configuration file %s: %w", l.file, err)
 	}
@@ -77,7 +85,9 @@ func (l *loader) decode(data []byte) error {
 		return err
 	}
 	if len(tree) == 0 {
-		l.note(zap.WarnLevel, "the configuration file has no settings; using the defaults", zap.String("config-file", l.file))
+		l.note(zap.WarnLevel,
+			"the configuration file has no settings; using the defaults",
+			zap.String("config-file", l.file))
 	}
 	unknown := map[string]any{}
 	if err := l.walk("", tree, unknown); err != nil {
@@ -113,8 +123,10 @@ func (l *loader) checkNumbers(data []byte, tree map[string]any) error {
 	for _, key := range slices.Sorted(maps.Keys(written)) {
 		n, isNumber := tree[key].(json.Number)
 		s := byKey(l.all, strings.ToLower(key))
-		if isNumber && s != nil && s.value.kind == kindText && !s.value.anyScalar && s.flag != "auto-compaction-retention" && n.String() != written[key] {
-			return fmt.Errorf("%s: YAML reads %s as the number %s: write the text that you mean in quotes", key, written[key], n)
+		if isNumber && s != nil && s.value.kind == kindText && !s.value.anyScalar &&
+			s.flag != "auto-compaction-retention" && n.String() != written[key] {
+			return fmt.Errorf("%s: YAML reads %s as the number %s: write the text that you mean in quotes",
+				key, written[key], n)
 		}
 	}
 	return nil
@@ -140,7 +152,8 @@ func (l *loader) checkDropped(data []byte) error {
 		}
 		for _, item := range later {
 			l.skip(fmt.Sprint(item.Key), item.Value, "is below a line --- in the configuration file")
-			dropped = append(dropped, fmt.Sprintf("%v is in a second document, which is not read: remove the line --- above it", item.Key))
+			dropped = append(dropped, fmt.Sprintf("%v is in a second document, which is not read: remove the line --- above it",
+				item.Key))
 		}
 	}
 	for _, problem := range dropped {
@@ -207,7 +220,9 @@ func (l *loader) walk(prefix string, block, unknown map[string]any) error {
 // checkNanoseconds warns of a duration whose number is so small that the user has probably meant another unit.
 func (l *loader) checkNanoseconds(key string, n json.Number) {
 	if d, err := n.Int64(); err == nil && d > 0 && time.Duration(d) < time.Millisecond {
-		l.note(zap.WarnLevel, fmt.Sprintf("%s is %d nanoseconds: write a unit, as in %[2]ds or %[2]dms", key, d), zap.String("config-file", l.file))
+		l.note(zap.WarnLevel,
+			fmt.Sprintf("%s is %d nanoseconds: write a unit, as in %[2]ds or %[2]dms", key, d),
+			zap.String("config-file", l.file))
 	}
 }
 

@@ -84,7 +84,8 @@ func renamedFlag(name string, s *setting) formerFlag {
 
 // gateFlag returns a flag that switches a feature.
 func gateFlag(name string, f featuregate.Feature) formerFlag {
-	return formerFlag{name, kindBool, fmt.Sprintf("--feature-gates=%s=true|false", f), func(l *loader, text string) error {
+	successor := fmt.Sprintf("--feature-gates=%s=true|false", f)
+	return formerFlag{name, kindBool, successor, func(l *loader, text string) error {
 		var on bool
 		if err := boolean(&on).Set(text); err != nil {
 			return err
@@ -107,7 +108,8 @@ func (l *loader) debug(text string) error {
 
 func (l *loader) v2API(text string) error {
 	if on, err := strconv.ParseBool(text); on || err != nil {
-		l.note(zap.WarnLevel, "the configuration enables etcd's v2 API, which coordd does not serve: switch its clients to the v3 API")
+		l.note(zap.WarnLevel,
+			"the configuration enables etcd's v2 API, which coordd does not serve: switch its clients to the v3 API")
 	}
 	return nil
 }
@@ -150,7 +152,10 @@ func (l *loader) translateFormer() error {
 		if f.successor == "" {
 			l.note(zap.InfoLevel, "ignored a flag of an earlier etcd", zap.String("flag", "--"+f.name))
 		} else {
-			l.note(zap.InfoLevel, "used a flag of an earlier etcd", zap.String("flag", "--"+f.name), zap.String("successor", f.successor))
+			l.note(zap.InfoLevel,
+				"used a flag of an earlier etcd",
+				zap.String("flag", "--"+f.name),
+				zap.String("successor", f.successor))
 		}
 	}
 	return nil

@@ -25,8 +25,8 @@ import (
 )
 
 // front serves the listeners of a node from their opening on. At first, it answers all clients with the reason why the
-// member is not ready (waiting.go). After attach, they get the services of the member. HTTP connections remain open, and
-// no new connection is refused meanwhile.
+// member is not ready (waiting.go). After attach, they get the services of the member. HTTP connections remain open,
+// and no new connection is refused meanwhile.
 type front struct {
 	lg        *zap.Logger
 	listeners *listeners
@@ -150,7 +150,8 @@ func (f *front) serve(what string, serve func(net.Listener) error, ln net.Listen
 	f.serving.Go(func() error {
 		nameLoop("serve-" + strings.ToLower(what))
 		err := serve(ln)
-		if err == nil || errors.Is(err, http.ErrServerClosed) || errors.Is(err, grpc.ErrServerStopped) || isClosed(err) {
+		if err == nil || errors.Is(err, http.ErrServerClosed) || errors.Is(err, grpc.ErrServerStopped) ||
+			isClosed(err) {
 			return nil
 		}
 		select {

@@ -43,7 +43,14 @@ var featureTable = map[featuregate.Feature]featuregate.Spec{
 }
 
 // effective are the gates that have an effect, in the order of the help text.
-var effective = []featuregate.Feature{leaseCheckpoint, priorityRequest, writeRetry, directSockets, compactHashCheck, initialCorruptCheck}
+var effective = []featuregate.Feature{
+	leaseCheckpoint,
+	priorityRequest,
+	writeRetry,
+	directSockets,
+	compactHashCheck,
+	initialCorruptCheck,
+}
 
 // gateNames returns the gates that have an effect and their defaults, for the help text.
 func gateNames() string {

@@ -45,7 +45,8 @@ func (c *Config) mergeGroups() (_ *Config, err error) {
 		case same(flat, initial):
 			flat.Set(grouped)
 		default:
-			err = fmt.Errorf("embed: Config.%[1]s and the deprecated Config.%[2]s.%[1]s have different values: set only Config.%[1]s", name, group)
+			err = fmt.Errorf("embed: Config.%[1]s and the deprecated Config.%[2]s.%[1]s have different values: set only Config.%[1]s",
+				name, group)
 		}
 	})
 	return r.fillGroups(), err

@@ -75,7 +75,11 @@ func bind(ctx context.Context, c *Config, tls security, lg *zap.Logger) (_ *list
 		ls.shares = limit.shares
 		forAPI = append(forAPI, transport.WithTracker(limit.shares))
 	}
-	forPeers := []transport.Option{transport.WithTLS(tls.peers), transport.WithReject(logRejections("peer", lg)), transport.WithClientSAN(!c.PeerTLS.SkipClientSAN)}
+	forPeers := []transport.Option{
+		transport.WithTLS(tls.peers),
+		transport.WithReject(logRejections("peer", lg)),
+		transport.WithClientSAN(!c.PeerTLS.SkipClientSAN),
+	}
 	for _, l := range []struct {
 		to      *[]listener
 		urls    []string
@@ -98,7 +102,9 @@ func bind(ctx context.Context, c *Config, tls security, lg *zap.Logger) (_ *list
 				continue // the listener for https serves both
 			}
 			ln, err := c.listen(ctx, u, append([]transport.Option{
-				transport.WithReusePort(c.ReusePort), transport.WithReuseAddress(c.ReuseAddress), transport.WithLimit(l.limit),
+				transport.WithReusePort(c.ReusePort),
+				transport.WithReuseAddress(c.ReuseAddress),
+				transport.WithLimit(l.limit),
 				transport.WithPlainSockets(!c.enabled(directSockets)), transport.WithClear(clearTwin),
 				transport.WithSilence(c.KeepAliveTimeout), // so that the session of a vanished client ends soon
 			}, l.options...)...)

@@ -24,7 +24,8 @@ var envKnown = []string{
 	"ETCD_VERIFY", "ETCD_UNSUPPORTED_ARCH", "COORDD_VERIFY",
 
 	"COORDD_ENDPOINTS", "COORDD_CACERT", "COORDD_CERT", "COORDD_KEY", "COORDD_USER", "COORDD_PASSWORD",
-	"COORDD_AUTH_JWT_TOKEN", "COORDD_WRITE_OUT", "COORDD_HEX", "COORDD_INSECURE_DISCOVERY", "COORDD_DIAL_TIMEOUT", "COORDD_COMMAND_TIMEOUT",
+	"COORDD_AUTH_JWT_TOKEN", "COORDD_WRITE_OUT", "COORDD_HEX", "COORDD_INSECURE_DISCOVERY",
+	"COORDD_DIAL_TIMEOUT", "COORDD_COMMAND_TIMEOUT",
 	"COORDD_KEEPALIVE_TIME", "COORDD_KEEPALIVE_TIMEOUT", "COORDD_INSECURE_TRANSPORT", "COORDD_INSECURE_SKIP_TLS_VERIFY",
 	"COORDD_DEBUG", "COORDD_CREDENTIALS", "COORDD_MAX_RECV_BYTES",
 }
@@ -96,7 +97,8 @@ func Load(args, environ []string) (*Loaded, error) {
 	if err := l.environment(env); err != nil {
 		return nil, err
 	}
-	for _, step := range []func() error{l.translateFormer, l.adjust, l.expandHome, l.checkStray, l.secureDefaults, l.finish} {
+	steps := []func() error{l.translateFormer, l.adjust, l.expandHome, l.checkStray, l.secureDefaults, l.finish}
+	for _, step := range steps {
 		if err := step(); err != nil {
 			for _, warning := range l.repeats { // a dropped value may be the cause, and no log will have the notes
 				err = fmt.Errorf("%w; %s", err, warning)
@@ -178,7 +180,8 @@ func (l *loader) parse(args []string) error {
 		return &UsageError{err}
 	}
 	if fs.NArg() > 0 {
-		return fmt.Errorf("%q is not a valid flag: flags begin with --, and boolean flags need an equals sign before the value", fs.Arg(0))
+		return fmt.Errorf("%q is not a valid flag: flags begin with --, and boolean flags need an equals sign before the value",
+			fs.Arg(0))
 	}
 	fs.Visit(func(f *flag.Flag) { l.given[f.Name] = true })
 	if l.given["config"] {
@@ -252,7 +255,8 @@ func (l *loader) variable(v variable, from map[string]variable) error {
 		return nil
 	}
 	if used, ok := from[s.flag]; ok && used.text != v.text {
-		return fmt.Errorf("environment variables %s and %s set the same flag to different values: unset one", used.name, v.name)
+		return fmt.Errorf("environment variables %s and %s set the same flag to different values: unset one",
+			used.name, v.name)
 	} else if ok {
 		return nil
 	}
@@ -263,7 +267,8 @@ func (l *loader) variable(v variable, from map[string]variable) error {
 		return nil
 	}
 	if l.given[s.flag] {
-		return fmt.Errorf("conflicting environment variable %s is shadowed by corresponding command-line flag --%s: unset the variable, or remove the flag", v.name, s.flag)
+		return fmt.Errorf("conflicting environment variable %s is shadowed by corresponding command-line flag --%s: unset the variable, or remove the flag",
+			v.name, s.flag)
 	}
 	if err := s.value.Set(v.text); err != nil {
 		return fmt.Errorf("invalid value %q for environment variable %s: %w", v.text, v.name, err)
@@ -273,7 +278,10 @@ func (l *loader) variable(v variable, from map[string]variable) error {
 	if strings.Contains(s.flag, "password") || secret.CheckPath(text) != nil {
 		text = "(hidden)"
 	}
-	l.note(zap.InfoLevel, "recognized and used environment variable", zap.String("variable-name", v.name), zap.String("variable-value", text))
+	l.note(zap.InfoLevel,
+		"recognized and used environment variable",
+		zap.String("variable-name", v.name),
+		zap.String("variable-value", text))
 	return nil
 }
 
@@ -292,7 +300,8 @@ func (l *loader) named(name string) *setting {
 // finish checks the rules that depend on which flags were set, and validates the configuration.
 func (l *loader) finish() error {
 	c := l.Config
-	if l.given["listen-client-urls"] && !l.given["advertise-client-urls"] && (len(c.Join) > 0 || c.Expect != 0 || l.file != "") {
+	if l.given["listen-client-urls"] && !l.given["advertise-client-urls"] &&
+		(len(c.Join) > 0 || c.Expect != 0 || l.file != "") {
 		// With --join, all members can have the same flags. In a file, etcd does not require the key.
 		c.AdvertiseClientURLs, c.derivedClientURLs = c.derive(nil, nil, c.ListenClientURLs)
 	} else if l.given["listen-client-urls"] && !l.given["advertise-client-urls"] {
@@ -302,7 +311,8 @@ func (l *loader) finish() error {
 		c.InitialCluster = "" // etcd's default, which packages write out
 	}
 	ways := 0
-	for _, given := range []bool{c.InitialCluster != "", len(c.Join) > 0, c.DiscoverySRV != "", len(c.Discovery.Endpoints) > 0} {
+	sources := []bool{c.InitialCluster != "", len(c.Join) > 0, c.DiscoverySRV != "", len(c.Discovery.Endpoints) > 0}
+	for _, given := range sources {
 		if given {
 			ways++
 		}
@@ -313,7 +323,9 @@ func (l *loader) finish() error {
 	if (c.Discovery.Token != "") != (len(c.Discovery.Endpoints) > 0) {
 		return errors.New("both --discovery-token and --discovery-endpoints must be set: set both or neither")
 	}
-	follows := c.InitialCluster == "" || slices.ContainsFunc(c.ListenPeerURLs, listensAtAll) && !strings.Contains(c.InitialCluster, DefaultPeerURL) && !c.resolved().hasWAL()
+	follows := c.InitialCluster == "" ||
+		slices.ContainsFunc(c.ListenPeerURLs, listensAtAll) && !strings.Contains(c.InitialCluster, DefaultPeerURL) &&
+			!c.resolved().hasWAL()
 	if !l.given["initial-advertise-peer-urls"] && follows && l.given["listen-peer-urls"] {
 		c.AdvertisePeerURLs = nil // the default is no setting
 		c.AdvertisePeerURLs, c.derivedPeerURLs = c.derive(nil, nil, c.ListenPeerURLs)

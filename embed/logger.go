@@ -81,7 +81,10 @@ func NewLogger(o LogOptions, stdout, stderr io.Writer) (*zap.Logger, func() erro
 		return nil, nil, err
 	}
 	core := zapcore.NewSamplerWithOptions(zapcore.NewCore(encoder, out, level), time.Second, 100, 100)
-	return zap.New(core, zap.AddCaller(), zap.AddStacktrace(zapcore.PanicLevel), zap.ErrorOutput(out)), closeOutputs, nil
+	return zap.New(core,
+		zap.AddCaller(),
+		zap.AddStacktrace(zapcore.PanicLevel),
+		zap.ErrorOutput(out)), closeOutputs, nil
 }
 
 func (o LogOptions) encoder() zapcore.Encoder {
@@ -106,7 +109,10 @@ func (o LogOptions) encoder() zapcore.Encoder {
 
 // open opens all outputs, each behind a buffer of its own. It returns a writer to all of them, and
 // a function that closes them.
-func (o LogOptions) open(stdout, stderr io.Writer, reportDropped func(n int) []byte) (zapcore.WriteSyncer, func() error, error) {
+func (o LogOptions) open(
+	stdout, stderr io.Writer,
+	reportDropped func(n int) []byte,
+) (zapcore.WriteSyncer, func() error, error) {
 	var buffers []zapcore.WriteSyncer
 	var closers []func() error
 	closeAll := func() error {

@@ -20,7 +20,8 @@ func (c *Config) defaultMetrics() error {
 		r := prometheus.NewRegistry()
 		c.Registerer = r
 		c.Gatherer = r
-		return errors.Join(r.Register(collectors.NewGoCollector()), r.Register(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})))
+		return errors.Join(r.Register(collectors.NewGoCollector()),
+			r.Register(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})))
 	}
 	if g, ok := c.Registerer.(prometheus.Gatherer); ok && c.Gatherer == nil {
 		c.Gatherer = g

@@ -24,7 +24,8 @@ func (c *Config) mistakes(a *archive.Archive) (all []error, withhold error) {
 			withhold = encryption
 		}
 		scheme, _, _ := strings.Cut(strings.ToLower(c.Archive.URL), ":")
-		all = append(all, encryption, c.Archive.identityMistake(a), placeMistake("--backup-url", c.Archive.URL, scheme != "s3" && scheme != "file"))
+		all = append(all, encryption, c.Archive.identityMistake(a),
+			placeMistake("--backup-url", c.Archive.URL, scheme != "s3" && scheme != "file"))
 	}
 	return slices.DeleteFunc(all, func(err error) bool { return err == nil }), withhold
 }
@@ -35,9 +36,11 @@ func (c *Config) encryptionMistake() error {
 	plain := len(c.Archive.Recipients) == 0
 	switch u, lost := c.lostRecipients(); {
 	case lost && plain:
-		return fmt.Errorf("%s %s, so the archive would not be encrypted: %s; for a readable archive, remove the setting", u.name, u.why, cure)
+		return fmt.Errorf("%s %s, so the archive would not be encrypted: %s; for a readable archive, remove the setting",
+			u.name, u.why, cure)
 	case lost:
-		return fmt.Errorf("%s %s, so one of its keys cannot decrypt the archive: %s, and remove the other setting", u.name, u.why, cure)
+		return fmt.Errorf("%s %s, so one of its keys cannot decrypt the archive: %s, and remove the other setting",
+			u.name, u.why, cure)
 	case plain && c.Archive.IdentityFile != "":
 		return errors.New("--backup-identity-file only decrypts, so the archive would not be encrypted: " +
 			"set --backup-recipients to the output of `age-keygen -y FILE`; for a readable archive, remove --backup-identity-file")
@@ -52,9 +55,11 @@ func (o ArchiveOptions) identityMistake(a *archive.Archive) error {
 	case !o.restores() || a.Encrypt == nil:
 		return nil
 	case a.Decrypt == nil:
-		return errors.New(problem + ": set --backup-identity-file to a file with the identity of one of the --backup-recipients")
+		return errors.New(problem +
+			": set --backup-identity-file to a file with the identity of one of the --backup-recipients")
 	case !decryptsItself(a):
-		return errors.New(problem + ": add the identity of one of the --backup-recipients to the file of --backup-identity-file")
+		return errors.New(problem +
+			": add the identity of one of the --backup-recipients to the file of --backup-identity-file")
 	}
 	return nil
 }

@@ -37,7 +37,8 @@ func (n *Node) warnOfRoot() {
 	}
 	owner := ownerOf(info)
 	n.lg.Warn("this member runs as root, but its data belong to another user, who cannot open the files that it creates",
-		zap.String("data-dir", n.cfg.Dir), zap.Uint32("owner", owner),
+		zap.String("data-dir", n.cfg.Dir),
+		zap.Uint32("owner", owner),
 		zap.String("next-step", fmt.Sprintf("stop the member, run chown -R %d on its data and WAL directories, "+
 			"and start it as that user (in a pod, set runAsUser)", owner)))
 }

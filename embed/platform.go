@@ -20,11 +20,13 @@ func (p platform) check() error {
 	var reason, remedy string
 	switch {
 	case p.system == "windows":
-		reason, remedy = "it renames files that are open, which Windows refuses", "on Linux, for example in WSL 2 or in a container"
+		reason = "it renames files that are open, which Windows refuses"
+		remedy = "on Linux, for example in WSL 2 or in a container"
 	case p.bits < 64:
 		reason, remedy = "it maps its data file into memory, for which 32-bit addresses are too small", "as a 64-bit program on a 64-bit system"
 	default:
 		return nil
 	}
-	return fmt.Errorf("a member cannot run on %s/%s, because %s: run it %s; clients can connect to it from here", p.system, p.arch, reason, remedy)
+	return fmt.Errorf("a member cannot run on %s/%s, because %s: run it %s; clients can connect to it from here",
+		p.system, p.arch, reason, remedy)
 }

@@ -88,7 +88,8 @@ func (n *Node) clientsPassAsMembers() bool {
 	}
 	trusted := n.tls.readFile(peers.TrustedCAFile).certs
 	return slices.ContainsFunc(n.tls.readFile(clients.TrustedCAFile).certs, func(c *x509.Certificate) bool {
-		return slices.ContainsFunc(trusted, func(p *x509.Certificate) bool { return c.Equal(p) || c.CheckSignatureFrom(p) == nil })
+		return slices.ContainsFunc(trusted,
+			func(p *x509.Certificate) bool { return c.Equal(p) || c.CheckSignatureFrom(p) == nil })
 	})
 }
 

@@ -16,7 +16,16 @@ const inProcessURL = "http://in-process:2380"
 // resolved returns a copy in which fields that are empty have the values that follow from others.
 func (c *Config) resolved() *Config {
 	r, _ := c.mergeGroups() // Validate reports the error
-	for _, p := range []*[]string{&r.ListenPeerURLs, &r.ListenClientURLs, &r.ListenClientHTTPURLs, &r.ListenMetricsURLs, &r.AdvertisePeerURLs, &r.AdvertiseClientURLs, &r.CORS} {
+	lists := []*[]string{
+		&r.ListenPeerURLs,
+		&r.ListenClientURLs,
+		&r.ListenClientHTTPURLs,
+		&r.ListenMetricsURLs,
+		&r.AdvertisePeerURLs,
+		&r.AdvertiseClientURLs,
+		&r.CORS,
+	}
+	for _, p := range lists {
 		*p = lowerSchemes(*p)
 	}
 	r.Dir = cmp.Or(r.Dir, r.Name+".etcd")
@@ -34,7 +43,8 @@ func (c *Config) resolved() *Config {
 	if len(r.AdvertisePeerURLs) == 0 {
 		r.AdvertisePeerURLs = []string{inProcessURL}
 	}
-	r.AdvertiseClientURLs, r.derivedClientURLs = r.derive(r.AdvertiseClientURLs, r.derivedClientURLs, r.ListenClientURLs)
+	r.AdvertiseClientURLs, r.derivedClientURLs = r.derive(r.AdvertiseClientURLs, r.derivedClientURLs,
+		r.ListenClientURLs)
 	if r.InitialCluster == "" && !r.discovers() {
 		var pairs []string
 		for _, u := range r.AdvertisePeerURLs {

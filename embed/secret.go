@@ -42,7 +42,9 @@ func openSecret(c *Config, lg *zap.Logger) (sharedSecret, error) {
 	gate, hosts := new(secret.Gate), c.certifiedHosts()
 	news := make(chan struct{}, 1)
 	gate.OnNews = func() { wakeup.Send(news) }
-	lg.Info("using the secret of the cluster", zap.Strings("ids", source.Set().IDs()), zap.Strings("certified-hosts", hosts))
+	lg.Info("using the secret of the cluster",
+		zap.Strings("ids", source.Set().IDs()),
+		zap.Strings("certified-hosts", hosts))
 	return sharedSecret{
 		source:   source,
 		gate:     gate,

@@ -52,7 +52,8 @@ func (c *Config) joinedPeerURL() string {
 	var port string
 	for _, address := range c.Join {
 		h, p := hostPort(address)
-		if ip, err := netip.ParseAddr(h); err == nil && p != "" && machine.Has(ip.Unmap()) { // validation names a missing port
+		// Validation reports a missing port.
+		if ip, err := netip.ParseAddr(h); err == nil && p != "" && machine.Has(ip.Unmap()) {
 			port = p
 			break
 		}
@@ -88,7 +89,8 @@ func (l *loader) secureDefaults() error {
 	if !c.hasSecret() {
 		if u := l.ignoredSecret; u.name != "" {
 			return fmt.Errorf("%s %s, so this member would be open to everybody: name the file of the secret in --secret-file, "+
-				"or in the key secret-file if there is a configuration file; to run without a secret, remove %[1]s", u.name, u.why)
+				"or in the key secret-file if there is a configuration file; to run without a secret, remove %[1]s",
+				u.name, u.why)
 		}
 		if l.given["secret-file"] && l.file == "" {
 			return errors.New("--secret-file is empty, so this member would be open to everybody: name the file, or remove the flag")
@@ -101,7 +103,8 @@ func (l *loader) secureDefaults() error {
 		}
 		return filled
 	}
-	peer, client := strings.Replace(DefaultPeerURL, "http", "https", 1), strings.Replace(DefaultClientURL, "http", "https", 1)
+	peer := strings.Replace(DefaultPeerURL, "http", "https", 1)
+	client := strings.Replace(DefaultClientURL, "http", "https", 1)
 	fill("initial-advertise-peer-urls", &c.AdvertisePeerURLs, peer)
 	fill("advertise-client-urls", &c.AdvertiseClientURLs, client)
 	if len(c.Join) == 0 {
@@ -109,7 +112,8 @@ func (l *loader) secureDefaults() error {
 		fill("listen-client-urls", &c.ListenClientURLs, client)
 		return nil
 	}
-	if fill("listen-peer-urls", &c.ListenPeerURLs, c.joinedPeerURL()) && c.ListenPeerURLs[0] == joinedClientURL && !l.given["listen-client-urls"] {
+	if fill("listen-peer-urls", &c.ListenPeerURLs, c.joinedPeerURL()) && c.ListenPeerURLs[0] == joinedClientURL &&
+		!l.given["listen-client-urls"] {
 		return errors.New("--join has the client port, 2379: use the peer port, 2380")
 	}
 	if fill("listen-client-urls", &c.ListenClientURLs, joinedClientURL) { // otherwise, members may share the machine
@@ -143,10 +147,15 @@ func (c *Config) checkSecret() error {
 	for _, l := range []struct {
 		flag string
 		urls []string
-	}{{"--listen-peer-urls", c.ListenPeerURLs}, {"--listen-client-urls", c.ListenClientURLs}, {"--listen-client-http-urls", c.ListenClientHTTPURLs}} {
+	}{
+		{"--listen-peer-urls", c.ListenPeerURLs},
+		{"--listen-client-urls", c.ListenClientURLs},
+		{"--listen-client-http-urls", c.ListenClientHTTPURLs},
+	} {
 		if len(l.urls) > 0 && !slices.ContainsFunc(l.urls, isSecure) {
 			return fmt.Errorf("%s has %s, but a member with a secret needs TLS: write https; "+
-				"if the cluster runs without TLS so far, follow docs/secret.md#move-a-cluster-to-a-secret", l.flag, l.urls[0])
+				"if the cluster runs without TLS so far, follow docs/secret.md#move-a-cluster-to-a-secret",
+				l.flag, l.urls[0])
 		}
 	}
 	return nil

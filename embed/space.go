@@ -117,9 +117,11 @@ func (c *Config) shortage(cause error) string {
 	if abs, err := filepath.Abs(dir); err == nil {
 		dir = abs
 	}
-	text := fmt.Sprintf("the disk with %s is full: make room there, at least %d MB; then this member continues automatically", dir, enoughSpace>>20)
+	text := fmt.Sprintf("the disk with %s is full: make room there, at least %d MB; then this member continues automatically",
+		dir, enoughSpace>>20)
 	if info, err := os.Stat(datadir.Dir{Root: c.Dir}.Data()); err == nil && vfs.Reserve(info.Size()) > enoughSpace/2 {
-		text += fmt.Sprintf("; for writes, it needs a compaction or up to %d MB more", vfs.Megabytes(vfs.Reserve(info.Size())))
+		text += fmt.Sprintf("; for writes, it needs a compaction or up to %d MB more",
+			vfs.Megabytes(vfs.Reserve(info.Size())))
 	}
 	return text
 }

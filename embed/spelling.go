@@ -34,7 +34,8 @@ func readAsTyped(all []*setting) {
 			}
 		case kindDuration:
 			read := spelling.Duration
-			if s.flag == "backup-retention" || s.flag == "backup-interval" { // with seconds, old backups would be deleted
+			// If these were read as seconds, old backups would be deleted.
+			if s.flag == "backup-retention" || s.flag == "backup-interval" {
 				read = spelling.LongDuration
 			}
 			v.set = func(text string) error {
@@ -79,7 +80,8 @@ func (l *loader) watchRepeats(fs *flag.FlagSet) {
 func (l *loader) expandHome() error {
 	for _, s := range l.all {
 		last := s.flag[strings.LastIndexByte(s.flag, '-')+1:]
-		if p, ok := s.value.field.(*string); ok && (last == "dir" || last == "file" || last == "path" || s.flag == "backup-url") {
+		if p, ok := s.value.field.(*string); ok &&
+			(last == "dir" || last == "file" || last == "path" || s.flag == "backup-url") {
 			*p = spelling.Home(*p)
 		}
 	}

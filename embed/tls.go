@@ -35,7 +35,9 @@ func (c *Config) tlsFiles(kind string, o TLSOptions, urls []string, lg *zap.Logg
 		AllowedHostnames: o.AllowedHostnames,
 		OnReload: func(files []string, err error) {
 			if err != nil {
-				lg.Error("cannot use changed TLS files; their last valid content remains in use", zap.Strings("files", files), zap.Error(err))
+				lg.Error("cannot use changed TLS files; their last valid content remains in use",
+					zap.Strings("files", files),
+					zap.Error(err))
 			} else {
 				lg.Info("loaded changed TLS files", zap.Strings("files", files))
 			}
@@ -43,7 +45,8 @@ func (c *Config) tlsFiles(kind string, o TLSOptions, urls []string, lg *zap.Logg
 	}
 	if o.Auto && o.CertFile == "" {
 		dir := filepath.Join(c.Dir, "fixtures", kind)
-		own, err := transport.SelfSigned(dir, hosts(urls), time.Duration(c.SelfSignedYears)*365*24*time.Hour, time.Now())
+		own, err := transport.SelfSigned(dir, hosts(urls), time.Duration(c.SelfSignedYears)*365*24*time.Hour,
+			time.Now())
 		if err != nil {
 			return t, err
 		}
@@ -194,8 +197,11 @@ func logRejections(kind string, lg *zap.Logger) func(transport.Rejection) {
 		fields := []zap.Field{zap.Stringer("remote-addr", r.RemoteAddr), zap.String("server-name", r.ServerName)}
 		if len(r.Certificates) > 0 && len(r.Certificates[0].Raw) < 8<<10 { // a stranger chooses its size
 			cert := r.Certificates[0]
-			fields = append(fields, zap.Stringer("subject", cert.Subject), zap.String("serial-number", cert.SerialNumber.Text(16)),
-				zap.Stringers("ip-addresses", cert.IPAddresses), zap.Strings("dns-names", cert.DNSNames))
+			fields = append(fields,
+				zap.Stringer("subject", cert.Subject),
+				zap.String("serial-number", cert.SerialNumber.Text(16)),
+				zap.Stringers("ip-addresses", cert.IPAddresses),
+				zap.Strings("dns-names", cert.DNSNames))
 		}
 		lg.Log(level, "rejected connection on "+kind+" endpoint", append(fields, zap.Error(r.Err))...)
 	}
@@ -211,18 +217,21 @@ func (c *Config) checkTLS() error {
 		return fmt.Errorf("unexpected TLS version %q: set --tls-max-version to TLS1.2 or TLS1.3", most)
 	}
 	if most != "" && most < least {
-		return fmt.Errorf("--tls-min-version %s is above --tls-max-version %s: decrease the minimum or increase the maximum", least, most)
+		return fmt.Errorf("--tls-min-version %s is above --tls-max-version %s: decrease the minimum or increase the maximum",
+			least, most)
 	}
 	for _, name := range c.CipherSuites {
 		if _, err := transport.ParseCipherSuites([]string{name}); err != nil {
-			return fmt.Errorf("unexpected TLS cipher suite %q: set --cipher-suites to names from Go's package crypto/tls", name)
+			return fmt.Errorf("unexpected TLS cipher suite %q: set --cipher-suites to names from Go's package crypto/tls",
+				name)
 		}
 	}
 	if len(c.CipherSuites) > 0 && least == "TLS1.3" {
 		return errors.New("--cipher-suites has no effect with TLS 1.3: remove it, or set --tls-min-version to TLS1.2")
 	}
 	if (c.ClientTLS.Auto || c.PeerTLS.Auto) && (c.SelfSignedYears == 0 || c.SelfSignedYears > 100) {
-		return fmt.Errorf("--self-signed-cert-validity is %d: set it to a number of years from 1 to 100", c.SelfSignedYears)
+		return fmt.Errorf("--self-signed-cert-validity is %d: set it to a number of years from 1 to 100",
+			c.SelfSignedYears)
 	}
 	if c.HTTPCertAuth && !c.ClientTLS.ClientCertAuth && !c.hasSecret() {
 		return errors.New("--http-cert-auth has no effect, because certificates name no users: add --client-cert-auth, or remove it")
@@ -240,27 +249,33 @@ func (o TLSOptions) check(kind, prefix string, urls []string, hasSecret bool) er
 	clientPrefix := prefix + "client-" // of --client-cert-auth and --peer-client-cert-auth
 	switch {
 	case (o.CertFile == "") != (o.KeyFile == ""):
-		return fmt.Errorf("%[1]scert-file is %[2]q and %[1]skey-file is %[3]q: a certificate needs its key, so set both or neither", prefix, o.CertFile, o.KeyFile)
+		return fmt.Errorf("%[1]scert-file is %[2]q and %[1]skey-file is %[3]q: a certificate needs its key, so set both or neither",
+			prefix, o.CertFile, o.KeyFile)
 	case (o.ClientCertFile == "") != (o.ClientKeyFile == ""):
-		return fmt.Errorf("%[1]scert-file is %[2]q and %[1]skey-file is %[3]q: a certificate needs its key, so set both or neither", clientPrefix, o.ClientCertFile, o.ClientKeyFile)
+		return fmt.Errorf("%[1]scert-file is %[2]q and %[1]skey-file is %[3]q: a certificate needs its key, so set both or neither",
+			clientPrefix, o.ClientCertFile, o.ClientKeyFile)
 	case len(o.AllowedCNs) > 0 && len(o.AllowedHostnames) > 0:
-		return fmt.Errorf("allowed common names and allowed host names for %s certificates exclude each other: set only one of the two", kind)
+		return fmt.Errorf("allowed common names and allowed host names for %s certificates exclude each other: set only one of the two",
+			kind)
 	}
 	if kind == "peer" && o.Auto && o.CertFile == "" && (o.TrustedCAFile != "" || o.restricts()) {
 		return errors.New("--peer-auto-tls encrypts, but members cannot check each other's generated certificates: remove the other --peer flags for certificates, or set --peer-cert-file and --peer-key-file instead")
 	}
 	secure := slices.IndexFunc(urls, isSecure)
 	if secure >= 0 && o.CertFile == "" && !o.Auto && !hasSecret {
-		return fmt.Errorf("TLS key/cert (%[1]scert-file, %[1]skey-file) must be provided for %[2]s url %[3]s with HTTPS scheme: set them, set --secret-file or %[1]sauto-tls, or use http", prefix, kind, urls[secure])
+		return fmt.Errorf("TLS key/cert (%[1]scert-file, %[1]skey-file) must be provided for %[2]s url %[3]s with HTTPS scheme: set them, set --secret-file or %[1]sauto-tls, or use http",
+			prefix, kind, urls[secure])
 	}
 	if secure < 0 && o.restricts() && len(urls) > 0 {
-		return fmt.Errorf("%scert-auth and the other rules for %s certificates protect nothing, because no URL has TLS: use https instead of http in %s", clientPrefix, kind, urls[0])
+		return fmt.Errorf("%scert-auth and the other rules for %s certificates protect nothing, because no URL has TLS: use https instead of http in %s",
+			clientPrefix, kind, urls[0])
 	}
 	if hasSecret {
 		o.ClientCertAuth = false // the secret is its authority; the other rules do not apply to its certificates
 	}
 	if o.restricts() && o.TrustedCAFile == "" && len(urls) > 0 {
-		return fmt.Errorf("%scert-auth and the other rules for %s certificates need a CA, because every public CA issues certificates to strangers: set %strusted-ca-file", clientPrefix, kind, prefix)
+		return fmt.Errorf("%scert-auth and the other rules for %s certificates need a CA, because every public CA issues certificates to strangers: set %strusted-ca-file",
+			clientPrefix, kind, prefix)
 	}
 	return nil
 }
@@ -284,20 +299,24 @@ func (c *Config) tlsWarnings() []string {
 		onlyTLS := len(l.urls) > 0 && !slices.ContainsFunc(l.urls, func(u string) bool { return !isSecure(u) })
 		for _, u := range l.advertised {
 			if onlyTLS && !isSecure(u) {
-				all = append(all, fmt.Sprintf("this member advertises %s, but listens only with TLS: advertise https, unless a proxy adds TLS", u))
+				all = append(all, fmt.Sprintf("this member advertises %s, but listens only with TLS: advertise https, unless a proxy adds TLS",
+					u))
 			}
 		}
 		if l.o.Auto && l.o.CertFile != "" {
 			all = append(all, fmt.Sprintf("%[1]sauto-tls has no effect, because %[1]scert-file is set", l.prefix))
 		}
 		if l.prefix == "--peer-" && l.o.CertFile != "" && l.o.TrustedCAFile == "" {
-			all = append(all, "everybody who reaches this member can join its cluster and change its data: set --peer-trusted-ca-file to accept only members with your certificates")
+			all = append(all,
+				"everybody who reaches this member can join its cluster and change its data: set --peer-trusted-ca-file to accept only members with your certificates")
 		}
 		for _, u := range l.urls {
 			if !isSecure(u) && l.o.used() {
-				all = append(all, fmt.Sprintf("%s has no TLS, although %scert-file or a similar flag is set: use https to encrypt its connections and to check certificates", u, l.prefix))
+				all = append(all, fmt.Sprintf("%s has no TLS, although %scert-file or a similar flag is set: use https to encrypt its connections and to check certificates",
+					u, l.prefix))
 			} else if !isSecure(u) && c.hasSecret() {
-				all = append(all, u+" has no TLS, so the secret does not protect it: remove this URL when nobody needs it")
+				all = append(all,
+					u+" has no TLS, so the secret does not protect it: remove this URL when nobody needs it")
 			}
 		}
 	}

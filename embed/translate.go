@@ -142,12 +142,24 @@ func forever(d time.Duration) time.Duration {
 // logStart logs the main settings.
 func (n *Node) logStart() {
 	c := n.cfg
-	n.lg.Info("starting an etcd server", zap.String("etcd-version", APIVersion), zap.String("coordd-version", Version),
-		zap.String("name", c.Name), zap.String("data-dir", n.typed.Dir), zap.String("wal-dir", n.typed.WALDir),
-		zap.Duration("heartbeat-interval", c.Heartbeat), zap.Duration("election-timeout", c.ElectionTimeout),
-		zap.Strings("initial-advertise-peer-urls", c.AdvertisePeerURLs), zap.Strings("listen-peer-urls", c.ListenPeerURLs),
-		zap.Strings("advertise-client-urls", c.AdvertiseClientURLs), zap.Strings("listen-client-urls", c.ListenClientURLs),
-		zap.String("initial-cluster", c.InitialCluster), zap.String("initial-cluster-state", c.ClusterState),
-		zap.String("initial-cluster-token", c.ClusterToken), zap.Strings("join", c.Join), zap.Int("expect", c.Expect), zap.Int64("quota-backend-bytes", c.QuotaBytes),
-		zap.Uint("max-request-bytes", c.MaxRequestBytes), zap.Uint64("snapshot-count", c.SnapshotCount))
+	n.lg.Info("starting an etcd server",
+		zap.String("etcd-version", APIVersion),
+		zap.String("coordd-version", Version),
+		zap.String("name", c.Name),
+		zap.String("data-dir", n.typed.Dir),
+		zap.String("wal-dir", n.typed.WALDir),
+		zap.Duration("heartbeat-interval", c.Heartbeat),
+		zap.Duration("election-timeout", c.ElectionTimeout),
+		zap.Strings("initial-advertise-peer-urls", c.AdvertisePeerURLs),
+		zap.Strings("listen-peer-urls", c.ListenPeerURLs),
+		zap.Strings("advertise-client-urls", c.AdvertiseClientURLs),
+		zap.Strings("listen-client-urls", c.ListenClientURLs),
+		zap.String("initial-cluster", c.InitialCluster),
+		zap.String("initial-cluster-state", c.ClusterState),
+		zap.String("initial-cluster-token", c.ClusterToken),
+		zap.Strings("join", c.Join),
+		zap.Int("expect", c.Expect),
+		zap.Int64("quota-backend-bytes", c.QuotaBytes),
+		zap.Uint("max-request-bytes", c.MaxRequestBytes),
+		zap.Uint64("snapshot-count", c.SnapshotCount))
 }

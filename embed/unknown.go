@@ -36,7 +36,10 @@ func (l *loader) ignore(key string, data any) error {
 		}
 	}
 	l.skip(key, data, "is an unknown key in the configuration file")
-	l.note(zap.WarnLevel, "ignored unknown key in config file", zap.String("key", key), zap.String("config-file", l.file))
+	l.note(zap.WarnLevel,
+		"ignored unknown key in config file",
+		zap.String("key", key),
+		zap.String("config-file", l.file))
 	return nil
 }
 

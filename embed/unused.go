@@ -111,7 +111,8 @@ func (u unusedInput) asksForEncryption() bool {
 // means reports whether s is a setting of backups, and u was meant for it. Variables such as ETCD_BACKUP_DIR do not
 // count, because scripts around etcd have them for themselves.
 func (u unusedInput) means(s *setting) bool {
-	return strings.HasPrefix(s.flag, "backup-") && !strings.HasPrefix(u.name, "ETCD_") && spelling.Resembles(u.bareName(), s.flag)
+	return strings.HasPrefix(s.flag, "backup-") && !strings.HasPrefix(u.name, "ETCD_") &&
+		spelling.Resembles(u.bareName(), s.flag)
 }
 
 // lostRecipients returns the first input that asks for an encryption that the archive lacks.
@@ -146,7 +147,8 @@ func (c *Config) lostSettings() (mistakes []error) {
 		}
 		for _, u := range c.unused {
 			if u.means(s) && (s.value.Set(u.text) != nil || s.value.String() != standard) {
-				mistakes = append(mistakes, fmt.Errorf("%s %s, so %s has its default: correct or remove it", u.name, u.why, s.flag))
+				mistakes = append(mistakes, fmt.Errorf("%s %s, so %s has its default: correct or remove it",
+					u.name, u.why, s.flag))
 			}
 		}
 	}

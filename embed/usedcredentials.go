@@ -29,7 +29,8 @@ func (n *Node) restoreRecord() {
 	saved, _, err := statefile.Read[secret.Saved](vfs.OS(), n.cfg.recordPath())
 	if err != nil {
 		n.lg.Warn("cannot read which credentials were used; warnings of their expiry return when their programs connect",
-			zap.String("file", n.cfg.recordPath()), zap.Error(err))
+			zap.String("file", n.cfg.recordPath()),
+			zap.Error(err))
 	}
 	n.tls.secret.gate.Restore(saved)
 }
@@ -81,7 +82,8 @@ func (n *Node) findReplaced() {
 }
 
 var credentialsExpiry = prometheus.NewDesc("coordd_credentials_expiry_timestamp_seconds",
-	"Earliest expiry of credentials in use, in Unix seconds. Only credentials in their last 30 days and in the last quarter of their lifetime count. Absent if there are none.", nil, nil)
+	"Earliest expiry of credentials in use, in Unix seconds. Only credentials in their last 30 days and in the last quarter of their lifetime count. Absent if there are none.",
+	nil, nil)
 
 // expiryCollector is the prometheus.Collector for credentialsExpiry.
 type expiryCollector struct{ sharedSecret }

@@ -45,7 +45,15 @@ func (c *Config) validate() error {
 	r.Dir = c.workDir.Abs(r.Dir) // after AwaitSpace
 	r.WALDir = c.workDir.Abs(r.WALDir)
 	for _, check := range []func() error{
-		r.checkTimes, r.checkLimits, r.checkURLs, r.checkMaintenance, r.checkAuth, r.checkSecret, r.checkTLS, r.Log.check, r.checkCluster,
+		r.checkTimes,
+		r.checkLimits,
+		r.checkURLs,
+		r.checkMaintenance,
+		r.checkAuth,
+		r.checkSecret,
+		r.checkTLS,
+		r.Log.check,
+		r.checkCluster,
 	} {
 		if err := check(); err != nil {
 			return err
@@ -74,13 +82,15 @@ func (c *Config) checkTimes() error {
 	case el <= 0:
 		return fmt.Errorf("--election-timeout must be >0, but is %d: the default is 1000", el)
 	case 5*hb > el:
-		return fmt.Errorf("--election-timeout[%dms] should be at least as 5 times as --heartbeat-interval[%dms]: increase the timeout or decrease the interval", el, hb)
+		return fmt.Errorf("--election-timeout[%dms] should be at least as 5 times as --heartbeat-interval[%dms]: increase the timeout or decrease the interval",
+			el, hb)
 	case c.ElectionTimeout > maxElection:
 		return fmt.Errorf("--election-timeout[%dms] is too long: set it to %d or less", el, maxElection.Milliseconds())
 	case c.DowngradeCheckTime <= 0:
 		return fmt.Errorf("--downgrade-check-time must be >0, but is %v: the default is 5s", c.DowngradeCheckTime)
 	case c.WatchProgressInterval != 0 && c.WatchProgressInterval < minProgress:
-		return fmt.Errorf("--watch-progress-notify-interval is %v: set it to at least 100ms, or to 0 for the default of 10m", c.WatchProgressInterval)
+		return fmt.Errorf("--watch-progress-notify-interval is %v: set it to at least 100ms, or to 0 for the default of 10m",
+			c.WatchProgressInterval)
 	}
 	return nil
 }
@@ -91,23 +101,27 @@ func (c *Config) checkLimits() error {
 	case c.Name == "":
 		return errors.New("--name is empty: set it to a name that is unique in the cluster")
 	case strings.ContainsAny(c.Name, "=,"):
-		return fmt.Errorf("--name is %q: choose a name without commas and equals signs, which have a meaning in --initial-cluster", c.Name)
+		return fmt.Errorf("--name is %q: choose a name without commas and equals signs, which have a meaning in --initial-cluster",
+			c.Name)
 	case c.MaxTxnOps == 0:
 		return errors.New("--max-txn-ops is 0: set it to at least 1")
 	case c.MemoryBytes < 0:
 		return fmt.Errorf("--max-memory-bytes is %d: set it to a size such as 512MiB, or omit it", c.MemoryBytes)
 	case c.MaxAllResponseBytes < c.MaxResponseBytes:
-		return fmt.Errorf("--max-all-response-bytes is %d: set it to at least --max-response-bytes, which is %d", c.MaxAllResponseBytes, c.MaxResponseBytes)
+		return fmt.Errorf("--max-all-response-bytes is %d: set it to at least --max-response-bytes, which is %d",
+			c.MaxAllResponseBytes, c.MaxResponseBytes)
 	case c.MaxClientCalls == 0:
 		return errors.New("--max-client-calls is 0: set it to at least 1")
 	case c.MaxRequestBytes == 0 || c.MaxRequestBytes > largestRequest:
-		return fmt.Errorf("--max-request-bytes is %d: set it to a number from 1 to %d", c.MaxRequestBytes, largestRequest)
+		return fmt.Errorf("--max-request-bytes is %d: set it to a number from 1 to %d",
+			c.MaxRequestBytes, largestRequest)
 	case c.Console != "" && !slices.Contains(consoleModes, c.Console):
 		return fmt.Errorf("--console is %q: set it to read-write, read-only or disabled", c.Console)
 	case c.MaxLearners < 0:
 		return fmt.Errorf("--max-learners is %d: set it to 0 or more", c.MaxLearners)
 	case member.Level(c.MaxFormatLevel) > member.MaxLevel:
-		return fmt.Errorf("--max-format-level is %d: set it to a level from 1 to %d, or to 0 for the newest", c.MaxFormatLevel, member.MaxLevel)
+		return fmt.Errorf("--max-format-level is %d: set it to a level from 1 to %d, or to 0 for the newest",
+			c.MaxFormatLevel, member.MaxLevel)
 	case c.BatchInterval < 0:
 		return fmt.Errorf("--backend-batch-interval is %v: set it to 0 or more", c.BatchInterval)
 	case c.BatchOps < 0:
@@ -123,7 +137,12 @@ func (c *Config) checkURLs() error {
 	for _, l := range []struct {
 		flag string
 		urls []string
-	}{{"--listen-peer-urls", c.ListenPeerURLs}, {"--listen-client-urls", c.ListenClientURLs}, {"--listen-client-http-urls", c.ListenClientHTTPURLs}, {"--listen-metrics-urls", c.ListenMetricsURLs}} {
+	}{
+		{"--listen-peer-urls", c.ListenPeerURLs},
+		{"--listen-client-urls", c.ListenClientURLs},
+		{"--listen-client-http-urls", c.ListenClientHTTPURLs},
+		{"--listen-metrics-urls", c.ListenMetricsURLs},
+	} {
 		for _, u := range l.urls {
 			if err := checkURL(u); err != nil {
 				return fmt.Errorf("%s: %w", l.flag, err)
@@ -142,7 +161,8 @@ func (c *Config) checkURLs() error {
 				return fmt.Errorf("%s: %w", l.flag, err)
 			}
 			if u, err := url.Parse(raw); err == nil && strings.HasPrefix(u.Scheme, "http") && u.Hostname() == "" {
-				return fmt.Errorf("%s: unexpected empty host (%s): add the host name or address of this member", l.flag, raw)
+				return fmt.Errorf("%s: unexpected empty host (%s): add the host name or address of this member",
+					l.flag, raw)
 			}
 		}
 	}
@@ -158,7 +178,8 @@ func (c *Config) checkMaintenance() error {
 		return fmt.Errorf("--compact-hash-check-time must be >0, but is %v: the default is 1m", c.CompactHashCheckTime)
 	}
 	if c.Backup.Interval < time.Second {
-		return fmt.Errorf("--backup-interval is %v: set it to at least 1s, or omit --backup-dir for no backups", c.Backup.Interval)
+		return fmt.Errorf("--backup-interval is %v: set it to at least 1s, or omit --backup-dir for no backups",
+			c.Backup.Interval)
 	}
 	if c.Backup.Keep < 1 || c.Backup.Keep > 1_000_000 {
 		return fmt.Errorf("--backup-keep is %d: set it to a number from 1 to 1000000", c.Backup.Keep)
@@ -167,7 +188,8 @@ func (c *Config) checkMaintenance() error {
 		return err
 	}
 	if c.TracingSamplingRate < 0 || c.TracingSamplingRate > 1_000_000 {
-		return fmt.Errorf("--distributed-tracing-sampling-rate is %d: set it to a number from 0 to 1000000", c.TracingSamplingRate)
+		return fmt.Errorf("--distributed-tracing-sampling-rate is %d: set it to a number from 0 to 1000000",
+			c.TracingSamplingRate)
 	}
 	return checkGates(c.FeatureGates)
 }
@@ -215,19 +237,30 @@ func (c *Config) warnings() []Note {
 		warn(text)
 	}
 	if c.MaxRequestBytes > 10<<20 {
-		notes = append(notes, Note{zapcore.WarnLevel, "--max-request-bytes is above the recommended limit", []zap.Field{zap.Uint("max-request-bytes", c.MaxRequestBytes), zap.Uint("recommended", 10<<20)}})
+		notes = append(notes, Note{
+			zapcore.WarnLevel,
+			"--max-request-bytes is above the recommended limit",
+			[]zap.Field{zap.Uint("max-request-bytes", c.MaxRequestBytes), zap.Uint("recommended", 10<<20)},
+		})
 	}
 	if 0 < c.QuotaBytes && c.QuotaBytes < tinyQuota {
-		warn(fmt.Sprintf("--quota-backend-bytes is only %d bytes, so the cluster will refuse writes: add a unit, as in 8GiB", c.QuotaBytes))
+		warn(fmt.Sprintf("--quota-backend-bytes is only %d bytes, so the cluster will refuse writes: add a unit, as in 8GiB",
+			c.QuotaBytes))
 	}
 	if r := c.Archive.Retention; c.Archive.URL != "" && 0 < r && r < time.Hour {
-		warn(fmt.Sprintf("--backup-retention is only %v, and older states are deleted: m stands for minutes, so write months as days, as in 90d", r))
+		warn(fmt.Sprintf("--backup-retention is only %v, and older states are deleted: m stands for minutes, so write months as days, as in 90d",
+			r))
 	}
 	if c.QuotaBytes > maxTestedQuota {
-		notes = append(notes, Note{zapcore.WarnLevel, "--quota-backend-bytes is above the recommended limit: coordd was measured with up to 20 GB of data", []zap.Field{zap.Int64("quota-backend-bytes", c.QuotaBytes), zap.Int64("recommended", maxTestedQuota)}})
+		notes = append(notes, Note{
+			zapcore.WarnLevel,
+			"--quota-backend-bytes is above the recommended limit: coordd was measured with up to 20 GB of data",
+			[]zap.Field{zap.Int64("quota-backend-bytes", c.QuotaBytes), zap.Int64("recommended", maxTestedQuota)},
+		})
 	}
 	for _, f := range idleGates(c.FeatureGates) {
-		warn("--feature-gates: " + string(f) + " has no effect, because coordd always has or never has this feature of etcd")
+		warn("--feature-gates: " + string(f) +
+			" has no effect, because coordd always has or never has this feature of etcd")
 	}
 	if c.Tracing && c.TracingSamplingRate == 0 {
 		warn("--distributed-tracing-sampling-rate is 0: only calls that belong to a sampled trace of the client are exported")
@@ -266,14 +299,16 @@ func (c *Config) checkCluster() error {
 	}
 	i := slices.IndexFunc(members, func(m member.Member) bool { return m.Name == c.Name })
 	if i < 0 {
-		return fmt.Errorf("couldn't find local name %q in the initial cluster configuration: add it to --initial-cluster=%s, or correct --name", c.Name, c.InitialCluster)
+		return fmt.Errorf("couldn't find local name %q in the initial cluster configuration: add it to --initial-cluster=%s, or correct --name",
+			c.Name, c.InitialCluster)
 	}
 	advertised, err := member.ParsePeerURLs(c.AdvertisePeerURLs)
 	if err != nil {
 		return fmt.Errorf("--initial-advertise-peer-urls: %w", err)
 	}
 	if slices.Equal(c.AdvertisePeerURLs, []string{inProcessURL}) && len(members) > 1 {
-		return fmt.Errorf("the other members in --initial-cluster could not reach this one: set --listen-peer-urls to %s", strings.Join(members[i].PeerURLs, ","))
+		return fmt.Errorf("the other members in --initial-cluster could not reach this one: set --listen-peer-urls to %s",
+			strings.Join(members[i].PeerURLs, ","))
 	}
 	if !ownurls.MayMatch(advertised, members[i].PeerURLs) { // Start resolves the names
 		return fmt.Errorf("--initial-cluster has %s=%s but --initial-advertise-peer-urls is %s: make them the same",

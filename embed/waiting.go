@@ -139,6 +139,8 @@ func (f *front) newRefusing() *grpc.Server {
 			MaxConnectionAge:      refusalTime,
 			MaxConnectionAgeGrace: startWait,
 		}),
-		grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return status.Error(codes.Unavailable, f.notReady()) }),
+		grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error {
+			return status.Error(codes.Unavailable, f.notReady())
+		}),
 	)
 }

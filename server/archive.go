@@ -115,20 +115,25 @@ func registerArchive(r *registry, n *Node) {
 	gauge := func(name, help string, value func(*coorddpb.Archive) float64) {
 		r.gaugeFunc("coordd_archive_"+name, help, func() float64 { return value(n.archiveReport()) })
 	}
-	gauge("problem", "1 if this voter cannot confirm that a restore from its archive would return the recent state of the cluster.",
+	gauge("problem",
+		"1 if this voter cannot confirm that a restore from its archive would return the recent state of the cluster.",
 		func(a *coorddpb.Archive) float64 { return bit(a.GetVerdict().GetProblem() != "") })
-	gauge("restorable_since_timestamp_seconds", "Start of the restore window that has no gap up to now, as of the last check, or 0.",
+	gauge("restorable_since_timestamp_seconds",
+		"Start of the restore window that has no gap up to now, as of the last check, or 0.",
 		func(a *coorddpb.Archive) float64 { return float64(a.GetVerdict().GetSinceUnixMs()) / 1000 })
 	gauge("encrypted", "1 if the last check has found a state that can be restored and is encrypted.",
 		func(a *coorddpb.Archive) float64 { return bit(a.GetVerdict().GetEncrypted()) })
-	gauge("writing", "1 if this member writes the archive.", func(a *coorddpb.Archive) float64 { return bit(a.GetWriting()) })
-	gauge("behind_seconds", "Time for which the archive may have lacked writes. It is 0 if the archive is up to date, and on followers.",
+	gauge("writing", "1 if this member writes the archive.",
+		func(a *coorddpb.Archive) float64 { return bit(a.GetWriting()) })
+	gauge("behind_seconds",
+		"Time for which the archive may have lacked writes. It is 0 if the archive is up to date, and on followers.",
 		func(a *coorddpb.Archive) float64 { return float64(a.GetBehindMs()) / 1000 })
 	gauge("newest_write_timestamp_seconds", "Time of the newest write that can be restored. It is 0 on followers.",
 		func(a *coorddpb.Archive) float64 { return float64(a.GetNewestUnixMs()) / 1000 })
 	gauge("last_gap_timestamp_seconds", "Time at which this member has last found a gap in the archive, or 0.",
 		func(a *coorddpb.Archive) float64 { return float64(a.GetGapUnixMs()) / 1000 })
-	gauge("fork", "1 if the archive has a fork: the other side of a split brain has written to it.", func(a *coorddpb.Archive) float64 { return bit(a.GetFork()) })
+	gauge("fork", "1 if the archive has a fork: the other side of a split brain has written to it.",
+		func(a *coorddpb.Archive) float64 { return bit(a.GetFork()) })
 	r.add(prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "coordd_archive_failures_total",
 		Help: "Number of failed attempts to use the archive.",

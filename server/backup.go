@@ -55,9 +55,11 @@ func (n *Node) backUp(ctx context.Context) error {
 func (c Config) restoreAdvice() string {
 	switch {
 	case c.Archive.Archive != nil:
-		return fmt.Sprintf("restore the cluster with `coordd backup restore %s --data-dir NEW-DIR` (docs/backup.md)", c.Archive.Archive.Location)
+		return fmt.Sprintf("restore the cluster with `coordd backup restore %s --data-dir NEW-DIR` (docs/backup.md)",
+			c.Archive.Archive.Location)
 	case c.Backup.Dir != "":
-		return fmt.Sprintf("restore the cluster from the newest file in %s with `coordd snapshot restore FILE --data-dir NEW-DIR` (docs/backup.md)", c.Backup.Dir)
+		return fmt.Sprintf("restore the cluster from the newest file in %s with `coordd snapshot restore FILE --data-dir NEW-DIR` (docs/backup.md)",
+			c.Backup.Dir)
 	}
 	return "restore the cluster from a backup with `coordd snapshot restore` (docs/backup.md)"
 }
@@ -92,9 +94,11 @@ func (n *Node) backups() *coorddpb.Backups {
 
 // registerBackups registers the metrics that follow from the settings for backups.
 func registerBackups(r *registry, n *Node) {
-	r.gaugeFunc("coordd_backup_interval_seconds", "Time between two scheduled backups of this member, or 0 if it saves none.",
+	r.gaugeFunc("coordd_backup_interval_seconds",
+		"Time between two scheduled backups of this member, or 0 if it saves none.",
 		func() float64 { return float64(n.backups().IntervalMs) / 1000 })
-	r.gaugeFunc("coordd_backup_wrong_settings", "Number of invalid backup settings. coordd doctor says how to fix them.",
+	r.gaugeFunc("coordd_backup_wrong_settings",
+		"Number of invalid backup settings. coordd doctor says how to fix them.",
 		func() float64 { return float64(len(n.cfg.Mistakes)) })
 }
 

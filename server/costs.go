@@ -31,8 +31,8 @@ func (k *Keys) awaitTurn(ctx context.Context, req *requestpb.InternalRaftRequest
 	return c, turn, err
 }
 
-// endTurn ends the turn of a write. If its caller has given up, the entry may still wait for the apply loop. Then the turn
-// lasts until this member has caught up, or for the request timeout.
+// endTurn ends the turn of a write. If its caller has given up, the entry may still wait for the apply loop. Then the
+// turn lasts until this member has caught up, or for the request timeout.
 func (k *Keys) endTurn(ctx context.Context, turn cost.Turn) {
 	if turn == (cost.Turn{}) || ctx.Err() == nil {
 		turn.End()
@@ -48,18 +48,20 @@ func (k *Keys) endTurn(ctx context.Context, turn cost.Turn) {
 // attempt was applied. That attempt may have caused the refusal, whose advice to divide the write would run it twice.
 // req has no header yet.
 func (k *Keys) unlessApplied(ctx context.Context, req *requestpb.InternalRaftRequest, refusal error) error {
-	if code := status.Code(refusal); code != codes.InvalidArgument && code != codes.FailedPrecondition && code != codes.DataLoss {
+	if code := status.Code(refusal); code != codes.InvalidArgument && code != codes.FailedPrecondition &&
+		code != codes.DataLoss {
 		return refusal
 	}
 	if k.identify(ctx, req) != nil || req.Header == nil {
 		return refusal
 	}
-	return cmp.Or(k.rehearse(ctx, &requestpb.InternalRaftRequest{Header: req.Header}, func(m *apply.Machine, r *requestpb.InternalRaftRequest) error {
+	wasApplied := func(m *apply.Machine, r *requestpb.InternalRaftRequest) error {
 		if m.HasApplied(r.Header) {
 			return errs.ErrResponseGone
 		}
 		return nil
-	}), refusal)
+	}
+	return cmp.Or(k.rehearse(ctx, &requestpb.InternalRaftRequest{Header: req.Header}, wasApplied), refusal)
 }
 
 // costMember implements [cost.Member].
@@ -91,7 +93,8 @@ func (k *Keys) refuseEarly(ctx context.Context, req *requestpb.InternalRaftReque
 		return nil
 	}
 	id := req.Header.GetWrite()
-	if size := req.SizeVT() - proposal.IdentityBytes(req.Header); size > k.proposer.MaxBytes || id != nil && size <= standInBytes {
+	if size := req.SizeVT() - proposal.IdentityBytes(req.Header); size > k.proposer.MaxBytes ||
+		id != nil && size <= standInBytes {
 		return nil
 	}
 	refusal := k.rehearse(ctx, req, (*apply.Machine).LacksRoom)
@@ -120,7 +123,11 @@ func (k *Keys) tightKey(req *requestpb.InternalRaftRequest, c cost.Cost) (key []
 }
 
 // rehearse runs a check of a request in the apply loop, after catching up. So its refusal is linearizable.
-func (k *Keys) rehearse(ctx context.Context, req *requestpb.InternalRaftRequest, check func(*apply.Machine, *requestpb.InternalRaftRequest) error) error {
+func (k *Keys) rehearse(
+	ctx context.Context,
+	req *requestpb.InternalRaftRequest,
+	check func(*apply.Machine, *requestpb.InternalRaftRequest) error,
+) error {
 	if err := k.reads.Wait(ctx); err != nil {
 		return err
 	}

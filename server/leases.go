@@ -41,7 +41,8 @@ func (n *Node) newLessor(peers Transport) (*lessor.Lessor, error) {
 		Logger:          n.lg,
 		Trusted:         n.data.Trusted,
 		CanExpireMany:   func() bool { return n.data.Members().Level() >= formatlevel.BatchedExpiry },
-		AdmitExpiry:     func(context.Context, *requestpb.LeaseExpiryRequest) error { return nil }, // see leaseMember.Admit
+		// leaseMember.Propose admits expiries, too.
+		AdmitExpiry: func(context.Context, *requestpb.LeaseExpiryRequest) error { return nil },
 	})
 }
 
@@ -61,7 +62,8 @@ func (m leaseMember) Propose(ctx context.Context, r *requestpb.InternalRaftReque
 	var ticket space.Ticket
 	switch {
 	case r.LeaseGrant != nil: // the lease stores its name and its owner
-		ticket, err = m.n.space.Admit(ctx, check.LeaseGrantCost+int64(len(r.LeaseGrant.Name)+len(auth.FromContext(ctx).User)), 0, r.LeaseGrant)
+		size := check.LeaseGrantCost + int64(len(r.LeaseGrant.Name)+len(auth.FromContext(ctx).User))
+		ticket, err = m.n.space.Admit(ctx, size, 0, r.LeaseGrant)
 	case r.LeaseRevoke != nil:
 		ticket, err = m.n.space.Admit(ctx, 0, 0, r.LeaseRevoke)
 	case r.LeaseExpiry != nil:
@@ -74,7 +76,10 @@ func (m leaseMember) Propose(ctx context.Context, r *requestpb.InternalRaftReque
 	return m.n.propose(ctx, r)
 }
 
-func (m leaseMember) Enqueue(ctx context.Context, r *requestpb.InternalRaftRequest) (wait func() (any, error), err error) {
+func (m leaseMember) Enqueue(
+	ctx context.Context,
+	r *requestpb.InternalRaftRequest,
+) (wait func() (any, error), err error) {
 	p, err := m.n.proposer.Enqueue(ctx, r, false)
 	if err != nil {
 		return nil, err
@@ -173,7 +178,10 @@ func (l *Leases) mayRenew(ctx context.Context, id int64) error {
 
 // LeaseTimeToLive is [lessor.Lessor.LeaseTimeToLive]. To see the keys, the name or the owner of the lease,
 // the caller must be allowed to read the keys.
-func (l *Leases) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error) {
+func (l *Leases) LeaseTimeToLive(
+	ctx context.Context,
+	r *rpcpb.LeaseTimeToLiveRequest,
+) (*rpcpb.LeaseTimeToLiveResponse, error) {
 	if err := l.withdrawal.Err(); err != nil {
 		return nil, err
 	}
@@ -185,7 +193,10 @@ func (l *Leases) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRe
 }
 
 // timeToLive is LeaseTimeToLive, but may return errs.ErrLeaseNotFound.
-func (l *Leases) timeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error) {
+func (l *Leases) timeToLive(
+	ctx context.Context,
+	r *rpcpb.LeaseTimeToLiveRequest,
+) (*rpcpb.LeaseTimeToLiveResponse, error) {
 	if err := l.find(ctx, r.GetID()); err != nil {
 		return nil, err
 	}

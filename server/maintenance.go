@@ -61,7 +61,11 @@ func (n *Node) Status() *rpcpb.StatusResponse {
 }
 
 // Downgrade validates, enables or cancels a downgrade, see [membership.Versions.Downgrade].
-func (n *Node) Downgrade(ctx context.Context, action rpcpb.DowngradeRequest_DowngradeAction, version string) (string, error) {
+func (n *Node) Downgrade(
+	ctx context.Context,
+	action rpcpb.DowngradeRequest_DowngradeAction,
+	version string,
+) (string, error) {
 	return n.versions.Downgrade(ctx, action, version)
 }
 
@@ -80,7 +84,8 @@ func (n *Node) Alarm(ctx context.Context, r *rpcpb.AlarmRequest) (*rpcpb.AlarmRe
 	resp := &rpcpb.AlarmResponse{Header: n.Header(0)}
 	if r.GetAlarm() != rpcpb.AlarmType_SPLIT {
 		var err error
-		if resp, err = response[*rpcpb.AlarmResponse](n.propose(ctx, &requestpb.InternalRaftRequest{Alarm: r})); err != nil {
+		req := &requestpb.InternalRaftRequest{Alarm: r}
+		if resp, err = response[*rpcpb.AlarmResponse](n.propose(ctx, req)); err != nil {
 			return nil, err
 		}
 	}

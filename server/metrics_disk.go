@@ -21,17 +21,23 @@ type disk struct {
 func newDisk(r *registry) disk {
 	seconds := func(name, help string) prometheus.Histogram { return r.histogram(name, help, 0.001, 2, 14) }
 	return disk{
-		walSync:   seconds("etcd_disk_wal_fsync_duration_seconds", "Time of one fsync of the WAL."),
-		walWrite:  seconds("etcd_disk_wal_write_duration_seconds", "Time of one write to the WAL."),
-		walBytes:  r.gauge("etcd_disk_wal_write_bytes_total", "Number of bytes written to the WAL."),
-		commit:    seconds("etcd_disk_backend_commit_duration_seconds", "Time of one commit to the data file."),
-		rebalance: seconds("etcd_debugging_disk_backend_commit_rebalance_duration_seconds", "Time to rebalance pages in one commit."),
-		spill:     seconds("etcd_debugging_disk_backend_commit_spill_duration_seconds", "Time to spill pages in one commit."),
-		write:     seconds("etcd_debugging_disk_backend_commit_write_duration_seconds", "Time to write pages in one commit."),
-		snapshot:  r.histogram("etcd_disk_backend_snapshot_duration_seconds", "Time for which a snapshot of the data file was open.", 0.01, 2, 17),
-		defrag:    r.histogram("etcd_disk_backend_defrag_duration_seconds", "Time to defragment the data file.", 0.1, 2, 13),
-		snapSync:  seconds("etcd_snap_db_fsync_duration_seconds", "Time of one fsync of a received snapshot."),
-		snapSave:  r.histogram("etcd_snap_db_save_total_duration_seconds", "Time to receive a snapshot and make it durable.", 0.1, 2, 10),
+		walSync:  seconds("etcd_disk_wal_fsync_duration_seconds", "Time of one fsync of the WAL."),
+		walWrite: seconds("etcd_disk_wal_write_duration_seconds", "Time of one write to the WAL."),
+		walBytes: r.gauge("etcd_disk_wal_write_bytes_total", "Number of bytes written to the WAL."),
+		commit:   seconds("etcd_disk_backend_commit_duration_seconds", "Time of one commit to the data file."),
+		rebalance: seconds("etcd_debugging_disk_backend_commit_rebalance_duration_seconds",
+			"Time to rebalance pages in one commit."),
+		spill: seconds("etcd_debugging_disk_backend_commit_spill_duration_seconds",
+			"Time to spill pages in one commit."),
+		write: seconds("etcd_debugging_disk_backend_commit_write_duration_seconds",
+			"Time to write pages in one commit."),
+		snapshot: r.histogram("etcd_disk_backend_snapshot_duration_seconds",
+			"Time for which a snapshot of the data file was open.", 0.01, 2, 17),
+		defrag: r.histogram("etcd_disk_backend_defrag_duration_seconds", "Time to defragment the data file.", 0.1,
+			2, 13),
+		snapSync: seconds("etcd_snap_db_fsync_duration_seconds", "Time of one fsync of a received snapshot."),
+		snapSave: r.histogram("etcd_snap_db_save_total_duration_seconds",
+			"Time to receive a snapshot and make it durable.", 0.1, 2, 10),
 
 		defragInflight: r.gauge("etcd_disk_defrag_inflight", "1 while the data file is being defragmented."),
 	}
@@ -63,11 +69,16 @@ type compaction struct {
 
 func newCompaction(r *registry) compaction {
 	return compaction{
-		rows:     r.counter("etcd_debugging_mvcc_db_compaction_keys_total", "Number of rows that compactions have removed."),
-		last:     r.gauge("etcd_debugging_mvcc_db_compaction_last", "Unix time of the end of the last compaction, or 0 if there was none since the start."),
-		total:    r.histogram("etcd_debugging_mvcc_db_compaction_total_duration_milliseconds", "Time of a whole compaction.", 100, 2, 14),
-		rowPause: r.histogram("etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds", "Time of one step of a compaction that removed rows. Requests wait meanwhile.", 1, 2, 13),
-		ixPause:  r.histogram("etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds", "Time of one step of a compaction of the index. Requests wait meanwhile.", 0.5, 2, 14),
+		rows: r.counter("etcd_debugging_mvcc_db_compaction_keys_total",
+			"Number of rows that compactions have removed."),
+		last: r.gauge("etcd_debugging_mvcc_db_compaction_last",
+			"Unix time of the end of the last compaction, or 0 if there was none since the start."),
+		total: r.histogram("etcd_debugging_mvcc_db_compaction_total_duration_milliseconds",
+			"Time of a whole compaction.", 100, 2, 14),
+		rowPause: r.histogram("etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds",
+			"Time of one step of a compaction that removed rows. Requests wait meanwhile.", 1, 2, 13),
+		ixPause: r.histogram("etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds",
+			"Time of one step of a compaction of the index. Requests wait meanwhile.", 0.5, 2, 14),
 	}
 }
 

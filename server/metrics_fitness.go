@@ -24,9 +24,13 @@ func registerFitness(r *registry, n *Node) {
 	c := fitnessCollector{
 		n: n,
 		symptom: prometheus.NewDesc("coordd_symptom",
-			"1 while a member, or its link to the other member, has a gray failure. 0 for a voter that was compared and is healthy.", labels, nil),
-		delay: prometheus.NewDesc("coordd_symptom_delay_seconds", "Measured delay of a slow voter or link.", labels, nil),
-		moves: prometheus.NewDesc("coordd_leader_moves_total", "Number of leader changes that a gray failure has caused.", []string{"kind"}, nil),
+			"1 while a member, or its link to the other member, has a gray failure. "+
+				"0 for a voter that was compared and is healthy.",
+			labels, nil),
+		delay: prometheus.NewDesc("coordd_symptom_delay_seconds", "Measured delay of a slow voter or link.", labels,
+			nil),
+		moves: prometheus.NewDesc("coordd_leader_moves_total",
+			"Number of leader changes that a gray failure has caused.", []string{"kind"}, nil),
 	}
 	r.add(&collector{[]*prometheus.Desc{c.symptom, c.delay, c.moves}, c.collect})
 }
@@ -63,7 +67,8 @@ func (c fitnessCollector) collect(out chan<- prometheus.Metric) {
 	moves := c.n.fitness.Moves()
 	for number := range coorddpb.Symptom_Kind_name {
 		if kind := coorddpb.Symptom_Kind(number); kind != coorddpb.Symptom_UNKNOWN {
-			out <- prometheus.MustNewConstMetric(c.moves, prometheus.CounterValue, float64(moves[kind]), kindLabel(kind))
+			out <- prometheus.MustNewConstMetric(c.moves, prometheus.CounterValue, float64(moves[kind]),
+				kindLabel(kind))
 		}
 	}
 }

@@ -49,13 +49,19 @@ func newNetwork(all *registry) network {
 		}
 	}
 	return network{
-		removed:      removed,
-		sent:         r.counterVec("etcd_network_peer_sent_bytes_total", "Number of bytes sent to another member.", "To"),
-		received:     r.counterVec("etcd_network_peer_received_bytes_total", "Number of bytes received from another member.", "From"),
-		sendFailures: r.counterVec("etcd_network_peer_sent_failures_total", "Number of messages to another member that were dropped.", "To"),
-		recvFailures: r.counterVec("etcd_network_peer_received_failures_total", "Number of connections from another member that broke.", "From"),
-		disconnected: r.counterVec("etcd_network_disconnected_peers_total", "Number of connections to another member that broke.", "Local", "Remote"),
-		roundTrip:    r.histogramVec("etcd_network_peer_round_trip_time_seconds", "Round-trip time to another member.", 0.0001, 2, 16, "To"),
+		removed: removed,
+		sent: r.counterVec("etcd_network_peer_sent_bytes_total", "Number of bytes sent to another member.",
+			"To"),
+		received: r.counterVec("etcd_network_peer_received_bytes_total",
+			"Number of bytes received from another member.", "From"),
+		sendFailures: r.counterVec("etcd_network_peer_sent_failures_total",
+			"Number of messages to another member that were dropped.", "To"),
+		recvFailures: r.counterVec("etcd_network_peer_received_failures_total",
+			"Number of connections from another member that broke.", "From"),
+		disconnected: r.counterVec("etcd_network_disconnected_peers_total",
+			"Number of connections to another member that broke.", "Local", "Remote"),
+		roundTrip: r.histogramVec("etcd_network_peer_round_trip_time_seconds", "Round-trip time to another member.",
+			0.0001, 2, 16, "To"),
 		snapSent:     transfer("send", "sent", "To"),
 		snapReceived: transfer("receive", "received", "From"),
 	}

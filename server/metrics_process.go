@@ -45,7 +45,8 @@ func registerUnused(r *registry) {
 		r.gauge(name, help)
 	}
 	r.histogram("etcd_snap_fsync_duration_seconds", "Always 0: there are no .snap files.", 0.001, 2, 14)
-	r.histogram("etcd_debugging_snap_save_marshalling_duration_seconds", "Always 0: there are no .snap files.", 0.001, 2, 14)
+	r.histogram("etcd_debugging_snap_save_marshalling_duration_seconds", "Always 0: there are no .snap files.", 0.001,
+		2, 14)
 	r.histogram("etcd_debugging_snap_save_total_duration_seconds", "Always 0: there are no .snap files.", 0.001, 2, 14)
 }
 

@@ -20,10 +20,14 @@ type batches struct {
 func newBatches(r *registry) batches {
 	sizes := func(name, help string) prometheus.Histogram { return r.histogram(name, help, 1, 2, 15) }
 	return batches{
-		appended:   sizes("coordd_append_batch_entries", "Number of entries that this leader writes to its log and sends to the others at once."),
-		applied:    sizes("coordd_apply_batch_entries", "Number of entries whose effects become readable at once."),
-		reads:      sizes("coordd_read_batch_requests", "Number of linearizable reads that share one question to the leader."),
-		deliveries: sizes("coordd_watch_batch_deliveries", "Number of events that one batch of changes has queued for watchers. An event counts once for each watcher."),
+		appended: sizes("coordd_append_batch_entries",
+			"Number of entries that this leader writes to its log and sends to the others at once."),
+		applied: sizes("coordd_apply_batch_entries", "Number of entries whose effects become readable at once."),
+		reads: sizes("coordd_read_batch_requests",
+			"Number of linearizable reads that share one question to the leader."),
+		deliveries: sizes("coordd_watch_batch_deliveries",
+			"Number of events that one batch of changes has queued for watchers. "+
+				"An event counts once for each watcher."),
 	}
 }
 
@@ -37,11 +41,14 @@ func registerQueues(r *registry, n *Node) {
 			}
 		}
 	})
-	r.gaugeFunc("coordd_proposals_queued", "Number of proposals that Raft has not accepted yet.", func() float64 { count, _ := n.raft.Waiting(); return float64(count) })
-	r.gaugeFunc("coordd_proposals_queued_bytes", "Size of the proposals that Raft has not accepted yet.", func() float64 { _, bytes := n.raft.Waiting(); return float64(bytes) })
-	r.gaugeFunc("coordd_data_file_lag_entries", "Number of applied entries that are not in the data file yet. A restart applies them again.", func() float64 {
-		return float64(n.data.AppliedIndex()) - float64(n.data.File().Position().Index)
-	})
+	r.gaugeFunc("coordd_proposals_queued", "Number of proposals that Raft has not accepted yet.",
+		func() float64 { count, _ := n.raft.Waiting(); return float64(count) })
+	r.gaugeFunc("coordd_proposals_queued_bytes", "Size of the proposals that Raft has not accepted yet.",
+		func() float64 { _, bytes := n.raft.Waiting(); return float64(bytes) })
+	r.gaugeFunc("coordd_data_file_lag_entries",
+		"Number of applied entries that are not in the data file yet. A restart applies them again.", func() float64 {
+			return float64(n.data.AppliedIndex()) - float64(n.data.File().Position().Index)
+		})
 }
 
 // promotions are the metrics of learners that become voters. The leader counts.
@@ -51,7 +58,8 @@ type promotions struct {
 }
 
 func newPromotions(r *registry) promotions {
-	failed := r.counterVec("etcd_server_learner_promote_failures", "Number of learners that could not be promoted, by the reason.", "Reason")
+	failed := r.counterVec("etcd_server_learner_promote_failures",
+		"Number of learners that could not be promoted, by the reason.", "Reason")
 	return promotions{
 		fine:   r.counter("etcd_server_learner_promote_successes", "Number of promoted learners."),
 		failed: failed,

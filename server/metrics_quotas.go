@@ -32,7 +32,8 @@ func registerQuotas(r *registry, n *Node) {
 			prometheus.GaugeValue, func(q quota.Usage) (int64, bool) { return q.MaxKeys, q.MaxKeys > 0 }},
 		{desc("coordd_quota_max_bytes", "Maximum number of bytes below a prefix."),
 			prometheus.GaugeValue, func(q quota.Usage) (int64, bool) { return q.MaxBytes, q.MaxBytes > 0 }},
-		{desc("coordd_quota_refusals_total", "Number of writes that the quota of a prefix has refused, at this member or after replication."),
+		{desc("coordd_quota_refusals_total",
+			"Number of writes that the quota of a prefix has refused, at this member or after replication."),
 			prometheus.CounterValue, func(q quota.Usage) (int64, bool) { return q.Refused, true }},
 	}
 	r.add(&collector{descs, func(out chan<- prometheus.Metric) {

@@ -68,7 +68,8 @@ func (c Config) withNetwork() Config {
 	if c.FetchInfo != nil {
 		n.Network = ask.ReplaceInfo(n.Network, c.FetchInfo)
 	}
-	if c.NewTransport != nil { // a FetchInfo of another module cannot ask for a confirmed answer, so the real transport does without it
+	// A FetchInfo of another module cannot ask for a confirmed answer, so the real transport does without it.
+	if c.NewTransport != nil {
 		n.newTransport = c.NewTransport
 		n.listens = true
 		n.infos = n.Network
@@ -95,11 +96,19 @@ type replacedForming struct {
 	rest ask.Network
 }
 
-func (n replacedForming) Found(ctx context.Context, to ask.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+func (n replacedForming) Found(
+	ctx context.Context,
+	to ask.Address,
+	r *peerpb.FoundRequest,
+) (*peerpb.FoundResponse, error) {
 	return n.FormingNetwork.Found(ctx, founding.Address(to), r)
 }
 
-func (n replacedForming) Info(ctx context.Context, to ask.Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
+func (n replacedForming) Info(
+	ctx context.Context,
+	to ask.Address,
+	r *peerpb.InfoRequest,
+) (*peerpb.InfoResponse, error) {
 	return n.rest.Info(ctx, to, r)
 }
 

@@ -20,7 +20,8 @@ func (n *Node) followOldFiles(ctx context.Context) error {
 			err := files.Mark()
 			if sum.CaughtUp = err == nil; err != nil && !warned {
 				warned = true
-				n.lg.Warn("cannot record that this member has caught up, so coordd remove-damaged refuses; will retry", zap.Error(err))
+				n.lg.Warn("cannot record that this member has caught up, so coordd remove-damaged refuses; will retry",
+					zap.Error(err))
 			}
 		}
 		for i, pattern := range sum.Patterns {

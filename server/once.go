@@ -79,7 +79,9 @@ func (n *Node) endEpochs(ctx context.Context) error {
 			epoch, since = now.Epoch, time.Now()
 		case now.Keys > 0 && time.Since(since) >= outcome.Epoch && n.Leader() == n.id:
 			// After an error, the next round tries again.
-			_, _ = n.propose(auth.AsMember(ctx), &requestpb.InternalRaftRequest{EpochEnd: &requestpb.EpochEndRequest{Epoch: epoch}})
+			_, _ = n.propose(auth.AsMember(ctx), &requestpb.InternalRaftRequest{
+				EpochEnd: &requestpb.EpochEndRequest{Epoch: epoch},
+			})
 		}
 	}
 	return nil

@@ -21,7 +21,8 @@ func (l *Leases) SetOwner(ctx context.Context, r *coorddpb.SetOwnerRequest) (*co
 	if err := l.keys.awaitLevel(ctx, formatlevel.LeaseOwners, levelTimeout, errs.ErrOwnersUnsupported); err != nil {
 		return nil, err
 	}
-	return response[*coorddpb.SetOwnerResponse](l.keys.proposer.Propose(ctx, &requestpb.InternalRaftRequest{OwnerSet: r}, false))
+	req := &requestpb.InternalRaftRequest{OwnerSet: r}
+	return response[*coorddpb.SetOwnerResponse](l.keys.proposer.Propose(ctx, req, false))
 }
 
 // ListOwners returns the users who have leases, or whose leases are isolated. A caller without the

@@ -23,7 +23,11 @@ func (n *Node) newClock() *wallclock.Clock {
 }
 
 // stamps returns the function for raftnode.Config.Stamp. It screens entries about leases, and adds the time.
-func stamps(data *applyloop.State, leases *lessor.Lessor, now func() time.Time) func(term uint64, entries []*raftpb.Entry) (appended func()) {
+func stamps(
+	data *applyloop.State,
+	leases *lessor.Lessor,
+	now func() time.Time,
+) func(term uint64, entries []*raftpb.Entry) (appended func()) {
 	var s apply.Stamper
 	return func(term uint64, entries []*raftpb.Entry) func() {
 		leases.Screen(term, entries)

@@ -32,7 +32,8 @@ func (n *Node) ChangeUsers(ctx context.Context, r *requestpb.InternalRaftRequest
 		return nil, err
 	}
 	if r.GetGenerationBegin() != nil || r.GetGenerationRevoke() != nil {
-		if err := n.awaitLevel(ctx, formatlevel.CredentialGenerations, levelTimeout, errs.ErrCredentialsUnsupported); err != nil {
+		err := n.awaitLevel(ctx, formatlevel.CredentialGenerations, levelTimeout, errs.ErrCredentialsUnsupported)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -49,7 +49,8 @@ func (c *Config) reader(ctx context.Context) budget.Client {
 		if a, ok := p.Addr.(closer); ok {
 			who.Disconnect = func() {
 				c.Logger.Warn("disconnecting a client that reads a large response too slowly, because other reads wait for the memory",
-					zap.String("client", who.Key), zap.Stringer("remote", a),
+					zap.String("client", who.Key),
+					zap.Stringer("remote", a),
 					zap.String("next-step", "look for a suspended client or a slow network; if memory is left, increase --max-all-response-bytes"))
 				_ = a.close() // fails if the client has closed it
 			}
@@ -61,15 +62,22 @@ func (c *Config) reader(ctx context.Context) budget.Client {
 // registerBudget registers the metrics of the memory for responses.
 func registerBudget(to prometheus.Registerer, b *budget.Budget) error {
 	gauge := func(name, help string, value func(budget.Stats) float64) error {
-		return to.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return value(b.Stats()) }))
+		return to.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help},
+			func() float64 { return value(b.Stats()) }))
 	}
 	counter := func(name, help string, value func(budget.Stats) float64) error {
-		return to.Register(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return value(b.Stats()) }))
+		return to.Register(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help},
+			func() float64 { return value(b.Stats()) }))
 	}
 	return registered(errors.Join(
-		gauge("coordd_responses_bytes", "Memory of large responses that are being built or sent, in bytes.", func(s budget.Stats) float64 { return float64(s.Held) }),
-		gauge("coordd_responses_waiting", "Number of large reads that wait for memory.", func(s budget.Stats) float64 { return float64(s.Waiting) }),
-		counter("coordd_responses_waits_total", "Number of times that a large read had to wait for memory.", func(s budget.Stats) float64 { return float64(s.Waits) }),
-		counter("coordd_slow_readers_disconnected_total", "Number of clients disconnected because they read a large response too slowly while other reads waited.", func(s budget.Stats) float64 { return float64(s.Disconnected) }),
+		gauge("coordd_responses_bytes", "Memory of large responses that are being built or sent, in bytes.",
+			func(s budget.Stats) float64 { return float64(s.Held) }),
+		gauge("coordd_responses_waiting", "Number of large reads that wait for memory.",
+			func(s budget.Stats) float64 { return float64(s.Waiting) }),
+		counter("coordd_responses_waits_total", "Number of times that a large read had to wait for memory.",
+			func(s budget.Stats) float64 { return float64(s.Waits) }),
+		counter("coordd_slow_readers_disconnected_total",
+			"Number of clients disconnected because they read a large response too slowly while other reads waited.",
+			func(s budget.Stats) float64 { return float64(s.Disconnected) }),
 	))
 }

@@ -27,7 +27,11 @@ func (s *AuthService) users(ctx context.Context) (*auth.State, error) {
 }
 
 // changeUsers replicates a request and completes the header of the response.
-func changeUsers[R interface{ GetHeader() *rpcpb.ResponseHeader }](ctx context.Context, s *AuthService, r *requestpb.InternalRaftRequest) (R, error) {
+func changeUsers[R interface{ GetHeader() *rpcpb.ResponseHeader }](
+	ctx context.Context,
+	s *AuthService,
+	r *requestpb.InternalRaftRequest,
+) (R, error) {
 	var none R
 	resp, err := s.node.ChangeUsers(ctx, r)
 	if err != nil {
@@ -53,12 +57,18 @@ func (s *AuthService) AuthEnable(ctx context.Context, r *rpcpb.AuthEnableRequest
 }
 
 // AuthDisable disables authentication.
-func (s *AuthService) AuthDisable(ctx context.Context, r *rpcpb.AuthDisableRequest) (*rpcpb.AuthDisableResponse, error) {
+func (s *AuthService) AuthDisable(
+	ctx context.Context,
+	r *rpcpb.AuthDisableRequest,
+) (*rpcpb.AuthDisableResponse, error) {
 	return changeUsers[*rpcpb.AuthDisableResponse](ctx, s, &requestpb.InternalRaftRequest{AuthDisable: r})
 }
 
 // Authenticate returns a token for a name and a password.
-func (s *AuthService) Authenticate(ctx context.Context, r *rpcpb.AuthenticateRequest) (*rpcpb.AuthenticateResponse, error) {
+func (s *AuthService) Authenticate(
+	ctx context.Context,
+	r *rpcpb.AuthenticateRequest,
+) (*rpcpb.AuthenticateResponse, error) {
 	token, err := s.credentials.Login(ctx, r.GetName(), r.GetPassword())
 	if err != nil {
 		return nil, err
@@ -83,7 +93,10 @@ func (s *AuthService) UserAdd(ctx context.Context, r *rpcpb.AuthUserAddRequest) 
 }
 
 // UserChangePassword sets the password of a user. Only its hash is replicated.
-func (s *AuthService) UserChangePassword(ctx context.Context, r *rpcpb.AuthUserChangePasswordRequest) (*rpcpb.AuthUserChangePasswordResponse, error) {
+func (s *AuthService) UserChangePassword(
+	ctx context.Context,
+	r *rpcpb.AuthUserChangePasswordRequest,
+) (*rpcpb.AuthUserChangePasswordResponse, error) {
 	hash, err := s.credentials.Hash(ctx, r.GetPassword())
 	if err != nil {
 		return nil, err
@@ -116,17 +129,26 @@ func (s *AuthService) UserList(ctx context.Context, _ *rpcpb.AuthUserListRequest
 }
 
 // UserDelete deletes a user.
-func (s *AuthService) UserDelete(ctx context.Context, r *rpcpb.AuthUserDeleteRequest) (*rpcpb.AuthUserDeleteResponse, error) {
+func (s *AuthService) UserDelete(
+	ctx context.Context,
+	r *rpcpb.AuthUserDeleteRequest,
+) (*rpcpb.AuthUserDeleteResponse, error) {
 	return changeUsers[*rpcpb.AuthUserDeleteResponse](ctx, s, &requestpb.InternalRaftRequest{AuthUserDelete: r})
 }
 
 // UserGrantRole grants a role to a user.
-func (s *AuthService) UserGrantRole(ctx context.Context, r *rpcpb.AuthUserGrantRoleRequest) (*rpcpb.AuthUserGrantRoleResponse, error) {
+func (s *AuthService) UserGrantRole(
+	ctx context.Context,
+	r *rpcpb.AuthUserGrantRoleRequest,
+) (*rpcpb.AuthUserGrantRoleResponse, error) {
 	return changeUsers[*rpcpb.AuthUserGrantRoleResponse](ctx, s, &requestpb.InternalRaftRequest{AuthUserGrantRole: r})
 }
 
 // UserRevokeRole revokes a role from a user.
-func (s *AuthService) UserRevokeRole(ctx context.Context, r *rpcpb.AuthUserRevokeRoleRequest) (*rpcpb.AuthUserRevokeRoleResponse, error) {
+func (s *AuthService) UserRevokeRole(
+	ctx context.Context,
+	r *rpcpb.AuthUserRevokeRoleRequest,
+) (*rpcpb.AuthUserRevokeRoleResponse, error) {
 	return changeUsers[*rpcpb.AuthUserRevokeRoleResponse](ctx, s, &requestpb.InternalRaftRequest{AuthUserRevokeRole: r})
 }
 
@@ -158,16 +180,29 @@ func (s *AuthService) RoleList(ctx context.Context, _ *rpcpb.AuthRoleListRequest
 }
 
 // RoleDelete deletes a role, and revokes it from all users.
-func (s *AuthService) RoleDelete(ctx context.Context, r *rpcpb.AuthRoleDeleteRequest) (*rpcpb.AuthRoleDeleteResponse, error) {
+func (s *AuthService) RoleDelete(
+	ctx context.Context,
+	r *rpcpb.AuthRoleDeleteRequest,
+) (*rpcpb.AuthRoleDeleteResponse, error) {
 	return changeUsers[*rpcpb.AuthRoleDeleteResponse](ctx, s, &requestpb.InternalRaftRequest{AuthRoleDelete: r})
 }
 
 // RoleGrantPermission grants a permission to a role.
-func (s *AuthService) RoleGrantPermission(ctx context.Context, r *rpcpb.AuthRoleGrantPermissionRequest) (*rpcpb.AuthRoleGrantPermissionResponse, error) {
-	return changeUsers[*rpcpb.AuthRoleGrantPermissionResponse](ctx, s, &requestpb.InternalRaftRequest{AuthRoleGrantPermission: r})
+func (s *AuthService) RoleGrantPermission(
+	ctx context.Context,
+	r *rpcpb.AuthRoleGrantPermissionRequest,
+) (*rpcpb.AuthRoleGrantPermissionResponse, error) {
+	return changeUsers[*rpcpb.AuthRoleGrantPermissionResponse](ctx, s, &requestpb.InternalRaftRequest{
+		AuthRoleGrantPermission: r,
+	})
 }
 
 // RoleRevokePermission revokes a permission from a role.
-func (s *AuthService) RoleRevokePermission(ctx context.Context, r *rpcpb.AuthRoleRevokePermissionRequest) (*rpcpb.AuthRoleRevokePermissionResponse, error) {
-	return changeUsers[*rpcpb.AuthRoleRevokePermissionResponse](ctx, s, &requestpb.InternalRaftRequest{AuthRoleRevokePermission: r})
+func (s *AuthService) RoleRevokePermission(
+	ctx context.Context,
+	r *rpcpb.AuthRoleRevokePermissionRequest,
+) (*rpcpb.AuthRoleRevokePermissionResponse, error) {
+	return changeUsers[*rpcpb.AuthRoleRevokePermissionResponse](ctx, s, &requestpb.InternalRaftRequest{
+		AuthRoleRevokePermission: r,
+	})
 }

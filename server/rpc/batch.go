@@ -85,14 +85,17 @@ func (s *Services) registerCalls(r registrar) {
 // Batch serves a stream of batches. If it returns nil, the calls without an answer have changed nothing.
 func (s *callsService) Batch(stream services.Calls_BatchServer) error {
 	if !s.batches {
-		return status.Errorf(codes.Unimplemented, "coordd: batches need --max-concurrent-streams of at least %d: send plain calls", minStreams)
+		return status.Errorf(codes.Unimplemented,
+			"coordd: batches need --max-concurrent-streams of at least %d: send plain calls", minStreams)
 	}
 	if at := s.overflow.Load(); at != nil && time.Since(*at) < overflowPause {
-		return status.Error(codes.Unimplemented, "coordd: batches pause because large responses have piled up in one: send plain calls")
+		return status.Error(codes.Unimplemented,
+			"coordd: batches pause because large responses have piled up in one: send plain calls")
 	}
 	for _, key := range []string{protocol.Token, protocol.Authorization, protocol.FromGateway, headers.IdempotencyKey} {
 		if len(metadata.ValueFromIncomingContext(stream.Context(), key)) > 0 { // a proxy may add them to each call
-			return status.Errorf(codes.Unimplemented, "coordd: the metadata %q do not apply to the calls of a batch: send plain calls", key)
+			return status.Errorf(codes.Unimplemented,
+				"coordd: the metadata %q do not apply to the calls of a batch: send plain calls", key)
 		}
 	}
 	if err := stream.Send(&coorddpb.BatchResponse{SmallAnswers: true}); err != nil {
@@ -148,9 +151,11 @@ func (b *batchStream) receive() error {
 			return err
 		}
 		// Decoded calls take much more memory than encoded ones, and keep it while they wait.
-		if len(r.GetCalls()) > batch.MaxOpen || len(r.GetCanceled()) > batch.MaxOpen || len(r.GetToken()) > protocol.MaxMetadataBytes {
+		if len(r.GetCalls()) > batch.MaxOpen || len(r.GetCanceled()) > batch.MaxOpen ||
+			len(r.GetToken()) > protocol.MaxMetadataBytes {
 			return status.Errorf(codes.InvalidArgument,
-				"coordd: a batch may have %d calls, as many canceled ones, and a token of %d bytes: send smaller ones", batch.MaxOpen, protocol.MaxMetadataBytes)
+				"coordd: a batch may have %d calls, as many canceled ones, and a token of %d bytes: send smaller ones",
+				batch.MaxOpen, protocol.MaxMetadataBytes)
 		}
 		if r.GetToken() != callers.token {
 			callers = b.contexts(r.GetToken())

@@ -79,7 +79,8 @@ func newClients(cfg *Config) (*clients, error) {
 		watched: maxWatched,
 		all:     map[string]*client{},
 	}
-	c.burst = max(int(requestBurst.Seconds()*float64(cfg.MaxClientRequestRate)), int(cfg.MaxRequestBytes)+protocol.RequestOverhead)
+	c.burst = max(int(requestBurst.Seconds()*float64(cfg.MaxClientRequestRate)),
+		int(cfg.MaxRequestBytes)+protocol.RequestOverhead)
 	var err error
 	c.refused, err = newRefused(cfg.Registerer)
 	return c, err
@@ -106,12 +107,14 @@ func (c *clients) enter(ctx context.Context, m *method, request any) (*client, e
 	if *n >= c.calls {
 		c.refuse(name, callsFlag)
 		return nil, status.Errorf(codes.ResourceExhausted,
-			"coordd: client %s has %d open calls on this member, the maximum: end some of them, or increase --%s", name, *n, callsFlag)
+			"coordd: client %s has %d open calls on this member, the maximum: end some of them, or increase --%s",
+			name, *n, callsFlag)
 	}
 	if size > 0 && !who.send(size, c) {
 		c.refuse(name, rateFlag)
 		return nil, status.Errorf(codes.ResourceExhausted,
-			"coordd: client %s sends more than %.0f bytes per second to this member: send less, or increase --%s", name, float64(c.rate), rateFlag)
+			"coordd: client %s sends more than %.0f bytes per second to this member: send less, or increase --%s",
+			name, float64(c.rate), rateFlag)
 	}
 	*n++
 	return who, nil

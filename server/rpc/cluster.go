@@ -28,7 +28,10 @@ type ClusterService struct {
 }
 
 // MemberList lists the members.
-func (s *ClusterService) MemberList(ctx context.Context, r *rpcpb.MemberListRequest) (*rpcpb.MemberListResponse, error) {
+func (s *ClusterService) MemberList(
+	ctx context.Context,
+	r *rpcpb.MemberListRequest,
+) (*rpcpb.MemberListResponse, error) {
 	members, err := s.node.MemberList(ctx, r.GetLinearizable())
 	if err != nil {
 		return nil, err
@@ -53,7 +56,10 @@ func (s *ClusterService) add(ctx context.Context, r *rpcpb.MemberAddRequest) (*r
 }
 
 // MemberRemove removes a member.
-func (s *ClusterService) MemberRemove(ctx context.Context, r *rpcpb.MemberRemoveRequest) (*rpcpb.MemberRemoveResponse, error) {
+func (s *ClusterService) MemberRemove(
+	ctx context.Context,
+	r *rpcpb.MemberRemoveRequest,
+) (*rpcpb.MemberRemoveResponse, error) {
 	members, err := s.node.MemberRemove(ctx, r.GetID())
 	if err != nil {
 		return nil, err
@@ -62,7 +68,10 @@ func (s *ClusterService) MemberRemove(ctx context.Context, r *rpcpb.MemberRemove
 }
 
 // MemberUpdate replaces the peer URLs of a member.
-func (s *ClusterService) MemberUpdate(ctx context.Context, r *rpcpb.MemberUpdateRequest) (*rpcpb.MemberUpdateResponse, error) {
+func (s *ClusterService) MemberUpdate(
+	ctx context.Context,
+	r *rpcpb.MemberUpdateRequest,
+) (*rpcpb.MemberUpdateResponse, error) {
 	members, err := s.node.MemberUpdate(ctx, r.GetID(), r.GetPeerURLs())
 	if err != nil {
 		return nil, err
@@ -71,7 +80,10 @@ func (s *ClusterService) MemberUpdate(ctx context.Context, r *rpcpb.MemberUpdate
 }
 
 // MemberPromote makes a learner a voter.
-func (s *ClusterService) MemberPromote(ctx context.Context, r *rpcpb.MemberPromoteRequest) (*rpcpb.MemberPromoteResponse, error) {
+func (s *ClusterService) MemberPromote(
+	ctx context.Context,
+	r *rpcpb.MemberPromoteRequest,
+) (*rpcpb.MemberPromoteResponse, error) {
 	members, err := s.node.MemberPromote(ctx, r.GetID())
 	if err != nil {
 		return nil, err

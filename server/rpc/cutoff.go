@@ -66,11 +66,13 @@ func (c *cutoff) screen(ctx context.Context, contact health.Contact, m *method, 
 	}
 	defer c.limits.leave(client, m)
 	if contact < from {
-		await(ctx, c.follow, health.CutOffTimeouts*c.electionTimeout, func(s health.State) bool { return s.Contact != health.Adrift })
+		await(ctx, c.follow, health.CutOffTimeouts*c.electionTimeout,
+			func(s health.State) bool { return s.Contact != health.Adrift })
 	} else if fromEtcdClient(ctx) {
 		least, most := c.delay(ctx, req)
 		await(ctx, c.follow, least, func(s health.State) bool { return s.Contact < from })
-		await(ctx, c.follow, most-least, func(s health.State) bool { return s.Contact < from || s.Contact == health.LeftOut })
+		await(ctx, c.follow, most-least,
+			func(s health.State) bool { return s.Contact < from || s.Contact == health.LeftOut })
 	}
 	s, _ := c.follow()
 	if ctx.Err() != nil || s.Contact < from {
@@ -93,7 +95,11 @@ func (c *cutoff) delay(ctx context.Context, req any) (least, most time.Duration)
 	const usual = 5 * time.Second
 	least, timeout := 40*time.Millisecond+c.electionTimeout/50, protocol.RequestTimeout(c.electionTimeout)
 	switch req.(type) {
-	case *rpcpb.RangeRequest, *rpcpb.MemberListRequest, *rpcpb.LeaseGrantRequest, *rpcpb.LeaseRevokeRequest, *rpcpb.LeaseTimeToLiveRequest:
+	case *rpcpb.RangeRequest,
+		*rpcpb.MemberListRequest,
+		*rpcpb.LeaseGrantRequest,
+		*rpcpb.LeaseRevokeRequest,
+		*rpcpb.LeaseTimeToLiveRequest:
 		if deadline, ok := ctx.Deadline(); ok {
 			return least, min(least+max(time.Until(deadline)-usual, 0)/20, timeout)
 		}
@@ -103,7 +109,12 @@ func (c *cutoff) delay(ctx context.Context, req any) (least, most time.Duration)
 }
 
 // await waits until done accepts the state, but no longer than limit.
-func await(ctx context.Context, follow func() (health.State, <-chan struct{}), limit time.Duration, done func(health.State) bool) {
+func await(
+	ctx context.Context,
+	follow func() (health.State, <-chan struct{}),
+	limit time.Duration,
+	done func(health.State) bool,
+) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for s, changed := follow(); !done(s); s, changed = follow() {

@@ -40,7 +40,10 @@ func (s *Services) addDiagnostics() {
 }
 
 // Describe returns the state of all members. Only root sees their settings and the names of clients.
-func (s *diagnosticsService) Describe(ctx context.Context, r *coorddpb.DescribeRequest) (*coorddpb.DescribeResponse, error) {
+func (s *diagnosticsService) Describe(
+	ctx context.Context,
+	r *coorddpb.DescribeRequest,
+) (*coorddpb.DescribeResponse, error) {
 	if s.node.Reports == nil {
 		return s.UnimplementedDiagnosticsServer.Describe(ctx, r)
 	}
@@ -80,9 +83,14 @@ func (s *Services) Describe(ctx context.Context) (*coorddpb.DescribeResponse, er
 }
 
 // Activity counts the calls at this member for some time.
-func (s *diagnosticsService) Activity(ctx context.Context, r *coorddpb.ActivityRequest) (*coorddpb.ActivityResponse, error) {
+func (s *diagnosticsService) Activity(
+	ctx context.Context,
+	r *coorddpb.ActivityRequest,
+) (*coorddpb.ActivityResponse, error) {
 	if r.GetDurationMs() < 0 || r.GetDurationMs() > maxMeasurement.Milliseconds() || r.GetPrefixDepth() < 0 {
-		return nil, status.Errorf(codes.InvalidArgument, "coordd: duration_ms must be between 0 and %d, and prefix_depth must not be negative", maxMeasurement.Milliseconds())
+		return nil, status.Errorf(codes.InvalidArgument,
+			"coordd: duration_ms must be between 0 and %d, and prefix_depth must not be negative",
+			maxMeasurement.Milliseconds())
 	}
 	d := cmp.Or(time.Duration(r.GetDurationMs())*time.Millisecond, time.Second)
 	resp, err := s.activity.Measure(ctx, d, cmp.Or(int(r.GetPrefixDepth()), 2))
@@ -107,7 +115,8 @@ func (s *Services) addToReport(r *coorddpb.MemberReport) {
 // byPassword returns the caller of the service Diagnostics whose password is in the metadata. Both
 // results are nil if there is no such password.
 func (a callers) byPassword(ctx context.Context) (*auth.Caller, error) {
-	name, password := metadata.ValueFromIncomingContext(ctx, headers.User), metadata.ValueFromIncomingContext(ctx, headers.Password)
+	name := metadata.ValueFromIncomingContext(ctx, headers.User)
+	password := metadata.ValueFromIncomingContext(ctx, headers.Password)
 	if a.passwords == nil || len(name) == 0 || len(password) == 0 {
 		return nil, nil
 	}

@@ -22,7 +22,10 @@ func NewElection(locks *lock.Service, id Identity) *ElectionService {
 }
 
 // Campaign waits until the caller is the leader.
-func (s *ElectionService) Campaign(ctx context.Context, r *electionpb.CampaignRequest) (*electionpb.CampaignResponse, error) {
+func (s *ElectionService) Campaign(
+	ctx context.Context,
+	r *electionpb.CampaignRequest,
+) (*electionpb.CampaignResponse, error) {
 	conn, err := connectionOf(ctx, r.GetLease() == 0)
 	if err != nil {
 		return nil, err
@@ -36,7 +39,10 @@ func (s *ElectionService) Campaign(ctx context.Context, r *electionpb.CampaignRe
 }
 
 // Proclaim changes the value that the leader has proclaimed.
-func (s *ElectionService) Proclaim(ctx context.Context, r *electionpb.ProclaimRequest) (*electionpb.ProclaimResponse, error) {
+func (s *ElectionService) Proclaim(
+	ctx context.Context,
+	r *electionpb.ProclaimRequest,
+) (*electionpb.ProclaimResponse, error) {
 	resp, err := s.locks.Proclaim(ctx, r)
 	if err != nil {
 		return nil, lockError(err)

@@ -58,7 +58,13 @@ type message interface {
 
 // bounded returns the response of call to r. If the response may be large, its memory is taken from
 // the budget, and given back when gRPC has sent the response.
-func bounded[R any, M message](ctx context.Context, answers *budget.Budget, r *R, large bool, call func(context.Context, *R) (M, error)) (any, error) {
+func bounded[R any, M message](
+	ctx context.Context,
+	answers *budget.Budget,
+	r *R,
+	large bool,
+	call func(context.Context, *R) (M, error),
+) (any, error) {
 	if !large {
 		return call(ctx, r)
 	}

@@ -18,7 +18,10 @@ type credentialsService struct {
 }
 
 // Get returns the generation of a user.
-func (s credentialsService) Get(ctx context.Context, r *coorddpb.GenerationRequest) (*coorddpb.GenerationResponse, error) {
+func (s credentialsService) Get(
+	ctx context.Context,
+	r *coorddpb.GenerationRequest,
+) (*coorddpb.GenerationResponse, error) {
 	st, err := s.auth.users(ctx)
 	if err != nil {
 		return nil, err
@@ -36,14 +39,22 @@ func (s credentialsService) Get(ctx context.Context, r *coorddpb.GenerationReque
 
 // Issue returns the generation of a user, and creates one if there is none. Each call proposes
 // another value, so a repeated call cannot bring back a revoked one.
-func (s credentialsService) Issue(ctx context.Context, r *coorddpb.GenerationRequest) (*coorddpb.GenerationResponse, error) {
+func (s credentialsService) Issue(
+	ctx context.Context,
+	r *coorddpb.GenerationRequest,
+) (*coorddpb.GenerationResponse, error) {
 	var random [16]byte
 	rand.Read(random[:])
 	begin := &requestpb.BeginGenerationRequest{User: r.GetUser(), Generation: hex.EncodeToString(random[:])}
-	return changeUsers[*coorddpb.GenerationResponse](ctx, s.auth, &requestpb.InternalRaftRequest{GenerationBegin: begin})
+	return changeUsers[*coorddpb.GenerationResponse](ctx, s.auth, &requestpb.InternalRaftRequest{
+		GenerationBegin: begin,
+	})
 }
 
 // Revoke ends the generation of a user.
-func (s credentialsService) Revoke(ctx context.Context, r *coorddpb.RevokeGenerationRequest) (*coorddpb.GenerationResponse, error) {
+func (s credentialsService) Revoke(
+	ctx context.Context,
+	r *coorddpb.RevokeGenerationRequest,
+) (*coorddpb.GenerationResponse, error) {
 	return changeUsers[*coorddpb.GenerationResponse](ctx, s.auth, &requestpb.InternalRaftRequest{GenerationRevoke: r})
 }

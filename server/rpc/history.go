@@ -28,7 +28,8 @@ func (s historyService) Times(ctx context.Context, r *coorddpb.TimesRequest) (*c
 		return s.UnimplementedHistoryServer.Times(ctx, r)
 	}
 	if len(r.GetRevisions()) > maxTimes {
-		return nil, status.Errorf(codes.InvalidArgument, "coordd: ask for the times of at most %d revisions in one call", maxTimes)
+		return nil, status.Errorf(codes.InvalidArgument,
+			"coordd: ask for the times of at most %d revisions in one call", maxTimes)
 	}
 	times, err := s.node.History.Times(ctx, r.GetRevisions())
 	if err != nil {
@@ -38,13 +39,17 @@ func (s historyService) Times(ctx context.Context, r *coorddpb.TimesRequest) (*c
 }
 
 // RevisionAt returns the revision that was current at a time.
-func (s historyService) RevisionAt(ctx context.Context, r *coorddpb.RevisionAtRequest) (*coorddpb.RevisionAtResponse, error) {
+func (s historyService) RevisionAt(
+	ctx context.Context,
+	r *coorddpb.RevisionAtRequest,
+) (*coorddpb.RevisionAtResponse, error) {
 	if s.node.History == nil {
 		return s.UnimplementedHistoryServer.RevisionAt(ctx, r)
 	}
 	t, err := time.Parse(time.RFC3339, r.GetTime())
 	if err != nil {
-		return nil, status.Error(codes.InvalidArgument, "coordd: the time must have the form of RFC 3339, such as 2026-12-26T14:05:00Z")
+		return nil, status.Error(codes.InvalidArgument,
+			"coordd: the time must have the form of RFC 3339, such as 2026-12-26T14:05:00Z")
 	}
 	revision, err := s.node.History.RevisionAt(ctx, t)
 	if errors.Is(err, errs.ErrTimeTooEarly) || errors.Is(err, errs.ErrTimeAmbiguous) { // the whole text is needed

@@ -224,7 +224,11 @@ func (c *call) decode(v any) error {
 // repeat calls the handler again, with the caller. Authentication was enabled during the first call, or
 // this member learned of it then. So the first call was refused, although the caller may have
 // credentials.
-func (c *call) repeat(srv any, next grpc.MethodHandler, interceptor grpc.UnaryServerInterceptor) (reply any, err error) {
+func (c *call) repeat(
+	srv any,
+	next grpc.MethodHandler,
+	interceptor grpc.UnaryServerInterceptor,
+) (reply any, err error) {
 	c.users = c.h.authorizer.Users()
 	if c.ctx, err = c.h.identify(c.ctx, c.m); err != nil {
 		return nil, err

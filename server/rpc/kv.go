@@ -109,7 +109,11 @@ func (s *KVService) read(ctx context.Context, r *rpcpb.RangeRequest, b *rowBuffe
 
 // attempts returns a function that reads the rows which r asks for, for [fit]. It calls discard
 // after an attempt without enough memory, and visit for each row.
-func (s *KVService) attempts(r *rpcpb.RangeRequest, discard func(), visit func(row []byte) error) func(context.Context) (query.Result, error) {
+func (s *KVService) attempts(
+	r *rpcpb.RangeRequest,
+	discard func(),
+	visit func(row []byte) error,
+) func(context.Context) (query.Result, error) {
 	return func(ctx context.Context) (query.Result, error) {
 		res, err := s.keys.Range(ctx, r, visit)
 		if errors.Is(err, budget.ErrFull) || errors.Is(err, budget.ErrTooLarge) {
@@ -169,7 +173,8 @@ func (s *KVService) rangeEncoded(ctx context.Context, r *rpcpb.RangeRequest) (co
 
 // appendRangeTail appends the fields of an rpcpb.RangeResponse that follow the rows.
 func appendRangeTail(dst []byte, more bool, count int64) []byte {
-	return appendVarintField(appendVarintField(dst, fieldnum.RangeResponseMore, protowire.EncodeBool(more)), fieldnum.RangeResponseCount, uint64(count))
+	dst = appendVarintField(dst, fieldnum.RangeResponseMore, protowire.EncodeBool(more))
+	return appendVarintField(dst, fieldnum.RangeResponseCount, uint64(count))
 }
 
 // kvDesc returns the description of service KV. Its handlers bound the memory of responses.
@@ -179,17 +184,20 @@ func kvDesc() *grpc.ServiceDesc {
 	for i := range d.Methods {
 		switch m := &d.Methods[i]; m.MethodName {
 		case "Range":
-			m.Handler = handler(services.KV_Range_FullMethodName, func(s *KVService, ctx context.Context, r *rpcpb.RangeRequest) (any, error) {
-				return s.rangeEncoded(ctx, r)
-			})
+			m.Handler = handler(services.KV_Range_FullMethodName,
+				func(s *KVService, ctx context.Context, r *rpcpb.RangeRequest) (any, error) {
+					return s.rangeEncoded(ctx, r)
+				})
 		case "Txn":
-			m.Handler = handler(services.KV_Txn_FullMethodName, func(s *KVService, ctx context.Context, r *rpcpb.TxnRequest) (any, error) {
-				return bounded(ctx, s.answers, r, check.ManyPairs(r) || check.ReadOnly(r), s.Txn)
-			})
+			m.Handler = handler(services.KV_Txn_FullMethodName,
+				func(s *KVService, ctx context.Context, r *rpcpb.TxnRequest) (any, error) {
+					return bounded(ctx, s.answers, r, check.ManyPairs(r) || check.ReadOnly(r), s.Txn)
+				})
 		case "DeleteRange":
-			m.Handler = handler(services.KV_DeleteRange_FullMethodName, func(s *KVService, ctx context.Context, r *rpcpb.DeleteRangeRequest) (any, error) {
-				return bounded(ctx, s.answers, r, r.GetPrevKv() && len(r.GetRangeEnd()) > 0, s.DeleteRange)
-			})
+			m.Handler = handler(services.KV_DeleteRange_FullMethodName,
+				func(s *KVService, ctx context.Context, r *rpcpb.DeleteRangeRequest) (any, error) {
+					return bounded(ctx, s.answers, r, r.GetPrevKv() && len(r.GetRangeEnd()) > 0, s.DeleteRange)
+				})
 		}
 	}
 	return &d

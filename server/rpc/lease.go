@@ -41,9 +41,16 @@ type LeaseService struct {
 
 var _ services.LeaseServer = (*LeaseService)(nil)
 
-// newLease returns the service. The memory for lists of leases is taken from answers. onFail, if not nil, is called when a LeaseKeepAlive stream ends
-// because receiving or sending has failed. It is not called if the client has cancelled the stream.
-func newLease(leases Leases, state State, id Identity, answers *budget.Budget, onFail func(sending bool)) *LeaseService {
+// newLease returns the service. The memory for lists of leases is taken from answers. onFail, if not nil, is called
+// when a LeaseKeepAlive stream ends because receiving or sending has failed. It is not called if the client has
+// cancelled the stream.
+func newLease(
+	leases Leases,
+	state State,
+	id Identity,
+	answers *budget.Budget,
+	onFail func(sending bool),
+) *LeaseService {
 	return &LeaseService{
 		leases:  leases,
 		owners:  compat.Or[compat.Owners](leases, nil),
@@ -60,9 +67,10 @@ func leaseDesc() *grpc.ServiceDesc {
 	d.Methods = slices.Clone(d.Methods)
 	for i := range d.Methods {
 		if m := &d.Methods[i]; m.MethodName == "LeaseLeases" {
-			m.Handler = handler(services.Lease_LeaseLeases_FullMethodName, func(s *LeaseService, ctx context.Context, r *rpcpb.LeaseLeasesRequest) (any, error) {
-				return bounded(ctx, s.answers, r, true, s.LeaseLeases)
-			})
+			m.Handler = handler(services.Lease_LeaseLeases_FullMethodName,
+				func(s *LeaseService, ctx context.Context, r *rpcpb.LeaseLeasesRequest) (any, error) {
+					return bounded(ctx, s.answers, r, true, s.LeaseLeases)
+				})
 		}
 	}
 	return &d
@@ -79,7 +87,10 @@ func (s *LeaseService) LeaseGrant(ctx context.Context, r *rpcpb.LeaseGrantReques
 }
 
 // LeaseRevoke revokes a lease and deletes its keys.
-func (s *LeaseService) LeaseRevoke(ctx context.Context, r *rpcpb.LeaseRevokeRequest) (*rpcpb.LeaseRevokeResponse, error) {
+func (s *LeaseService) LeaseRevoke(
+	ctx context.Context,
+	r *rpcpb.LeaseRevokeRequest,
+) (*rpcpb.LeaseRevokeResponse, error) {
 	resp, err := s.leases.LeaseRevoke(ctx, r)
 	if err != nil {
 		return nil, err
@@ -90,7 +101,10 @@ func (s *LeaseService) LeaseRevoke(ctx context.Context, r *rpcpb.LeaseRevokeRequ
 
 // LeaseTimeToLive returns the remaining TTL of a lease, or -1 if there is none. The header
 // describes this member, even if the leader was asked for the TTL.
-func (s *LeaseService) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error) {
+func (s *LeaseService) LeaseTimeToLive(
+	ctx context.Context,
+	r *rpcpb.LeaseTimeToLiveRequest,
+) (*rpcpb.LeaseTimeToLiveResponse, error) {
 	resp, err := s.leases.LeaseTimeToLive(ctx, r)
 	if err != nil {
 		return nil, err
@@ -100,7 +114,10 @@ func (s *LeaseService) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeTo
 }
 
 // LeaseLeases lists the leases.
-func (s *LeaseService) LeaseLeases(ctx context.Context, r *rpcpb.LeaseLeasesRequest) (*rpcpb.LeaseLeasesResponse, error) {
+func (s *LeaseService) LeaseLeases(
+	ctx context.Context,
+	r *rpcpb.LeaseLeasesRequest,
+) (*rpcpb.LeaseLeasesResponse, error) {
 	resp, err := s.leases.LeaseLeases(ctx)
 	if s.owners != nil && err == nil && r.GetWithOwner() {
 		err = addOwners(ctx, s.owners, resp.Leases)

@@ -51,7 +51,14 @@ func (s *LockService) Unlock(ctx context.Context, r *lockpb.UnlockRequest) (*loc
 // lockError converts the errors that only coordd defines to a gRPC status, so that they keep their
 // code. The wrapper of the services Lock and Election would replace it with Unknown.
 func lockError(err error) error {
-	for _, own := range []*errs.Error{errs.ErrNotLock, errs.ErrMixedLimits, errs.ErrOtherMode, errs.ErrLockCondition, errs.ErrLockRequest} {
+	ownErrors := []*errs.Error{
+		errs.ErrNotLock,
+		errs.ErrMixedLimits,
+		errs.ErrOtherMode,
+		errs.ErrLockCondition,
+		errs.ErrLockRequest,
+	}
+	for _, own := range ownErrors {
 		if errors.Is(err, own) {
 			return status.Error(codes.Code(own.Kind()), own.Error())
 		}

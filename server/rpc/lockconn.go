@@ -176,7 +176,8 @@ func connectionOf(ctx context.Context, binds bool) (lock.Connection, error) {
 	}
 	if a, ok := p.Addr.(trackedAddr); ok {
 		if a.conn.fate.Load() == 0 {
-			if err := a.conn.shared.Enter(true); err != nil { // never left, because closing the connection ends its sessions
+			// No Leave follows, because closing the connection ends its sessions.
+			if err := a.conn.shared.Enter(true); err != nil {
 				return lock.Connection{}, err
 			}
 		}
@@ -193,7 +194,8 @@ func connectionOf(ctx context.Context, binds bool) (lock.Connection, error) {
 // So does one that is younger than minAge. dismiss reports whether this call has dismissed the connection.
 func dismiss(ctx context.Context, minAge time.Duration) bool {
 	if p, ok := peer.FromContext(ctx); ok {
-		if a, ok := p.Addr.(trackedAddr); ok && time.Since(a.conn.since) >= minAge && a.conn.fate.CompareAndSwap(0, dismissed) {
+		if a, ok := p.Addr.(trackedAddr); ok && time.Since(a.conn.since) >= minAge &&
+			a.conn.fate.CompareAndSwap(0, dismissed) {
 			a.conn.goAway()
 			return true
 		}

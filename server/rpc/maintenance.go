@@ -87,7 +87,10 @@ func (s *MaintenanceService) HashKV(ctx context.Context, r *rpcpb.HashKVRequest)
 }
 
 // MoveLeader transfers the leadership to another member. The response has no header.
-func (s *MaintenanceService) MoveLeader(ctx context.Context, r *rpcpb.MoveLeaderRequest) (*rpcpb.MoveLeaderResponse, error) {
+func (s *MaintenanceService) MoveLeader(
+	ctx context.Context,
+	r *rpcpb.MoveLeaderRequest,
+) (*rpcpb.MoveLeaderResponse, error) {
 	if err := s.node.MoveLeader(ctx, r.GetTargetID()); err != nil {
 		return nil, err
 	}
@@ -95,7 +98,10 @@ func (s *MaintenanceService) MoveLeader(ctx context.Context, r *rpcpb.MoveLeader
 }
 
 // Defragment returns free space of the data file to the file system. The response has no header.
-func (s *MaintenanceService) Defragment(ctx context.Context, _ *rpcpb.DefragmentRequest) (*rpcpb.DefragmentResponse, error) {
+func (s *MaintenanceService) Defragment(
+	ctx context.Context,
+	_ *rpcpb.DefragmentRequest,
+) (*rpcpb.DefragmentResponse, error) {
 	if err := s.node.Defragment(ctx); err != nil {
 		return nil, err
 	}
@@ -103,7 +109,10 @@ func (s *MaintenanceService) Defragment(ctx context.Context, _ *rpcpb.Defragment
 }
 
 // Downgrade validates, enables or cancels a downgrade of the cluster.
-func (s *MaintenanceService) Downgrade(ctx context.Context, r *rpcpb.DowngradeRequest) (*rpcpb.DowngradeResponse, error) {
+func (s *MaintenanceService) Downgrade(
+	ctx context.Context,
+	r *rpcpb.DowngradeRequest,
+) (*rpcpb.DowngradeResponse, error) {
 	version, err := s.node.Downgrade(ctx, r.GetAction(), r.GetVersion())
 	if err != nil {
 		return nil, err

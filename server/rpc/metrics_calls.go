@@ -50,7 +50,8 @@ type callMetrics struct {
 
 func newCallMetrics() *callMetrics {
 	desc := func(name, help string, more ...string) *prometheus.Desc {
-		return prometheus.NewDesc(name, help, append([]string{"grpc_type", "grpc_service", "grpc_method"}, more...), nil)
+		return prometheus.NewDesc(name, help, append([]string{"grpc_type", "grpc_service", "grpc_method"}, more...),
+			nil)
 	}
 	m := &callMetrics{
 		started:  desc("grpc_server_started_total", "Number of calls started."),

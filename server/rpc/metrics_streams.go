@@ -34,8 +34,9 @@ func newStreamMetrics(to prometheus.Registerer) (*streamMetrics, error) {
 			Name: "etcd_network_server_stream_failures_total",
 			Help: "Number of streams that failed. Streams that the client cancelled are not included.",
 		}, []string{"Type", "API"}),
-		send:     seconds("watch_stream_duration", "Time to send a watch response with events."),
-		perEvent: seconds("watch_stream_duration_per_event", "Time to send a watch response, divided by its number of events."),
+		send: seconds("watch_stream_duration", "Time to send a watch response with events."),
+		perEvent: seconds("watch_stream_duration_per_event",
+			"Time to send a watch response, divided by its number of events."),
 		control:  seconds("control_stream_duration", "Time to send an answer to a request on a watch stream."),
 		progress: seconds("progress_duration", "Time to send a progress notification."),
 	}

@@ -42,7 +42,10 @@ func (s *LocksService) Hold(r *coorddpb.HoldRequest, stream services.Locks_HoldS
 }
 
 // List lists the holders and waiters of a lock, or the names of locks.
-func (s *LocksService) List(ctx context.Context, r *coorddpb.ListLocksRequest) (resp *coorddpb.ListLocksResponse, err error) {
+func (s *LocksService) List(
+	ctx context.Context,
+	r *coorddpb.ListLocksRequest,
+) (resp *coorddpb.ListLocksResponse, err error) {
 	if n := s.node.Leased; n != nil && r.GetFind() {
 		resp, err = s.locks.Find(ctx, r, n.LeasedKeys())
 	} else {

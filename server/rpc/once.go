@@ -42,9 +42,11 @@ func identified(ctx context.Context) (context.Context, error) {
 func withID(kv *KVService, plain grpc.MethodHandler) grpc.MethodHandler {
 	return func(_ any, ctx context.Context, dec func(any) error, interceptor grpc.UnaryServerInterceptor) (any, error) {
 		ids, w := metadata.ValueFromIncomingContext(ctx, headers.Write), new(coorddpb.WriteID)
-		if len(ids) != 1 || w.UnmarshalVT([]byte(ids[0])) != nil || len(metadata.ValueFromIncomingContext(ctx, headers.IdempotencyKey)) > 0 {
+		if len(ids) != 1 || w.UnmarshalVT([]byte(ids[0])) != nil ||
+			len(metadata.ValueFromIncomingContext(ctx, headers.IdempotencyKey)) > 0 {
 			return nil, status.Errorf(codes.Unimplemented,
-				"coordd: this method needs one encoded WriteID in the metadata %s, and no idempotency key: use the service KV", headers.Write)
+				"coordd: this method needs one encoded WriteID in the metadata %s, and no idempotency key: use the service KV",
+				headers.Write)
 		}
 		return plain(kv, withWrite(ctx, w), dec, interceptor)
 	}

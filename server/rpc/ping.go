@@ -57,7 +57,8 @@ const (
 	// pingFrame is a PING frame: the length of the payload, type 6, no flags, stream 0, and the
 	// payload.
 	pingFrame = "\x00\x00\x08\x06\x00\x00\x00\x00\x00" + pingData
-	// goAwayHeader begins a GOAWAY frame, type 7. The id of the last stream that may be served follows, and an error code.
+	// goAwayHeader begins a GOAWAY frame, type 7. The id of the last stream that may be served follows, and an error
+	// code.
 	goAwayHeader = "\x00\x00\x08\x07\x00\x00\x00\x00\x00"
 	// goAwayFrame is a GOAWAY frame with the highest stream id and no error. So open calls continue.
 	goAwayFrame = goAwayHeader + "\x7f\xff\xff\xff\x00\x00\x00\x00"

@@ -42,7 +42,10 @@ func (s quotasService) Set(ctx context.Context, r *coorddpb.SetQuotaRequest) (*c
 }
 
 // Delete removes a quota.
-func (s quotasService) Delete(ctx context.Context, r *coorddpb.DeleteQuotaRequest) (*coorddpb.DeleteQuotaResponse, error) {
+func (s quotasService) Delete(
+	ctx context.Context,
+	r *coorddpb.DeleteQuotaRequest,
+) (*coorddpb.DeleteQuotaResponse, error) {
 	resp, err := s.node.Quotas.DeleteQuota(ctx, r)
 	if err != nil {
 		return nil, err

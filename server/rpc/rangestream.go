@@ -31,7 +31,10 @@ const maxPortion = 8 << 20
 // call.
 //
 // Explicit orders other than ascending by key, and filters, are refused with code Unimplemented.
-func (s *KVService) RangeStream(r *rpcpb.RangeRequest, stream grpc.ServerStreamingServer[rpcpb.RangeStreamResponse]) error {
+func (s *KVService) RangeStream(
+	r *rpcpb.RangeRequest,
+	stream grpc.ServerStreamingServer[rpcpb.RangeStreamResponse],
+) error {
 	if err := checkStream(r); err != nil {
 		return err
 	}
@@ -90,7 +93,8 @@ func checkStream(r *rpcpb.RangeRequest) error {
 	switch {
 	case !inOrder:
 		return status.Error(codes.Unimplemented, "RangeStream does not support custom sort orders")
-	case r.GetMinModRevision() != 0 || r.GetMaxModRevision() != 0 || r.GetMinCreateRevision() != 0 || r.GetMaxCreateRevision() != 0:
+	case r.GetMinModRevision() != 0 || r.GetMaxModRevision() != 0 || r.GetMinCreateRevision() != 0 ||
+		r.GetMaxCreateRevision() != 0:
 		return status.Error(codes.Unimplemented, "RangeStream does not support revision filters")
 	}
 	return nil
@@ -104,7 +108,8 @@ func (s *KVService) streamSorted(r *rpcpb.RangeRequest, b *rowBuffer, stream grp
 			m.EncodedBuffers().Free()
 		}
 	}()
-	res, err := fit(stream.Context(), b.answer.share, r, s.attempts(r, func() {}, func(row []byte) error { // called after all rows are read
+	// The last function is called after all rows are read.
+	res, err := fit(stream.Context(), b.answer.share, r, s.attempts(r, func() {}, func(row []byte) error {
 		if b.size >= s.chunk {
 			messages = append(messages, b.part(nil, nil))
 		}
@@ -114,7 +119,9 @@ func (s *KVService) streamSorted(r *rpcpb.RangeRequest, b *rowBuffer, stream grp
 		return err
 	}
 	var header [64]byte
-	messages = append(messages, b.part(appendHeader(header[:0], fieldnum.RangeResponseHeader, s.id, res.Rev), appendRangeTail(b.tail[:0], res.More, res.Count)))
+	messages = append(messages,
+		b.part(appendHeader(header[:0], fieldnum.RangeResponseHeader, s.id, res.Rev),
+			appendRangeTail(b.tail[:0], res.More, res.Count)))
 	for len(messages) > 0 {
 		next := messages[0]
 		messages = messages[1:]
@@ -146,14 +153,16 @@ func (p *portions) read(ctx context.Context) (message codec.Encoded, last bool, 
 		p.next.Limit = min(p.chunk, p.left)
 	}
 	p.service.renew(p.rows)
-	res, err := fit(ctx, p.rows.answer.share, p.next, p.service.attempts(p.next, p.rows.discard, func(row []byte) error {
-		if p.rows.size > max(4*p.service.chunk, maxPortion) {
-			p.rows.discard()
-			return errs.ErrResponseTooLarge
-		}
-		return p.rows.add(row)
-	}))
-	if errors.Is(err, errs.ErrResponseTooLarge) && p.next.Limit > 1 { // the rows are larger than the earlier ones, if any
+	res, err := fit(ctx, p.rows.answer.share, p.next,
+		p.service.attempts(p.next, p.rows.discard, func(row []byte) error {
+			if p.rows.size > max(4*p.service.chunk, maxPortion) {
+				p.rows.discard()
+				return errs.ErrResponseTooLarge
+			}
+			return p.rows.add(row)
+		}))
+	// These rows may be larger than the earlier ones.
+	if errors.Is(err, errs.ErrResponseTooLarge) && p.next.Limit > 1 {
 		p.chunk = 1
 		return p.read(ctx)
 	}
@@ -187,7 +196,8 @@ func (p *portions) encode(last bool) codec.Encoded {
 	}
 	var header [64]byte
 	more := p.limited && p.sent < p.count && !p.next.CountOnly
-	return p.rows.part(appendHeader(header[:0], fieldnum.RangeResponseHeader, p.service.id, p.header), appendRangeTail(p.rows.tail[:0], more, p.count))
+	return p.rows.part(appendHeader(header[:0], fieldnum.RangeResponseHeader, p.service.id, p.header),
+		appendRangeTail(p.rows.tail[:0], more, p.count))
 }
 
 // resize adapts the number of keys per message to the size of the last message in bytes.

@@ -71,10 +71,11 @@ type Config struct {
 	MaxClientCalls       uint // maximum number of open calls of a client; 0 = 30,000
 	MaxClientRequestRate uint // maximum number of request bytes of a client per second; 0 = no limit
 
-	MaxConcurrentStreams uint32        // maximum number of simultaneous calls per connection; 0 = no limit
-	KeepaliveMinTime     time.Duration // minimum interval of a client's pings; more frequent ones end the connection; 0 = 5 s
-	KeepaliveInterval    time.Duration // time without activity after which the server pings a client; 0 = 2 h
-	KeepaliveTimeout     time.Duration // time in which the client must answer that ping; 0 = 20 s
+	MaxConcurrentStreams uint32 // maximum number of simultaneous calls per connection; 0 = no limit
+	// KeepaliveMinTime is the minimum interval of a client's pings. More frequent ones end the connection; 0 = 5 s.
+	KeepaliveMinTime  time.Duration
+	KeepaliveInterval time.Duration // time without activity after which the server pings a client; 0 = 2 h
+	KeepaliveTimeout  time.Duration // time in which the client must answer that ping; 0 = 20 s
 
 	WarnUnary        time.Duration         // duration from which a unary call is logged; 0 = 300 ms, negative = never
 	Registerer       prometheus.Registerer // registry for the metrics; nil = a private one

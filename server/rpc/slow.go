@@ -66,7 +66,8 @@ const maxDescribedOps = 16
 func describe(req any) string {
 	switch r := req.(type) {
 	case *rpcpb.RangeRequest:
-		return "range(" + describeKeys(r.GetKey(), r.GetRangeEnd()) + fmt.Sprintf(" revision:%d limit:%d serializable:%t)", r.GetRevision(), r.GetLimit(), r.GetSerializable())
+		return "range(" + describeKeys(r.GetKey(), r.GetRangeEnd()) +
+			fmt.Sprintf(" revision:%d limit:%d serializable:%t)", r.GetRevision(), r.GetLimit(), r.GetSerializable())
 	case *rpcpb.PutRequest:
 		if ttl := r.GetTtlSeconds(); ttl != 0 {
 			return fmt.Sprintf("put(key:%q value_size:%d ttl_seconds:%d)", r.GetKey(), len(r.GetValue()), ttl)

@@ -25,7 +25,10 @@ const snapshotChunk = 508 << 10
 // Snapshot sends a snapshot of the data file. Each message says how many bytes remain. The last
 // message contains the SHA-256 sum of the file. Damaged data end the stream with an error instead.
 // The messages have no headers.
-func (s *MaintenanceService) Snapshot(_ *rpcpb.SnapshotRequest, stream grpc.ServerStreamingServer[rpcpb.SnapshotResponse]) error {
+func (s *MaintenanceService) Snapshot(
+	_ *rpcpb.SnapshotRequest,
+	stream grpc.ServerStreamingServer[rpcpb.SnapshotResponse],
+) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	snap, err := s.openSnapshot(ctx)
 	if err != nil {

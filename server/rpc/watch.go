@@ -104,7 +104,12 @@ func endOfWatch(outer, ctx context.Context, err error) error {
 
 // receive handles the client's requests in order, until the client closes its sending side or the
 // stream ends.
-func (s *WatchService) receive(ctx context.Context, end context.CancelCauseFunc, stream services.Watch_WatchServer, ws *watch.Stream) {
+func (s *WatchService) receive(
+	ctx context.Context,
+	end context.CancelCauseFunc,
+	stream services.Watch_WatchServer,
+	ws *watch.Stream,
+) {
 	for {
 		ws.WaitRoom(ctx)
 		req, err := stream.Recv()

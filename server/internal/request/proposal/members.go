@@ -23,7 +23,11 @@ type ChangeLog struct {
 // applied, and a change can be lost with a leader. Because of its number, the change is still applied
 // only once. The result for the caller is that of the first proposal that is applied. If that may be in
 // a snapshot, the outcome is unknown, and the caller gets the error for a timeout.
-func (l ChangeLog) ChangeMembers(ctx context.Context, number uint64, build func(member.Request) *raftpb.ConfChange) error {
+func (l ChangeLog) ChangeMembers(
+	ctx context.Context,
+	number uint64,
+	build func(member.Request) *raftpb.ConfChange,
+) error {
 	begin, snapshots := time.Now(), l.applied.Load().snapshots
 	r := member.Request{Proposer: member.ID(l.Member), ID: l.IDs.Next(), Number: number}
 	cc := build(r)
