@@ -58,7 +58,8 @@ func (u *User) has(role string) bool {
 type role struct {
 	name        string
 	permissions []*authpb.Permission
-	stored      []*authpb.Permission // the same in the order of the row, which etcd sorts only by key
+	// stored has the same permissions in the order of the row, which etcd sorts only by key.
+	stored []*authpb.Permission
 }
 
 func newRole(name string, stored []*authpb.Permission) *role {

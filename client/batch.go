@@ -40,8 +40,9 @@ type batcher struct {
 
 	mu      sync.Mutex // guards the fields below
 	opening bool
-	calls   int       // since the time since
-	since   time.Time // may be in the future, if the endpoint has no batches
+	// calls counts the calls from the time in the field since.
+	calls int
+	since time.Time // may be in the future, if the endpoint has no batches
 }
 
 // batchStream returns the open stream of an endpoint, or nil. It opens one in the background if that is worthwhile.

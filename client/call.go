@@ -56,7 +56,8 @@ type call struct {
 
 // attempt is the result of sending a call once.
 type attempt struct {
-	err error // as returned by gRPC
+	// err is the error that gRPC has returned.
+	err error
 	// sent is false only if the request was certainly never written to a connection.
 	sent bool
 	// connects means that the client opened the connection, and can do so again.

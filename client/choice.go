@@ -47,17 +47,20 @@ func nextUsual(usual, took time.Duration) time.Duration {
 
 // standing is what the checks have found out about an endpoint. pool.mu guards it.
 type standing struct {
-	aside     bool          // the endpoint gets work only if there is no other
-	owed      int           // number of quick probes until a slow endpoint returns
-	probation int           // the value of owed after a probe that was not quick
-	returned  time.Time     // end of the last probation
-	pause     time.Duration // between probes while it is set aside
-	probeAt   time.Time     // of the next such probe
+	aside     bool      // the endpoint gets work only if there is no other
+	owed      int       // number of quick probes until a slow endpoint returns
+	probation int       // the value of owed after a probe that was not quick
+	returned  time.Time // end of the last probation
+	// pause is the time between probes while the endpoint is set aside.
+	pause time.Duration
+	// probeAt is the time of the next such probe.
+	probeAt time.Time
 
 	checking bool
-	checked  time.Time     // end of the last check
-	rest     time.Duration // from checked to the earliest next check
-	served   time.Time     // start of the last call that needed the leader and was not late
+	checked  time.Time // end of the last check
+	// rest is the time from the end of the last check to the earliest next one.
+	rest   time.Duration
+	served time.Time // start of the last call that needed the leader and was not late
 }
 
 // failed returns the standing of an endpoint that new work avoids until it serves a probe.

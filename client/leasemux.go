@@ -39,9 +39,11 @@ const (
 type renewal struct {
 	id      int64
 	keepers []*Keeper
-	ttl     time.Duration // from the last response; 0 before the first
-	due     time.Time     // of the next request
-	sent    time.Time     // time of the request without a response, or zero
+	// ttl is the TTL in the last response, or 0 before the first.
+	ttl time.Duration
+	// due is the time of the next request.
+	due  time.Time
+	sent time.Time // time of the request without a response, or zero
 }
 
 // stall returns how long a response may take before the stream counts as dead.
@@ -254,7 +256,8 @@ func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 // renewalStream is the state of one stream. leaseMux.mu guards it.
 type renewalStream struct {
 	answered bool
-	owed     map[int64]renewal // those without a response; nil until the sender has left the stream
+	// owed has the renewals without a response. It is nil until the sender has left the stream.
+	owed map[int64]renewal
 }
 
 // leave ends the sending on a stream, and reports whether it has answered.

@@ -34,8 +34,9 @@ type Option func(*options) error
 
 // options are the values that the Options have set. They never change after New.
 type options struct {
-	secure  credentials.TransportCredentials // of WithTLS or WithTLSFiles; may be nil
-	onlyTLS bool                             // plain endpoints are errors
+	// secure has the credentials of WithTLS or WithTLSFiles. It may be nil.
+	secure  credentials.TransportCredentials
+	onlyTLS bool // plain endpoints are errors
 	token   string
 	// credentials returns the user name and the password for a login. It is nil without them.
 	credentials func(ctx context.Context) (user, password string, err error)

@@ -44,9 +44,10 @@ type endpoint struct {
 type pool struct {
 	opts *options
 	// probe is Client.probe.
-	probe  func(ctx context.Context, e *endpoint, linearizable bool) health
-	ctx    context.Context
-	wg     *sync.WaitGroup // of the client; includes the checks
+	probe func(ctx context.Context, e *endpoint, linearizable bool) health
+	ctx   context.Context
+	// wg counts the goroutines of the client, including the checks.
+	wg     *sync.WaitGroup
 	budget budget
 	// pinned means that a lock may live as long as a connection. It is set before the call picks one.
 	pinned atomic.Bool

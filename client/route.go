@@ -15,8 +15,9 @@ const runLength = 256
 // leader needs no forwarding.
 type route struct {
 	leader atomic.Pointer[endpoint] // was the leader in its last response, or nil
-	last   atomic.Pointer[endpoint] // of the current run of reads, or nil
-	reads  atomic.Uint32
+	// last is the endpoint of the current run of reads, or nil.
+	last  atomic.Pointer[endpoint]
+	reads atomic.Uint32
 }
 
 // preferred returns the endpoint that a call should get if that is healthy, or nil if it takes its turn.

@@ -23,11 +23,12 @@ type Snapshot struct {
 	release func()
 	recv    func() (*rpcpb.SnapshotResponse, error)
 	version string
-	left    uint64    // remaining bytes after the last message, as the server reports them
-	blob    []byte    // received and not read
-	sum     hash.Hash // of all received bytes except tail
-	tail    []byte    // the last received bytes, which may be the SHA-256
-	err     error
+	left    uint64 // remaining bytes after the last message, as the server reports them
+	blob    []byte // received and not read
+	// sum is the hash of all received bytes except tail.
+	sum  hash.Hash
+	tail []byte // the last received bytes, which may be the SHA-256
+	err  error
 }
 
 // Snapshot starts to receive the data file of the member at an endpoint, or at any endpoint if it

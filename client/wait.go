@@ -33,18 +33,24 @@ func moved(ctx context.Context) bool {
 // wait is a call or a stream in flight at an endpoint. When it is overdue, the pool checks the
 // endpoint. pool.mu guards the fields while the wait is in endpoint.waits.
 type wait struct {
-	moves   mobility
-	stream  bool                    // it moves without a budget, and when its endpoint is removed
-	cancel  context.CancelCauseFunc // ends the work, so that its owner repeats it; may be nil
-	wake    chan bool               // gets false with a move, like batchCall.done; may be nil
-	cause   error                   // of the move, or nil
-	vetting bool                    // wake gets true after a check
+	moves  mobility
+	stream bool                    // it moves without a budget, and when its endpoint is removed
+	cancel context.CancelCauseFunc // ends the work, so that its owner repeats it; may be nil
+	wake   chan bool               // gets false with a move, like batchCall.done; may be nil
+	// cause is the reason for the move, or nil.
+	cause   error
+	vetting bool // wake gets true after a check
 
-	since   time.Time     // of the start, or of the last event
-	due     time.Time     // of the next check
-	longest time.Duration // between checks; 0 if the wait causes none
-	events  int           // since the last check
-	index   int           // in endpoint.waits
+	// since is the time of the start, or of the last event.
+	since time.Time
+	// due is the time of the next check.
+	due time.Time
+	// longest is the longest time between checks, or 0 if the wait causes none.
+	longest time.Duration
+	// events counts the events since the last check.
+	events int
+	// index is the position of this wait in endpoint.waits.
+	index int
 }
 
 // checkedLocked sets the next check after the endpoint was checked at a time. The intervals double

@@ -94,9 +94,10 @@ type Watcher struct {
 	ready chan struct{} // wakes Next
 
 	// mux.mu guards the fields below.
-	state   watchState
-	id      int64 // on the current stream, in the states creating and live
-	relogin int   // number of consecutive refusals of the token
+	state watchState
+	// id is the watcher's id on the current stream. It is valid in the states creating and live.
+	id      int64
+	relogin int // number of consecutive refusals of the token
 	// requests is the number of progress requests on the stream before the create, and createdRev
 	// the revision of the server when it created the watch.
 	requests   int

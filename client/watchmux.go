@@ -51,7 +51,8 @@ type watchMux struct {
 	running  bool
 	watchers map[*Watcher]struct{}
 	sess     *watchSession // nil between streams
-	failure  *CallError    // of the last stream, until a server responds
+	// failure is the error of the last stream, until a server responds.
+	failure *CallError
 	// silences counts the streams that were given up since the last event or progress notification.
 	silences int
 }

@@ -92,13 +92,14 @@ type Expirer struct {
 	clock func() time.Duration
 	wake  chan struct{} // ends a pause of Run
 
-	mu          sync.Mutex // guards all below
-	primary     bool
-	term        uint64
-	items       map[ID]*item
-	table       *Table
-	inherited   inheritance
-	granted     backlog // of leases that clients have granted
+	mu        sync.Mutex // guards all below
+	primary   bool
+	term      uint64
+	items     map[ID]*item
+	table     *Table
+	inherited inheritance
+	// granted is the backlog of the leases that clients have granted.
+	granted     backlog
 	implicit    backlog
 	checkpoints queue
 	forgetful   bool // no checkpoints, see [Expirer.WithoutCheckpoints]

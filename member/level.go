@@ -65,8 +65,9 @@ func checkNotice(key, value []byte) error {
 // Raise is a request to raise the format level. Its entry sets the cluster version to the result
 // of [Raise.String].
 type Raise struct {
-	Level   Level
-	Origin  uint64 // for a cluster that has none
+	Level Level
+	// Origin becomes the origin of a cluster that has none.
+	Origin  uint64
 	Version string // the cluster version, which a release of level 1 overwrites before it stops
 }
 

@@ -90,7 +90,8 @@ func (s *Store) damaged(err error) error {
 // pastHash is the checksum at the revision of the last compaction, based on the compaction before.
 // It is computed on a goroutine of its own, which reads the rows as they were before their removal.
 type pastHash struct {
-	ctx    context.Context // of the computation
+	// ctx is the context of the computation.
+	ctx    context.Context
 	cancel context.CancelCauseFunc
 	done   chan struct{} // closed when the computation has ended
 	hash   Hash          // final once done is closed, as is err

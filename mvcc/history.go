@@ -53,7 +53,8 @@ type history struct {
 
 	next Revision // the rows before it have been visited
 	main int64    // the revisions before it are complete
-	rows int64    // that were visited of main
+	// rows counts the visited rows of the revision main.
+	rows int64
 }
 
 // scan visits the remaining rows.

@@ -33,10 +33,11 @@ const chunkRows = 4096
 // run is the list of rows that one loader has read.
 type run struct {
 	chunks [][]index.Change // all chunks but the last are full
-	amount backend.Amount   // of the rows
-	keys   keyCopies        // memory for the keys of the rows
-	shared int              // length of the prefix that all keys have in common
-	order  []sortKey        // the rows in the order of keys
+	// amount sums up the rows of the run.
+	amount backend.Amount
+	keys   keyCopies // memory for the keys of the rows
+	shared int       // length of the prefix that all keys have in common
+	order  []sortKey // the rows in the order of keys
 
 	_ cpu.CacheLinePad // the next run belongs to another goroutine
 }
@@ -54,10 +55,12 @@ type Rows struct {
 	runs []run // each gets chunkRows rows in turn
 	at   int   // index of the current run
 	n    int
-	prev Revision // of the last row
-	last int64    // the highest main revision
+	// prev is the revision of the last row.
+	prev Revision
+	last int64 // the highest main revision
 
-	unreadable error // of one of the rows
+	// unreadable is the error of one of the rows that could not be read.
+	unreadable error
 	flaw       error // see Store.Flaw
 }
 
@@ -370,8 +373,9 @@ func merge(runs []run, skip, n int, onLive func(key []byte, lease int64)) *index
 
 // merger merges one interval of keys of all runs.
 type merger struct {
-	runs    []run
-	at, end []int // in the order of each run
+	runs []run
+	// at and end have, for each run, the next position in its order and the end of the interval.
+	at, end []int
 	build   index.Builder
 	leased  []*index.Change
 }

@@ -21,7 +21,8 @@ const fieldExpired protowire.Number = 100
 
 // head is the content of a row without its value.
 type head struct {
-	key                         []byte // within the row
+	// key points into the row.
+	key                         []byte
 	create, mod, version, lease int64
 	expired                     bool
 }

@@ -27,7 +27,8 @@ type savedIndex struct {
 	rev       int64
 	compacted int64
 	rows      int64
-	appended  backend.Amount // of the backend at that index; negative for rows that Open has read after it
+	// appended is what the backend had appended at that index. It is negative for rows that Open has read after it.
+	appended backend.Amount
 }
 
 // CheckRow returns an error if a row cannot be read. It is for [backend.Options].CheckRow.

@@ -20,7 +20,8 @@ type state struct {
 	rev       int64
 	compacted int64
 	index     index.Snapshot
-	past      *pastHash // at the compacted revision; nil if the store is large, or newer than that compaction
+	// past is the checksum at the compacted revision. It is nil if the store is large, or newer than that compaction.
+	past *pastHash
 }
 
 // Store is a store of keys with their versions. The package comment says which goroutine may call
@@ -37,14 +38,15 @@ type Store struct {
 	tree      *index.Tree
 	rev       int64
 	compacted int64
-	changed   bool // since the last Publish
-	txn       Txn
-	events    []Event // memory for the events of the next transactions
-	removal   *removal
-	next      int64 // the compaction after removal, 0 if there is none
-	removed   int64 // rows removed by compactions
-	past      *pastHash
-	saved     savedIndex
+	// changed is true if the store has changed since the last Publish.
+	changed bool
+	txn     Txn
+	events  []Event // memory for the events of the next transactions
+	removal *removal
+	next    int64 // the compaction after removal, 0 if there is none
+	removed int64 // rows removed by compactions
+	past    *pastHash
+	saved   savedIndex
 
 	hashing sync.WaitGroup // the goroutines of pastHash
 	state   atomic.Pointer[state]

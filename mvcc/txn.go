@@ -11,11 +11,12 @@ import (
 // Txn is a write transaction. It sees its own changes at once; readers see them after
 // [Store.Publish]. It cannot be rolled back. It belongs to the writer, who must call End.
 type Txn struct {
-	s      *Store
-	open   bool
-	begin  int64 // the revision it began at
-	sub    int64 // of the next change
-	room   int   // free places for events in s.events
+	s     *Store
+	open  bool
+	begin int64 // the revision it began at
+	// sub is the sub revision of the next change.
+	sub    int64
+	room   int // free places for events in s.events
 	events []Event
 	view   backend.View
 	viewed bool // view must be released

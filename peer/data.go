@@ -65,7 +65,8 @@ const verifyRate = 4 << 20
 type progress struct {
 	grpc.ServerStreamingClient[peerpb.SnapshotChunk]
 	stall *time.Timer
-	limit time.Duration // for the next message
+	// limit is the timeout for the next message.
+	limit time.Duration
 }
 
 // Recv returns the next message.

@@ -24,8 +24,9 @@ var errFrame = errors.New("invalid frame")
 
 // frame is a batch of messages. A frame without messages is a ping.
 type frame struct {
-	data   []byte // the messages, as a batch of pkg/raftcodec
-	origin uint64 // of the sender's data, see SameOrigin
+	data []byte // the messages, as a batch of pkg/raftcodec
+	// origin is the origin of the sender's data, see SameOrigin.
+	origin uint64
 }
 
 // encode replaces the messages of the frame, and uses their memory again.

@@ -181,16 +181,18 @@ func withoutSnapshots(msgs []*raftpb.Message) []*raftpb.Message {
 // blocks them until the deadline ends the stream.
 type inbound struct {
 	net.Conn
-	t         *Transport
-	from      uint64
-	process   uint64 // of the sender, or 0 if it does not call back
+	t    *Transport
+	from uint64
+	// process identifies the sender's process. It is 0 if the sender does not call back.
+	process   uint64
 	opened    time.Time
 	heard     moment        // when the last byte arrived; zero until the response is written
 	callbacks chan net.Conn // the connections that were asked for on this stream
 	ended     chan struct{} // closed when the stream has ended
 	acked     time.Time     // time of the last acknowledgement; used by the reading goroutine only
 
-	overtaking sync.Once  // before the first proposal
+	// overtaking runs overtake before the first proposal.
+	overtaking sync.Once
 	mu         sync.Mutex // guards overtaken, and is held while Raft gets proposals
 	overtaken  bool
 }

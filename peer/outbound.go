@@ -23,7 +23,8 @@ var errSilent = fmt.Errorf("no data from the member for %v", deadAfter)
 // outbound is the sender's end of a stream.
 type outbound struct {
 	route
-	process uint64 // of the receiver, or 0 if it names none
+	// process identifies the receiver's process. It is 0 if the receiver names none.
+	process uint64
 	conn    net.Conn
 	w       *bufio.Writer
 	r       *bufio.Reader // reads responses

@@ -7,13 +7,15 @@ import (
 
 // Transfer is the state of a file that this member sends or receives.
 type Transfer struct {
-	Member   uint64 // at the other end
+	// Member is the id of the member at the other end.
+	Member   uint64
 	Outgoing bool   // this member sends the file
 	Index    uint64 // position of the file; 0 until the sender has opened it
-	Size     int64  // of the file, in bytes; 0 until then, too
-	Done     int64  // bytes of the file that were sent or received
-	Ended    bool
-	Err      error // why the transfer has failed
+	// Size is the size of the file in bytes, or 0 until the sender has opened it.
+	Size  int64
+	Done  int64 // bytes of the file that were sent or received
+	Ended bool
+	Err   error // why the transfer has failed
 }
 
 // NoRoom reports whether the transfer has failed because the disk of the receiver is too full.

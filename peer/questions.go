@@ -15,7 +15,8 @@ import (
 type Questions struct {
 	mu     sync.Mutex
 	closed bool
-	left   map[string]*callConn // at most one for each member
+	// left has the connections that earlier calls have left, at most one for each member.
+	left map[string]*callConn
 }
 
 // Found is like the function Found.

@@ -19,7 +19,8 @@ func sizeOf(m *raftpb.Message) int {
 
 // queue holds the messages that wait for one member.
 type queue struct {
-	limit int           // in bytes
+	// limit is the capacity of the queue in bytes.
+	limit int
 	wake  chan struct{} // holds a token if there may be messages
 
 	mu     sync.Mutex // guards the fields below

@@ -38,22 +38,28 @@ type remote struct {
 	// linkLimit is the limit for connecting a link. It grows only while a stream proves that the member runs.
 	linkLimit patience.Limit
 
-	mu        sync.Mutex              // guards the fields below
-	urls      []string                // as SetMembers has given them; empty for a stranger
-	told      []string                // as the member itself has given them; tried after urls
+	mu sync.Mutex // guards the fields below
+	// urls are the URLs from SetMembers. A stranger has none.
+	urls []string
+	// told are the URLs that the member itself has given. They are tried after urls.
+	told      []string
 	try       int                     // index of the URL for streams, modulo the number of URLs
 	moved     bool                    // urls have changed since the last stream has chosen one
 	endStream context.CancelCauseFunc // closes the latest stream; nil before the first
-	active    time.Time               // since when there has been a stream, or zero
-	route     route                   // of the present stream, or zero
-	failure   error                   // why the last stream has failed or could not be opened
-	bulk      *link                   // for snapshots and calls; nil until needed
-	bulkAt    int                     // index of its URL, modulo the number of URLs
-	snapshot  bool                    // a snapshot is being sent
-	stopped   bool
-	presence  presence
-	copies    []uint64   // processes that are never asked to call back, see noteCopies
-	trips     roundTrips // of the present stream
+	// active is the time since which there has been a stream, or zero.
+	active time.Time
+	// route is the route of the present stream, or zero.
+	route   route
+	failure error // why the last stream has failed or could not be opened
+	// bulk carries snapshots and calls. It is nil until it is needed.
+	bulk     *link
+	bulkAt   int  // index of its URL, modulo the number of URLs
+	snapshot bool // a snapshot is being sent
+	stopped  bool
+	presence presence
+	copies   []uint64 // processes that are never asked to call back, see noteCopies
+	// trips are the round trips of the present stream.
+	trips roundTrips
 }
 
 // newRemote returns a remote that queues messages but sends none before start.

@@ -56,8 +56,9 @@ func (r *remote) dialingCalls(to route) Dialing {
 // dialResult is the result of a try to get a network connection.
 type dialResult struct {
 	conn net.Conn
-	via  uint64 // as in route
-	err  error  // why there is no direct connection
+	// via is the process that has called back, or 0 for a direct connection.
+	via uint64
+	err error // why there is no direct connection
 }
 
 // dialAnyWay returns a direct connection to addr, or else a callback. If the direct try fails, it passes the error to

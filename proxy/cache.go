@@ -28,9 +28,11 @@ type reads struct {
 	topic   topic
 	feed    *feed // nil until the second read
 	answers map[string]*answerToRead
-	bytes   int           // of the topic and all answers
-	place   *list.Element // in hub.recent
-	used    time.Time
+	// bytes is the memory that the topic and all answers take.
+	bytes int
+	// place is the element of hub.recent for these reads.
+	place *list.Element
+	used  time.Time
 }
 
 // answerToRead is an answer of the cluster.

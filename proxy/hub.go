@@ -29,7 +29,8 @@ type hub struct {
 	conn    grpc.ClientConnInterface // sends calls to the cluster
 	metrics *metrics
 	ctx     context.Context // ends with the proxy
-	wg      *sync.WaitGroup // of the proxy
+	// wg counts the goroutines of the proxy.
+	wg *sync.WaitGroup
 	// maxBehind is the maximum of behind, in bytes. The fastest watcher of a feed may be behind the cluster by half of
 	// behind, and one response.
 	maxBehind int64
@@ -43,9 +44,10 @@ type hub struct {
 	checks   map[topic]*check // the next check of each topic that is being checked, or nil
 	renewals map[caller]*renewals
 	reads    map[topic]*reads
-	recent   *list.List // of all reads; the last one was not used for the longest time
-	cached   int        // size of all reads
-	expiring bool       // expire will run
+	// recent lists all values of reads. The least recently used one is last.
+	recent   *list.List
+	cached   int  // size of all reads
+	expiring bool // expire will run
 
 	// watched is the memory for the watchers of each client, by address. maxWatched is its maximum.
 	watched    map[string]*usage

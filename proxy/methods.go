@@ -20,7 +20,8 @@ const (
 
 // method describes a method of the API.
 type method struct {
-	request, response reflect.Type     // of the messages, which are pointers to them
+	// request and response are the struct types to which the messages point.
+	request, response reflect.Type
 	stream            *grpc.StreamDesc // nil for a unary method
 }
 

@@ -30,10 +30,13 @@ import (
 
 // Config has the settings of a [Proxy]. Endpoints is required.
 type Config struct {
-	Endpoints []string        // of the cluster, as for client.New
-	Client    []client.Option // for connections to the cluster, without credentials
-	Namespace string          // prefix of all keys that clients can use; empty = all keys
-	Pprof     bool            // also serve profiles over HTTP
+	// Endpoints are the endpoints of the cluster, as for client.New.
+	Endpoints []string
+	// Client has the options for connections to the cluster, without credentials.
+	Client    []client.Option
+	Namespace string // prefix of all keys that clients can use; empty = all keys
+	// Pprof makes the proxy serve profiles over HTTP, too.
+	Pprof bool
 
 	// MetricsTLS is the TLS with which the proxy reads the metrics of a member. If it is nil, only endpoints with
 	// the scheme https or unixs use TLS, with the authorities of the system.
@@ -65,11 +68,13 @@ type Config struct {
 
 // Proxy serves the API of a cluster. Any goroutine may call its methods.
 type Proxy struct {
-	cfg     Config
-	client  *client.Client
-	keys    *client.Client           // for the keys with the addresses of proxies
-	conn    grpc.ClientConnInterface // sends calls to the cluster, in the namespace
-	dial    workdir.DialFunc         // for the metrics of members
+	cfg    Config
+	client *client.Client
+	// keys is the client for the keys with the addresses of proxies.
+	keys *client.Client
+	conn grpc.ClientConnInterface // sends calls to the cluster, in the namespace
+	// dial connects to members to get their metrics.
+	dial    workdir.DialFunc
 	methods map[string]*method
 	hub     *hub
 	leader  leaderWatch

@@ -47,9 +47,10 @@ type renewals struct {
 	mu     sync.Mutex // guards the fields below
 	last   int64      // number of the last request
 	unsent []*renewal
-	latest map[int64]*renewal   // the last one in unsent for each lease
-	sent   map[int64][]*renewal // without an answer, by lease
-	flying int                  // number of requests in sent
+	latest map[int64]*renewal // the last one in unsent for each lease
+	// sent has the renewals that await an answer, by lease.
+	sent   map[int64][]*renewal
+	flying int // number of requests in sent
 	// oneByOne is set after the cluster has refused one of several renewals, to find out which one.
 	oneByOne bool
 }

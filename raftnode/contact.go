@@ -11,9 +11,11 @@ import (
 // contact measures how long this member has been without an exchange with a leader. The package
 // comment describes it. Only the drive loop writes it.
 type contact struct {
-	silence atomic.Int64     // in ticks
-	unheard atomic.Int64     // the ticks that the last heartbeat of the current leader has reported
-	ages    map[uint64]int64 // at a leader: ticks since the last response of each other voter
+	// silence counts the ticks without an exchange with a leader.
+	silence atomic.Int64
+	unheard atomic.Int64 // the ticks that the last heartbeat of the current leader has reported
+	// ages has, at a leader, the ticks since the last response of each other voter.
+	ages map[uint64]int64
 }
 
 // Silence returns the number of whole election timeouts since this voter last exchanged messages

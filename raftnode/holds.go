@@ -42,12 +42,16 @@ type holds struct {
 	cfg *Config
 	log ledger
 
-	ticks   int              // since the start
-	term    uint64           // in which this member has led last
-	members map[uint64]*hold // of the other members, in that term
+	// ticks counts the ticks since the start.
+	ticks int
+	// term is the last term in which this member has led.
+	term uint64
+	// members has the holds of the other members in that term.
+	members map[uint64]*hold
 	// shared is the oldest hold of the leader. The leader announces it, and each follower has it as its only hold.
 	shared hold
-	reader hold // of a leader, see Config.ReaderBytes; it lasts below the floor, and ends with math.MaxUint64
+	// reader is a leader's hold for Config.ReaderBytes. It lasts below the floor, and ends with math.MaxUint64.
+	reader hold
 }
 
 // budget is what the holds may use at one moment.

@@ -29,11 +29,13 @@ type inbox struct {
 
 // work is the input of one turn of the loop.
 type work struct {
-	applied uint64            // highest index that the apply loop reported, 0 for none
-	msgs    []*raftpb.Message // in order of arrival
-	calls   []func()          // in order
-	reads   []uint64          // ids
-	tick    bool
+	applied uint64 // highest index that the apply loop reported, 0 for none
+	// msgs are the messages in order of arrival.
+	msgs []*raftpb.Message
+	// calls are the functions to run, in order.
+	calls []func()
+	reads []uint64 // ids
+	tick  bool
 }
 
 func (w *work) reset() {

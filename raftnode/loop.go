@@ -25,13 +25,15 @@ type loopState struct {
 	joint   bool     // the configuration is joint
 	pairs   []uint64 // the voters if any two of them are a majority, else nil
 
-	acks    []*raftpb.Message // for raft, when their entries are applied; in order
-	applied uint64            // index up to which raft knows that entries are applied
+	// acks are passed to raft, in order, when their entries are applied.
+	acks    []*raftpb.Message
+	applied uint64 // index up to which raft knows that entries are applied
 
 	term, vote, commit uint64 // the current hard state
 	unwritten          bool   // the WAL does not have the current commit index yet
 
-	early, late []*raftpb.Message // to be sent before and after the next write of the WAL
+	// early is sent before the next write of the WAL, and late after it.
+	early, late []*raftpb.Message
 	reads       reads
 	handed      uint64 // index of the last entry handed to the apply loop
 	handedTerm  uint64 // term of that entry

@@ -15,10 +15,12 @@ import (
 // between floor and base are only on disk, unless they were read ahead. Only the drive loop uses it.
 type memlog struct {
 	*raft.MemoryStorage
-	floor    wal.Position // before the first entry
-	disk     *wal.Log
-	ahead    chunks
-	sizes    sizes // of the entries in memory
+	// floor is the position before the first entry.
+	floor wal.Position
+	disk  *wal.Log
+	ahead chunks
+	// sizes tracks the sizes of the entries in memory.
+	sizes    sizes
 	start    Start
 	snapshot func() (*raftpb.Snapshot, error)
 	logger   *zap.Logger

@@ -17,10 +17,11 @@ type Proposal struct {
 	// together with the next urgent proposal of any member, or at the leader's next tick.
 	Later bool
 
-	typ       raftpb.EntryType
-	term      atomic.Uint64
-	waiting   bool // it is in the queue of the inbox, which guards this field
-	withdrawn bool // likewise
+	typ     raftpb.EntryType
+	term    atomic.Uint64
+	waiting bool // it is in the queue of the inbox, which guards this field
+	// withdrawn is true if the proposal was taken back while it waited. The inbox guards this field, too.
+	withdrawn bool
 }
 
 // Term returns the term that the proposal is bound to, or 0 while it waits for a leader. Once the

@@ -17,11 +17,12 @@ const (
 
 // reads holds the unanswered ReadIndex requests of this member. Only the drive loop uses it.
 type reads struct {
-	waiting   []waitingRead // in order of arrival
-	questions []question    // unanswered questions, oldest first
-	asked     uint64        // number of the last question
-	ticks     int           // number of ticks since the last question
-	repeat    bool          // ask again: the leader has changed, so the last question may be lost
+	// waiting has the requests in order of arrival.
+	waiting   []waitingRead
+	questions []question // unanswered questions, oldest first
+	asked     uint64     // number of the last question
+	ticks     int        // number of ticks since the last question
+	repeat    bool       // ask again: the leader has changed, so the last question may be lost
 }
 
 // waitingRead is a request. The answer to question number need, or to a later one, serves it.

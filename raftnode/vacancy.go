@@ -10,9 +10,12 @@ import (
 // vacancy is the time after this member has forgotten a leader that seems to be gone. The package
 // comment describes it. The zero value means that there is none.
 type vacancy struct {
-	term  uint64    // of the forgotten leader
-	ticks int       // until the vacancy ends
-	best  candidate // of those that have asked for pre-votes, including this member
+	// term is the term of the forgotten leader.
+	term uint64
+	// ticks is the number of ticks until the vacancy ends.
+	ticks int
+	// best is the best candidate that has asked for pre-votes. It may be this member.
+	best candidate
 }
 
 // candidate is a member that asks for pre-votes, with the position of its last entry.

@@ -60,7 +60,8 @@ func (u untilEnd) Write(p []byte) (int, error) {
 // source is an open snapshot or data file.
 type source struct {
 	*os.File
-	size int64  // of the data
+	// size is the size of the data, without an appended checksum.
+	size int64
 	sum  []byte // the checksum after the data, nil if there is none
 }
 
@@ -99,7 +100,8 @@ type copier struct {
 	progress Progress
 	hash     hash.Hash
 	done     int64
-	failed   error // of a write
+	// failed is the error of a failed write.
+	failed error
 }
 
 // newCopier opens the file at path. The caller must call finish. With needSum, the error wraps ErrNoChecksum if the

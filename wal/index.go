@@ -45,7 +45,8 @@ type finished struct {
 type index struct {
 	mu    sync.Mutex // guards the fields below; never held during a disk operation
 	spans []Span     // ascending, without gaps
-	start Position   // before the first entry, if that is known
+	// start is the position before the first entry, if that is known.
+	start Position
 	files []finished // ascending; the held segments come first
 	held  int        // number of held segments
 	stale []finished // held segments that do not continue this log

@@ -114,16 +114,19 @@ type Log struct {
 	older   []segmentInfo // segments before current, oldest first
 	next    chan prepared // receives the next segment; nil if none was begun
 
-	latest  place  // of the last record that was written
+	// latest locates the last record that was written.
+	latest  place
 	off     int64  // where the next record goes in the current segment
 	durable int64  // bytes of the current segment known to be durable
 	filled  int64  // bytes of the current segment known to be written, perhaps with zeros
 	usual   int    // average length of recent records
 	chain   uint32 // running checksum up to off
-	seed    uint32 // of the current segment's record headers
+	// seed is the seed for the record headers of the current segment.
+	seed uint32
 
-	last  Position // of the log
-	floor uint64   // entries at or below this index are never overwritten
+	// last is the position at which the log ends.
+	last  Position
+	floor uint64 // entries at or below this index are never overwritten
 	hard  hardState
 
 	// Reused buffers.

@@ -35,8 +35,9 @@ func firstSize(full int64) int64 { return alignUp(max(full/firstFraction, minSeg
 
 // segmentInfo is the decoded header of a segment file.
 type segmentInfo struct {
-	seq   uint64
-	size  int64 // of the file, in bytes
+	seq uint64
+	// size is the size of the file in bytes.
+	size  int64
 	meta  Metadata
 	start Position // last position of the log when the segment began
 	hard  hardState
@@ -44,7 +45,8 @@ type segmentInfo struct {
 	// zero for the first segment.
 	prevEnd   int64
 	prevChain uint32
-	crc       uint32 // of this header; the first chain value of the segment
+	// crc is the checksum of this header, and the first chain value of the segment.
+	crc uint32
 }
 
 func segmentName(seq uint64) string { return fmt.Sprintf("%016x%s", seq, segmentSuffix) }

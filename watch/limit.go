@@ -7,7 +7,8 @@ const watcherBytes = 300
 
 // Limit bounds the memory of the watchers of one client, on all of its streams. Any goroutine may use it.
 type Limit struct {
-	Max  int64 // in bytes
+	// Max is the limit in bytes.
+	Max  int64
 	used atomic.Int64
 }
 

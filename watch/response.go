@@ -136,10 +136,12 @@ const headRoom = 64
 type converter struct {
 	limit, fragment int // Options.PassBytes and FragmentBytes
 
-	run    uint64    // number of the present run, which is a sequence of events without an answer in between
-	joins  []joining // one for each watcher in the run
-	slots  []int     // for each entry of the run, the index of its response
-	events []*event  // those of all responses
+	run   uint64    // number of the present run, which is a sequence of events without an answer in between
+	joins []joining // one for each watcher in the run
+	// slots has, for each entry of the run, the index of its response.
+	slots []int
+	// events holds the events of all responses.
+	events []*event
 }
 
 // joining is the state of one watcher in a run.

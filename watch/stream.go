@@ -53,7 +53,8 @@ type Stream struct {
 	// Guarded by Hub.mu.
 	watchers map[int64]*watcher
 	nextID   int64
-	lagging  []*watcher // in the order in which passes serve them; may have watchers that no longer lag
+	// lagging has watchers in the order in which passes serve them. Some of them may no longer lag.
+	lagging  []*watcher
 	nLagging int        // number of lagging watchers
 	nDead    int        // number of dead watchers
 	future   []*watcher // all watchers that start after the next revision, and some that did when they were created

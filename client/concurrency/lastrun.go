@@ -19,8 +19,9 @@ import (
 // lastRun reads and writes the record of a job for the holder of its lock.
 type lastRun struct {
 	period.Record
-	owner   *ownerKey
-	name    string    // of the lock
+	owner *ownerKey
+	// name is the name of the lock.
+	name    string
 	mod     int64     // mod revision of the record; 0 if there is none
 	resting bool      // whether the rest key existed
 	now     time.Time // when the record was read

@@ -51,7 +51,8 @@ import (
 type Mutex struct {
 	holder
 	queue queue
-	value string // of the owner key: the mode of the lock
+	// value is the value of the owner key, which states the mode of the lock.
+	value string
 
 	service *Semaphore // writes and deletes the owner key if the Mutex has options
 }

@@ -21,11 +21,13 @@ var ErrFull = errors.New("discovery: cluster is full")
 
 // Registration is a founding member of a new cluster, which registers with another cluster.
 type Registration struct {
-	Service *client.Client // of the other cluster
-	Timeout time.Duration  // of one request, not counting DNS
-	Token   string         // names the new cluster
-	ID      string         // identifies the member, which may register again with the same id
-	Member  string         // the part of the member in the list of all, in the form name=url,name=url
+	// Service is a client of the other cluster.
+	Service *client.Client
+	// Timeout limits one request, not counting DNS.
+	Timeout time.Duration
+	Token   string // names the new cluster
+	ID      string // identifies the member, which may register again with the same id
+	Member  string // the part of the member in the list of all, in the form name=url,name=url
 }
 
 // Register registers the member and waits until all members have registered. It returns them in the form

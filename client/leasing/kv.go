@@ -51,8 +51,9 @@ func WithMaxKeys(n int) Option { return func(kv *KV) { kv.maxKeys = max(n, 1) } 
 // KV reads and writes keys like a client, and reads the keys that it holds from memory. Any number
 // of goroutines may use it. Create it with New and end it with Close.
 type KV struct {
-	c           *client.Client
-	prefix, end string // of leasing keys, and the first key after them
+	c *client.Client
+	// prefix is the prefix of the leasing keys, and end is the first key after them.
+	prefix, end string
 	ttl, rest   time.Duration
 	maxKeys     int
 

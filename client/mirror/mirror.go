@@ -155,8 +155,9 @@ type run struct {
 	m      *Mirror
 	id     string
 	source identity
-	head   int64  // highest revision that the source is known to have reached
-	key    string // of the progress record
+	head   int64 // highest revision that the source is known to have reached
+	// key is the key of the progress record.
+	key string
 	// recorded means that each transaction replaces the progress record.
 	recorded bool
 	// modRev is the ModRevision of the progress record, or 0 if there is none.

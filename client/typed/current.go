@@ -49,7 +49,8 @@ type current[T any] struct {
 	values  map[string]T
 	shared  bool             // a reader has values, so a change needs a copy
 	unknown map[string]error // the invalid keys whose last valid value was not seen
-	err     error            // of unknown, or the cause of the end
+	// err joins the errors in unknown, or is the reason why Follow has ended.
+	err error
 }
 
 func newCurrent[T any](report func(error)) *current[T] {

@@ -74,9 +74,10 @@ func get(ctx context.Context, c *client.Client, key string) (*kvpb.KeyValue, err
 
 // store writes the keys of a Value or a Map.
 type store[T any] struct {
-	c          *client.Client
-	codec      codec[T]
-	conditions []client.Cmp // of each write
+	c     *client.Client
+	codec codec[T]
+	// conditions must hold for each write.
+	conditions []client.Cmp
 }
 
 func (s store[T]) put(ctx context.Context, key string, v T, opts []client.PutOption) error {

@@ -16,7 +16,8 @@ type Value[T any] struct {
 	store[T]
 	key     string
 	initial []byte // encoded, so that no two callers share a map or a slice
-	err     error  // of that encoding, or of options that do not fit T
+	// err is set if the initial value cannot be encoded, or if the options do not fit T.
+	err error
 }
 
 // NewValue returns the value under a key. While the key does not exist, the value is initial.

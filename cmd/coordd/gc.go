@@ -65,8 +65,9 @@ type gcTuner struct {
 type gcLoad struct {
 	live, scanned uint64 // scanned is the part with pointers
 	perSecond     uint64 // allocations since the collection before
-	limit         uint64 // of Go's memory
-	file          uint64 // size of the data file
+	// limit is the memory limit of the Go runtime.
+	limit uint64
+	file  uint64 // size of the data file
 }
 
 // smallHeadroom returns the room that the allocations of gcShortInterval need, up to gcHeadroom.

@@ -30,7 +30,8 @@ type stream struct {
 	handler context.Context    // context of the server side
 	cancel  context.CancelFunc // ends caller and handler
 
-	requests  chan mem.BufferSlice // without room, so a request waits in the memory of its sender
+	// requests is unbuffered, so a request waits in the memory of its sender.
+	requests  chan mem.BufferSlice
 	responses chan mem.BufferSlice
 	large     chan struct{} // has an element while a large response is queued
 	closeSend sync.Once

@@ -107,9 +107,10 @@ func reportOtherMaps(t *Tree, report func(Finding)) {
 
 // caller is a function, a local variable that holds one, or a goroutine.
 type caller struct {
-	name     string
-	pos      token.Pos
-	accesses []string       // of the memory map, outside of guards
+	name string
+	pos  token.Pos
+	// accesses lists the caller's uses of the memory map outside of guards.
+	accesses []string
 	refs     []types.Object // outside of guards
 }
 
@@ -123,9 +124,10 @@ type guardGraph struct {
 	guarded  map[types.Object]bool // parameters whose arguments run under a guard
 
 	// Each call of build replaces these fields.
-	callers  map[types.Object]*caller
-	roots    []*caller             // these must not need a guard
-	exposed  map[types.Object]bool // for each object that is used: whether some use has no guard
+	callers map[types.Object]*caller
+	roots   []*caller // these must not need a guard
+	// exposed records for each used object whether some use has no guard.
+	exposed  map[types.Object]bool
 	findings []Finding
 }
 

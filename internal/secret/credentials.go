@@ -34,9 +34,11 @@ const (
 
 // Claim is what the certificate of a client states.
 type Claim struct {
-	Kind       Kind
-	User       string // the common name
-	Generation string // of the user's credentials, in 32 hexadecimal digits; the serial number in the subject
+	Kind Kind
+	User string // the common name
+	// Generation is the generation of the user's credentials, in 32 hexadecimal digits. It is stored as the serial
+	// number in the subject.
+	Generation string
 	Expiry     time.Time
 	Trial      bool // only its issuer has it, to try a connection, which a [Gate] does not count as a use
 

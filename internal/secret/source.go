@@ -26,8 +26,10 @@ type Source struct {
 	reading sync.Mutex // guards the fields below
 	files   usertext.Files
 	read    time.Time
-	content []byte // of set
-	failure error  // of the last read
+	// content is the text from which set was parsed.
+	content []byte
+	// failure is the error of the last read.
+	failure error
 }
 
 // Fixed returns a source that always has the given set.

@@ -27,12 +27,15 @@ type ID struct {
 type Use struct {
 	ID
 	Generation          string
-	First, Opened, Last int64  // Opened is the start of the newest connection
-	Pause               int64  // the longest time between two uses
-	Refusal             string `json:",omitempty"` // for a refusal, its reason; its time is Last
+	First, Opened, Last int64 // Opened is the start of the newest connection
+	Pause               int64 // the longest time between two uses
+	// Refusal is the reason for a refusal, whose time is Last.
+	Refusal string `json:",omitempty"`
 
 	// The fields below are conclusions.
-	Idle, Left time.Duration `json:"-"` // since Last, and until Expiry
+
+	// Idle is the time since Last, and Left is the time until Expiry.
+	Idle, Left time.Duration `json:"-"`
 	Member     uint64        `json:"-"` // where it was used last
 	Renewed    bool          `json:"-"` // it is not connected, and its user has connected with a newer one
 	Replaced   bool          `json:"-"` // probably no program has it any more

@@ -35,19 +35,23 @@ type Backend struct {
 	db   atomic.Pointer[dataFile] // replaced by the committer only
 
 	// These fields belong to the writer.
-	active   *batch
-	sealed   *batch   // given to the committer and not yet known to be written
-	last     Revision // of the last row
-	lastKey  RowKey   // memory for its key; that of a local variable would escape
+	active *batch
+	sealed *batch // given to the committer and not yet known to be written
+	// last is the revision of the last row.
+	last     Revision
+	lastKey  RowKey // memory for its key; that of a local variable would escape
 	window   window
 	appended Amount
 	onSeal   func() // see OnSeal; may be nil
 
-	jobs      chan *batch   // to the committer; has room for one, and is used only while the committer is idle
-	stopped   chan struct{} // closed when the committer has ended
-	mapped    int64         // lower bound of the size of the memory map; belongs to the committer
-	sums      sums          // of the file; belongs to the committer
-	mark      uint64        // of the file, or 0; belongs to the committer
+	// jobs passes batches to the committer. It has room for one, and is used only while the committer is idle.
+	jobs    chan *batch
+	stopped chan struct{} // closed when the committer has ended
+	mapped  int64         // lower bound of the size of the memory map; belongs to the committer
+	// sums are the checksums of the file. They belong to the committer.
+	sums sums
+	// mark is the mark of the file, or 0. It belongs to the committer.
+	mark      uint64
 	removed   atomic.Pointer[RemovalBatch]
 	takenTime atomic.Int64 // nanoseconds that TakeRemovalTime has returned
 

@@ -35,9 +35,10 @@ type faultRate struct {
 
 // faultSample never changes once it is stored.
 type faultSample struct {
-	at     time.Time
-	since  time.Time // begin of the window
-	faults int64     // before the window
+	at    time.Time
+	since time.Time // begin of the window
+	// faults is the number of page faults before the window.
+	faults int64
 	until  time.Time // end of the time for which faults count as frequent
 }
 

@@ -68,14 +68,16 @@ func (l *changeLog) take() (removed []CheckedRow, changes []change, err error) {
 
 // fileCopy is an incomplete copy of the data file.
 type fileCopy struct {
-	to      *dataFile
-	mapped  int64           // size of the memory map of to
-	copied  int64           // size of to
-	sums    sums            // of to
-	log     *changeLog      // changes to repeat in to
-	buckets [][]byte        // names of the buckets that are not complete, in the order of copying
-	last    []byte          // the last key that was copied from the first of them
-	ahead   pages.Lookahead // of that bucket
+	to     *dataFile
+	mapped int64 // size of the memory map of to
+	copied int64 // size of to
+	// sums are the checksums of the copy.
+	sums    sums
+	log     *changeLog // changes to repeat in to
+	buckets [][]byte   // names of the buckets that are not complete, in the order of copying
+	last    []byte     // the last key that was copied from the first of them
+	// ahead reads ahead in the bucket that is being copied.
+	ahead pages.Lookahead
 	// looking counts the goroutine that has ahead. With small leaves, it takes as long as the rest of a step.
 	looking sync.WaitGroup
 	done    chan error // receives the result of the committer

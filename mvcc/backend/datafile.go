@@ -24,8 +24,9 @@ type dataFile struct {
 	unused   chan struct{} // closed when retired is set and reads is 0
 
 	fetcher pages.Fetcher
-	size    atomic.Int64               // of the data in a recent read transaction; the memory map is never smaller
-	last    atomic.Pointer[lastCommit] // nil in a file that is only read, and during Open
+	// size is the size of the data in a recent read transaction. The memory map is never smaller.
+	size atomic.Int64
+	last atomic.Pointer[lastCommit] // nil in a file that is only read, and during Open
 
 	loggerMu sync.Mutex // guards bbolt's logger, see setLogger
 
@@ -55,9 +56,11 @@ func (f *dataFile) begin() (*bbolt.Tx, error) {
 
 // lastCommit is what a process remembers of its last commit to a file.
 type lastCommit struct {
-	id       int        // of the transaction
-	meta     contentSum // of BucketMeta
-	freelist string     // see pages.LastCommit
+	// id is the id of the transaction.
+	id int
+	// meta is the checksum of BucketMeta.
+	meta     contentSum
+	freelist string // see pages.LastCommit
 }
 
 // remember records that tx has the contents of the last commit.

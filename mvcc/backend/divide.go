@@ -12,20 +12,24 @@ import (
 
 // Removals are the facts from which the writer decides how many rows to remove.
 type Removals struct {
-	Queued     int   // rows that the next commit removes
-	Held       int64 // see [Backend.Held]
-	Copied     int64 // bytes in the copy of the running defragmentation, or 0
-	CopyBehind bool  // that copy has removals to repeat
-	Unchecked  bool  // a commit with removals would wait for [Backend.CheckLeaves]
+	Queued int   // rows that the next commit removes
+	Held   int64 // see [Backend.Held]
+	Copied int64 // bytes in the copy of the running defragmentation, or 0
+	// CopyBehind is true if that copy has removals to repeat.
+	CopyBehind bool
+	Unchecked  bool // a commit with removals would wait for [Backend.CheckLeaves]
 	Last       RemovalBatch
 }
 
 // RemovalBatch describes the last written batch that has removed rows or ended a compaction.
 type RemovalBatch struct {
-	Rows        int           // that it has removed; 0 after the end of a compaction
-	Commits     int           // into which it was divided
-	Compactions int           // batches that have ended a compaction since Open
-	TotalTime   time.Duration // of all batches with removals since Open
+	// Rows is the number of rows that the batch has removed, or 0 after the end of a compaction.
+	Rows int
+	// Commits is the number of commits into which the batch was divided.
+	Commits     int
+	Compactions int // batches that have ended a compaction since Open
+	// TotalTime is the time that all batches with removals have taken since Open.
+	TotalTime time.Duration
 }
 
 // Removals returns the current facts. It does not wait for the disk. Writer only.

@@ -22,7 +22,8 @@ type opening struct {
 	summed bool // sums.all is that of the contents
 	sums   sums
 	meta   metaValues
-	sizes  *pages.Sizes // for the first saved index; nil if none will be saved
+	// sizes are the leaf sizes for the first saved index, or nil if none will be saved.
+	sizes *pages.Sizes
 
 	// checkTables sets these fields.
 	seal     seal // zero unless sealed is set

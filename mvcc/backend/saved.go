@@ -44,13 +44,15 @@ func IndexPath(path string) string { return path + indexSuffix }
 // savedIndex reads, writes and deletes the saved index of a data file.
 type savedIndex struct {
 	b       *Backend
-	opened  uint64                      // the mark when the file was opened
-	exists  atomic.Bool                 // there may be files to delete
-	current atomic.Bool                 // the next Open can use the saved index, and its leaf sizes
-	sizes   atomic.Pointer[pages.Sizes] // at the last survey, or nil
-	of      *dataFile                   // the file of the last WriteIndex; belongs to its caller
+	opened  uint64      // the mark when the file was opened
+	exists  atomic.Bool // there may be files to delete
+	current atomic.Bool // the next Open can use the saved index, and its leaf sizes
+	// sizes are the leaf sizes at the last survey, or nil.
+	sizes atomic.Pointer[pages.Sizes]
+	of    *dataFile // the file of the last WriteIndex; belongs to its caller
 
-	defragmented atomic.Bool // since the last survey
+	// defragmented is true if the file was defragmented since the last survey.
+	defragmented atomic.Bool
 }
 
 // Amount is a number of rows with their size in bytes.

@@ -23,13 +23,15 @@ type Snapshot struct {
 	pos    Position
 	begin  time.Time
 	closed func(took time.Duration)
-	opened opening // of a file that cannot change; otherwise zero
+	// opened is the result of opening a file that cannot change. For other files it is zero.
+	opened opening
 
 	backend *Backend
 	known   *DamagedError // when the image was taken
 	version string
-	sum     contentSum // in the image, if summed is set
-	summed  bool
+	// sum is the checksum that is stored in the image, if summed is set.
+	sum    contentSum
+	summed bool
 	// verify is set by VerifyOnWrite.
 	verify func(to io.Writer) error
 }

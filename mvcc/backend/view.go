@@ -29,11 +29,13 @@ type state struct {
 
 // fileView is a read transaction shared by all readers of some states.
 type fileView struct {
-	db      *dataFile
-	tx      *bbolt.Tx
-	pages   pages.File // of tx
-	rows    pages.Bucket
-	sum     contentSum   // of the contents of tx
+	db *dataFile
+	tx *bbolt.Tx
+	// pages are the pages that tx sees.
+	pages pages.File
+	rows  pages.Bucket
+	// sum is the checksum of the contents that tx sees.
+	sum     contentSum
 	err     error        // why the file cannot be read; tx is nil then
 	refs    atomic.Int64 // readers, and one for the state; the transaction ends at 0
 	retired atomic.Bool  // new readers must wait for replaced
@@ -95,12 +97,13 @@ func (f *fileView) release() {
 // goroutine, which must release it once, and must not take another one before. It must not be copied after
 // its first use.
 type View struct {
-	tail    []tailRow
-	sealed  []tailRow
-	file    *fileView
-	live    *batch      // if not nil, its rows replace tail; for the writer
-	cursor  *fileCursor // for single rows
-	backend *Backend    // nil if file is
+	tail   []tailRow
+	sealed []tailRow
+	file   *fileView
+	live   *batch // if not nil, its rows replace tail; for the writer
+	// cursor serves the reads of single rows.
+	cursor  *fileCursor
+	backend *Backend // nil if file is
 }
 
 // View returns a view of the current state. It waits only while the file's memory map moves (see the package

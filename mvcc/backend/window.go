@@ -24,7 +24,8 @@ type Window struct {
 // the removal of compacted rows, which each member does at its own pace. It is stored with each position, so
 // that it continues after a restart. It belongs to the writer.
 type window struct {
-	member uint64 // that computes it
+	// member is the id of the member that computes the checksum.
+	member uint64
 	since  uint64 // 0 if some entries of the window are not included
 	sum    uint32
 	copied uint64 // see Copied; constant after Open

@@ -10,9 +10,10 @@ import (
 
 // change is one change of a key, packed.
 type change struct {
-	main     int64
-	rest     uint32 // 2 × sub, plus 1 for a deletion
-	checksum uint32 // of its row
+	main int64
+	rest uint32 // 2 × sub, plus 1 for a deletion
+	// checksum is the checksum of the change's row.
+	checksum uint32
 }
 
 func pack(rev backend.Revision, dead bool) change {

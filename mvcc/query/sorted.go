@@ -55,10 +55,12 @@ const absurd = 1 << 48
 
 // candidate is a row that may be part of the answer.
 type candidate struct {
-	row   []byte
-	key   []byte // within row
-	value []byte // within row; only when sorting by value
-	num   int64  // the target when sorting by a number
+	row []byte
+	// key points into row.
+	key []byte
+	// value points into row. It is set only when sorting by value.
+	value []byte
+	num   int64 // the target when sorting by a number
 }
 
 // selection keeps the first limit rows in the wanted order out of all that are added. Without a

@@ -62,10 +62,11 @@ type Config struct {
 
 // Budget is the memory for the responses of a server. Any goroutine may call its methods.
 type Budget struct {
-	builds    int // maximum length of building
-	clientOf  func(ctx context.Context) Client
-	steps     *Steps
-	oversized *Budget // for the one call beside this budget; may be nil
+	builds   int // maximum length of building
+	clientOf func(ctx context.Context) Client
+	steps    *Steps
+	// oversized is the budget for the one call that runs beside this budget. It may be nil.
+	oversized *Budget
 	normal    *Budget // the budget whose field oversized is this one; otherwise nil
 
 	mu                sync.Mutex
@@ -91,10 +92,11 @@ type Stats struct {
 
 // account is what the budget knows about a client.
 type account struct {
-	key     string
-	held    int64
-	waiting []*waiter // in order of arrival
-	last    int64     // size of the client's last large response
+	key  string
+	held int64
+	// waiting has the client's waiters in order of arrival.
+	waiting []*waiter
+	last    int64 // size of the client's last large response
 }
 
 // waiter is a call that waits for memory.

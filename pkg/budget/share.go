@@ -16,8 +16,9 @@ type Share struct {
 	limit  atomic.Int64 // value up to which used may grow without taking more from the budget
 	held   atomic.Int64 // bytes taken from the budget; changed under budget.mu
 
-	ctx    context.Context // of the call, until client is known
-	client *Client         // nil until the share takes memory, or begins a step, for the first time
+	// ctx is the context of the call. It is kept only until client is known.
+	ctx    context.Context
+	client *Client // nil until the share takes memory, or begins a step, for the first time
 	worker worker
 
 	// turn reports whether the call may build a large response. It changes under the budget's mutex,

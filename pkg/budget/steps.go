@@ -19,11 +19,12 @@ import (
 // Clients take turns with their steps. A client's connections that send responses come first. Among
 // its calls, the one that began first is served first, so that it ends and its memory becomes free.
 type Steps struct {
-	mu      sync.Mutex
-	free    int               // number of steps that may begin now
-	calls   uint64            // number of calls that have begun a step
-	turns   []*queue          // clients with waiting steps, in the order of their turns
-	clients map[string]*queue // the same by name
+	mu    sync.Mutex
+	free  int      // number of steps that may begin now
+	calls uint64   // number of calls that have begun a step
+	turns []*queue // clients with waiting steps, in the order of their turns
+	// clients has the queues in turns by the name of their client.
+	clients map[string]*queue
 }
 
 // queue are the waiting steps of a client, in the order of their calls.

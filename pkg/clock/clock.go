@@ -20,11 +20,12 @@ const minSuspend = 20 * time.Millisecond
 
 // Clock measures the time since it was made. It never goes back. Any goroutine may call its methods.
 type Clock struct {
-	start     time.Time
-	suspended func() time.Duration // since some moment, and never more than the truth
-	before    time.Duration        // suspended, when the clock was made
-	counted   atomic.Int64         // the part of suspended that Now adds, in nanoseconds
-	checked   atomic.Int64         // when Coarse last called Now, in nanoseconds since start without suspends
+	start time.Time
+	// suspended returns how long the machine was suspended since some fixed moment. It never returns too much.
+	suspended func() time.Duration
+	before    time.Duration // suspended, when the clock was made
+	counted   atomic.Int64  // the part of suspended that Now adds, in nanoseconds
+	checked   atomic.Int64  // when Coarse last called Now, in nanoseconds since start without suspends
 }
 
 // New returns a clock that begins at 0.

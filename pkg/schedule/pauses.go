@@ -14,7 +14,8 @@ type Pauses struct {
 	// processor itself, and the pause after it would take even longer.
 	Longest time.Duration
 
-	begin time.Time // of the current part
+	// begin is the time at which the current part began.
+	begin time.Time
 }
 
 const (

@@ -20,7 +20,8 @@ func Credentials() credentials.TransportCredentials {
 
 // handshaken is the implementation of Credentials.
 type handshaken struct {
-	clear credentials.TransportCredentials // for connections without TLS
+	// clear handles the connections without TLS.
+	clear credentials.TransportCredentials
 }
 
 // ServerHandshake returns conn unchanged.

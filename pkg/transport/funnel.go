@@ -23,10 +23,11 @@ type funnel struct {
 	endPreparing context.CancelFunc
 
 	start sync.Once
-	wg    sync.WaitGroup // for the accepting goroutine and one for each connection in conns
-	stop  chan struct{}  // closed when all outlets are closed
-	ended chan struct{}  // closed when the listener has failed
-	err   error          // the failure; written before ended is closed
+	// wg counts the accepting goroutine, and one goroutine for each connection in conns.
+	wg    sync.WaitGroup
+	stop  chan struct{} // closed when all outlets are closed
+	ended chan struct{} // closed when the listener has failed
+	err   error         // the failure; written before ended is closed
 
 	mu     sync.Mutex
 	open   int                   // guarded by mu; number of open outlets

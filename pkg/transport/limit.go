@@ -179,9 +179,10 @@ func (l *limitedListener) Close() error {
 // limitedConn frees its slot when it is closed.
 type limitedConn struct {
 	net.Conn
-	limit     *Limit
-	unready   bool      // guarded by limit.mu; whether it is in limit.unready
-	once      sync.Once // for giving up the slot
+	limit   *Limit
+	unready bool // guarded by limit.mu; whether it is in limit.unready
+	// once ensures that the slot is freed only once.
+	once      sync.Once
 	displaced atomic.Bool
 }
 

@@ -103,8 +103,10 @@ func Listen(ctx context.Context, rawURL string, opts ...Option) (net.Listener, e
 // socketListener applies the options for single connections.
 type socketListener struct {
 	net.Listener
-	silence time.Duration // as in WithSilence
-	plain   bool          // as in WithPlainSockets
+	// silence is the value of WithSilence.
+	silence time.Duration
+	// plain is the value of WithPlainSockets.
+	plain bool
 }
 
 // Accept implements net.Listener.

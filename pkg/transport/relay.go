@@ -17,7 +17,8 @@ type Relay struct {
 	end    sync.Once
 	next   chan accepted
 	closed chan struct{}
-	wg     sync.WaitGroup // for the accepting goroutine
+	// wg waits for the accepting goroutine.
+	wg sync.WaitGroup
 	// quietSince is the time at which accepting began. It is nil before, and after the first result.
 	quietSince atomic.Pointer[time.Time]
 }

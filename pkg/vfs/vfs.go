@@ -34,7 +34,8 @@ var ErrClosed = errors.New("file already closed")
 
 // Info describes a file or directory.
 type Info struct {
-	Size int64 // in bytes; 0 for a directory
+	// Size is the size in bytes, or 0 for a directory.
+	Size int64
 	Dir  bool
 }
 

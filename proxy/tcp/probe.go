@@ -35,7 +35,8 @@ const (
 type prober struct {
 	c     *client.Client // nil without a connection
 	retry time.Time      // earliest next attempt to connect
-	pause time.Duration  // before retry
+	// pause is the delay from the last failure to retry.
+	pause time.Duration
 	// reached means that the member has responded over the current connection of c. Until then, DNS may be slow, or
 	// the member may lack room for another connection, while it serves those that it has.
 	reached atomic.Bool

@@ -64,8 +64,9 @@ type Forwarder struct {
 	targets  []*target
 	next     int // index at which the next turn starts
 	open     map[*link]struct{}
-	used     time.Time // of the last first response to a client
-	scheme   string    // "http://" or "https://", as in that response
+	// used is the last time at which a client got its first response.
+	used   time.Time
+	scheme string // "http://" or "https://", as in that response
 }
 
 // target is the address of a member. Forwarder.mu guards down, slow and failed.

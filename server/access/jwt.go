@@ -50,8 +50,9 @@ type jsonToken struct {
 
 // claims are the contents of a token.
 type claims struct {
-	Username string  `json:"username"`
-	Revision *uint64 `json:"revision"` // that of the users when the password was verified
+	Username string `json:"username"`
+	// Revision is the revision of the users at which the password was verified.
+	Revision *uint64 `json:"revision"`
 	jwt.RegisteredClaims
 }
 

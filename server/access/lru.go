@@ -5,9 +5,10 @@ import "container/list"
 // lru is a map with a maximum size. A new entry replaces the one that was not used for the longest
 // time. It has no lock of its own.
 type lru[K comparable, V any] struct {
-	max     int
-	entries map[K]*list.Element // of item[K, V]
-	order   list.List           // the last used entry first
+	max int
+	// entries has list elements whose values are of the type item[K, V].
+	entries map[K]*list.Element
+	order   list.List // the last used entry first
 }
 
 type item[K comparable, V any] struct {

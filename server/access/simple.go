@@ -36,15 +36,17 @@ type simpleTokens struct {
 
 	mu    sync.Mutex
 	known *lru[tokenHash, *simpleToken]
-	users map[string]*lru[tokenHash, *simpleToken] // the same tokens, by their users
+	// users has the known tokens by their users.
+	users map[string]*lru[tokenHash, *simpleToken]
 }
 
 // tokenHash is the hash of the secret part of a token.
 type tokenHash [sha256.Size]byte
 
 type simpleToken struct {
-	hash   tokenHash
-	index  uint64 // of the log entry with the login
+	hash tokenHash
+	// index is the index of the log entry with the login.
+	index  uint64
 	caller auth.Caller
 	used   time.Duration // when it was last used, on the clock
 }

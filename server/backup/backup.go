@@ -116,8 +116,9 @@ type saver struct {
 	ledger ledger
 	opened bool // open has succeeded
 
-	savedIndex    uint64    // applied index of the last file of this run
-	unconfirmedAt time.Time // of the last unconfirmed file of this run
+	savedIndex uint64 // applied index of the last file of this run
+	// unconfirmedAt is the time of the last unconfirmed file of this run.
+	unconfirmedAt time.Time
 }
 
 // Run saves snapshots until ctx ends. It returns nil. If the disk of the directory hangs, one goroutine

@@ -25,17 +25,20 @@ type bond struct {
 	accepted map[member.ID]bool // the other members that hold the record
 	missing  bool               // another member has answered at the URL of one of the record
 	heard    bool               // the proposer has answered in this round
-	rounds   int                // since this member holds the record or has started
-	quiet    int                // rounds since the last answer of the proposer
-	reason   string             // why a member has not accepted the record
-	highest  uint64             // the highest ballot that another member has promised
-	attempt  *attempt           // to find the outcome; nil if this member waits for another one
+	// rounds counts the rounds since this member got the record or has started.
+	rounds  int
+	quiet   int    // rounds since the last answer of the proposer
+	reason  string // why a member has not accepted the record
+	highest uint64 // the highest ballot that another member has promised
+	// attempt is this member's ballot to find the outcome. It is nil if this member waits for another one.
+	attempt *attempt
 }
 
 // attempt is a ballot of this member. It first collects promises and then votes.
 type attempt struct {
-	ballot    uint64
-	verdict   verdict // to vote for, or voteNone while the member collects promises
+	ballot uint64
+	// verdict is what to vote for, or voteNone while the member collects promises.
+	verdict   verdict
 	granted   map[member.ID]bool
 	overtaken bool    // a member has promised a higher ballot
 	voted     uint64  // the highest ballot in which a member that has promised has voted

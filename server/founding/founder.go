@@ -21,10 +21,11 @@ const (
 
 // question is a message to another member.
 type question struct {
-	Record  *record // nil asks only who the member is
-	Step    step
-	Ballot  uint64
-	Verdict verdict // for stepCast
+	Record *record // nil asks only who the member is
+	Step   step
+	Ballot uint64
+	// Verdict is the vote that stepCast asks for.
+	Verdict verdict
 }
 
 // answer is the answer of a member to a question.
@@ -35,10 +36,11 @@ type answer struct {
 	Seeded bool  // its settings ask for a seed
 	Seed   *seed // nil unless Seeded, and for release 0.4
 
-	Cluster member.ID    // the cluster of the member, or 0
-	Leader  []string     // peer URLs of the leader of Cluster, if the member knows one
-	Level   member.Level // of Cluster, or 0 for a release without replicas
-	Served  []string     // peer URLs of all members of Cluster, if the member is connected to a leader
+	Cluster member.ID // the cluster of the member, or 0
+	Leader  []string  // peer URLs of the leader of Cluster, if the member knows one
+	// Level is the format level of Cluster, or 0 for a release without read replicas.
+	Level  member.Level
+	Served []string // peer URLs of all members of Cluster, if the member is connected to a leader
 
 	// The fields below are about the record of the question.
 
@@ -60,11 +62,12 @@ type call struct {
 
 // options of a founder. PeerURLs, NewID and Save are required.
 type options struct {
-	Replica  bool     // see Config
-	PeerURLs []string // of this member, sorted
-	Expect   int      // number of members that found a cluster; 0 means that this member only joins
-	Seeded   bool     // a record needs a seed
-	Restored string   // see Config
+	Replica bool // see Config
+	// PeerURLs are the sorted peer URLs of this member.
+	PeerURLs []string
+	Expect   int    // number of members that found a cluster; 0 means that this member only joins
+	Seeded   bool   // a record needs a seed
+	Restored string // see Config
 	// NewID returns a random id.
 	NewID func() member.ID
 	// Save stores the state durably. After an error, the founder must not be used any more.
@@ -89,7 +92,8 @@ type founder struct {
 	seed      seed
 
 	sights []sight // answers of the last complete round to the question who is there
-	seeing []sight // the same of the current round
+	// seeing collects the answers of the current round.
+	seeing []sight
 
 	callers   map[string]caller // by peer URL
 	listening bool              // callers may not have had the time to call

@@ -26,7 +26,8 @@ import (
 // Config is the configuration of a Formation. All fields are required, except Expect, Replica, Seed, Restored,
 // LastCaller and OnWait.
 type Config struct {
-	PeerURLs []string // of this member, in canonical form and sorted
+	// PeerURLs are the peer URLs of this member, in canonical form and sorted.
+	PeerURLs []string
 	Join     []string // addresses of all members, see CheckJoin
 	Expect   int      // number of members that found a cluster; 0 means that this member only joins
 	Replica  bool     // this member joins as a replica; Expect must be 0
@@ -49,9 +50,12 @@ type Config struct {
 	// LastCaller returns the peer URLs of the last member that has taken this one for a part of its cluster, and when.
 	LastCaller func() (urls []string, at time.Time)
 
-	Pause       time.Duration       // between two rounds
-	Timeout     time.Duration       // of a question
-	JoinTimeout time.Duration       // of AskToJoin
+	// Pause is the time between two rounds.
+	Pause time.Duration
+	// Timeout limits one question.
+	Timeout time.Duration
+	// JoinTimeout limits a call of AskToJoin.
+	JoinTimeout time.Duration
 	OnWait      func(reason string) // is called after each round in which this member has got no cluster
 	Logger      *zap.Logger
 }
@@ -62,9 +66,11 @@ type Formation struct {
 	founder *founder
 	events  chan func() error // run by the goroutine of Run, which alone uses the founder
 	ended   chan struct{}     // closed when Run returns
-	places  []place           // of the current round
-	leader  int               // index of the leader's URL to ask next
-	seedDue time.Time         // of the next call of Seed
+	// places are the addresses of the current round.
+	places []place
+	leader int // index of the leader's URL to ask next
+	// seedDue is the time of the next call of Seed.
+	seedDue time.Time
 
 	began    time.Time
 	logged   string // the last problem in the log
@@ -75,8 +81,9 @@ type Formation struct {
 type Result struct {
 	Self, Cluster member.ID
 	Members       []member.Member
-	Founder       bool   // whether this member founds the cluster; otherwise it joins a running one
-	Seed          string // of a founder, see Config.Seed
+	Founder       bool // whether this member founds the cluster; otherwise it joins a running one
+	// Seed is set only for a founder, see Config.Seed.
+	Seed string
 }
 
 // New returns a Formation that continues with the stored state, if there is one.

@@ -20,7 +20,8 @@ const (
 
 // access is a handler that applies the rules of the package comment before it calls next.
 type access struct {
-	hosts   []string // in lower case; nil allows all
+	// hosts are the allowed hosts in lower case. If it is nil, all are allowed.
+	hosts   []string
 	named   []string // origins; nil or "*" allows all without client certificates
 	trusted web.Origins
 	next    http.Handler

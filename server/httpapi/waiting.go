@@ -20,7 +20,8 @@ import (
 // others to found a cluster. Its paths, formats and rules of access are those of [API]. The process is alive, so
 // nobody should restart it, but it is not ready.
 type Waiting struct {
-	api    API // without a node
+	// api has the settings, but no node.
+	api    API
 	reason func() string
 }
 

@@ -59,7 +59,8 @@ type Peers interface {
 
 // Options are the options of a Checker. ID, Member, Peers and Logger are required.
 type Options struct {
-	ID     uint64 // of this member
+	// ID identifies this member.
+	ID     uint64
 	Member Member
 	Peers  Peers
 	// CompactInterval is the time between two looks for a compaction whose rows were not compared yet; 0
@@ -84,7 +85,8 @@ type Checker struct {
 	// The fields below belong to Run, and are empty if this member is not the leader.
 	seen  map[uint64]uint64 // by member: the last end of a window that it has reported
 	fixed map[uint64]uint64 // by member: the last index at which it was known to be diverged
-	open  []*comparison     // in order of the log
+	// open has the undecided comparisons in the order of the log.
+	open []*comparison
 
 	splitTables bool // the warning of judgeOutcomes is logged; belongs to Run
 }

@@ -129,10 +129,11 @@ type ownSum func() (*rpcpb.HashKVResponse, error)
 
 // rowAnswers are the answers of the members about their rows.
 type rowAnswers struct {
-	sums     map[uint64]uint32 // without the members that abstain
-	damaged  []uint64          // members that cannot read their rows
-	complete bool              // all members have answered
-	uneven   bool              // a member abstains because its checksum is based on another compaction
+	// sums has the checksum of each member that does not abstain.
+	sums     map[uint64]uint32
+	damaged  []uint64 // members that cannot read their rows
+	complete bool     // all members have answered
+	uneven   bool     // a member abstains because its checksum is based on another compaction
 }
 
 // judgeRows compares own with the checksums of the others at rev. While no majority agrees, it asks again for a while,
@@ -152,8 +153,9 @@ func (c *Checker) judgeRows(ctx context.Context, e electorate, rev int64, own ow
 
 // rowRound is the result of reading the rows of all members once.
 type rowRound struct {
-	own     *rpcpb.HashKVResponse
-	err     error // of own
+	own *rpcpb.HashKVResponse
+	// err is the error from computing own.
+	err     error
 	answers rowAnswers
 	verdict verdict
 }

@@ -23,8 +23,9 @@ const agreeTimeout = 5 * time.Second
 // methods.
 type Windows struct {
 	mu    sync.Mutex
-	ended uint64           // index of the last end of a window
-	list  []backend.Window // in order, without incomplete ones
+	ended uint64 // index of the last end of a window
+	// list has the complete windows in order.
+	list []backend.Window
 }
 
 // Add adds a window that has ended. A member that applies the log again after a restart adds the same

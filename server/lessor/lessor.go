@@ -91,7 +91,8 @@ type Lessor struct {
 	metrics     metrics
 	checkpoints atomic.Int32   // batches that wait for their result
 	running     errgroup.Group // what Run has started; none of it fails
-	term        uint64         // for which the expirer was last promoted; used by Applied only
+	// term is the term for which the expirer was last promoted. Only Applied uses it.
+	term uint64
 }
 
 // New returns a Lessor. It fails if its metrics are registered already.

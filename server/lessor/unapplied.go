@@ -34,10 +34,12 @@ func (u *unapplied) forgetEntries(index uint64) {
 
 // mentions are the leases that entries of one kind name.
 type mentions struct {
-	mu      sync.Mutex // guards all below
-	term    uint64     // of the entries
-	leases  map[lease.ID]uint64
-	entries []mention // in order of their index
+	mu sync.Mutex // guards all below
+	// term is the term of the entries.
+	term   uint64
+	leases map[lease.ID]uint64
+	// entries are sorted by index.
+	entries []mention
 }
 
 // mention is an entry that names a lease.

@@ -14,16 +14,19 @@ var errBusy = errors.New("lock: held by others")
 
 // request is a request for a lock or a leadership.
 type request struct {
-	name     []byte
-	lease    int64 // 0 for a session
-	ttl      int64 // of the session, in seconds; 0 for defaultTTL
+	name  []byte
+	lease int64 // 0 for a session
+	// ttl is the TTL of the session in seconds, or 0 for defaultTTL.
+	ttl      int64
 	try      bool
 	election bool
-	stream   bool   // the end of the call releases the lock
-	value    []byte // of a candidate
-	mode     mode   // of a lock
-	delay    time.Duration
-	conn     Connection
+	stream   bool // the end of the call releases the lock
+	// value is the value of a candidate in an election.
+	value []byte
+	// mode says how a lock is shared.
+	mode  mode
+	delay time.Duration
+	conn  Connection
 	// condition, if not nil, must be true when the owner key is written.
 	condition *rpcpb.Compare
 	// waiting, if not nil, is called when the caller has to wait, and again when the number of keys

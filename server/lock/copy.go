@@ -14,7 +14,8 @@ type queueCopy struct {
 	ready chan struct{} // closed when the queue has been read, or err is set
 	err   error         // why the queue could not be read or watched
 
-	watchID int64 // of the watcher
+	// watchID identifies the watcher that updates the copy.
+	watchID int64
 	queue   *queue
 	weight  int64 // bytes that are counted for queue, see Service.weigh
 	rev     int64 // queue contains all events up to this revision

@@ -42,7 +42,8 @@ func inOtherQueue(name []byte, kv *kvpb.KeyValue) bool {
 // clients use, too.
 type mode struct {
 	shared bool
-	limit  int64 // of a semaphore, at least 2; otherwise 0
+	// limit is the limit of a semaphore, which is at least 2. It is 0 for other locks.
+	limit  int64
 	guard  int64 // lease of the guard of this owner key, or 0
 	guards int64 // if this key is a guard: lease of the owner key that it guards
 }

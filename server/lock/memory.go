@@ -26,7 +26,8 @@ func sizeOf(kv *kvpb.KeyValue) int64 { return int64(len(kv.GetKey())+len(kv.GetV
 
 // reading is the memory of one read.
 type reading struct {
-	all  *atomic.Int64 // of all copies and reads
+	// all counts the memory of all copies and reads.
+	all  *atomic.Int64
 	size int64
 }
 

@@ -19,7 +19,8 @@ const cleanupTimeout = time.Minute
 
 // ownerKey is the key with which a caller is in a queue.
 type ownerKey struct {
-	name    []byte // of the queue
+	// name is the name of the queue.
+	name    []byte
 	key     []byte
 	lease   int64
 	create  int64 // create revision
@@ -28,8 +29,9 @@ type ownerKey struct {
 	created bool  // this call created the key, and it is not known to be deleted
 	value   []byte
 	session *session // nil if the caller has its own lease
-	guard   *session // of the guard that this call created, or nil
-	guarded bool     // runGuard has started its goroutine
+	// guard is the session of the guard that this call has created, or nil.
+	guard   *session
+	guarded bool // runGuard has started its goroutine
 }
 
 // enqueue writes the owner key, unless it exists, and reports whether it is the only key in the

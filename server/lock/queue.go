@@ -30,10 +30,12 @@ func compareKeys(a, b *queueKey) int {
 
 // queue is the contents of the queue of one name at one revision.
 type queue struct {
-	keys   []*queueKey          // in the order of compareKeys
-	byName map[string]*queueKey // the same keys
-	owners map[owner]int        // number of owner keys for each lease and create revision
-	size   int64                // memory of the keys, in bytes
+	// keys are sorted by compareKeys.
+	keys []*queueKey
+	// byName indexes keys by their names.
+	byName map[string]*queueKey
+	owners map[owner]int // number of owner keys for each lease and create revision
+	size   int64         // memory of the keys, in bytes
 }
 
 // owner identifies the owner key that a guard belongs to. One transaction creates both.

@@ -23,7 +23,8 @@ const defaultTTL = 60
 type Options struct {
 	Store  Store
 	Leases Leases
-	Hub    *watch.Hub  // of the same member
+	// Hub is the watch hub of the same member.
+	Hub    *watch.Hub
 	Logger *zap.Logger // nil for none
 	// Enter counts something that outlives the call with the given context, as if it were an open call
 	// of its client. It returns an error if the client has too many. leave must be called at its end.

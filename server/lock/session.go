@@ -19,13 +19,14 @@ import (
 // session is a lease that the service created and renews. It has no goroutine of its own: a timer
 // renews it until its connection ends.
 type session struct {
-	s       *Service
-	id      int64
-	ttl     time.Duration
-	caller  context.Context        // has the user whose rights decide whether the session is renewed
-	ping    func() <-chan struct{} // as in Connection
-	done    chan struct{}          // closed when the session has ended
-	revoked atomic.Bool            // revokeLease was called
+	s      *Service
+	id     int64
+	ttl    time.Duration
+	caller context.Context // has the user whose rights decide whether the session is renewed
+	// ping is Connection.Ping of the client's connection.
+	ping    func() <-chan struct{}
+	done    chan struct{} // closed when the session has ended
+	revoked atomic.Bool   // revokeLease was called
 
 	mu       sync.Mutex  // guards the fields below
 	key      []byte      // the key that the session is for, or nil until it is written

@@ -60,8 +60,9 @@ type Joining struct {
 	Callers         func() map[uint64][]string // members of the cluster that call this one and may not be in Members, with their peer URLs
 	Peers           Informants
 	ElectionTimeout time.Duration
-	Pause           time.Duration // between two rounds
-	Logger          *zap.Logger
+	// Pause is the time between two rounds.
+	Pause  time.Duration
+	Logger *zap.Logger
 }
 
 // standing is what another member knows about this one.

@@ -24,15 +24,19 @@ import (
 // The configuration must list at least one other member of the cluster. It need not list all, since
 // the members may have changed.
 type Join struct {
-	Name       string
-	PeerURLs   []string        // of this member
-	Version    string          // of this member
+	Name string
+	// PeerURLs are the peer URLs of this member.
+	PeerURLs []string
+	// Version is the version of this member.
+	Version    string
 	Configured []member.Member // the members that the configuration lists
 	// Info asks the member at a peer URL for its cluster and the members that it knows.
-	Info    func(ctx context.Context, url string) (*peerpb.InfoResponse, error)
-	Timeout time.Duration // for all tries together
-	Pause   time.Duration // between two tries
-	Logger  *zap.Logger
+	Info func(ctx context.Context, url string) (*peerpb.InfoResponse, error)
+	// Timeout limits all attempts together.
+	Timeout time.Duration
+	// Pause is the time between two attempts.
+	Pause  time.Duration
+	Logger *zap.Logger
 }
 
 // Cluster is a running cluster, as a new member learns of it.

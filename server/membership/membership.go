@@ -60,10 +60,13 @@ type Peers interface {
 
 // Options of a Membership. All fields but Revision and Prepare are required.
 type Options struct {
-	ID         uint64   // of this member
-	Name       string   // of this member
-	ClientURLs []string // of this member
-	Version    string   // cluster version to set if there is none
+	// ID identifies this member.
+	ID uint64
+	// Name is the name of this member.
+	Name string
+	// ClientURLs are the client URLs of this member.
+	ClientURLs []string
+	Version    string // cluster version to set if there is none
 
 	State func() *member.Set // returns the members after the last applied entry
 	Begun <-chan struct{}    // closed when this member's log has entries after the first state of the cluster
@@ -74,9 +77,11 @@ type Options struct {
 	// Prepare runs while the cluster has no version, so before any member has served. It is repeated after an error.
 	Prepare func(ctx context.Context) error
 
-	Timeout time.Duration // of one request
-	Pause   time.Duration // after a failed request, before the next
-	Logger  *zap.Logger
+	// Timeout limits one request.
+	Timeout time.Duration
+	// Pause is the time from a failed request to the next one.
+	Pause  time.Duration
+	Logger *zap.Logger
 }
 
 // Membership is the membership as one member sees it. Any goroutine may call its methods.

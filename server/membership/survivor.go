@@ -20,7 +20,8 @@ type Survivor struct {
 	// Info asks the member at a peer URL for its status.
 	Info            func(ctx context.Context, url string) (*peerpb.InfoResponse, error)
 	ElectionTimeout time.Duration
-	Pause           time.Duration // between two rounds of questions
+	// Pause is the time between two rounds of questions.
+	Pause time.Duration
 }
 
 // Check returns an error if another member follows a leader. A member without a majority forgets its

@@ -32,11 +32,13 @@ type Informants interface {
 // downgrade ends.
 type Versions struct {
 	*Membership
-	Own       member.Version // of this member
-	Accepted  member.Level   // the highest format level that this member accepts, see RunLevels
+	// Own is the version of this member.
+	Own       member.Version
+	Accepted  member.Level // the highest format level that this member accepts, see RunLevels
 	Informant Informants
 	IsLeader  func() bool
-	Interval  time.Duration // between two checks
+	// Interval is the time between two checks.
+	Interval time.Duration
 }
 
 // Run checks the version from time to time while this member is the leader. It returns nil when ctx ends.

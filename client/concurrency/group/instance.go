@@ -24,7 +24,8 @@ type instance struct {
 	c      *client.Client
 	keys   keys
 	record json.RawMessage
-	count  int // of all shards
+	// count is the number of all shards.
+	count  int
 	f      shardFunc
 	report func(error)
 }

@@ -8,11 +8,12 @@ import (
 
 // plan is what an instance should own. Instances with the same view make plans that fit together.
 type plan struct {
-	share    int
-	even     int   // the share if no instance yields
-	free     int   // the number of all shards without an owner
-	take     []int // those that this instance should claim
-	mayYield bool  // an instance without failures would take failing shards
+	share int
+	even  int // the share if no instance yields
+	free  int // the number of all shards without an owner
+	// take lists the shards without an owner that this instance should claim.
+	take     []int
+	mayYield bool // an instance without failures would take failing shards
 }
 
 // plan returns the plan of the instance with a lease.

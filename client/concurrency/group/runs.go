@@ -28,16 +28,18 @@ type shardFunc = func(ctx context.Context, shard int) error
 // runs are the functions of the shards of one session.
 type runs struct {
 	*instance
-	ctx      context.Context // no function starts after its end
-	patience time.Duration   // after which a canceled function is reported
-	changed  signal          // raised when a run is done, fails or recovers
+	ctx context.Context // no function starts after its end
+	// patience is the time after which a canceled function that still runs is reported.
+	patience time.Duration
+	changed  signal // raised when a run is done, fails or recovers
 
 	// The goroutine of the steps changes these under mu, and reads them without it.
 	// A run that is neither active nor idle is stopping.
 	byShard map[int]*run
 	active  map[int]bool
 	idle    groupkeys.Tokens // the claims to release
-	started []*run           // in the order of their starts; has all active runs, and at most 2 × count
+	// started lists runs in the order of their starts. It has all active runs, and at most 2 × count.
+	started []*run
 
 	mu          sync.Mutex // guards the fields below, run.done, and additions to running
 	returned    []int      // shards whose runs are done since the last adjust

@@ -29,8 +29,9 @@ type steps struct {
 	runs  *runs
 
 	batch int
-	wake  time.Time // of the next step if nothing changes; zero for never
-	wave  time.Time // when the last wave was stopped
+	// wake is the time of the next step if nothing changes, or zero for never.
+	wake time.Time
+	wave time.Time // when the last wave was stopped
 
 	admitted bool // the roll call has ended
 	yields   *int

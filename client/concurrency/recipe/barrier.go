@@ -109,7 +109,8 @@ type DoubleBarrier struct {
 	c     *client.Client
 	name  string
 	count int64
-	key   string // of this session
+	// key is the key of this session among the waiters.
+	key string
 }
 
 // NewDoubleBarrier returns the double barrier with a name for a session. All sessions must use the

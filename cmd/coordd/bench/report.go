@@ -13,10 +13,11 @@ import (
 
 // Report is the result of a run. All times are in seconds.
 type Report struct {
-	Workload   string           `json:"workload"`
-	Start      time.Time        `json:"start"`
-	Seconds    float64          `json:"seconds"`
-	Operations int64            `json:"operations"` // those that have succeeded
+	Workload string    `json:"workload"`
+	Start    time.Time `json:"start"`
+	Seconds  float64   `json:"seconds"`
+	// Operations counts the operations that have succeeded.
+	Operations int64            `json:"operations"`
 	PerSecond  float64          `json:"perSecond"`
 	Rate       int              `json:"rate"` // operations that were due per second, or 0
 	Clients    int              `json:"clients"`

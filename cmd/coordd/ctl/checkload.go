@@ -22,8 +22,10 @@ import (
 
 // load is a size of the checks perf and datascale. The loads are those of etcdctl.
 type load struct {
-	rate, clients int // of perf
-	keys, writers int // of datascale
+	// rate and clients are the load of the check perf.
+	rate, clients int
+	// keys and writers are the load of the check datascale.
+	keys, writers int
 }
 
 var loads = map[string]load{

@@ -32,8 +32,9 @@ var errSuspended = fmt.Errorf("%w while this process was suspended", concurrency
 
 // lingering is the treatment of processes that outlive their command, such as a compressor of its output.
 type lingering struct {
-	limit time.Duration // after which they are asked to end
-	fails bool          // whether ending them turns a success into an error
+	// limit is the time after which these processes are asked to end.
+	limit time.Duration
+	fails bool // whether ending them turns a success into an error
 }
 
 // checkCommand returns an error if the program of a command does not exist, so that the user learns

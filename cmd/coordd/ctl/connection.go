@@ -38,7 +38,8 @@ type connection struct {
 	maxResponse    int
 	debug          bool
 
-	secret *secret.Source  // of secretFile, or nil
+	// secret is the opened secretFile, or nil.
+	secret *secret.Source
 	files  usertext.Files  // reads cert, key and ca
 	extra  []client.Option // are applied after the options from the flags
 }

@@ -11,7 +11,8 @@ import (
 // Archive is a store with what is needed to read and write its objects.
 type Archive struct {
 	Store
-	Location string  // for messages
+	// Location names the archive in messages.
+	Location string
 	Encrypt  Encrypt // nil = objects are not encrypted
 	// Recipients is a checksum of those for whom Encrypt encrypts, or 0.
 	Recipients uint32
@@ -25,9 +26,11 @@ type Archive struct {
 
 // Access describes how to reach an archive.
 type Access struct {
-	URL          string
-	Recipients   []string // for whom to encrypt
-	IdentityFile string   // with which to decrypt
+	URL string
+	// Recipients are those for whom objects are encrypted.
+	Recipients []string
+	// IdentityFile is the file with the keys that decrypt objects.
+	IdentityFile string
 	// Command is set outside of a member. A large directory is then listed faster, with more memory.
 	Command bool
 }

@@ -37,12 +37,14 @@ func (c *Cluster) forked() bool {
 // Catalog lists an archive.
 type Catalog struct {
 	*Archive
-	Clusters []*Cluster // in the order in which they have begun
+	// Clusters are in the order in which they have begun.
+	Clusters []*Cluster
 	notes    []note
 	hollow   []uint64 // origins that have a folder in a directory, but no object
 	claims   []claim
 	next     map[*Period]*Period // the next period of the same cluster, or the line that has taken its place; nil for an end
-	running  *Period             // that of the member that checks the archive, or nil
+	// running is the period of the member that checks the archive, or nil.
+	running *Period
 }
 
 // Load lists the archive. The result takes about 100 bytes for each base, run, and log outside of runs.

@@ -45,9 +45,10 @@ type Header struct {
 
 	// The fields below are those of a log.
 
-	From   Position `json:"from,omitzero"`
-	Prints []byte   `json:"prints,omitempty"` // of each entry, in 4 bytes
-	Marks  []Mark   `json:"marks,omitempty"`
+	From Position `json:"from,omitzero"`
+	// Prints has the fingerprint of each entry, in 4 bytes.
+	Prints []byte `json:"prints,omitempty"`
+	Marks  []Mark `json:"marks,omitempty"`
 	// LastWrite is an index after which no entry up to the end of the chunk is a write of a client. It is 0 for releases
 	// 0.4 and 0.5. See also [NoWrite].
 	LastWrite uint64 `json:"lastWrite,omitempty"`
@@ -160,8 +161,9 @@ type chunk struct {
 	Header
 	in   *bufio.Reader
 	sum  hash.Hash
-	left int   // bytes of the current frame
-	err  error // that has ended the body
+	left int // bytes of the current frame
+	// err is the error that has ended the body.
+	err error
 }
 
 // openChunk reads the beginning of a chunk.

@@ -15,11 +15,12 @@ type download struct {
 	name    string
 	retries retries
 
-	body    io.ReadCloser      // nil = no request is open
-	dog     *watchdog.Watchdog // of that request
-	resumer Resumer            // nil = the store cannot resume
-	offset  int64              // bytes that Read has returned
-	err     error              // final result
+	body io.ReadCloser // nil = no request is open
+	// dog watches the open request.
+	dog     *watchdog.Watchdog
+	resumer Resumer // nil = the store cannot resume
+	offset  int64   // bytes that Read has returned
+	err     error   // final result
 }
 
 // open requests the object from the offset on.

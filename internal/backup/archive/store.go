@@ -30,7 +30,8 @@ type Resumer interface {
 
 // Object is an item of a listing.
 type Object struct {
-	Name string // with its folders
+	// Name includes the folders of the object.
+	Name string
 	Size int64
 }
 

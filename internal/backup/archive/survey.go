@@ -25,11 +25,13 @@ type Survey struct {
 	// Wait is the time for which a check waits for a listing in turn. A longer one goes on beside later checks.
 	Wait time.Duration
 
-	known    map[uint64]listed // by origin
-	checks   int               // since the start
-	credit   int               // requests that turns may make; negative after a large listing
-	pending  chan listed       // receives the listing in turn; nil if there is none
-	requests int               // of the current check
+	known map[uint64]listed // by origin
+	// checks counts the checks since the start.
+	checks  int
+	credit  int         // requests that turns may make; negative after a large listing
+	pending chan listed // receives the listing in turn; nil if there is none
+	// requests counts the requests of the current check.
+	requests int
 	sampler  sampler
 }
 
@@ -38,7 +40,8 @@ type listed struct {
 	*Cluster // may have no periods
 	err      error
 	requests int
-	check    int  // in which the listing began
+	// check is the number of the check in which the listing began.
+	check    int
 	restless bool // the next check lists it again
 }
 

@@ -32,7 +32,8 @@ type Verdict struct {
 	// Unopposed are those that lack [Archive.NoteRival].
 	Successors, Unopposed []uint64
 	Hollow                []uint64 // origins for [Archive.Prune], as `backup delete` of release 0.4 leaves them
-	Requests              int      // that the check has made
+	// Requests counts the requests that the check has made.
+	Requests int
 }
 
 // Check makes the choice of a restore without options, and reads some of the objects that it needs. A position without

@@ -73,9 +73,10 @@ type State struct {
 	Position archive.Position
 	Revision int64
 	// Cut is set if the entry at Position has revisions after Revision, which the file lacks.
-	Cut      bool
-	Voters   int
-	PeerURLs []string // of all members
+	Cut    bool
+	Voters int
+	// PeerURLs has the peer URLs of all members.
+	PeerURLs []string
 	// Time is the time of the last write, or zero if it is unknown.
 	Time time.Time
 	// Entries is the number of entries that were applied, and Checksums that of the leader's checksums that were

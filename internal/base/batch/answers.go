@@ -33,7 +33,8 @@ func (a *Answer) Large() bool { return a.Response.Len() > SmallBytes }
 
 // Message is an encoded coorddpb.BatchResponse.
 type Message struct {
-	Count   int // of answers
+	// Count is the number of answers.
+	Count   int
 	size    int
 	buffers mem.BufferSlice
 	tail    []byte // follows the buffers

@@ -66,13 +66,15 @@ type Table struct {
 	warnings    rate.Sometimes
 	left        chan struct{} // gets a token when a chosen connection is closed
 
-	mu       sync.Mutex // guards the fields below
-	all      map[*Conn]struct{}
-	held     int
-	heldBy   map[string]int
-	nextScan time.Time          // until which MakeRoom expects no idle connection
+	mu     sync.Mutex // guards the fields below
+	all    map[*Conn]struct{}
+	held   int
+	heldBy map[string]int
+	// nextScan is the time until which MakeRoom expects no idle connection.
+	nextScan time.Time
 	crowding *coorddpb.Crowding // nil before the first lack of room
-	crowded  time.Time          // of crowding
+	// crowded is the time at which crowding was recorded.
+	crowded time.Time
 }
 
 // New returns a table for room connections, in a process that may open the given number of files.

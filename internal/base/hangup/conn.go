@@ -20,9 +20,10 @@ type Conn struct {
 	doubtful atomic.Bool  // no end of the connection is proof
 
 	writing sync.Mutex // held during a write; guards the fields below
-	header  [9]byte    // of the frame that is being written
-	have    int        // length of the written part of header
-	payload int        // length of the rest of that frame
+	// header collects the header of the frame that is being written.
+	header  [9]byte
+	have    int // length of the written part of header
+	payload int // length of the rest of that frame
 }
 
 // The values of Conn.first.

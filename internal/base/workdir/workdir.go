@@ -20,8 +20,10 @@ const maxSocketPath = len(syscall.RawSockaddrUnix{}.Path) - 1
 
 // Dir is the working directory at one time. The zero Dir leaves all paths as they are.
 type Dir struct {
-	physical string // without symbolic links
-	logical  string // as a shell shows it
+	// physical is the path without symbolic links.
+	physical string
+	// logical is the path as a shell shows it.
+	logical string
 }
 
 // Current returns the working directory. It returns the zero Dir if no absolute path leads there. For example, sudo can

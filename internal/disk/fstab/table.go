@@ -20,7 +20,8 @@ var (
 
 // entry is a line of /etc/fstab.
 type entry struct {
-	line    int // from 1
+	// line is the line number, counted from 1.
+	line    int
 	source  string
 	point   string
 	kind    string // type of the file system

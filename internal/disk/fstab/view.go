@@ -13,12 +13,13 @@ const maxLinks = 40
 
 // mount is a line of /proc/self/mountinfo.
 type mount struct {
-	id      string
-	parent  string // "" if the process cannot see it
-	point   string
-	root    location // what appears at point
-	kind    string   // type of the file system
-	options string   // of the file system
+	id     string
+	parent string // "" if the process cannot see it
+	point  string
+	root   location // what appears at point
+	kind   string   // type of the file system
+	// options are the options of the file system.
+	options string
 }
 
 // location is a path within a file system.

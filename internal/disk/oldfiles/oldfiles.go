@@ -38,9 +38,10 @@ type Layout interface {
 
 // Shelf is a directory with files of a member.
 type Shelf struct {
-	fs    vfs.FS
-	dir   string
-	names *regexp.Regexp // of the files that belong to one id of the member
+	fs  vfs.FS
+	dir string
+	// names matches the files that belong to one id of the member.
+	names *regexp.Regexp
 }
 
 var (

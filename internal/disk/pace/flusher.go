@@ -14,7 +14,8 @@ type Flusher struct {
 	Sync  func() error // flushes the file; it is called on another goroutine
 	Piece int64        // bytes between two flushes; 0 = 2 MiB
 
-	written int64      // since the last flush began
+	// written counts the bytes since the last flush began.
+	written int64
 	running chan error // receives the result of that flush; nil after Wait
 }
 

@@ -66,9 +66,11 @@ const (
 type Pacer struct {
 	hurried atomic.Int32 // calls of Hurry that have not ended
 
-	mu      sync.Mutex    // guards the fields below
-	usual   time.Duration // of a flush
-	flushes int           // that make up usual; at most memory
+	mu sync.Mutex // guards the fields below
+	// usual is the usual duration of a flush.
+	usual time.Duration
+	// flushes is the number of flushes that usual averages. The constant memory limits it.
+	flushes int
 	delayed time.Duration // sum of all delays
 	stepped time.Time     // end of the last step of any job
 }
@@ -121,10 +123,12 @@ func (p *Pacer) step(now time.Time) time.Duration {
 // Job is one piece of bulk work. It belongs to one goroutine at a time, and need not be ended.
 type Job struct {
 	pacer *Pacer
-	begin time.Time     // of the current step
+	// begin is the time at which the current step began.
+	begin time.Time
 	seen  time.Duration // the pacer's sum of delays at that time
 	owed  time.Duration // delay for which the job has not paused yet
-	saved time.Duration // for which it may pause
+	// saved is the time for which the job may pause.
+	saved time.Duration
 	rest  time.Duration // shortest pause of Yield
 }
 

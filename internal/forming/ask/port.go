@@ -12,9 +12,10 @@ import (
 
 // Port is the real [Network]. The zero value asks over TCP without TLS, and cannot be called.
 type Port struct {
-	Dialing   peer.Dialing
-	Listeners []*transport.Relay // on which Answer serves
-	Reason    func() string      // see peer.Lobby.Reason; may be nil
+	Dialing peer.Dialing
+	// Listeners are the listeners on which Answer serves.
+	Listeners []*transport.Relay
+	Reason    func() string // see peer.Lobby.Reason; may be nil
 
 	questions atomic.Pointer[peer.Questions] // keeps connections for Found while Answer serves
 	lobby     atomic.Pointer[peer.Lobby]

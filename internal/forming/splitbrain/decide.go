@@ -23,10 +23,11 @@ const (
 
 // facts is all that a decision depends on.
 type facts struct {
-	self       *card
-	name, dir  string // of this member, for messages
-	fresh      bool   // the member had no log at its start, and has not taken part since
-	ownID      bool   // its id was made together with its directory, so it cannot have taken part with other files
+	self *card
+	// name and dir identify this member in messages.
+	name, dir  string
+	fresh      bool // the member had no log at its start, and has not taken part since
+	ownID      bool // its id was made together with its directory, so it cannot have taken part with other files
 	floor      uint64
 	rival      *answer // the rival to which it has yielded before
 	copyOf     string  // where it has met its original before

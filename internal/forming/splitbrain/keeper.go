@@ -38,7 +38,8 @@ const (
 
 // Options of a Keeper. All fields are required.
 type Options struct {
-	Name, DataDir string // of this member, for messages
+	// Name and DataDir identify this member in messages.
+	Name, DataDir string
 	FS            vfs.FS
 	Dir           string // the member's directory
 	Archive       string // the location of its archive, or ""; with one, the first decision waits for Keeper.Noted

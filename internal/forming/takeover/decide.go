@@ -27,9 +27,12 @@ const (
 // step is the result of decide.
 type step struct {
 	action action
-	reason string  // of wait and refuse
-	choice *choice // for fetch, and for convert as far as it is known before
-	from   answer  // for fetch and follow
+	// reason explains the actions wait and refuse.
+	reason string
+	// choice is set for the action fetch, and for convert as far as it is known in advance.
+	choice *choice
+	// from is the answer of the member to fetch from or to follow.
+	from answer
 }
 
 // facts is all that a step depends on.

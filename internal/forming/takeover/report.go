@@ -33,30 +33,40 @@ func (p position) compare(o position) int {
 
 // choice describes a conversion. It does not change once it is reported.
 type choice struct {
-	Origin      uint64          `json:"origin"`
-	Last        position        `json:"last"`  // of etcd's log
-	Start       position        `json:"start"` // of the copy
+	Origin uint64 `json:"origin"`
+	// Last is the end of etcd's log.
+	Last position `json:"last"`
+	// Start is the position at which the copy starts.
+	Start       position        `json:"start"`
 	Parties     []member.Member `json:"parties"`
 	Quorum      int             `json:"quorum"`                // number of parties that must be bound at least
 	Predecessor uint64          `json:"predecessor,omitempty"` // the origin in data that come from a snapshot of coordd
-	Size        int64           `json:"size"`                  // of the copy, in bytes
-	Sum         uint32          `json:"sum"`                   // CRC-32 of the copy
+	// Size is the size of the copy in bytes.
+	Size int64  `json:"size"`
+	Sum  uint32 `json:"sum"` // CRC-32 of the copy
 }
 
 // report is what a member answers during its takeover.
 type report struct {
 	record
-	Last     position        `json:"last"` // of etcd's log
-	Commit   uint64          `json:"commit"`
-	Term     uint64          `json:"term"`            // the highest one that the member has seen
-	Revision int64           `json:"revision"`        // of etcd's data file
-	Members  []member.Member `json:"members"`         // after the last entry
-	Spans    []*peerpb.Span  `json:"spans,omitempty"` // of the latest committed entries
-	Without  []string        `json:"without,omitempty"`
-	Progress string          `json:"progress,omitempty"` // of the current step
+	// Last is the end of etcd's log.
+	Last   position `json:"last"`
+	Commit uint64   `json:"commit"`
+	Term   uint64   `json:"term"` // the highest one that the member has seen
+	// Revision is the revision of etcd's data file.
+	Revision int64 `json:"revision"`
+	// Members is the membership after the last entry.
+	Members []member.Member `json:"members"`
+	// Spans describe the latest committed entries.
+	Spans   []*peerpb.Span `json:"spans,omitempty"`
+	Without []string       `json:"without,omitempty"`
+	// Progress describes how far the current step has come.
+	Progress string `json:"progress,omitempty"`
 
-	size   int64  // of etcd's data, in bytes
-	origin uint64 // in etcd's data, see choice.Predecessor
+	// size is the size of etcd's data in bytes.
+	size int64
+	// origin is the origin in etcd's data, see choice.Predecessor.
+	origin uint64
 }
 
 // holds reports whether the member has the copy of c.

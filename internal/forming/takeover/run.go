@@ -33,9 +33,10 @@ type Network interface {
 
 // Config describes the takeover of one member.
 type Config struct {
-	Dir     datadir.Dir
-	WAL     wal.Options
-	Version string   // of the cluster afterwards
+	Dir datadir.Dir
+	WAL wal.Options
+	// Version is the cluster version after the takeover.
+	Version string
 	Others  []string // peer URLs of other members in the settings
 	Without []string // names, ids or peer URLs of lost voters
 	Alone   bool     // use the own log without any vote, for --force-new-cluster
@@ -104,7 +105,8 @@ type taker struct {
 	Config
 	dir  dir
 	etcd etcdFiles // nil if the member has started in the stage installing
-	lock io.Closer // of the directory; nil in the stage waiting, since it creates a file
+	// lock is the lock on the directory. It is nil in the stage waiting, since locking creates a file.
+	lock io.Closer
 	self atomic.Pointer[report]
 
 	logged   string // the last reason in the log

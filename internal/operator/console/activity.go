@@ -42,8 +42,10 @@ func tallies(list []*coorddpb.Tally, factor float64) []tally {
 
 // calls describes the calls of some methods.
 type calls struct {
-	Rate  float64  `json:"rate"`  // per second
-	P99Ms *float64 `json:"p99Ms"` // of the slowest method; nil if there was no call
+	// Rate is the number of calls per second.
+	Rate float64 `json:"rate"`
+	// P99Ms is the 99th percentile of the slowest method, or nil if there was no call.
+	P99Ms *float64 `json:"p99Ms"`
 }
 
 // activity counts the calls at the member that answers. It needs the role root.

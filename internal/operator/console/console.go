@@ -123,10 +123,11 @@ type query struct {
 	Endpoint string   `json:"endpoint"`     // field Endpoint of the overview
 	Since    int64    `json:"since,string"` // field Current of an earlier page of the history
 
-	Revision int64  `json:"revision,string"` // to undo
-	Later    bool   `json:"later"`           // whether all later revisions are undone, too
-	Base     int64  `json:"base,string"`     // field Base of the preview
-	Rights   uint64 `json:"rights,string"`   // field Rights of the preview
+	// Revision is the revision to undo.
+	Revision int64  `json:"revision,string"`
+	Later    bool   `json:"later"`         // whether all later revisions are undone, too
+	Base     int64  `json:"base,string"`   // field Base of the preview
+	Rights   uint64 `json:"rights,string"` // field Rights of the preview
 
 	SkipLeased bool `json:"skipLeased"` // whether an undo leaves all keys with a lease
 }

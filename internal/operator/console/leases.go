@@ -105,10 +105,12 @@ type lease struct {
 	Owner   string   `json:"owner,omitempty"`
 	Left    int64    `json:"left"`
 	Granted int64    `json:"granted"`
-	Keys    [][]byte `json:"keys,omitempty"`   // the first ones
-	Count   int      `json:"count"`            // of all keys
-	Hidden  bool     `json:"hidden,omitempty"` // whether the keys are missing, because not all are readable
-	size    weight   // of Keys
+	Keys    [][]byte `json:"keys,omitempty"` // the first ones
+	// Count is the number of all keys of the lease.
+	Count  int  `json:"count"`
+	Hidden bool `json:"hidden,omitempty"` // whether the keys are missing, because not all are readable
+	// size measures Keys.
+	size weight
 }
 
 // addKey counts a key, and keeps it if it is one of the first.

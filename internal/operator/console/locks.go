@@ -90,16 +90,18 @@ type queue struct {
 
 // owner is a holder, a waiter, or data that blocks the lock.
 type owner struct {
-	Name      string  `json:"name,omitempty"` // of the lease
-	Lease     int64   `json:"lease,string"`
-	Token     int64   `json:"token,string"`
-	LeftMs    int64   `json:"leftMs"` // -1 if the leader has not answered
-	GrantedMs int64   `json:"grantedMs"`
-	Shared    bool    `json:"shared,omitempty"`
-	Guard     bool    `json:"guard,omitempty"` // whether it is the lock delay after a loss
-	Value     []byte  `json:"value,omitempty"` // of a candidate
-	Since     *moment `json:"since,omitempty"` // when a holder got the lock
-	Data      []byte  `json:"data,omitempty"`  // the beginning of the key, if it is data
+	// Name is the name of the lease.
+	Name      string `json:"name,omitempty"`
+	Lease     int64  `json:"lease,string"`
+	Token     int64  `json:"token,string"`
+	LeftMs    int64  `json:"leftMs"` // -1 if the leader has not answered
+	GrantedMs int64  `json:"grantedMs"`
+	Shared    bool   `json:"shared,omitempty"`
+	Guard     bool   `json:"guard,omitempty"` // whether it is the lock delay after a loss
+	// Value is the value of a candidate in an election.
+	Value []byte  `json:"value,omitempty"`
+	Since *moment `json:"since,omitempty"` // when a holder got the lock
+	Data  []byte  `json:"data,omitempty"`  // the beginning of the key, if it is data
 }
 
 // queues returns the queues with the names q.Names, in that order.

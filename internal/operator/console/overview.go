@@ -17,10 +17,11 @@ import (
 
 // overview is the state of the cluster.
 type overview struct {
-	Summary    doctor.Summary     `json:"summary"`
-	Revision   int64              `json:"revision,string"`
-	Findings   []doctor.Finding   `json:"findings,omitempty"`
-	Endpoint   string             `json:"endpoint"`         // in the commands of findings
+	Summary  doctor.Summary   `json:"summary"`
+	Revision int64            `json:"revision,string"`
+	Findings []doctor.Finding `json:"findings,omitempty"`
+	// Endpoint is the endpoint that the commands in Findings use.
+	Endpoint   string             `json:"endpoint"`
 	Quotas     []quota            `json:"quotas,omitempty"` // the fullest first
 	Restricted bool               `json:"restricted"`       // whether the user lacks the role root
 	Points     map[string][]point `json:"points"`           // by the id of the member in hex
@@ -38,7 +39,8 @@ type quota struct {
 
 // point describes the time between two samples of a member.
 type point struct {
-	UnixMs int64    `json:"unixMs"` // of the later sample, on the clock of the member
+	// UnixMs is the time of the later sample, on the clock of the member.
+	UnixMs int64    `json:"unixMs"`
 	AgeMs  int64    `json:"ageMs"`
 	Writes float64  `json:"writes"` // revisions per second
 	SyncMs *float64 `json:"syncMs"` // mean time of an fsync of the WAL; nil if there was none

@@ -19,7 +19,8 @@ type revision struct {
 	Puts     int      `json:"puts"`
 	Deletes  int      `json:"deletes"`
 	Changes  []change `json:"changes"` // the first ones
-	size     weight   // of Changes
+	// size measures Changes.
+	size weight
 }
 
 // change is a put or a deletion, without the value.

@@ -31,8 +31,9 @@ const (
 // rights is what the roles of a user permit. It only selects what to ask for: the member checks each call.
 // It is shared between requests, and does not change.
 type rights struct {
-	auth        bool   // whether authentication is enabled
-	revision    uint64 // of users and roles
+	auth bool // whether authentication is enabled
+	// revision is the revision of the users and roles.
+	revision    uint64
 	root        bool
 	unknown     bool // whether the roles are unknown, because a token does not name its user
 	roles       []string

@@ -15,12 +15,13 @@ const shownServices = 100
 
 // serviceList is the response of the route services.
 type serviceList struct {
-	Jobs     []servicelist.Job   `json:"jobs,omitempty"`
-	Groups   []servicelist.Group `json:"groups,omitempty"`
-	More     int                 `json:"more"`               // number of those that were found, and are left out
-	Findings []doctor.Finding    `json:"findings,omitempty"` // of all that were found
-	Cut      string              `json:"cut,omitempty"`      // why the search is incomplete
-	Partial  bool                `json:"partial,omitempty"`  // whether the user may read only a part of the keys
+	Jobs   []servicelist.Job   `json:"jobs,omitempty"`
+	Groups []servicelist.Group `json:"groups,omitempty"`
+	More   int                 `json:"more"` // number of those that were found, and are left out
+	// Findings cover all jobs and groups that were found, including those that are left out.
+	Findings []doctor.Finding `json:"findings,omitempty"`
+	Cut      string           `json:"cut,omitempty"`     // why the search is incomplete
+	Partial  bool             `json:"partial,omitempty"` // whether the user may read only a part of the keys
 }
 
 // services returns the jobs and groups whose keys begin with q.Key.

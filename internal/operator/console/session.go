@@ -15,7 +15,8 @@ type session struct {
 	Root     bool           `json:"root"` // whether the user may do everything
 	Roles    []string       `json:"roles,omitempty"`
 	Writable []keytree.Span `json:"writable,omitempty"` // keys that the user may write
-	Revision uint64         `json:"revision,string"`    // of users and roles
+	// Revision is the revision of the users and roles.
+	Revision uint64 `json:"revision,string"`
 	// ByCertificate is set if the user has not logged in, and so cannot change users, roles and leases.
 	ByCertificate bool `json:"byCertificate,omitempty"`
 }

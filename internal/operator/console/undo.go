@@ -32,11 +32,13 @@ type undoLine struct {
 	Rights  uint64 `json:"rights,string"`     // revision of users and roles
 	Partial bool   `json:"partial,omitempty"` // whether the user may read and write only a part of the keys
 
-	Items    []undoItem              `json:"items,omitempty"` // since the previous line
-	Counts   map[revert.Action]int64 `json:"counts"`
-	Writing  bool                    `json:"writing,omitempty"` // whether the comparison is done
-	Done     float64                 `json:"done"`              // of the comparison or the writes, from 0 to 1
-	Reverted int64                   `json:"reverted"`          // number of changes that are known to have taken effect
+	// Items are the items since the previous line.
+	Items   []undoItem              `json:"items,omitempty"`
+	Counts  map[revert.Action]int64 `json:"counts"`
+	Writing bool                    `json:"writing,omitempty"` // whether the comparison is done
+	// Done is the progress of the comparison or of the writes, from 0 to 1.
+	Done     float64 `json:"done"`
+	Reverted int64   `json:"reverted"` // number of changes that are known to have taken effect
 
 	Finished bool   `json:"finished,omitempty"`
 	Error    string `json:"error,omitempty"`
@@ -50,13 +52,16 @@ type undoItem struct {
 
 // undoing is the state of one request for preview or undo.
 type undoing struct {
-	w       http.ResponseWriter
-	stop    context.CancelFunc // ends the request
-	request revert.Request     // without the keys
+	w    http.ResponseWriter
+	stop context.CancelFunc // ends the request
+	// request describes the revert, except for its keys.
+	request revert.Request
 	line    undoLine
-	written time.Time    // of the last line
+	// written is the time at which the last line was written.
+	written time.Time
 	shown   map[bool]int // number of items, by whether they are changes
-	size    weight       // of all items
+	// size measures all items that are shown.
+	size weight
 }
 
 // preview writes what undo would change.

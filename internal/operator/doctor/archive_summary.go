@@ -26,9 +26,10 @@ type Archive struct {
 	Location string `json:"location"`
 	// NewestAge is the age of the newest write that can be restored, or nil if none is known.
 	NewestAge *int64 `json:"newest_write_age_seconds"`
-	Behind    int64  `json:"behind_seconds"`   // time since which it may lack writes
-	Trouble   string `json:"trouble"`          // "" if it works
-	Reason    string `json:"reason,omitempty"` // of the trouble
+	Behind    int64  `json:"behind_seconds"` // time since which it may lack writes
+	Trouble   string `json:"trouble"`        // "" if it works
+	// Reason explains Trouble.
+	Reason string `json:"reason,omitempty"`
 	// Restorable is nil unless the voters have checked that a restore would return the recent state.
 	Restorable *Restorable `json:"restorable"`
 }

@@ -4,14 +4,18 @@ import "slices"
 
 // Check declares one kind of finding.
 type Check struct {
-	Name       string
-	Severities []Severity // that its findings can have, the worst first
-	Degrades   Severity   // the mildest severity that degrades the cluster; "" means Broken
-	Section    string     // of the manual, relative to docs
-	Alerts     string     // of rules.yml that fire for the same fault, without "Coordd" and separated by spaces
-	Hides      string     // name of a check whose findings follow from this one, and are left out beside it
-	Searched   bool       // whether its findings come from a search of the keys, see [Services]
-	Meaning    string     // in Markdown
+	Name string
+	// Severities lists the severities that the check's findings can have, the worst first.
+	Severities []Severity
+	Degrades   Severity // the mildest severity that degrades the cluster; "" means Broken
+	// Section is the section of the manual, relative to docs.
+	Section string
+	// Alerts names the alerts of rules.yml that fire for the same fault, without "Coordd" and separated by spaces.
+	Alerts   string
+	Hides    string // name of a check whose findings follow from this one, and are left out beside it
+	Searched bool   // whether its findings come from a search of the keys, see [Services]
+	// Meaning explains the check, in Markdown.
+	Meaning string
 }
 
 // Checks declares all checks. A new row needs an example in the tests, and a run of make gen for docs/checks.md.

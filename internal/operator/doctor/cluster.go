@@ -21,8 +21,9 @@ type cluster struct {
 	self    *member   // has answered; never nil
 	leader  *member   // nil if no report names one
 
-	sighted  []symptom // all that the voters report
-	symptoms []symptom // those that are faults
+	sighted []symptom // all that the voters report
+	// symptoms are the sighted symptoms that are faults.
+	symptoms []symptom
 }
 
 // member is a member of a cluster.

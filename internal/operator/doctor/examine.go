@@ -38,8 +38,9 @@ type Finding struct {
 
 // Step is something to do.
 type Step struct {
-	Text    string `json:"text"`
-	Command string `json:"command,omitempty"` // for a POSIX shell
+	Text string `json:"text"`
+	// Command is a command line for a POSIX shell.
+	Command string `json:"command,omitempty"`
 }
 
 // NewFinding returns a finding with printable texts.
@@ -55,9 +56,12 @@ type Answer struct {
 	Endpoint    string
 	Description *coorddpb.DescribeResponse // nil after an error
 	Err         error
-	Lookup      lookups.Delay       // of the name of the endpoint, on the machine that has asked
-	Time        time.Time           // of the answer, on that machine
-	Expiring    []*x509.Certificate // those in the endpoint's chain that expire soon
+	// Lookup is the delay of DNS for the endpoint's name, on the machine that has asked.
+	Lookup lookups.Delay
+	// Time is the time of the answer, on that machine.
+	Time time.Time
+	// Expiring lists the certificates in the endpoint's chain that expire soon.
+	Expiring []*x509.Certificate
 
 	// Hashes has the hashes of the voters' keys by member id. It is optional, see [NeedsHashes].
 	Hashes map[uint64]*rpcpb.HashKVResponse
@@ -66,10 +70,12 @@ type Answer struct {
 // exam is the state of Examine.
 type exam struct {
 	*cluster
-	endpoints []string // that have answered for the cluster
-	answers   []Answer // of those endpoints
-	flags     []string
-	findings  []Finding
+	// endpoints lists the endpoints that have answered for the cluster.
+	endpoints []string
+	// answers has the answers of those endpoints.
+	answers  []Answer
+	flags    []string
+	findings []Finding
 }
 
 // checks are all checks of one cluster. Findings of the same severity have this order.

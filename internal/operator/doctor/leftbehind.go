@@ -13,7 +13,8 @@ import (
 type FormerReplica struct {
 	Name     string `json:"name"`
 	PeerURLs string `json:"peer_urls"` // separated by commas
-	Runs     bool   `json:"runs"`      // with data of the earlier cluster
+	// Runs is true if the replica runs with data of the earlier cluster.
+	Runs bool `json:"runs"`
 }
 
 // Seen describes the replica.

@@ -29,12 +29,13 @@ type Summary struct {
 	FormatLevel uint32    `json:"format_level"`
 	Voters      int       `json:"voters"`
 	Working     int       `json:"working_voters"`
-	Tolerates   int       `json:"tolerated_failures"` // of any voters, in addition to the current ones
-	Alarms      []string  `json:"alarms"`
-	BackupAge   *int64    `json:"last_backup_age_seconds"` // nil if no member knows of a backup
-	BackupFails []string  `json:"backup_fails,omitempty"`  // members whose last attempt to save one has failed
-	Archive     *Archive  `json:"archive,omitempty"`       // nil if no member has one
-	Members     []Member  `json:"members"`
+	// Tolerates is the number of further voters that may fail, whichever they are.
+	Tolerates   int      `json:"tolerated_failures"`
+	Alarms      []string `json:"alarms"`
+	BackupAge   *int64   `json:"last_backup_age_seconds"` // nil if no member knows of a backup
+	BackupFails []string `json:"backup_fails,omitempty"`  // members whose last attempt to save one has failed
+	Archive     *Archive `json:"archive,omitempty"`       // nil if no member has one
+	Members     []Member `json:"members"`
 	// DegradedBy has the checks of the findings that degrade the cluster, the most severe first.
 	DegradedBy []string `json:"degraded_by,omitempty"`
 	// Urgent has the checks of the urgent findings that do not degrade the cluster yet.
@@ -43,8 +44,9 @@ type Summary struct {
 	WrongSettings []string `json:"wrong_settings,omitempty"`
 	// FullPrefixes have reached a limit of their quota. That is their tenants' concern, so the cluster stays healthy.
 	FullPrefixes []string `json:"full_prefixes,omitempty"`
-	Faults       []Fault  `json:"faults,omitempty"`       // sick members and links
-	Moves        []Move   `json:"leader_moves,omitempty"` // of the last hour, the latest first
+	Faults       []Fault  `json:"faults,omitempty"` // sick members and links
+	// Moves lists the leadership transfers of the last hour, the latest first.
+	Moves []Move `json:"leader_moves,omitempty"`
 	// LeftBehind are no members, so the cluster stays healthy.
 	LeftBehind []FormerReplica `json:"left_behind,omitempty"`
 }

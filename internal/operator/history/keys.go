@@ -18,11 +18,12 @@ const parallel = 16
 
 // Keys is a key, all keys with a prefix, or a range of keys in a cluster.
 type Keys struct {
-	Client  *client.Client
-	Key     string
-	Prefix  bool
-	End     string        // if set, the field range_end of the API, and Prefix is ignored
-	Timeout time.Duration // for each response of the cluster
+	Client *client.Client
+	Key    string
+	Prefix bool
+	End    string // if set, the field range_end of the API, and Prefix is ignored
+	// Timeout limits the wait for each response of the cluster.
+	Timeout time.Duration
 }
 
 // Range returns the keys as the fields key and range_end of the API.

@@ -27,11 +27,13 @@ type Listing struct {
 	Compacted int64 // compacted revision, or 0 if the history is complete
 	More      bool  // the limit leaves out older versions
 
-	keys      Keys
-	keysOnly  bool
-	from      int64
-	survivors []*kvpb.KeyValue // without values, oldest first
-	start     position         // of the first event
+	keys     Keys
+	keysOnly bool
+	from     int64
+	// survivors are versions from before the compacted revision. They lack their values, and the oldest is first.
+	survivors []*kvpb.KeyValue
+	// start is the position of the first event.
+	start position
 }
 
 // position identifies an event by its revision, and the number of events before it in that revision.

@@ -95,7 +95,8 @@ type Plan struct {
 	// Denied is the key at which Apply has stopped for lack of permission, if that key is known.
 	Denied []byte
 
-	Revision int64 // of the old state
+	// Revision is the revision of the old state.
+	Revision int64
 	Base     int64
 	// Counts has the number of keys for each action. Apply adds the keys that it leaves.
 	Counts map[Action]int64
@@ -106,9 +107,11 @@ type Plan struct {
 	// Reverted is the number of changes that are known to have taken effect.
 	Reverted int64
 
-	keys    history.Keys // with Request.Within, only the first range
+	// keys are the keys to revert. With Request.Within, they are only the first range.
+	keys    history.Keys
 	request Request
-	undone  []string // with Request.Undo, the keys of the base, sorted
+	// undone has the sorted keys of the base revision if Request.Undo is set.
+	undone  []string
 	changes Spool
 	leases  map[int64]bool      // whether each lease exists
 	watches []*history.Follower // one for each range

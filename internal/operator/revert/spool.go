@@ -17,7 +17,8 @@ const (
 type Spool struct {
 	tail bytes.Buffer // the bytes after those in file
 	file *os.File
-	size int64 // of file
+	// size is the number of bytes in file.
+	size int64
 }
 
 // Write appends b.

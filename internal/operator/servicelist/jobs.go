@@ -24,13 +24,15 @@ const minGrace = time.Minute
 
 // Job describes the last run of a job that runs once per period.
 type Job struct {
-	Name []byte `json:"name"` // of the lock
+	// Name is the name of the job's lock.
+	Name []byte `json:"name"`
 	period.Record
 	NextDue time.Time      `json:"next_due,omitzero"` // zero unless the run has succeeded
 	Idle    bool           `json:"idle,omitempty"`    // whether it is due, and does not run
 	Problem doctor.Problem `json:"problem,omitzero"`
 
-	revision int64 // of the record
+	// revision is the mod revision of the record.
+	revision int64
 }
 
 // addJob adds a job, unless its key is gone or has other data.

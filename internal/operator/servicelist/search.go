@@ -44,16 +44,18 @@ var errLimit = errors.New("the search has reached its limit")
 
 // Search finds the jobs and groups in ranges of keys.
 type Search struct {
-	Client  *client.Client
-	Now     time.Time     // preferably by the clock of the leader
-	Timeout time.Duration // of each call
-	Until   time.Time     // end of the search; zero for no limit, neither of time nor of memory
-	Limit   int           // maximum number of jobs, and of groups; 0 for no limit
+	Client *client.Client
+	Now    time.Time // preferably by the clock of the leader
+	// Timeout limits each call.
+	Timeout time.Duration
+	Until   time.Time // end of the search; zero for no limit, neither of time nor of memory
+	Limit   int       // maximum number of jobs, and of groups; 0 for no limit
 
 	Jobs   []Job
 	Groups []Group
 	Cut    string // why the result is incomplete, or ""
-	Unread error  // of the first job that could not be read
+	// Unread is the error of the first job that could not be read.
+	Unread error
 
 	bytes int
 }

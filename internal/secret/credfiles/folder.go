@@ -23,9 +23,11 @@ var names = []string{secret.CAFile, secret.CertFile, secret.ServerCertFile, secr
 // Order describes the credentials for a folder.
 type Order struct {
 	secret.Claim
-	Set         *secret.Set
-	Hosts       []string            // of a proxy
-	Authorities []*x509.Certificate // for ca.pem, besides those of Set
+	Set *secret.Set
+	// Hosts are the hosts in the server certificate of a proxy.
+	Hosts []string
+	// Authorities are written to ca.pem, besides the CAs of Set.
+	Authorities []*x509.Certificate
 }
 
 // Folder is the content of a folder with credentials.

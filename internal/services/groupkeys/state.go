@@ -17,9 +17,11 @@ type State struct {
 	Claims    map[Owner]Tokens
 
 	prefix Prefix
-	leases map[string]int64 // of all keys below Prefix.Claims that have one
-	junk   map[string]bool  // those of these keys that name no shard
-	counts map[int]*tally   // these keys by their counts
+	// leases has the lease of each key below Prefix.Claims that has one.
+	leases map[string]int64
+	// junk marks the keys in leases that name no shard.
+	junk   map[string]bool
+	counts map[int]*tally // these keys by their counts
 }
 
 // tally describes the keys of one count.
@@ -32,7 +34,8 @@ type tally struct {
 type Instance struct {
 	*kvpb.KeyValue
 	Status
-	Count   int // of all shards; 0 for an instance without shards
+	// Count is the number of all shards, or 0 for an instance without shards.
+	Count   int
 	Record  json.RawMessage
 	Invalid error // why the value is no entry
 }

@@ -65,7 +65,8 @@ type Caller struct {
 	Period time.Duration
 	// Loops means that the caller can return at any time, so it needs almost no slack.
 	Loops bool
-	TTL   time.Duration // of its session
+	// TTL is the TTL of the caller's session.
+	TTL time.Duration
 }
 
 // longPause bounds the pause after abandoned runs, unless the slack is longer. It exceeds the five minutes for which

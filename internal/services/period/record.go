@@ -28,12 +28,14 @@ type Record struct {
 	PeriodMs int64     `json:"period_ms"`
 	Due      time.Time `json:"due"`
 	Start    time.Time `json:"start"`
-	TookMs   int64     `json:"took_ms"` // for an abandoned run, until the next caller came
+	// TookMs is the duration of the run. An abandoned run counts until the next caller came.
+	TookMs int64 `json:"took_ms"`
 	// Polled means that a caller came between this run and the next.
 	Polled bool `json:"polled,omitempty"`
 
-	LimitMs     int64     `json:"limit_ms,omitempty"`    // timeout of the run; 0 for none
-	FirstStart  time.Time `json:"first_start,omitzero"`  // of the first attempt, if this run is a repetition
+	LimitMs int64 `json:"limit_ms,omitempty"` // timeout of the run; 0 for none
+	// FirstStart is the start of the first attempt, if this run is a repetition.
+	FirstStart  time.Time `json:"first_start,omitzero"`
 	LastSuccess time.Time `json:"last_success,omitzero"` // start of the last run that is known to have succeeded
 	Failures    int       `json:"failures,omitempty"`    // failed and abandoned runs since then
 	Crashes     int       `json:"crashes,omitempty"`     // abandoned runs since the last success or failure

@@ -48,7 +48,8 @@ type Bed struct {
 	mu    sync.Mutex
 	hosts map[string]string // by address
 	cut   map[string]bool   // by host
-	conns map[*conn]bool    // those that are open
+	// conns has the open connections.
+	conns map[*conn]bool
 }
 
 // Virtual reports whether the caller runs in the virtual time of testing/synctest, whose clock starts
@@ -84,7 +85,8 @@ func InMemory(t testing.TB) *Bed {
 
 // Member is the place of a member in a Bed.
 type Member struct {
-	Name     string // of the member and of its host
+	// Name names both the member and its host.
+	Name     string
 	Address  string
 	URL      string // the peer URL
 	Listener net.Listener

@@ -202,7 +202,8 @@ type keyValue struct {
 	Created     int64   `json:"created,omitempty"`
 	Version     int64   `json:"version,omitempty"`
 	Lease       int64   `json:"lease,omitempty,string"`
-	Expired     bool    `json:"expired,omitempty"` // in the event of a deletion
+	// Expired is set in the event of a deletion if the key's lease has expired.
+	Expired bool `json:"expired,omitempty"`
 	// With the parameter times, one of these may be set.
 	Time   time.Time `json:"time,omitzero"`
 	Before time.Time `json:"before,omitzero"`

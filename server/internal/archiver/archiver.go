@@ -64,7 +64,8 @@ type Member interface {
 
 // Policy configures an [Archiver]. "0 = x" names a default.
 type Policy struct {
-	Interval  time.Duration // between two logs; 0 = 1 s
+	// Interval is the time between two logs; 0 = 1 s.
+	Interval  time.Duration
 	Retention time.Duration // how far back a restore must be possible; 0 = for ever
 	// BaseBytes is the least size of the logs that make a base due; 0 = 64 MiB.
 	BaseBytes int64
@@ -92,10 +93,11 @@ type failure struct {
 
 // Options are those of an [Archiver]. All but Withhold are required.
 type Options struct {
-	Archive  *archive.Archive
-	Member   Member
-	Place    Place
-	ID       uint64 // of the member
+	Archive *archive.Archive
+	Member  Member
+	Place   Place
+	// ID identifies the member.
+	ID       uint64
 	DataDir  string // directory of its data file
 	Policy   Policy
 	Limits   pace.Limits

@@ -36,27 +36,32 @@ type session struct {
 	changed        chan struct{} // a base may be due
 	untidy         chan struct{} // a check has listed the logs
 	judged         *archive.Base // the value of based at the last check; only Archiver.judge uses it
-	cures          cures         // likewise
-	longest        atomic.Int64  // the longest retention of the voters at the last question, or 0
+	// cures paces the bases that bad verdicts cause. Only Archiver.judge uses it.
+	cures   cures
+	longest atomic.Int64 // the longest retention of the voters at the last question, or 0
 
 	// The fields below are guarded by Archiver.mu.
 
 	progress
-	listed     *archive.Verdict // of the last check, until tidy takes it
-	complete   time.Time        // at which the archive last had all that was applied, by the monotonic clock
-	restorable time.Time        // of the newest write that can be restored
+	// listed is the result of the last check, until tidy takes it.
+	listed *archive.Verdict
+	// complete is the last time at which the archive had all that was applied, by the monotonic clock.
+	complete time.Time
+	// restorable is the time of the newest write that can be restored.
+	restorable time.Time
 }
 
 // progress describes the period that a session writes.
 type progress struct {
-	period int              // counts those of the session; 0 until it has one
-	end    archive.Position // of the last log
-	seen   uint64           // index up to which all entries with data are in the logs
-	wrote  uint64           // index after which the logs have no write of a client
-	newest int64            // time of the last write in the logs
-	based  *archive.Base    // the last base; nil if there is none
-	bytes  int64            // size of the logs since that base
-	dated  int64            // time of the last write since that base, or 0
+	period int // counts those of the session; 0 until it has one
+	// end is the position at which the last log ends.
+	end    archive.Position
+	seen   uint64        // index up to which all entries with data are in the logs
+	wrote  uint64        // index after which the logs have no write of a client
+	newest int64         // time of the last write in the logs
+	based  *archive.Base // the last base; nil if there is none
+	bytes  int64         // size of the logs since that base
+	dated  int64         // time of the last write since that base, or 0
 }
 
 // lead runs a session until the term ends.

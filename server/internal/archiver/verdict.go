@@ -18,8 +18,9 @@ import (
 
 // verdict is the result of a check. The zero value stands for none.
 type verdict struct {
-	began   time.Time // by the monotonic clock
-	due     time.Time // of the next check
+	began time.Time // by the monotonic clock
+	// due is the time of the next check.
+	due     time.Time
 	problem error
 
 	since                                      time.Time

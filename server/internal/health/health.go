@@ -25,9 +25,10 @@ import (
 // State is the condition of a member at one moment. Each text is a reason for people, or "" if the fact does not hold.
 // The zero value is a voter that works.
 type State struct {
-	Aside     string // it may not belong to the real cluster
-	Disk      string // a disk hangs
-	Relieved  bool   // and the others serve without this member
+	Aside string // it may not belong to the real cluster
+	Disk  string // a disk hangs
+	// Relieved is true if a disk hangs and the others serve without this member.
+	Relieved  bool
 	Starting  string // it has not caught up with the cluster since its start
 	Diverged  bool   // its data are wrong, and will be replaced
 	Promoting bool   // it was added as a voter, and has no vote yet
@@ -38,10 +39,11 @@ type State struct {
 	Corrupt  bool   // the whole cluster has the alarm CORRUPT
 	Removed  bool   // it has applied its own removal, and stops soon
 	NoLeader bool
-	Contact  Contact // of a voter
-	Learner  bool
-	Replica  bool // it is a learner that serves
-	Lagging  bool // it is a replica that does not keep up with the leader
+	// Contact describes a voter's contact with its cluster.
+	Contact Contact
+	Learner bool
+	Replica bool // it is a learner that serves
+	Lagging bool // it is a replica that does not keep up with the leader
 
 	SplitNoted    bool // Split rests only on a note in the archive, so the other cluster may be a drill or long gone
 	SplitNamesake bool // Split rests only on the name and address of a member, so the other cluster may be a separate service

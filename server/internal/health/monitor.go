@@ -15,8 +15,9 @@ type Options struct {
 	State     func() State
 	Leader    func() uint64   // returns the leader, or 0 while the member is withdrawn
 	Published <-chan struct{} // closed when the member has caught up after its start
-	Tick      time.Duration   // between two looks at the state
-	Probe     *ContactProbe
+	// Tick is the time between two checks of the state.
+	Tick  time.Duration
+	Probe *ContactProbe
 
 	Wake     func()               // lets waiting requests read the state, see [Withdrawal.Wake]
 	Suspend  func(suspended bool) // stops or resumes the events of watches

@@ -46,7 +46,8 @@ type Key struct {
 	// attempts are the possible names of the attempt key. The first is in use. If the client has no
 	// permission for it, the next one is used.
 	attempts []string
-	switched bool // to another name than the first
+	// switched is true once the first name of the attempt key was given up.
+	switched bool
 	opts     []client.PutOption
 	rev      int64 // mod revision of the attempt key; 0 if it does not exist
 	pending  bool  // an earlier request may still arrive

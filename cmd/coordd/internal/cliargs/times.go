@@ -19,8 +19,10 @@ import (
 
 // TimeFlag is a flag that selects a revision by its time.
 type TimeFlag struct {
-	name  string // at, since or until
-	Text  string // as typed
+	// name is the name of the flag: "at", "since" or "until".
+	name string
+	// Text is the value as the user has typed it.
+	Text  string
 	Time  time.Time
 	Given bool
 }

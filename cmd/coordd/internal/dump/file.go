@@ -19,7 +19,8 @@ import (
 
 // Options are the flags of the command load.
 type Options struct {
-	Prefix        string  // of the keys to take; "" for that of the dump
+	// Prefix selects the keys to load. If it is empty, the prefix of the dump applies.
+	Prefix        string
 	Dest          *string // replaces Prefix, unless it is nil
 	DeleteExtra   bool
 	IncludeLeased bool
@@ -33,10 +34,12 @@ type File struct {
 	Doubtful int64
 	Doubts   []string
 
-	in        *input
-	covered   string         // prefix in the first line of a dump
-	ranges    []keytree.Span // of a partial dump
-	namespace string         // that the dump names
+	in      *input
+	covered string // prefix in the first line of a dump
+	// ranges are the ranges of keys that a partial dump covers.
+	ranges []keytree.Span
+	// namespace is the namespace that the dump names.
+	namespace string
 	sorted    sorter
 }
 

@@ -14,10 +14,12 @@ const maxText = 640 << 20
 
 // input is a reader that knows the current line. A read ends at the end of a line, so that decoders cannot read ahead.
 type input struct {
-	text   *bufio.Reader
-	line   int64 // of the last byte that was read
-	inLine bool  // that byte is no line feed
-	used   int   // bytes since the last key
+	text *bufio.Reader
+	// line is the line number of the last byte that was read.
+	line int64
+	// inLine is true if that byte is not a line feed.
+	inLine bool
+	used   int // bytes since the last key
 }
 
 // Read implements [io.Reader].

@@ -40,10 +40,12 @@ type lines struct {
 	from  *bufio.Reader
 	input *input // below from
 
-	text   string // of the current line, without the blanks around it
-	indent int    // columns before text
+	// text is the current line, without the blanks around it.
+	text   string
+	indent int // columns before text
 
-	namespace string // of the last namespaceLine
+	// namespace is the value of the last namespaceLine.
+	namespace string
 
 	// comment is the most indented of the comments since the previous line, or zero. The commented-out lines of a
 	// value do not count.

@@ -29,9 +29,10 @@ func (e entry) compare(other entry) int {
 
 // sorter sorts more keys and values than fit into memory.
 type sorter struct {
-	spool       revert.Spool
-	runs        []struct{ offset, size int64 }
-	next        []entry // of the next run
+	spool revert.Spool
+	runs  []struct{ offset, size int64 }
+	// next collects the entries of the next run.
+	next        []entry
 	nextBytes   int
 	first, last string // keys, after finish
 }

@@ -31,11 +31,13 @@ const (
 
 // Counts has the numbers of keys that were taken, and of those that were left out.
 type Counts struct {
-	Keys    int64 `json:"keys"`
-	Leased  int64 `json:"leased"`
-	Locks   int64 `json:"locks"`
-	Outside int64 `json:"outside"` // without the prefix of the options
-	Folders int64 `json:"folders"` // of Consul
+	Keys   int64 `json:"keys"`
+	Leased int64 `json:"leased"`
+	Locks  int64 `json:"locks"`
+	// Outside counts the keys that lack the prefix of the options.
+	Outside int64 `json:"outside"`
+	// Folders counts Consul's folders, which are keys without a value that end in a slash.
+	Folders int64 `json:"folders"`
 	Flagged int64 `json:"flagged"` // taken without their flags of Consul
 }
 
@@ -55,8 +57,9 @@ func (c *Counts) take(kv *kvpb.KeyValue, includeLeased bool) bool {
 
 // Source is the keys that a dump is made of.
 type Source struct {
-	Prefix        string
-	Namespace     string        // in which Prefix and Keys are named
+	Prefix string
+	// Namespace is the namespace in which Prefix and Keys are named.
+	Namespace     string
 	Only          keytree.Scope // the part of the prefix that Keys covers, or nil for all of it
 	Keys          iter.Seq2[*kvpb.KeyValue, error]
 	IncludeLeased bool

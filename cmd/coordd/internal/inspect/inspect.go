@@ -30,17 +30,20 @@ import (
 // Directory is what a data directory contains. A field is empty if damage hides it. Its JSON form is
 // the output of coordd doctor --data-dir.
 type Directory struct {
-	Name        string   `json:"name"`
-	MemberID    string   `json:"member_id"`
-	ClusterID   string   `json:"cluster_id"`
-	Origin      string   `json:"origin"`
-	FormatLevel uint32   `json:"format_level"`
-	Members     []string `json:"members"`  // as name=URL
-	Revision    int64    `json:"revision"` // in the data file; later entries may have further ones
-	Applied     uint64   `json:"applied_index"`
-	LastIndex   uint64   `json:"last_index"` // of the last entry in the WAL
-	LastTerm    uint64   `json:"last_term"`
-	Whole       bool     `json:"whole"` // the WAL and the data file were read, and match their checksums
+	Name        string `json:"name"`
+	MemberID    string `json:"member_id"`
+	ClusterID   string `json:"cluster_id"`
+	Origin      string `json:"origin"`
+	FormatLevel uint32 `json:"format_level"`
+	// Members lists the members as name=URL.
+	Members []string `json:"members"`
+	// Revision is the revision in the data file. Later entries may add further ones.
+	Revision int64  `json:"revision"`
+	Applied  uint64 `json:"applied_index"`
+	// LastIndex is the index of the last entry in the WAL.
+	LastIndex uint64 `json:"last_index"`
+	LastTerm  uint64 `json:"last_term"`
+	Whole     bool   `json:"whole"` // the WAL and the data file were read, and match their checksums
 
 	Findings []doctor.Finding `json:"findings"`
 }

@@ -147,7 +147,8 @@ type guard struct {
 
 // verdict describes which processes of a job have just got SIGTERM from somebody else.
 type verdict struct {
-	group       bool // those in the group in which the command has started
+	// group stands for the processes of the group in which the command has started.
+	group       bool
 	all         bool
 	interrupted bool // false for the answer to an inquiry
 }

@@ -64,16 +64,21 @@ type Limits struct {
 	// ValidUntil returns the time at which the lock must count as lost unless it is renewed.
 	ValidUntil func() time.Time `json:"-"`
 
-	Linger time.Duration // from the end of the command until its other processes are asked to end
-	Stop   time.Duration // from that request until they are killed
-	Kill   time.Duration // from the kill until survivors are reported
+	// Linger is the time from the end of the command until its other processes are asked to end.
+	Linger time.Duration
+	// Stop is the time from that request until they are killed.
+	Stop time.Duration
+	// Kill is the time from the kill until survivors are reported.
+	Kill time.Duration
 }
 
 // Result describes the end of a job.
 type Result struct {
-	Code   int            // of the command, as a shell reports it
-	Signal syscall.Signal // that has ended the command, or 0
-	Asked  bool           // the job was interrupted
+	// Code is the exit code of the command, as a shell reports it.
+	Code int
+	// Signal is the signal that has ended the command, or 0.
+	Signal syscall.Signal
+	Asked  bool // the job was interrupted
 
 	Unguarded bool // the guard has died, so the result of the command is unknown
 

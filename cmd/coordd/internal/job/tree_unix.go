@@ -21,16 +21,18 @@ const wrapperWait = 500 * time.Millisecond
 type process struct {
 	pid, parent, group, session int
 	zombie, stopped             bool
-	guard                       bool   // is the guard of a lock; only on Linux
-	ownsTerminal                bool   // leads a session that has a terminal; only on Linux
-	start                       uint64 // in clock ticks; distinguishes processes with the same id; only on Linux
+	guard                       bool // is the guard of a lock; only on Linux
+	ownsTerminal                bool // leads a session that has a terminal; only on Linux
+	// start is the start time in clock ticks, which tells processes with the same id apart. Only Linux has it.
+	start uint64
 }
 
 // tree finds and signals the processes of a job.
 type tree struct {
-	command       int          // 0 after it was reaped
-	guard, anchor int          // 0 without such a process
-	home, session int          // of the holder; 0 if they belong to an outer PID namespace
+	command       int // 0 after it was reaped
+	guard, anchor int // 0 without such a process
+	// home and session are the holder's process group and session, or 0 if they belong to an outer PID namespace.
+	home, session int
 	inner         []int        // the known inner sessions
 	adopts        bool         // orphans become children of the guard
 	asked         map[int]bool // nil before askToEnd

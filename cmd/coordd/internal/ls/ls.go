@@ -28,8 +28,10 @@ const maxBatch = 5000
 type Entry struct {
 	Key    []byte `json:"key"`
 	Folder bool   `json:"folder"`
-	Keys   *int64 `json:"keys,omitempty"`  // with Listing.Count
-	Bytes  *int64 `json:"bytes,omitempty"` // of the values, with Listing.Size
+	// Keys is the number of keys. It is set with Listing.Count.
+	Keys *int64 `json:"keys,omitempty"`
+	// Bytes is the size of the values. It is set with Listing.Size.
+	Bytes *int64 `json:"bytes,omitempty"`
 
 	Depth int    `json:"-"` // number of listed folders that contain the entry
 	Name  []byte `json:"-"` // Key without these folders
@@ -37,9 +39,10 @@ type Entry struct {
 
 // Listing describes what to list.
 type Listing struct {
-	Client      *client.Client
-	Timeout     time.Duration // of each response
-	Depth       int           // number of levels
+	Client *client.Client
+	// Timeout limits the wait for each response.
+	Timeout     time.Duration
+	Depth       int // number of levels
 	Count, Size bool
 	Show        func(Entry) error // gets the entries in the order of their keys
 

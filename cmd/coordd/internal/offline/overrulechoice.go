@@ -27,11 +27,12 @@ const (
 
 // archivedChoice is what has become of an order of overrule in the archive of the member.
 type archivedChoice struct {
-	State     string               `json:"state"`
-	Successor string               `json:"successor"`          // its origin
-	Location  string               `json:"location,omitempty"` // empty until the member has taken the order
-	Reason    string               `json:"reason,omitempty"`   // of choiceDeclined
-	Omitted   []splitbrain.Omitted `json:"omitted,omitempty"`
+	State     string `json:"state"`
+	Successor string `json:"successor"`          // its origin
+	Location  string `json:"location,omitempty"` // empty until the member has taken the order
+	// Reason explains the state choiceDeclined.
+	Reason  string               `json:"reason,omitempty"`
+	Omitted []splitbrain.Omitted `json:"omitted,omitempty"`
 
 	serves bool // the choice was declined because the successor still has a leader
 }

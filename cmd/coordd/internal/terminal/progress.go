@@ -21,8 +21,9 @@ type Progress struct {
 	Out         *os.File // nil = show nothing
 	begin, last time.Time
 	amount      func(uint64) string
-	unit        string // after the amounts
-	bar         bool   // draw a bar before the numbers
+	// unit is the text after the amounts.
+	unit string
+	bar  bool // draw a bar before the numbers
 }
 
 // NewProgress returns the progress of a copy that begins now.

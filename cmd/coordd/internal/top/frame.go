@@ -48,7 +48,8 @@ type Rate struct {
 	Name      string  `json:"name"`
 	PerSecond float64 `json:"per_second"`
 	Waiting   int64   `json:"waiting,omitempty"` // number of waiters of a lock
-	Queue     *Queue  `json:"queue,omitempty"`   // of a lock; nil if it is free or was not read
+	// Queue has the holders and waiters of a lock. It is nil if the lock is free or was not read.
+	Queue *Queue `json:"queue,omitempty"`
 }
 
 // Measurement is the answer of one member.

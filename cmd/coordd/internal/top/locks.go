@@ -27,8 +27,10 @@ type Queue struct {
 
 // Owner is a holder or a waiter of a lock.
 type Owner struct {
-	Name   string `json:"name"`             // of the lease; empty if it has none
-	Lease  string `json:"lease"`            // in hex
+	// Name is the name of the lease, or empty if it has none.
+	Name string `json:"name"`
+	// Lease is the id of the lease, in hex.
+	Lease  string `json:"lease"`
 	LeftMs int64  `json:"remaining_ttl_ms"` // -1 if it is unknown
 	Guard  bool   `json:"guard,omitempty"`  // whether it is the lock delay after a loss
 }

@@ -33,10 +33,12 @@ type Measure func(ctx context.Context, depth int) (Frame, error)
 
 // screen is the state of the terminal.
 type screen struct {
-	depth         *atomic.Int32 // of the next measurement
-	last          dated         // the newest frame
-	err           error         // of the last measurement
-	paused        *dated        // the frame that stays on the screen, or nil
+	// depth is the depth that the next measurement uses.
+	depth *atomic.Int32
+	last  dated // the newest frame
+	// err is the error of the last measurement.
+	err           error
+	paused        *dated // the frame that stays on the screen, or nil
 	width, height int
 }
 

@@ -70,9 +70,11 @@ func formatOf(head []byte) format {
 
 // Options are the options of [Snapshot].
 type Options struct {
-	Dir      string                          // for the temporary file
-	Free     func(dir string) (int64, error) // returns the free space of a disk
-	Progress func(done, size int64)          // of the unpacked bytes
+	// Dir is the directory for the temporary file.
+	Dir  string
+	Free func(dir string) (int64, error) // returns the free space of a disk
+	// Progress is called with the number of unpacked bytes and their total.
+	Progress func(done, size int64)
 }
 
 // Snapshot returns the path of the snapshot in a file, and a function that removes it. For anything but the formats

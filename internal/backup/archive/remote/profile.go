@@ -34,7 +34,8 @@ type section map[string]string
 // profiles are the contents of the two shared files of AWS.
 type profiles struct {
 	sections map[string]section // by names like "profile default" or "services local"
-	paths    string             // for messages
+	// paths names the files in messages.
+	paths string
 }
 
 func profileName() string { return cmp.Or(os.Getenv("AWS_PROFILE"), "default") }

@@ -52,7 +52,8 @@ func (b *Bucket) Tree() *Tree { return &Tree{file: b.file, root: b.root} }
 // its slices lie within their page. It may still skip keys or return wrong ones, which only checksums show.
 type Cursor struct {
 	bucket *Bucket
-	path   []step      // from the root to a leaf
+	// path leads from the root to a leaf.
+	path   []step
 	at     leafElement // nil if there is no current key
 	steps  uint64      // pages that were entered since the last search
 	loaded byte        // keeps the compiler from removing the reads of preload

@@ -72,11 +72,12 @@ const lookaheadBlocks = 4 << 20 / block
 // the two stages of the planner in different calls. A leaf that a commit has moved meanwhile only costs time. The zero
 // value is ready to use.
 type Lookahead struct {
-	next   []byte      // a key in the first leaf that is not in the queue yet
-	listed bool        // there is no such leaf
-	queue  []aheadLeaf // in the order of keys
-	whole  int         // leaves at the front of the queue that have passed the second stage
-	usual  uint64      // blocks of recent leaves; 0 before the first
+	next   []byte // a key in the first leaf that is not in the queue yet
+	listed bool   // there is no such leaf
+	// queue has its leaves in the order of keys.
+	queue []aheadLeaf
+	whole int    // leaves at the front of the queue that have passed the second stage
+	usual uint64 // blocks of recent leaves; 0 before the first
 }
 
 type aheadLeaf struct {

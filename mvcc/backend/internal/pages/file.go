@@ -40,8 +40,9 @@ const maxRead = 256 << 20
 type File struct {
 	End uint64 // the first page after all that are in use
 
-	data     []byte      // the mapped file, or nil
-	from     io.ReaderAt // the same file
+	data []byte // the mapped file, or nil
+	// from reads the file without the memory map.
+	from     io.ReaderAt
 	pageSize uint64
 	root     uint64 // page of the root bucket
 	meta     meta   // nil for a transaction, whose meta page a later commit may have replaced

@@ -11,7 +11,8 @@ import (
 // Leaves are all leaves of the rows, as a survey has found them. They do not refer to the branches, which commits
 // replace. Any goroutine may check them.
 type Leaves struct {
-	List []Leaf // in the order of keys
+	// List has the leaves in the order of keys.
+	List []Leaf
 
 	file     File
 	isKey    func(key []byte) bool

@@ -11,7 +11,8 @@ import (
 type Paths struct {
 	bucket  Bucket
 	checked map[uint64]bool
-	leaf    node // of the last key
+	// leaf is the leaf of the last key.
+	leaf node
 }
 
 // Paths returns the Paths of the bucket with a name. It needs a guard.

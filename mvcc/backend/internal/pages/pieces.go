@@ -9,7 +9,8 @@ import (
 type piece struct {
 	first, end uint64 // pages
 	data       page
-	err        error // of the read; if it is set, data has no meaning
+	// err is the error of the read. If it is set, data has no meaning.
+	err error
 }
 
 // readPieces reads the file in pieces. Another goroutine reads ahead, and ends before readPieces returns.

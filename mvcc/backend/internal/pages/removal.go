@@ -10,8 +10,10 @@ import (
 
 // Removal is the estimate for removing the rows of one leaf, in the same commit as the rows before them.
 type Removal struct {
-	Rows   int   // at least 1
-	Size   int64 // of these rows
+	// Rows is the number of rows to remove, at least 1.
+	Rows int
+	// Size is the size of these rows in bytes.
+	Size   int64
 	Copies int64 // bytes that bbolt writes in addition
 	// Restarts is set if the rows begin another compaction. Their leaves may have changed in the same commit, which
 	// this and later estimates do not know.

@@ -24,7 +24,8 @@ type Survey struct {
 	Walk
 	Known     Sizes
 	SizesOnly bool // the survey is for a saved index
-	Dense     bool // with SizesOnly: the file is new, and has hardly any free pages
+	// Dense means that the file is new, and has hardly any free pages. It matters only with SizesOnly.
+	Dense bool
 
 	leaves *Leaves
 }

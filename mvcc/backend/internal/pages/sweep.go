@@ -45,16 +45,19 @@ type Sweep struct {
 	Head   []byte // replaces the first bytes for Hooks.To
 	Sizes  *Sizes // if not nil, receives the sizes of the leaves
 
-	Count   int // of the leaves; set by ListLeaves
-	Ordinal int // during a call of Row, the place of its leaf in the order of keys
+	// Count is the number of leaves. ListLeaves sets it.
+	Count int
+	// Ordinal is, during a call of Row, the position of the row's leaf in the order of keys.
+	Ordinal int
 
-	ctx      context.Context
-	hooks    Hooks
-	piece    uint64         // PieceSize, except in tests
-	leaves   Set            // their first pages
-	ordinals map[uint64]int // of the first child of each lowest branch
-	at       uint64         // page that was reached
-	unpaced  int            // bytes since the last call of Pace
+	ctx    context.Context
+	hooks  Hooks
+	piece  uint64 // PieceSize, except in tests
+	leaves Set    // their first pages
+	// ordinals has the ordinal of the first child of each lowest branch.
+	ordinals map[uint64]int
+	at       uint64 // page that was reached
+	unpaced  int    // bytes since the last call of Pace
 }
 
 // NewSweep returns a sweep of f, which ends with ctx.

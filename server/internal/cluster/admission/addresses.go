@@ -33,7 +33,8 @@ const remoteLookUp = 30 * time.Second
 // addresses are the URLs that a member advertises. They never change.
 type addresses struct {
 	peer, client []string
-	choice       ownaddr.Choice // from which they come, if they are guessed
+	// choice is the source of the URLs, if they are guessed.
+	choice ownaddr.Choice
 }
 
 func newAddresses(peerURLs, clientURLs []string) *addresses {

@@ -37,7 +37,8 @@ func NewFailover(p *Place, changed func() <-chan struct{}, count func()) *Failov
 // loss is a leader that seems to be gone.
 type loss struct {
 	leader uint64
-	sign   string // for the log
+	// sign describes for the log why the leader seems to be gone.
+	sign string
 }
 
 // ReportGone is called by the peer layer, again and again, while the process of a member seems to be

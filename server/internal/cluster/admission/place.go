@@ -36,7 +36,8 @@ type Options struct {
 	PreVote, InitialTickAdvance  bool
 	Tick                         time.Duration
 	ElectionTicks                int
-	Timeout                      time.Duration // of a request
+	// Timeout limits one request.
+	Timeout time.Duration
 
 	FS    vfs.FS
 	Store *boot.Storage // New needs its entries
@@ -80,12 +81,15 @@ type Place struct {
 	parts         Parts
 	id, clusterID uint64
 	started       time.Time
-	fresh         bool          // at the start, the WAL had no entries and at most a vote
-	written       bool          // at the start, the WAL had changes by clients
-	ofEtcd        sync.Map      // ids of the members whose last answer showed data of etcd
-	readyRevision atomic.Int64  // the revision when this member became ready, or 0
-	hadLeader     atomic.Bool   // since the start
-	gone          chan struct{} // closed when this member has applied its own removal
+	// fresh is true if the WAL had no entries and at most a vote at the start.
+	fresh bool
+	// written is true if the WAL had changes by clients at the start.
+	written       bool
+	ofEtcd        sync.Map     // ids of the members whose last answer showed data of etcd
+	readyRevision atomic.Int64 // the revision when this member became ready, or 0
+	// hadLeader is true if this member has had a leader since its start.
+	hadLeader atomic.Bool
+	gone      chan struct{} // closed when this member has applied its own removal
 
 	advertised   atomic.Pointer[addresses]
 	readvertised chan struct{}     // holds a token if advertised has changed

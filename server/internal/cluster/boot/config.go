@@ -19,7 +19,8 @@ import (
 // Config describes the start of a member. All fields but OnWait must have their final values.
 // Those without a comment are as in server.Config.
 type Config struct {
-	Dir datadir.Dir // with its FS
+	// Dir is the data directory, with its FS set.
+	Dir datadir.Dir
 
 	Name            string
 	PeerURLs        []string
@@ -31,8 +32,9 @@ type Config struct {
 	Replica         bool
 	ForceNewCluster bool
 	TakeoverWithout []string
-	Restore         *archive.Archive // with whose newest state a new cluster begins; nil = none
-	RestoreRequired bool             // a new cluster never begins empty
+	// Restore is the archive with whose newest state a new cluster begins, or nil.
+	Restore         *archive.Archive
+	RestoreRequired bool // a new cluster never begins empty
 	Mistakes        []error
 
 	KeepDamagedMember bool
@@ -40,9 +42,11 @@ type Config struct {
 	Version string
 	Release string // the version of a cluster that this member begins
 
-	Network    ask.Network
-	Dialing    peer.Dialing       // for a takeover
-	Listeners  []*transport.Relay // for a takeover
+	Network ask.Network
+	// Dialing is used to reach the other members during a takeover.
+	Dialing peer.Dialing
+	// Listeners accept the other members during a takeover.
+	Listeners  []*transport.Relay
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 
 	Tick            time.Duration

@@ -26,13 +26,15 @@ const returnFile = "returning"
 
 // comeback is the progress of a return, see the package comment.
 type comeback struct {
-	Old      member.ID `json:"old"`
-	New      member.ID `json:"new"`
-	Cluster  member.ID `json:"cluster"`
-	PeerURLs []string  `json:"peerURLs"` // as the cluster has stored them for Old
-	Replica  bool      `json:"replica,omitempty"`
+	Old     member.ID `json:"old"`
+	New     member.ID `json:"new"`
+	Cluster member.ID `json:"cluster"`
+	// PeerURLs are the URLs that the cluster has stored for Old.
+	PeerURLs []string `json:"peerURLs"`
+	Replica  bool     `json:"replica,omitempty"`
 
-	Origin  uint64          `json:"origin,omitempty"`  // of the cluster that admits New
+	// Origin is the origin of the cluster that admits New.
+	Origin  uint64          `json:"origin,omitempty"`
 	Members []member.Member `json:"members,omitempty"` // set when the cluster has replaced Old by New
 	Renamed bool            `json:"renamed,omitempty"` // all old files have their new names
 }

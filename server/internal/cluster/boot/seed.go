@@ -30,14 +30,16 @@ type seeder struct {
 	Config
 	began time.Time
 
-	state replay.State // of the file at path; zero if there is none
+	// state describes the file at path. It is zero if there is none.
+	state replay.State
 	// The last replay has failed with failure, and the next one waits until retry.
 	failure error
 	retry   time.Time
 	pause   time.Duration
-	silent  map[string]time.Time // since when the member at a peer URL has not answered
-	seen    sight
-	last    struct { // result of look
+	// silent has, by peer URL, the time since which a member has not answered.
+	silent map[string]time.Time
+	seen   sight
+	last   struct { // result of look
 		at    time.Time
 		seed  string
 		doubt error
@@ -119,8 +121,9 @@ func (c *seeder) mayBeginEmpty(ctx context.Context) error {
 type sight struct {
 	origins []uint64
 	bytes   int64
-	since   time.Time // at which it was first seen
-	changed bool      // there was another one before
+	// since is the time at which the listing was first seen.
+	since   time.Time
+	changed bool // there was another one before
 }
 
 func (s *sight) update(catalog *archive.Catalog) {

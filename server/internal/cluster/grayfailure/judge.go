@@ -40,8 +40,10 @@ type State struct {
 
 // Options of a Judge. All functions and pointers are required.
 type Options struct {
-	ID       uint64 // of this member
-	Priority int64  // of this member
+	// ID identifies this member.
+	ID uint64
+	// Priority is this member's priority as a leader.
+	Priority int64
 	// KeepSlowLeader prevents moves because of slowness or silence.
 	KeepSlowLeader        bool
 	RefuseWhenSlow        bool // see [Judge.Refusal]
@@ -58,13 +60,15 @@ type Options struct {
 
 // Judge compares the voters for one member. Any goroutine may call its methods.
 type Judge struct {
-	o        Options
-	interval time.Duration // between two evaluations
+	o Options
+	// interval is the time between two evaluations.
+	interval time.Duration
 	exchange exchange
 	history  history
 	wake     chan struct{} // holds a token when another voter suspects the leader
-	choices  chan choice   // from the loop to the goroutine that transfers leadership
-	refuses  atomic.Value  // the string that Refusal returns
+	// choices leads from the loop to the goroutine that transfers leadership.
+	choices chan choice
+	refuses atomic.Value // the string that Refusal returns
 
 	mu     sync.Mutex // guards the fields below
 	leader uint64     // the last known leader

@@ -18,15 +18,17 @@ const silentPulses = 3
 // loop is the state of the goroutine that evaluates the voters.
 type loop struct {
 	*Judge
-	disk     time.Duration                             // the p67 of the flushes
-	late     p67                                       // how late the ticks are
-	measured time.Time                                 // the last time that disk and late were updated
-	awake    time.Time                                 // since when this process has not been paused
-	commits  [debounceIntervals + lostIntervals]uint64 // the commit index at the last evaluations, the newest first
-	tracker  tracker
-	refusal  refusal
-	reason   reason    // the reason that the last evaluation found
-	since    time.Time // since when each evaluation has had that reason
+	disk     time.Duration // the p67 of the flushes
+	late     p67           // how late the ticks are
+	measured time.Time     // the last time that disk and late were updated
+	// awake is the time since which this process has not been paused.
+	awake   time.Time
+	commits [debounceIntervals + lostIntervals]uint64 // the commit index at the last evaluations, the newest first
+	tracker tracker
+	refusal refusal
+	reason  reason // the reason that the last evaluation found
+	// since is the time since which each evaluation has had that reason.
+	since time.Time
 }
 
 func newLoop(j *Judge) *loop {

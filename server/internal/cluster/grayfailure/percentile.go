@@ -90,9 +90,10 @@ type roundTrips struct {
 	p67
 	// lossSamples is a longer window. On a quiet link, lost packets delay too few round trips to raise the p67.
 	lossSamples samples
-	last        time.Time        // when the last sample was added
-	shortest    [2]time.Duration // in this period and the one before
-	period      time.Time        // when this period began
+	last        time.Time // when the last sample was added
+	// shortest has the shortest round trip of this period, and that of the period before.
+	shortest [2]time.Duration
+	period   time.Time // when this period began
 }
 
 func (r *roundTrips) add(took time.Duration, now time.Time, interval time.Duration) {

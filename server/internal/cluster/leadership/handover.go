@@ -45,7 +45,8 @@ type Handover struct {
 	Member          func(id uint64) *member.Member  // returns nil for an unknown id
 	QuorumConnected func() bool
 	ConnectedTo     func(id uint64) bool
-	Rank            func(id uint64) int64 // of a voter as the next leader
+	// Rank returns the rank of a voter as the next leader.
+	Rank            func(id uint64) int64
 	ElectionTimeout time.Duration
 	Ending          <-chan struct{} // closed when the member begins to stop
 	Logger          *zap.Logger

@@ -52,14 +52,15 @@ const patience = 10 * time.Second
 
 // Repairer replaces the data of this member while they are damaged, or while the alarm CORRUPT names it.
 type Repairer struct {
-	Data     *applyloop.State
-	Loop     *applyloop.Loop
-	Leader   func() uint64
-	Agrees   func(ctx context.Context, id uint64) error // see integrity.Checker
-	Fetch    func(ctx context.Context, from uint64, r *peerpb.DataRequest, store applyloop.Store) error
-	Resign   func() // transfers the leadership to another voter
-	Propose  func(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error)
-	Interval time.Duration // between two looks at the state, and between two tries; 0 = 1 s
+	Data    *applyloop.State
+	Loop    *applyloop.Loop
+	Leader  func() uint64
+	Agrees  func(ctx context.Context, id uint64) error // see integrity.Checker
+	Fetch   func(ctx context.Context, from uint64, r *peerpb.DataRequest, store applyloop.Store) error
+	Resign  func() // transfers the leadership to another voter
+	Propose func(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error)
+	// Interval is the time between two checks of the state, and between two attempts. The default is 1 s.
+	Interval time.Duration
 	Logger   *zap.Logger
 }
 

@@ -25,7 +25,8 @@ type Source struct {
 	Data     *applyloop.State
 	IsLeader func() bool
 	Agreed   func() uint64 // see integrity.Checker
-	Proven   func() uint64 // likewise
+	// Proven is the method of integrity.Checker with that name.
+	Proven func() uint64
 	// Snapshot opens the data file for the peer layer, with everything that is applied now.
 	Snapshot func(ctx context.Context) (*peer.Snapshot, error)
 

@@ -27,9 +27,12 @@ type Scrubber struct {
 
 // Intervals say when a Scrubber works.
 type Intervals struct {
-	Check time.Duration // between two checks whether there is work; 0 = 1 s
-	Scrub time.Duration // between two scrubs of a data file; 0 = 24 h
-	Pause time.Duration // at least between any two scrubs, also after a failed one; 0 = 1 min
+	// Check is the time between two checks for work. The default is 1 s.
+	Check time.Duration
+	// Scrub is the time between two scrubs of a data file. The default is 24 h.
+	Scrub time.Duration
+	// Pause is the least time between any two scrubs, also after a failed one. The default is 1 min.
+	Pause time.Duration
 }
 
 // Run scrubs the data file whenever that is due, until ctx ends. A damaged file that still serves is also scrubbed

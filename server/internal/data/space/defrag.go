@@ -30,9 +30,10 @@ type File interface {
 
 // DefragOptions configure a Defragmenter.
 type DefragOptions struct {
-	File     func() File     // returns the current data file
-	AtStart  int64           // free bytes above which Run begins with a defragmentation; 0 = never
-	Interval time.Duration   // between two checks whether most of the file is free; 0 = 5 min
+	File    func() File // returns the current data file
+	AtStart int64       // free bytes above which Run begins with a defragmentation; 0 = never
+	// Interval is the time between two checks whether most of the file is free. The default is 5 min.
+	Interval time.Duration
 	Ending   <-chan struct{} // closed when the member begins to end
 	Pacer    *pace.Pacer
 	Inflight prometheus.Gauge

@@ -47,8 +47,9 @@ type Quota struct {
 	Leads           func() bool              // reports whether this member is the leader
 	Connected       func(member uint64) bool // reports whether another member can be reached
 	Alarm           func(ctx context.Context, r *rpcpb.AlarmRequest) (*rpcpb.AlarmResponse, error)
-	Interval        time.Duration // between two checks whether an alarm can be cleared; 0 = 1 s
-	Logger          *zap.Logger
+	// Interval is the time between two checks whether an alarm can be cleared. The default is 1 s.
+	Interval time.Duration
+	Logger   *zap.Logger
 
 	raising atomic.Int32              // number of calls of raise; the first one logs
 	warned  atomic.Pointer[time.Time] // time of the last warning about a refusal, or nil

@@ -48,10 +48,11 @@ type Member interface {
 
 // Reserve measures the disks of a member, and admits requests. See the package comment.
 type Reserve struct {
-	data    *applyloop.State
-	member  Member
-	dir     string
-	timeout time.Duration // for each wait
+	data   *applyloop.State
+	member Member
+	dir    string
+	// timeout limits each wait.
+	timeout time.Duration
 
 	turn    chan struct{} // contains a value while a request renews the credit
 	spent   atomic.Int64  // bytes of admitted requests that may not be in the data file yet

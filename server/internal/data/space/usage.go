@@ -26,13 +26,17 @@ const DownMargin = pace.TightWAL
 
 // usage is one measurement of the disks and the data file, in bytes.
 type usage struct {
-	free, capacity int64 // of the disk with the data file
-	walFree        int64 // of the disk with the WAL, which is usually the same
-	total, inUse   int64 // of the data file
-	holes          int64 // free pages that take no space on the disk
-	lowered        int64 // the floor if it is lower than usual, or 0
-	voters         int64 // at least 1
-	short          bool  // the member refuses writes that need space
+	// free and capacity describe the disk with the data file.
+	free, capacity int64
+	// walFree is the free space on the disk with the WAL, which is usually the same disk.
+	walFree int64
+	// total is the size of the data file, and inUse is its used part.
+	total, inUse int64
+	holes        int64 // free pages that take no space on the disk
+	lowered      int64 // the floor if it is lower than usual, or 0
+	// voters is the number of voters, at least 1.
+	voters int64
+	short  bool // the member refuses writes that need space
 }
 
 // reserve returns the reserve. Each voter may admit a large request or two beyond its credit.

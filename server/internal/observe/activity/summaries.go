@@ -70,7 +70,8 @@ const perDoubling = 4
 // durations is a histogram of the durations of calls.
 type durations struct {
 	calls, errors int64
-	buckets       [32 * perDoubling]int64 // from a microsecond to more than an hour
+	// buckets reach from a microsecond to more than an hour.
+	buckets [32 * perDoubling]int64
 }
 
 func (d *durations) add(took time.Duration, failed bool) {

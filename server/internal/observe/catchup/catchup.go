@@ -69,12 +69,14 @@ type Peers interface {
 // Tracker follows the catch-ups in which a member takes part. Any goroutine may call its methods.
 // Only Run uses Leader, Members, Applied and Peers.
 type Tracker struct {
-	ID        uint64          // of this member
-	Leader    func() uint64   // returns 0 if there is none
-	Members   func() []uint64 // returns the ids of all members
-	Applied   func() uint64   // returns the applied index of this member
-	Peers     Peers
-	RateLimit int64 // of the snapshots that this member sends, in bytes per second
+	// ID identifies this member.
+	ID      uint64
+	Leader  func() uint64   // returns 0 if there is none
+	Members func() []uint64 // returns the ids of all members
+	Applied func() uint64   // returns the applied index of this member
+	Peers   Peers
+	// RateLimit limits the snapshots that this member sends, in bytes per second.
+	RateLimit int64
 	Logger    *zap.Logger
 
 	mu      sync.Mutex          // guards running and its values
@@ -83,11 +85,16 @@ type Tracker struct {
 
 // catchUp is the state of one catch-up.
 type catchUp struct {
-	facts        *coorddpb.CatchUp // without the durations
-	begin, phase time.Time         // of the catch-up and of its phase
-	heard        time.Time         // of the last news
-	logged       time.Time         // of the last line
-	indexes      indexes           // of the last look
+	// facts describes the catch-up, except for its durations.
+	facts *coorddpb.CatchUp
+	// begin is the time at which the catch-up began, and phase the time at which its current phase began.
+	begin, phase time.Time
+	// heard is the time of the last news about the catch-up.
+	heard time.Time
+	// logged is the time of the last line in the log.
+	logged time.Time
+	// indexes are the applied indexes at the last check.
+	indexes indexes
 }
 
 // indexes are the applied indexes of a member and of the leader.
@@ -183,10 +190,11 @@ func (t *Tracker) Behind() bool {
 
 // contact is what Run knows about a connected partner.
 type contact struct {
-	since   time.Time // of the connection
-	leads   bool      // the partner is the leader
-	goal    uint64    // the leader's applied index at the last look; 0 before the first
-	keepsUp bool      // the result of the last look
+	// since is the time at which the connection began.
+	since   time.Time
+	leads   bool   // the partner is the leader
+	goal    uint64 // the leader's applied index at the last look; 0 before the first
+	keepsUp bool   // the result of the last look
 }
 
 // Run looks at the partners that may be behind, and logs the progress, until ctx ends. It returns nil.

@@ -11,10 +11,12 @@ import (
 
 // Relief finds out whether the other members serve without this one.
 type Relief struct {
-	ID      uint64 // of this member
-	Voters  func() []uint64
-	Info    func(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
-	Timeout time.Duration // of Relieve; it must outlast an election among the others
+	// ID identifies this member.
+	ID     uint64
+	Voters func() []uint64
+	Info   func(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
+	// Timeout limits Relieve. It must outlast an election among the others.
+	Timeout time.Duration
 }
 
 // Relieve implements Relieve of [Guard]. If only its data disk hangs, this member may still lead,

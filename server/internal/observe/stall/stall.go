@@ -31,8 +31,10 @@ import (
 
 // Disk records the running operations of a disk. Any goroutine may call its methods.
 type Disk struct {
-	Name  string        // for people, such as "the disk with /data"
-	Limit time.Duration // of an operation
+	// Name describes the disk in messages, such as "the disk with /data".
+	Name string
+	// Limit is the time that one operation may take.
+	Limit time.Duration
 
 	begun atomic.Pointer[wakeup.Signal] // wakes the guard; nil before that runs
 
@@ -95,8 +97,9 @@ type Guard struct {
 	Disks []*Disk
 	// Relieve reports whether another member serves, under another leader than this member, and whether that member is
 	// fit. It is called again and again while a disk hangs.
-	Relieve  func(ctx context.Context) (serves, fit bool)
-	Interval time.Duration // between two looks, and between two calls of Relieve
+	Relieve func(ctx context.Context) (serves, fit bool)
+	// Interval is the time between two looks at the disks, and between two calls of Relieve.
+	Interval time.Duration
 	Logger   *zap.Logger
 
 	current atomic.Pointer[hang] // nil while the disks work
@@ -104,9 +107,10 @@ type Guard struct {
 
 // hang is a time in which a disk hangs.
 type hang struct {
-	reason   string
-	since    time.Time
-	limit    time.Duration // of the disk
+	reason string
+	since  time.Time
+	// limit is the Limit of the disk that hangs.
+	limit    time.Duration
 	relieved atomic.Bool
 }
 

@@ -34,18 +34,22 @@ type Options struct {
 	Behind      func() bool // reports whether this member is catching up; may be nil
 
 	Snaps *snap.Store // received data files
-	Pacer *pace.Pacer // for bulk work
+	// Pacer paces bulk work.
+	Pacer *pace.Pacer
 	// Install makes the file at path the data file of the member, and opens it.
 	Install func(path string) (*apply.Machine, error)
 	Jobs    *schedule.Queue // background jobs that wait for the disk
 
-	Version         string        // of this member
-	ReleaseEntries  uint64        // most applied entries between two releases of the WAL
-	KeptEntries     uint64        // applied entries that Raft keeps in memory for slow members
-	CompactionBatch int           // rows removed per step of a compaction
-	QuotaBytes      int64         // for the live data; 0 or less = none
-	WarnApply       time.Duration // duration of applying entries that is logged as slow
-	LogTimeout      time.Duration // for which Replace waits for the log
+	// Version is the version of this member.
+	Version         string
+	ReleaseEntries  uint64 // most applied entries between two releases of the WAL
+	KeptEntries     uint64 // applied entries that Raft keeps in memory for slow members
+	CompactionBatch int    // rows removed per step of a compaction
+	// QuotaBytes limits the live data. With 0 or less, there is no limit.
+	QuotaBytes int64
+	WarnApply  time.Duration // duration of applying entries that is logged as slow
+	// LogTimeout limits how long Replace waits for the log.
+	LogTimeout time.Duration
 	// MaxStoppedBytes is the size of the entries that the loop accepts while its machine has stopped. They stay in
 	// memory and in the WAL until the data are replaced. 0 = 256 MiB.
 	MaxStoppedBytes int

@@ -61,8 +61,9 @@ type removalFacts struct {
 	reserve bool // free space is known to be at pace.Reserve
 	settled bool // the usual duration of a flush of the WAL is known
 
-	now   time.Time
-	pause time.Duration // that the pacer demands for the commits since the last decision
+	now time.Time
+	// pause is what the pacer demands for the commits since the last decision.
+	pause time.Duration
 }
 
 // removalState is what one decision passes to the next. The zero value is the state for a new data file.
@@ -71,8 +72,9 @@ type removalState struct {
 	perCommit int                  // rows that one commit is expected to remove
 	until     time.Time            // end of the pause
 	rested    time.Time            // end of the rest after a step through the index
-	full      time.Time            // since when the reason is commitFull, or zero
-	overdue   bool                 // it has been for fullPatience, so the caller commits
+	// full is the time since which the reason is commitFull, or zero.
+	full    time.Time
+	overdue bool // it has been for fullPatience, so the caller commits
 	// ceiling is the size of the live data at which postponements end: 0 = not set, -1 = reached. It lasts until all
 	// compactions are done. One read may follow the other, and a new ceiling would let the data double again.
 	ceiling int64

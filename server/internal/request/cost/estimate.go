@@ -41,7 +41,8 @@ const (
 type Cost struct {
 	Bytes  int64 // against the quota of the data file, including Copied
 	Copied int64 // bytes of the values that puts with ignore_value store again
-	Puts   int64 // in all branches
+	// Puts counts the puts in all branches.
+	Puts int64
 }
 
 // EachPut calls f for the puts in all branches of a request.
@@ -67,14 +68,17 @@ func eachTxnPut(r *rpcpb.TxnRequest, f func(*rpcpb.PutRequest)) {
 // estimate is the cost and the work of a write. It is incomplete once it is over its limits.
 type estimate struct {
 	Cost
-	steps     int64
-	idle      int64 // those steps that are in the smaller branch of the outermost transaction
-	maxSteps  int64
-	largest   [2]int64 // steps of single operations, descending
-	ops       int64    // and compares
-	intervals int64    // that are visited to their end
-	spans     int64    // reads and compares of more than one key
-	kept      int64    // puts with ignore_value
+	steps int64
+	// idle counts the steps in the smaller branch of the outermost transaction.
+	idle     int64
+	maxSteps int64
+	largest  [2]int64 // steps of single operations, descending
+	// ops counts the operations and the compares.
+	ops int64
+	// intervals counts the intervals that are visited to their end.
+	intervals int64
+	spans     int64 // reads and compares of more than one key
+	kept      int64 // puts with ignore_value
 }
 
 // add counts the steps of one operation.
@@ -170,7 +174,8 @@ type read struct {
 	key, end []byte
 	options  mvcc.RangeOptions
 	each     int64 // steps for each key
-	seesPuts bool  // of its own transaction
+	// seesPuts is true if the read sees the puts of its own transaction.
+	seesPuts bool
 }
 
 // readOf returns what package query reads for a range, at most.

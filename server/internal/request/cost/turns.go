@@ -77,8 +77,9 @@ func (e *estimate) weight(m Member) int64 {
 
 // Turns limits the work that each user has on its way through one member. The zero value is ready for use.
 type Turns struct {
-	mu    sync.Mutex
-	users map[string]*queue // those that have or await a turn
+	mu sync.Mutex
+	// users has the queues of the users that have or await a turn.
+	users map[string]*queue
 }
 
 // queue is the writes of one user.

@@ -59,7 +59,8 @@ type Detector struct {
 type sighting struct {
 	at          time.Time
 	client, own int64 // revisions
-	watchers    int64 // that were far ahead at the last check
+	// watchers counts the watchers that were far ahead at the last check.
+	watchers int64
 }
 
 // Refused notes a revision that a request has failed for, because it is in the future.

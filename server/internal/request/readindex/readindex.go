@@ -41,11 +41,12 @@ type Options struct {
 	IDs           *idutil.Generator
 	LeaderChanged func() <-chan struct{} // returns a channel that is closed at the next change of the leader
 	Applied       *wait.WaitTime         // the applied index
-	Timeout       time.Duration          // of a round
-	Ending        <-chan struct{}        // closed when the member begins to stop
-	Withdrawal    *health.Withdrawal
-	Slow, Failed  prometheus.Counter  // requests that were repeated for lack of an answer, and rounds without one
-	Shared        prometheus.Observer // number of readers of each round
+	// Timeout limits one round.
+	Timeout      time.Duration
+	Ending       <-chan struct{} // closed when the member begins to stop
+	Withdrawal   *health.Withdrawal
+	Slow, Failed prometheus.Counter  // requests that were repeated for lack of an answer, and rounds without one
+	Shared       prometheus.Observer // number of readers of each round
 }
 
 // Indexer makes the reads of one member linearizable.
