@@ -247,7 +247,7 @@ func TestCloseEndsCalls(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer own.Close() //nolint:errcheck // the test is over
+	defer own.Close() // error ignored: the test is over
 	over, err := client.NewFromConn(own)
 	if err != nil {
 		t.Fatal(err)

@@ -129,7 +129,7 @@ func (r *faultyRun) finish() {
 	c := r.node.Client()
 	s, err := concurrency.NewSession(r.ctx, c)
 	must.OK(r, err)
-	defer s.Close() //nolint:errcheck // the node ends
+	defer s.Close() // error ignored: the node ends
 	ctx, cancel := context.WithTimeout(r.ctx, calmLimit)
 	defer cancel()
 	if err := concurrency.NewMutex(s, "lock").Lock(ctx); err != nil {

@@ -42,7 +42,7 @@ func (c *Client) Snapshot(ctx context.Context, endpoint string) (*Snapshot, erro
 	ctx, cancel := context.WithCancel(ctx)
 	s := &Snapshot{cancel: cancel, release: release, sum: sha256.New()}
 	fail := func(err error) error {
-		s.Close() //nolint:errcheck // always returns nil
+		s.Close() // always returns nil
 		if ctxErr := ctx.Err(); ctxErr != nil && !errors.Is(ctxErr, context.Canceled) {
 			return c.contextError(ctx, k, e, attempt{err: err}, nil)
 		}

@@ -18,7 +18,7 @@ func TestSmallStoreOnDisk(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer node.Close() //nolint:errcheck // the second call returns the same error
+		defer node.Close() // the second call returns the same error
 		if err := node.WaitReady(t.Context()); err != nil {
 			t.Fatal(err)
 		}

@@ -76,7 +76,7 @@ type limitedBody struct {
 // Read implements io.Reader.
 func (b *limitedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if err == io.EOF { //nolint:errorlint // as io.Reader requires
+	if err == io.EOF { // a Reader returns io.EOF unwrapped
 		_ = b.conn.SetReadDeadline(time.Time{}) // as in limitBody
 	}
 	return n, err

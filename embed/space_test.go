@@ -46,7 +46,7 @@ func TestAwaitSpace(t *testing.T) {
 	read := func(path string) (code int, body string) {
 		t.Helper()
 		for end := time.Now().Add(time.Minute); ; <-time.After(10 * time.Millisecond) {
-			resp, err := http.Get("http://" + address + path) //nolint:noctx // the server answers or is closed
+			resp, err := http.Get("http://" + address + path) // needs no context: the server answers or is closed
 			if err == nil {
 				data, err := io.ReadAll(resp.Body)
 				if err := errors.Join(err, resp.Body.Close()); err != nil {
@@ -71,7 +71,7 @@ func TestAwaitSpace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer conn.Close() //nolint:errcheck // the test is over
+	defer conn.Close() // error ignored: the test is over
 	_, err = services.NewKVClient(conn).Range(t.Context(), &rpcpb.RangeRequest{Key: []byte("k")})
 	if status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), want) {
 		t.Errorf("a call: %v", err)

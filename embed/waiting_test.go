@@ -83,7 +83,7 @@ func TestWaitingMember(t *testing.T) {
 	}
 	conn, err := grpc.NewClient(strings.TrimPrefix(url, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	wantNoError(t, err, "connect")
-	defer conn.Close() //nolint:errcheck // the test is over
+	defer conn.Close() // error ignored: the test is over
 	_, err = services.NewKVClient(conn).Range(testContext(t), &rpcpb.RangeRequest{Key: []byte("k")})
 	if text := status.Convert(err).Message(); status.Code(err) != codes.Unavailable || !strings.HasPrefix(text, errs.NotReady) || !strings.Contains(text, reason) {
 		t.Errorf("a call: %v", err)
@@ -112,7 +112,7 @@ func TestBecomesReady(t *testing.T) {
 		var err error
 		for after := 0; after < 20 && err == nil; {
 			var resp *http.Response
-			if resp, err = web.Get(url + "/livez"); err == nil { //nolint:noctx // the server answers or is closed
+			if resp, err = web.Get(url + "/livez"); err == nil { // needs no context: the server answers or is closed
 				_ = resp.Body.Close()
 				if resp.StatusCode != http.StatusOK {
 					err = errors.New(resp.Status)
@@ -215,7 +215,7 @@ func TestWaitingForCluster(t *testing.T) {
 			return secure.Handshake(ctx, conn, "127.0.0.1")
 		}}
 		defer tr.CloseIdleConnections()
-		r, err := (&http.Client{Transport: tr}).Get("https://" + address + path) //nolint:noctx // the server answers or is closed
+		r, err := (&http.Client{Transport: tr}).Get("https://" + address + path) // needs no context: the server answers or is closed
 		if err != nil {
 			return err.Error()
 		}

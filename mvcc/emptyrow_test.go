@@ -15,7 +15,7 @@ func TestEmptyRow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer b.Close() //nolint:errcheck // the test is over
+	defer b.Close() // error ignored: the test is over
 	s, err := mvcc.Open(b, mvcc.Options{})
 	if err != nil {
 		t.Fatal(err)

@@ -79,7 +79,7 @@ func TestIncompleteHandshake(t *testing.T) {
 	t.Parallel()
 	conn, err := net.Dial("tcp", serve(t, []*embed.Node{testnode.Start(t)}, nil))
 	must.OK(t, err)
-	defer conn.Close() //nolint:errcheck // nobody reads what was sent
+	defer conn.Close() // error ignored: nobody reads what was sent
 	_, err = io.WriteString(conn, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
 	must.OK(t, err)
 	must.OK(t, conn.SetReadDeadline(time.Now().Add(time.Minute)))
@@ -132,7 +132,7 @@ func TestCloseEndsProfile(t *testing.T) {
 			size <- 0
 			return
 		}
-		defer resp.Body.Close() //nolint:errcheck // the body has been read
+		defer resp.Body.Close() // error ignored: the body has been read
 		n, _ := io.Copy(io.Discard, resp.Body)
 		size <- n
 	}()

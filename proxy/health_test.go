@@ -40,7 +40,7 @@ func TestReportHealth(t *testing.T) {
 	retry.MaxAttempts = 1
 	c, err := client.New([]string{"node:1"}, client.WithRetry(retry), client.WithDialer(dial), client.WithGRPC(grpc.WithUnaryInterceptor(count)))
 	must.OK(t, err)
-	defer c.Close() //nolint:errcheck // always returns nil
+	defer c.Close() // always returns nil
 	logged := make(chan zapcore.Entry, 10)
 	log := zap.NewNop().WithOptions(zap.WrapCore(func(zapcore.Core) zapcore.Core {
 		return zapcore.RegisterHooks(zapcore.NewCore(zapcore.NewJSONEncoder(zapcore.EncoderConfig{}), zapcore.AddSync(discard{}), zap.InfoLevel),

@@ -213,7 +213,7 @@ func TestWatchFromNow(t *testing.T) {
 		h, ctx := testHub(t), testnode.Context(t)
 		c, err := client.NewFromConn(h.conn)
 		must.OK(t, err)
-		defer c.Close() //nolint:errcheck // always returns nil
+		defer c.Close() // always returns nil
 		h.conn = compactingConn{h.conn, func() {
 			var rev int64
 			for range 3 {

@@ -188,8 +188,8 @@ func (p *Proxy) Serve(ln net.Listener) error {
 	p.serving.Add(1)
 	defer p.serving.Done()
 	g, h := transport.Split(ln)
-	defer g.Close() //nolint:errcheck // the server has closed it
-	defer h.Close() //nolint:errcheck // likewise
+	defer g.Close() // error ignored: the server has closed it
+	defer h.Close() // error ignored: the server has closed it
 	failed := make(chan error, 2)
 	go func() { failed <- p.http.Serve(h) }()
 	go func() { failed <- p.grpc.Serve(g) }()

@@ -59,7 +59,7 @@ func (p *Proxy) scrape(ctx context.Context, endpoint string) (map[string]*dto.Me
 	if err != nil {
 		return nil, err
 	}
-	defer conn.Close() //nolint:errcheck // the transport may have closed it
+	defer conn.Close() // error ignored: the transport may have closed it
 	t := &http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       func(context.Context, string, string) (net.Conn, error) { return conn, nil },
@@ -73,7 +73,7 @@ func (p *Proxy) scrape(ctx context.Context, endpoint string) (map[string]*dto.Me
 	if err != nil {
 		return nil, err
 	}
-	defer resp.Body.Close() //nolint:errcheck // only read
+	defer resp.Body.Close() // it was only read, so an error loses nothing
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%s answers %s", req.URL, resp.Status)
 	}

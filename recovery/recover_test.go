@@ -89,7 +89,7 @@ func row(t *testing.T, d datadir.Dir) (row string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer m.Close() //nolint:errcheck // only read
+	defer m.Close() // it was only read, so an error loses nothing
 	_, err = m.KV.Range([]byte("k"), nil, mvcc.RangeOptions{}, func(b []byte) error {
 		row = string(b)
 		return nil

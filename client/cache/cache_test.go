@@ -217,7 +217,7 @@ func TestWatchBeforeReady(t *testing.T) {
 	line := &cutter{ClientConnInterface: n.Conn(), alive: map[context.Context]context.CancelFunc{}, hold: make(chan struct{})}
 	c, err := client.NewFromConn(line)
 	must.OK(t, err)
-	defer c.Close() //nolint:errcheck // always returns nil
+	defer c.Close() // always returns nil
 	put(t, ctx, n.Client(), "p/a", "before")
 	k := open(t, c, "p/")
 	w, err := k.Watch(0, "p/", client.WithPrefix())

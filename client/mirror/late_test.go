@@ -67,7 +67,7 @@ func TestLateRequests(t *testing.T) {
 			conn := &holding{ClientConnInterface: p.to.Conn(), seen: map[string]bool{}}
 			to, err := client.NewFromConn(conn)
 			must.OK(t, err)
-			defer to.Close() //nolint:errcheck // always returns nil
+			defer to.Close() // always returns nil
 			m := mirror.New(p.from.Client(), to, mirror.Keys("s/"), mirror.Progress(key))
 			check := func(when string) {
 				t.Helper()
@@ -126,7 +126,7 @@ func TestLateRequestDuringStart(t *testing.T) {
 		p.put(t, p.to, "note="+p.read(t, p.to, "note")[""])
 	}})
 	must.OK(t, err)
-	defer to.Close() //nolint:errcheck // always returns nil
+	defer to.Close() // always returns nil
 	p.put(t, p.from, "s/a=2")
 	p.run(t, mirror.New(p.from.Client(), to, mirror.Keys("s/"), mirror.Progress("note")), "s/", "s/")
 }

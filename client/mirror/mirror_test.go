@@ -435,7 +435,7 @@ func TestCompactedWhileComparing(t *testing.T) {
 			}
 			c, err := client.NewFromConn(conn)
 			must.OK(t, err)
-			defer c.Close() //nolint:errcheck // always returns nil
+			defer c.Close() // always returns nil
 			clients[side] = c
 			m := mirror.New(clients["source"], clients["copy"], mirror.Keys("s/"))
 			p.run(t, m, "s/", "s/")

@@ -48,7 +48,7 @@ func isTemporary(key string) bool {
 // because it counts for the size of transactions. It is outside of the copy if the user may write there.
 func (r *run) temporaryKey(ctx context.Context) (string, error) {
 	h := fnv.New64a()
-	fmt.Fprintf(h, "%x %q %q", r.source.Cluster, r.m.source, *r.m.copy) //nolint:errcheck // never fails
+	fmt.Fprintf(h, "%x %q %q", r.source.Cluster, r.m.source, *r.m.copy) // never fails
 	key := fmt.Sprintf("%s%016x", temporary, h.Sum64())
 	// The cluster checks the permissions of a transaction even if its compare fails.
 	err := r.repeat(ctx, client.OpDelete(key), client.ModRevision(key).Equal(math.MaxInt64))

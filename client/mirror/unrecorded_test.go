@@ -54,7 +54,7 @@ func TestWithoutRecordLateRequests(t *testing.T) {
 	conn := &holding{ClientConnInterface: p.to.Conn(), seen: map[string]bool{}}
 	to, err := client.NewFromConn(conn)
 	must.OK(t, err)
-	defer to.Close() //nolint:errcheck // always returns nil
+	defer to.Close() // always returns nil
 	ctx, cancel := context.WithCancel(p.ctx)
 	ended := make(chan error, 1)
 	m := mirror.New(p.from.Client(), to, mirror.Keys("s/"), mirror.WithoutRecord())

@@ -34,8 +34,8 @@ func TestClusterEndsWithItsSupervisor(t *testing.T) {
 	out, parent := newOutput(), osexec.CommandContext(t.Context(), program, strings.Fields(c.line())...)
 	parent.Env, parent.Stdout, parent.Stderr = append(os.Environ(), asProgram+"=1"), out, out
 	must.OK(t, parent.Start())
-	defer parent.Wait()         //nolint:errcheck // it is killed
-	defer parent.Process.Kill() //nolint:errcheck // only needed after a failure
+	defer parent.Wait()         // error ignored: it is killed
+	defer parent.Process.Kill() // error ignored: only needed after a failure
 	out.wait(t, "Interrupt with ^C", 1, nil)
 	succeeds(t, "put k 1"+c.at(1))
 

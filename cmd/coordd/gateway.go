@@ -248,7 +248,7 @@ func (o *gatewayFlags) verify(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	defer conn.Close()                       //nolint:errcheck // nothing was sent
+	defer conn.Close()                       // error ignored: nothing was sent
 	host, _, _ := net.SplitHostPort(address) // discovery has joined them
 	_, err = trust.Handshake(ctx, conn, host)
 	return err

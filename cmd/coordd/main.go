@@ -149,7 +149,7 @@ func fail(stderr io.Writer, err error) int {
 	written := make(chan struct{})
 	go func() {
 		defer close(written)
-		fmt.Fprintf(stderr, "coordd: %s\n", text) //nolint:errcheck // there is no other place to report it
+		fmt.Fprintf(stderr, "coordd: %s\n", text) // there is no other place to report an error
 	}()
 	select {
 	case <-written:

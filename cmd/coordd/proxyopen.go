@@ -24,7 +24,7 @@ func (o *grpcProxyFlags) warnOfOpenCluster(ctx context.Context, lg *zap.Logger) 
 	if err != nil {
 		return // the proxy has accepted the same options
 	}
-	defer c.Close() //nolint:errcheck // always returns nil
+	defer c.Close() // always returns nil
 	for {
 		asking, cancel := context.WithTimeout(ctx, authCheckInterval)
 		status, err := c.Users().Status(asking)

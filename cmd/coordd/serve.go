@@ -40,7 +40,7 @@ func serve(ctx context.Context, name string, args, environ []string, stdout, std
 	case errors.Is(err, flag.ErrHelp), unknownFlag(err) == "help-all":
 		return help(stdout, stderr)
 	case errors.As(err, &usage):
-		fmt.Fprintf(stderr, "coordd: %s; %s\n", oneLine(err), usageHint(args, err)) //nolint:errcheck // there is no other place to report it
+		fmt.Fprintf(stderr, "coordd: %s; %s\n", oneLine(err), usageHint(args, err)) // there is no other place to report an error
 		return 2
 	case err != nil:
 		return fail(stderr, err)

@@ -34,7 +34,7 @@ func printVersion(stdout, stderr io.Writer, own bool) int {
 	}
 	sha := commit(commitFile, info)
 	if own {
-		fmt.Fprintf(stdout, "coordd Version: %s\n", embed.Version) //nolint:errcheck // the next write fails, too
+		fmt.Fprintf(stdout, "coordd Version: %s\n", embed.Version) // error ignored: the next write fails, too
 	} else {
 		sha += " (coordd Version: " + embed.Version + ")"
 	}

@@ -44,7 +44,7 @@ func TestWaitingProcess(t *testing.T) {
 	}
 	web := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: from.DialContext}, Timeout: 30 * time.Second}
 	read := func(path string) (string, error) {
-		resp, err := web.Get("http://" + endpoint + path) //nolint:noctx // the client has a time limit
+		resp, err := web.Get("http://" + endpoint + path) // needs no context: the client has a time limit
 		if err != nil {
 			return "", err
 		}

@@ -38,7 +38,7 @@ func TestOpenFindsChanges(t *testing.T) {
 func TestCommitFindsChangedMeta(t *testing.T) {
 	path := newPath(t)
 	b := must.Get(Open(path, Options{Member: 1, NoSync: true}))(t)
-	defer b.Close() //nolint:errcheck // may repeat the damage
+	defer b.Close() // error ignored: may repeat the damage
 	must.OK(t, b.Commit(Position{Index: 1, Term: 1, ConfState: []byte("the voters")}, true))
 	flip(t, path, "the voters", rand.New(rand.NewPCG(1, 1)))
 	if err := b.Commit(Position{Index: 2, Term: 1}, true); !errors.Is(err, ErrChanged) {
@@ -50,7 +50,7 @@ func TestCommitFindsChangedMeta(t *testing.T) {
 func TestVerificationFindsRenamedEmptyBucket(t *testing.T) {
 	path := newPath(t)
 	b := must.Get(Open(path, Options{Member: 1, NoSync: true}))(t)
-	defer b.Close() //nolint:errcheck // may repeat the damage
+	defer b.Close() // error ignored: may repeat the damage
 	must.OK(t, b.Commit(Position{Index: 1, Term: 1}, true))
 	verify := func() error {
 		image := must.Get(b.Image())(t)

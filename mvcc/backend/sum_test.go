@@ -18,7 +18,7 @@ func verified(t *testing.T, b *Backend) error {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.Close() //nolint:errcheck // only read
+	defer s.Close() // it was only read, so an error loses nothing
 	return s.VerifyWith(t.Context(), Sweep{})
 }
 
@@ -106,7 +106,7 @@ func flip(t *testing.T, path, text string, rng *rand.Rand) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close() //nolint:errcheck // WriteAt has succeeded
+	defer f.Close() // error ignored: WriteAt has succeeded
 	offset, bit := rng.IntN(len(text)), byte(1)<<rng.IntN(8)
 	found := false
 	for at := bytes.Index(data, []byte(text)); at >= 0; at = bytes.Index(data, []byte(text)) {

@@ -169,7 +169,7 @@ func (f *Forwarder) forward(l *link) {
 		delete(f.open, l)
 		f.mu.Unlock()
 	}()
-	defer l.client.Close() //nolint:errcheck // there is nobody to tell
+	defer l.client.Close() // error ignored: there is nobody to tell
 	member, t, err := f.connect()
 	if err != nil {
 		if f.ctx.Err() == nil {

@@ -109,7 +109,7 @@ func healthOf(m *cluster.Member) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer resp.Body.Close() //nolint:errcheck // only read
+	defer resp.Body.Close() // it was only read, so an error loses nothing
 	body, err := io.ReadAll(resp.Body)
 	return string(body), err
 }

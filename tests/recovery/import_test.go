@@ -223,8 +223,8 @@ func TestMoveLiveCluster(t *testing.T) {
 	if err := mirror.Start(); err != nil {
 		t.Fatal(err)
 	}
-	defer mirror.Wait()                       //nolint:errcheck // it was interrupted
-	defer mirror.Process.Signal(os.Interrupt) //nolint:errcheck // it may have ended
+	defer mirror.Wait()                       // error ignored: it was interrupted
+	defer mirror.Process.Signal(os.Interrupt) // error ignored: it may have ended
 	must.Get(e.client.Delete(t.Context(), "k050"))(t)
 	must.Get(e.client.Put(t.Context(), "k051", "after"))(t)
 

@@ -72,12 +72,12 @@ func (s *settings) bench(ctx context.Context, p bench.Plan, out *output.Printer)
 	if err := s.SimpleOrJSON(); err != nil {
 		return err
 	}
-	fmt.Fprintf(out.ErrOut, "Load on %s: %s\n", strings.Join(s.endpoints, ", "), p.String()) //nolint:errcheck // only for information
+	fmt.Fprintf(out.ErrOut, "Load on %s: %s\n", strings.Join(s.endpoints, ", "), p.String()) // this output is only informational
 	show := func(bench.Interval) {}
 	if out.Format == "simple" {
-		fmt.Fprintln(out.Out, bench.IntervalHead) //nolint:errcheck // the report fails, too
+		fmt.Fprintln(out.Out, bench.IntervalHead) // error ignored: the report fails, too
 		show = func(i bench.Interval) {
-			fmt.Fprintln(out.Out, i) //nolint:errcheck // the report fails, too
+			fmt.Fprintln(out.Out, i) // error ignored: the report fails, too
 		}
 	}
 	report, err := bench.Run(ctx, p, func() (*client.Client, error) { return s.connect() }, show)

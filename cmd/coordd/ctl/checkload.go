@@ -146,10 +146,10 @@ func (s *settings) judge(cmd *cobra.Command, results []result) error {
 	w := cmd.OutOrStdout()
 	for _, r := range results {
 		good = good && r.good
-		fmt.Fprintf(w, "%s: %s\n", word[r.good], r.text) //nolint:errcheck // the exit code has the result, too
+		fmt.Fprintf(w, "%s: %s\n", word[r.good], r.text) // error ignored: the exit code has the result, too
 	}
 	if len(results) > 1 {
-		fmt.Fprintln(w, word[good]) //nolint:errcheck // as above
+		fmt.Fprintln(w, word[good]) // error ignored: the exit code has the result, too
 	}
 	if !good {
 		return &exit.Error{Code: exit.Failed}
@@ -193,7 +193,7 @@ func (f *loadFlags) cleanUp(cmd *cobra.Command, s *settings) error {
 	if err != nil {
 		return err
 	}
-	defer c.Close() //nolint:errcheck // always returns nil
+	defer c.Close() // always returns nil
 	if f.compact {
 		ctx, cancel := context.WithTimeout(cmd.Context(), limit)
 		defer cancel()
@@ -201,24 +201,24 @@ func (f *loadFlags) cleanUp(cmd *cobra.Command, s *settings) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "Compacting with revision %d\n", now.Header.Revision) //nolint:errcheck // only information
+		fmt.Fprintf(out, "Compacting with revision %d\n", now.Header.Revision) // this output is only informational
 		if _, err := c.Compact(ctx, now.Header.Revision, client.WithPhysical()); err != nil {
 			return fmt.Errorf("cannot compact the history: %w", err)
 		}
-		fmt.Fprintf(out, "Compacted with revision %d\n", now.Header.Revision) //nolint:errcheck // only information
+		fmt.Fprintf(out, "Compacted with revision %d\n", now.Header.Revision) // this output is only informational
 	}
 	for _, e := range c.Endpoints() {
 		if !f.defrag {
 			break
 		}
-		fmt.Fprintf(out, "Defragmenting %q\n", e) //nolint:errcheck // only information
+		fmt.Fprintf(out, "Defragmenting %q\n", e) // this output is only informational
 		ctx, cancel := context.WithTimeout(cmd.Context(), limit)
 		_, err := c.Defragment(ctx, e)
 		cancel()
 		if err != nil {
 			return fmt.Errorf("cannot defragment %s: %w", e, err)
 		}
-		fmt.Fprintf(out, "Defragmented %q\n", e) //nolint:errcheck // only information
+		fmt.Fprintf(out, "Defragmented %q\n", e) // this output is only informational
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ func newCheckDataScale(s *settings) *cobra.Command {
 				if err := f.unused(first, c); err != nil {
 					return err
 				}
-				fmt.Fprintf(p.Out, "Start data scale check for work load [%d key-value pairs, %d bytes per key-value, %d concurrent clients].\n", l.keys, scaleValue, l.writers) //nolint:errcheck // the result fails, too
+				fmt.Fprintf(p.Out, "Start data scale check for work load [%d key-value pairs, %d bytes per key-value, %d concurrent clients].\n", l.keys, scaleValue, l.writers) // error ignored: the result fails, too
 				before, after, err := f.scale(cmd, s, c, l)
 				if err != nil {
 					return err
@@ -186,7 +186,7 @@ func (s *settings) memory(ctx context.Context) (float64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("cannot read the metrics of the member: %w", err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // only read
+	defer resp.Body.Close() // it was only read, so an error loses nothing
 	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
 		if value, ok := strings.CutPrefix(lines.Text(), name); ok {
 			return strconv.ParseFloat(value, 64)

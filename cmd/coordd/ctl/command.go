@@ -105,7 +105,7 @@ func underLock(ctx, held context.Context, validUntil func() time.Time, cmd *cobr
 		if r.Code == 0 && linger.fails || !r.Cut {
 			return err
 		}
-		fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", err) //nolint:errcheck // there is no other place to report it
+		fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", err) // there is no other place to report an error
 	}
 	return exitStatus(command[0], r)
 }

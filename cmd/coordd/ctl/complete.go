@@ -112,7 +112,7 @@ func (s *settings) ask(cmd *cobra.Command, list values) []string {
 	if err != nil {
 		return nil
 	}
-	defer c.Close() //nolint:errcheck // always returns nil
+	defer c.Close() // always returns nil
 	all, err := list(ctx, c)
 	if err != nil {
 		return nil

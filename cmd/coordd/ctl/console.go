@@ -59,7 +59,7 @@ func newConsole(s *settings) *cobra.Command {
 			if err != nil {
 				return exit.Errorf(exit.Arguments, "cannot serve the console: %w; choose another --port, or omit it", err)
 			}
-			defer ln.Close() //nolint:errcheck // the server may have closed it
+			defer ln.Close() // error ignored: the server may have closed it
 			conn := &steadyActivity{ClientConnInterface: s.consoleConn(c.Conn()), client: c}
 			cfg := console.Config{
 				Conn:     conn,
@@ -71,7 +71,7 @@ func newConsole(s *settings) *cobra.Command {
 			if _, err := fmt.Fprintln(p.Out, address); err != nil {
 				return err
 			}
-			fmt.Fprintln(p.ErrOut, "Open this address in a browser, and keep it secret. Interrupt with ^C to stop.") //nolint:errcheck // only a hint
+			fmt.Fprintln(p.ErrOut, "Open this address in a browser, and keep it secret. Interrupt with ^C to stop.") // error ignored: only a hint
 			server := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
 			defer context.AfterFunc(ctx, func() { _ = server.Close() })() // fails only if the listener is closed
 			return server.Serve(ln)

@@ -301,7 +301,7 @@ func (i *issuing) try(ctx context.Context, f credfiles.Folder) error {
 	if err != nil {
 		return err
 	}
-	defer c.Close() //nolint:errcheck // always returns nil
+	defer c.Close() // always returns nil
 	if i.order.Kind == secret.KindProxy {
 		_, err = c.Users().Status(ctx)
 	} else {

@@ -258,6 +258,6 @@ func (s *settings) with(cmd *cobra.Command, do func(ctx context.Context, c *clie
 	if err != nil {
 		return err
 	}
-	defer c.Close() //nolint:errcheck // always returns nil
+	defer c.Close() // always returns nil
 	return s.advise(s.suspectQuorum(do(cmd.Context(), c, s.Printer(cmd))))
 }

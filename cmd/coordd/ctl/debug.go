@@ -21,7 +21,7 @@ func debugFlags(w io.Writer, f *pflag.FlagSet) {
 		if strings.Contains(flag.Name, "password") || strings.Contains(flag.Name, "user") || strings.Contains(flag.Name, "token") {
 			value = "(secret)"
 		}
-		fmt.Fprintf(w, "--%s=%s\n", flag.Name, value) //nolint:errcheck // there is no other place to report it
+		fmt.Fprintf(w, "--%s=%s\n", flag.Name, value) // there is no other place to report an error
 	})
 }
 
@@ -32,7 +32,7 @@ func debugCalls(w io.Writer) client.Option {
 		if err != nil {
 			result = errtext.Message(err)
 		}
-		fmt.Fprintf(w, "%s to %s: %s after %v\n", method, member, result, time.Since(begin).Round(time.Microsecond)) //nolint:errcheck // there is no other place to report it
+		fmt.Fprintf(w, "%s to %s: %s after %v\n", method, member, result, time.Since(begin).Round(time.Microsecond)) // there is no other place to report an error
 	}
 	return client.WithGRPC(
 		grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {

@@ -75,7 +75,7 @@ func (s *settings) describeAll(ctx context.Context, target time.Duration, wait f
 		if err != nil {
 			return nil, err
 		}
-		defer c.Close() //nolint:errcheck // always returns nil
+		defer c.Close() // always returns nil
 		go func() {
 			d, err := describe(asking, c, target)
 			answers[i].Endpoint = endpoint

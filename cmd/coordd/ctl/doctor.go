@@ -124,7 +124,7 @@ func (s *settings) examineServices(ctx context.Context, answers []doctor.Answer,
 	if err != nil {
 		return nil, false, err
 	}
-	defer c.Close() //nolint:errcheck // always returns nil
+	defer c.Close() // always returns nil
 	search := servicelist.Search{
 		Client:  c,
 		Now:     now,

@@ -28,7 +28,7 @@ func (s *settings) addHashes(ctx context.Context, answers []doctor.Answer) {
 		if err != nil {
 			continue
 		}
-		defer c.Close() //nolint:errcheck // always returns nil
+		defer c.Close() // always returns nil
 		asking.Go(func() { hashes[n], _ = c.HashKV(ctx, c.Endpoints()[0], 0) })
 	}
 	asking.Wait()

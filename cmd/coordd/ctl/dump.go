@@ -249,7 +249,7 @@ func readDump(cmd *cobra.Command, path string, o dump.Options) (*dump.File, erro
 		if err != nil {
 			return nil, exit.OfFile(err)
 		}
-		defer f.Close() //nolint:errcheck // only read
+		defer f.Close() // it was only read, so an error loses nothing
 		if info, err := f.Stat(); err == nil {
 			size = info.Size()
 		}

@@ -65,7 +65,7 @@ func each[T any](s *settings, cmd *cobra.Command, cluster bool, ask func(ctx con
 		if err != nil {
 			return nil, err
 		}
-		defer c.Close() //nolint:errcheck // always returns nil
+		defer c.Close() // always returns nil
 		clients[i] = c
 	}
 	results := make([]T, len(endpoints))
@@ -108,10 +108,10 @@ func newEndpointHealth(s *settings) *cobra.Command {
 		bad := false
 		for _, r := range results {
 			if r.warning != "" {
-				fmt.Fprintf(p.ErrOut, "Warning: %s: %s\n", r.Endpoint, r.warning) //nolint:errcheck // nowhere to report it
+				fmt.Fprintf(p.ErrOut, "Warning: %s: %s\n", r.Endpoint, r.warning) // there is no place to report an error
 			}
 			if bad = bad || !r.Health; !r.Health && p.Format == "simple" {
-				fmt.Fprintf(p.ErrOut, "%s is unhealthy: failed to commit proposal: %s\n", r.Endpoint, r.Error) //nolint:errcheck // the exit code reports it, too
+				fmt.Fprintf(p.ErrOut, "%s is unhealthy: failed to commit proposal: %s\n", r.Endpoint, r.Error) // error ignored: the exit code reports it, too
 			}
 		}
 		if err := p.Show(healthView(results)); err != nil {
@@ -145,7 +145,7 @@ func (s *settings) sameCluster(ctx context.Context, results []healthResult) erro
 	if err != nil {
 		return err
 	}
-	defer c.Close() //nolint:errcheck // always returns nil
+	defer c.Close() // always returns nil
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := c.CheckEndpoints(ctx); err != nil {

@@ -53,7 +53,7 @@ func TestClientReportsDifferentClusters(t *testing.T) {
 		core, logs := observer.New(zap.ErrorLevel)
 		c, err := client.New([]string{"a", "b", "down"}, client.WithDialer(tl.dial), client.WithLogger(zap.New(core)))
 		must.OK(t, err)
-		defer c.Close() //nolint:errcheck // always returns nil
+		defer c.Close() // always returns nil
 		time.Sleep(2 * time.Second)
 		if err := c.CheckEndpoints(t.Context()); err != nil || logs.Len() != 0 {
 			t.Errorf("one cluster: %v, %v", err, logs.All())

@@ -160,7 +160,7 @@ func newEtcdVersion(name, version string) *cobra.Command {
 		Short: "Print the version of " + name + " whose commands and flags this program has",
 		Run: func(cmd *cobra.Command, _ []string) {
 			minor := version[:strings.LastIndex(version, ".")]
-			fmt.Fprintf(cmd.OutOrStdout(), "%s version: %s\nAPI version: %s\n", name, version, minor) //nolint:errcheck // there is no other place to report it
+			fmt.Fprintf(cmd.OutOrStdout(), "%s version: %s\nAPI version: %s\n", name, version, minor) // there is no other place to report an error
 		},
 	}
 }

@@ -155,7 +155,7 @@ func newDel(s *settings) *cobra.Command {
 
 // warnRange says which range of keys will be deleted, and waits, so that users who meant two keys can interrupt it.
 func warnRange(ctx context.Context, w io.Writer, key, end string) error {
-	fmt.Fprintf(w, "Deleting all keys from %q to before %q in 2 s, unless you press ^C. With --range, this begins at once.\n", key, end) //nolint:errcheck // the wait does not depend on it
+	fmt.Fprintf(w, "Deleting all keys from %q to before %q in 2 s, unless you press ^C. With --range, this begins at once.\n", key, end) // error ignored: the wait does not depend on it
 	return exit.OrInterrupted(ctx, backoff.Sleep(ctx, 2*time.Second))
 }
 

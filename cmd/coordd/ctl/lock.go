@@ -308,7 +308,7 @@ func closeSession(session *concurrency.Session, p *output.Printer, err error) {
 	}
 	if err := session.Close(); err != nil {
 		text, _ := exit.Explain(err)
-		fmt.Fprintf(p.ErrOut, "Cannot release the session, so others may have to wait for up to %v: %s\n", session.TTL(), text) //nolint:errcheck // there is no other place to report it
+		fmt.Fprintf(p.ErrOut, "Cannot release the session, so others may have to wait for up to %v: %s\n", session.TTL(), text) // there is no other place to report an error
 	}
 }
 

@@ -93,7 +93,7 @@ func TestTopCountsWaiters(t *testing.T) {
 				concurrency.NewMutex(s, "plain"), concurrency.NewRWMutex(s, "readers").Reader(),
 				concurrency.NewSemaphore(s, "two", 2, concurrency.WithLockDelay(time.Second)),
 			} {
-				go m.Lock(ctx) //nolint:errcheck // ends with the session
+				go m.Lock(ctx) // error ignored: ends with the session
 			}
 		}
 		l.wait(time.Second)

@@ -114,7 +114,7 @@ func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client,
 	if err != nil {
 		return err
 	}
-	defer to.Close() //nolint:errcheck // always returns nil
+	defer to.Close() // always returns nil
 	if err := s.reach(ctx, from); err != nil {
 		return fmt.Errorf("the source does not respond: %w", err)
 	}
@@ -153,7 +153,7 @@ func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client,
 			}
 			return err
 		case t := <-troubles:
-			fmt.Fprintln(p.ErrOut, t) //nolint:errcheck // there is no other place to report it
+			fmt.Fprintln(p.ErrOut, t) // there is no other place to report an error
 		case <-report.C:
 			done := m.Stats()
 			if err := p.Show(output.View{Simple: func(w *output.Lines) { w.Line("%d", done.Puts+done.Deletes) }, JSON: done}); err != nil {

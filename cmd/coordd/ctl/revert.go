@@ -186,7 +186,7 @@ func (r *reverting) errBeforeFirstChange() error {
 
 // from runs the command with the old state from a file, and closes it.
 func (r *reverting) from(file *revert.Snapshot) error {
-	defer file.Close() //nolint:errcheck // only read
+	defer file.Close() // it was only read, so an error loses nothing
 	r.request.Snapshot = file
 	return r.s.follow(r.cmd, r.run)
 }
@@ -296,7 +296,7 @@ func (r *reverting) confirm(plan *revert.Plan) error {
 	if r.yes {
 		return nil
 	}
-	fmt.Fprintf(r.cmd.ErrOrStderr(), "Change %s? [y/N] ", keyCount(plan.Changes())) //nolint:errcheck // the default is no
+	fmt.Fprintf(r.cmd.ErrOrStderr(), "Change %s? [y/N] ", keyCount(plan.Changes())) // error ignored: the default is no
 	answer, err := terminal.ReadLine(r.cmd)
 	if answer = strings.ToLower(strings.TrimSpace(answer)); err == nil && answer != "y" && answer != "yes" {
 		return fmt.Errorf("the %s was not confirmed, and nothing was written", r.cmd.Name())

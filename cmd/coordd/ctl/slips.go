@@ -73,7 +73,7 @@ func (s *settings) lacksPrefix(ctx context.Context, prefix string) bool {
 	if err != nil {
 		return false
 	}
-	defer c.Close() //nolint:errcheck // always returns nil
+	defer c.Close() // always returns nil
 	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
 	defer cancel()
 	r, err := c.Get(ctx, prefix, client.WithPrefix(), client.WithCountOnly(), client.WithSerializable())

@@ -158,7 +158,7 @@ func (s *settings) receiveSnapshot(
 	if err != nil {
 		return "", err
 	}
-	defer snap.Close() //nolint:errcheck // always returns nil
+	defer snap.Close() // always returns nil
 	p := terminal.NewProgress(cmd)
 	defer p.End()
 	receive := func(w io.Writer) error {

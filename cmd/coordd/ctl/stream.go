@@ -86,7 +86,7 @@ func (cn *connection) reportConnection(ctx context.Context, c *client.Client, p 
 			exit.Write(p.ErrOut, "no member responds, trying again: ", err, "")
 			lost = true
 		case !now && lost:
-			fmt.Fprintln(p.ErrOut, "a member responds again") //nolint:errcheck // as above
+			fmt.Fprintln(p.ErrOut, "a member responds again") // there is no other place to report an error
 			lost = false
 		}
 	}

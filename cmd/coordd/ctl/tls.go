@@ -123,13 +123,13 @@ func (cn *connection) probeTLS(endpoint string) (hasTLS, hasSecret bool) {
 	host, _, _ := net.SplitHostPort(address) // the dial has checked it
 	conn := tls.Client(raw, &tls.Config{
 		ServerName:         host,
-		InsecureSkipVerify: true, //nolint:gosec // nothing is sent over this connection
+		InsecureSkipVerify: true, // nothing is sent over this connection
 		VerifyConnection: func(state tls.ConnectionState) error {
 			hasSecret = secret.ServerSecret(state.PeerCertificates[0]) != ""
 			return nil
 		},
 	})
-	defer conn.Close() //nolint:errcheck // nothing was written
+	defer conn.Close() // error ignored: nothing was written
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return strings.Contains(err.Error(), "remote error: tls: "), hasSecret // a server that requires a client certificate
 	}

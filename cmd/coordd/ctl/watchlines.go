@@ -62,15 +62,15 @@ func (s *settings) watchLines(ctx context.Context, c *client.Client, p *output.P
 					return err
 				}
 				if err != nil {
-					fmt.Fprintf(p.ErrOut, "Invalid command %s (%v)\n", line, err) //nolint:errcheck // there is no other place to report it
+					fmt.Fprintf(p.ErrOut, "Invalid command %s (%v)\n", line, err) // there is no other place to report an error
 					continue
 				}
 				watchers = append(watchers, w)
 				go func() { report(follow()) }()
 			case err != nil:
-				fmt.Fprintf(p.ErrOut, "Invalid command %s (%v)\n", line, err) //nolint:errcheck // as above
+				fmt.Fprintf(p.ErrOut, "Invalid command %s (%v)\n", line, err) // there is no other place to report an error
 			default:
-				fmt.Fprintf(p.ErrOut, "Invalid command %s (use watch or progress)\n", line) //nolint:errcheck // as above
+				fmt.Fprintf(p.ErrOut, "Invalid command %s (use watch or progress)\n", line) // there is no other place to report an error
 			}
 		}
 	}

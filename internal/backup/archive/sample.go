@@ -114,13 +114,13 @@ func (a *Archive) findEnd(ctx context.Context, b Base) error {
 	if err != nil {
 		return err
 	}
-	defer r.Close() //nolint:errcheck // only read
+	defer r.Close() // it was only read, so an error loses nothing
 	switch whole := r.(type) {
 	case *dirFile:
 		_, err = whole.file.Seek(b.Size-chunkEnd, io.SeekStart)
 	case Resumer:
 		if r, err = whole.Resume(ctx, b.Size-chunkEnd); err == nil {
-			defer r.Close() //nolint:errcheck // only read
+			defer r.Close() // it was only read, so an error loses nothing
 		}
 	default:
 		_, err = io.CopyN(io.Discard, r, b.Size-chunkEnd)

@@ -199,7 +199,7 @@ func (c *Catalog) Discard(ctx context.Context, p *Period) (int, error) {
 		}
 	}
 	if len(others) == 0 {
-		defer c.Prune(ctx, p.End().Origin) //nolint:errcheck // the leader reports what is left
+		defer c.Prune(ctx, p.End().Origin) // error ignored: the leader reports what is left
 	}
 	return c.removeAll(ctx, bases, logs, notes)
 }

@@ -49,7 +49,7 @@ func (c *Connector) Dial(ctx context.Context, address string) (net.Conn, error) 
 	if c.life.Err() != nil {
 		c.dials.Drop()
 	}
-	if err == context.DeadlineExceeded { //nolint:errorlint // an error that wraps it names the address already
+	if err == context.DeadlineExceeded { // an error that wraps it names the address already
 		err = fmt.Errorf("dial tcp %s: %w", address, os.ErrDeadlineExceeded)
 	}
 	if err != nil {

@@ -56,7 +56,7 @@ func (o owner) give(dir string) error {
 	if err != nil {
 		return err
 	}
-	defer root.Close() //nolint:errcheck // Nothing is written through it.
+	defer root.Close() // error ignored: Nothing is written through it.
 	return fs.WalkDir(root.FS(), filepath.Base(dir), func(path string, _ fs.DirEntry, err error) error {
 		if err != nil {
 			return err

@@ -128,7 +128,7 @@ func (s *Source) readTables() error {
 	if err != nil {
 		return err
 	}
-	defer b.Close() //nolint:errcheck // The file is only read.
+	defer b.Close() // error ignored: The file is only read.
 	s.Revision = revisionOf(b)
 	s.join(b.Position())
 	members, err := member.Open(b)

@@ -119,7 +119,7 @@ func (s *swap) run(build func(staged datadir.Dir) error) error {
 	if err != nil {
 		return err
 	}
-	defer lock.Close() //nolint:errcheck // The end of the process releases it, too.
+	defer lock.Close() // error ignored: The end of the process releases it, too.
 	if now, _ := os.Stat(s.dir.Member()); (now != nil || s.old != nil) && !os.SameFile(now, s.old) {
 		return refuse(guardRunning, "another process has changed %s meanwhile: repeat the command", s.dir.Root)
 	}
@@ -211,7 +211,7 @@ func resume(d datadir.Dir, dryRun bool) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	defer lock.Close() //nolint:errcheck // The end of the process releases it, too.
+	defer lock.Close() // error ignored: The end of the process releases it, too.
 	if !exists(path) {
 		return false, refuse(guardRunning, "another process has changed %s meanwhile: repeat the command", d.Root)
 	}

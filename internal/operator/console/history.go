@@ -50,7 +50,7 @@ func (v *visit) history(ctx context.Context, q *query) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer c.Close() //nolint:errcheck // returns nil
+	defer c.Close() // returns nil
 	s := &historySearch{
 		visit:   v,
 		sets:    keySets(r.Scope, c),

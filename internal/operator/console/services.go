@@ -80,7 +80,7 @@ func (v *visit) withSearch(ctx context.Context, f func(*servicelist.Search) (any
 	if err != nil {
 		return nil, err
 	}
-	defer c.Close() //nolint:errcheck // always returns nil
+	defer c.Close() // always returns nil
 	return f(&servicelist.Search{
 		Client:  c,
 		Now:     time.Now(),

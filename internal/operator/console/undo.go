@@ -116,7 +116,7 @@ func (v *visit) revert(ctx context.Context, q *query, w http.ResponseWriter, dry
 	if err != nil {
 		return err
 	}
-	defer c.Close() //nolint:errcheck // returns nil
+	defer c.Close() // returns nil
 	u.write()
 	for i, keys := range keySets(sc, c) {
 		if err := u.run(ctx, keys, func(part float64) float64 { return (float64(i) + part) / float64(len(sc)) }); err != nil {

@@ -55,7 +55,7 @@ func newEndpoint(t *testing.T) *endpoint {
 	e, s := &endpoint{address: l.Addr().String()}, grpc.NewServer()
 	services.RegisterDiagnosticsServer(s, e)
 	services.RegisterKVServer(s, e)
-	go s.Serve(l) //nolint:errcheck // ends with Stop
+	go s.Serve(l) // error ignored: ends with Stop
 	t.Cleanup(s.Stop)
 	return e
 }

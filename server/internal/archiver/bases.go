@@ -110,7 +110,7 @@ func (s *session) tryBase(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer image.Close() //nolint:errcheck // only read
+	defer image.Close() // it was only read, so an error loses nothing
 	b := archive.Base{Revision: revision, UnixMs: s.Member.Now().UnixMilli(), Recipients: s.Archive.Recipients}
 	entries, err := s.Member.ReadApplied(ctx, image.Position().Index, 0)
 	if err != nil && !errors.Is(err, raftnode.ErrGone) {

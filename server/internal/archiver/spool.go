@@ -67,8 +67,8 @@ func (s *session) uploadCopy(ctx context.Context, b archive.Base, image *backend
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name()) //nolint:errcheck // or the next start does
-	defer f.Close()           //nolint:errcheck // the file is not needed any more
+	defer os.Remove(f.Name()) // error ignored: or the next start does
+	defer f.Close()           // error ignored: the file is not needed any more
 	size, copied := image.Size(), &spool{f, pace.Flusher{Sync: f.Sync}, s.Member}
 	packed := s2.NewWriter(copied, s2.WriterConcurrency(1))
 	if _, err = image.WriteTo(packed); err == nil {

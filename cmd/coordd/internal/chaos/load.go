@@ -74,7 +74,7 @@ func unreadable(prefix string, err error) error {
 
 // close ends the load, and deletes its keys.
 func (w *load) close() error {
-	defer w.client.Close() //nolint:errcheck // always returns nil
+	defer w.client.Close() // always returns nil
 	w.stop()
 	ctx, cancel := context.WithTimeout(context.Background(), callLimit)
 	defer cancel()

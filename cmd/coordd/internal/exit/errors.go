@@ -81,7 +81,7 @@ func WriteTersely(w io.Writer, err error) {
 	if call, ok := errors.AsType[*client.CallError](err); ok && call.Last != nil || errors.Is(err, client.ErrUnknownOutcome) {
 		_ = json.NewEncoder(w).Encode(map[string]string{"level": "warn", "msg": strings.Join(steps, "; ")}) // as below
 	}
-	fmt.Fprintln(w, "Error:", text) //nolint:errcheck // there is no other place to report it
+	fmt.Fprintln(w, "Error:", text) // there is no other place to report an error
 }
 
 // Write writes a line with the text of an error between two others, followed by lines with advice.
@@ -95,7 +95,7 @@ func Write(w io.Writer, before string, err error, after string) {
 	if hint := manual.Hint(fmt.Sprint(text, steps)); hint != "" {
 		steps = append(steps, hint)
 	}
-	fmt.Fprintln(w, strings.Join(append([]string{text}, steps...), "\n  ")) //nolint:errcheck // there is no other place to report it
+	fmt.Fprintln(w, strings.Join(append([]string{text}, steps...), "\n  ")) // there is no other place to report an error
 }
 
 // atEndpoint begins the advice that only names the endpoint.

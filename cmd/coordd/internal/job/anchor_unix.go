@@ -45,21 +45,21 @@ func startAnchor(s *setup) (socket *os.File, end func()) {
 	c.Env = []string{}
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: !s.OnTerminal}
 	err = c.Start()
-	theirs.Close() //nolint:errcheck // nothing was written
+	theirs.Close() // error ignored: nothing was written
 	if err != nil {
-		socket.Close() //nolint:errcheck // nothing was written
+		socket.Close() // error ignored: nothing was written
 		return nil, func() {}
 	}
-	io.ReadFull(socket, make([]byte, len(".\n"))) //nolint:errcheck // the guard notices if the anchor has ended
+	io.ReadFull(socket, make([]byte, len(".\n"))) // error ignored: the guard notices if the anchor has ended
 	target := c.Process.Pid
 	if !s.OnTerminal {
 		s.Anchor = target
 		target = -target
 	}
 	return socket, func() {
-		syscall.Kill(target, syscall.SIGKILL) //nolint:errcheck // it has ended
-		c.Wait()                              //nolint:errcheck // returns that it was killed
-		socket.Close()                        //nolint:errcheck // the anchor has ended
+		syscall.Kill(target, syscall.SIGKILL) // error ignored: it has ended
+		c.Wait()                              // error ignored: returns that it was killed
+		socket.Close()                        // error ignored: the anchor has ended
 	}
 }
 
@@ -97,7 +97,7 @@ func (w *witness) saw(s syscall.Signal) (saw, answered bool) {
 	if len(w.dots) > 0 { // a late answer to an earlier question
 		<-w.dots
 	}
-	w.socket.WriteString("\n") //nolint:errcheck // dots is closed
+	w.socket.WriteString("\n") // error ignored: dots is closed
 	select {
 	case _, answered = <-w.dots:
 	case <-time.After(answerTime):

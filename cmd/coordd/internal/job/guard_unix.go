@@ -107,8 +107,8 @@ func Guard() {
 
 // reportSessions sends an interim answer. It never waits, so a holder that does not read cannot delay a kill.
 func reportSessions(socket int, inner []int) {
-	text, _ := json.Marshal(answer{Interim: true, Inner: inner[:min(len(inner), maxReported)]}) //nolint:errcheck // numbers can be encoded
-	unix.Send(socket, text, unix.MSG_DONTWAIT)                                                  //nolint:errcheck // only matters if the guard is killed
+	text, _ := json.Marshal(answer{Interim: true, Inner: inner[:min(len(inner), maxReported)]}) // error ignored: numbers can be encoded
+	unix.Send(socket, text, unix.MSG_DONTWAIT)                                                  // error ignored: only matters if the guard is killed
 }
 
 // inherited returns the file of a descriptor from the holder, and hides it from the command. It returns nil for 0.
@@ -120,7 +120,7 @@ func inherited(fd int) *os.File {
 	return os.NewFile(uintptr(fd), "socket")
 }
 
-func warn(text string) { fmt.Fprintln(os.Stderr, "Warning:", text) } //nolint:errcheck // there is no other place
+func warn(text string) { fmt.Fprintln(os.Stderr, "Warning:", text) } // there is no other place to report an error
 
 // guard decides when the processes of a job are asked to end, and when they are killed.
 type guard struct {
@@ -263,7 +263,7 @@ func (g *guard) run(c *exec.Cmd) error {
 		}
 	}
 	if g.job.command == 0 {
-		c.Wait() //nolint:errcheck // the command was reaped, so this only finishes copying its output
+		c.Wait() // error ignored: the command was reaped, so this only finishes copying its output
 	}
 	return nil
 }

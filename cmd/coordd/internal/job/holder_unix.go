@@ -36,7 +36,7 @@ type instant int64
 
 func now() instant {
 	var t unix.Timespec
-	unix.ClockGettime(unix.CLOCK_MONOTONIC, &t) //nolint:errcheck // every system has this clock
+	unix.ClockGettime(unix.CLOCK_MONOTONIC, &t) // error ignored: every system has this clock
 	return instant(t.Nano())
 }
 

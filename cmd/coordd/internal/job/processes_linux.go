@@ -27,12 +27,12 @@ func adoptIfChildless() bool {
 
 // stopAdopting undoes adoptOrphans.
 func stopAdopting() {
-	unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0) //nolint:errcheck // setting it has worked
+	unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0) // error ignored: setting it has worked
 }
 
 // setName sets the name of this process in ps, which would be the last part of runningProgram.
 func setName(name string) {
-	os.WriteFile("/proc/self/comm", []byte(name), 0) //nolint:errcheck // the job is guarded under any name
+	os.WriteFile("/proc/self/comm", []byte(name), 0) // error ignored: the job is guarded under any name
 }
 
 func dyingWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
@@ -47,8 +47,8 @@ func processTable() (pids []int, read func(int) process) {
 	if err != nil {
 		return nil, nil
 	}
-	defer dir.Close()               //nolint:errcheck // only read
-	names, _ := dir.Readdirnames(0) //nolint:errcheck // see tree.runs
+	defer dir.Close()               // it was only read, so an error loses nothing
+	names, _ := dir.Readdirnames(0) // error ignored: see tree.runs
 	for _, name := range names {
 		pids = append(pids, number(name))
 	}
@@ -60,8 +60,8 @@ func processTable() (pids []int, read func(int) process) {
 	return slices.Compact(pids), func(pid int) process {
 		p := readProcess(pid)
 		if p.pid == 0 && slices.Contains(children, pid) {
-			group, _ := unix.Getpgid(pid)  //nolint:errcheck // it was not reaped
-			session, _ := unix.Getsid(pid) //nolint:errcheck // it was not reaped
+			group, _ := unix.Getpgid(pid)  // error ignored: it was not reaped
+			session, _ := unix.Getsid(pid) // error ignored: it was not reaped
 			return process{
 				pid:     pid,
 				parent:  os.Getpid(),
@@ -95,9 +95,9 @@ func descendantTable() (pids []int, read func(int) process) {
 
 // childrenOf returns the ids of the children of a process.
 func childrenOf(parent int) (pids []int) {
-	lists, _ := filepath.Glob("/proc/" + strconv.Itoa(parent) + "/task/*/children") //nolint:errcheck // the pattern is correct
+	lists, _ := filepath.Glob("/proc/" + strconv.Itoa(parent) + "/task/*/children") // error ignored: the pattern is correct
 	for _, list := range lists {
-		text, _ := os.ReadFile(list) //nolint:errcheck // see tree.runs
+		text, _ := os.ReadFile(list) // error ignored: see tree.runs
 		for id := range strings.FieldsSeq(string(text)) {
 			pids = append(pids, number(id))
 		}
@@ -108,12 +108,12 @@ func childrenOf(parent int) (pids []int) {
 // readProcess returns the entry of a process, or zero.
 func readProcess(pid int) process {
 	// The format is "pid (name) state parent group session terminal ...". The name may contain any character.
-	stat, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat") //nolint:errcheck // the process has ended
+	stat, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat") // error ignored: the process has ended
 	f := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 	if len(f) < 20 {
 		return process{}
 	}
-	start, _ := strconv.ParseUint(f[19], 10, 64) //nolint:errcheck // the kernel writes a number
+	start, _ := strconv.ParseUint(f[19], 10, 64) // error ignored: the kernel writes a number
 	return process{
 		pid:          pid,
 		parent:       number(f[1]),
@@ -128,13 +128,13 @@ func readProcess(pid int) process {
 }
 
 func number(text string) int {
-	n, _ := strconv.Atoi(text) //nolint:errcheck // no process has the id 0
+	n, _ := strconv.Atoi(text) // error ignored: no process has the id 0
 	return n
 }
 
 // signal reports whether it has sent s. It spares another process that has got the id meanwhile.
 func (p process) signal(s syscall.Signal) bool {
-	handle, _ := os.FindProcess(p.pid) //nolint:errcheck // cannot fail on Unix
-	defer handle.Release()             //nolint:errcheck // cannot fail on Unix
+	handle, _ := os.FindProcess(p.pid) // cannot fail on Unix
+	defer handle.Release()             // cannot fail on Unix
 	return readProcess(p.pid).start == p.start && handle.Signal(s) == nil
 }

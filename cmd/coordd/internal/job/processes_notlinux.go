@@ -27,7 +27,7 @@ func dyingWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{} }
 
 // processTable returns the ids of all processes, and a function that returns the entry for an id.
 func processTable() (pids []int, read func(int) process) {
-	out, _ := exec.Command("ps", "-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid=", "-o", "stat=").Output() //nolint:errcheck // see tree.runs
+	out, _ := exec.Command("ps", "-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid=", "-o", "stat=").Output() // error ignored: see tree.runs
 	all := map[int]process{}
 	for line := range strings.Lines(string(out)) {
 		var p process

@@ -16,9 +16,9 @@ func Run(ctx, held context.Context, c *exec.Cmd, _ Limits) (Result, error) {
 	if err := c.Start(); err != nil {
 		return Result{}, err
 	}
-	kill := func() { c.Process.Kill() } //nolint:errcheck // Wait returns only after its end
+	kill := func() { c.Process.Kill() } // error ignored: Wait returns only after its end
 	defer context.AfterFunc(ctx, kill)()
 	defer context.AfterFunc(held, kill)()
-	c.Wait() //nolint:errcheck // ProcessState has the result
+	c.Wait() // error ignored: ProcessState has the result
 	return Result{Code: c.ProcessState.ExitCode(), Asked: ctx.Err() != nil}, nil
 }

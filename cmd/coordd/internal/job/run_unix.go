@@ -25,7 +25,7 @@ func Run(ctx, held context.Context, c *exec.Cmd, limits Limits) (r Result, err e
 	relayed := make(chan os.Signal, maxRelayed)
 	defer signal.Stop(relayed)
 	if tty := openTerminal(); tty != nil {
-		defer tty.Close() //nolint:errcheck // nothing was written
+		defer tty.Close() // error ignored: nothing was written
 		s.OnTerminal = true
 		s.NoSIGINT = startedWithoutSIGINT
 		signal.Reset(syscall.SIGINT, syscall.SIGQUIT) // the command decides what ^C and ^\ mean
@@ -71,7 +71,7 @@ func Run(ctx, held context.Context, c *exec.Cmd, limits Limits) (r Result, err e
 func killAdopted(held context.Context, s setup, inner []int) Result {
 	g := newGuard(s, nil)
 	g.job = tree{guard: s.Holder, inner: inner, adopts: true}
-	g.job.session, _ = unix.Getsid(0) //nolint:errcheck // cannot fail for the calling process
+	g.job.session, _ = unix.Getsid(0) // cannot fail for the calling process
 	if g.lost = held.Done(); g.poll(g.kill) {
 		g.Doubt = ""
 	}
@@ -97,7 +97,7 @@ func runGuarded(
 	if err != nil {
 		return answer{}, err
 	}
-	defer socket.Close() //nolint:errcheck // the guard has ended
+	defer socket.Close() // error ignored: the guard has ended
 	catchStops(relayed)  // not earlier, or the command would not inherit that they are ignored
 	answered := make(chan error)
 	var a answer
@@ -113,7 +113,7 @@ func runGuarded(
 			m.Signal = int64(syscall.SIGTERM)
 		case <-kill:
 			kill = nil
-			syscall.Shutdown(int(socket.Fd()), syscall.SHUT_WR) //nolint:errcheck // the guard has ended
+			syscall.Shutdown(int(socket.Fd()), syscall.SHUT_WR) // error ignored: the guard has ended
 		case err := <-answered:
 			if ended := c.Wait(); err != nil {
 				doubt := fmt.Sprintf("the process that guarded it has ended (%v)", ended)
@@ -124,8 +124,8 @@ func runGuarded(
 			return a, nil
 		}
 		m.Until = instantOf(s.ValidUntil())
-		binary.Write(socket, binary.NativeEndian, m) //nolint:errcheck // the guard has ended, or the lock is lost
-		c.Process.Signal(syscall.SIGCONT)            //nolint:errcheck // only matters if somebody has stopped the guard
+		binary.Write(socket, binary.NativeEndian, m) // error ignored: the guard has ended, or the lock is lost
+		c.Process.Signal(syscall.SIGCONT)            // error ignored: only matters if somebody has stopped the guard
 	}
 }
 
@@ -143,25 +143,25 @@ func (a *answer) receive(socket *os.File) error {
 func startGuard(c *exec.Cmd, s setup, anchor *os.File) (*os.File, error) {
 	defer func() {
 		for _, f := range c.ExtraFiles {
-			f.Close() //nolint:errcheck // nothing was written
+			f.Close() // error ignored: nothing was written
 		}
 	}()
 	ours, theirs, err := socketPair()
 	if err != nil {
 		return nil, err
 	}
-	defer theirs.Close() //nolint:errcheck // nothing was written
+	defer theirs.Close() // error ignored: nothing was written
 	if s.Socket, err = pass(c, theirs); err == nil && anchor != nil {
 		s.AnchorSocket, err = pass(c, anchor)
 	}
 	if err == nil {
 		s.Until = instantOf(s.ValidUntil())
-		text, _ := json.Marshal(s) //nolint:errcheck // numbers can be encoded
+		text, _ := json.Marshal(s) // error ignored: numbers can be encoded
 		c.Path, c.Args = guardProgram, append([]string{guardName, guardFlag, string(text), c.Path}, c.Args...)
 		err = c.Start()
 	}
 	if err != nil {
-		ours.Close() //nolint:errcheck // nothing was written
+		ours.Close() // error ignored: nothing was written
 		return nil, err
 	}
 	return ours, nil

@@ -51,14 +51,14 @@ func (t *terminal) move(from, to int) bool {
 // belong to another program, and are left alone.
 func (t *terminal) saveModes(c *exec.Cmd) (restore func()) {
 	ours := func() bool {
-		home, _ := unix.Getpgid(0) //nolint:errcheck // cannot fail for the calling process
+		home, _ := unix.Getpgid(0) // cannot fail for the calling process
 		return isTerminal(c.Stdin) && isTerminal(c.Stdout) && t.foreground() == home
 	}
 	modes, err := term.GetState(t.fd)
 	saved := err == nil && ours()
 	return func() {
 		if saved && ours() {
-			term.Restore(t.fd, modes) //nolint:errcheck // the terminal has hung up
+			term.Restore(t.fd, modes) // error ignored: the terminal has hung up
 		}
 	}
 }
@@ -101,7 +101,7 @@ func newControl(s setup, job *tree) control {
 
 func (c *control) close() {
 	if c.tty != nil {
-		c.tty.Close() //nolint:errcheck // nothing was written
+		c.tty.Close() // error ignored: nothing was written
 	}
 }
 
@@ -183,8 +183,8 @@ func (c *control) stopped(s syscall.Signal) {
 	case s != syscall.SIGSTOP:
 		// Nobody would continue the job, as under "ssh -t". The kernel stops no such group, but has taken the guard
 		// for a shell. So the guard leaves the session, which the leader of a group cannot do.
-		unix.Setpgid(0, c.job.home) //nolint:errcheck // then the job is continued after each stop
-		unix.Setsid()               //nolint:errcheck // likewise
+		unix.Setpgid(0, c.job.home) // error ignored: then the job is continued after each stop
+		unix.Setsid()               // error ignored: then the job is continued after each stop
 		// The job may end before the holder has relayed the ^Z, so the rest of the home group cannot wait for that.
 		c.continueHome()
 		c.job.signal(syscall.SIGCONT, nobody)
@@ -206,7 +206,7 @@ func (c *control) signalHolder(s syscall.Signal, group bool) {
 		target = -c.holder
 	}
 	if os.Getppid() == c.holder { // otherwise it has died, and another process may have its id
-		syscall.Kill(target, s) //nolint:errcheck // it has just died
+		syscall.Kill(target, s) // error ignored: it has just died
 	}
 }
 

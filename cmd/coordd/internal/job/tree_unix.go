@@ -46,8 +46,8 @@ type tree struct {
 
 // start starts the command. A guard leaves the home group before that, unless the command can only inherit the group.
 func (t *tree) start(c *exec.Cmd, s setup) error {
-	t.home, _ = unix.Getpgid(0)   //nolint:errcheck // cannot fail for the calling process
-	t.session, _ = unix.Getsid(0) //nolint:errcheck // cannot fail for the calling process
+	t.home, _ = unix.Getpgid(0)   // cannot fail for the calling process
+	t.session, _ = unix.Getsid(0) // cannot fail for the calling process
 	c.SysProcAttr = dyingWithParent()
 	c.SysProcAttr.Setpgid = true
 	c.SysProcAttr.Pgid = s.Anchor
@@ -56,9 +56,9 @@ func (t *tree) start(c *exec.Cmd, s setup) error {
 		c.SysProcAttr.Pgid = t.home
 	}
 	if t.guard != 0 && c.SysProcAttr.Setpgid {
-		unix.Setpgid(0, 0) //nolint:errcheck // only fails for the leader of a session
+		unix.Setpgid(0, 0) // only fails for the leader of a session
 	} else if t.guard != 0 {
-		defer unix.Setpgid(0, 0) //nolint:errcheck // only fails for the leader of a session
+		defer unix.Setpgid(0, 0) // only fails for the leader of a session
 	}
 	if err := c.Start(); err != nil {
 		return err
@@ -181,13 +181,13 @@ func (t *tree) signal(s syscall.Signal, spare func(process) bool) map[int]bool {
 			continue
 		}
 		// Without a table, only the anchor's group and the command are known. The command may lead a group.
-		group, _ := unix.Getpgid(t.command) //nolint:errcheck // it was not reaped
+		group, _ := unix.Getpgid(t.command) // error ignored: it was not reaped
 		if t.anchor != 0 && !spare(process{group: t.anchor}) {
-			syscall.Kill(-t.anchor, s) //nolint:errcheck // the guard checks the effect
+			syscall.Kill(-t.anchor, s) // error ignored: the guard checks the effect
 		}
 		apart := t.command != 0 && (t.anchor == 0 || group != t.anchor)
 		if apart && !spare(process{group: group}) && syscall.Kill(-t.command, s) != nil {
-			syscall.Kill(t.command, s) //nolint:errcheck // the guard checks the effect
+			syscall.Kill(t.command, s) // error ignored: the guard checks the effect
 		}
 	}
 	return seen

@@ -54,7 +54,7 @@ func atSocket[T any](dir string, open func(network, address string) (T, error)) 
 		if err := os.Symlink(dir, link); err != nil {
 			return *new(T), err
 		}
-		defer os.Remove(link) //nolint:errcheck // the result does not depend on it
+		defer os.Remove(link) // error ignored: the result does not depend on it
 		dir = link
 	}
 	return open("unix", filepath.Join(dir, socketFile))
@@ -79,7 +79,7 @@ func (s *supervisor) listen() (accept, stop func()) {
 
 // serve answers the request of a connection. It acquires the mutex.
 func (s *supervisor) serve(conn net.Conn) {
-	defer conn.Close() //nolint:errcheck // the sender notices a missing reply
+	defer conn.Close() // error ignored: the sender notices a missing reply
 	q, r := Request{}, Reply{}
 	err := json.NewDecoder(conn).Decode(&q)
 	late := fmt.Errorf("a member does not serve after %v: see the logs in %s", requestLimit, s.Dir)
@@ -108,7 +108,7 @@ func Do(ctx context.Context, dir string, q Request) (r Reply, err error) {
 		return r, fmt.Errorf("no local cluster of this user runs in %s: start one with coordd cluster, "+
 			"or name its directory with --data-dir (%w)", dir, err)
 	}
-	defer conn.Close() //nolint:errcheck // the reply was read
+	defer conn.Close() // error ignored: the reply was read
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	if err := cmp.Or(json.NewEncoder(conn).Encode(q), json.NewDecoder(conn).Decode(&r)); err != nil {
 		return r, fmt.Errorf("the cluster in %s has stopped, and its terminal says why: %w", dir, err)
@@ -123,8 +123,8 @@ func Do(ctx context.Context, dir string, q Request) (r Reply, err error) {
 // these directories, and waits until they serve. The text of the reply says where their former data are.
 func (c Cluster) Restore(ctx context.Context, create func(datadir.Dir) error) (Reply, error) {
 	staged := "restore-" + rand.Text()[:8] + ".part"
-	defer os.RemoveAll(filepath.Join(c.Dir, staged))                   //nolint:errcheck // only a leftover
-	defer os.RemoveAll(filepath.Join(cmp.Or(c.WALDir, c.Dir), staged)) //nolint:errcheck // likewise
+	defer os.RemoveAll(filepath.Join(c.Dir, staged))                   // error ignored: only a leftover
+	defer os.RemoveAll(filepath.Join(cmp.Or(c.WALDir, c.Dir), staged)) // error ignored: only a leftover
 	for i := range c.Size {
 		if err := create(c.dataDir(i, staged)); err != nil {
 			return Reply{}, err

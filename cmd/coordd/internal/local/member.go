@@ -70,8 +70,8 @@ func runNode(ctx context.Context, flags []string, started chan<- *embed.Node) er
 	if err := cmp.Or(lockErr, err); err != nil {
 		return err
 	}
-	defer lock.Close() //nolint:errcheck // only read
-	defer closeLog()   //nolint:errcheck // the log is the place to report it
+	defer lock.Close() // it was only read, so an error loses nothing
+	defer closeLog()   // error ignored: the log is the place to report it
 	embed.Log(lg, loaded.Notes)
 	c.Logger = lg
 	c.ConsoleHandler = console.Handler

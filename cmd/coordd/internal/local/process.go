@@ -41,7 +41,7 @@ func startProcess(args []string, logFile string) (*process, error) {
 	if err := cmp.Or(pathErr, logErr); err != nil {
 		return nil, err
 	}
-	defer log.Close() //nolint:errcheck // the child has its own descriptor
+	defer log.Close() // error ignored: the child has its own descriptor
 	cmd := &exec.Cmd{
 		Path:        path,
 		Args:        args,

@@ -43,7 +43,7 @@ func Run(ctx context.Context, c Cluster, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	defer lock.Close() //nolint:errcheck // never written
+	defer lock.Close() // error ignored: never written
 	if c.TLS {
 		hosts := []string{"127.0.0.1", "localhost"}
 		t, err := transport.SelfSigned(absolute(filepath.Join(c.Dir, "tls")), hosts, 10*365*24*time.Hour, begin)

@@ -68,7 +68,7 @@ func TestStartsOnOnePortTakeTurns(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		first := must.Get(net.ListenPacket("udp", "127.0.0.1:0"))(t)
-		defer first.Close() //nolint:errcheck // never written
+		defer first.Close() // error ignored: never written
 		begin := time.Now()
 		takeTurn(first.LocalAddr().String())()
 		if waited := time.Since(begin); waited != lockLimit {

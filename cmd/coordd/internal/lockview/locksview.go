@@ -37,7 +37,7 @@ func (l *Listing) Show(p *output.Printer) error {
 		return err
 	}
 	if l.More > 0 && p.Format == "table" {
-		fmt.Fprintln(p.ErrOut, l.omitted()) //nolint:errcheck // there is no other place to report it
+		fmt.Fprintln(p.ErrOut, l.omitted()) // there is no other place to report an error
 	}
 	// A script on a large store without jobs and groups would get this note each time.
 	if l.Cut != "" && (len(l.Jobs)+len(l.Groups) > 0 || p.Attended()) && (p.Format == "simple" || p.Format == "table") {

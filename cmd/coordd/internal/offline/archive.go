@@ -142,7 +142,7 @@ func inScratch(parent string, f func(path string) error) error {
 	if err != nil {
 		return exit.OfFile(fmt.Errorf("cannot create a temporary directory: %w", err))
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // the result does not depend on it
+	defer os.RemoveAll(dir) // error ignored: the result does not depend on it
 	if err = f(filepath.Join(dir, "db")); errors.Is(err, syscall.ENOSPC) && parent == "" {
 		return exit.Advise(err, "set TMPDIR to a directory that has room for the data")
 	}

@@ -228,7 +228,7 @@ func clockOf(d datadir.Dir) apply.Clock {
 	if err != nil {
 		return "" // the member has started already
 	}
-	defer b.Close() //nolint:errcheck // only read
+	defer b.Close() // it was only read, so an error loses nothing
 	members, err := member.Open(b)
 	v := b.View()
 	defer v.Release()

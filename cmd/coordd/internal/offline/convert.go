@@ -64,7 +64,7 @@ func (e *ForEtcd) Write(ctx context.Context, cmd *cobra.Command, path string, cr
 	if err != nil {
 		return exit.OfFile(fmt.Errorf("cannot create a temporary directory for %s: %w", path, err))
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // the result does not depend on it
+	defer os.RemoveAll(dir) // error ignored: the result does not depend on it
 	scratch := filepath.Join(dir, "db")
 	if err := create(scratch); err != nil {
 		return err

@@ -54,7 +54,7 @@ func (s *Settings) fileStatus(ctx context.Context, path string) (snapshot.Status
 	if err != nil {
 		return snapshot.Status{}, err
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close() // it was only read, so an error loses nothing
 	st, err := f.Status(ctx)
 	return st, exit.OrInterrupted(ctx, err)
 }
@@ -92,7 +92,7 @@ func (s *Settings) showPeerURLs(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close() // it was only read, so an error loses nothing
 	urls := f.PeerURLs()
 	return s.Printer(cmd).Show(output.View{
 		JSON: map[string][]string{"peer_urls": urls},
@@ -187,15 +187,15 @@ func (s *Settings) checkMember(cmd *cobra.Command, d datadir.Dir) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close() // it was only read, so an error loses nothing
 	last, found, err := d.CheckWAL()
 	if err != nil {
 		return err
 	}
 	if !found {
-		fmt.Fprintf(cmd.ErrOrStderr(), "no WAL of coordd in %s; if it is in another directory, add --wal-dir\n", d.WALDir()) //nolint:errcheck // there is no other place to report it
+		fmt.Fprintf(cmd.ErrOrStderr(), "no WAL of coordd in %s; if it is in another directory, add --wal-dir\n", d.WALDir()) // there is no other place to report an error
 	} else {
-		fmt.Fprintf(cmd.ErrOrStderr(), "the WAL in %s is correct up to entry %d\n", d.WALDir(), last) //nolint:errcheck // likewise
+		fmt.Fprintf(cmd.ErrOrStderr(), "the WAL in %s is correct up to entry %d\n", d.WALDir(), last) // there is no other place to report an error
 	}
 	return s.check(cmd, d.Root, d.Root)
 }
@@ -206,7 +206,7 @@ func (s *Settings) check(cmd *cobra.Command, path, plain string) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close() // it was only read, so an error loses nothing
 	if err := f.Check(cmd.Context()); err != nil {
 		return exit.OrInterrupted(cmd.Context(), err)
 	}
@@ -238,7 +238,7 @@ func NewHashKV(s *Settings) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		defer f.Close() //nolint:errcheck // only read
+		defer f.Close() // it was only read, so an error loses nothing
 		h, err := f.HashKV(cmd.Context(), *rev)
 		if err != nil {
 			return exit.OrInterrupted(cmd.Context(), err)
@@ -388,5 +388,5 @@ func Defragment(ctx context.Context, dir string, p *output.Printer) error {
 
 // WarnOfDamage names the damage that --force has accepted.
 func WarnOfDamage(cmd *cobra.Command, damage error) {
-	fmt.Fprintf(cmd.ErrOrStderr(), "Warning: %v\nContinuing because of --force. Keys and values may be wrong or missing.\n", damage) //nolint:errcheck // there is no other place to report it
+	fmt.Fprintf(cmd.ErrOrStderr(), "Warning: %v\nContinuing because of --force. Keys and values may be wrong or missing.\n", damage) // there is no other place to report an error
 }

@@ -139,7 +139,7 @@ func warnOfRevocations(cmd *cobra.Command, d datadir.Dir) {
 	if err != nil {
 		return // the member has started already
 	}
-	defer b.Close() //nolint:errcheck // only read
+	defer b.Close() // it was only read, so an error loses nothing
 	store, err := auth.Open(b)
 	if err != nil {
 		return // the start of the member reports it

@@ -30,7 +30,7 @@ func needsCertificate(path string) bool {
 	if err != nil {
 		return false
 	}
-	defer b.Close() //nolint:errcheck // only read
+	defer b.Close() // it was only read, so an error loses nothing
 	store, err := auth.Open(b)
 	if err != nil {
 		return false
@@ -63,7 +63,7 @@ func storedVoters(path string) (voters []*member.Member) {
 	if err != nil {
 		return nil
 	}
-	defer b.Close() //nolint:errcheck // only read
+	defer b.Close() // it was only read, so an error loses nothing
 	set, err := member.Open(b)
 	if err != nil {
 		return nil

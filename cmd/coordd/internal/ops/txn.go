@@ -55,7 +55,7 @@ func (s *script) checkRest() error {
 // readPart parses each line up to an empty one.
 func readPart[T any](s *script, title string, q quoting, parse func(line string) (T, error)) (all []T, _ error) {
 	if s.prompt != nil {
-		fmt.Fprintln(s.prompt, title) //nolint:errcheck // the transaction does not depend on the prompt
+		fmt.Fprintln(s.prompt, title) // error ignored: the transaction does not depend on the prompt
 	}
 	for {
 		begin := s.at + 1

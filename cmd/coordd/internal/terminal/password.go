@@ -96,13 +96,13 @@ func awaitChange(f *os.File, before *term.State) {
 // ReadHidden reads a password from the terminal f, without showing it. After an interrupt, the terminal shows
 // again what is typed.
 func ReadHidden(cmd *cobra.Command, f *os.File, question string) (string, error) {
-	fmt.Fprint(cmd.ErrOrStderr(), question) //nolint:errcheck // the user would see that it is missing
+	fmt.Fprint(cmd.ErrOrStderr(), question) // error ignored: the user would see that it is missing
 	before, err := term.GetState(int(f.Fd()))
 	if err != nil {
 		return "", exit.Errorf(exit.IO, "cannot read the password from the terminal: %w", err)
 	}
 	b, err := Await(cmd.Context(), func() ([]byte, error) { return term.ReadPassword(int(f.Fd())) })
-	fmt.Fprintln(cmd.ErrOrStderr()) //nolint:errcheck // see above
+	fmt.Fprintln(cmd.ErrOrStderr()) // error ignored: the user would see that it is missing
 	if cmd.Context().Err() != nil {
 		awaitChange(f, before)
 		if err := term.Restore(int(f.Fd()), before); err != nil {

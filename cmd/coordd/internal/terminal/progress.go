@@ -73,19 +73,19 @@ func (p *Progress) Update(done, size int64) {
 	if p.bar {
 		bar = fmt.Sprintf("[%-*s] ", barWidth, strings.Repeat("#", int(barWidth*done/max(size, done, 1))))
 	}
-	fmt.Fprintf(p.Out, "\r\x1b[K%s%3d %%  %s of %s%s  %s/s", bar, 100*done/max(size, 1), p.amount(uint64(done)), p.amount(uint64(size)), p.unit, rate) //nolint:errcheck // only information
+	fmt.Fprintf(p.Out, "\r\x1b[K%s%3d %%  %s of %s%s  %s/s", bar, 100*done/max(size, 1), p.amount(uint64(done)), p.amount(uint64(size)), p.unit, rate) // this output is only informational
 }
 
 // End removes the progress line.
 func (p *Progress) End() {
 	if p.last != p.begin {
-		fmt.Fprint(p.Out, "\r\x1b[K") //nolint:errcheck // only information
+		fmt.Fprint(p.Out, "\r\x1b[K") // this output is only informational
 	}
 }
 
 // Note writes a line to the standard error.
 func Note(cmd *cobra.Command, format string, args ...any) {
-	fmt.Fprintf(cmd.ErrOrStderr(), format+"\n", args...) //nolint:errcheck // there is no other place to report it
+	fmt.Fprintf(cmd.ErrOrStderr(), format+"\n", args...) // there is no other place to report an error
 }
 
 // Warn writes a warning, unless it is empty.

@@ -88,7 +88,7 @@ func readSections(path string) (map[string]section, error) {
 	if err != nil {
 		return all, err
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close() // it was only read, so an error loses nothing
 	text, err := io.ReadAll(io.LimitReader(f, maxProfileBytes))
 	if err != nil {
 		return all, err
