@@ -269,7 +269,7 @@ var never = []edge{
 	{
 		from: []string{"server/internal/request/applyloop"},
 		to:   []string{"server"},
-		why:  "the other parts of a member use the replica, and it knows none of them",
+		why:  "the other parts of a member use the apply loop, and it knows none of them",
 	},
 	{
 		from: []string{"mvcc"},
