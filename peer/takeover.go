@@ -67,9 +67,9 @@ func (t *Takeover) Fetch(ctx context.Context, url string, origin uint64, write f
 	return err
 }
 
-// Answer answers Info with card and Fetch with send. stop closes the listeners and all connections.
-func (t *Takeover) Answer(card func() (*peerpb.InfoResponse, error), send func(origin uint64, w io.Writer) error) (stop func() error) {
-	l := newLobby(takeoverHandler{card: card, send: send}, services.Peer_Info_FullMethodName, takingOver)
+// Answer answers Info with peerInfo and Fetch with send. stop closes the listeners and all connections.
+func (t *Takeover) Answer(peerInfo func() (*peerpb.InfoResponse, error), send func(origin uint64, w io.Writer) error) (stop func() error) {
+	l := newLobby(takeoverHandler{peerInfo: peerInfo, send: send}, services.Peer_Info_FullMethodName, takingOver)
 	for _, ln := range t.Listeners {
 		l.Serve(ln)
 	}
@@ -81,15 +81,15 @@ func (t *Takeover) Answer(card func() (*peerpb.InfoResponse, error), send func(o
 
 type takeoverHandler struct {
 	services.UnimplementedPeerServer
-	card func() (*peerpb.InfoResponse, error)
-	send func(origin uint64, w io.Writer) error
+	peerInfo func() (*peerpb.InfoResponse, error)
+	send     func(origin uint64, w io.Writer) error
 }
 
 func (h takeoverHandler) Info(_ context.Context, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
 	if r.Confirmed || r.Version != "" { // there is no leader yet, and no cluster to join
 		return nil, status.Error(codes.Unavailable, takingOver)
 	}
-	return h.card()
+	return h.peerInfo()
 }
 
 func (h takeoverHandler) Data(r *peerpb.DataRequest, s grpc.ServerStreamingServer[peerpb.SnapshotChunk]) error {

@@ -60,7 +60,7 @@ type ownCluster struct {
 
 func (s ownCluster) Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
 	c, err := s.Transport.Info(ctx, to, r)
-	if err == nil && c.MemberId == to && len(c.Takeover) == 0 && !c.Aside && s.place.Aside() == "" && s.place.Keeper.Foreign(c) {
+	if err == nil && c.MemberId == to && len(c.Takeover) == 0 && !c.Aside && s.place.Aside() == "" && s.place.Detector.Foreign(c) {
 		return nil, errors.New("a member of another cluster with the same ids answers at its address")
 	}
 	return c, err
@@ -83,7 +83,7 @@ func (n *Node) Waiting() string {
 
 // storeSnapshot stores the data file of the leader if it may replace that of this member.
 func (n *Node) storeSnapshot(ctx context.Context, meta *raftpb.SnapshotMetadata, size int64, data io.Reader) error {
-	if err := n.place.Keeper.Vouch(ctx, n.Leader()); err != nil {
+	if err := n.place.Detector.Vouch(ctx, n.Leader()); err != nil {
 		return err
 	}
 	return n.snapshots.store(ctx, meta, size, data)
@@ -91,7 +91,7 @@ func (n *Node) storeSnapshot(ctx context.Context, meta *raftpb.SnapshotMetadata,
 
 // fetchData is Transport.Data for a file that may replace that of this member.
 func (n *Node) fetchData(ctx context.Context, leader uint64, r *peerpb.DataRequest, store func(*raftpb.SnapshotMetadata, int64, io.Reader) error) error {
-	if err := n.place.Keeper.Vouch(ctx, leader); err != nil {
+	if err := n.place.Detector.Vouch(ctx, leader); err != nil {
 		return err
 	}
 	return n.transport.Data(ctx, leader, r, n.roomyStore(store))

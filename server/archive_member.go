@@ -34,11 +34,11 @@ func (m archivedMember) Leadership() (term uint64, vacant bool) {
 }
 
 func (m archivedMember) Origins() (own, parent uint64) {
-	return m.n.Origin(), m.n.place.Keeper.Card().GetPredecessor().GetOrigin()
+	return m.n.Origin(), m.n.place.Detector.Info().GetPredecessor().GetOrigin()
 }
 
 func (m archivedMember) Recovered() bool {
-	return m.n.place.Keeper.Card().GetPredecessor().GetRecovered()
+	return m.n.place.Detector.Info().GetPredecessor().GetRecovered()
 }
 
 func (m archivedMember) CatchUp(ctx context.Context) error { return m.n.reads.Wait(ctx) }

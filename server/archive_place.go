@@ -25,12 +25,12 @@ func (p archivedPlace) Noted(successors []archive.Successor) {
 	for _, s := range successors {
 		all = append(all, splitbrain.Successor(s))
 	}
-	p.n.place.Keeper.Noted(all)
+	p.n.place.Detector.Noted(all)
 }
 
 func (p archivedPlace) AwaitChoice(ctx context.Context) (archiver.Choice, bool) {
-	keeper := p.n.place.Keeper
-	c := keeper.AwaitChoice(ctx)
+	detector := p.n.place.Detector
+	c := detector.AwaitChoice(ctx)
 	if c == nil {
 		return archiver.Choice{}, false
 	}
@@ -45,7 +45,7 @@ func (p archivedPlace) AwaitChoice(ctx context.Context) (archiver.Choice, bool) 
 					To:       line.Until().UTC(),
 				})
 			}
-			keeper.Settle(c, outcome)
+			detector.Settle(c, outcome)
 		},
 	}, true
 }
@@ -58,7 +58,7 @@ func (p archivedPlace) Addresses() (all []string) {
 		dir, _ := filepath.Abs(p.n.cfg.DataDir)
 		return []string{machine + " " + dir}
 	}
-	urls := slices.Clone(p.n.place.Keeper.Card().PeerUrls) // an old disk may have come to a new machine
+	urls := slices.Clone(p.n.place.Detector.Info().PeerUrls) // an old disk may have come to a new machine
 	for _, m := range p.n.data.Members().Members() {
 		if !m.IsLearner {
 			urls = append(urls, m.PeerURLs...)

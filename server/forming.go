@@ -34,7 +34,7 @@ func (n *Node) blank(ctx context.Context, url string) (uint64, error) {
 // Found answers a member without data that looks for a cluster.
 func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 	if urls, err := member.ParsePeerURLs(q.GetInviterUrls()); err == nil && s.n.Revision() <= 1 { // it may have been founded just before
-		s.n.place.Keeper.Called(urls, false, false)
+		s.n.place.Detector.Called(urls, false, false)
 	}
 	if s.n.place.Aside() != "" { // the caller may join the other cluster, but must not found a third
 		return nil, status.Error(codes.Unavailable, "it has data, and stands aside for another cluster")
@@ -47,7 +47,7 @@ func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.F
 	if leader := s.n.members.Get(s.n.Leader()); leader != nil {
 		r.LeaderUrls = leader.PeerURLs
 	}
-	if info := s.n.place.Keeper.Card(); info.Leader != 0 {
+	if info := s.n.place.Detector.Info(); info.Leader != 0 {
 		for _, m := range info.Members {
 			r.ServedUrls = append(r.ServedUrls, m.PeerURLs...)
 		}
@@ -59,7 +59,7 @@ func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.F
 // with Config.Join, too. A member that replaces itself after damage needs no such setting, and neither does a
 // voter for which a rebuild waits.
 func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
-	if len(s.n.cfg.Join) == 0 && r.Replaces == 0 && !restored.Awaits(s.n.place.Keeper.Card(), r.PeerUrls) {
+	if len(s.n.cfg.Join) == 0 && r.Replaces == 0 && !restored.Awaits(s.n.place.Detector.Info(), r.PeerUrls) {
 		add := "coordd member add"
 		if r.Replica {
 			add += " --replica"

@@ -35,7 +35,7 @@ const (
 // Members lists and changes the members of the cluster. Any goroutine may call its methods.
 type Members struct {
 	changes    *membership.Changes
-	splitBrain *splitbrain.Keeper
+	splitBrain *splitbrain.Detector
 	leaving    atomic.Bool // see ExpectRemoval
 }
 
@@ -65,7 +65,7 @@ func (n *Node) newMembers(
 	place *admission.Place,
 ) *Members {
 	return &Members{
-		splitBrain: place.Keeper,
+		splitBrain: place.Detector,
 		changes: membership.NewChanges(members, membership.ChangeOptions{
 			Replicated:  proposal.ChangeLog{Proposer: proposer, Repeat: n.cfg.electionTimeout() / 2},
 			Leader:      leaderView{n},

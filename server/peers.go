@@ -58,11 +58,11 @@ func (n *Node) newTransport(
 		Store:      n.storeSnapshot,
 		Data:       n.newDataSource().Open,
 		Admit:      n.admitPeer,
-		Mute:       place.Keeper.Mute,
+		Mute:       place.Detector.Mute,
 		URLs:       place.PeerURLs,
 		Leader:     n.Leader,
 		Origin:     place.Origin.Get,
-		Called:     place.Keeper.Called,
+		Called:     place.Detector.Called,
 		Level:      n.FormatLevel,
 		Gone:       failover.ReportGone,
 		Dialing:    n.cfg.dialing(),
@@ -88,7 +88,7 @@ type raftEnd struct{ n *Node }
 // Step passes on the messages that package splitbrain allows. Another member may ask for the leadership, see
 // leadership.Handover.Depose.
 func (e raftEnd) Step(msgs []*raftpb.Message) {
-	if msgs = e.n.fitness.Receive(e.n.place.Keeper.Filter(msgs, e.n.Term)); len(msgs) == 0 {
+	if msgs = e.n.fitness.Receive(e.n.place.Detector.Filter(msgs, e.n.Term)); len(msgs) == 0 {
 		return
 	}
 	for _, m := range msgs {

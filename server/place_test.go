@@ -407,7 +407,7 @@ func TestAlarmWhileBothServe(t *testing.T) {
 			t.Helper()
 			c.eventually("alarm", func() error {
 				for _, n := range nodes {
-					if reason := n.place.Keeper.Split(); strings.Contains(reason, "two clusters serve") != want {
+					if reason := n.place.Detector.Split(); strings.Contains(reason, "two clusters serve") != want {
 						return fmt.Errorf("%s has the alarm %q", n.cfg.Name, reason)
 					}
 				}

@@ -13,16 +13,16 @@ import (
 // describeRebuild returns how the command rebuild has created this cluster, and which voters it still lacks. It returns
 // nil for other clusters.
 func (n *Node) describeRebuild() *coorddpb.Rebuild {
-	card := n.place.Keeper.Card()
-	if card.GetPredecessor().GetRebuild() == nil {
+	peerInfo := n.place.Detector.Info()
+	if peerInfo.GetPredecessor().GetRebuild() == nil {
 		return nil
 	}
-	r := proto.CloneOf(card.Predecessor.Rebuild)
+	r := proto.CloneOf(peerInfo.Predecessor.Rebuild)
 	if n.cfg.Expect > 0 && n.cfg.Expect >= len(n.cfg.Join) {
 		r.ExpectedVoters = min(r.ExpectedVoters, uint32(n.cfg.Expect))
 	}
-	voters := slices.DeleteFunc(slices.Clone(card.Members), (*rpcpb.Member).GetIsLearner)
-	r.Unfinished = restored.JoinedVoters(card) < r.ExpectedVoters
+	voters := slices.DeleteFunc(slices.Clone(peerInfo.Members), (*rpcpb.Member).GetIsLearner)
+	r.Unfinished = restored.JoinedVoters(peerInfo) < r.ExpectedVoters
 	for _, old := range r.Voters {
 		joined := slices.ContainsFunc(voters, func(m *rpcpb.Member) bool {
 			// All members may have the default name.

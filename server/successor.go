@@ -34,7 +34,7 @@ func (n *Node) invite(ctx context.Context) error {
 		return nil
 	}
 	former, wasReplica := map[string]founding.Address{}, false
-	for _, m := range n.place.Keeper.Card().Predecessor.GetMembers() {
+	for _, m := range n.place.Detector.Info().Predecessor.GetMembers() {
 		for _, url := range m.PeerURLs { // a copy at other addresses has none
 			former[url] = founding.Address{URL: url}
 			wasReplica = wasReplica || m.IsLearner && slices.Contains(n.place.Advertised(), url)

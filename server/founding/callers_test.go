@@ -21,17 +21,17 @@ const replicaURL = "http://replica:2380"
 
 // A lone founder hears a replica, which is then stopped for an hour.
 func TestCallerIsRemembered(t *testing.T) {
-	card := func(cluster uint64) *peerpb.FoundResponse {
+	peerInfo := func(cluster uint64) *peerpb.FoundResponse {
 		return &peerpb.FoundResponse{Member: &peerpb.FoundingMember{Id: 5, PeerUrls: []string{replicaURL}}, ClusterId: cluster, LeaderUrls: []string{replicaURL}}
 	}
 	for name, c := range map[string]struct {
 		returns *peerpb.FoundResponse
 		founds  bool
-	}{"recovered": {card(8), false}, "wiped": {card(0), true}} {
+	}{"recovered": {peerInfo(8), false}, "wiped": {peerInfo(0), true}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var answer atomic.Pointer[peerpb.FoundResponse]
-				answer.Store(card(7))
+				answer.Store(peerInfo(7))
 				called := time.Now().Add(3 * time.Second) // after the first round
 				f, err := New(Config{
 					PeerURLs: []string{"http://a:2380"}, Join: []string{"a:2380"}, Expect: 1, FS: vfs.NewMem(), Dir: "/",

@@ -24,9 +24,9 @@ func admit(own *Source, peers []peer, force bool) (a admission, err error) {
 	if a.cluster, err = findCluster(own, peers); err != nil {
 		return a, err
 	}
-	card := a.cluster.card
-	if a.cluster.belongsTo(own) && !own.record.ContradictsCard(card) {
-		listed := slices.ContainsFunc(card.Members, func(m *rpcpb.Member) bool { return m.ID == uint64(own.id) })
+	peerInfo := a.cluster.peerInfo
+	if a.cluster.belongsTo(own) && !own.record.ContradictsCard(peerInfo) {
+		listed := slices.ContainsFunc(peerInfo.Members, func(m *rpcpb.Member) bool { return m.ID == uint64(own.id) })
 		a.member = listed && (own.Running || own.Problem == "" && own.record.Aside == "")
 	}
 	if a.member || own.Empty {
@@ -50,7 +50,7 @@ func findCluster(own *Source, peers []peer) (peer, error) {
 		serving = meant
 	}
 	for _, p := range serving {
-		if first := serving[0]; p.card.ClusterId != first.card.ClusterId || p.card.Origin != first.card.Origin {
+		if first := serving[0]; p.peerInfo.ClusterId != first.peerInfo.ClusterId || p.peerInfo.Origin != first.peerInfo.Origin {
 			return peer{}, refuse(guardSeveral, "two clusters serve, that of %v and that of %v: "+
 				"stop all members of the one that you give up, and run `coordd rejoin` on their machines", first, p)
 		}
@@ -60,7 +60,7 @@ func findCluster(own *Source, peers []peer) (peer, error) {
 	}
 	answers := ""
 	for _, p := range peers {
-		if p.card == nil {
+		if p.peerInfo == nil {
 			answers += fmt.Sprintf("; %v does not answer: %s", p, p.unclear)
 		} else {
 			answers += fmt.Sprintf("; %v has no quorum", p)
@@ -74,14 +74,14 @@ func findCluster(own *Source, peers []peer) (peer, error) {
 // compare describes the writes of own that a cluster may lack. It refuses unless an operator has given them up.
 func compare(own *Source, cluster peer) (loss string, err error) {
 	const giveUp = "To give them up, add --force. The files are kept, and `coordd backup open` shows their keys"
-	rebuilt := cluster.card.GetPredecessor().GetRebuild()
+	rebuilt := cluster.peerInfo.GetPredecessor().GetRebuild()
 	committed, _ := cluster.committed()
 	loss = "any writes that only " + own.Path + " has"
 	switch {
 	case own.noWAL:
 		return loss, refuse(guardUnusable, "%s has a data file, but no WAL of coordd: add the member's --wal-dir, "+
 			"or mount its volume. If the WAL is lost, add --force", own.Path)
-	case cluster.belongsTo(own) && !own.record.ContradictsCard(cluster.card) && own.committed <= committed:
+	case cluster.belongsTo(own) && !own.record.ContradictsCard(cluster.peerInfo) && own.committed <= committed:
 		return "", nil
 	case slices.Contains(rebuilt.GetGivenUp(), own.Origin):
 		return loss + ", which the rebuild has given up", nil

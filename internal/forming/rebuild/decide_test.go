@@ -54,7 +54,7 @@ func released(s *Source)    { s.log = s.log[len(s.log)-1:] }
 
 // survivor returns a running member of the old cluster.
 func survivor(id, index uint64, serves bool) peer {
-	return peer{serves: serves, listed: true, card: &peerpb.InfoResponse{
+	return peer{serves: serves, listed: true, peerInfo: &peerpb.InfoResponse{
 		ClusterId: oldOrigin, Origin: oldOrigin, MemberId: id, AppliedIndex: index,
 		Members: []*rpcpb.Member{{ID: 1}, {ID: 2}, {ID: 3}},
 	}}
@@ -62,7 +62,7 @@ func survivor(id, index uint64, serves bool) peer {
 
 // successor returns a serving member of a cluster that was made from the data of an origin.
 func successor(of uint64, r *coorddpb.Rebuild) peer {
-	return peer{serves: true, card: &peerpb.InfoResponse{
+	return peer{serves: true, peerInfo: &peerpb.InfoResponse{
 		ClusterId: 99, Origin: 99, Predecessor: &peerpb.Predecessor{Origin: of, Rebuild: r},
 	}}
 }

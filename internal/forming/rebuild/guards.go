@@ -78,8 +78,8 @@ func (f *facts) checkAlone() error {
 	for _, p := range f.peers {
 		related := slices.ContainsFunc(f.sources, p.belongsTo) || slices.ContainsFunc(f.sources, p.replaces)
 		switch {
-		case p.card == nil || p.card.Aside || !related && (!p.listed || f.force):
-		case p.card.Predecessor != nil && !p.belongsTo(f.own) && (p.serves || p.replaces(f.own)):
+		case p.peerInfo == nil || p.peerInfo.Aside || !related && (!p.listed || f.force):
+		case p.peerInfo.Predecessor != nil && !p.belongsTo(f.own) && (p.serves || p.replaces(f.own)):
 			return refuse(guardRebuilt, "%v belongs to a cluster that was rebuilt or restored already: %s.\n"+
 				"To replace that cluster instead, stop all its members first", p, rejoin)
 		case p.serves:
@@ -89,7 +89,7 @@ func (f *facts) checkAlone() error {
 		}
 	}
 	const otherwise = "Only if that cluster is lost or unwanted, and all its members are stopped, add --force"
-	switch unclear := slices.IndexFunc(f.peers, func(p peer) bool { return p.card == nil }); {
+	switch unclear := slices.IndexFunc(f.peers, func(p peer) bool { return p.peerInfo == nil }); {
 	case f.force:
 	case f.successor != 0:
 		return refuse(guardRebuilt, "the archive shows that this cluster was rebuilt or restored already, as origin %016x: "+
@@ -111,7 +111,7 @@ func (f *facts) checkAlone() error {
 // withSurvivors adds the running member with the most entries to a refusal.
 func (f *facts) withSurvivors(refusal error) error {
 	best, found := f.newestPeer(func(p peer) bool {
-		return p.card.MemberId != uint64(f.own.id) && (p.belongsTo(f.own) || p.listed && f.own.Origin == 0)
+		return p.peerInfo.MemberId != uint64(f.own.id) && (p.belongsTo(f.own) || p.listed && f.own.Origin == 0)
 	})
 	if !found {
 		return refusal
@@ -123,7 +123,7 @@ func (f *facts) withSurvivors(refusal error) error {
 func (f *facts) newestPeer(matches func(peer) bool) (best peer, found bool) {
 	var most uint64
 	for _, p := range f.peers {
-		if index, _ := p.committed(); index > most && !p.card.Blank && matches(p) {
+		if index, _ := p.committed(); index > most && !p.peerInfo.Blank && matches(p) {
 			best = p
 			most = index
 		}
@@ -184,8 +184,8 @@ func (f *facts) checkQuorum(chosen *Source) error {
 	available := map[member.ID]string{}
 	var runs, complete bool
 	for _, p := range f.peers {
-		if index, _ := p.committed(); p.belongsTo(chosen) && !p.card.Aside && !p.card.Blank {
-			available[member.ID(p.card.MemberId)] = p.String()
+		if index, _ := p.committed(); p.belongsTo(chosen) && !p.peerInfo.Aside && !p.peerInfo.Blank {
+			available[member.ID(p.peerInfo.MemberId)] = p.String()
 			complete = complete || index >= chosen.Index
 			runs = true
 		}
@@ -224,7 +224,7 @@ func (f *facts) checkNewest(chosen *Source) error {
 	best, found := f.newestPeer(func(p peer) bool {
 		index, term := p.committed()
 		ahead := index > chosen.Index || chosen.Term != 0 && term > chosen.Term
-		return ahead && p.belongsTo(chosen) && p.card.MemberId != uint64(chosen.id)
+		return ahead && p.belongsTo(chosen) && p.peerInfo.MemberId != uint64(chosen.id)
 	})
 	if !found {
 		return nil

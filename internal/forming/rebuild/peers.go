@@ -25,9 +25,9 @@ const answerTime = 3 * time.Second
 // peer is a process that has, or may have, usable data.
 type peer struct {
 	url string
-	// card is nil if the process does not describe itself. unclear is the reason then.
-	card    *peerpb.InfoResponse
-	unclear string
+	// peer info is nil if the process does not describe itself. unclear is the reason then.
+	peerInfo *peerpb.InfoResponse
+	unclear  string
 	// serves is set if a quorum has confirmed the member's leader.
 	serves bool
 	// listed is set if the settings have the address, and not only old data.
@@ -36,8 +36,8 @@ type peer struct {
 
 // String returns the name and the address.
 func (p peer) String() string {
-	for _, m := range p.card.GetMembers() {
-		if m.ID == p.card.MemberId && m.Name != "" {
+	for _, m := range p.peerInfo.GetMembers() {
+		if m.ID == p.peerInfo.MemberId && m.Name != "" {
 			return m.Name + " at " + p.url
 		}
 	}
@@ -46,22 +46,22 @@ func (p peer) String() string {
 
 // belongsTo reports whether the member has data of the same cluster as a source.
 func (p peer) belongsTo(s *Source) bool {
-	if p.card == nil || s.cluster != 0 && uint64(s.cluster) != p.card.ClusterId {
+	if p.peerInfo == nil || s.cluster != 0 && uint64(s.cluster) != p.peerInfo.ClusterId {
 		return false
 	}
-	return p.card.Origin == s.Origin && (s.Origin != 0 || s.cluster != 0)
+	return p.peerInfo.Origin == s.Origin && (s.Origin != 0 || s.cluster != 0)
 }
 
 // replaces reports whether the member's cluster was made to take the place of that of a source.
 func (p peer) replaces(s *Source) bool {
-	before := p.card.GetPredecessor()
+	before := p.peerInfo.GetPredecessor()
 	return s.Origin != 0 && (before.GetOrigin() == s.Origin || slices.Contains(before.GetRebuild().GetGivenUp(), s.Origin))
 }
 
 // committed returns the index of the last entry that the member knows to be committed, and the highest term of one.
 func (p peer) committed() (index, term uint64) {
-	index = p.card.GetAppliedIndex()
-	for _, s := range p.card.GetSpans() {
+	index = p.peerInfo.GetAppliedIndex()
+	for _, s := range p.peerInfo.GetSpans() {
 		index = max(index, s.GetLast())
 		term = max(term, s.GetTerm())
 	}
@@ -106,19 +106,19 @@ func (m *Machine) askOne(ctx context.Context, to ask.Address) (peer, error) {
 	if m.Listens != nil && !m.Listens(limited, to) {
 		return peer{}, fmt.Errorf("nothing listens at %s", to.URL)
 	}
-	card, err := info(false)
+	peerInfo, err := info(false)
 	if err != nil {
 		if m.Listens == nil || m.lacksData(ctx, to) {
 			return peer{}, err
 		}
 		return peer{url: to.URL, unclear: status.Convert(err).Message()}, nil
 	}
-	if card.Leader != 0 && !card.Aside {
+	if peerInfo.Leader != 0 && !peerInfo.Aside {
 		if confirmed, err := info(true); err == nil {
-			return peer{url: to.URL, card: confirmed, serves: true}, nil
+			return peer{url: to.URL, peerInfo: confirmed, serves: true}, nil
 		}
 	}
-	return peer{url: to.URL, card: card}, nil
+	return peer{url: to.URL, peerInfo: peerInfo}, nil
 }
 
 // lacksData reports whether the process at an address waits without data, or with damaged ones.
@@ -129,17 +129,17 @@ func (m *Machine) lacksData(ctx context.Context, to ask.Address) bool {
 	return err == nil && answer.ClusterId == 0 || errtext.WaitsForArchive(err) || errtext.WaitsWithDamage(err)
 }
 
-// describeRunning completes the source of a running member from its card, because its data file is locked.
+// describeRunning completes the source of a running member from its peer info, because its data file is locked.
 func (s *Source) describeRunning(peers []peer) {
 	for _, p := range peers {
-		if !s.Running || p.card == nil || p.card.MemberId != uint64(s.id) || p.card.ClusterId != uint64(s.cluster) {
+		if !s.Running || p.peerInfo == nil || p.peerInfo.MemberId != uint64(s.id) || p.peerInfo.ClusterId != uint64(s.cluster) {
 			continue
 		}
-		s.Origin = p.card.Origin
-		s.Revision = p.card.Revision
-		s.Empty = p.card.Unused
+		s.Origin = p.peerInfo.Origin
+		s.Revision = p.peerInfo.Revision
+		s.Empty = p.peerInfo.Unused
 		s.members = nil
-		for _, m := range p.card.Members {
+		for _, m := range p.peerInfo.Members {
 			s.members = append(s.members, &member.Member{
 				ID:        member.ID(m.ID),
 				Name:      m.Name,
@@ -158,7 +158,7 @@ func checkStopped(own *Source, urls []string, peers []peer) error {
 			"and repeat the command", own.Path)
 	}
 	for _, p := range peers {
-		if p.card != nil && slices.Contains(urls, p.url) {
+		if p.peerInfo != nil && slices.Contains(urls, p.url) {
 			return refuse(guardRunning, "%v runs at the address of this member, but not with %s: "+
 				"stop it, or correct the data directory and the address in the settings", p, own.Path)
 		}

@@ -172,22 +172,22 @@ func (r *rejoining) run(ctx context.Context) error {
 
 // describe adds the decision to the plan, and returns the record for the member's start.
 func (r *rejoining) describe(a admission) *restored.Rejoin {
-	card := a.cluster.card
+	peerInfo := a.cluster.peerInfo
 	self := r.own.self()
 	r.plan.PeerURLs = r.PeerURLs
-	r.plan.Cluster = member.ID(card.ClusterId)
+	r.plan.Cluster = member.ID(peerInfo.ClusterId)
 	r.plan.Via = a.cluster.String()
-	r.plan.Source = card.GetPredecessor().GetRebuild().GetSource()
+	r.plan.Source = peerInfo.GetPredecessor().GetRebuild().GetSource()
 	r.plan.Member = a.member
 	r.plan.Loss = a.loss
 	r.plan.Replica = r.Replica || r.before.Replica || self != nil && self.IsReplica
 	record := &restored.Rejoin{
-		Cluster: card.ClusterId,
-		Origin:  card.Origin,
+		Cluster: peerInfo.ClusterId,
+		Origin:  peerInfo.Origin,
 		Self:    r.PeerURLs,
-		Added:   !r.Joins && !restored.Awaits(card, r.PeerURLs),
+		Added:   !r.Joins && !restored.Awaits(peerInfo, r.PeerURLs),
 	}
-	for _, m := range card.Members {
+	for _, m := range peerInfo.Members {
 		if overlap(m.PeerURLs, r.PeerURLs) {
 			r.plan.Replica = r.plan.Replica || m.IsReplica
 		} else {
@@ -204,7 +204,7 @@ func (r *rejoining) enrollment(cluster peer) (e Enrollment, listed bool) {
 	if self := r.own.self(); self != nil {
 		e.Learner = self.IsLearner && !self.AutoPromote
 	}
-	for _, m := range cluster.card.Members {
+	for _, m := range cluster.peerInfo.Members {
 		switch {
 		case slices.Equal(m.PeerURLs, r.PeerURLs) && m.Name == "" && m.IsLearner:
 			return e, true

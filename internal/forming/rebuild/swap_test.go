@@ -37,17 +37,17 @@ func putEmbedded(t *testing.T, d datadir.Dir) int64 {
 	return must.Get(node.Client().Get(t.Context(), "k"))(t).Kvs[0].Version
 }
 
-// machineAt returns a machine whose only neighbour answers with a card, unless that is nil.
-func machineAt(d datadir.Dir, card *peerpb.InfoResponse) Machine {
+// machineAt returns a machine whose only neighbour answers with a peer info, unless that is nil.
+func machineAt(d datadir.Dir, peerInfo *peerpb.InfoResponse) Machine {
 	return Machine{
 		Dir:       d,
 		Joins:     true,
 		Addresses: []ask.Address{{URL: "http://neighbour:1"}},
 		Network: ask.ReplaceInfo(nil, func(_ context.Context, url string) (*peerpb.InfoResponse, error) {
-			if card == nil || url != "http://neighbour:1" {
+			if peerInfo == nil || url != "http://neighbour:1" {
 				return nil, errors.New("down")
 			}
-			return card, nil
+			return peerInfo, nil
 		}),
 	}
 }
@@ -159,8 +159,8 @@ func TestInterruptions(t *testing.T) {
 				if kind == "rebuild" {
 					_, err = Rebuild(t.Context(), machineAt(d, nil), Options{Force: true})
 				} else {
-					card := &peerpb.InfoResponse{ClusterId: 1, Origin: 1, Leader: 1}
-					_, err = Rejoin(t.Context(), machineAt(d, card), RejoinOptions{Force: true})
+					peerInfo := &peerpb.InfoResponse{ClusterId: 1, Origin: 1, Leader: 1}
+					_, err = Rejoin(t.Context(), machineAt(d, peerInfo), RejoinOptions{Force: true})
 				}
 				return err
 			}

@@ -24,11 +24,11 @@ type Rejoin struct {
 	Replaced string `json:"replaced,omitempty"`
 }
 
-// JoinedVoters returns the number of voters that the cluster on a card has had. Removed members count, so that a
+// JoinedVoters returns the number of voters that the cluster in a peer info has had. Removed members count, so that a
 // rebuild does not become unfinished again when its cluster shrinks.
-func JoinedVoters(card *peerpb.InfoResponse) uint32 {
-	n := uint32(len(card.Removed))
-	for _, m := range card.Members {
+func JoinedVoters(peerInfo *peerpb.InfoResponse) uint32 {
+	n := uint32(len(peerInfo.Removed))
+	for _, m := range peerInfo.Members {
 		if !m.IsLearner {
 			n++
 		}
@@ -36,11 +36,11 @@ func JoinedVoters(card *peerpb.InfoResponse) uint32 {
 	return n
 }
 
-// Awaits reports whether the cluster on a card has an unfinished rebuild, and its predecessor had a voter with these
-// peer URLs. Such a cluster admits that voter even without --join. An operator could add only one member at a time,
-// and would have to start it before the next.
-func Awaits(card *peerpb.InfoResponse, urls []string) bool {
-	rebuild := card.GetPredecessor().GetRebuild()
-	return JoinedVoters(card) < rebuild.GetExpectedVoters() &&
+// Awaits reports whether the cluster in a peer info has an unfinished rebuild, and its predecessor had a voter with
+// these peer URLs. Such a cluster admits that voter even without --join. An operator could add only one member at a
+// time, and would have to start it before the next.
+func Awaits(peerInfo *peerpb.InfoResponse, urls []string) bool {
+	rebuild := peerInfo.GetPredecessor().GetRebuild()
+	return JoinedVoters(peerInfo) < rebuild.GetExpectedVoters() &&
 		slices.ContainsFunc(rebuild.Voters, func(v *coorddpb.FormerVoter) bool { return slices.Equal(v.GetPeerUrls(), urls) })
 }

@@ -45,25 +45,25 @@ type Omitted struct {
 	To       time.Time `json:"to,omitzero"` // the time of the last change
 }
 
-// restoredRival returns the origin of the restored or recovered cluster to which the member has yielded, or 0. It also
-// returns 0 for a copy, whose order concerns no rival.
-func (r record) restoredRival() uint64 {
-	if r.Original != "" || r.Rival == nil || r.Rival.Card.Predecessor == nil {
+// restoredConflict returns the origin of the restored or recovered cluster to which the member has yielded, or 0. It
+// also returns 0 for a copy, whose order concerns no conflicting cluster.
+func (r record) restoredConflict() uint64 {
+	if r.Original != "" || r.Conflict == nil || r.Conflict.Info.Predecessor == nil {
 		return 0
 	}
-	return r.Rival.Card.Origin
+	return r.Conflict.Info.Origin
 }
 
-// ReadChoice returns the last Choice of the member with the directory dir, or nil. rival is the origin of the restored
-// cluster for which the member still stands aside, or 0.
-func ReadChoice(files vfs.FS, dir string) (last *Choice, rival uint64, err error) {
+// ReadChoice returns the last Choice of the member with the directory dir, or nil. conflict is the origin of the
+// restored cluster for which the member still stands aside, or 0.
+func ReadChoice(files vfs.FS, dir string) (last *Choice, conflict uint64, err error) {
 	r, err := load(files, dir)
-	return r.Choice, r.restoredRival(), err
+	return r.Choice, r.restoredConflict(), err
 }
 
 // askForChoice replaces the files with choicePrefix by one for the present, if the order concerns a restored cluster.
 func askForChoice(files vfs.FS, dir string, r record) error {
-	if _, err := takeChoiceTime(files, dir); err != nil || r.restoredRival() == 0 {
+	if _, err := takeChoiceTime(files, dir); err != nil || r.restoredConflict() == 0 {
 		return err
 	}
 	return createEmpty(files, dir, fmt.Sprint(choicePrefix, time.Now().UnixMilli()))
@@ -81,18 +81,19 @@ func takeChoiceTime(files vfs.FS, dir string) (unixMs int64, _ error) {
 	return unixMs, err
 }
 
-// choose makes an order a Choice, if the rival is a successor. It must be called before the record forgets the rival.
-func (k *Keeper) choose() {
+// choose makes an order a Choice, if the conflicting cluster is a successor. It must be called before the record
+// forgets the conflicting cluster.
+func (det *Detector) choose() {
 	// An error can be ignored: the command reports a missing choice, and deletes files that are left.
-	unixMs, _ := takeChoiceTime(k.o.FS, k.o.Dir)
-	if rival := k.rec.restoredRival(); unixMs != 0 && rival != 0 && k.o.Archive != "" && succeeds(k.rec.Rival.Card, k.o.Self()) {
-		k.choice.Store(&Choice{Successor: rival, UnixMs: unixMs, Archive: k.o.Archive})
+	unixMs, _ := takeChoiceTime(det.o.FS, det.o.Dir)
+	if conflict := det.rec.restoredConflict(); unixMs != 0 && conflict != 0 && det.o.Archive != "" && succeeds(det.rec.Conflict.Info, det.o.Self()) {
+		det.choice.Store(&Choice{Successor: conflict, UnixMs: unixMs, Archive: det.o.Archive})
 	}
 }
 
 // pendingChoice returns the Choice that has no outcome yet, or nil.
-func (k *Keeper) pendingChoice() *Choice {
-	if c := k.choice.Load(); c != nil && c.Outcome == nil {
+func (det *Detector) pendingChoice() *Choice {
+	if c := det.choice.Load(); c != nil && c.Outcome == nil {
 		return c
 	}
 	return nil
@@ -100,38 +101,38 @@ func (k *Keeper) pendingChoice() *Choice {
 
 // reviewChoice declines the pending Choice if the successor has answered with a leader, because a restore would omit
 // the writes of a cluster that still serves. Otherwise it releases the Choice to AwaitChoice.
-func (k *Keeper) reviewChoice(answers []answer) {
-	c := k.pendingChoice()
+func (det *Detector) reviewChoice(answers []answer) {
+	c := det.pendingChoice()
 	if c == nil {
 		return
 	}
 	for _, a := range answers {
-		if a.Card.GetOrigin() == c.Successor && hasLeader(a) {
+		if a.Info.GetOrigin() == c.Successor && hasLeader(a) {
 			declined := *c
 			declined.Outcome = &Outcome{
 				Declined: "the other cluster still has a leader, and answers at " + a.URL,
 				Serves:   true,
 			}
-			if k.choice.CompareAndSwap(c, &declined) {
-				k.o.Logger.Warn("the choice of coordd overrule is not recorded in the archive; stop one of the two clusters, and see `coordd backup list`",
+			if det.choice.CompareAndSwap(c, &declined) {
+				det.o.Logger.Warn("the choice of coordd overrule is not recorded in the archive; stop one of the two clusters, and see `coordd backup list`",
 					zap.String("backup-url", c.Archive), zap.String("reason", declined.Outcome.Declined))
 			}
 			return
 		}
 	}
-	k.reviewed.Store(c)
-	wakeup.Send(k.chosen)
+	det.reviewed.Store(c)
+	wakeup.Send(det.chosen)
 }
 
 // AwaitChoice returns the Choice that has no outcome yet, after a round in which the successor had no leader. It waits
 // for one, and returns nil when ctx ends. Only one goroutine may call it.
-func (k *Keeper) AwaitChoice(ctx context.Context) *Choice {
+func (det *Detector) AwaitChoice(ctx context.Context) *Choice {
 	for ctx.Err() == nil {
-		if c := k.pendingChoice(); c != nil && c == k.reviewed.Load() {
+		if c := det.pendingChoice(); c != nil && c == det.reviewed.Load() {
 			return c
 		}
 		select {
-		case <-k.chosen:
+		case <-det.chosen:
 		case <-ctx.Done():
 		}
 	}
@@ -139,12 +140,12 @@ func (k *Keeper) AwaitChoice(ctx context.Context) *Choice {
 }
 
 // Settle sets the outcome of a result of AwaitChoice, unless a later order has replaced it.
-func (k *Keeper) Settle(c *Choice, outcome Outcome) {
+func (det *Detector) Settle(c *Choice, outcome Outcome) {
 	settled := *c
 	settled.Outcome = &outcome
 	// The archive has the last word, also if reviewChoice has declined c in the meantime.
-	for now := k.choice.Load(); now.UnixMs == c.UnixMs && !k.choice.CompareAndSwap(now, &settled); {
-		now = k.choice.Load()
+	for now := det.choice.Load(); now.UnixMs == c.UnixMs && !det.choice.CompareAndSwap(now, &settled); {
+		now = det.choice.Load()
 	}
-	k.Wake()
+	det.Wake()
 }

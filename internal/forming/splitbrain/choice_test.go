@@ -13,24 +13,24 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// restarted returns a Keeper that has followed any order in files and has seen some answers, and its choice without an
-// outcome, or nil.
-func restarted(t *testing.T, files vfs.FS, archive string, answers ...answer) (*Keeper, *Choice) {
-	k := must.Get(New(Options{
+// restarted returns a Detector that has followed any order in files and has seen some answers, and its choice without
+// an outcome, or nil.
+func restarted(t *testing.T, files vfs.FS, archive string, answers ...answer) (*Detector, *Choice) {
+	det := must.Get(New(Options{
 		FS: files, Dir: "/", Archive: archive, Logger: zaptest.NewLogger(t),
-		Self: func() *card { return cardOf(1, "good", "starting") }, Chosen: func() {},
+		Self: func() *peerInfo { return infoOf(1, "good", "starting") }, Chosen: func() {},
 	}))(t)
-	k.applyOverrule()
-	k.reviewChoice(answers)
+	det.applyOverrule()
+	det.reviewChoice(answers)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	return k, k.AwaitChoice(ctx)
+	return det, det.AwaitChoice(ctx)
 }
 
-// rivalFrom returns the answer of a cluster that was restored from an origin.
-func rivalFrom(parent uint64) *answer {
+// conflictFrom returns the answer of a cluster that was restored from an origin.
+func conflictFrom(parent uint64) *answer {
 	a := answerOf(4, "successor", "led", true)
-	a.Card.Predecessor.Origin = parent
+	a.Info.Predecessor.Origin = parent
 	return &a
 }
 
@@ -40,10 +40,10 @@ func TestOnlyAnOrderAgainstASuccessorIsAChoice(t *testing.T) {
 		archive string
 		want    bool
 	}{
-		"successor":           {record{Rival: rivalFrom(70)}, "/archive", true},
-		"no archive":          {record{Rival: rivalFrom(70)}, "", false},
-		"restored from other": {record{Rival: rivalFrom(5)}, "/archive", false},
-		"clone":               {record{Rival: rivalFrom(70), Original: "http://m1"}, "/archive", false},
+		"successor":           {record{Conflict: conflictFrom(70)}, "/archive", true},
+		"no archive":          {record{Conflict: conflictFrom(70)}, "", false},
+		"restored from other": {record{Conflict: conflictFrom(5)}, "/archive", false},
+		"clone":               {record{Conflict: conflictFrom(70), Original: "http://m1"}, "/archive", false},
 		"missing entries":     {record{Floor: 9}, "/archive", false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -63,22 +63,22 @@ func TestOnlyAnOrderAgainstASuccessorIsAChoice(t *testing.T) {
 func TestChoiceOutlastsRestartsUntilItIsSettled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		files := vfs.NewMem()
-		must.OK(t, store(files, "/", record{Rival: rivalFrom(70)}))
+		must.OK(t, store(files, "/", record{Conflict: conflictFrom(70)}))
 		must.Get(Overrule(files, "/"))(t)
 		want := Choice{Successor: 84, UnixMs: time.Now().UnixMilli(), Archive: "/archive"}
 		time.Sleep(time.Hour)
 		restarted(t, files, want.Archive)
-		k, c := restarted(t, files, want.Archive)
+		det, c := restarted(t, files, want.Archive)
 		if c == nil || *c != want {
 			t.Fatalf("got %+v, want %+v", c, want)
 		}
-		k.Settle(c, Outcome{Declined: "why"})
-		k.save()
+		det.Settle(c, Outcome{Declined: "why"})
+		det.save()
 		if _, c := restarted(t, files, want.Archive); c != nil {
 			t.Errorf("got %+v again", c)
 		}
-		if last, rival, err := ReadChoice(files, "/"); err != nil || rival != 0 || last.Outcome.Declined != "why" {
-			t.Errorf("got %+v, %d, %v", last, rival, err)
+		if last, conflict, err := ReadChoice(files, "/"); err != nil || conflict != 0 || last.Outcome.Declined != "why" {
+			t.Errorf("got %+v, %d, %v", last, conflict, err)
 		}
 	})
 }
@@ -87,23 +87,23 @@ func TestNoChoiceWhileTheSuccessorHasALeader(t *testing.T) {
 	for _, phase := range []string{"led", "leaderless", "aside"} {
 		synctest.Test(t, func(t *testing.T) {
 			files := vfs.NewMem()
-			must.OK(t, store(files, "/", record{Rival: rivalFrom(70)}))
+			must.OK(t, store(files, "/", record{Conflict: conflictFrom(70)}))
 			must.Get(Overrule(files, "/"))(t)
-			k, c := restarted(t, files, "/archive", answer{URL: "silent"}, answerOf(2, "good", "led", true), answerOf(4, "successor", phase, true))
+			det, c := restarted(t, files, "/archive", answer{URL: "silent"}, answerOf(2, "good", "led", true), answerOf(4, "successor", phase, true))
 			if (c == nil) != (phase == "led") {
 				t.Errorf("%s: got the choice %+v", phase, c)
 			}
-			k.reviewChoice([]answer{answerOf(4, "successor", "led", true)}) // the choice is not in the archive yet
-			k.save()
-			if k, c := restarted(t, files, "/archive"); c != nil || !k.choice.Load().Outcome.Serves {
-				t.Errorf("%s: got the choice %+v after the successor has served", phase, k.choice.Load())
+			det.reviewChoice([]answer{answerOf(4, "successor", "led", true)}) // the choice is not in the archive yet
+			det.save()
+			if det, c := restarted(t, files, "/archive"); c != nil || !det.choice.Load().Outcome.Serves {
+				t.Errorf("%s: got the choice %+v after the successor has served", phase, det.choice.Load())
 			}
 		})
 	}
 }
 
 func TestOriginHasTheDigitsOfAPosition(t *testing.T) {
-	if text := describe(cardOf(1, "good", "led")); !strings.Contains(text, "origin 0000000000000046") {
+	if text := describe(infoOf(1, "good", "led")); !strings.Contains(text, "origin 0000000000000046") {
 		t.Error(text)
 	}
 }

@@ -6,12 +6,12 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 )
 
-// This file decides whether another cluster is a rival. Addresses and names are reused, so a former address or a name
-// alone makes no rival.
+// This file decides whether another cluster conflicts with ours. Addresses and names are reused, so a former address or
+// a name alone makes no conflict.
 
 // claimsOurPlace reports whether a member of another side claims our place.
 func (f facts) claimsOurPlace(a answer, id sideID) bool {
-	c := a.Card
+	c := a.Info
 	if c.Blank && !succeeds(c, f.self) {
 		return false
 	}
@@ -19,14 +19,14 @@ func (f facts) claimsOurPlace(a answer, id sideID) bool {
 }
 
 // related reports whether two clusters have the same id, a descent, or a common predecessor.
-func related(a, b *card) bool {
+func related(a, b *peerInfo) bool {
 	return a.ClusterId == b.ClusterId || succeeds(a, b) || succeeds(b, a) || samePredecessor(a, b)
 }
 
 // listedBy reports whether the other cluster lists the address of this member, and ours may have begun in its place.
 // An unrelated cluster may list that address by mistake, or for a member that it has lost.
 func (f facts) listedBy(a answer) bool {
-	c := a.Card
+	c := a.Info
 	if !claims(c, f.self) {
 		return false
 	}
@@ -37,10 +37,11 @@ func (f facts) listedBy(a answer) bool {
 	return a.Known || related(f.self, c) || len(f.self.Members) == 1 || f.fresh && f.self.Unused && !servesWithoutUs
 }
 
-// displacedBy reports whether a related cluster answers at the present address of one of our members. A card shows only
-// the last predecessor, so a restored cluster that has both the address and the name of that member counts as related.
+// displacedBy reports whether a related cluster answers at the present address of one of our members. A peer info shows
+// only the last predecessor, so a restored cluster that has both the address and the name of that member counts as
+// related.
 func (f facts) displacedBy(a answer) bool {
-	c := a.Card
+	c := a.Info
 	if related(f.self, c) {
 		return slices.ContainsFunc(f.self.Members, func(m *rpcpb.Member) bool { return occupies(m, a) })
 	}
@@ -52,7 +53,7 @@ func (f facts) displacedBy(a answer) bool {
 // then, or the other one is.
 func (f facts) sharesPast(a answer) bool {
 	var place []*rpcpb.Member // the members of the predecessor, as the other cluster knows them
-	switch c := a.Card; {
+	switch c := a.Info; {
 	case succeeds(f.self, c):
 		place = c.Members
 	case a.Sibling, samePredecessor(f.self, c):

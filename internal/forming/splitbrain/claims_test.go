@@ -8,9 +8,9 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 )
 
-// clusterAt returns the card of the first member of a cluster that serves. Its member ids are its own.
-func clusterAt(origin uint64, machines ...uint64) *card {
-	c := cardOf(machines[0], "good", "led")
+// clusterAt returns the peer info of the first member of a cluster that serves. Its member ids are its own.
+func clusterAt(origin uint64, machines ...uint64) *peerInfo {
+	c := infoOf(machines[0], "good", "led")
 	c.ClusterId, c.Origin, c.Members = origin, origin, listOf(machines...)
 	for _, m := range c.Members {
 		m.ID += 100 * origin
@@ -20,7 +20,7 @@ func clusterAt(origin uint64, machines ...uint64) *card {
 }
 
 // restoredAt is like clusterAt for a cluster that has begun with the data of another one.
-func restoredAt(from *card, origin uint64, machines ...uint64) *card {
+func restoredAt(from *peerInfo, origin uint64, machines ...uint64) *peerInfo {
 	c := clusterAt(origin, machines...)
 	c.Predecessor = &peerpb.Predecessor{Origin: from.Origin}
 	inPlace := false
@@ -40,19 +40,19 @@ func restoredAt(from *card, origin uint64, machines ...uint64) *card {
 func TestOnlyProofMakesARival(t *testing.T) {
 	first := clusterAt(1, 1, 2, 3)
 	second := restoredAt(first, 2, 1, 2, 3)
-	moved := func(c *card, machines ...uint64) *card {
+	moved := func(c *peerInfo, machines ...uint64) *peerInfo {
 		next := clusterAt(c.Origin, machines...)
 		next.Predecessor = c.Predecessor
 		return next
 	}
-	withID := func(c *card, id uint64) *card { c.ClusterId = id; return c }
+	withID := func(c *peerInfo, id uint64) *peerInfo { c.ClusterId = id; return c }
 	withReplica := clusterAt(1, 1, 2, 3, 4)
 	withReplica.Members[3].IsLearner = true
 	stillJoins := moved(first, 1, 2, 4)
 	stillJoins.Configured = []string{urlOf(3)}
 	for name, x := range map[string]struct {
-		self, other *card
-		rival       bool
+		self, other *peerInfo
+		conflict    bool
 	}{
 		"drill on a retired machine":                {moved(second, 1, 2, 4), restoredAt(moved(second, 1, 2, 4), 3, 3), false},
 		"the same from an older snapshot":           {moved(second, 1, 2, 4), restoredAt(second, 3, 3), false},
@@ -69,19 +69,19 @@ func TestOnlyProofMakesARival(t *testing.T) {
 		"the same at the address of a replica":      {withReplica, restoredAt(restoredAt(withReplica, 2, 4), 3, 4), true},
 		"unrelated cluster lists our own address":   {first, clusterAt(9, 2, 1, 4), true},
 	} {
-		a := answer{URL: x.other.PeerUrls[0], Known: true, Confirmed: true, Card: x.other}
-		if d := decide(facts{self: x.self, answers: []answer{a}}); (d.split != "") != x.rival {
-			t.Errorf("%s, while serving: %+v, want a rival: %t", name, d, x.rival)
+		a := answer{URL: x.other.PeerUrls[0], Known: true, Confirmed: true, Info: x.other}
+		if d := decide(facts{self: x.self, answers: []answer{a}}); (d.split != "") != x.conflict {
+			t.Errorf("%s, while serving: %+v, want a rival: %t", name, d, x.conflict)
 		}
 		if x.self.Predecessor != nil && x.other.Predecessor != nil {
 			shared := facts{self: x.self, answers: []answer{a}}.withSuccessors([]Successor{{Origin: x.other.Origin}})
-			if d := decide(shared); (d.split != "") != x.rival {
-				t.Errorf("%s, with a shared archive: %+v, want a rival: %t", name, d, x.rival)
+			if d := decide(shared); (d.split != "") != x.conflict {
+				t.Errorf("%s, with a shared archive: %+v, want a rival: %t", name, d, x.conflict)
 			}
 		}
 		starting := proto.CloneOf(x.self)
 		starting.Served, starting.Leader = false, 0
-		if d := decide(facts{self: starting, answers: []answer{a}}); !x.rival && d != (decision{}) {
+		if d := decide(facts{self: starting, answers: []answer{a}}); !x.conflict && d != (decision{}) {
 			t.Errorf("%s, at a start: %+v", name, d)
 		}
 	}
@@ -90,7 +90,7 @@ func TestOnlyProofMakesARival(t *testing.T) {
 // The members of a cluster that serves keep calling the address of a member that it has lost.
 func TestNewClusterAtAReusedAddress(t *testing.T) {
 	for name, x := range map[string]struct {
-		caller *card
+		caller *peerInfo
 		leader bool
 		want   Verdict
 	}{
@@ -103,7 +103,7 @@ func TestNewClusterAtAReusedAddress(t *testing.T) {
 		if !x.leader {
 			x.caller.Leader = 0
 		}
-		if d := decide(facts{self: self, fresh: true, ownID: true, answers: []answer{{URL: urlOf(1), Card: x.caller}}}); d.verdict != x.want {
+		if d := decide(facts{self: self, fresh: true, ownID: true, answers: []answer{{URL: urlOf(1), Info: x.caller}}}); d.verdict != x.want {
 			t.Errorf("%s: %+v, want verdict %d", name, d, x.want)
 		}
 	}

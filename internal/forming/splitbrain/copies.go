@@ -30,18 +30,18 @@ type duplicate struct {
 // isDuplicate reports whether an answer comes from another process with a copy of our data. A wiped machine can have
 // the same ids, but has no entries.
 func (f facts) isDuplicate(a answer) bool {
-	c := a.Card
+	c := a.Info
 	return c != nil && c.Process != f.self.Process && c.ClusterId == f.self.ClusterId && c.MemberId == f.self.MemberId &&
 		!c.Blank && (c.Origin == f.self.Origin || c.Process == 0)
 }
 
 // storedURLs returns the peer URLs that the cluster has stored for this member, according to the member of our side
 // that knows the most changes. It returns nil for a lone member, whose copies reach no cluster.
-func (f facts) storedURLs(own side) []string {
+func (f facts) storedURLs(own clusterView) []string {
 	latest := f.self
 	for _, a := range own[1:] {
-		if a.Card.Changes > latest.Changes && f.evidence(a) && find(a.Card.Members, f.self.MemberId) != nil {
-			latest = a.Card
+		if a.Info.Changes > latest.Changes && f.evidence(a) && find(a.Info.Members, f.self.MemberId) != nil {
+			latest = a.Info
 		}
 	}
 	if len(latest.Members) == 1 {
@@ -53,17 +53,17 @@ func (f facts) storedURLs(own side) []string {
 // original returns the address of the process of which this member is a copy, or "". presumed is true if that
 // process has not answered there. An operator may then have stored the address to move this member, so the move
 // ends the verdict.
-func (f facts) original(own side) (url string, presumed bool) {
+func (f facts) original(own clusterView) (url string, presumed bool) {
 	if f.copyOf != "" && !(f.presumed && slices.Contains(f.self.PeerUrls, f.copyOf)) || f.fresh {
 		return f.copyOf, f.presumed
 	}
 	stored, silent := f.storedURLs(own), true
 	for _, a := range f.answers {
-		if a.Card == nil || !slices.Contains(stored, a.URL) {
+		if a.Info == nil || !slices.Contains(stored, a.URL) {
 			continue
 		}
 		// If duplicates have the same flags, the address may lead to both. The leader calls only one.
-		if silent = false; f.isDuplicate(a) && !a.Card.Copy && (!overlap(a.Card.PeerUrls, f.self.PeerUrls) || hasLeader(a) && f.self.Leader == 0) {
+		if silent = false; f.isDuplicate(a) && !a.Info.Copy && (!overlap(a.Info.PeerUrls, f.self.PeerUrls) || hasLeader(a) && f.self.Leader == 0) {
 			return a.URL, false
 		}
 	}
@@ -84,8 +84,8 @@ func (f facts) updateDuplicates(now time.Time) (all []duplicate, answering int) 
 		}
 	}
 	for _, a := range f.answers {
-		if f.isDuplicate(a) && len(a.Card.PeerUrls) > 0 {
-			add(duplicate{URLs: a.Card.PeerUrls, Dir: a.Card.CopyDir, Seen: now.Truncate(time.Hour).Unix()})
+		if f.isDuplicate(a) && len(a.Info.PeerUrls) > 0 {
+			add(duplicate{URLs: a.Info.PeerUrls, Dir: a.Info.CopyDir, Seen: now.Truncate(time.Hour).Unix()})
 		}
 	}
 	answering = len(all)
@@ -96,11 +96,11 @@ func (f facts) updateDuplicates(now time.Time) (all []duplicate, answering int) 
 }
 
 // Original returns the address at which the original has answered if this member is a copy, and otherwise "".
-func (k *Keeper) Original() string { return k.state.Load().original }
+func (det *Detector) Original() string { return det.state.Load().original }
 
 // Copies returns the other processes with the data of this member that it has met.
-func (k *Keeper) Copies() (all []*coorddpb.MemberCopy) {
-	s := k.state.Load()
+func (det *Detector) Copies() (all []*coorddpb.MemberCopy) {
+	s := det.state.Load()
 	for i, t := range s.duplicates {
 		all = append(all, &coorddpb.MemberCopy{
 			PeerUrls: slices.Clone(t.URLs),
@@ -113,13 +113,13 @@ func (k *Keeper) Copies() (all []*coorddpb.MemberCopy) {
 }
 
 // Asked records a question of another process. If that has the id of this member, the next round asks back.
-func (k *Keeper) Asked(r *peerpb.InfoRequest) {
+func (det *Detector) Asked(r *peerpb.InfoRequest) {
 	if r.CallerId == 0 {
 		return
 	}
-	self := k.o.Self()
+	self := det.o.Self()
 	if urls, err := member.ParsePeerURLs(r.CallerUrls); err == nil && r.CallerId == self.MemberId && !overlap(urls, self.PeerUrls) {
-		k.Called(urls, false, false)
+		det.Called(urls, false, false)
 	}
 }
 

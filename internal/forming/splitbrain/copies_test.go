@@ -16,14 +16,14 @@ import (
 
 // duplicateAt returns the answer of a process with the id of member 1 on a machine.
 func duplicateAt(machine uint64, disk, phase string) answer {
-	c := cardOf(1, disk, phase)
+	c := infoOf(1, disk, phase)
 	c.Process, c.PeerUrls = 100+machine, []string{urlOf(machine)}
-	return answer{URL: urlOf(machine), Known: true, Card: c}
+	return answer{URL: urlOf(machine), Known: true, Info: c}
 }
 
 func TestWhichTwinIsTheCopy(t *testing.T) {
 	at := func(machine uint64, answers ...answer) facts {
-		return facts{self: duplicateAt(machine, "good", "starting").Card, dir: "dir", answers: answers}
+		return facts{self: duplicateAt(machine, "good", "starting").Info, dir: "dir", answers: answers}
 	}
 	with := func(f facts, change func(*facts)) facts {
 		f.self = proto.CloneOf(f.self)
@@ -31,17 +31,17 @@ func TestWhichTwinIsTheCopy(t *testing.T) {
 		return f
 	}
 	held := duplicateAt(1, "good", "aside")
-	held.Card.Copy = true
+	held.Info.Copy = true
 	moved := answerOf(2, "good", "led", true) // it knows that member 1 has moved to machine 4
-	moved.Card.Changes++
-	moved.Card.Members[0].PeerURLs = []string{urlOf(4)}
+	moved.Info.Changes++
+	moved.Info.Members[0].PeerURLs = []string{urlOf(4)}
 	silent := answer{URL: urlOf(4), Known: true, Err: errors.New("down")}
 	sameFlags := duplicateAt(1, "good", "led")
-	sameFlags.Card.Process++
+	sameFlags.Info.Process++
 	undecided := duplicateAt(1, "good", "leaderless")
-	undecided.Card.Process++
+	undecided.Info.Process++
 	refounded := duplicateAt(1, "good", "led")
-	refounded.Card.Origin++
+	refounded.Info.Origin++
 	for name, x := range map[string]struct {
 		f        facts
 		original uint64
@@ -62,7 +62,7 @@ func TestWhichTwinIsTheCopy(t *testing.T) {
 		"a copy at the stored address":    {at(4, held), 0},
 		"wiped machine at the address":    {at(4, duplicateAt(1, "wiped", "starting")), 0},
 		"other origin at the address":     {at(4, refounded), 0},
-		"members swap their addresses":    {at(2, answer{URL: urlOf(1), Known: true, Card: cardOf(2, "good", "led")}), 0},
+		"members swap their addresses":    {at(2, answer{URL: urlOf(1), Known: true, Info: infoOf(2, "good", "led")}), 0},
 		"lone member":                     {with(at(4, duplicateAt(1, "sole copy", "led")), func(f *facts) { f.self.Members, f.self.Changes = listOf(1), 0 }), 0},
 		"clone from before it was joined": {with(at(4, duplicateAt(1, "good", "led")), func(f *facts) { f.self.Members, f.self.Changes = listOf(1), 0 }), 1},
 	} {
@@ -104,21 +104,21 @@ func (d slowDisk) Rename(from, to string) error {
 func TestTwinIsStoredBeforeItIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := slowDisk{vfs.NewMem(), make(chan struct{})}
-		k, err := New(Options{
+		det, err := New(Options{
 			FS: disk, Dir: "/", Logger: zaptest.NewLogger(t),
-			Self: func() *card { return cardOf(1, "good", "led") }, Found: func(map[uint64][]string) {},
+			Self: func() *peerInfo { return infoOf(1, "good", "led") }, Found: func(map[uint64][]string) {},
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		go func() { _ = k.conclude([]answer{duplicateAt(4, "good", "aside")}) }() // an error leaves no duplicate
-		if synctest.Wait(); len(k.Copies()) != 0 {
-			t.Errorf("reported before it is stored: %v", k.Copies())
+		go func() { _ = det.conclude([]answer{duplicateAt(4, "good", "aside")}) }() // an error leaves no duplicate
+		if synctest.Wait(); len(det.Copies()) != 0 {
+			t.Errorf("reported before it is stored: %v", det.Copies())
 		}
 		close(disk.ready)
 		synctest.Wait()
-		if r, err := load(disk, "/"); len(r.Duplicates) != 1 || len(k.Copies()) != 1 {
-			t.Errorf("stored: %v, %v; reported: %v", r.Duplicates, err, k.Copies())
+		if r, err := load(disk, "/"); len(r.Duplicates) != 1 || len(det.Copies()) != 1 {
+			t.Errorf("stored: %v, %v; reported: %v", r.Duplicates, err, det.Copies())
 		}
 	})
 }

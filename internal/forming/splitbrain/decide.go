@@ -23,13 +23,13 @@ const (
 
 // facts is all that a decision depends on.
 type facts struct {
-	self *card
+	self *peerInfo
 	// name and dir identify this member in messages.
 	name, dir  string
 	fresh      bool // the member had no log at its start, and has not taken part since
 	ownID      bool // its id was made together with its directory, so it cannot have taken part with other files
 	floor      uint64
-	rival      *answer // the rival to which it has yielded before
+	conflict   *answer // the conflicting cluster to which it has yielded before
 	copyOf     string  // where it has met its original before
 	presumed   bool    // see facts.original
 	duplicates []duplicate
@@ -44,13 +44,13 @@ type facts struct {
 type decision struct {
 	verdict   Verdict
 	reason    string  // explains a verdict other than Serve
-	rival     *answer // the cause of Aside, unless original is set
+	conflict  *answer // the cause of Aside, unless original is set
 	original  string  // the address of the member of which this one is a copy
 	presumed  bool    // see facts.original
 	floor     uint64  // the cause of Join
-	split     string  // set if a rival serves beside our side
+	split     string  // set if a conflicting cluster serves beside our side
 	namesake  string  // set if a namesake serves beside our side
-	contested bool    // the rival of notice is known for sure, and takes part in its cluster
+	contested bool    // the cluster in notice is known to conflict, and is active
 	notice    string  // describes another cluster that does not change the verdict
 }
 
@@ -59,7 +59,7 @@ func (d *decision) add(o decision) {
 	if o.verdict > d.verdict {
 		d.verdict = o.verdict
 		d.reason = o.reason
-		d.rival = o.rival
+		d.conflict = o.conflict
 	}
 	if d.notice == "" || o.contested && !d.contested {
 		d.notice = o.notice
@@ -75,7 +75,7 @@ func (d decision) alarm() string { return cmp.Or(d.split, d.namesake) }
 
 // decide returns what a member must do.
 func decide(f facts) (d decision) {
-	own, rivals := f.sides()
+	own, conflicts := f.sides()
 	if f.fresh {
 		d.add(f.withoutLog(own))
 	} else {
@@ -85,7 +85,7 @@ func decide(f facts) (d decision) {
 		// The floor keeps copies that replace their originals from electing a leader without the later writes.
 		floor := f.floor
 		for _, a := range own[1:] {
-			floor = max(floor, committed(a.Card))
+			floor = max(floor, committed(a.Info))
 		}
 		return decision{
 			verdict:  Aside,
@@ -96,13 +96,13 @@ func decide(f facts) (d decision) {
 		}
 	}
 	d.add(f.callers())
-	if r, ok := f.notedRival(); ok {
-		rivals = append(rivals, r)
+	if r, ok := f.notedConflict(); ok {
+		conflicts = append(conflicts, r)
 	}
-	for _, r := range rivals {
+	for _, r := range conflicts {
 		d.add(f.against(own, r))
 	}
-	if f.rival != nil {
+	if f.conflict != nil {
 		d.add(f.remembered(own))
 	}
 	d.add(f.namesakes(own))
@@ -119,19 +119,19 @@ func decide(f facts) (d decision) {
 //
 // This misses a member that loses its files between its first vote and the publication of its name. It also misses
 // a majority without data while all others are down. Only waiting for every member would exclude these cases.
-func (f facts) withoutLog(own side) decision {
+func (f facts) withoutLog(own clusterView) decision {
 	id := f.self.MemberId
 	for _, a := range own[1:] {
 		switch {
 		case !f.evidence(a) && !f.self.Unused:
-		case slices.Contains(a.Card.Removed, id):
+		case slices.Contains(a.Info.Removed, id):
 			return decision{verdict: Leave, reason: f.bootstrapped("was removed from this cluster")}
-		case find(a.Card.Members, id).GetName() != "":
+		case find(a.Info.Members, id).GetName() != "":
 			return decision{verdict: Leave, reason: f.bootstrapped("has taken part in this cluster before")}
 		}
 	}
 	own = slices.DeleteFunc(slices.Clone(own), func(a answer) bool { return !f.evidence(a) && !f.self.Unused })
-	if f.ownID || len(f.self.Members) == 1 || own.has(func(a answer) bool { return a.Confirmed && find(a.Card.Members, id) != nil }) {
+	if f.ownID || len(f.self.Members) == 1 || own.has(func(a answer) bool { return a.Confirmed && find(a.Info.Members, id) != nil }) {
 		return decision{}
 	}
 	if reason := f.besideEtcd(); reason != "" {
@@ -139,21 +139,21 @@ func (f facts) withoutLog(own side) decision {
 	}
 	for _, a := range f.answers {
 		listed := slices.ContainsFunc(f.self.Members, func(m *rpcpb.Member) bool { return slices.Contains(m.PeerURLs, a.URL) })
-		if c := a.Card; listed && c != nil && c.ClusterId != f.self.ClusterId && !succeeds(f.self, c) {
+		if c := a.Info; listed && c != nil && c.ClusterId != f.self.ClusterId && !succeeds(f.self, c) {
 			return decision{verdict: Leave, reason: f.foreign(a)}
 		}
 	}
-	if own.has(func(a answer) bool { return !a.Card.Blank }) || !own.quorum(takesPart) {
+	if own.has(func(a answer) bool { return !a.Info.Blank }) || !own.quorum(takesPart) {
 		return decision{verdict: Wait, reason: f.unconfirmed()}
 	}
 	return decision{}
 }
 
 // withLog decides for a member that has a log, by the answers of its side.
-func (f facts) withLog(own side) (d decision) {
+func (f facts) withLog(own clusterView) (d decision) {
 	self, floor := f.self, f.floor
 	for _, a := range own[1:] {
-		c := a.Card
+		c := a.Info
 		switch {
 		case c.Process == 0 && len(c.Removed) > 0 && (self.Leader != 0 || f.listedByQuorum(own)):
 			// A release of level 1 does not show that --force-new-cluster has made it a cluster of its own.
@@ -180,16 +180,16 @@ func (f facts) withLog(own side) (d decision) {
 }
 
 // listedByQuorum reports whether most of our voters count this member among their cluster.
-func (f facts) listedByQuorum(own side) bool {
+func (f facts) listedByQuorum(own clusterView) bool {
 	ours := voters(f.self)
 	return 2*own.count(ours, func(m *rpcpb.Member, a answer) bool {
-		return a.Card.MemberId == m.GetID() && find(a.Card.Members, f.self.MemberId) != nil
+		return a.Info.MemberId == m.GetID() && find(a.Info.Members, f.self.MemberId) != nil
 	}) > len(ours)
 }
 
 // callers makes a member wait that could serve without others, while a caller does not answer who it is.
 func (f facts) callers() decision {
-	if f.self.Served || f.self.Leader != 0 || slices.ContainsFunc(f.answers, func(a answer) bool { return a.Card != nil }) {
+	if f.self.Served || f.self.Leader != 0 || slices.ContainsFunc(f.answers, func(a answer) bool { return a.Info != nil }) {
 		return decision{}
 	}
 	for _, a := range f.answers {

@@ -29,9 +29,9 @@ var (
 	phases = []string{"starting", "leaderless", "led", "aside"}
 )
 
-// cardOf returns the card of a machine. The good cluster has the machines 1 to 3.
-func cardOf(machine uint64, disk, phase string) *card {
-	c := &card{
+// infoOf returns the peer info of a machine. The good cluster has the machines 1 to 3.
+func infoOf(machine uint64, disk, phase string) *peerInfo {
+	c := &peerInfo{
 		ClusterId: 7, Origin: 70, MemberId: machine, Process: machine, PeerUrls: []string{urlOf(machine)}, Members: listOf(1, 2, 3),
 		Changes: 4, Revision: 50, AppliedIndex: 20, Spans: []*peerpb.Span{{Term: 2, First: 2, Last: 20}},
 		Served: phase == "leaderless" || phase == "led", Aside: phase == "aside",
@@ -70,11 +70,11 @@ func cardOf(machine uint64, disk, phase string) *card {
 }
 
 func answerOf(machine uint64, disk, phase string, known bool) answer {
-	return answer{URL: urlOf(machine), Known: known, Confirmed: phase == "led", Card: cardOf(machine, disk, phase)}
+	return answer{URL: urlOf(machine), Known: known, Confirmed: phase == "led", Info: infoOf(machine, disk, phase)}
 }
 
 func factsOf(machine uint64, disk, phase string, answers ...answer) facts {
-	self := cardOf(machine, disk, phase)
+	self := infoOf(machine, disk, phase)
 	return facts{self: self, fresh: self.Blank, dir: "dir", answers: answers}
 }
 
@@ -118,36 +118,36 @@ func TestAllCombinations(t *testing.T) {
 // brokenBy returns the invariant that a decision breaks, or "".
 func brokenBy(f facts, d decision) string {
 	some := func(is func(answer) bool) bool {
-		return side(f.answers).has(func(a answer) bool { return a.Card != nil && is(a) })
+		return clusterView(f.answers).has(func(a answer) bool { return a.Info != nil && is(a) })
 	}
 	self, reversed := f.self, f
 	reversed.answers = []answer{f.answers[1], f.answers[0]}
-	sameSide := func(a answer) bool { _, is := f.sideOf(a.Card); return is && len(a.Card.Members) == 3 }
+	sameSide := func(a answer) bool { _, is := f.sideOf(a.Info); return is && len(a.Info.Members) == 3 }
 	intruder := len(self.Members) == 1 && self.Predecessor == nil && self.Members[0].Name == "m1" &&
-		some(func(a answer) bool { return len(a.Card.Members) == 3 && a.Card.Members[0].Name == "m1" })
+		some(func(a answer) bool { return len(a.Info.Members) == 3 && a.Info.Members[0].Name == "m1" })
 	switch {
 	case d.verdict != Serve && d.reason == "", strings.Contains(d.reason+d.split, "delete"):
 		return "a verdict has a safe reason"
 	case decide(reversed).verdict != d.verdict:
 		return "the order of the answers does not matter"
 	case d.verdict == Leave && !f.fresh && !some(func(a answer) bool {
-		return a.Known && a.Card.Origin == self.Origin && slices.Contains(a.Card.Removed, 1)
+		return a.Known && a.Info.Origin == self.Origin && slices.Contains(a.Info.Removed, 1)
 	}):
 		return "only its own cluster removes a member"
 	case self.Leader != 0 && !self.Unused && d.verdict != Serve && d.verdict != Leave && !(intruder && some(confirmed)):
 		return "a side that serves never yields, unless it is an intruder"
-	case !self.Unused && (d.verdict != Serve || d.split != "") && !intruder && !some(func(a answer) bool { return a.Known || a.Card.Origin == self.Origin }):
+	case !self.Unused && (d.verdict != Serve || d.split != "") && !intruder && !some(func(a answer) bool { return a.Known || a.Info.Origin == self.Origin }):
 		return "without evidence, nothing changes"
-	case d.verdict >= Wait && len(self.Members) == 3 && !self.Unused && !some(ofSuccessor) && !some(func(a answer) bool { return len(a.Card.Members) > 1 && !sameSide(a) }) &&
-		some(sameSide) && !some(func(a answer) bool { return len(a.Card.Removed) > 0 }):
+	case d.verdict >= Wait && len(self.Members) == 3 && !self.Unused && !some(ofSuccessor) && !some(func(a answer) bool { return len(a.Info.Members) > 1 && !sameSide(a) }) &&
+		some(sameSide) && !some(func(a answer) bool { return len(a.Info.Removed) > 0 }):
 		return "a majority never yields to a lone member that is no successor"
-	case d.verdict < Wait && d.split == "" && !some(func(a answer) bool { return sameIdentity(a.Card, self) }) &&
-		some(func(a answer) bool { return a.Known && a.Confirmed && !a.Card.Unused && claims(a.Card, self) }):
+	case d.verdict < Wait && d.split == "" && !some(func(a answer) bool { return sameIdentity(a.Info, self) }) &&
+		some(func(a answer) bool { return a.Known && a.Confirmed && !a.Info.Unused && claims(a.Info, self) }):
 		return "a member yields to a rival that serves, or raises the alarm"
 	case d.verdict == Aside:
 		f.self = proto.CloneOf(self)
 		f.self.Aside, f.self.Served, f.self.Leader, f.self.Idle = true, false, 0, true
-		f.answers, f.rival = nil, d.rival
+		f.answers, f.conflict = nil, d.conflict
 		if decide(f).verdict != Aside {
 			return "silence ends nothing"
 		}
@@ -158,15 +158,15 @@ func brokenBy(f facts, d decision) string {
 func TestVerdicts(t *testing.T) {
 	at := func(machine uint64, disk, phase string) answer { return answerOf(machine, disk, phase, true) }
 	level1 := func(a answer) answer {
-		a.Card.Process, a.Card.Origin, a.Card.Spans, a.Accepted = 0, 0, nil, !a.Known
+		a.Info.Process, a.Info.Origin, a.Info.Spans, a.Accepted = 0, 0, nil, !a.Known
 		return a
 	}
 	chosen := factsOf(1, "successor", "starting", at(2, "good", "led"))
-	chosen.overruled, chosen.answers[0].Card.Overruled = []sideID{{Cluster: 7, Origin: 70}}, []*peerpb.Side{{ClusterId: 81, Origin: 81}}
+	chosen.overruled, chosen.answers[0].Info.Overruled = []sideID{{Cluster: 7, Origin: 70}}, []*peerpb.Side{{ClusterId: 81, Origin: 81}}
 	unrecorded := at(1, "refounded", "led") // it was recovered by a release that stores no predecessor
-	unrecorded.Card.Revision = 4_000_000_000_000
+	unrecorded.Info.Revision = 4_000_000_000_000
 	unpublished := at(2, "good", "led")
-	unpublished.Card.Members[0].Name = ""
+	unpublished.Info.Members[0].Name = ""
 	for name, x := range map[string]struct {
 		f     facts
 		want  Verdict
@@ -187,7 +187,7 @@ func TestVerdicts(t *testing.T) {
 		"boots after written founder":    {f: factsOf(1, "good", "starting", at(2, "refounded", "led")), want: Serve},
 		"boots after written old copy":   {f: factsOf(1, "good", "starting", at(2, "sole fork", "led")), want: Serve},
 		"written founder continues":      {f: factsOf(1, "good", "led", at(2, "refounded", "led")), want: Serve, split: true},
-		"successor without a record":     {f: facts{self: unrecorded.Card, answers: []answer{at(2, "good", "led")}}, want: Serve, split: true},
+		"successor without a record":     {f: facts{self: unrecorded.Info, answers: []answer{at(2, "good", "led")}}, want: Serve, split: true},
 		"boots after that successor":     {f: factsOf(2, "good", "starting", unrecorded), want: Aside},
 		"new minority":                   {f: factsOf(1, "wiped", "starting"), want: Wait},
 		"wiped member":                   {f: factsOf(1, "wiped", "starting", at(2, "wiped", "starting"), at(3, "good", "starting")), want: Leave},
@@ -229,7 +229,7 @@ func TestEmptyMajorityWaitsBesideEtcd(t *testing.T) {
 func TestNewMemberLeavesOnlyIfItWasRemoved(t *testing.T) {
 	for _, removed := range [][]uint64{nil, {1}} {
 		other := answerOf(2, "remover", "leaderless", true)
-		other.Card.Removed = removed
+		other.Info.Removed = removed
 		if d := decide(factsOf(1, "wiped", "starting", other)); (d.verdict == Leave) != (removed != nil) {
 			t.Errorf("with the removed members %v: got %+v", removed, d)
 		}

@@ -4,7 +4,8 @@
 // Raft assumes that no member forgets anything, and that a cluster is bootstrapped once. Operators break both
 // assumptions: they wipe disks, return old copies, and recover a cluster whose other members boot later. So a
 // member asks the others who they are, before its Raft runs and for as long as it runs. One pure function,
-// decide, turns its own state and their answers into a [Verdict]. The table named rules decides about a rival.
+// decide, turns its own state and their answers into a [Verdict]. The table named rules decides about a conflicting
+// cluster.
 //
 // # Example
 //
@@ -23,23 +24,25 @@
 //
 // # Terms
 //
-//   - Card: what a member answers about itself, a peerpb.InfoResponse.
+//   - Peer info: what a member answers about itself, a peerpb.InfoResponse.
 //   - Side: the members with the same cluster id and origin whose committed entries agree.
 //   - Fork: a side with our cluster id and origin that has committed other entries. See [History].
 //   - Related: two clusters with the same cluster id, a descent, or a common predecessor.
-//   - Rival: another side that claims our place. It is a fork, lists our present address, is a related cluster at the
-//     present address of one of our members, or is a successor to which our --join leads. Our predecessor, and another
-//     successor in its place, are also rivals at the predecessor's addresses. Other clusters stop nobody. Two
-//     details depend on what a card cannot show. A restored cluster with both the address and the name of one of our
-//     members counts as related, since it may be a successor's successor. An unrelated caller from an unknown address
-//     is a rival only of a lone member, or of new members that may have lost their disks.
-//   - Namesake: a cluster that is no rival, but has a member with both the name and the present address of one of ours.
-//     It may have been built to replace our cluster, or be a neighbour on a reused machine.
+//   - Conflicting cluster: another side that claims our place. It is a fork, lists our present address, is a related
+//     cluster at the present address of one of our members, or is a successor to which our --join leads. Our
+//     predecessor, and another successor in its place, also conflict with us at the predecessor's addresses. Other
+//     clusters stop nobody. Two details depend on what a peer info cannot show. A restored cluster with both the
+//     address and the name of one of our members counts as related, since it may be a successor's successor. An
+//     unrelated caller from an unknown address conflicts only with a lone member, or with new members that may have
+//     lost their disks.
+//   - Namesake: a cluster that does not conflict, but has a member with both the name and the present address of one of
+//     ours. It may have been built to replace our cluster, or be a neighbour on a reused machine.
 //   - Successor: a cluster that recover, restore or --force-new-cluster has made of the data of its predecessor.
 //     If they share an archive, the later clusters that it shows count, too.
-//   - Noted: a successor that has recorded one of our addresses in our archive. It is a rival without answering.
+//   - Noted: a successor that has recorded one of our addresses in our archive. It conflicts without answering.
 //     Staging is a successor, too, and may be further behind or ahead. Only the addresses tell the two apart.
-//   - Intruder: a side that is no successor, and consists of a minority of the members of its rival.
+//   - Intruder: a side that is no successor, and consists of a minority of the members of the cluster that it conflicts
+//     with.
 //   - Duplicate: another process with our cluster id, origin and member id. Of two duplicates, the one at the stored
 //     address is the original, and the other one is a copy. The member of our side with the most changes knows that
 //     address.
@@ -53,21 +56,21 @@
 //
 //   - A side that has a leader and has acknowledged writes since its start never yields, unless it is an intruder.
 //   - A side that can have a quorum and has writes never yields to an intruder.
-//   - A former address or a name alone makes no rival, because both are reused. An address is ours while our members
+//   - A former address or a name alone makes no conflict, because both are reused. An address is ours while our members
 //     or our settings list it.
-//   - A namesake raises the alarm SPLIT while both clusters serve. It changes no verdict and no card.
+//   - A namesake raises the alarm SPLIT while both clusters serve. It changes no verdict and no peer info.
 //   - An order that ends a quarantine keeps the floor. Only a further order gives that up.
 //   - A directory that has met its original is a copy until an operator overrules that. It sends and receives no
-//     messages of Raft, and its card counts for no decision of others.
+//     messages of Raft, and its peer info counts for no decision of others.
 //   - A member stores a duplicate before it reports it, so it remembers each duplicate that an operator has seen.
 //   - An answer that is no evidence holds back only a cluster that clients have never changed.
 //   - A member is removed only if members of its side list its id among the removed ones.
-//   - A rival has a leader only if it has confirmed that with its quorum during the question.
+//   - A conflicting cluster has a leader only if it has confirmed that with its quorum during the question.
 //   - A member answers questions before it asks its own. So of two sides that start together and know the
 //     other's addresses, at least one sees the other.
 //   - A cluster that starts looks into its archive first, for at most archiveWait.
-//   - Silence ends nothing. The card of the rival to which a member has yielded is stored, and counts as an
-//     answer in each later decision.
+//   - Silence ends nothing. The peer info of the conflicting cluster to which a member has yielded is stored, and
+//     counts as an answer in each later decision.
 //   - No verdict changes the WAL or the data file.
 //
 // Sides that cannot reach each other cannot know of each other, and neither can duplicates. So a copy that has never
@@ -82,7 +85,7 @@
 //
 // # Rules
 //
-// Between the cluster of a member and a rival, the first matching rule decides:
+// Between the cluster of a member and a conflicting cluster, the first matching rule decides:
 //
 //   - chosen twice: Both clusters were chosen with overrule, and the other serves. The member waits.
 //   - chosen: Its cluster was chosen with overrule. The member serves.
@@ -96,7 +99,7 @@
 //     member stands aside.
 //   - intruder: Its cluster is no successor, and is a minority of the members of one that serves. The member stands
 //     aside, even after writes.
-//   - rival unwritten: The other cluster is "unwritten". The member serves, without the alarm.
+//   - other unwritten: The other cluster is "unwritten". The member serves, without the alarm.
 //   - no successor: The other cluster is an intruder, or was bootstrapped anew. The member serves.
 //   - starts late: Its whole cluster has just started. The other serves, or is its successor. The member stands
 //     aside. A successor does so until most old members are restored.
@@ -118,7 +121,7 @@
 //
 // # Goroutines and locks
 //
-// [Keeper.Run] owns the record and makes all decisions. Each question has a goroutine, which ends with its
+// [Detector.Run] owns the record and makes all decisions. Each question has a goroutine, which ends with its
 // round. Others read the result from an atomic pointer. History.mu guards the spans, and callers.mu the
 // addresses of callers. Neither is held during a call of another package.
 package splitbrain

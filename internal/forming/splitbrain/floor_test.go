@@ -12,11 +12,11 @@ import (
 )
 
 // meet runs an old image of machine 1 beside another member or alone, and checks its verdict.
-func meet(t *testing.T, files vfs.FS, other *card, want Verdict) {
+func meet(t *testing.T, files vfs.FS, other *peerInfo, want Verdict) {
 	t.Helper()
-	k, stop := run(t, files, "lagging", other)
+	det, stop := run(t, files, "lagging", other)
 	defer stop()
-	if got, reason := k.Verdict(); got != want {
+	if got, reason := det.Verdict(); got != want {
 		t.Fatalf("verdict %d, want %d: %s", got, want, reason)
 	}
 }
@@ -24,7 +24,7 @@ func meet(t *testing.T, files vfs.FS, other *card, want Verdict) {
 func TestOverruleOfARivalKeepsTheFloor(t *testing.T) {
 	for _, floorFirst := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			files, newer := vfs.NewMem(), cardOf(2, "good", "starting")
+			files, newer := vfs.NewMem(), infoOf(2, "good", "starting")
 			if floorFirst {
 				meet(t, files, newer, Join)
 			}
@@ -51,11 +51,11 @@ func TestOverruleOfARivalKeepsTheFloor(t *testing.T) {
 // An operator overrules all members at once. This one learns of the order to another member before it sees its own.
 func TestSimultaneousOrdersKeepTheFloor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		files, drill := vfs.NewMem(), cardOf(2, "successor", "led")
-		meet(t, files, cardOf(2, "good", "starting"), Join)
+		files, drill := vfs.NewMem(), infoOf(2, "successor", "led")
+		meet(t, files, infoOf(2, "good", "starting"), Join)
 		meet(t, files, drill, Aside)
 
-		chosen := cardOf(2, "lagging", "starting")
+		chosen := infoOf(2, "lagging", "starting")
 		chosen.Overruled = []*peerpb.Side{{ClusterId: drill.ClusterId, Origin: drill.Origin}}
 		// The first round still waits for the silent machine then.
 		time.AfterFunc(time.Second, func() {

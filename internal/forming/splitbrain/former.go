@@ -21,8 +21,8 @@ type Identity struct {
 	Others  []string `json:"others,omitempty"` // the peer URLs of the other members
 }
 
-// identityOf returns the identity on a member's own card.
-func identityOf(c *card) Identity {
+// identityOf returns the identity in a member's own peer info.
+func identityOf(c *peerInfo) Identity {
 	id := Identity{Member: c.MemberId, Cluster: c.ClusterId, Origin: c.Origin}
 	for _, m := range c.Members {
 		if m.ID != c.MemberId {
@@ -49,7 +49,7 @@ func Recall(files vfs.FS, dir string) (Former, error) {
 	return f, err
 }
 
-// CheckSameSide returns an error unless a card is that of another member of the same side.
+// CheckSameSide returns an error unless a peer info is that of another member of the same side.
 func (f Former) CheckSameSide(c *peerpb.InfoResponse) error {
 	switch {
 	case c.ClusterId != f.Cluster:

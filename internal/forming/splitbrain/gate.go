@@ -20,8 +20,8 @@ import (
 type leadership struct{ member, term uint64 }
 
 // Floor returns the index that the log must have reached before this member campaigns.
-func (k *Keeper) Floor() uint64 {
-	s := k.state.Load()
+func (det *Detector) Floor() uint64 {
+	s := det.state.Load()
 	if s.verdict >= Wait {
 		return math.MaxUint64
 	}
@@ -30,8 +30,8 @@ func (k *Keeper) Floor() uint64 {
 
 // Admit returns an error if this member must refuse the calls of another one. So the caller does not count it as
 // connected, and logs the reason.
-func (k *Keeper) Admit(from uint64) error {
-	switch s := k.state.Load(); {
+func (det *Detector) Admit(from uint64) error {
+	switch s := det.state.Load(); {
 	case s.verdict == Aside:
 		return errors.New("the member stands aside; its log has the reason")
 	case s.forked[from]:
@@ -42,8 +42,8 @@ func (k *Keeper) Admit(from uint64) error {
 
 // Mute returns an error if this member must not open streams to the others. The stream of a copy would make them believe
 // that its original runs.
-func (k *Keeper) Mute() error {
-	if k.Original() != "" {
+func (det *Detector) Mute() error {
+	if det.Original() != "" {
 		return errCopy
 	}
 	return nil
@@ -55,26 +55,26 @@ var errCopy = errors.New("this member is a copy, and stands aside")
 //
 // Raft assumes that each leader has all committed entries, and does not check that. It would acknowledge the
 // entries of a fork, or replace the only copy of writes by a snapshot.
-func (k *Keeper) Filter(msgs []*raftpb.Message, term func() uint64) []*raftpb.Message {
-	s := k.state.Load()
+func (det *Detector) Filter(msgs []*raftpb.Message, term func() uint64) []*raftpb.Message {
+	s := det.state.Load()
 	if s.verdict >= Wait {
 		return nil
 	}
 	return slices.DeleteFunc(msgs, func(m *raftpb.Message) bool {
-		if last := k.refuted.Load(); s.forked[m.GetFrom()] || last != nil && *last == (leadership{m.GetFrom(), m.GetTerm()}) {
+		if last := det.refuted.Load(); s.forked[m.GetFrom()] || last != nil && *last == (leadership{m.GetFrom(), m.GetTerm()}) {
 			return true
 		}
-		if !k.trusts(m) && m.GetTerm() >= term() {
+		if !det.trusts(m) && m.GetTerm() >= term() {
 			return true
 		}
-		if !k.contradicts(m) || m.GetTerm() < term() { // a deposed leader may have other entries
+		if !det.contradicts(m) || m.GetTerm() < term() { // a deposed leader may have other entries
 			return false
 		}
-		k.refuted.Store(&leadership{m.GetFrom(), m.GetTerm()})
-		k.o.Logger.Error("the leader lacks entries that this member has committed, so this member does not follow it; "+
+		det.refuted.Store(&leadership{m.GetFrom(), m.GetTerm()})
+		det.o.Logger.Error("the leader lacks entries that this member has committed, so this member does not follow it; "+
 			"another member may have returned from an old copy of its disk; keep the data directory, which may have the only copy of some writes",
-			zap.Stringer("leader", member.ID(m.GetFrom())), zap.Uint64("term", m.GetTerm()), zap.String("data-dir", k.o.DataDir))
-		k.Wake()
+			zap.Stringer("leader", member.ID(m.GetFrom())), zap.Uint64("term", m.GetTerm()), zap.String("data-dir", det.o.DataDir))
+		det.Wake()
 		return true
 	})
 }
@@ -82,60 +82,60 @@ func (k *Keeper) Filter(msgs []*raftpb.Message, term func() uint64) []*raftpb.Me
 // trusts returns false for the messages of a leader if this member is its own only voter, until verifyLeader has
 // compared both histories. Such a member may be an old copy that has elected itself in a term that had another leader.
 // Indexes and terms do not show such a fork.
-func (k *Keeper) trusts(m *raftpb.Message) bool {
+func (det *Detector) trusts(m *raftpb.Message) bool {
 	if t := m.GetType(); t != raftpb.MsgApp && t != raftpb.MsgHeartbeat && t != raftpb.MsgSnap {
 		return true
 	}
-	if last := k.trusted.Load(); last != nil && *last == (leadership{m.GetFrom(), m.GetTerm()}) {
+	if last := det.trusted.Load(); last != nil && *last == (leadership{m.GetFrom(), m.GetTerm()}) {
 		return true
 	}
-	self, leader := k.o.Self(), &leadership{m.GetFrom(), m.GetTerm()}
+	self, leader := det.o.Self(), &leadership{m.GetFrom(), m.GetTerm()}
 	if all := voters(self); len(all) == 1 && all[0].ID == self.MemberId {
-		k.unverified.Store(leader)
-		k.Wake()
+		det.unverified.Store(leader)
+		det.Wake()
 		return false
 	}
-	k.trusted.Store(leader)
+	det.trusted.Store(leader)
 	return true
 }
 
 // verifyLeader compares the history of an unverified leader with ours.
-func (k *Keeper) verifyLeader(ctx context.Context) {
-	if leader := k.unverified.Swap(nil); leader != nil && k.Vouch(ctx, leader.member) == nil {
-		k.trusted.Store(leader)
+func (det *Detector) verifyLeader(ctx context.Context) {
+	if leader := det.unverified.Swap(nil); leader != nil && det.Vouch(ctx, leader.member) == nil {
+		det.trusted.Store(leader)
 	}
 }
 
 // contradicts reports whether a message shows that the log of its sender lacks committed entries.
-func (k *Keeper) contradicts(m *raftpb.Message) bool {
+func (det *Detector) contradicts(m *raftpb.Message) bool {
 	switch m.GetType() {
 	case raftpb.MsgSnap:
 		meta := m.GetSnapshot().GetMetadata()
-		return k.refutes(meta.GetIndex(), meta.GetTerm())
+		return det.refutes(meta.GetIndex(), meta.GetTerm())
 	case raftpb.MsgApp:
 		index, term := m.GetIndex(), m.GetLogTerm()
-		if k.refutes(index, term) {
+		if det.refutes(index, term) {
 			return true
 		}
 		// It is enough to check the entries at which a term begins or ends.
 		for _, e := range m.GetEntries() {
-			if e.GetTerm() != term && (k.refutes(index, term) || k.refutes(e.GetIndex(), e.GetTerm())) {
+			if e.GetTerm() != term && (det.refutes(index, term) || det.refutes(e.GetIndex(), e.GetTerm())) {
 				return true
 			}
 			index, term = e.GetIndex(), e.GetTerm()
 		}
-		return k.refutes(index, term)
+		return det.refutes(index, term)
 	}
 	return false
 }
 
 // Vouch returns nil if the data file of the leader may replace that of this member. The position of the file does not
 // show whether it contains the committed entries of this member, so Vouch compares both histories.
-func (k *Keeper) Vouch(ctx context.Context, leader uint64) error {
-	if v, reason := k.Verdict(); v >= Wait {
+func (det *Detector) Vouch(ctx context.Context, leader uint64) error {
+	if v, reason := det.Verdict(); v >= Wait {
 		return errors.New("this member takes no part in the cluster: " + reason)
 	}
-	self := k.Card()
+	self := det.Info()
 	// A member that has committed no entry beyond index 1 has nothing to lose.
 	if committed(self) <= 1 {
 		return nil
@@ -143,12 +143,12 @@ func (k *Keeper) Vouch(ctx context.Context, leader uint64) error {
 	if leader == 0 || leader == self.MemberId {
 		return errors.New("this member does not follow the sender of the data file")
 	}
-	c, err := k.askOnce(ctx, Address{Member: leader}, &peerpb.InfoRequest{})
+	c, err := det.askOnce(ctx, Address{Member: leader}, &peerpb.InfoRequest{})
 	if err != nil {
 		return fmt.Errorf("cannot compare the committed entries with those of the leader: %w", err)
 	}
 	if term := forkOf(self, c); term != 0 {
-		k.Wake()
+		det.Wake()
 		return fmt.Errorf("the leader has committed other entries than this member since term %d", term)
 	}
 	return nil

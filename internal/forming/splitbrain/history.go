@@ -35,7 +35,7 @@ func (s span) contradicts(o span) bool {
 	return s.Sample != 0 && s.Sample == o.Sample && s.Sum != o.Sum
 }
 
-func spansOf(c *card) []span {
+func spansOf(c *peerInfo) []span {
 	all := c.Spans[max(0, len(c.Spans)-maxSpans):]
 	spans := make([]span, len(all))
 	for i, s := range all {
@@ -45,7 +45,7 @@ func spansOf(c *card) []span {
 }
 
 // forkOf returns the first term in which other has committed entries that contradict those of own, or 0.
-func forkOf(own, other *card) uint64 {
+func forkOf(own, other *peerInfo) uint64 {
 	ours := spansOf(own)
 	for _, s := range spansOf(other) {
 		if slices.ContainsFunc(ours, s.contradicts) {
@@ -56,7 +56,7 @@ func forkOf(own, other *card) uint64 {
 }
 
 // committed returns the highest index that a member knows to be committed.
-func committed(c *card) uint64 {
+func committed(c *peerInfo) uint64 {
 	if len(c.Spans) == 0 {
 		return c.AppliedIndex
 	}

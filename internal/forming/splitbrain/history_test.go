@@ -31,14 +31,14 @@ func extend(t *rapid.T, log []*raftpb.Entry, side string) []*raftpb.Entry {
 // Two histories contradict each other exactly if their logs differ at an index. Gaps never cause a contradiction.
 func TestForksAgainstLogs(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		history := func(log []*raftpb.Entry, gaps bool) *card {
+		history := func(log []*raftpb.Entry, gaps bool) *peerInfo {
 			h := new(History)
 			for batch := range slices.Chunk(log, rapid.IntRange(1, 5).Draw(t, "batch")) {
 				if !gaps || rapid.Bool().Draw(t, "seen") {
 					h.Commit(batch)
 				}
 			}
-			return &card{Spans: h.toProto()}
+			return &peerInfo{Spans: h.toProto()}
 		}
 		common := extend(t, nil, "")
 		a, b := extend(t, common, "a"), extend(t, common[:rapid.IntRange(0, len(common)).Draw(t, "copy")], "b")

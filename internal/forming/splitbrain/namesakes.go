@@ -7,10 +7,10 @@ import (
 )
 
 // This file finds namesakes. Nobody can tell a cluster that was built to replace ours from a neighbour on a reused
-// machine. So a namesake is no rival: it raises the alarm, and changes no verdict.
+// machine. So a namesake does not conflict: it raises the alarm, and changes no verdict.
 
 // namesakes returns the alarm for a namesake that serves beside our side. Without evidence, it returns only a notice.
-func (f facts) namesakes(own side) (d decision) {
+func (f facts) namesakes(own clusterView) (d decision) {
 	// A member that starts, or is cut off, may list addresses that its cluster has given up.
 	if !f.self.Served || !own.works() {
 		return d
@@ -18,9 +18,9 @@ func (f facts) namesakes(own side) (d decision) {
 	for _, other := range f.bystanders() {
 		for _, a := range other {
 			var text string
-			if m := doubledBy(own.representative().Card.Members, a); m != nil && served(a) {
+			if m := doubledBy(own.representative().Info.Members, a); m != nil && served(a) {
 				text = f.namesakeAnswers(a, m)
-			} else if m := doubledBy(other.representative().Card.Members, own[0]); m != nil && other.works() {
+			} else if m := doubledBy(other.representative().Info.Members, own[0]); m != nil && other.works() {
 				text = f.namesakeCalls(a, m)
 			}
 			if f.evidence(a) {
@@ -34,18 +34,18 @@ func (f facts) namesakes(own side) (d decision) {
 }
 
 // bystanders returns the answers of other sides that do not claim our place.
-func (f facts) bystanders() (all []side) {
+func (f facts) bystanders() (all []clusterView) {
 	for _, a := range f.answers {
 		if !f.counts(a) {
 			continue
 		}
-		if id, sameSide := f.sideOf(a.Card); sameSide || f.claimsOurPlace(a, id) {
+		if id, sameSide := f.sideOf(a.Info); sameSide || f.claimsOurPlace(a, id) {
 			continue
 		}
-		if i := slices.IndexFunc(all, func(s side) bool { return sameIdentity(s[0].Card, a.Card) }); i >= 0 {
+		if i := slices.IndexFunc(all, func(s clusterView) bool { return sameIdentity(s[0].Info, a.Info) }); i >= 0 {
 			all[i] = append(all[i], a)
 		} else {
-			all = append(all, side{a})
+			all = append(all, clusterView{a})
 		}
 	}
 	return all
@@ -53,7 +53,7 @@ func (f facts) bystanders() (all []side) {
 
 // doubledBy returns the member that has both the address and the name of the one that has answered, or nil.
 func doubledBy(members []*rpcpb.Member, a answer) *rpcpb.Member {
-	name := find(a.Card.Members, a.Card.MemberId).GetName()
+	name := find(a.Info.Members, a.Info.MemberId).GetName()
 	for _, m := range members {
 		if name != "" && m.GetName() == name && occupies(m, a) {
 			return m

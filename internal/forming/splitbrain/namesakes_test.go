@@ -7,33 +7,33 @@ import (
 	"github.com/coordd/coordd/internal/base/errtext"
 )
 
-// answerWith returns a card as the answer from a known address.
-func answerWith(c *card) answer { return answer{URL: c.PeerUrls[0], Known: true, Card: c} }
+// answerWith returns a peer info as the answer from a known address.
+func answerWith(c *peerInfo) answer { return answer{URL: c.PeerUrls[0], Known: true, Info: c} }
 
 // Our cluster has the machines 1 to 3, and an unrelated one has begun on machine 3.
 func TestNamesakeOnlyRaisesTheAlarm(t *testing.T) {
 	for name, x := range map[string]struct {
 		alarm  bool
-		change func(self, peer, other *card)
+		change func(self, peer, other *peerInfo)
 	}{
-		"both serve":           {true, func(_, _, _ *card) {}},
-		"it is empty":          {true, func(_, _, other *card) { other.Unused = true }},
-		"ours is empty":        {true, func(self, peer, _ *card) { self.Unused, peer.Unused = true, true }},
-		"it has an election":   {true, func(_, _, other *card) { other.Leader = 0 }},
-		"ours has an election": {true, func(self, peer, _ *card) { self.Leader, peer.Leader = 0, 0 }},
-		"it does not serve":    {false, func(_, _, other *card) { other.Leader, other.Served = 0, false }},
-		"this member starts":   {false, func(self, _, _ *card) { self.Leader, self.Served = 0, false }},
-		"ours has no quorum":   {false, func(self, peer, _ *card) { self.Leader, peer.Leader, peer.Served = 0, 0, false }},
-		"another name":         {false, func(_, _, other *card) { other.Members[0].Name = "other" }},
-		"the member is removed": {false, func(self, peer, _ *card) {
+		"both serve":           {true, func(_, _, _ *peerInfo) {}},
+		"it is empty":          {true, func(_, _, other *peerInfo) { other.Unused = true }},
+		"ours is empty":        {true, func(self, peer, _ *peerInfo) { self.Unused, peer.Unused = true, true }},
+		"it has an election":   {true, func(_, _, other *peerInfo) { other.Leader = 0 }},
+		"ours has an election": {true, func(self, peer, _ *peerInfo) { self.Leader, peer.Leader = 0, 0 }},
+		"it does not serve":    {false, func(_, _, other *peerInfo) { other.Leader, other.Served = 0, false }},
+		"this member starts":   {false, func(self, _, _ *peerInfo) { self.Leader, self.Served = 0, false }},
+		"ours has no quorum":   {false, func(self, peer, _ *peerInfo) { self.Leader, peer.Leader, peer.Served = 0, 0, false }},
+		"another name":         {false, func(_, _, other *peerInfo) { other.Members[0].Name = "other" }},
+		"the member is removed": {false, func(self, peer, _ *peerInfo) {
 			self.Members, peer.Members = listOf(1, 2), listOf(1, 2)
 		}},
-		"only the peer knows of a move": {false, func(_, peer, _ *card) {
+		"only the peer knows of a move": {false, func(_, peer, _ *peerInfo) {
 			peer.Members[2].PeerURLs = []string{urlOf(6)}
 			peer.Changes++
 		}},
 	} {
-		self, peer, other := cardOf(1, "good", "led"), cardOf(2, "good", "led"), clusterAt(9, 3, 4, 5)
+		self, peer, other := infoOf(1, "good", "led"), infoOf(2, "good", "led"), clusterAt(9, 3, 4, 5)
 		x.change(self, peer, other)
 		d := decide(facts{self: self, answers: []answer{answerWith(peer), answerWith(other)}})
 		if d != (decision{namesake: d.namesake}) || errtext.NamesNamesake(d.alarm()) != x.alarm {
@@ -71,15 +71,15 @@ func TestNamesakeThatCalls(t *testing.T) {
 	}
 }
 
-// The alarm on a card keeps a replaced cluster from yielding, so a namesake must not put it there. Nor may a namesake
-// make the alarm for a rival look harmless.
+// The alarm in a peer info keeps a replaced cluster from yielding, so a namesake must not put it there. Nor may a
+// namesake make the alarm for a conflicting cluster look harmless.
 func TestNamesakeBesideARival(t *testing.T) {
-	k := &Keeper{o: Options{Self: func() *card { return cardOf(1, "good", "led") }}}
-	for disk, rival := range map[string]bool{"good": false, "successor": true} {
+	det := &Detector{o: Options{Self: func() *peerInfo { return infoOf(1, "good", "led") }}}
+	for disk, conflict := range map[string]bool{"good": false, "successor": true} {
 		f := factsOf(1, "good", "led", answerOf(2, disk, "led", true), answerWith(clusterAt(9, 3, 4, 5)))
-		k.state.Store(&state{decision: decide(f)})
-		if k.Card().Split != rival || k.SplitNamesake() == rival || errtext.NamesNamesake(k.Split()) == rival {
-			t.Errorf("%s: on the card: %t, only a namesake: %t, alarm %q", disk, k.Card().Split, k.SplitNamesake(), k.Split())
+		det.state.Store(&state{decision: decide(f)})
+		if det.Info().Split != conflict || det.SplitNamesake() == conflict || errtext.NamesNamesake(det.Split()) == conflict {
+			t.Errorf("%s: on the card: %t, only a namesake: %t, alarm %q", disk, det.Info().Split, det.SplitNamesake(), det.Split())
 		}
 	}
 }

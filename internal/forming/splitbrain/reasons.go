@@ -14,7 +14,7 @@ import (
 // This file has the texts of decisions. None advises to delete data.
 
 // describe returns the ids, members and revision of a member's cluster.
-func describe(c *card) string {
+func describe(c *peerInfo) string {
 	var members []string
 	for _, m := range c.Members {
 		members = append(members, strings.TrimPrefix(m.GetName()+"="+strings.Join(m.GetPeerURLs(), "+"), "="))
@@ -36,20 +36,20 @@ func (f facts) describeBoth(a answer, id sideID) string {
 	switch {
 	case id.Fork != 0:
 		relation = fmt.Sprintf("which has committed other entries since term %d, as happens when a member returns from an old copy of its disk", id.Fork)
-	case succeeds(a.Card, f.self):
+	case succeeds(a.Info, f.self):
 		relation = errtext.RunningSuccessor
-	case succeeds(f.self, a.Card):
+	case succeeds(f.self, a.Info):
 		relation = errtext.Predecessor
-	case a.Card.ClusterId == f.self.ClusterId:
+	case a.Info.ClusterId == f.self.ClusterId:
 		relation = "which was bootstrapped separately with the same ids"
 	}
-	return fmt.Sprintf("this member has data of %s, but the member at %s answered for %s, %s", describe(f.self), a.URL, describe(a.Card), relation)
+	return fmt.Sprintf("this member has data of %s, but the member at %s answered for %s, %s", describe(f.self), a.URL, describe(a.Info), relation)
 }
 
 // describeSuccessor describes our side and a successor in the archive.
 func (f facts) describeSuccessor(a answer) string {
 	return fmt.Sprintf("this member has data of %s, but the archive %s shows that a later cluster (origin %016x) was restored or recovered, "+
-		"and %s", describe(f.self), a.URL, a.Card.Origin, errtext.NotedSuccessor)
+		"and %s", describe(f.self), a.URL, a.Info.Origin, errtext.NotedSuccessor)
 }
 
 func (f facts) sharedWith(a answer) string {
@@ -132,7 +132,7 @@ func (f facts) bootstrapped(why string) string {
 }
 
 func (f facts) foreign(a answer) string {
-	if c := a.Card; f.self.Predecessor != nil && c.Predecessor != nil && len(c.Members) == len(f.self.Members) && claims(c, f.self) {
+	if c := a.Info; f.self.Predecessor != nil && c.Predecessor != nil && len(c.Members) == len(f.self.Members) && claims(c, f.self) {
 		return fmt.Sprintf("member %s and the member at %s were restored from different snapshots, or with different flags: this one has %s, and the other one %s; "+
 			"choose one snapshot, move the data directories that were made of another one to a safe place, and restore these members from the chosen file, "+
 			"with the same --initial-cluster, --initial-cluster-token, --revision-digits and --for-release", f.name, a.URL, describe(f.self), describe(c))
@@ -140,7 +140,7 @@ func (f facts) foreign(a answer) string {
 	return fmt.Sprintf("member %s is new in %s, but the member at %s belongs to %s; start all members of a cluster with the same "+
 		"Config.InitialCluster (--initial-cluster) and Config.ClusterToken (--initial-cluster-token), and each new member with an empty data directory; "+
 		"to join that cluster, as after a recovery, run coordd member add, and start this member with a new directory and --initial-cluster-state existing",
-		f.name, describe(f.self), a.URL, describe(a.Card))
+		f.name, describe(f.self), a.URL, describe(a.Info))
 }
 
 // unconfirmed returns what a member without a log waits for.
@@ -148,11 +148,11 @@ func (f facts) unconfirmed() string {
 	parts := []string{"it has no data and waits until the other members confirm that it is new, or a majority is new"}
 	for _, a := range f.answers {
 		switch {
-		case a.Card == nil:
+		case a.Info == nil:
 			parts = append(parts, fmt.Sprintf("%s does not answer: %v", a.URL, a.Err))
-		case a.Card.Process == f.self.Process:
+		case a.Info.Process == f.self.Process:
 			parts = append(parts, a.URL+" leads to this member")
-		case a.Card.Blank:
+		case a.Info.Blank:
 			parts = append(parts, a.URL+" has no data either")
 		default:
 			parts = append(parts, a.URL+" has data, but no leader that lists this member")

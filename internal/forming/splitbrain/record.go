@@ -25,9 +25,9 @@ const (
 // record is what a member remembers across restarts.
 type record struct {
 	Predecessor *peerpb.Predecessor `json:"predecessor,omitempty"`
-	Rival       *answer             `json:"rival,omitempty"` // the rival to which this member has yielded
+	Conflict    *answer             `json:"rival,omitempty"` // the conflicting cluster to which this member has yielded
 	Floor       uint64              `json:"floor,omitempty"`
-	Reason      string              `json:"reason,omitempty"` // explains Original, Rival or Floor
+	Reason      string              `json:"reason,omitempty"` // explains Original, Conflict or Floor
 	Overruled   []sideID            `json:"overruled,omitempty"`
 	Choice      *Choice             `json:"choice,omitempty"`
 	Original    string              `json:"original,omitempty"` // the address of the member of which this one is a copy
@@ -40,7 +40,7 @@ type record struct {
 
 // Check implements statefile.Value.
 func (r record) Check() error {
-	if r.Rival != nil && r.Rival.Card == nil {
+	if r.Conflict != nil && r.Conflict.Info == nil {
 		return errors.New("it does not describe the other cluster")
 	}
 	return nil
@@ -50,11 +50,12 @@ func (r record) Check() error {
 func (r record) holdsBack() bool { return r.standsAside() || r.Floor != 0 }
 
 // standsAside reports whether the record quarantines its member. An order of Overrule then leaves the floor alone.
-func (r record) standsAside() bool { return r.Original != "" || r.Rival != nil }
+func (r record) standsAside() bool { return r.Original != "" || r.Conflict != nil }
 
-// forgetRival ends the quarantine for a rival. The floor remains, because it stands for writes of our own side.
-func (r *record) forgetRival(f facts) {
-	r.Rival = nil
+// forgetConflict ends the quarantine for a conflicting cluster. The floor remains, because it stands for writes of our
+// own side.
+func (r *record) forgetConflict(f facts) {
+	r.Conflict = nil
 	r.Reason = ""
 	if r.Floor != 0 {
 		r.Reason = f.behind(r.Floor)

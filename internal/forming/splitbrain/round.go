@@ -29,19 +29,21 @@ type question struct {
 
 // timeout returns the time that a member has for an answer. A short election timeout does not make the handshake
 // of a new connection faster.
-func (k *Keeper) timeout() time.Duration { return max(2*k.o.ElectionTimeout, 500*time.Millisecond) }
+func (det *Detector) timeout() time.Duration {
+	return max(2*det.o.ElectionTimeout, 500*time.Millisecond)
+}
 
 // questions returns one question for each address in the data, in the settings, and of a caller.
-func (k *Keeper) questions(self *card, configured []Address) []question {
+func (det *Detector) questions(self *peerInfo, configured []Address) []question {
 	all := map[string]question{}
-	for _, t := range k.rec.Duplicates {
+	for _, t := range det.rec.Duplicates {
 		for _, url := range t.URLs {
 			if self.Served && time.Since(time.Unix(t.Seen, 0)) < watchDuplicates {
 				all[url] = question{Address{URL: url}, answer{URL: url, Watched: true}}
 			}
 		}
 	}
-	for url, c := range k.callers.beginRound(3 * k.timeout()) {
+	for url, c := range det.callers.beginRound(3 * det.timeout()) {
 		all[url] = question{Address{URL: url}, answer{URL: url, Accepted: c.accepted, Verified: c.verified}}
 	}
 	know := func(to Address) {
@@ -63,13 +65,13 @@ func (k *Keeper) questions(self *card, configured []Address) []question {
 			}
 		}
 	}
-	for _, url := range k.listed {
+	for _, url := range det.listed {
 		know(Address{URL: url, Member: self.MemberId})
 	}
 	// A member that nobody calls may be a copy with the flags of its original, so it asks at its own address, too.
-	uncalled := k.admitted && self.Leader == 0
+	uncalled := det.admitted && self.Leader == 0
 	for _, url := range self.PeerUrls {
-		if !uncalled || !slices.Contains(k.listed, url) {
+		if !uncalled || !slices.Contains(det.listed, url) {
 			delete(all, url)
 		}
 	}
@@ -78,29 +80,29 @@ func (k *Keeper) questions(self *card, configured []Address) []question {
 
 // round asks all addresses at the same time, and returns the answers sorted by address. A member that has just
 // started does not wait for silent addresses if its cluster serves.
-func (k *Keeper) round(ctx context.Context) []answer {
+func (det *Detector) round(ctx context.Context) []answer {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	configured := k.resolve(ctx)
-	f := k.facts(nil)
-	questions := k.questions(f.self, configured)
+	configured := det.resolve(ctx)
+	f := det.facts(nil)
+	questions := det.questions(f.self, configured)
 	results := make(chan answer, len(questions))
 	for _, q := range questions {
-		wg.Go(func() { results <- k.ask(ctx, f, q) })
+		wg.Go(func() { results <- det.ask(ctx, f, q) })
 	}
 	var answers []answer
 	for range questions {
 		answers = append(answers, <-results)
-		if k.admitted || k.pendingChoice() != nil { // a choice needs the answers of the successor
+		if det.admitted || det.pendingChoice() != nil { // a choice needs the answers of the successor
 			continue
 		}
-		now := k.facts(answers)
+		now := det.facts(answers)
 		own, _ := now.sides()
 		// A member that is not at its stored address may be a copy, so it waits for all answers.
 		moved := !overlap(now.storedURLs(own), now.self.PeerUrls)
-		if decide(now).verdict < Wait && !moved && own.has(served) && (own.has(hasLeader) || k.rec.Rival == nil) {
+		if decide(now).verdict < Wait && !moved && own.has(served) && (own.has(hasLeader) || det.rec.Conflict == nil) {
 			break
 		}
 	}
@@ -108,50 +110,50 @@ func (k *Keeper) round(ctx context.Context) []answer {
 	return answers
 }
 
-// resolve returns the addresses in the settings, and publishes them for the card.
-func (k *Keeper) resolve(ctx context.Context) []Address {
-	ctx, cancel := patience.WithTimeout(ctx, k.timeout())
+// resolve returns the addresses in the settings, and publishes them for the peer info.
+func (det *Detector) resolve(ctx context.Context) []Address {
+	ctx, cancel := patience.WithTimeout(ctx, det.timeout())
 	defer cancel()
-	all := k.o.Configured(ctx)
-	next := *k.state.Load()
+	all := det.o.Configured(ctx)
+	next := *det.state.Load()
 	next.configured = nil
 	for _, to := range all {
 		next.configured = append(next.configured, cmp.Or(to.Name, to.URL))
 	}
-	k.state.Store(&next)
+	det.state.Store(&next)
 	return all
 }
 
 // ask asks one address. If the decision may depend on whether the member has a leader, it asks for a confirmation.
-func (k *Keeper) ask(ctx context.Context, f facts, q question) answer {
+func (det *Detector) ask(ctx context.Context, f facts, q question) answer {
 	a, r := q.answer, &peerpb.InfoRequest{}
 	if q.to.Member == f.self.MemberId {
 		r.CallerId = f.self.MemberId
 		r.CallerUrls = f.self.PeerUrls
 	}
-	if a.Card, a.Err = k.askOnce(ctx, q.to, r); a.Err != nil {
-		a.Card = nil
+	if a.Info, a.Err = det.askOnce(ctx, q.to, r); a.Err != nil {
+		a.Info = nil
 	}
-	if a.Card == nil || a.Watched {
+	if a.Info == nil || a.Watched {
 		return a
 	}
-	id, sameSide := f.sideOf(a.Card)
+	id, sameSide := f.sideOf(a.Info)
 	// An accepted caller calls only once, so it stays among the callers for as long as it lists our address.
-	if !a.Known && !a.Card.Copy && claims(a.Card, f.self) && a.Card.Process != f.self.Process {
-		k.callers.add(a.URL, false, false)
+	if !a.Known && !a.Info.Copy && claims(a.Info, f.self) && a.Info.Process != f.self.Process {
+		det.callers.add(a.URL, false, false)
 	}
-	matters := sameSide && (f.fresh || slices.Contains(a.Card.Removed, f.self.MemberId)) || !sameSide && f.claimsOurPlace(f.withLineage(a), id)
+	matters := sameSide && (f.fresh || slices.Contains(a.Info.Removed, f.self.MemberId)) || !sameSide && f.claimsOurPlace(f.withLineage(a), id)
 	if matters && hasLeader(a) {
-		if c, err := k.askOnce(ctx, q.to, &peerpb.InfoRequest{Confirmed: true}); err == nil {
-			a.Card = c
+		if c, err := det.askOnce(ctx, q.to, &peerpb.InfoRequest{Confirmed: true}); err == nil {
+			a.Info = c
 			a.Confirmed = true
 		}
 	}
 	return a
 }
 
-func (k *Keeper) askOnce(ctx context.Context, to Address, r *peerpb.InfoRequest) (*card, error) {
-	ctx, cancel := patience.WithTimeout(ctx, k.timeout())
+func (det *Detector) askOnce(ctx context.Context, to Address, r *peerpb.InfoRequest) (*peerInfo, error) {
+	ctx, cancel := patience.WithTimeout(ctx, det.timeout())
 	defer cancel()
-	return k.o.Ask(ctx, to, r)
+	return det.o.Ask(ctx, to, r)
 }

@@ -26,33 +26,33 @@ type Successor struct {
 }
 
 // Noted replaces the successors that the archive shows. The latest comes first.
-func (k *Keeper) Noted(successors []Successor) {
-	switch old := k.noted.Swap(&successors); {
+func (det *Detector) Noted(successors []Successor) {
+	switch old := det.noted.Swap(&successors); {
 	case old == nil:
-		close(k.archiveListed)
+		close(det.archiveListed)
 		if len(successors) > 0 {
-			k.Wake()
+			det.Wake()
 		}
 	case !slices.Equal(*old, successors):
-		k.Wake()
+		det.Wake()
 	}
 }
 
 // awaitArchive waits for the first call of Noted, unless the cluster of this member already has a leader.
-func (k *Keeper) awaitArchive(ctx context.Context, answers []answer) {
-	rest := archiveWait - time.Since(k.began) + patience.System.Waited(k.began, patience.AnyName)
-	if own, _ := k.facts(answers).sides(); k.o.Archive == "" || k.admitted || rest <= 0 || own.has(hasLeader) {
+func (det *Detector) awaitArchive(ctx context.Context, answers []answer) {
+	rest := archiveWait - time.Since(det.began) + patience.System.Waited(det.began, patience.AnyName)
+	if own, _ := det.facts(answers).sides(); det.o.Archive == "" || det.admitted || rest <= 0 || own.has(hasLeader) {
 		return
 	}
 	limited, cancel := patience.WithTimeoutFor(ctx, time.Now(), rest, patience.AnyName)
 	defer cancel()
 	select {
-	case <-k.archiveListed:
+	case <-det.archiveListed:
 	case <-limited.Done():
 	}
-	if ctx.Err() == nil && k.noted.Load() == nil {
-		k.o.Logger.Warn("the archive does not answer, so this member starts without knowing whether a restored cluster has taken its place",
-			zap.String("backup-url", k.o.Archive))
+	if ctx.Err() == nil && det.noted.Load() == nil {
+		det.o.Logger.Warn("the archive does not answer, so this member starts without knowing whether a restored cluster has taken its place",
+			zap.String("backup-url", det.o.Archive))
 	}
 }
 
@@ -67,12 +67,12 @@ func (f facts) withSuccessors(successors []Successor) facts {
 }
 
 // withLineage makes an answer from our own addresses and settings show what the archive knows: that its cluster is our
-// successor. A card names only the last predecessor.
+// successor. A peer info names only the last predecessor.
 func (f facts) withLineage(a answer) answer {
-	if _, noted := f.noted(a.Card.GetOrigin()); noted && a.Known && !succeeds(a.Card, f.self) {
-		a.Sibling = samePredecessor(f.self, a.Card)
-		a.Card = proto.CloneOf(a.Card)
-		a.Card.Predecessor = &peerpb.Predecessor{Origin: f.self.Origin, Members: a.Card.Predecessor.GetMembers()}
+	if _, noted := f.noted(a.Info.GetOrigin()); noted && a.Known && !succeeds(a.Info, f.self) {
+		a.Sibling = samePredecessor(f.self, a.Info)
+		a.Info = proto.CloneOf(a.Info)
+		a.Info.Predecessor = &peerpb.Predecessor{Origin: f.self.Origin, Members: a.Info.Predecessor.GetMembers()}
 	}
 	return a
 }
@@ -91,18 +91,18 @@ func (f facts) onlyNoted(d decision) bool {
 	return d.split != "" && decide(f).split == ""
 }
 
-// notedRival returns the latest successor at our addresses, with an answer that the archive gives in its place. So one
-// order of an operator also overrules the earlier ones.
-func (f facts) notedRival() (rival, bool) {
+// notedConflict returns the latest successor at our addresses, with an answer that the archive gives in its place. So
+// one order of an operator also overrules the earlier ones.
+func (f facts) notedConflict() (conflictingCluster, bool) {
 	i := slices.IndexFunc(f.successors, func(s Successor) bool { return s.Here })
 	if i < 0 || f.overrules(sideID{Origin: f.successors[i].Origin}) {
-		return rival{}, false
+		return conflictingCluster{}, false
 	}
-	c := &card{Origin: f.successors[i].Origin, Predecessor: &peerpb.Predecessor{Origin: f.self.Origin}}
-	return rival{sideID{Origin: c.Origin}, side{{
+	c := &peerInfo{Origin: f.successors[i].Origin, Predecessor: &peerpb.Predecessor{Origin: f.self.Origin}}
+	return conflictingCluster{sideID{Origin: c.Origin}, clusterView{{
 		URL:   f.archive,
 		Known: true,
 		Noted: true,
-		Card:  c,
+		Info:  c,
 	}}}, true
 }

@@ -16,7 +16,7 @@ import (
 func TestSuccessorsElsewhere(t *testing.T) {
 	elsewhere := func(joined bool, parent uint64) answer {
 		a := answerOf(4, "successor", "led", true)
-		a.Joined, a.Card.Predecessor.Origin = joined, parent
+		a.Joined, a.Info.Predecessor.Origin = joined, parent
 		return a
 	}
 	noted, here, outlived := []Successor{{Origin: 84}}, []Successor{{Origin: 84, Here: true}}, []Successor{{Origin: 84, Here: true, Outlived: true}}
@@ -54,11 +54,13 @@ func TestStartWithArchive(t *testing.T) {
 		files, late := vfs.NewMem(), []Successor{{Origin: 84, Here: true}}
 		life := func(what string, answerAfter time.Duration, successors []Successor, admittedAfter time.Duration) {
 			t.Helper()
-			k, err := New(Options{
+			det, err := New(Options{
 				FS: files, Dir: "/", Archive: "/archive", Tick: 100 * time.Millisecond, ElectionTimeout: time.Second, Logger: zaptest.NewLogger(t),
-				Self: func() *card { return cardOf(1, "good", "starting") }, Settled: func() bool { return false }, Found: func(map[uint64][]string) {},
+				Self: func() *peerInfo { return infoOf(1, "good", "starting") }, Settled: func() bool { return false }, Found: func(map[uint64][]string) {},
 				Configured: func(context.Context) []Address { return nil },
-				Ask:        func(context.Context, Address, *peerpb.InfoRequest) (*card, error) { return nil, errors.New("refused") },
+				Ask: func(context.Context, Address, *peerpb.InfoRequest) (*peerInfo, error) {
+					return nil, errors.New("refused")
+				},
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -66,11 +68,11 @@ func TestStartWithArchive(t *testing.T) {
 			defer synctest.Wait()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			defer time.AfterFunc(answerAfter, func() { k.Noted(successors) }).Stop()
+			defer time.AfterFunc(answerAfter, func() { det.Noted(successors) }).Stop()
 			begin := time.Now()
-			go func() { _ = k.Run(ctx) }() // an error keeps the member from being admitted
+			go func() { _ = det.Run(ctx) }() // an error keeps the member from being admitted
 			select {
-			case <-k.Admitted():
+			case <-det.Admitted():
 			case <-ctx.Done():
 			}
 			if took := time.Since(begin); took != admittedAfter {
@@ -91,7 +93,7 @@ func TestStartWithArchive(t *testing.T) {
 
 func TestAlarmFromANoteAlone(t *testing.T) {
 	serving := answerOf(4, "successor", "led", true)
-	serving.Joined, serving.Card.Predecessor.Origin = true, 70
+	serving.Joined, serving.Info.Predecessor.Origin = true, 70
 	here := []Successor{{Origin: 84, Here: true}}
 	for name, x := range map[string]struct {
 		f    facts
@@ -109,6 +111,6 @@ func TestAlarmFromANoteAlone(t *testing.T) {
 }
 
 func alarmed(a answer) answer {
-	a.Card.Split = true
+	a.Info.Split = true
 	return a
 }

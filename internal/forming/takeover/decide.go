@@ -74,7 +74,7 @@ func decide(f facts) step {
 // withRunning decides by the members that have completed the takeover, if they settle the matter.
 func (f facts) withRunning() (s step, ok bool) {
 	for _, a := range f.answers {
-		c := a.card
+		c := a.peerInfo
 		if c == nil || a.report != nil || member.ID(c.ClusterId) != f.self.Cluster {
 			continue
 		}
@@ -103,7 +103,7 @@ func (f facts) withoutOthers() step {
 		switch {
 		case errors.Is(a.err, errNotAsked):
 			return step{reason: "it checks that the other members are stopped"}
-		case errors.Is(a.err, peer.ErrEtcd), member.ID(a.card.GetClusterId()) == f.self.Cluster && member.ID(a.card.GetMemberId()) != f.self.ID:
+		case errors.Is(a.err, peer.ErrEtcd), member.ID(a.peerInfo.GetClusterId()) == f.self.Cluster && member.ID(a.peerInfo.GetMemberId()) != f.self.ID:
 			return step{action: refuse, reason: notAlone(a)}
 		}
 	}

@@ -22,10 +22,10 @@ func TestDecide(t *testing.T) {
 		return &report{record: record{ID: id, Cluster: testCluster, Stage: fenced}, Last: position{10, 3}, Commit: 9, Members: list(3)}
 	}
 	runs := func(f *facts) *peerpb.InfoResponse {
-		f.answers[1] = answer{url: "u3", card: &peerpb.InfoResponse{
+		f.answers[1] = answer{url: "u3", peerInfo: &peerpb.InfoResponse{
 			ClusterId: testCluster, MemberId: 3, Origin: 7, Leader: 3, Spans: []*peerpb.Span{{First: 10}}, Members: []*rpcpb.Member{{ID: 1}},
 		}}
-		return f.answers[1].card
+		return f.answers[1].peerInfo
 	}
 	etcd := answer{url: "u3", err: peer.ErrEtcd}
 	// Each case changes what m1 knows. m2 is the report of the second of three members.

@@ -7,7 +7,7 @@
 //
 // # Terms
 //
-//   - Report: what a member answers about etcd's log and its own stage, as a part of its card.
+//   - Report: what a member answers about etcd's log and its own stage, as a part of its peer info.
 //   - Source: the member with the most advanced log, by the rule of Raft's elections.
 //   - Party: a voter of that log, unless an operator has declared it lost. The parties are a majority.
 //   - Choice: one conversion of that log. Its random id becomes the origin of the cluster.

@@ -60,10 +60,10 @@ func (f facts) silence(m member.Member) string {
 			return "still runs etcd"
 		case a.err != nil:
 			text = "does not answer (" + status.Convert(a.err).Message() + ")"
-		case member.ID(a.card.ClusterId) != f.self.Cluster || member.ID(a.card.MemberId) != m.ID:
+		case member.ID(a.peerInfo.ClusterId) != f.self.Cluster || member.ID(a.peerInfo.MemberId) != m.ID:
 			return fmt.Sprintf("answers as member %v of cluster %v instead of member %v of cluster %v (check its --data-dir)",
-				member.ID(a.card.MemberId), member.ID(a.card.ClusterId), m.ID, f.self.Cluster)
-		case a.card.Blank:
+				member.ID(a.peerInfo.MemberId), member.ID(a.peerInfo.ClusterId), m.ID, f.self.Cluster)
+		case a.peerInfo.Blank:
 			return "runs without etcd's data (check its --data-dir)"
 		default:
 			return "already has data of coordd, but no leader (if you restore a snapshot, restore it there, too)"
@@ -125,5 +125,5 @@ func (f facts) repeated(a answer) string {
 func (f facts) ahead(a answer) string {
 	return fmt.Sprintf("etcd has committed entries here that the cluster at %s lacks (here: entry %d, revision %d or later; there: revision %d). "+
 		"Keep this directory, which may have the only copy of some writes; coordd import makes a separate cluster of it",
-		a.url, f.self.Commit, f.self.Revision, a.card.Revision)
+		a.url, f.self.Commit, f.self.Revision, a.peerInfo.Revision)
 }

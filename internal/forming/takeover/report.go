@@ -72,9 +72,9 @@ type report struct {
 // holds reports whether the member has the copy of c.
 func (r *report) holds(c *choice) bool { return r.Choice != nil && r.Choice.Origin == c.Origin }
 
-// card returns the answer to a call of Info. For package splitbrain, it describes a member that has data and takes no
-// part. So members with empty directories do not found a cluster beside it.
-func (r *report) card(process uint64) (*peerpb.InfoResponse, error) {
+// peerInfo returns the answer to a call of Info. For package splitbrain, it describes a member that has data and takes
+// no part. So members with empty directories do not found a cluster beside it.
+func (r *report) peerInfo(process uint64) (*peerpb.InfoResponse, error) {
 	text, err := json.Marshal(r)
 	c := &peerpb.InfoResponse{
 		ClusterId: uint64(r.Cluster),
@@ -89,26 +89,26 @@ func (r *report) card(process uint64) (*peerpb.InfoResponse, error) {
 	return c, err
 }
 
-// answer is the result of a question to an address. Either card or err is set.
+// answer is the result of a question to an address. Either peerInfo or err is set.
 type answer struct {
-	url    string
-	card   *peerpb.InfoResponse
-	report *report // nil if the member is not in a takeover
-	err    error
+	url      string
+	peerInfo *peerpb.InfoResponse
+	report   *report // nil if the member is not in a takeover
+	err      error
 }
 
-func newAnswer(url string, card *peerpb.InfoResponse, err error) answer {
+func newAnswer(url string, peerInfo *peerpb.InfoResponse, err error) answer {
 	var r *report
-	if err == nil && len(card.Takeover) > 0 {
-		err = json.Unmarshal(card.Takeover, &r)
+	if err == nil && len(peerInfo.Takeover) > 0 {
+		err = json.Unmarshal(peerInfo.Takeover, &r)
 	}
 	if err != nil {
 		return answer{url: url, err: err}
 	}
-	return answer{url: url, card: card, report: r}
+	return answer{url: url, peerInfo: peerInfo, report: r}
 }
 
-// membersOf returns the members that a card lists.
+// membersOf returns the members that a peer info lists.
 func membersOf(c *peerpb.InfoResponse) (all []member.Member) {
 	for _, m := range c.Members {
 		all = append(all, member.Member{

@@ -23,12 +23,12 @@ import (
 
 // Network carries the calls of members in a takeover.
 type Network interface {
-	// Info returns the card of the member at url.
+	// Info returns the peer info of the member at url.
 	Info(ctx context.Context, url string) (*peerpb.InfoResponse, error)
 	// Fetch calls write with each piece of the copy that the member at url has for an origin.
 	Fetch(ctx context.Context, url string, origin uint64, write func([]byte) error) error
 	// Answer answers these two calls of other members until stop is called.
-	Answer(card func() (*peerpb.InfoResponse, error), send func(origin uint64, w io.Writer) error) (stop func() error)
+	Answer(peerInfo func() (*peerpb.InfoResponse, error), send func(origin uint64, w io.Writer) error) (stop func() error)
 }
 
 // Config describes the takeover of one member.
@@ -185,7 +185,7 @@ func (t *taker) run(ctx context.Context) (err error) {
 		t.Logger.Info("found a data directory of etcd; taking it over", zap.Stringer("local-member-id", r.ID),
 			zap.Stringer("cluster-id", r.Cluster), zap.Uint64("last-index", r.Last.Index), zap.Uint64("last-term", r.Last.Term))
 		process := rand.Uint64() | 1
-		stop := t.Network.Answer(func() (*peerpb.InfoResponse, error) { return t.self.Load().card(process) }, t.send)
+		stop := t.Network.Answer(func() (*peerpb.InfoResponse, error) { return t.self.Load().peerInfo(process) }, t.send)
 		defer func() { err = errors.Join(err, stop()) }()
 		if err := t.agree(ctx); err != nil {
 			return err
@@ -246,7 +246,7 @@ func (t *taker) take(ctx context.Context, s step) error {
 		if err := t.fence(); err != nil {
 			return err
 		}
-		return t.replaceCopy(0, installing, func() (*choice, error) { return nil, t.dir.emptyCopy(membersOf(s.from.card)) })
+		return t.replaceCopy(0, installing, func() (*choice, error) { return nil, t.dir.emptyCopy(membersOf(s.from.peerInfo)) })
 	}
 	t.announce(s.reason)
 	return nil

@@ -270,7 +270,7 @@ func TestSurveyIsBoundedAndDoesNotWait(t *testing.T) {
 			s.answers(t.Context(), []string{fmt.Sprint(i)})
 		}
 		synctest.Wait()
-		if all := s.answers(t.Context(), nil); len(all) != maxAddresses || all[0].card == nil || !errors.Is(all[1].err, errNotAsked) {
+		if all := s.answers(t.Context(), nil); len(all) != maxAddresses || all[0].peerInfo == nil || !errors.Is(all[1].err, errNotAsked) {
 			t.Fatalf("%d answers, beginning with %v", len(all), all[:2])
 		}
 	})

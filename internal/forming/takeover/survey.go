@@ -53,9 +53,9 @@ func (s *survey) answers(ctx context.Context, urls []string) []answer {
 func (s *survey) ask(ctx context.Context, url string) {
 	for ctx.Err() == nil {
 		limited, cancel := patience.WithTimeout(ctx, answerTime)
-		card, err := s.network.Info(limited, url)
+		peerInfo, err := s.network.Info(limited, url)
 		cancel()
-		a := newAnswer(url, card, err)
+		a := newAnswer(url, peerInfo, err)
 		s.mu.Lock()
 		s.latest[url] = a
 		s.mu.Unlock()

@@ -170,18 +170,18 @@ func (m *machine) ask() {
 		}
 	}
 	for _, o := range m.w.machines {
-		card, err := o.running, error(nil)
+		peerInfo, err := o.running, error(nil)
 		switch {
 		case o == m:
 			continue
 		case o.taker != nil:
-			card, err = o.taker.self.Load().card(1)
-		case card == nil:
+			peerInfo, err = o.taker.self.Load().peerInfo(1)
+		case peerInfo == nil:
 			err = io.ErrClosedPipe
-		case card.Origin != 0 && 2*serving > len(voters(m.w.members)):
-			card.Leader = 1
+		case peerInfo.Origin != 0 && 2*serving > len(voters(m.w.members)):
+			peerInfo.Leader = 1
 		}
-		m.heard = append(m.heard, newAnswer(o.url(), card, err))
+		m.heard = append(m.heard, newAnswer(o.url(), peerInfo, err))
 	}
 }
 
@@ -231,7 +231,7 @@ func (m *machine) start() error {
 	})
 }
 
-// serve checks the files after the takeover, and makes a card of them.
+// serve checks the files after the takeover, and makes a peer info of them.
 func (m *machine) serve() {
 	t := m.w.t
 	data, err := apply.Open(m.dir.Data(), noSync)

@@ -47,7 +47,7 @@ func NewOverrule(s *Settings) *cobra.Command {
 		}
 		isCopy := splitbrain.IsCopy(vfs.OS(), dir.Member())
 		floor, floorKept := splitbrain.ReadFloor(vfs.OS(), dir.Member())
-		earlier, rival, err := splitbrain.ReadChoice(vfs.OS(), dir.Member())
+		earlier, successor, err := splitbrain.ReadChoice(vfs.OS(), dir.Member())
 		if err != nil {
 			return err
 		}
@@ -70,7 +70,7 @@ func NewOverrule(s *Settings) *cobra.Command {
 				isCopy:    isCopy,
 				aside:     floorKept,
 				floor:     floor,
-				successor: rival,
+				successor: successor,
 			}
 			return s.Printer(cmd).Show(preview.view())
 		}
@@ -78,8 +78,8 @@ func NewOverrule(s *Settings) *cobra.Command {
 			cmd.PrintErrln(floorWarning(floor, floorKept))
 		}
 		var choice *archivedChoice
-		if rival != 0 {
-			choice = awaitChoice(cmd.Context(), dir, earlier, rival)
+		if successor != 0 {
+			choice = awaitChoice(cmd.Context(), dir, earlier, successor)
 		}
 		return s.Printer(cmd).Show(output.View{
 			Simple: func(w *output.Lines) {

@@ -37,19 +37,19 @@ type archivedChoice struct {
 	serves bool // the choice was declined because the successor still has a leader
 }
 
-// awaitChoice waits until the member has carried out an order against the cluster rival. earlier is the choice from
-// before the order, or nil.
-func awaitChoice(ctx context.Context, dir datadir.Dir, earlier *splitbrain.Choice, rival uint64) *archivedChoice {
+// awaitChoice waits until the member has carried out an order against the restored cluster successor. earlier is the
+// choice from before the order, or nil.
+func awaitChoice(ctx context.Context, dir datadir.Dir, earlier *splitbrain.Choice, successor uint64) *archivedChoice {
 	ctx, cancel := context.WithTimeout(ctx, choiceWait)
 	defer cancel()
-	c := &archivedChoice{State: choicePending, Successor: fmt.Sprintf("%016x", rival)}
+	c := &archivedChoice{State: choicePending, Successor: fmt.Sprintf("%016x", successor)}
 	for c.State == choicePending && backoff.Sleep(ctx, choicePoll) == nil {
 		last, now, err := splitbrain.ReadChoice(vfs.OS(), dir.Member())
 		switch {
 		case err != nil: // the order is given, so the choice stays pending
 		case last != nil && (earlier == nil || last.UnixMs != earlier.UnixMs):
 			c.adopt(last)
-		case now != rival:
+		case now != successor:
 			c.State = choiceDeclined
 			c.Reason = "the member has no archive or runs an earlier release, or the other " +
 				"cluster was not restored from this one"

@@ -81,7 +81,7 @@ func (p *Place) advertise(ctx context.Context) error {
 		return nil
 	}
 	p.readyRevision.Store(p.o.Data.Revision())
-	p.Keeper.Wake()
+	p.Detector.Wake()
 	for pause := p.o.electionTimeout(); ; {
 		var retry <-chan time.Time
 		select {
@@ -189,7 +189,7 @@ func (p *Place) askForProbes(ctx context.Context) (reached, missed int) {
 	}) {
 		switch {
 		case a.Err != nil || a.Value.Process == 0: // it is down, or a release of level 1
-		case slices.Contains(a.Value.Probed, p.Keeper.Card().Process):
+		case slices.Contains(a.Value.Probed, p.Detector.Info().Process):
 			reached++
 		default:
 			missed++
@@ -229,7 +229,7 @@ func (p *Place) answersAt(ctx context.Context, urls []string) (err error) {
 		switch {
 		case failed != nil:
 			err = fmt.Errorf("this member does not answer at %s: %w", u, failed)
-		case c.Process != p.Keeper.Card().Process:
+		case c.Process != p.Detector.Info().Process:
 			err = fmt.Errorf("another process answers at %s", u)
 		default:
 			return nil

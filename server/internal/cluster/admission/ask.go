@@ -50,7 +50,7 @@ func (p *Place) configured(ctx context.Context) (all []splitbrain.Address) {
 	return all
 }
 
-// ask returns the card of the member at an address.
+// ask returns the peer info of the member at an address.
 func (p *Place) ask(ctx context.Context, to splitbrain.Address, r *peerpb.InfoRequest) (c *peerpb.InfoResponse, err error) {
 	if to.URL == "" || to.Member != p.id && p.Connected(to.Member) {
 		c, err = p.parts.Peers.Info(ctx, to.Member, r)
@@ -61,7 +61,7 @@ func (p *Place) ask(ctx context.Context, to splitbrain.Address, r *peerpb.InfoRe
 		return nil, err
 	}
 	if c.Process == 0 {
-		p.completeCard(ctx, c)
+		p.completeInfo(ctx, c)
 	}
 	return c, nil
 }
@@ -87,9 +87,9 @@ func (p *Place) askAt(ctx context.Context, to splitbrain.Address, r *peerpb.Info
 	return c, err
 }
 
-// completeCard adds what a release of level 1 does not answer, but shows by refusing a call: that it has removed
+// completeInfo adds what a release of level 1 does not answer, but shows by refusing a call: that it has removed
 // this member, or has data of another origin.
-func (p *Place) completeCard(ctx context.Context, c *peerpb.InfoResponse) {
+func (p *Place) completeInfo(ctx context.Context, c *peerpb.InfoResponse) {
 	c.Served = c.Leader != 0
 	if c.ClusterId != p.clusterID || p.Connected(c.MemberId) {
 		return

@@ -15,7 +15,7 @@ import (
 // Raft. Its error ends the member.
 func (p *Place) runRaft(ctx context.Context) error {
 	select {
-	case <-p.Keeper.Admitted():
+	case <-p.Detector.Admitted():
 	case <-ctx.Done(): // Run returns at once, and ends the calls that wait for it
 	}
 	return p.parts.Raft.Run(ctx)
@@ -23,7 +23,7 @@ func (p *Place) runRaft(ctx context.Context) error {
 
 // TakesPart reports whether this member may take part in the cluster.
 func (p *Place) TakesPart() bool {
-	v, _ := p.Keeper.Verdict()
+	v, _ := p.Detector.Verdict()
 	return v < splitbrain.Wait
 }
 
@@ -44,7 +44,7 @@ func (p *Place) firstElection(ctx context.Context) error {
 		return nil
 	}
 	select {
-	case <-p.Keeper.Admitted():
+	case <-p.Detector.Admitted():
 	case <-ctx.Done():
 		return nil
 	}

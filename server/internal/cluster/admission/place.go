@@ -74,8 +74,8 @@ type Parts struct {
 
 // Place is what a member knows about its place in the cluster. Any goroutine may call its methods after Connect.
 type Place struct {
-	Keeper *splitbrain.Keeper
-	Origin boot.Origin
+	Detector *splitbrain.Detector
+	Origin   boot.Origin
 
 	o             Options
 	parts         Parts
@@ -114,7 +114,7 @@ func New(o Options) (_ *Place, err error) {
 		p.follower = o.Guesser.Follow(o.Data.Members().Get(member.ID(p.id)))
 		p.chooseAddresses()
 	}
-	if p.Keeper, err = p.newKeeper(); err != nil {
+	if p.Detector, err = p.newDetector(); err != nil {
 		return nil, err
 	}
 	p.NoteRemoval()
@@ -136,16 +136,16 @@ func (p *Place) NoteRemoval() {
 	case <-p.gone:
 	default:
 		close(p.gone)
-		p.Keeper.Wake()
+		p.Detector.Wake()
 	}
 }
 
-// Answer returns the card of this member for a question of another one.
+// Answer returns the peer info of this member for a question of another one.
 func (p *Place) Answer(ctx context.Context, r *peerpb.InfoRequest) *peerpb.InfoResponse {
-	p.Keeper.Asked(r)
-	card := p.Keeper.Card()
-	card.Probed = p.probe(ctx, r.Probe)
-	return card
+	p.Detector.Asked(r)
+	peerInfo := p.Detector.Info()
+	peerInfo.Probed = p.probe(ctx, r.Probe)
+	return peerInfo
 }
 
 // byClient reports whether an entry may be the first change of an empty cluster by a client.
@@ -156,8 +156,8 @@ func byClient(e *raftpb.Entry) bool {
 		r.AuthUserAdd != nil && (r.AuthUserAdd.Name != auth.Root || !r.AuthUserAdd.Options.GetNoPassword()) // see State.Untouched
 }
 
-// newKeeper returns the part that decides whether this member may take part.
-func (p *Place) newKeeper() (*splitbrain.Keeper, error) {
+// newDetector returns the part that decides whether this member may take part.
+func (p *Place) newDetector() (*splitbrain.Detector, error) {
 	start := p.o.Store.Start
 	committed := []*raftpb.Entry{{Index: &start.Index, Term: &start.Term}}
 	for _, e := range start.Entries {
@@ -175,7 +175,7 @@ func (p *Place) newKeeper() (*splitbrain.Keeper, error) {
 		OwnID:           p.o.Store.OwnID,
 		Listens:         p.o.Listens,
 		Committed:       committed,
-		Self:            p.card,
+		Self:            p.peerInfo,
 		Quiet:           p.quiet,
 		Settled:         p.settled,
 		Configured:      p.configured,
@@ -218,15 +218,15 @@ func (p *Place) Loops() []func(context.Context) error {
 	case !alone && p.o.InitialTickAdvance:
 		_ = p.parts.Raft.FastForward() // fails only if Raft has stopped
 	}
-	loops := []func(context.Context) error{p.Keeper.Run, p.runRaft, p.firstElection, p.advertise}
+	loops := []func(context.Context) error{p.Detector.Run, p.runRaft, p.firstElection, p.advertise}
 	if p.follower != nil {
 		loops = append(loops, p.followMachine, p.followNames)
 	}
 	return loops
 }
 
-// card returns what this member answers about itself, without the fields that the keeper adds.
-func (p *Place) card() *peerpb.InfoResponse {
+// peerInfo returns what this member answers about itself, without the fields that the detector adds.
+func (p *Place) peerInfo() *peerpb.InfoResponse {
 	st, set, ready := p.parts.Raft.Status(), p.o.Data.Members(), p.readyRevision.Load()
 	c := &peerpb.InfoResponse{
 		ClusterId:      p.clusterID,

@@ -12,7 +12,7 @@ import (
 // Waiting returns the reason why this member is not ready, or "" if it has only just started.
 func (p *Place) Waiting() string {
 	connected, missing := p.parts.Members.Voters()
-	verdict, reason := p.Keeper.Verdict()
+	verdict, reason := p.Detector.Verdict()
 	switch {
 	case verdict == splitbrain.Aside:
 		return "it stands aside: " + reason
@@ -47,7 +47,7 @@ func (p *Place) unmoved() string {
 
 // Aside returns why this member stands aside, or "" if it does not. Every request calls it.
 func (p *Place) Aside() string {
-	if verdict, reason := p.Keeper.Verdict(); verdict == splitbrain.Aside {
+	if verdict, reason := p.Detector.Verdict(); verdict == splitbrain.Aside {
 		return reason
 	}
 	return ""

@@ -151,20 +151,20 @@ func (a *applicant) addresses(ctx context.Context) []ask.Address {
 
 // added reports whether the cluster confirms that it lists the new id. It asks only once.
 func (a *applicant) added(ctx context.Context) bool {
-	card, err := a.confirmed(ctx, a.addresses(ctx))
-	return err == nil && listed(card, a.state.New) != nil
+	peerInfo, err := a.confirmed(ctx, a.addresses(ctx))
+	return err == nil && listed(peerInfo, a.state.New) != nil
 }
 
 // round applies to the leader of the cluster, if a quorum confirms one.
 func (a *applicant) round(ctx context.Context, others []ask.Address) error {
-	card, err := a.confirmed(ctx, others)
+	peerInfo, err := a.confirmed(ctx, others)
 	if err != nil {
 		return err
 	}
-	return a.apply(ctx, card)
+	return a.apply(ctx, peerInfo)
 }
 
-// confirmed returns the card of a member of the cluster whose leader is confirmed by a quorum.
+// confirmed returns the peer info of a member of the cluster whose leader is confirmed by a quorum.
 func (a *applicant) confirmed(ctx context.Context, others []ask.Address) (*peerpb.InfoResponse, error) {
 	var reasons []string
 	limit := max(2*a.ElectionTimeout, time.Second)
@@ -186,20 +186,20 @@ func (a *applicant) confirmed(ctx context.Context, others []ask.Address) (*peerp
 		strings.Join(reasons, "; "))
 }
 
-// apply asks the leader on a confirmed card to replace the member.
-func (a *applicant) apply(ctx context.Context, card *peerpb.InfoResponse) error {
-	old, next, leader := listed(card, a.state.Old), listed(card, a.state.New), listed(card, member.ID(card.Leader))
-	switch err := member.CheckVersion(a.Version, card.ClusterVersion); {
+// apply asks the leader in a confirmed peer info to replace the member.
+func (a *applicant) apply(ctx context.Context, peerInfo *peerpb.InfoResponse) error {
+	old, next, leader := listed(peerInfo, a.state.Old), listed(peerInfo, a.state.New), listed(peerInfo, member.ID(peerInfo.Leader))
+	switch err := member.CheckVersion(a.Version, peerInfo.ClusterVersion); {
 	case err != nil:
 		return final{err}
 	case old == nil && next == nil, next.GetName() != "":
 		return final{fmt.Errorf("member %v has been permanently removed from the cluster; move %s away and add a new member (coordd member add)", a.state.Old, a.Dir.Root)}
 	case len(leader.GetPeerURLs()) == 0:
 		return errors.New("the cluster is electing a leader")
-	case next == nil && (!usable(card, a.state.New) || !slices.Equal(a.state.PeerURLs, old.PeerURLs)):
+	case next == nil && (!usable(peerInfo, a.state.New) || !slices.Equal(a.state.PeerURLs, old.PeerURLs)):
 		a.state.PeerURLs = old.PeerURLs
 		a.state.Replica = old.IsReplica
-		for !usable(card, a.state.New) {
+		for !usable(peerInfo, a.state.New) {
 			a.state.New = member.ID(rand.Uint64())
 		}
 		if err := a.state.store(a.Dir); err != nil {
@@ -223,7 +223,7 @@ func (a *applicant) apply(ctx context.Context, card *peerpb.InfoResponse) error 
 	if err != nil {
 		return fmt.Errorf("the leader %s does not admit it: %s", leader.Name, status.Convert(err).Message())
 	}
-	a.state.Origin = card.Origin
+	a.state.Origin = peerInfo.Origin
 	for _, m := range resp.Members {
 		a.state.Members = append(a.state.Members, member.Member{
 			ID:         member.ID(m.ID),
@@ -237,15 +237,15 @@ func (a *applicant) apply(ctx context.Context, card *peerpb.InfoResponse) error 
 }
 
 // usable reports whether a new member may take an id. The low 16 bits of all ids must differ, see package idutil.
-func usable(card *peerpb.InfoResponse, id member.ID) bool {
-	return id != 0 && !slices.Contains(card.Removed, uint64(id)) &&
-		!slices.ContainsFunc(card.Members, func(m *rpcpb.Member) bool { return uint16(m.ID) == uint16(id) })
+func usable(peerInfo *peerpb.InfoResponse, id member.ID) bool {
+	return id != 0 && !slices.Contains(peerInfo.Removed, uint64(id)) &&
+		!slices.ContainsFunc(peerInfo.Members, func(m *rpcpb.Member) bool { return uint16(m.ID) == uint16(id) })
 }
 
-// listed returns the member with an id on a card, or nil.
-func listed(card *peerpb.InfoResponse, id member.ID) *rpcpb.Member {
-	if i := slices.IndexFunc(card.Members, func(m *rpcpb.Member) bool { return m.ID == uint64(id) }); i >= 0 {
-		return card.Members[i]
+// listed returns the member with an id in a peer info, or nil.
+func listed(peerInfo *peerpb.InfoResponse, id member.ID) *rpcpb.Member {
+	if i := slices.IndexFunc(peerInfo.Members, func(m *rpcpb.Member) bool { return m.ID == uint64(id) }); i >= 0 {
+		return peerInfo.Members[i]
 	}
 	return nil
 }

@@ -41,11 +41,11 @@ func (n oneCluster) errOther() error {
 
 // Info implements ask.Network.
 func (n oneCluster) Info(ctx context.Context, to ask.Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
-	card, err := n.Network.Info(ctx, to, r)
-	if err == nil && (card.ClusterId != n.record.Cluster || n.record.Origin != 0 && card.Origin != n.record.Origin) {
+	peerInfo, err := n.Network.Info(ctx, to, r)
+	if err == nil && (peerInfo.ClusterId != n.record.Cluster || n.record.Origin != 0 && peerInfo.Origin != n.record.Origin) {
 		return nil, n.errOther()
 	}
-	return card, err
+	return peerInfo, err
 }
 
 // Found implements ask.Network.

@@ -70,12 +70,12 @@ func (c *seeder) awaitGone(ctx context.Context) error {
 
 // survives describes the member at a peer URL if it may have data, or returns "". It returns an error if nobody answers.
 func (c *seeder) survives(ctx context.Context, url string) (string, error) {
-	card, err := c.Network.Info(ctx, ask.Address{URL: url}, &peerpb.InfoRequest{})
+	peerInfo, err := c.Network.Info(ctx, ask.Address{URL: url}, &peerpb.InfoRequest{})
 	switch {
-	case err == nil && !slices.Contains(c.seen.origins, card.Origin) && !slices.Contains(c.seen.origins, card.GetPredecessor().GetOrigin()):
+	case err == nil && !slices.Contains(c.seen.origins, peerInfo.Origin) && !slices.Contains(c.seen.origins, peerInfo.GetPredecessor().GetOrigin()):
 		return "", nil // an unrelated cluster has that address now
 	case err == nil:
-		return hasData(url, card.ClusterId), nil
+		return hasData(url, peerInfo.ClusterId), nil
 	case refusedByTLS.MatchString(err.Error()), errtext.LacksTLS(err.Error()):
 		return fmt.Sprintf("the archive names the member at %s, which runs, but cannot be asked for its data (%v). "+
 			"If an unrelated server has that address now, restore by hand with `coordd backup restore`", url, err), nil

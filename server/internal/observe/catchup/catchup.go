@@ -239,11 +239,11 @@ func (t *Tracker) look(ctx context.Context, partner uint64, with *contact) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookInterval)
 	defer cancel()
-	card, err := t.Peers.Info(ctx, partner, &peerpb.InfoRequest{})
+	peerInfo, err := t.Peers.Info(ctx, partner, &peerpb.InfoRequest{})
 	if err != nil {
 		return // the next look tries again
 	}
-	now := indexes{member: card.AppliedIndex, leader: t.Applied()}
+	now := indexes{member: peerInfo.AppliedIndex, leader: t.Applied()}
 	if with.leads {
 		now = indexes{member: now.leader, leader: now.member}
 	}

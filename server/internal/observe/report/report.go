@@ -60,11 +60,11 @@ func Gather(ctx context.Context, peers Peers, members []*coorddpb.MemberDescript
 		}
 		ctx, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
-		card, err := peers.Info(ctx, m.Member.ID, &peerpb.InfoRequest{Report: true, Routine: IsRoutine(ctx)})
+		peerInfo, err := peers.Info(ctx, m.Member.ID, &peerpb.InfoRequest{Report: true, Routine: IsRoutine(ctx)})
 		if err != nil && time.Since(begin) >= wait {
 			err = fmt.Errorf("no answer within %v", wait)
 		}
-		return answer{card, begin, time.Now()}, err
+		return answer{peerInfo, begin, time.Now()}, err
 	}) {
 		describe(a.To, a.Value, a.Err)
 	}
@@ -72,13 +72,13 @@ func Gather(ctx context.Context, peers Peers, members []*coorddpb.MemberDescript
 
 // answer is what a member has answered between two times.
 type answer struct {
-	card       *peerpb.InfoResponse
+	peerInfo   *peerpb.InfoResponse
 	begin, end time.Time
 }
 
 // describe sets the report of m, or the reason why there is none.
 func describe(m *coorddpb.MemberDescription, a answer, err error) {
-	switch card := a.card; {
+	switch peerInfo := a.peerInfo; {
 	case err != nil:
 		m.Silence = valid(status.Convert(err).Message())
 		for _, detail := range status.Convert(err).Details() {
@@ -86,21 +86,21 @@ func describe(m *coorddpb.MemberDescription, a answer, err error) {
 				m.Waiting = w
 			}
 		}
-	case card.MemberId != m.Member.ID:
-		m.Silence = fmt.Sprintf("member %x of cluster %x answers at its address", card.MemberId, card.ClusterId)
-	case len(card.Takeover) > 0:
+	case peerInfo.MemberId != m.Member.ID:
+		m.Silence = fmt.Sprintf("member %x of cluster %x answers at its address", peerInfo.MemberId, peerInfo.ClusterId)
+	case len(peerInfo.Takeover) > 0:
 		m.Silence = "it still takes over the data directory of etcd"
 		m.Waiting = &coorddpb.Waiting{Reason: m.Silence}
-	case card.Report == nil:
+	case peerInfo.Report == nil:
 		m.Report = &coorddpb.MemberReport{
-			MaxFormatLevel: max(card.Level, 1),
-			Leader:         card.Leader,
-			Samples:        []*coorddpb.Sample{{AppliedIndex: card.AppliedIndex, Revision: card.Revision}},
+			MaxFormatLevel: max(peerInfo.Level, 1),
+			Leader:         peerInfo.Leader,
+			Samples:        []*coorddpb.Sample{{AppliedIndex: peerInfo.AppliedIndex, Revision: peerInfo.Revision}},
 		}
 	default:
-		m.Report = card.Report
+		m.Report = peerInfo.Report
 		// The member has read its clock at an unknown time during the call.
-		at := card.Report.UnixMs
+		at := peerInfo.Report.UnixMs
 		m.ClockOffsetMs = at - min(max(at, a.begin.UnixMilli()), a.end.UnixMilli())
 	}
 }

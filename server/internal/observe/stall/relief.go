@@ -34,11 +34,11 @@ func (r Relief) servingVoter(ctx context.Context) *peerpb.InfoResponse {
 	ctx, enough := context.WithCancel(ctx)
 	defer enough()
 	confirmed := func(ctx context.Context, id uint64) (*peerpb.InfoResponse, error) {
-		card, err := r.Info(ctx, id, &peerpb.InfoRequest{Confirmed: true})
+		peerInfo, err := r.Info(ctx, id, &peerpb.InfoRequest{Confirmed: true})
 		if err == nil {
 			enough()
 		}
-		return card, err
+		return peerInfo, err
 	}
 	others := slices.DeleteFunc(slices.Clone(r.Voters()), func(id uint64) bool { return id == r.ID })
 	for _, a := range ask.All(ctx, r.Timeout, others, confirmed) {

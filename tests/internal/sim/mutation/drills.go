@@ -5,7 +5,7 @@ import "slices"
 // drillMutations returns bugs that show only after a mistake of an operator, with a disk that hangs, with a sick
 // member, or in a quick election. The drills of the simulation must find each of them.
 func drillMutations() []Mutation {
-	const decide, rivals, copies = "internal/forming/splitbrain/decide.go", "internal/forming/splitbrain/rivals.go", "internal/forming/splitbrain/copies.go"
+	const decide, conflicts, copies = "internal/forming/splitbrain/decide.go", "internal/forming/splitbrain/conflicts.go", "internal/forming/splitbrain/copies.go"
 	return append([]Mutation{
 		{"drill-apply-a-change-over-a-newer-snapshot", "raftnode/loop.go",
 			"	if n.overtaken(now) {\n",
@@ -13,20 +13,20 @@ func drillMutations() []Mutation {
 		{"drill-take-absence-from-a-list-for-a-removal", decide,
 			"a.Confirmed && (a.Known || a.Verified) && slices.Contains(c.Removed, self.MemberId):",
 			"a.Known && self.Served && find(c.Members, self.MemberId) == nil:"},
-		{"drill-serve-beside-a-successor", rivals,
+		{"drill-serve-beside-a-successor", conflicts,
 			"return c.overrules(c.other.id) }",
 			"return c.overrules(c.other.id) || c.successor() }"},
-		{"drill-raise-no-alarm", rivals,
+		{"drill-raise-no-alarm", conflicts,
 			"return decision{split: c.splitBy(c.them, c.other.id)}",
 			"return c.warns()"},
 		{"drill-namesake-raises-no-alarm", decide,
 			"	d.add(f.namesakes(own))\n",
 			""},
-		{"drill-intruder-keeps-serving", rivals,
-			"return c.rivalServes() && intrudes(c.self,",
+		{"drill-intruder-keeps-serving", conflicts,
+			"return c.otherServes() && intrudes(c.self,",
 			"return c.empty && intrudes(c.self,"},
-		{"drill-intruder-wins-by-booting-first", rivals,
-			"return intrudes(c.them.Card, c.self, c.other.id) || bootstrappedAnew && !within(c.self, c.them.Card, anyName)",
+		{"drill-intruder-wins-by-booting-first", conflicts,
+			"return intrudes(c.them.Info, c.self, c.other.id) || bootstrappedAnew && !within(c.self, c.them.Info, anyName)",
 			"return bootstrappedAnew && c.empty"},
 		{"drill-clone-forgets-a-silent-original", copies,
 			"	if f.copyOf != \"\" && !(",
@@ -35,8 +35,8 @@ func drillMutations() []Mutation {
 			"`json:\"original,omitempty\"`",
 			"`json:\"-\"`"},
 		{"drill-clone-trusts-its-own-list", copies,
-			"if a.Card.Changes > latest.Changes &&",
-			"if a.Card.Changes > latest.Changes && f.fresh &&"},
+			"if a.Info.Changes > latest.Changes &&",
+			"if a.Info.Changes > latest.Changes && f.fresh &&"},
 		{"drill-clone-ignores-the-choice", copies,
 			"	if silent && !f.self.Served &&",
 			"	if silent && f.fresh &&"},

@@ -9,7 +9,7 @@ func innocentMutations() []Mutation {
 			"|| related(f.self, c) && slices.ContainsFunc(f.self.Predecessor.GetMembers(), func(m *rpcpb.Member) bool { return occupies(m, a) })"},
 		{"drill-innocent-predecessor-keeps-its-former-addresses", claims,
 			"(listsUs || unchanged)",
-			"(listsUs || unchanged || succeeds(f.self, a.Card))"},
+			"(listsUs || unchanged || succeeds(f.self, a.Info))"},
 		{"drill-innocent-namesake-is-a-rival", claims,
 			"isSuccessor(c) && doubledBy(",
 			"doubledBy("},

@@ -2,11 +2,11 @@ package mutation
 
 // latecomerMutations returns bugs that show when old disks return after a restore. The drills must find each of them.
 func latecomerMutations() []Mutation {
-	const rivals, noted = "internal/forming/splitbrain/rivals.go", "internal/forming/splitbrain/successors.go"
+	const conflicts, noted = "internal/forming/splitbrain/conflicts.go", "internal/forming/splitbrain/successors.go"
 	const watch, notes = "server/internal/archiver/successors.go", "internal/backup/archive/successors.go"
 	const descent = "internal/backup/archive/descent.go"
 	return []Mutation{
-		{"drill-late-ignore-the-note", rivals,
+		{"drill-late-ignore-the-note", conflicts,
 			"c.them.Noted && c.starting() && !c.outlived()",
 			"c.them.Noted && c.empty && !c.outlived()"},
 		{"drill-late-write-no-note", watch,
@@ -15,7 +15,7 @@ func latecomerMutations() []Mutation {
 		{"drill-late-yield-to-any-successor", noted,
 			"{ return s.Here })",
 			"{ return true })"},
-		{"drill-late-ignore-outliving", rivals,
+		{"drill-late-ignore-outliving", conflicts,
 			"	return s.Outlived\n",
 			"	return s.Outlived && c.empty\n"},
 		{"drill-late-ignore-join", "server/internal/cluster/admission/ask.go",
@@ -30,7 +30,7 @@ func latecomerMutations() []Mutation {
 		{"drill-late-start-before-the-listing", noted,
 			"rest <= 0",
 			"rest <= archiveWait"},
-		{"drill-late-raise-no-alarm", rivals,
+		{"drill-late-raise-no-alarm", conflicts,
 			"decision{split: c.sharedWith(c.them)}",
 			"decision{notice: c.sharedWith(c.them)}"},
 		{"drill-late-know-only-the-next-generation", notes,

@@ -227,8 +227,8 @@ func memberMutations() []Mutation {
 			"return a == b || a == 0 || b == 0 }",
 			"return a == b || a != b }"},
 		{"take-a-lagging-list-for-a-removal", "internal/forming/splitbrain/decide.go",
-			"case slices.Contains(a.Card.Removed, id):",
-			"case find(a.Card.Members, id) == nil:"},
+			"case slices.Contains(a.Info.Removed, id):",
+			"case find(a.Info.Members, id) == nil:"},
 	}
 }
 

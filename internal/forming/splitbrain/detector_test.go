@@ -16,19 +16,19 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// run starts the keeper of machine 1, lets it decide for a while, and returns it with a function that stops it.
-func run(t *testing.T, files vfs.FS, disk string, other *card) (*Keeper, func()) {
+// run starts the detector of machine 1, lets it decide for a while, and returns it with a function that stops it.
+func run(t *testing.T, files vfs.FS, disk string, other *peerInfo) (*Detector, func()) {
 	t.Helper()
 	if err := files.MkdirAll("/member"); err != nil {
 		t.Fatal(err)
 	}
-	self := cardOf(1, disk, "starting")
-	k, err := New(Options{
+	self := infoOf(1, disk, "starting")
+	det, err := New(Options{
 		FS: files, Dir: "/member", Listens: true, Tick: 100 * time.Millisecond, ElectionTimeout: time.Second, Logger: zaptest.NewLogger(t),
 		Committed: []*raftpb.Entry{{Index: new(uint64(2)), Term: new(uint64(2))}, {Index: &self.AppliedIndex, Term: new(uint64(2))}},
-		Self:      func() *card { return proto.CloneOf(self) }, Settled: func() bool { return false }, Found: func(map[uint64][]string) {},
+		Self:      func() *peerInfo { return proto.CloneOf(self) }, Settled: func() bool { return false }, Found: func(map[uint64][]string) {},
 		Configured: func(context.Context) []Address { return nil }, Quiet: func() time.Duration { return 0 },
-		Ask: func(ctx context.Context, to Address, _ *peerpb.InfoRequest) (*card, error) {
+		Ask: func(ctx context.Context, to Address, _ *peerpb.InfoRequest) (*peerInfo, error) {
 			if other != nil && (to.URL == urlOf(2) || to.Member == 2) {
 				return other, nil
 			}
@@ -41,13 +41,13 @@ func run(t *testing.T, files vfs.FS, disk string, other *card) (*Keeper, func())
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
-	go func() { done <- k.Run(ctx) }()
+	go func() { done <- det.Run(ctx) }()
 	time.Sleep(listenTime / 2)
 	if other != nil {
-		k.Called(other.PeerUrls, true, false)
+		det.Called(other.PeerUrls, true, false)
 	}
 	time.Sleep(10 * time.Second)
-	return k, func() {
+	return det, func() {
 		cancel()
 		if err := <-done; err != nil {
 			t.Error(err)
@@ -60,20 +60,20 @@ func TestHeldUntilOverruled(t *testing.T) {
 	for want, disks := range map[Verdict][2]string{Join: {"sole copy", "good"}, Aside: {"good", "successor"}} {
 		synctest.Test(t, func(t *testing.T) {
 			files := vfs.NewMem()
-			life := func(other *card, want Verdict) {
+			life := func(other *peerInfo, want Verdict) {
 				t.Helper()
-				k, stop := run(t, files, disks[0], other)
+				det, stop := run(t, files, disks[0], other)
 				defer stop()
-				if got, reason := k.Verdict(); got != want || (k.Floor() != 0) != (want != Serve) {
-					t.Errorf("verdict %d, want %d; floor %d: %s", got, want, k.Floor(), reason)
+				if got, reason := det.Verdict(); got != want || (det.Floor() != 0) != (want != Serve) {
+					t.Errorf("verdict %d, want %d; floor %d: %s", got, want, det.Floor(), reason)
 				}
 			}
-			life(cardOf(2, disks[1], "led"), want)
+			life(infoOf(2, disks[1], "led"), want)
 			life(nil, want)
 			if _, err := Overrule(files, "/member"); err != nil {
 				t.Fatal(err)
 			}
-			life(cardOf(2, disks[1], "led"), Serve)
+			life(infoOf(2, disks[1], "led"), Serve)
 			life(nil, Serve)
 			if _, err := Overrule(files, "/member"); !errors.Is(err, ErrNotHeld) {
 				t.Errorf("the second order: %v", err)
@@ -86,19 +86,21 @@ func TestHeldUntilOverruled(t *testing.T) {
 func TestQuietTimeCountsAsListening(t *testing.T) {
 	for quiet, want := range map[time.Duration]time.Duration{0: listenTime, listenTime / 3: listenTime * 2 / 3, time.Minute: 0} {
 		synctest.Test(t, func(t *testing.T) {
-			k, err := New(Options{
+			det, err := New(Options{
 				FS: vfs.NewMem(), Dir: "/", Listens: true, Tick: listenTime / 3, ElectionTimeout: time.Second, Logger: zaptest.NewLogger(t),
-				Self: func() *card { return cardOf(1, "sole copy", "starting") }, Quiet: func() time.Duration { return quiet },
+				Self: func() *peerInfo { return infoOf(1, "sole copy", "starting") }, Quiet: func() time.Duration { return quiet },
 				Settled: func() bool { return true }, Found: func(map[uint64][]string) {},
 				Configured: func(context.Context) []Address { return nil },
-				Ask:        func(context.Context, Address, *peerpb.InfoRequest) (*card, error) { return nil, errors.New("refused") },
+				Ask: func(context.Context, Address, *peerpb.InfoRequest) (*peerInfo, error) {
+					return nil, errors.New("refused")
+				},
 			})
 			if err != nil {
 				t.Fatal(err)
 			}
 			begin := time.Now()
-			go func() { _ = k.Run(t.Context()) }() // an error keeps the member from being admitted
-			if <-k.Admitted(); time.Since(begin) != want {
+			go func() { _ = det.Run(t.Context()) }() // an error keeps the member from being admitted
+			if <-det.Admitted(); time.Since(begin) != want {
 				t.Errorf("quiet for %v: admitted after %v, want %v", quiet, time.Since(begin), want)
 			}
 		})
@@ -108,7 +110,7 @@ func TestQuietTimeCountsAsListening(t *testing.T) {
 // Raft gets nothing from a leader without the committed entries, even before a round has found the fork.
 func TestLeaderWithoutCommittedEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k, stop := run(t, vfs.NewMem(), "good", cardOf(2, "forked", "starting"))
+		det, stop := run(t, vfs.NewMem(), "good", infoOf(2, "forked", "starting"))
 		defer stop()
 		for i, x := range []struct {
 			kind                       raftpb.MessageType
@@ -124,11 +126,11 @@ func TestLeaderWithoutCommittedEntries(t *testing.T) {
 			{raftpb.MsgVote, 2, 7, 30, 3, false},
 		} {
 			m := &raftpb.Message{Type: &x.kind, From: &x.from, Term: &x.term, Index: &x.index, LogTerm: &x.logTerm}
-			if got := len(k.Filter([]*raftpb.Message{m}, func() uint64 { return 2 })) == 1; got != x.passes {
+			if got := len(det.Filter([]*raftpb.Message{m}, func() uint64 { return 2 })) == 1; got != x.passes {
 				t.Errorf("message %d passes: %t", i, got)
 			}
 		}
-		if err := k.Vouch(t.Context(), 2); err == nil || !strings.Contains(err.Error(), "since term 3") {
+		if err := det.Vouch(t.Context(), 2); err == nil || !strings.Contains(err.Error(), "since term 3") {
 			t.Errorf("the data file of a fork: %v", err)
 		}
 	})
@@ -137,12 +139,12 @@ func TestLeaderWithoutCommittedEntries(t *testing.T) {
 // The only voter follows another leader only after it has compared their histories.
 func TestOnlyVoterDoubtsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k, stop := run(t, vfs.NewMem(), "sole copy", cardOf(2, "good", "led"))
+		det, stop := run(t, vfs.NewMem(), "sole copy", infoOf(2, "good", "led"))
 		defer stop()
 		for from, answers := range map[uint64]bool{2: true, 3: false} {
 			for _, want := range []bool{false, answers} {
 				m := &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: &from, Term: new(uint64(3))}
-				if got := len(k.Filter([]*raftpb.Message{m}, func() uint64 { return 2 })) == 1; got != want {
+				if got := len(det.Filter([]*raftpb.Message{m}, func() uint64 { return 2 })) == 1; got != want {
 					t.Errorf("a message of leader %d passes: %t", from, got)
 				}
 				time.Sleep(5 * time.Second)
@@ -154,14 +156,14 @@ func TestOnlyVoterDoubtsLeader(t *testing.T) {
 // An unrelated cluster at the address of a lost member answers a new member before the leader does.
 func TestNewMemberWaitsForAllAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		leader := cardOf(2, "good", "led")
+		leader := infoOf(2, "good", "led")
 		leader.Members[0].Name = ""
-		k, err := New(Options{
+		det, err := New(Options{
 			FS: vfs.NewMem(), Dir: "/member", Fresh: true, ElectionTimeout: time.Second,
-			Self: func() *card { return cardOf(1, "wiped", "starting") }, Configured: func(context.Context) []Address { return nil },
-			Ask: func(_ context.Context, to Address, _ *peerpb.InfoRequest) (*card, error) {
+			Self: func() *peerInfo { return infoOf(1, "wiped", "starting") }, Configured: func(context.Context) []Address { return nil },
+			Ask: func(_ context.Context, to Address, _ *peerpb.InfoRequest) (*peerInfo, error) {
 				if to.Member == 3 {
-					return cardOf(3, "unrelated", "led"), nil
+					return infoOf(3, "unrelated", "led"), nil
 				}
 				time.Sleep(time.Second)
 				return leader, nil
@@ -170,7 +172,7 @@ func TestNewMemberWaitsForAllAnswers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if d := decide(k.facts(k.round(t.Context()))); d.verdict != Serve {
+		if d := decide(det.facts(det.round(t.Context()))); d.verdict != Serve {
 			t.Errorf("%+v", d)
 		}
 	})
@@ -178,21 +180,21 @@ func TestNewMemberWaitsForAllAnswers(t *testing.T) {
 
 func TestCallersAndOrdersAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := new(Keeper)
+		det := new(Detector)
 		for i := range uint64(2 * maxCallers) {
-			k.Called([]string{urlOf(i)}, false, false)
-			k.overrule(sideID{Cluster: i})
+			det.Called([]string{urlOf(i)}, false, false)
+			det.overrule(sideID{Cluster: i})
 		}
-		if callers := len(k.callers.all()); callers != maxCallers || len(k.rec.Overruled) != maxOverruled {
-			t.Errorf("%d callers, %d orders", callers, len(k.rec.Overruled))
+		if callers := len(det.callers.all()); callers != maxCallers || len(det.rec.Overruled) != maxOverruled {
+			t.Errorf("%d callers, %d orders", callers, len(det.rec.Overruled))
 		}
 		time.Sleep(2 * time.Second)
 		for round := range minRounds { // as after a pause of the process
-			if asked := len(k.callers.beginRound(time.Second)); asked != maxCallers {
+			if asked := len(det.callers.beginRound(time.Second)); asked != maxCallers {
 				t.Errorf("round %d asks %d callers", round, asked)
 			}
 		}
-		if left := k.callers.beginRound(time.Second); len(left) != 0 {
+		if left := det.callers.beginRound(time.Second); len(left) != 0 {
 			t.Errorf("old callers remain: %v", left)
 		}
 	})
@@ -200,8 +202,8 @@ func TestCallersAndOrdersAreBounded(t *testing.T) {
 
 // Whatever decode accepts is stored again without a change.
 func FuzzRecord(f *testing.F) {
-	rival := answerOf(2, "successor", "led", true)
-	valid, _ := record{Rival: &rival, Predecessor: rival.Card.Predecessor, Spans: []span{{2, 2, 9, 3, 77}}}.encode()
+	conflict := answerOf(2, "successor", "led", true)
+	valid, _ := record{Conflict: &conflict, Predecessor: conflict.Info.Predecessor, Spans: []span{{2, 2, 9, 3, 77}}}.encode()
 	f.Add(valid)
 	f.Add(valid[:len(valid)/2])
 	f.Fuzz(func(t *testing.T, data []byte) {

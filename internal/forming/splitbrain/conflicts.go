@@ -8,13 +8,13 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 )
 
-// contest is our side and a rival. The rival has only the answers that count.
+// contest is our side and a conflicting cluster. The other cluster has only the answers that count.
 type contest struct {
 	facts
-	own   side
-	other rival
-	them  answer // the representative of the rival
-	empty bool   // clients have changed the rival, and never our side
+	own   clusterView
+	other conflictingCluster
+	them  answer // the representative of the other cluster
+	empty bool   // clients have changed the other cluster, and never our side
 }
 
 // rule is one way to end a contest.
@@ -28,7 +28,7 @@ type rule struct {
 var rules = []rule{
 	// The later choice of an operator is unknown, and only one side may serve.
 	{"chosen twice", func(c contest) bool {
-		return c.overrules(c.other.id) && c.starting() && c.rivalServes() && c.other.has(c.overruledBy)
+		return c.overrules(c.other.id) && c.starting() && c.otherServes() && c.other.has(c.overruledBy)
 	}, waits("each was chosen with coordd overrule, so this member waits while the other cluster serves")},
 
 	// An operator knows more than a member.
@@ -40,53 +40,53 @@ var rules = []rule{
 	// Our side has served beside that successor. It may be a drill, so it must not stop ours.
 	{"address shared", func(c contest) bool { return c.them.Noted }, contest.alarms},
 
-	// Our side has nothing that the rival lacks.
+	// Our side has nothing that the other cluster lacks.
 	{"unwritten", func(c contest) bool {
-		return (c.empty || stale(c.self, c.them.Card, c.other.id)) && (c.starting() || c.rivalServes() || c.other.quorum(takesPart))
+		return (c.empty || stale(c.self, c.them.Info, c.other.id)) && (c.starting() || c.otherServes() || c.other.quorum(takesPart))
 	}, contest.yields},
 
-	// The rival sits at so many of our addresses that our side cannot have a quorum.
+	// The other cluster sits at so many of our addresses that our side cannot have a quorum.
 	{"outnumbered", func(c contest) bool {
 		ours := voters(c.self)
-		return c.rivalServes() && !c.own.has(hasLeader) && 2*c.other.count(ours, occupies) >= len(ours)
+		return c.otherServes() && !c.own.has(hasLeader) && 2*c.other.count(ours, occupies) >= len(ours)
 	}, contest.yields},
 
-	// Our side has begun in the place of a few members of the rival, which works without them.
-	{"intruder", func(c contest) bool { return c.rivalServes() && intrudes(c.self, c.them.Card, c.other.id) }, contest.yields},
+	// Our side has begun in the place of a few members of the other cluster, which works without them.
+	{"intruder", func(c contest) bool { return c.otherServes() && intrudes(c.self, c.them.Info, c.other.id) }, contest.yields},
 
-	// The rival yields by the rule "unwritten".
-	{"rival unwritten", func(c contest) bool {
-		return !c.other.has(used) && c.own.has(used) || stale(c.them.Card, c.self, c.other.id)
+	// The other cluster yields by the rule "unwritten".
+	{"other unwritten", func(c contest) bool {
+		return !c.other.has(used) && c.own.has(used) || stale(c.them.Info, c.self, c.other.id)
 	}, contest.warns},
 
-	// Nobody has ordered the rival to replace our side, so it must not win by booting first.
+	// Nobody has ordered the other cluster to replace our side, so it must not win by booting first.
 	{"no successor", func(c contest) bool {
-		bootstrappedAnew := c.other.id.Fork == 0 && !c.other.has(ofSuccessor) && !succeeds(c.self, c.them.Card)
-		return intrudes(c.them.Card, c.self, c.other.id) || bootstrappedAnew && !within(c.self, c.them.Card, anyName)
+		bootstrappedAnew := c.other.id.Fork == 0 && !c.other.has(ofSuccessor) && !succeeds(c.self, c.them.Info)
+		return intrudes(c.them.Info, c.self, c.other.id) || bootstrappedAnew && !within(c.self, c.them.Info, anyName)
 	}, contest.continues},
 
 	// No client depends on our side yet.
-	{"starts late", func(c contest) bool { return c.starting() && (c.rivalServes() || c.successor()) }, contest.yields},
+	{"starts late", func(c contest) bool { return c.starting() && (c.otherServes() || c.successor()) }, contest.yields},
 
 	// An operator has replaced our side, which has not worked since. During the alarm, an election must not choose
 	// a side.
 	{"replaced", func(c contest) bool {
-		return c.rivalServes() && c.successor() && !c.own.works() && !c.own.has(func(a answer) bool { return a.Card.Split })
+		return c.otherServes() && c.successor() && !c.own.works() && !c.own.has(func(a answer) bool { return a.Info.Split })
 	}, contest.yields},
 
 	// Of two sides that start together, one waits.
 	{"start together", func(c contest) bool {
 		canServe := c.other.has(hasLeader) || c.other.quorum(takesPart)
-		first := c.other.has(hasLeader) || c.other.has(served) || succeeds(c.self, c.them.Card) || precedes(c.them.Card, c.self)
+		first := c.other.has(hasLeader) || c.other.has(served) || succeeds(c.self, c.them.Info) || precedes(c.them.Info, c.self)
 		return c.starting() && canServe && first
 	}, waits("this member waits to see whether the other cluster serves")},
 
-	// Clients depend on both sides, or the rival cannot serve.
+	// Clients depend on both sides, or the other cluster cannot serve.
 	{"both serve", func(contest) bool { return true }, contest.continues},
 }
 
-// against decides between our side and a rival.
-func (f facts) against(own side, r rival) decision {
+// against decides between our side and a conflicting cluster.
+func (f facts) against(own clusterView, r conflictingCluster) decision {
 	c := contest{
 		facts: f,
 		own:   own,
@@ -94,8 +94,8 @@ func (f facts) against(own side, r rival) decision {
 		empty: !own.has(used) && r.has(used),
 	}
 	notice := decision{notice: f.describeBoth(r.representative(), r.id)}
-	c.other.side = slices.DeleteFunc(slices.Clone(r.side), func(a answer) bool { return a.Card.Aside || !c.empty && !f.evidence(a) })
-	if len(c.other.side) == 0 {
+	c.other.clusterView = slices.DeleteFunc(slices.Clone(r.clusterView), func(a answer) bool { return a.Info.Aside || !c.empty && !f.evidence(a) })
+	if len(c.other.clusterView) == 0 {
 		return notice
 	}
 	c.them = c.other.representative()
@@ -105,21 +105,21 @@ func (f facts) against(own side, r rival) decision {
 // starting reports whether no member of our side has had a leader since its start.
 func (c contest) starting() bool { return !c.own.has(hasLeader) && !c.own.has(served) }
 
-// rivalServes reports whether the rival has confirmed a leader.
-func (c contest) rivalServes() bool { return c.other.has(confirmed) }
+// otherServes reports whether the other cluster has confirmed a leader.
+func (c contest) otherServes() bool { return c.other.has(confirmed) }
 
-// successor reports whether the rival has begun with our data.
+// successor reports whether the other cluster has begun with our data.
 func (c contest) successor() bool {
-	return c.other.has(func(a answer) bool { return succeeds(a.Card, c.self) })
+	return c.other.has(func(a answer) bool { return succeeds(a.Info, c.self) })
 }
 
-// outlived reports whether the archive shows that our side has had a quorum after the rival had begun.
+// outlived reports whether the archive shows that our side has had a quorum after the other cluster had begun.
 func (c contest) outlived() bool {
 	s, _ := c.noted(c.other.id.Origin)
 	return s.Outlived
 }
 
-// alarms lets our side serve with the alarm, although nobody knows whether the rival still serves.
+// alarms lets our side serve with the alarm, although nobody knows whether the other cluster still serves.
 func (c contest) alarms() decision {
 	if _, noted := c.noted(c.other.id.Origin); !noted || !c.own.has(served) {
 		return decision{}
@@ -128,7 +128,7 @@ func (c contest) alarms() decision {
 }
 
 func (c contest) yields() decision {
-	return decision{verdict: Aside, rival: &c.them, reason: c.yielded(c.them, c.other.id)}
+	return decision{verdict: Aside, conflict: &c.them, reason: c.yielded(c.them, c.other.id)}
 }
 
 // warns lets our side serve, with a warning in the log but without the alarm.
@@ -136,10 +136,10 @@ func (c contest) warns() decision {
 	return decision{notice: c.describeBoth(c.them, c.other.id), contested: true}
 }
 
-// continues lets our side serve, with the alarm if the rival serves, too. An election of the rival does not end the
-// alarm.
+// continues lets our side serve, with the alarm if the other cluster serves, too. An election of the other cluster does
+// not end the alarm.
 func (c contest) continues() decision {
-	if c.own.has(served) && (c.rivalServes() || c.self.Split && c.other.quorum(served)) {
+	if c.own.has(served) && (c.otherServes() || c.self.Split && c.other.quorum(served)) {
 		return decision{split: c.splitBy(c.them, c.other.id)}
 	}
 	return c.warns()
@@ -152,14 +152,14 @@ func waits(why string) func(contest) decision {
 }
 
 // stale reports whether a is an old copy of the only voter of the cluster of b, and has not been written to.
-func stale(a, b *card, id sideID) bool {
+func stale(a, b *peerInfo, id sideID) bool {
 	return id.Fork != 0 && a.Idle && a.Changes < b.Changes && len(voters(a)) == 1
 }
 
 // intrudes reports whether the cluster of a consists of a minority of the voters of b, by names and addresses, and
 // is no successor. That happens if their machines were wiped and bootstrapped anew, or have returned to a time before b
 // had grown.
-func intrudes(a, b *card, id sideID) bool {
+func intrudes(a, b *peerInfo, id sideID) bool {
 	if id.Fork != 0 && a.Changes >= b.Changes || id.Fork == 0 && (isSuccessor(a) || succeeds(b, a)) {
 		return false
 	}
@@ -168,7 +168,7 @@ func intrudes(a, b *card, id sideID) bool {
 
 // within reports whether all voters of a are at the addresses of a minority of the voters of b, whose names match.
 // A member gets its name when it runs, so an address that b has only listed does not count.
-func within(a, b *card, match func(ours, theirs string) bool) bool {
+func within(a, b *peerInfo, match func(ours, theirs string) bool) bool {
 	ours, theirs := voters(a), voters(b)
 	outside := func(m *rpcpb.Member) bool {
 		return !slices.ContainsFunc(theirs, func(o *rpcpb.Member) bool {
@@ -181,7 +181,7 @@ func within(a, b *card, match func(ours, theirs string) bool) bool {
 func anyName(string, string) bool { return true }
 
 // precedes reports whether the side of a goes first if it starts together with that of b.
-func precedes(a, b *card) bool {
+func precedes(a, b *peerInfo) bool {
 	return cmp.Or(cmp.Compare(len(voters(a)), len(voters(b))), cmp.Compare(a.Origin, b.Origin),
 		cmp.Compare(a.ClusterId, b.ClusterId), cmp.Compare(a.Changes, b.Changes)) > 0
 }
@@ -197,25 +197,25 @@ func (f facts) overrules(id sideID) bool {
 
 // overruledBy reports whether an operator has chosen the side of an answer over ours.
 func (f facts) overruledBy(a answer) bool {
-	return slices.ContainsFunc(a.Card.Overruled, func(s *peerpb.Side) bool {
+	return slices.ContainsFunc(a.Info.Overruled, func(s *peerpb.Side) bool {
 		return s.GetClusterId() == f.self.ClusterId && (s.GetOrigin() == f.self.Origin || s.GetOrigin() == 0)
 	})
 }
 
-// remembered decides whether this member continues to stand aside for the rival to which it has yielded.
-func (f facts) remembered(own side) decision {
-	id, _ := f.sideOf(f.rival.Card)
-	theirs := voters(f.rival.Card)
+// remembered decides whether this member continues to stand aside for the other cluster to which it has yielded.
+func (f facts) remembered(own clusterView) decision {
+	id, _ := f.sideOf(f.conflict.Info)
+	theirs := voters(f.conflict.Info)
 	replaced := own.count(theirs, func(m *rpcpb.Member, a answer) bool {
-		return occupies(m, a) && !a.Card.Unused && (a.Card != f.self || len(theirs) > 1)
+		return occupies(m, a) && !a.Info.Unused && (a.Info != f.self || len(theirs) > 1)
 	})
 	switch {
 	case f.overrules(id):
 	case id.Fork == 0 && 2*replaced > len(theirs): // our side has replaced most of its voters
-	case !f.evidence(*f.rival) && own.has(used):
-	case (own.has(served) || own.has(hasLeader)) && f.against(own, rival{id, side{*f.rival}}).verdict != Aside: // our side has not just started
+	case !f.evidence(*f.conflict) && own.has(used):
+	case (own.has(served) || own.has(hasLeader)) && f.against(own, conflictingCluster{id, clusterView{*f.conflict}}).verdict != Aside: // our side has not just started
 	default:
-		return decision{verdict: Aside, rival: f.rival, reason: f.yielded(*f.rival, id)}
+		return decision{verdict: Aside, conflict: f.conflict, reason: f.yielded(*f.conflict, id)}
 	}
 	return decision{}
 }

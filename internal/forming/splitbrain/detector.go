@@ -32,24 +32,24 @@ const (
 	removalGrace = 20
 	// startupGrace is the time after the start from which a member reports what it waits for.
 	startupGrace = 5 * time.Second
-	// maxOverruled limits the overruled rivals that a member remembers. The oldest are dropped.
+	// maxOverruled limits the overruled clusters that a member remembers. The oldest are dropped.
 	maxOverruled = 16
 )
 
-// Options of a Keeper. All fields are required.
+// Options of a Detector. All fields are required.
 type Options struct {
 	// Name and DataDir identify this member in messages.
 	Name, DataDir string
 	FS            vfs.FS
 	Dir           string // the member's directory
-	Archive       string // the location of its archive, or ""; with one, the first decision waits for Keeper.Noted
+	Archive       string // the location of its archive, or ""; with one, the first decision waits for Detector.Noted
 
 	Fresh     bool            // the log has no entries
 	OwnID     bool            // the id was made together with the directory
 	Listens   bool            // other members can call this one
 	Committed []*raftpb.Entry // the position at which the log begins, and its committed entries
 
-	// Self returns the card of this member, without the fields that Keeper.Card sets.
+	// Self returns the peer info of this member, without the fields that Detector.Info sets.
 	Self func() *peerpb.InfoResponse
 	// Quiet returns how long the peer listeners have been waiting for their first connection, or 0 after it.
 	Quiet func() time.Duration
@@ -57,7 +57,7 @@ type Options struct {
 	Settled func() bool
 	// Configured returns the addresses of members in the settings.
 	Configured func(ctx context.Context) []Address
-	// Ask returns the card of the member at an address.
+	// Ask returns the peer info of the member at an address.
 	Ask func(ctx context.Context, to Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
 	// Found is called with the peer URLs of the members of our side that have answered, by id.
 	Found func(urls map[uint64][]string)
@@ -68,8 +68,8 @@ type Options struct {
 	Logger                *zap.Logger
 }
 
-// Keeper repeats the decision for a running member. Any goroutine may call its methods.
-type Keeper struct {
+// Detector repeats the decision for a running member. Any goroutine may call its methods.
+type Detector struct {
 	History
 	o             Options
 	process       uint64
@@ -103,7 +103,7 @@ type Keeper struct {
 // state is the published result of the last round. It never changes.
 type state struct {
 	decision
-	onlyNoted   bool            // see Keeper.SplitNoted
+	onlyNoted   bool            // see Detector.SplitNoted
 	forked      map[uint64]bool // members whose messages are dropped
 	configured  []string
 	predecessor *peerpb.Predecessor
@@ -112,13 +112,13 @@ type state struct {
 	answering   int // how many of the first duplicates have answered in the last round
 }
 
-// New returns a Keeper with the record in o.Dir. It calls no function of o before Run or Card.
-func New(o Options) (*Keeper, error) {
+// New returns a Detector with the record in o.Dir. It calls no function of o before Run or Info.
+func New(o Options) (*Detector, error) {
 	rec, err := load(o.FS, o.Dir)
 	if err != nil {
 		return nil, err
 	}
-	k := &Keeper{
+	det := &Detector{
 		o:             o,
 		process:       rand.Uint64() | 1,
 		wake:          make(chan struct{}, 1),
@@ -130,75 +130,76 @@ func New(o Options) (*Keeper, error) {
 		floor:         rec.Floor,
 		began:         time.Now(),
 	}
-	k.choice.Store(rec.Choice)
-	k.reminders.Interval = 30 * time.Second
-	k.notices.Interval = time.Minute
-	k.failures.Interval = time.Minute
-	k.Commit(o.Committed)
-	k.o.Committed = nil
+	det.choice.Store(rec.Choice)
+	det.reminders.Interval = 30 * time.Second
+	det.notices.Interval = time.Minute
+	det.failures.Interval = time.Minute
+	det.Commit(o.Committed)
+	det.o.Committed = nil
 	// The record may come from another copy of the directory than the WAL.
-	if own := k.list(); !slices.ContainsFunc(rec.Spans, func(s span) bool { return slices.ContainsFunc(own, s.contradicts) }) {
-		k.learn(rec.Spans, k.tip().Last)
+	if own := det.list(); !slices.ContainsFunc(rec.Spans, func(s span) bool { return slices.ContainsFunc(own, s.contradicts) }) {
+		det.learn(rec.Spans, det.tip().Last)
 	}
 	first := decision{verdict: Wait, reason: "it asks the other members to which cluster they belong"}
-	if (rec.Rival != nil || rec.Original != "") && !k.overrulePending() {
+	if (rec.Conflict != nil || rec.Original != "") && !det.overrulePending() {
 		first = decision{verdict: Aside, reason: rec.Reason, original: rec.Original}
 	}
-	k.state.Store(&state{
+	det.state.Store(&state{
 		decision:    first,
 		predecessor: rec.Predecessor,
 		overruled:   rec.Overruled,
 		duplicates:  rec.Duplicates,
 	})
-	return k, nil
+	return det, nil
 }
 
 // Verdict returns what the member must do now, and why.
-func (k *Keeper) Verdict() (Verdict, string) {
-	s := k.state.Load()
+func (det *Detector) Verdict() (Verdict, string) {
+	s := det.state.Load()
 	return s.verdict, s.reason
 }
 
-// Split returns a description of both sides while a rival or a namesake serves beside ours, and otherwise "".
-func (k *Keeper) Split() string { return k.state.Load().alarm() }
+// Split returns a description of both sides while a conflicting cluster or a namesake serves beside ours, and otherwise
+// "".
+func (det *Detector) Split() string { return det.state.Load().alarm() }
 
 // SplitNamesake reports whether the result of Split rests only on a namesake.
-func (k *Keeper) SplitNamesake() bool {
-	s := k.state.Load()
+func (det *Detector) SplitNamesake() bool {
+	s := det.state.Load()
 	return s.split == "" && s.namesake != ""
 }
 
 // SplitNoted reports whether the result of Split rests only on a note in the archive.
-func (k *Keeper) SplitNoted() bool { return k.state.Load().onlyNoted }
+func (det *Detector) SplitNoted() bool { return det.state.Load().onlyNoted }
 
-// Contested returns a description of both sides while a rival takes part in its cluster, but has neither made this
+// Contested returns a description of both sides while a conflicting cluster is active, but has neither made this
 // member yield nor raised the alarm. Otherwise it returns "".
-func (k *Keeper) Contested() string {
-	if s := k.state.Load(); s.contested && s.verdict != Aside && s.split == "" {
+func (det *Detector) Contested() string {
+	if s := det.state.Load(); s.contested && s.verdict != Aside && s.split == "" {
 		return s.notice
 	}
 	return ""
 }
 
-// Foreign reports whether a card is that of a member of another side.
-func (k *Keeper) Foreign(c *peerpb.InfoResponse) bool {
-	_, sameSide := facts{self: k.Card()}.sideOf(c)
+// Foreign reports whether a peer info is that of a member of another side.
+func (det *Detector) Foreign(c *peerpb.InfoResponse) bool {
+	_, sameSide := facts{self: det.Info()}.sideOf(c)
 	return !sameSide
 }
 
 // Removed reports whether Run has ended because the cluster has removed this member.
-func (k *Keeper) Removed() bool { return k.removed.Load() }
+func (det *Detector) Removed() bool { return det.removed.Load() }
 
 // Admitted returns a channel that is closed when the member may take part for the first time.
-func (k *Keeper) Admitted() <-chan struct{} { return k.open }
+func (det *Detector) Admitted() <-chan struct{} { return det.open }
 
-// Card returns what this member answers about itself.
-func (k *Keeper) Card() *peerpb.InfoResponse {
-	c, s := k.o.Self(), k.state.Load()
-	c.Process = k.process
+// Info returns what this member answers about itself.
+func (det *Detector) Info() *peerpb.InfoResponse {
+	c, s := det.o.Self(), det.state.Load()
+	c.Process = det.process
 	c.Configured = s.configured
 	c.Predecessor = s.predecessor
-	c.Spans = k.toProto()
+	c.Spans = det.toProto()
 	// Rules depend on Split, also those of earlier releases, so a namesake does not set it.
 	c.Aside = s.verdict == Aside
 	c.Split = s.split != ""
@@ -208,7 +209,7 @@ func (k *Keeper) Card() *peerpb.InfoResponse {
 	}
 	c.Served = c.Served && !c.Aside
 	if c.Copy = s.original != ""; c.Copy {
-		c.CopyDir = strings.ToValidUTF8(absolute(k.o.DataDir), "\uFFFD")
+		c.CopyDir = strings.ToValidUTF8(absolute(det.o.DataDir), "\uFFFD")
 	}
 	for _, id := range s.overruled {
 		c.Overruled = append(c.Overruled, &peerpb.Side{ClusterId: id.Cluster, Origin: id.Origin, Fork: id.Fork})
@@ -217,128 +218,128 @@ func (k *Keeper) Card() *peerpb.InfoResponse {
 }
 
 // Called records that a member with these peer URLs has called, see peer.Config.
-func (k *Keeper) Called(urls []string, accepted, verified bool) {
+func (det *Detector) Called(urls []string, accepted, verified bool) {
 	for _, url := range urls {
-		if k.callers.add(url, accepted, verified) || accepted {
-			k.Wake()
+		if det.callers.add(url, accepted, verified) || accepted {
+			det.Wake()
 		}
 	}
 }
 
 // Wake makes the next round begin soon.
-func (k *Keeper) Wake() { wakeup.Send(k.wake) }
+func (det *Detector) Wake() { wakeup.Send(det.wake) }
 
 // Run decides again and again until ctx ends. It returns an error for the verdict Leave.
-func (k *Keeper) Run(ctx context.Context) error {
-	self := k.Card()
-	listens := k.o.Listens && (len(voters(self)) == 1 || k.o.Fresh && self.Unused)
+func (det *Detector) Run(ctx context.Context) error {
+	self := det.Info()
+	listens := det.o.Listens && (len(voters(self)) == 1 || det.o.Fresh && self.Unused)
 	if listens {
 		// A caller that has connected while the member loaded its data gets the whole time to say who it is.
-		wakeup.Sleep(ctx, max(listenTime, 3*k.o.Tick)-k.o.Quiet(), nil)
+		wakeup.Sleep(ctx, max(listenTime, 3*det.o.Tick)-det.o.Quiet(), nil)
 	}
 	for ctx.Err() == nil {
-		k.applyOverrule()
-		k.verifyLeader(ctx)
-		answers := k.round(ctx)
-		if k.updateListed(answers) || listens && k.hasUnaskedCaller(answers) {
+		det.applyOverrule()
+		det.verifyLeader(ctx)
+		answers := det.round(ctx)
+		if det.updateListed(answers) || listens && det.hasUnaskedCaller(answers) {
 			// Ask the addresses that the round has missed. A round with a silent address takes seconds, so callers may
 			// have appeared meanwhile.
-			answers = k.round(ctx)
+			answers = det.round(ctx)
 		}
 		listens = false
-		k.awaitArchive(ctx, answers)
+		det.awaitArchive(ctx, answers)
 		if ctx.Err() != nil {
 			break
 		}
 		// An order from the time of the round concerns the record as it still is. The answers may end the quarantine,
 		// and the order would then give up the floor.
-		if k.applyOverrule() {
+		if det.applyOverrule() {
 			continue
 		}
-		k.reviewChoice(answers)
-		if err := k.conclude(answers); err != nil {
+		det.reviewChoice(answers)
+		if err := det.conclude(answers); err != nil {
 			return err
 		}
-		k.pause(ctx)
+		det.pause(ctx)
 	}
 	return nil
 }
 
 // updateListed updates k.listed, the addresses that the cluster has stored for this member, and reports whether the
 // round has missed one of them.
-func (k *Keeper) updateListed(answers []answer) bool {
-	f := k.facts(answers)
+func (det *Detector) updateListed(answers []answer) bool {
+	f := det.facts(answers)
 	own, _ := f.sides()
-	k.listed = f.storedURLs(own)
-	return slices.ContainsFunc(k.listed, func(url string) bool {
-		return !slices.Contains(f.self.PeerUrls, url) && !side(answers).has(func(a answer) bool { return a.URL == url })
+	det.listed = f.storedURLs(own)
+	return slices.ContainsFunc(det.listed, func(url string) bool {
+		return !slices.Contains(f.self.PeerUrls, url) && !clusterView(answers).has(func(a answer) bool { return a.URL == url })
 	})
 }
 
 // hasUnaskedCaller reports whether there is a caller for which answers has no entry.
-func (k *Keeper) hasUnaskedCaller(answers []answer) bool {
-	unasked := k.callers.all()
+func (det *Detector) hasUnaskedCaller(answers []answer) bool {
+	unasked := det.callers.all()
 	for _, a := range answers {
 		delete(unasked, a.URL)
 	}
 	return len(unasked) > 0
 }
 
-func (k *Keeper) facts(answers []answer) facts {
+func (det *Detector) facts(answers []answer) facts {
 	f := facts{
-		self:       k.Card(),
-		name:       k.o.Name,
-		dir:        k.o.DataDir,
-		archive:    k.o.Archive,
-		fresh:      k.o.Fresh && !k.admitted,
-		ownID:      k.o.OwnID,
-		floor:      k.floor,
-		rival:      k.rec.Rival,
-		copyOf:     k.rec.Original,
-		presumed:   k.rec.Presumed,
-		duplicates: k.rec.Duplicates,
-		overruled:  k.rec.Overruled,
+		self:       det.Info(),
+		name:       det.o.Name,
+		dir:        det.o.DataDir,
+		archive:    det.o.Archive,
+		fresh:      det.o.Fresh && !det.admitted,
+		ownID:      det.o.OwnID,
+		floor:      det.floor,
+		conflict:   det.rec.Conflict,
+		copyOf:     det.rec.Original,
+		presumed:   det.rec.Presumed,
+		duplicates: det.rec.Duplicates,
+		overruled:  det.rec.Overruled,
 		answers:    answers,
 	}
-	if noted := k.noted.Load(); noted != nil {
+	if noted := det.noted.Load(); noted != nil {
 		return f.withSuccessors(*noted)
 	}
 	return f
 }
 
 // conclude decides, and publishes and stores the result.
-func (k *Keeper) conclude(answers []answer) error {
-	k.learnFromOwnSide(k.facts(answers))
-	f := k.facts(answers)
+func (det *Detector) conclude(answers []answer) error {
+	det.learnFromOwnSide(det.facts(answers))
+	f := det.facts(answers)
 	d := decide(f)
 	if d.verdict == Leave {
 		if !f.fresh { // the others may have closed its connections before it got the entry with its removal
-			k.rec.Removed = true
-			k.save()
-			k.removed.Store(true)
+			det.rec.Removed = true
+			det.save()
+			det.removed.Store(true)
 		}
 		return errors.New(d.reason)
 	}
 	if slices.Contains(f.self.Removed, f.self.MemberId) {
-		if k.removedAt.IsZero() {
-			k.removedAt = time.Now()
-		} else if time.Since(k.removedAt) > removalGrace*k.o.ElectionTimeout {
-			k.removed.Store(true)
+		if det.removedAt.IsZero() {
+			det.removedAt = time.Now()
+		} else if time.Since(det.removedAt) > removalGrace*det.o.ElectionTimeout {
+			det.removed.Store(true)
 			return errors.New(f.removed())
 		}
 	}
-	if k.noFloor && d.verdict == Join {
+	if det.noFloor && d.verdict == Join {
 		d.verdict = Serve
 		d.reason = ""
 		d.floor = 0
 	}
-	old := k.state.Load()
+	old := det.state.Load()
 	next := &state{
 		decision:    d,
 		forked:      f.forked(old.forked),
 		configured:  old.configured,
-		predecessor: k.rec.Predecessor,
-		overruled:   k.rec.Overruled,
+		predecessor: det.rec.Predecessor,
+		overruled:   det.rec.Overruled,
 	}
 	next.onlyNoted = f.onlyNoted(d)
 	// Publish before storing the record, because the member must stop taking part even if its disk hangs.
@@ -347,28 +348,28 @@ func (k *Keeper) conclude(answers []answer) error {
 		// New duplicates are reported only after they are stored, because an operator may then stop the member.
 		early.duplicates = old.duplicates
 		early.answering = old.answering
-		k.state.Store(&early)
+		det.state.Store(&early)
 	}
-	if k.floor = d.floor; d.original == "" {
+	if det.floor = d.floor; d.original == "" {
 		next.duplicates, next.answering = f.updateDuplicates(time.Now())
 	}
-	k.rec.Duplicates = next.duplicates
-	k.updateRecord(f, d)
-	k.state.Store(next)
-	if d.verdict < Wait && !k.admitted {
-		k.admitted = true
-		close(k.open)
+	det.rec.Duplicates = next.duplicates
+	det.updateRecord(f, d)
+	det.state.Store(next)
+	if d.verdict < Wait && !det.admitted {
+		det.admitted = true
+		close(det.open)
 	}
-	k.report(old.decision, d)
+	det.report(old.decision, d)
 	return nil
 }
 
 // learnFromOwnSide adopts what other members of our side know, and this one may have missed.
-func (k *Keeper) learnFromOwnSide(f facts) {
+func (det *Detector) learnFromOwnSide(f facts) {
 	own, _ := f.sides()
 	found := map[uint64][]string{}
 	for _, a := range own[1:] {
-		c := a.Card
+		c := a.Info
 		if !f.evidence(a) || c.MemberId == f.self.MemberId {
 			continue
 		}
@@ -378,15 +379,15 @@ func (k *Keeper) learnFromOwnSide(f facts) {
 		if c.Origin != f.self.Origin {
 			continue
 		}
-		k.complete(spansOf(c))
-		if k.rec.Predecessor == nil {
-			k.rec.Predecessor = c.Predecessor
+		det.complete(spansOf(c))
+		if det.rec.Predecessor == nil {
+			det.rec.Predecessor = c.Predecessor
 		}
 		for _, s := range c.Overruled {
-			k.overrule(sideID{s.GetClusterId(), s.GetOrigin(), s.GetFork()})
+			det.overrule(sideID{s.GetClusterId(), s.GetOrigin(), s.GetFork()})
 		}
 	}
-	k.o.Found(found)
+	det.o.Found(found)
 }
 
 // forked returns the members of forks. Those that were known before remain until they answer otherwise.
@@ -394,13 +395,13 @@ func (f facts) forked(before map[uint64]bool) map[uint64]bool {
 	now := map[uint64]bool{}
 	maps.Copy(now, before)
 	for _, a := range f.answers {
-		if a.Card == nil || a.Card.Copy || a.Watched || !f.evidence(a) || a.Card.MemberId == f.self.MemberId {
+		if a.Info == nil || a.Info.Copy || a.Watched || !f.evidence(a) || a.Info.MemberId == f.self.MemberId {
 			continue
 		}
-		if id, sameSide := f.sideOf(a.Card); sameSide {
-			delete(now, a.Card.MemberId)
+		if id, sameSide := f.sideOf(a.Info); sameSide {
+			delete(now, a.Info.MemberId)
 		} else if id.Fork != 0 && len(now) < maxCallers {
-			now[a.Card.MemberId] = true
+			now[a.Info.MemberId] = true
 		}
 	}
 	return now
@@ -408,12 +409,12 @@ func (f facts) forked(before map[uint64]bool) map[uint64]bool {
 
 // updateRecord updates the record, and stores it if something important has changed. After a failure, the next round
 // tries again.
-func (k *Keeper) updateRecord(f facts, d decision) {
-	r := &k.rec
-	if k.admitted || d.verdict < Wait {
+func (det *Detector) updateRecord(f facts, d decision) {
+	r := &det.rec
+	if det.admitted || d.verdict < Wait {
 		r.Self = identityOf(f.self)
 	}
-	if r.Original != d.original && r.Rival == nil {
+	if r.Original != d.original && r.Conflict == nil {
 		r.Reason = ""
 	}
 	r.Original = d.original
@@ -424,102 +425,102 @@ func (k *Keeper) updateRecord(f facts, d decision) {
 		r.Reason = d.reason
 	case d.verdict == Aside:
 		r.Floor = d.floor
-		if r.Rival == nil || d.rival.Confirmed && (!r.Rival.Confirmed || r.Rival.Card.Changes != d.rival.Card.Changes || !sameIdentity(r.Rival.Card, d.rival.Card)) {
-			r.Rival = d.rival
+		if r.Conflict == nil || d.conflict.Confirmed && (!r.Conflict.Confirmed || r.Conflict.Info.Changes != d.conflict.Info.Changes || !sameIdentity(r.Conflict.Info, d.conflict.Info)) {
+			r.Conflict = d.conflict
 			r.Reason = d.reason
 		}
-	case d.verdict == Join && (r.Floor != 0 || len(voters(f.self)) == 1 || f.self.Leader == 0 && time.Since(k.began) > startupGrace):
-		if r.Floor == 0 || r.Rival != nil || r.Reason == "" {
-			r.Rival = nil
+	case d.verdict == Join && (r.Floor != 0 || len(voters(f.self)) == 1 || f.self.Leader == 0 && time.Since(det.began) > startupGrace):
+		if r.Floor == 0 || r.Conflict != nil || r.Reason == "" {
+			r.Conflict = nil
 			r.Floor = d.floor
 			r.Reason = d.reason
 		}
 	case d.verdict == Wait:
-		r.forgetRival(f)
+		r.forgetConflict(f)
 	default:
-		r.Rival = nil
+		r.Conflict = nil
 		r.Floor = 0
 		r.Reason = ""
 	}
 	// The end of the last span changes with each write, and follows from the WAL.
-	if spans := k.list(); d.verdict == Aside {
+	if spans := det.list(); d.verdict == Aside {
 		r.Spans = spans
-	} else if k.admitted && len(spans) > 0 {
+	} else if det.admitted && len(spans) > 0 {
 		last := &spans[len(spans)-1]
 		last.Last = max(last.First, last.Sample)
 		r.Spans = spans
 	}
-	k.save()
+	det.save()
 }
 
 // save stores the record unless it is stored already, and reports whether it is stored now.
-func (k *Keeper) save() bool {
-	if k.rec.Choice = k.choice.Load(); reflect.DeepEqual(k.rec, k.stored) {
+func (det *Detector) save() bool {
+	if det.rec.Choice = det.choice.Load(); reflect.DeepEqual(det.rec, det.stored) {
 		return true
 	}
-	if err := store(k.o.FS, k.o.Dir, k.rec); err != nil {
-		k.failures.Do(func() {
-			k.o.Logger.Warn("cannot store what this member knows of its cluster; trying again", zap.Error(err))
+	if err := store(det.o.FS, det.o.Dir, det.rec); err != nil {
+		det.failures.Do(func() {
+			det.o.Logger.Warn("cannot store what this member knows of its cluster; trying again", zap.Error(err))
 		})
 		return false
 	}
-	k.stored = k.rec
+	det.stored = det.rec
 	return true
 }
 
 // overrulePending reports whether Overrule has left an order.
-func (k *Keeper) overrulePending() bool {
-	_, err := k.o.FS.Stat(filepath.Join(k.o.Dir, overruleFile))
+func (det *Detector) overrulePending() bool {
+	_, err := det.o.FS.Stat(filepath.Join(det.o.Dir, overruleFile))
 	return err == nil
 }
 
 // applyOverrule carries out an order of Overrule, and reports whether it has done so. It deletes the order first, so
-// that it never applies to a later rival.
-func (k *Keeper) applyOverrule() bool {
-	if k.admitted && !k.rec.holdsBack() || !k.overrulePending() {
+// that it never applies to a later conflicting cluster.
+func (det *Detector) applyOverrule() bool {
+	if det.admitted && !det.rec.holdsBack() || !det.overrulePending() {
 		return false
 	}
-	if err := k.o.FS.Remove(filepath.Join(k.o.Dir, overruleFile)); err != nil {
-		k.failures.Do(func() { k.o.Logger.Warn("cannot apply coordd overrule; trying again", zap.Error(err)) })
+	if err := det.o.FS.Remove(filepath.Join(det.o.Dir, overruleFile)); err != nil {
+		det.failures.Do(func() { det.o.Logger.Warn("cannot apply coordd overrule; trying again", zap.Error(err)) })
 		return false
 	}
-	k.o.Logger.Warn("an operator has overruled this member", zap.String("reason", k.rec.Reason))
-	k.choose()
-	// The order makes this copy the member. It overrules neither a rival nor a floor.
-	if k.rec.Original != "" {
-		if k.rec.Original = ""; k.rec.Rival == nil {
-			k.rec.Reason = ""
+	det.o.Logger.Warn("an operator has overruled this member", zap.String("reason", det.rec.Reason))
+	det.choose()
+	// The order makes this copy the member. It overrules neither a conflicting cluster nor a floor.
+	if det.rec.Original != "" {
+		if det.rec.Original = ""; det.rec.Conflict == nil {
+			det.rec.Reason = ""
 		}
-		k.save()
-		k.o.Chosen()
+		det.save()
+		det.o.Chosen()
 		return true
 	}
-	if k.rec.Rival != nil {
-		f := k.facts(nil)
-		id, _ := f.sideOf(k.rec.Rival.Card)
-		k.overrule(id)
-		k.rec.forgetRival(f)
-	} else if k.rec.Floor != 0 {
-		k.noFloor = true
-		k.rec.Floor = 0
-		k.rec.Reason = ""
-		k.floor = 0
+	if det.rec.Conflict != nil {
+		f := det.facts(nil)
+		id, _ := f.sideOf(det.rec.Conflict.Info)
+		det.overrule(id)
+		det.rec.forgetConflict(f)
+	} else if det.rec.Floor != 0 {
+		det.noFloor = true
+		det.rec.Floor = 0
+		det.rec.Reason = ""
+		det.floor = 0
 	}
-	k.save()
+	det.save()
 	return true
 }
 
-func (k *Keeper) overrule(id sideID) {
-	if all := k.rec.Overruled; !slices.Contains(all, id) {
-		k.rec.Overruled = append(slices.Clone(all[max(0, len(all)+1-maxOverruled):]), id)
+func (det *Detector) overrule(id sideID) {
+	if all := det.rec.Overruled; !slices.Contains(all, id) {
+		det.rec.Overruled = append(slices.Clone(all[max(0, len(all)+1-maxOverruled):]), id)
 	}
 }
 
 // report logs a decision when it changes, and then from time to time.
-func (k *Keeper) report(old, d decision) {
-	lg := k.o.Logger
+func (det *Detector) report(old, d decision) {
+	lg := det.o.Logger
 	if (old.verdict == Aside) != (d.verdict == Aside) || (old.alarm() == "") != (d.alarm() == "") {
-		k.reminders = rate.Sometimes{Interval: k.reminders.Interval}
+		det.reminders = rate.Sometimes{Interval: det.reminders.Interval}
 		if d.verdict != Aside && d.alarm() == "" {
 			lg.Info("the conflict with another cluster has ended")
 		}
@@ -527,46 +528,46 @@ func (k *Keeper) report(old, d decision) {
 	switch {
 	case d.verdict == Aside:
 		var mismatch error // start scripts for etcd look for this text
-		if d.rival != nil && !d.rival.Noted && d.rival.Card.GetClusterId() != k.o.Self().ClusterId {
+		if d.conflict != nil && !d.conflict.Noted && d.conflict.Info.GetClusterId() != det.o.Self().ClusterId {
 			mismatch = errors.New("cluster ID mismatch")
 		}
-		k.reminders.Do(func() { lg.Error("this member stands aside", zap.String("reason", d.reason), zap.Error(mismatch)) })
+		det.reminders.Do(func() { lg.Error("this member stands aside", zap.String("reason", d.reason), zap.Error(mismatch)) })
 	case d.alarm() != "":
-		k.reminders.Do(func() { lg.Error("alarm SPLIT", zap.String("reason", d.alarm())) })
-	case d.verdict != Serve && time.Since(k.began) > startupGrace && k.o.Self().Leader == 0:
-		k.reminders.Do(func() { lg.Warn("this member waits for the others", zap.String("reason", d.reason)) })
+		det.reminders.Do(func() { lg.Error("alarm SPLIT", zap.String("reason", d.alarm())) })
+	case d.verdict != Serve && time.Since(det.began) > startupGrace && det.o.Self().Leader == 0:
+		det.reminders.Do(func() { lg.Warn("this member waits for the others", zap.String("reason", d.reason)) })
 	case d.notice != "":
-		k.notices.Do(func() {
+		det.notices.Do(func() {
 			lg.Warn("another cluster claims the place of this one; this member does not stand aside", zap.String("reason", d.notice))
 		})
 	}
 }
 
 // pause waits until the next round is due.
-func (k *Keeper) pause(ctx context.Context) {
-	begin, s := time.Now(), k.state.Load()
+func (det *Detector) pause(ctx context.Context) {
+	begin, s := time.Now(), det.state.Load()
 	// Waiting at least one tick limits the rate of the rounds that callers cause.
-	wakeup.Sleep(ctx, k.o.Tick, nil)
-	for tick := wakeup.Ticks(ctx, k.o.Tick); s.verdict != Wait; {
-		settled, due := k.o.Settled(), idleTimeouts*k.o.ElectionTimeout
+	wakeup.Sleep(ctx, det.o.Tick, nil)
+	for tick := wakeup.Ticks(ctx, det.o.Tick); s.verdict != Wait; {
+		settled, due := det.o.Settled(), idleTimeouts*det.o.ElectionTimeout
 		if settled {
-			k.settledAt = time.Now()
+			det.settledAt = time.Now()
 		}
-		newTerm := len(k.stored.Spans) == 0 || k.stored.Spans[len(k.stored.Spans)-1].Term != k.tip().Term
+		newTerm := len(det.stored.Spans) == 0 || det.stored.Spans[len(det.stored.Spans)-1].Term != det.tip().Term
 		switch {
-		case !settled && time.Since(k.settledAt) < k.o.ElectionTimeout:
+		case !settled && time.Since(det.settledAt) < det.o.ElectionTimeout:
 			// Ask at once. A removed member may notice only that its connections end, and its clients wait until it
 			// knows why.
 			return
-		case !settled || newTerm || s.decision != (decision{}) || s.answering > 0 || !k.removedAt.IsZero():
-			due = k.o.ElectionTimeout
+		case !settled || newTerm || s.decision != (decision{}) || s.answering > 0 || !det.removedAt.IsZero():
+			due = det.o.ElectionTimeout
 		}
 		if time.Since(begin) >= due {
 			return
 		}
 		select {
 		case <-tick():
-		case <-k.wake:
+		case <-det.wake:
 			return
 		case <-ctx.Done():
 			return
