@@ -27,11 +27,11 @@ func TestDiverged(t *testing.T) {
 }
 
 func TestMemberAsideIsNoQuorum(t *testing.T) {
-	aside, record := stopped(t, founding(t, "m2").Self, 0), []byte(`{"floor":9}`)
-	if err := os.WriteFile(filepath.Join(aside.Member(), "standing"), fmt.Appendf(nil, "%08x %s\n", crc32.ChecksumIEEE(record), record), 0o600); err != nil {
+	quarantined, record := stopped(t, founding(t, "m2").Self, 0), []byte(`{"floor":9}`)
+	if err := os.WriteFile(filepath.Join(quarantined.Member(), "standing"), fmt.Appendf(nil, "%08x %s\n", crc32.ChecksumIEEE(record), record), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := Recovery{To: stopped(t, founding(t, "m1").Self, 1, put(t, 2, "a")), From: []datadir.Dir{aside}}
+	c := Recovery{To: stopped(t, founding(t, "m1").Self, 1, put(t, 2, "a")), From: []datadir.Dir{quarantined}}
 	if _, _, err := c.Run(t.Context()); err != nil {
 		t.Error(err)
 	}

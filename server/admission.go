@@ -60,7 +60,7 @@ type ownCluster struct {
 
 func (s ownCluster) Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
 	c, err := s.Transport.Info(ctx, to, r)
-	if err == nil && c.MemberId == to && len(c.Takeover) == 0 && !c.Aside && s.place.Aside() == "" && s.place.Detector.Foreign(c) {
+	if err == nil && c.MemberId == to && len(c.Takeover) == 0 && !c.Aside && s.place.QuarantineReason() == "" && s.place.Detector.Foreign(c) {
 		return nil, errors.New("a member of another cluster with the same ids answers at its address")
 	}
 	return c, err

@@ -64,12 +64,12 @@ func TestCopyStaysOut(t *testing.T) {
 		k := c.clone(2)
 		c.ready(c.start(2))
 		c.start(k)
-		c.aside(k, "is a copy", c.cfgs[2].PeerURLs[0])
+		c.quarantined(k, "is a copy", c.cfgs[2].PeerURLs[0])
 		c.reportsCopy(2, k, true)
 
 		c.overrule(k) // too early, since the original runs
 		time.Sleep(5 * time.Second)
-		c.aside(k, "is a copy")
+		c.quarantined(k, "is a copy")
 
 		c.stop(k)
 		c.stop(2)
@@ -79,7 +79,7 @@ func TestCopyStaysOut(t *testing.T) {
 		applied := c.start(k).data.AppliedIndex()
 		c.write(0, "new")
 		time.Sleep(10 * time.Second)
-		if c.aside(k, "is a copy"); c.nodes[k].data.AppliedIndex() != applied || c.nodes[0].place.Connected(c.nodes[k].ID()) {
+		if c.quarantined(k, "is a copy"); c.nodes[k].data.AppliedIndex() != applied || c.nodes[0].place.Connected(c.nodes[k].ID()) {
 			t.Error("the copy takes part")
 		}
 
@@ -89,7 +89,7 @@ func TestCopyStaysOut(t *testing.T) {
 		c.listedAt(k)
 		c.stop(k)
 		c.start(2) // it has met the other, which the cluster has chosen since
-		c.aside(2, "is a copy", c.cfgs[k].PeerURLs[0])
+		c.quarantined(2, "is a copy", c.cfgs[k].PeerURLs[0])
 	})
 }
 
@@ -105,7 +105,7 @@ func TestCopyStartsFirst(t *testing.T) {
 		c.listedAt(k)
 		c.write(k, "new")
 		c.start(2)
-		c.aside(2, "is a copy", c.cfgs[k].PeerURLs[0])
+		c.quarantined(2, "is a copy", c.cfgs[k].PeerURLs[0])
 		c.reportsCopy(k, 2, true)
 		c.stop(k)
 		c.overrule(2)
@@ -131,7 +131,7 @@ func TestCopiesReplaceAllMembers(t *testing.T) {
 		for k := 3; k < 6; k++ {
 			c.cfgs[k].Join = urls
 			c.start(k)
-			c.aside(k, "is a copy")
+			c.quarantined(k, "is a copy")
 		}
 		c.write(0, "new")
 		time.Sleep(5 * time.Second)
@@ -180,7 +180,7 @@ func TestCopyOpensNoStreams(t *testing.T) {
 		k := c.clone(2)
 		c.ready(c.start(2))
 		n := c.start(k)
-		c.aside(k, "is a copy")
+		c.quarantined(k, "is a copy")
 		time.Sleep(5 * time.Second)
 		if n.place.Connected(c.nodes[0].ID()) || n.place.Connected(c.nodes[1].ID()) {
 			t.Error("the copy has a stream")

@@ -59,7 +59,7 @@ func (n *Node) newHandover(
 }
 
 func (n *Node) fitnessState() grayfailure.State {
-	if !n.place.TakesPart() || n.place.Aside() != "" {
+	if !n.place.TakesPart() || n.place.QuarantineReason() != "" {
 		return grayfailure.State{}
 	}
 	st := n.raft.Status()

@@ -68,7 +68,7 @@ func TestForceNewCluster(t *testing.T) {
 
 		old := (i + 1) % 3
 		c.start(old)
-		c.aside(old, "to take its place")
+		c.quarantined(old, "to take its place")
 		c.stop(old)
 
 		c.nodes[0], c.nodes[i] = c.nodes[i], c.nodes[0] // join uses the first member

@@ -36,7 +36,7 @@ func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.F
 	if urls, err := member.ParsePeerURLs(q.GetInviterUrls()); err == nil && s.n.Revision() <= 1 { // it may have been founded just before
 		s.n.place.Detector.Called(urls, false, false)
 	}
-	if s.n.place.Aside() != "" { // the caller may join the other cluster, but must not found a third
+	if s.n.place.QuarantineReason() != "" { // the caller may join the other cluster, but must not found a third
 		return nil, status.Error(codes.Unavailable, "it has data, and stands aside for another cluster")
 	}
 	r := &peerpb.FoundResponse{

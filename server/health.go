@@ -50,7 +50,7 @@ func (n *Node) FollowHealth() (health.State, <-chan struct{}) { return n.monitor
 
 // presence returns the part of the state that decides whether this member is withdrawn.
 func (n *Node) presence() health.State {
-	s := health.State{Aside: n.place.Aside(), Split: n.place.Detector.Split(), SplitNoted: n.place.Detector.SplitNoted()}
+	s := health.State{Aside: n.place.QuarantineReason(), Split: n.place.Detector.Split(), SplitNoted: n.place.Detector.SplitNoted()}
 	s.SplitNamesake = n.place.Detector.SplitNamesake()
 	if standing := n.cfg.tuning.standing; standing != nil {
 		s.Aside, s.Split = standing()

@@ -109,21 +109,21 @@ func TestAnswersAside(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const reason = "another cluster serves"
 		c := newCluster(t, 1)
-		var aside atomic.Value
-		aside.Store(reason)
-		c.cfgs[0].tuning.standing = func() (string, string) { return aside.Load().(string), "" }
+		var quarantined atomic.Value
+		quarantined.Store(reason)
+		c.cfgs[0].tuning.standing = func() (string, string) { return quarantined.Load().(string), "" }
 		n, ctx := c.start(0), within(t, testWait)
 		c.wantAnswers(n, answers{reason: reason})
 		if gathered(t, n.cfg.Registerer.(*prometheus.Registry), "coordd_stands_aside") != 1 {
 			t.Error("the metrics do not show it")
 		}
-		aside.Store("")
+		quarantined.Store("")
 		c.ready(n)
 		id := grant(t, n, 600)
 		stream := n.Hub().Open(watch.StreamOptions{})
 		defer stream.Close()
 
-		aside.Store(reason)
+		quarantined.Store(reason)
 		second := func(_ any, err error) error { return err }
 		for name, err := range map[string]error{
 			"Range":      second(n.Range(ctx, &rpcpb.RangeRequest{Key: []byte("k"), Serializable: true}, nil)),
@@ -143,7 +143,7 @@ func TestAnswersAside(t *testing.T) {
 			t.Errorf("a watch: %v", err)
 		}
 		c.wantAnswers(n, answers{reason: reason})
-		aside.Store("")
+		quarantined.Store("")
 		c.wantAnswers(n, fine)
 	})
 }

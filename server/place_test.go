@@ -88,10 +88,10 @@ func (c *cluster) has(i int, key string) {
 }
 
 // aside waits until member i stands aside for a reason with the given parts.
-func (c *cluster) aside(i int, parts ...string) {
+func (c *cluster) quarantined(i int, parts ...string) {
 	c.t.Helper()
 	c.eventually(fmt.Sprintf("m%d stands aside", i+1), func() error {
-		reason := c.nodes[i].place.Aside()
+		reason := c.nodes[i].place.QuarantineReason()
 		for _, part := range append(parts, c.cfgs[i].DataDir, "coordd overrule") {
 			if !strings.Contains(reason, part) {
 				return fmt.Errorf("the reason %q lacks %q; error %v", reason, part, c.nodes[i].Err())
@@ -157,13 +157,13 @@ func TestWipedFounderStandsAside(t *testing.T) {
 		c.stop(0)
 		c.wipe(0)
 		c.start(0)
-		c.aside(0, "has started empty", "m2=", "m3=")
+		c.quarantined(0, "has started empty", "m2=", "m3=")
 		c.write(1, "k")
 		c.has(2, "old")
 		c.stopAll()
 		c.start(0) // nobody calls now
 		c.waiting(0)
-		c.aside(0)
+		c.quarantined(0)
 	})
 }
 
@@ -203,7 +203,7 @@ func TestOldCopyOfFounderStartsFirst(t *testing.T) {
 			}
 			c.start(1)
 			c.start(2)
-			c.aside(0, "other entries")
+			c.quarantined(0, "other entries")
 			c.ready(c.nodes[1])
 			c.has(1, "later")
 		}
@@ -234,7 +234,7 @@ func TestWipedFounderStartsFirst(t *testing.T) {
 			}
 		}
 		c.start(2)
-		c.aside(0, "bootstrapped separately", "keeps its files")
+		c.quarantined(0, "bootstrapped separately", "keeps its files")
 		c.ready(c.nodes[1])
 		c.has(1, "later")
 	})
@@ -278,7 +278,7 @@ func TestOnlyCopyOfWritesIsKept(t *testing.T) {
 			}
 		}
 		c.start(0)
-		c.aside(0, "other entries")
+		c.quarantined(0, "other entries")
 		c.write(2, "k")
 		c.stopAll()
 		c.cfgs[0].ForceNewCluster = true
@@ -345,7 +345,7 @@ func TestOldMembersYieldToSuccessor(t *testing.T) {
 				}
 				for i := 1; i < 3; i++ {
 					c.start(i)
-					c.aside(i, "to take its place", "revision")
+					c.quarantined(i, "to take its place", "revision")
 				}
 				c.has(0, "old")
 				c.stopAll()
@@ -357,7 +357,7 @@ func TestOldMembersYieldToSuccessor(t *testing.T) {
 				c.has(1, "old")
 				c.cfgs[0].Tick = 200 * time.Millisecond // the others have 20 ticks to answer
 				c.start(0)
-				c.aside(0, "from which the first was recovered")
+				c.quarantined(0, "from which the first was recovered")
 				c.write(2, "k")
 			})
 		})
@@ -377,13 +377,13 @@ func TestRestoreMemberByMember(t *testing.T) {
 				t.Fatal(err)
 			}
 			if c.start(i); i == 0 {
-				c.aside(0)
+				c.quarantined(0)
 				c.write(1, "k")
 			}
 		}
 		c.ready(c.nodes[0])
 		c.has(0, "old")
-		c.aside(2, "to take its place")
+		c.quarantined(2, "to take its place")
 	})
 }
 
@@ -401,7 +401,7 @@ func TestAlarmWhileBothServe(t *testing.T) {
 		c.write(1, "k")
 		c.cfgs[0].Tick = 100 * time.Millisecond
 		c.start(0)
-		c.aside(0)
+		c.quarantined(0)
 		c.overrule(0)
 		alarm := func(want bool, nodes ...*Node) {
 			t.Helper()
@@ -488,7 +488,7 @@ func TestSecondSuccessorStandsAside(t *testing.T) {
 		c.ready(c.start(0))
 		c.cfgs[1].Tick = 200 * time.Millisecond // the other has 20 ticks to answer
 		c.start(1)
-		c.aside(1)
+		c.quarantined(1)
 		c.write(0, "k")
 	})
 }

@@ -123,7 +123,7 @@ func TestDamagedCloneStays(t *testing.T) {
 
 		must.OK(t, os.WriteFile(c.segments(clone)[0], sound, 0o600))
 		c.start(clone)
-		c.aside(clone)
+		c.quarantined(clone)
 		c.retire(clone)
 		c.harmWAL(clone)
 		if c.stays(clone, "stands aside") || c.nodes[2].ID() != old {

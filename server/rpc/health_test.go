@@ -32,9 +32,9 @@ func (s *statusStream) Send(r *healthpb.HealthCheckResponse) error {
 // A watch gets each change of its service once, whether the member or SetServing has caused it.
 func TestWatchesOfHealth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var aside atomic.Value
-		aside.Store("")
-		changes := &health.Changes{State: func() health.State { return health.State{Aside: aside.Load().(string)} }}
+		var quarantined atomic.Value
+		quarantined.Store("")
+		changes := &health.Changes{State: func() health.State { return health.State{Aside: quarantined.Load().(string)} }}
 		h := newHealthService(changes.Follow)
 		ctx, cancel := context.WithCancel(t.Context())
 		for service, want := range map[string]string{
@@ -50,7 +50,7 @@ func TestWatchesOfHealth(t *testing.T) {
 		}
 		for _, reason := range []string{"one reason", "another one", ""} {
 			synctest.Wait()
-			aside.Store(reason)
+			quarantined.Store(reason)
 			changes.Follow()
 		}
 		for range 2 {

@@ -17,17 +17,17 @@ import (
 	"github.com/coordd/coordd/server/internal/health"
 )
 
-// asideNode is a member that stands aside when a test says so.
-type asideNode struct {
+// quarantinedNode is a member that stands aside when a test says so.
+type quarantinedNode struct {
 	Node
-	aside   atomic.Bool
-	changes health.Changes
+	quarantined atomic.Bool
+	changes     health.Changes
 }
 
-func (n *asideNode) FollowHealth() (health.State, <-chan struct{}) { return n.changes.Follow() }
+func (n *quarantinedNode) FollowHealth() (health.State, <-chan struct{}) { return n.changes.Follow() }
 
-func (n *asideNode) Health() health.State {
-	if n.aside.Load() {
+func (n *quarantinedNode) Health() health.State {
+	if n.quarantined.Load() {
 		return health.State{Aside: "a reason"}
 	}
 	return health.State{}
@@ -36,7 +36,7 @@ func (n *asideNode) Health() health.State {
 // A refused client has to connect again, and its open calls continue. But a connection with a lock stays.
 func TestRefusalDismisses(t *testing.T) {
 	for _, locks := range []bool{false, true} {
-		n := new(asideNode)
+		n := new(quarantinedNode)
 		n.changes.State = n.Health
 		s := serve(t, func(c *Config) { n.Node, c.Node = c.Node, n })
 		conn, ctx := dialServer(t, s.NewServer()), with(t)
@@ -56,12 +56,12 @@ func TestRefusalDismisses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		set := func(aside bool) {
+		set := func(quarantined bool) {
 			t.Helper()
-			n.aside.Store(aside)
+			n.quarantined.Store(quarantined)
 			n.FollowHealth() // as the monitor does at each tick
-			if r, err := changes.Recv(); r.GetStatus() != servingStatus(!aside) {
-				t.Fatalf("aside: %v; the health is %v, %v", aside, r, err)
+			if r, err := changes.Recv(); r.GetStatus() != servingStatus(!quarantined) {
+				t.Fatalf("aside: %v; the health is %v, %v", quarantined, r, err)
 			}
 		}
 		set(false)

@@ -27,7 +27,7 @@ func admit(own *Source, peers []peer, force bool) (a admission, err error) {
 	peerInfo := a.cluster.peerInfo
 	if a.cluster.belongsTo(own) && !own.record.ContradictsCard(peerInfo) {
 		listed := slices.ContainsFunc(peerInfo.Members, func(m *rpcpb.Member) bool { return m.ID == uint64(own.id) })
-		a.member = listed && (own.Running || own.Problem == "" && own.record.Aside == "")
+		a.member = listed && (own.Running || own.Problem == "" && own.record.QuarantineReason == "")
 	}
 	if a.member || own.Empty {
 		return a, nil

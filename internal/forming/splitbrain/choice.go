@@ -55,7 +55,7 @@ func (r record) restoredConflict() uint64 {
 }
 
 // ReadChoice returns the last Choice of the member with the directory dir, or nil. conflict is the origin of the
-// restored cluster for which the member still stands aside, or 0.
+// restored cluster for which the member is still quarantined, or 0.
 func ReadChoice(files vfs.FS, dir string) (last *Choice, conflict uint64, err error) {
 	r, err := load(files, dir)
 	return r.Choice, r.restoredConflict(), err

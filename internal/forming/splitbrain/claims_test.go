@@ -95,8 +95,8 @@ func TestNewClusterAtAReusedAddress(t *testing.T) {
 		want   Verdict
 	}{
 		"it lists one of three": {clusterAt(1, 1, 2, 3), true, Serve},
-		"it has no leader":      {clusterAt(1, 1, 2, 3), false, Aside},
-		"it lists two of three": {clusterAt(1, 1, 2, 3, 4, 6), true, Aside},
+		"it has no leader":      {clusterAt(1, 1, 2, 3), false, Quarantine},
+		"it lists two of three": {clusterAt(1, 1, 2, 3, 4, 6), true, Quarantine},
 	} {
 		self := clusterAt(9, 3, 4, 5)
 		self.Blank, self.Unused, self.Served, self.Leader = true, true, false, 0

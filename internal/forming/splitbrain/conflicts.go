@@ -128,7 +128,7 @@ func (c contest) alarms() decision {
 }
 
 func (c contest) yields() decision {
-	return decision{verdict: Aside, conflict: &c.them, reason: c.yielded(c.them, c.other.id)}
+	return decision{verdict: Quarantine, conflict: &c.them, reason: c.yielded(c.them, c.other.id)}
 }
 
 // warns lets our side serve, with a warning in the log but without the alarm.
@@ -202,7 +202,7 @@ func (f facts) overruledBy(a answer) bool {
 	})
 }
 
-// remembered decides whether this member continues to stand aside for the other cluster to which it has yielded.
+// remembered decides whether this member stays quarantined for the other cluster to which it has yielded.
 func (f facts) remembered(own clusterView) decision {
 	id, _ := f.sideOf(f.conflict.Info)
 	theirs := voters(f.conflict.Info)
@@ -213,9 +213,9 @@ func (f facts) remembered(own clusterView) decision {
 	case f.overrules(id):
 	case id.Fork == 0 && 2*replaced > len(theirs): // our side has replaced most of its voters
 	case !f.evidence(*f.conflict) && own.has(used):
-	case (own.has(served) || own.has(hasLeader)) && f.against(own, conflictingCluster{id, clusterView{*f.conflict}}).verdict != Aside: // our side has not just started
+	case (own.has(served) || own.has(hasLeader)) && f.against(own, conflictingCluster{id, clusterView{*f.conflict}}).verdict != Quarantine: // our side has not just started
 	default:
-		return decision{verdict: Aside, conflict: f.conflict, reason: f.yielded(*f.conflict, id)}
+		return decision{verdict: Quarantine, conflict: f.conflict, reason: f.yielded(*f.conflict, id)}
 	}
 	return decision{}
 }

@@ -14,11 +14,11 @@ type Verdict int
 
 // The verdicts. Of several that apply, the last one counts.
 const (
-	Serve Verdict = iota // take part in the cluster
-	Join                 // vote and catch up, but do not campaign
-	Wait                 // take no part until the others have answered or decided
-	Aside                // take no part, keep the files, and remember why
-	Leave                // stop with an error: the member was removed, or has no data to keep
+	Serve      Verdict = iota // take part in the cluster
+	Join                      // vote and catch up, but do not campaign
+	Wait                      // take no part until the others have answered or decided
+	Quarantine                // take no part, keep the files, and remember why
+	Leave                     // stop with an error: the member was removed, or has no data to keep
 )
 
 // facts is all that a decision depends on.
@@ -44,7 +44,7 @@ type facts struct {
 type decision struct {
 	verdict   Verdict
 	reason    string  // explains a verdict other than Serve
-	conflict  *answer // the cause of Aside, unless original is set
+	conflict  *answer // the cause of Quarantine, unless original is set
 	original  string  // the address of the member of which this one is a copy
 	presumed  bool    // see facts.original
 	floor     uint64  // the cause of Join
@@ -88,7 +88,7 @@ func decide(f facts) (d decision) {
 			floor = max(floor, committed(a.Info))
 		}
 		return decision{
-			verdict:  Aside,
+			verdict:  Quarantine,
 			original: url,
 			presumed: presumed,
 			floor:    floor,

@@ -144,11 +144,11 @@ func brokenBy(f facts, d decision) string {
 	case d.verdict < Wait && d.split == "" && !some(func(a answer) bool { return sameIdentity(a.Info, self) }) &&
 		some(func(a answer) bool { return a.Known && a.Confirmed && !a.Info.Unused && claims(a.Info, self) }):
 		return "a member yields to a rival that serves, or raises the alarm"
-	case d.verdict == Aside:
+	case d.verdict == Quarantine:
 		f.self = proto.CloneOf(self)
 		f.self.Aside, f.self.Served, f.self.Leader, f.self.Idle = true, false, 0, true
 		f.answers, f.conflict = nil, d.conflict
-		if decide(f).verdict != Aside {
+		if decide(f).verdict != Quarantine {
 			return "silence ends nothing"
 		}
 	}
@@ -177,34 +177,34 @@ func TestVerdicts(t *testing.T) {
 		"the same in an election":        {f: factsOf(1, "good", "starting", level1(at(2, "remover", "led")), at(3, "good", "starting")), want: Serve},
 		"removed by level 1":             {f: factsOf(1, "good", "leaderless", level1(at(2, "remover", "led"))), want: Leave},
 		"old copy, caller of level 1":    {f: factsOf(1, "sole copy", "starting", level1(answerOf(2, "good", "led", false))), want: Join},
-		"second successor boots":         {f: factsOf(1, "successor", "starting", at(2, "successor", "led")), want: Aside},
+		"second successor boots":         {f: factsOf(1, "successor", "starting", at(2, "successor", "led")), want: Quarantine},
 		"two successors meet":            {f: factsOf(1, "successor", "led", at(2, "successor", "led")), want: Serve, split: true},
 		"operator has chosen anew":       {f: chosen, want: Wait},
-		"written founder, any caller":    {f: factsOf(1, "refounded", "led", answerOf(2, "good", "led", false)), want: Aside},
+		"written founder, any caller":    {f: factsOf(1, "refounded", "led", answerOf(2, "good", "led", false)), want: Quarantine},
 		"the caller has no leader":       {f: factsOf(1, "refounded", "led", answerOf(2, "good", "leaderless", false)), want: Serve},
 		"the caller never ran here":      {f: factsOf(1, "refounded", "starting", unpublished), want: Serve},
-		"written old copy of founder":    {f: factsOf(1, "sole fork", "led", at(2, "good", "led")), want: Aside},
+		"written old copy of founder":    {f: factsOf(1, "sole fork", "led", at(2, "good", "led")), want: Quarantine},
 		"boots after written founder":    {f: factsOf(1, "good", "starting", at(2, "refounded", "led")), want: Serve},
 		"boots after written old copy":   {f: factsOf(1, "good", "starting", at(2, "sole fork", "led")), want: Serve},
 		"written founder continues":      {f: factsOf(1, "good", "led", at(2, "refounded", "led")), want: Serve, split: true},
 		"successor without a record":     {f: facts{self: unrecorded.Info, answers: []answer{at(2, "good", "led")}}, want: Serve, split: true},
-		"boots after that successor":     {f: factsOf(2, "good", "starting", unrecorded), want: Aside},
+		"boots after that successor":     {f: factsOf(2, "good", "starting", unrecorded), want: Quarantine},
 		"new minority":                   {f: factsOf(1, "wiped", "starting"), want: Wait},
 		"wiped member":                   {f: factsOf(1, "wiped", "starting", at(2, "wiped", "starting"), at(3, "good", "starting")), want: Leave},
-		"wiped founder, any caller":      {f: factsOf(1, "wiped sole", "starting", answerOf(2, "good", "leaderless", false)), want: Aside},
-		"empty founder serves already":   {f: factsOf(1, "wiped sole", "led", answerOf(2, "good", "led", false)), want: Aside},
+		"wiped founder, any caller":      {f: factsOf(1, "wiped sole", "starting", answerOf(2, "good", "leaderless", false)), want: Quarantine},
+		"empty founder serves already":   {f: factsOf(1, "wiped sole", "led", answerOf(2, "good", "led", false)), want: Quarantine},
 		"majority beside empty founder":  {f: factsOf(1, "good", "starting", at(2, "wiped sole", "led")), want: Serve},
 		"old copy of founder":            {f: factsOf(1, "sole copy", "starting", answerOf(2, "good", "led", false)), want: Join},
 		"absent from the list of a copy": {f: factsOf(1, "good", "leaderless", at(2, "sole copy", "led")), want: Serve},
 		"removed":                        {f: factsOf(1, "good", "leaderless", at(2, "remover", "led")), want: Leave},
 		"removed, but needed":            {f: factsOf(1, "good", "leaderless", at(2, "remover", "leaderless")), want: Serve},
-		"old member boots":               {f: factsOf(1, "good", "starting", at(2, "successor", "starting"), at(3, "good", "starting")), want: Aside},
+		"old member boots":               {f: factsOf(1, "good", "starting", at(2, "successor", "starting"), at(3, "good", "starting")), want: Quarantine},
 		"successor boots with them":      {f: factsOf(1, "successor", "starting", at(2, "good", "starting"), at(3, "good", "starting")), want: Wait},
 		"they have yielded":              {f: factsOf(1, "successor", "starting", at(2, "good", "aside"), at(3, "good", "starting")), want: Serve},
-		"they have a leader":             {f: factsOf(1, "successor", "starting", at(2, "good", "led")), want: Aside},
+		"they have a leader":             {f: factsOf(1, "successor", "starting", at(2, "good", "led")), want: Quarantine},
 		"election beside successor":      {f: factsOf(1, "good", "leaderless", at(2, "successor", "led"), at(3, "good", "leaderless")), want: Serve, split: true},
 		"restart during a split":         {f: factsOf(1, "good", "starting", at(2, "refounded", "led"), at(3, "good", "leaderless")), want: Serve, split: true},
-		"minority of a fork":             {f: factsOf(1, "good", "leaderless", at(2, "forked", "led"), at(3, "forked", "led")), want: Aside},
+		"minority of a fork":             {f: factsOf(1, "good", "leaderless", at(2, "forked", "led"), at(3, "forked", "led")), want: Quarantine},
 		"rival without a quorum":         {f: factsOf(1, "good", "starting", at(2, "forked", "leaderless")), want: Serve},
 		"address of a lost member":       {f: factsOf(1, "good", "starting", at(2, "unrelated", "led")), want: Serve},
 		"smaller side starts together":   {f: factsOf(1, "refounded", "starting", at(2, "good", "starting"), at(3, "good", "starting")), want: Wait},

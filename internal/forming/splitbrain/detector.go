@@ -142,7 +142,7 @@ func New(o Options) (*Detector, error) {
 	}
 	first := decision{verdict: Wait, reason: "it asks the other members to which cluster they belong"}
 	if (rec.Conflict != nil || rec.Original != "") && !det.overrulePending() {
-		first = decision{verdict: Aside, reason: rec.Reason, original: rec.Original}
+		first = decision{verdict: Quarantine, reason: rec.Reason, original: rec.Original}
 	}
 	det.state.Store(&state{
 		decision:    first,
@@ -175,7 +175,7 @@ func (det *Detector) SplitNoted() bool { return det.state.Load().onlyNoted }
 // Contested returns a description of both sides while a conflicting cluster is active, but has neither made this
 // member yield nor raised the alarm. Otherwise it returns "".
 func (det *Detector) Contested() string {
-	if s := det.state.Load(); s.contested && s.verdict != Aside && s.split == "" {
+	if s := det.state.Load(); s.contested && s.verdict != Quarantine && s.split == "" {
 		return s.notice
 	}
 	return ""
@@ -201,7 +201,7 @@ func (det *Detector) Info() *peerpb.InfoResponse {
 	c.Predecessor = s.predecessor
 	c.Spans = det.toProto()
 	// Rules depend on Split, also those of earlier releases, so a namesake does not set it.
-	c.Aside = s.verdict == Aside
+	c.Aside = s.verdict == Quarantine
 	c.Split = s.split != ""
 	c.Unused = c.Unused && s.predecessor == nil
 	if c.Aside || s.forked[c.Leader] {
@@ -423,7 +423,7 @@ func (det *Detector) updateRecord(f facts, d decision) {
 	case d.original != "":
 		r.Floor = d.floor
 		r.Reason = d.reason
-	case d.verdict == Aside:
+	case d.verdict == Quarantine:
 		r.Floor = d.floor
 		if r.Conflict == nil || d.conflict.Confirmed && (!r.Conflict.Confirmed || r.Conflict.Info.Changes != d.conflict.Info.Changes || !sameIdentity(r.Conflict.Info, d.conflict.Info)) {
 			r.Conflict = d.conflict
@@ -443,7 +443,7 @@ func (det *Detector) updateRecord(f facts, d decision) {
 		r.Reason = ""
 	}
 	// The end of the last span changes with each write, and follows from the WAL.
-	if spans := det.list(); d.verdict == Aside {
+	if spans := det.list(); d.verdict == Quarantine {
 		r.Spans = spans
 	} else if det.admitted && len(spans) > 0 {
 		last := &spans[len(spans)-1]
@@ -519,14 +519,14 @@ func (det *Detector) overrule(id sideID) {
 // report logs a decision when it changes, and then from time to time.
 func (det *Detector) report(old, d decision) {
 	lg := det.o.Logger
-	if (old.verdict == Aside) != (d.verdict == Aside) || (old.alarm() == "") != (d.alarm() == "") {
+	if (old.verdict == Quarantine) != (d.verdict == Quarantine) || (old.alarm() == "") != (d.alarm() == "") {
 		det.reminders = rate.Sometimes{Interval: det.reminders.Interval}
-		if d.verdict != Aside && d.alarm() == "" {
+		if d.verdict != Quarantine && d.alarm() == "" {
 			lg.Info("the conflict with another cluster has ended")
 		}
 	}
 	switch {
-	case d.verdict == Aside:
+	case d.verdict == Quarantine:
 		var mismatch error // start scripts for etcd look for this text
 		if d.conflict != nil && !d.conflict.Noted && d.conflict.Info.GetClusterId() != det.o.Self().ClusterId {
 			mismatch = errors.New("cluster ID mismatch")

@@ -1,5 +1,5 @@
 // Package splitbrain detects a split brain, in which two clusters claim to be the same one, and decides whether a
-// member must stand aside (quarantine itself).
+// member must quarantine itself. Messages and released names call that "standing aside".
 //
 // Raft assumes that no member forgets anything, and that a cluster is bootstrapped once. Operators break both
 // assumptions: they wipe disks, return old copies, and recover a cluster whose other members boot later. So a
@@ -90,20 +90,20 @@
 //   - chosen twice: Both clusters were chosen with overrule, and the other serves. The member waits.
 //   - chosen: Its cluster was chosen with overrule. The member serves.
 //   - address taken: Its whole cluster has just started, and has had no quorum since a noted successor began. The
-//     member stands aside.
+//     member is quarantined.
 //   - address shared: The other cluster is a noted successor. The member serves, with the alarm SPLIT until the
 //     archive shows that an operator has chosen its cluster, or has deleted the other one.
 //   - unwritten: Its cluster is empty, or an old image of a single-member cluster without writes since its start. The
-//     member stands aside.
+//     member is quarantined.
 //   - outnumbered: It has no leader, and the other cluster serves at half of its voters' addresses or more. The
-//     member stands aside.
-//   - intruder: Its cluster is no successor, and is a minority of the members of one that serves. The member stands
-//     aside, even after writes.
+//     member is quarantined.
+//   - intruder: Its cluster is no successor, and is a minority of the members of one that serves. The member is
+//     quarantined, even after writes.
 //   - other unwritten: The other cluster is "unwritten". The member serves, without the alarm.
 //   - no successor: The other cluster is an intruder, or was bootstrapped anew. The member serves.
-//   - starts late: Its whole cluster has just started. The other serves, or is its successor. The member stands
-//     aside. A successor does so until most old members are restored.
-//   - replaced: It has no quorum, and its successor serves. The member stands aside.
+//   - starts late: Its whole cluster has just started. The other serves, or is its successor. The member is
+//     quarantined. That applies to a successor until most old members are restored.
+//   - replaced: It has no quorum, and its successor serves. The member is quarantined.
 //   - start together: Both clusters have just started. The member waits, if its cluster is the successor, or else the
 //     smaller one.
 //   - both serve: None of the above. The member serves.
@@ -111,7 +111,7 @@
 // A member that serves raises the alarm SPLIT while the other cluster serves, too.
 //
 // A member from an old disk image that only lacks entries catches up. One with committed entries that the leader
-// lacks stands aside, since it may have their only copy. Members compare the last 256 terms, but after a crash they
+// lacks is quarantined, since it may have their only copy. Members compare the last 256 terms, but after a crash they
 // can miss the very last entries. An initial member with an empty disk stops with "has already been bootstrapped". A
 // member with a data file but no WAL stops, too: check --wal-dir. A cluster that was restored at other addresses
 // affects nobody, unless --join leads there.

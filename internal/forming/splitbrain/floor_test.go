@@ -28,9 +28,9 @@ func TestOverruleOfARivalKeepsTheFloor(t *testing.T) {
 			if floorFirst {
 				meet(t, files, newer, Join)
 			}
-			meet(t, files, restoredAt(newer, 9, 2, 4, 5), Aside)
+			meet(t, files, restoredAt(newer, 9, 2, 4, 5), Quarantine)
 			if !floorFirst {
-				meet(t, files, newer, Aside)
+				meet(t, files, newer, Quarantine)
 			}
 
 			must.Get(Overrule(files, "/member"))(t)
@@ -53,7 +53,7 @@ func TestSimultaneousOrdersKeepTheFloor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		files, drill := vfs.NewMem(), infoOf(2, "successor", "led")
 		meet(t, files, infoOf(2, "good", "starting"), Join)
-		meet(t, files, drill, Aside)
+		meet(t, files, drill, Quarantine)
 
 		chosen := infoOf(2, "lagging", "starting")
 		chosen.Overruled = []*peerpb.Side{{ClusterId: drill.ClusterId, Origin: drill.Origin}}

@@ -35,16 +35,16 @@ func identityOf(c *peerInfo) Identity {
 // Former is what the record shows of a member that does not run.
 type Former struct {
 	Identity
-	Aside string // why the member stands aside, or ""
-	spans []span
+	QuarantineReason string // why the member is quarantined, or ""
+	spans            []span
 }
 
 // Recall reads the record in a member's directory. The error for a damaged record wraps a statefile.Damage.
 func Recall(files vfs.FS, dir string) (Former, error) {
 	r, err := load(files, dir)
 	f := Former{Identity: r.Self, spans: r.Spans}
-	if r.standsAside() {
-		f.Aside = "it stands aside: " + r.Reason
+	if r.quarantined() {
+		f.QuarantineReason = "it stands aside: " + r.Reason
 	}
 	return f, err
 }

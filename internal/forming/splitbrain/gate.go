@@ -32,7 +32,7 @@ func (det *Detector) Floor() uint64 {
 // connected, and logs the reason.
 func (det *Detector) Admit(from uint64) error {
 	switch s := det.state.Load(); {
-	case s.verdict == Aside:
+	case s.verdict == Quarantine:
 		return errors.New("the member stands aside; its log has the reason")
 	case s.forked[from]:
 		return errors.New("the two members have committed different entries")

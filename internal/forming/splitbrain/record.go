@@ -47,10 +47,10 @@ func (r record) Check() error {
 }
 
 // holdsBack reports whether the record holds its member back.
-func (r record) holdsBack() bool { return r.standsAside() || r.Floor != 0 }
+func (r record) holdsBack() bool { return r.quarantined() || r.Floor != 0 }
 
-// standsAside reports whether the record quarantines its member. An order of Overrule then leaves the floor alone.
-func (r record) standsAside() bool { return r.Original != "" || r.Conflict != nil }
+// quarantined reports whether the record quarantines its member. An order of Overrule then leaves the floor alone.
+func (r record) quarantined() bool { return r.Original != "" || r.Conflict != nil }
 
 // forgetConflict ends the quarantine for a conflicting cluster. The floor remains, because it stands for writes of our
 // own side.
@@ -183,7 +183,7 @@ func IsCopy(files vfs.FS, dir string) bool {
 // ReadFloor returns the floor in the record in dir, or 0. kept reports whether it outlasts an order of Overrule.
 func ReadFloor(files vfs.FS, dir string) (floor uint64, kept bool) {
 	r, _ := load(files, dir) // a record that cannot be read shows nothing
-	return r.Floor, r.standsAside()
+	return r.Floor, r.quarantined()
 }
 
 // WasRemoved reports whether the record in dir shows that the cluster has confirmed the removal of its member.
@@ -203,7 +203,7 @@ func Succeeds(files vfs.FS, dir string, origin uint64) (bool, error) {
 func HeldBack(files vfs.FS, dir string) bool {
 	r, err := load(files, dir)
 	if _, missing := files.Stat(filepath.Join(dir, overruleFile)); err == nil && missing == nil {
-		return r.standsAside() && r.Floor != 0
+		return r.quarantined() && r.Floor != 0
 	}
 	return err != nil || r.holdsBack()
 }

@@ -28,13 +28,13 @@ func TestSuccessorsElsewhere(t *testing.T) {
 		want       Verdict
 		split      bool
 	}{
-		"--join leads there":             {f: factsOf(1, "good", "starting", elsewhere(true, 70)), want: Aside},
+		"--join leads there":             {f: factsOf(1, "good", "starting", elsewhere(true, 70)), want: Quarantine},
 		"the same while it serves":       {f: factsOf(1, "good", "led", elsewhere(true, 70)), want: Serve, split: true},
 		"outdated --initial-cluster":     {f: factsOf(1, "good", "starting", elsewhere(false, 70)), successors: noted, want: Serve},
 		"restored from another cluster":  {f: factsOf(1, "good", "starting", elsewhere(true, 5)), want: Serve},
-		"restored twice":                 {f: factsOf(1, "good", "starting", elsewhere(true, 5)), successors: noted, want: Aside},
+		"restored twice":                 {f: factsOf(1, "good", "starting", elsewhere(true, 5)), successors: noted, want: Quarantine},
 		"staging in the archive":         {f: factsOf(1, "good", "starting"), successors: noted, want: Serve},
-		"late disks":                     {f: factsOf(1, "good", "starting"), successors: here, want: Aside},
+		"late disks":                     {f: factsOf(1, "good", "starting"), successors: here, want: Quarantine},
 		"drill at the same addresses":    {f: factsOf(1, "good", "led"), successors: here, want: Serve, split: true},
 		"an election beside that drill":  {f: factsOf(1, "good", "leaderless"), successors: here, want: Serve, split: true},
 		"one member restarts beside it":  {f: factsOf(1, "good", "starting", answerOf(2, "good", "led", true)), successors: here, want: Serve, split: true},

@@ -46,11 +46,11 @@ func healthy(n int) *coorddpb.DescribeResponse {
 
 // A snapshot was restored as a cluster of one member on several machines, so they all have the same ids.
 func TestCopyThatStandsAside(t *testing.T) {
-	aside := healthy(1)
-	aside.Members[0].Report.Aside = "another one serves"
+	quarantined := healthy(1)
+	quarantined.Members[0].Report.Aside = "another one serves"
 	for _, answers := range [][]Answer{
-		{{Endpoint: "a", Description: healthy(1)}, {Endpoint: "b", Description: aside}},
-		{{Endpoint: "b", Description: aside}, {Endpoint: "a", Description: healthy(1)}},
+		{{Endpoint: "a", Description: healthy(1)}, {Endpoint: "b", Description: quarantined}},
+		{{Endpoint: "b", Description: quarantined}, {Endpoint: "a", Description: healthy(1)}},
 	} {
 		found := slices.DeleteFunc(Examine(answers, nil), func(f Finding) bool { return f.Check != "stands-aside" })
 		if len(found) != 1 || found[0].Severity != Broken || !strings.HasPrefix(found[0].Seen, "the member at b stands aside") {

@@ -95,7 +95,7 @@ var checks = []func(*exam){
 // the findings get the flags, which are those for TLS and the user.
 func Examine(answers []Answer, flags []string) []Finding {
 	e := &exam{cluster: newCluster(nil), flags: flags, findings: []Finding{}}
-	switch sides := e.withoutAside(groupByCluster(answers)); len(sides) {
+	switch sides := e.withoutQuarantined(groupByCluster(answers)); len(sides) {
 	case 0:
 	case 1:
 		e.adopt(sides[0])
@@ -123,19 +123,19 @@ func (e *exam) adopt(side []Answer) {
 	}
 }
 
-// withoutAside reports those of several clusters whose endpoints all stand aside, and returns the others. Such
-// endpoints serve nobody, so they cannot split the writes of a client.
-func (e *exam) withoutAside(sides [][]Answer) (rest [][]Answer) {
+// withoutQuarantined reports those of several clusters whose endpoints are all quarantined, and returns the others.
+// Such endpoints serve nobody, so they cannot split the writes of a client.
+func (e *exam) withoutQuarantined(sides [][]Answer) (rest [][]Answer) {
 	for _, side := range sides {
 		if len(sides) == 1 || slices.ContainsFunc(side, func(a Answer) bool { return newCluster(a.Description).self.Report.GetAside() == "" }) {
 			rest = append(rest, side)
 			continue
 		}
-		aside := &exam{flags: e.flags}
-		aside.adopt(side)
-		aside.sides()
-		aside.copies()
-		e.findings = append(e.findings, aside.findings...)
+		quarantined := &exam{flags: e.flags}
+		quarantined.adopt(side)
+		quarantined.sides()
+		quarantined.copies()
+		e.findings = append(e.findings, quarantined.findings...)
 	}
 	return rest
 }
@@ -176,7 +176,7 @@ func cloned(a, b *coorddpb.DescribeResponse) bool {
 }
 
 // merge returns the best answer of one cluster, with the reports that only the others have got. It prefers a member
-// that does not stand aside, then one that sees a leader, and then the most advanced.
+// that is not quarantined, then one that sees a leader, and then the most advanced.
 func merge(answers []Answer) Answer {
 	quality := func(a Answer) []uint64 {
 		switch c := newCluster(a.Description); {

@@ -13,8 +13,9 @@ import (
 // copyReported is how long a copy that no longer answers is reported.
 const copyReported = day
 
-// copiesAside returns the endpoints that stand aside, while the cluster has another process with their member's id.
-func (e *exam) copiesAside() (all []*member) {
+// quarantinedCopies returns the endpoints that are quarantined, while the cluster has another process with their
+// member's id.
+func (e *exam) quarantinedCopies() (all []*member) {
 	for _, a := range e.answers {
 		self := newCluster(a.Description).self
 		if known := e.byID(self.id); self.Report.GetAside() != "" && (known == nil || known.Report.GetAside() == "") {
@@ -25,7 +26,7 @@ func (e *exam) copiesAside() (all []*member) {
 	return all
 }
 
-// markDisplaced finds the members at whose addresses an endpoint stands aside, such as a machine with an old disk.
+// markDisplaced finds the members at whose addresses an endpoint is quarantined, such as a machine with an old disk.
 func (c *cluster) markDisplaced(answers []Answer) {
 	for _, a := range answers {
 		self := newCluster(a.Description).self
@@ -45,11 +46,11 @@ func (c *cluster) markDisplaced(answers []Answer) {
 
 // sides reports members that know of another cluster in the place of theirs.
 func (e *exam) sides() {
-	for _, m := range slices.Concat(e.members, e.copiesAside()) {
+	for _, m := range slices.Concat(e.members, e.quarantinedCopies()) {
 		if why := m.Report.GetAside(); why != "" && m.Report.OriginalUrl == "" {
 			e.add("stands-aside", Broken, fmt.Sprintf("%s stands aside: %s", m.name, sentence(why)),
 				"It has quarantined itself: it serves nobody and does not vote. "+
-					"It keeps its files, which may have the only copy of some writes.", e.asideSteps(m)...)
+					"It keeps its files, which may have the only copy of some writes.", e.quarantineSteps(m)...)
 		}
 	}
 	if contested := e.those(func(m *member) bool { return m.Report.GetContested() != "" }); len(contested) > 0 {
@@ -69,7 +70,7 @@ func (e *exam) sides() {
 // copies reports members whose data directory is in use twice. Each of the two processes may be the one that says so.
 func (e *exam) copies() {
 	var reported []string
-	for _, m := range slices.Concat(e.copiesAside(), e.members) {
+	for _, m := range slices.Concat(e.quarantinedCopies(), e.members) {
 		if original := m.Report.GetOriginalUrl(); original != "" {
 			c := &coorddpb.MemberCopy{PeerUrls: m.Report.GetSetup().GetPeerUrls(), DataDir: m.dataDir(), Runs: true}
 			e.copied(Broken, cmp.Or(m.Member.GetName(), m.name), original, c)

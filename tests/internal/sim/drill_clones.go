@@ -103,7 +103,7 @@ func (d *drill) takeOverAndBack(c clone) {
 	}
 	healthy := d.healthy
 	d.boot(c.of)
-	if !d.await(recovery, func() bool { return reportsCopy(c.running(), c.of.url) && standsAsideFor(c.of.running(), c.url) }) {
+	if !d.await(recovery, func() bool { return reportsCopy(c.running(), c.of.url) && quarantinedFor(c.of.running(), c.url) }) {
 		d.violate("%s runs at %s and at %s, but they do not both report that", c.name, c.of.url, c.url)
 		return
 	}
@@ -123,7 +123,7 @@ func (d *drill) takeOverAndBack(c clone) {
 	// The copy has met its original, so it must not use the next absence.
 	d.crash(c.of)
 	d.boot(c.member)
-	if d.await(meetingTime, func() bool { return standsAsideFor(c.running(), c.of.url) }) {
+	if d.await(meetingTime, func() bool { return quarantinedFor(c.running(), c.of.url) }) {
 		d.reached(copyTookOver)
 	} else {
 		d.violate("the copy of %s starts again, although the operator has chosen the original", c.name)
@@ -210,8 +210,8 @@ func reportsCopy(n *server.Node, url string) bool {
 	return false
 }
 
-// standsAsideFor reports whether a node regards itself as a copy of the member at a peer URL.
-func standsAsideFor(n *server.Node, url string) bool { return reportOf(n).GetOriginalUrl() == url }
+// quarantinedFor reports whether a node regards itself as a copy of the member at a peer URL.
+func quarantinedFor(n *server.Node, url string) bool { return reportOf(n).GetOriginalUrl() == url }
 
 // reportOf returns what a node says about itself, or nil if n is nil.
 func reportOf(n *server.Node) *coorddpb.MemberReport {

@@ -17,7 +17,7 @@ const (
 	writeRepeated
 	outcomeDropped
 	acknowledgedLost
-	stoodAside
+	wasQuarantined
 	splitAlarm
 	onlyCopyKept
 	successorWithUsers
@@ -70,7 +70,7 @@ var combinationNames = [combinations]string{
 	changeWhileWALHangs:  "change of members while a WAL hangs",
 	changeWhileDataHang:  "change of members while a data file hangs",
 	acknowledgedLost:     "old copy lacks entries that it has acknowledged",
-	stoodAside:           "member stands aside",
+	wasQuarantined:       "member stands aside",
 	splitAlarm:           "two clusters with the alarm",
 	onlyCopyKept:         "write that only one disk has",
 	successorWithUsers:   "successor with authentication",
@@ -189,7 +189,7 @@ func (m *member) onLogLine(message string) {
 	case strings.HasSuffix(message, string(raftnode.EndUnreadable)):
 		m.c.reached(holdUnreadable)
 	case message == "this member stands aside":
-		m.c.reached(stoodAside)
+		m.c.reached(wasQuarantined)
 	case strings.HasPrefix(message, "this member lacks entries that it has acknowledged"):
 		m.c.reached(acknowledgedLost)
 	}

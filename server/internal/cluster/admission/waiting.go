@@ -14,7 +14,7 @@ func (p *Place) Waiting() string {
 	connected, missing := p.parts.Members.Voters()
 	verdict, reason := p.Detector.Verdict()
 	switch {
-	case verdict == splitbrain.Aside:
+	case verdict == splitbrain.Quarantine:
 		return "it stands aside: " + reason
 	case time.Since(p.started) < 2*p.o.electionTimeout():
 		return ""
@@ -45,9 +45,9 @@ func (p *Place) unmoved() string {
 		"if it has moved and is not a clone, use coordd member update; if most members have moved, start them once without that flag", strings.Join(own, ", "), strings.Join(me.PeerURLs, ", "))
 }
 
-// Aside returns why this member stands aside, or "" if it does not. Every request calls it.
-func (p *Place) Aside() string {
-	if verdict, reason := p.Detector.Verdict(); verdict == splitbrain.Aside {
+// QuarantineReason returns why this member is quarantined, or "" if it is not. Every request calls it.
+func (p *Place) QuarantineReason() string {
+	if verdict, reason := p.Detector.Verdict(); verdict == splitbrain.Quarantine {
 		return reason
 	}
 	return ""

@@ -145,8 +145,8 @@ func mayReturn(cfg Config, p Plan, f splitbrain.Former, damage error) error {
 		return errors.New("it has --keep-damaged-member")
 	case p.Force == forceNow:
 		return errors.New("it has --force-new-cluster")
-	case f.Aside != "":
-		return errors.New(f.Aside)
+	case f.QuarantineReason != "":
+		return errors.New(f.QuarantineReason)
 	case f.Member == 0:
 		return errors.New("its files do not show its id any more")
 	case errors.As(damage, new(replacedFiles)): // no disk has failed, so earlier old files are no warning

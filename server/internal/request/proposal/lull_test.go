@@ -29,7 +29,7 @@ func TestRequestsInLull(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var state atomic.Pointer[health.State]
 				state.Store(new(health.State))
-				ending, aside := make(chan struct{}), &health.State{Aside: "another cluster has its place"}
+				ending, quarantined := make(chan struct{}), &health.State{Aside: "another cluster has its place"}
 				p := newProposer(silentLog{})
 				p.Timeout, p.Ending = timeout, ending
 				p.Withdrawal = health.NewWithdrawal(func() health.State { return *state.Load() })
@@ -42,7 +42,7 @@ func TestRequestsInLull(t *testing.T) {
 				}
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				want := map[string]error{"stop": errs.ErrStopped, "withdrawal": errs.Refusal(aside.Withdrawn()), "cancel": context.Canceled}[event]
+				want := map[string]error{"stop": errs.ErrStopped, "withdrawal": errs.Refusal(quarantined.Withdrawn()), "cancel": context.Canceled}[event]
 				eventAt := time.Now().Add(3*time.Millisecond + after)
 				for range 3 {
 					go func() {
@@ -63,7 +63,7 @@ func TestRequestsInLull(t *testing.T) {
 					stop()
 					close(ending)
 				case "withdrawal":
-					state.Store(aside)
+					state.Store(quarantined)
 					p.Withdrawal.Wake()
 				case "cancel":
 					cancel()

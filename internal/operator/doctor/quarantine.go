@@ -12,8 +12,8 @@ import (
 // restored from this one, it has the newer data, so the steps that keep them come first and those that give them up
 // last.
 
-// asideSteps returns the steps for a member that stands aside.
-func (e *exam) asideSteps(m *member) []Step {
+// quarantineSteps returns the steps for a member that is quarantined.
+func (e *exam) quarantineSteps(m *member) []Step {
 	why := m.Report.Aside
 	noted, restored := errtext.NamesNotedSuccessor(why), errtext.NamesRunningSuccessor(why)
 	if (noted || restored) && m.Member.GetIsReplica() {
