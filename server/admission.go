@@ -12,8 +12,8 @@ import (
 	"github.com/coordd/coordd/server/internal/cluster/admission"
 )
 
-// newPlace returns the place of this member in its cluster.
-func (n *Node) newPlace() (*admission.Place, error) {
+// newAdmission returns the part that admits this member to its cluster.
+func (n *Node) newAdmission() (*admission.Controller, error) {
 	c := n.cfg
 	return admission.New(admission.Options{
 		Name:               c.Name,
@@ -46,21 +46,21 @@ func (n *Node) newPlace() (*admission.Place, error) {
 }
 
 // newFailover returns the part that times quick elections.
-func (n *Node) newFailover(place *admission.Place, r *registry) *admission.Failover {
+func (n *Node) newFailover(admitter *admission.Controller, r *registry) *admission.Failover {
 	count := r.counter("coordd_quick_elections_total", "Number of leaders that were replaced before the election timeout because they were gone or silent.")
-	return admission.NewFailover(place, n.leadership.Changed, count.Inc)
+	return admission.NewFailover(admitter, n.leadership.Changed, count.Inc)
 }
 
 // ownCluster is a Transport whose Info fails if a member of another cluster with the same id answers, so that its state
 // is not taken for that of our member. If one of the two stands aside, its report says so.
 type ownCluster struct {
 	Transport
-	place *admission.Place
+	admitter *admission.Controller
 }
 
 func (s ownCluster) Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
 	c, err := s.Transport.Info(ctx, to, r)
-	if err == nil && c.MemberId == to && len(c.Takeover) == 0 && !c.Aside && s.place.QuarantineReason() == "" && s.place.Detector.Foreign(c) {
+	if err == nil && c.MemberId == to && len(c.Takeover) == 0 && !c.Aside && s.admitter.QuarantineReason() == "" && s.admitter.Detector.Foreign(c) {
 		return nil, errors.New("a member of another cluster with the same ids answers at its address")
 	}
 	return c, err
@@ -70,12 +70,12 @@ func (s ownCluster) Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) 
 // cluster as it does after a start.
 //
 // Deprecated: A member of package embed keeps its guessed addresses up to date itself.
-func (n *Node) Advertise(peerURLs, clientURLs []string) { n.place.Advertise(peerURLs, clientURLs) }
+func (n *Node) Advertise(peerURLs, clientURLs []string) { n.admitter.Advertise(peerURLs, clientURLs) }
 
 // Waiting returns the reason why this member is not ready, or "" if it has only just started.
 func (n *Node) Waiting() string {
-	why := n.place.Waiting()
-	if why != "" && n.place.Connected(n.Leader()) {
+	why := n.admitter.Waiting()
+	if why != "" && n.admitter.Connected(n.Leader()) {
 		return cmp.Or(n.reporting.catchUps.Reason(), why)
 	}
 	return why
@@ -83,7 +83,7 @@ func (n *Node) Waiting() string {
 
 // storeSnapshot stores the data file of the leader if it may replace that of this member.
 func (n *Node) storeSnapshot(ctx context.Context, meta *raftpb.SnapshotMetadata, size int64, data io.Reader) error {
-	if err := n.place.Detector.Vouch(ctx, n.Leader()); err != nil {
+	if err := n.admitter.Detector.Vouch(ctx, n.Leader()); err != nil {
 		return err
 	}
 	return n.snapshots.store(ctx, meta, size, data)
@@ -91,7 +91,7 @@ func (n *Node) storeSnapshot(ctx context.Context, meta *raftpb.SnapshotMetadata,
 
 // fetchData is Transport.Data for a file that may replace that of this member.
 func (n *Node) fetchData(ctx context.Context, leader uint64, r *peerpb.DataRequest, store func(*raftpb.SnapshotMetadata, int64, io.Reader) error) error {
-	if err := n.place.Detector.Vouch(ctx, leader); err != nil {
+	if err := n.admitter.Detector.Vouch(ctx, leader); err != nil {
 		return err
 	}
 	return n.transport.Data(ctx, leader, r, n.roomyStore(store))

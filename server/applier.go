@@ -110,7 +110,7 @@ func (a applied) WindowEnded(w backend.Window) { a.n.checker.Windows.Add(w) }
 
 func (a applied) MembersChanged() {
 	a.n.members.UpdatePeers()
-	a.n.place.NoteRemoval()
+	a.n.admitter.NoteRemoval()
 	a.n.monitor.Announce()
 }
 

@@ -34,11 +34,11 @@ func (m archivedMember) Leadership() (term uint64, vacant bool) {
 }
 
 func (m archivedMember) Origins() (own, parent uint64) {
-	return m.n.Origin(), m.n.place.Detector.Info().GetPredecessor().GetOrigin()
+	return m.n.Origin(), m.n.admitter.Detector.Info().GetPredecessor().GetOrigin()
 }
 
 func (m archivedMember) Recovered() bool {
-	return m.n.place.Detector.Info().GetPredecessor().GetRecovered()
+	return m.n.admitter.Detector.Info().GetPredecessor().GetRecovered()
 }
 
 func (m archivedMember) CatchUp(ctx context.Context) error { return m.n.reads.Wait(ctx) }
@@ -56,7 +56,7 @@ func (m archivedMember) ReadApplied(ctx context.Context, from, maxBytes uint64) 
 		return entries, err
 	}
 	for _, other := range m.n.data.Members().Members() {
-		if id := uint64(other.ID); id != m.n.id && m.n.place.Connected(id) {
+		if id := uint64(other.ID); id != m.n.id && m.n.admitter.Connected(id) {
 			if entries = m.borrow(ctx, id, from, maxBytes); len(entries) > 0 {
 				return entries, nil
 			}

@@ -18,18 +18,18 @@ import (
 // archivedPlace implements [archiver.Place].
 type archivedPlace struct{ n *Node }
 
-func (p archivedPlace) Origin() uint64 { return p.n.place.Origin.Get() }
+func (p archivedPlace) Origin() uint64 { return p.n.admitter.Origin.Get() }
 
 func (p archivedPlace) Noted(successors []archive.Successor) {
 	var all []splitbrain.Successor
 	for _, s := range successors {
 		all = append(all, splitbrain.Successor(s))
 	}
-	p.n.place.Detector.Noted(all)
+	p.n.admitter.Detector.Noted(all)
 }
 
 func (p archivedPlace) AwaitChoice(ctx context.Context) (archiver.Choice, bool) {
-	detector := p.n.place.Detector
+	detector := p.n.admitter.Detector
 	c := detector.AwaitChoice(ctx)
 	if c == nil {
 		return archiver.Choice{}, false
@@ -58,7 +58,7 @@ func (p archivedPlace) Addresses() (all []string) {
 		dir, _ := filepath.Abs(p.n.cfg.DataDir)
 		return []string{machine + " " + dir}
 	}
-	urls := slices.Clone(p.n.place.Detector.Info().PeerUrls) // an old disk may have come to a new machine
+	urls := slices.Clone(p.n.admitter.Detector.Info().PeerUrls) // an old disk may have come to a new machine
 	for _, m := range p.n.data.Members().Members() {
 		if !m.IsLearner {
 			urls = append(urls, m.PeerURLs...)

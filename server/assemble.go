@@ -22,7 +22,7 @@ import (
 )
 
 // newNode returns a node that has only its base: the settings, the opened files, and the state that the parts share.
-func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) *Node {
+func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Watchdog) *Node {
 	now := time.Now()
 	id := store.Meta.MemberID
 	data := applyloop.NewState(store.Machine, id)
@@ -69,7 +69,7 @@ func (n *Node) assemble(reg *registry) error {
 // assembleStorage creates the parts that need only the opened files. They decide whether the member may take part
 // with these files, and how much space it has.
 func (n *Node) assembleStorage() (err error) {
-	n.place, err = n.newPlace()
+	n.admitter, err = n.newAdmission()
 	if err != nil {
 		return err
 	}
@@ -82,26 +82,26 @@ func (n *Node) assembleStorage() (err error) {
 // assembleRaft creates the peer layer and Raft. The leases and the clock belong here, because a leader screens and
 // dates entries before it appends them.
 func (n *Node) assembleRaft(reg *registry) (err error) {
-	n.failover = n.newFailover(n.place, reg)
-	n.transport, err = n.newTransport(n.place, n.snapshots, n.failover)
+	n.failover = n.newFailover(n.admitter, reg)
+	n.transport, err = n.newTransport(n.admitter, n.snapshots, n.failover)
 	if err != nil {
 		return err
 	}
 	n.routes = compat.OfTransport(n.transport)
-	n.fitness = n.newJudge(n.transport, n.routes, n.failover)
+	n.fitness = n.newGrayFailureDetector(n.transport, n.routes, n.failover)
 	n.leases, err = n.newLessor(n.transport)
 	if err != nil {
 		return fmt.Errorf("server: register metrics of leases: %w "+
 			"(each node in a program needs its own registerer)", err)
 	}
 	n.clock = n.newClock()
-	n.raft, err = n.newRaft(n.place, n.leases, n.snapshots, n.space, n.clock)
+	n.raft, err = n.newRaft(n.admitter, n.leases, n.snapshots, n.space, n.clock)
 	return err
 }
 
 // assembleRequests creates the path of a request: into Raft, and through the apply loop to callers and watchers.
 func (n *Node) assembleRequests() (err error) {
-	n.proposer = n.newProposer(n.raft, n.place, n.withdrawal)
+	n.proposer = n.newProposer(n.raft, n.admitter, n.withdrawal)
 	n.reads = n.newReads(n.raft, n.withdrawal)
 	n.authorizer = n.newAuthorizer(n.reads)
 	n.access, err = n.newAccess()
@@ -118,14 +118,14 @@ func (n *Node) assembleRequests() (err error) {
 // assembleCluster creates the parts that manage the members, the leadership and the health. They follow the requests,
 // because they work through proposals and linearizable reads.
 func (n *Node) assembleCluster() {
-	n.members = n.newMembership(n.transport, n.place)
-	n.Members = n.newMembers(n.members, n.proposer, n.place)
+	n.members = n.newMembership(n.transport, n.admitter)
+	n.Members = n.newMembers(n.members, n.proposer, n.admitter)
 	n.versions = n.newVersions(n.members, n.transport)
-	n.handover = n.newHandover(n.raft, n.leases, n.reads, n.members, n.place)
+	n.handover = n.newHandover(n.raft, n.leases, n.reads, n.members, n.admitter)
 	n.monitor = n.newMonitor(n.transport, n.hub, n.members, n.withdrawal)
 
 	// These lines close the cycles "admission" and "health".
-	n.place.Connect(admission.Parts{
+	n.admitter.Connect(admission.Parts{
 		Raft:     n.raft,
 		Peers:    n.transport,
 		Reversed: n.routes.Reversed,
@@ -142,5 +142,5 @@ func (n *Node) assembleMaintenance() {
 	n.repairer = n.newRepairer(n.applier, n.checker, n.handover)
 	n.defragmenter = n.newDefragmenter()
 	n.archiver = n.newArchiver()
-	n.connectReporting(n.transport, n.place)
+	n.connectReporting(n.transport, n.admitter)
 }

@@ -79,7 +79,7 @@ func TestCopyStaysOut(t *testing.T) {
 		applied := c.start(k).data.AppliedIndex()
 		c.write(0, "new")
 		time.Sleep(10 * time.Second)
-		if c.quarantined(k, "is a copy"); c.nodes[k].data.AppliedIndex() != applied || c.nodes[0].place.Connected(c.nodes[k].ID()) {
+		if c.quarantined(k, "is a copy"); c.nodes[k].data.AppliedIndex() != applied || c.nodes[0].admitter.Connected(c.nodes[k].ID()) {
 			t.Error("the copy takes part")
 		}
 
@@ -182,7 +182,7 @@ func TestCopyOpensNoStreams(t *testing.T) {
 		n := c.start(k)
 		c.quarantined(k, "is a copy")
 		time.Sleep(5 * time.Second)
-		if n.place.Connected(c.nodes[0].ID()) || n.place.Connected(c.nodes[1].ID()) {
+		if n.admitter.Connected(c.nodes[0].ID()) || n.admitter.Connected(c.nodes[1].ID()) {
 			t.Error("the copy has a stream")
 		}
 	})

@@ -30,7 +30,7 @@ import (
 
 // admitPeer returns an error if the member from must not talk to this one.
 func (n *Node) admitPeer(from uint64) error {
-	return cmp.Or(n.members.Admit(from), n.place.Detector.Admit(from))
+	return cmp.Or(n.members.Admit(from), n.admitter.Detector.Admit(from))
 }
 
 // commitIndex tells the receiver of a snapshot whether Raft still needs it.

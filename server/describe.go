@@ -43,7 +43,7 @@ type reporting struct {
 func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 	d := &coorddpb.DescribeResponse{
 		Header:      n.Header(0),
-		Origin:      n.place.Origin.Get(),
+		Origin:      n.admitter.Origin.Get(),
 		FormatLevel: uint32(n.FormatLevel()),
 	}
 	for _, m := range n.data.Members().Members() {
@@ -67,7 +67,7 @@ func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 		self := &rpcpb.Member{
 			ID:        n.id,
 			Name:      n.cfg.Name,
-			PeerURLs:  n.place.Advertised(),
+			PeerURLs:  n.admitter.Advertised(),
 			IsLearner: true,
 			IsReplica: n.cfg.Replica,
 		}
@@ -83,7 +83,7 @@ func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 			Compared: a.Until != 0,
 		})
 	}
-	report.Gather(ctx, ownCluster{n.transport, n.place}, d.Members)
+	report.Gather(ctx, ownCluster{n.transport, n.admitter}, d.Members)
 	d.AuthEnabled = report.Newest(d.Members).GetAuthEnabled()
 	return d
 }
@@ -116,9 +116,9 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 		HangingDisk:          h.Disk,
 		Damage:               h.Damage,
 		Repairing:            h.Diverged,
-		OriginalUrl:          n.place.Detector.Original(),
-		Copies:               n.place.Detector.Copies(),
-		Contested:            n.place.Detector.Contested(),
+		OriginalUrl:          n.admitter.Detector.Original(),
+		Copies:               n.admitter.Detector.Copies(),
+		Contested:            n.admitter.Detector.Contested(),
 		FullDisk:             n.space.Reserve.Shortage(),
 		Links:                n.links(),
 		Samples:              n.reporting.samples.List(),
@@ -138,7 +138,7 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 			DataDir:         absolute(n.cfg.DataDir),
 			WalDir:          absolute(n.cfg.WALDir),
 			BackupDir:       absolute(n.cfg.Backup.Dir),
-			PeerUrls:        n.place.Advertised(),
+			PeerUrls:        n.admitter.Advertised(),
 			Joins:           len(n.cfg.Join) > 0,
 			Founders:        uint32(n.cfg.founders()),
 			ForceNewCluster: n.cfg.ForceNewCluster,
@@ -155,7 +155,7 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 			r.LeftBehind = append(r.LeftBehind, proto.CloneOf(m))
 		}
 	}
-	if leader := n.Leader(); n.place.Connected(leader) { // Raft forgets it only after an election timeout
+	if leader := n.Leader(); n.admitter.Connected(leader) { // Raft forgets it only after an election timeout
 		r.Leader = leader
 	}
 	for _, l := range r.Links {
@@ -207,9 +207,9 @@ func (n *Node) peerHooks() peer.Hooks {
 }
 
 // connectReporting gives the parts behind the reports their sources.
-func (n *Node) connectReporting(peers Transport, place *admission.Place) {
+func (n *Node) connectReporting(peers Transport, admitter *admission.Controller) {
 	r := &n.reporting
-	r.handshakes = n.newHandshakes(peers, place)
+	r.handshakes = n.newHandshakes(peers, admitter)
 	r.samples.Take = n.sample
 	r.samples.Every = n.cfg.tuning.sample
 	r.catchUps.ID = n.id
@@ -225,11 +225,11 @@ func (n *Node) connectReporting(peers Transport, place *admission.Place) {
 }
 
 // newHandshakes returns the part that tries new connections. Learners need none to each other.
-func (n *Node) newHandshakes(peers Transport, place *admission.Place) *report.Handshakes {
+func (n *Node) newHandshakes(peers Transport, admitter *admission.Controller) *report.Handshakes {
 	t, ok := peers.(*peer.Transport)
 	return report.NewHandshakes(func() (ids []uint64) {
 		for _, m := range n.data.Members().Members() {
-			if id := uint64(m.ID); ok && id != n.id && place.Connected(id) && (!m.IsLearner || !n.IsLearner()) {
+			if id := uint64(m.ID); ok && id != n.id && admitter.Connected(id) && (!m.IsLearner || !n.IsLearner()) {
 				ids = append(ids, id)
 			}
 		}
@@ -240,7 +240,7 @@ func (n *Node) newHandshakes(peers Transport, place *admission.Place) *report.Ha
 // links returns the connections to the other members.
 func (n *Node) links() (links []*coorddpb.Link) {
 	for _, m := range n.data.Members().Members() {
-		l := &coorddpb.Link{To: uint64(m.ID), Connected: n.place.Connected(uint64(m.ID))}
+		l := &coorddpb.Link{To: uint64(m.ID), Connected: n.admitter.Connected(uint64(m.ID))}
 		l.Reversed = l.Connected && n.routes.Reversed(l.To)
 		if !l.Connected || l.Reversed {
 			if err := n.routes.Failure(l.To); err != nil {

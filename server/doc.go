@@ -34,11 +34,11 @@
 //	peerNetwork          reaches other members by their addresses (network.go)
 //	peerService          answers the requests of other members (peers.go)
 //	membership           connects to the other members, and publishes this one (members.go)
-//	admission.Place      lets Raft run when this member may take part, and stores its addresses (admission.go)
+//	admission.Controller lets Raft run when this member may take part, and stores its addresses (admission.go)
 //	admission.Failover   times the election after the process of the leader has ended
 //	leadership.Tracker   records the current leader
 //	leadership.Handover  transfers the leadership to another voter
-//	grayfailure.Judge    lets the fittest voter lead, and finds sick voters and links (fitness.go)
+//	grayfailure.Detector lets the fittest voter lead, and finds sick voters and links (fitness.go)
 //	snapshots            exchanges data files with other members, at the rate of a transfer.Pacer (snapshot.go)
 //
 // These look after the data:
@@ -55,7 +55,7 @@
 //
 // These observe the member:
 //
-//	stall.Guard          finds disks that hang (health.go)
+//	stall.Watchdog       finds disks that hang (health.go)
 //	health.State         decides what the member serves and reports (health.go)
 //	health.Monitor       passes changes of that state to watches, waiting requests and the program
 //	reporting            describes this member, and collects the reports of the others (describe.go)

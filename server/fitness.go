@@ -14,8 +14,8 @@ import (
 	"github.com/coordd/coordd/server/membership"
 )
 
-// newJudge returns the part that lets the fittest voter lead.
-func (n *Node) newJudge(peers Transport, routes compat.Links, failover *admission.Failover) *grayfailure.Judge {
+// newGrayFailureDetector returns the part that lets the fittest voter lead.
+func (n *Node) newGrayFailureDetector(peers Transport, routes compat.Links, failover *admission.Failover) *grayfailure.Detector {
 	j := grayfailure.New(grayfailure.Options{
 		ID:              n.id,
 		Priority:        int64(n.cfg.LeaderPriority),
@@ -41,7 +41,7 @@ func (n *Node) newHandover(
 	leases *lessor.Lessor,
 	reads *readindex.Indexer,
 	members *membership.Membership,
-	place *admission.Place,
+	admitter *admission.Controller,
 ) *leadership.Handover {
 	return &leadership.Handover{
 		Raft:            raftNode,
@@ -50,7 +50,7 @@ func (n *Node) newHandover(
 		Confirm:         reads.Wait,
 		Member:          members.Get,
 		QuorumConnected: members.QuorumConnected,
-		ConnectedTo:     place.Connected,
+		ConnectedTo:     admitter.Connected,
 		Rank:            n.rank,
 		ElectionTimeout: n.cfg.electionTimeout(),
 		Ending:          n.ending,
@@ -59,7 +59,7 @@ func (n *Node) newHandover(
 }
 
 func (n *Node) fitnessState() grayfailure.State {
-	if !n.place.TakesPart() || n.place.QuarantineReason() != "" {
+	if !n.admitter.TakesPart() || n.admitter.QuarantineReason() != "" {
 		return grayfailure.State{}
 	}
 	st := n.raft.Status()

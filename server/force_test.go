@@ -152,7 +152,7 @@ func TestForceCutShort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2).run()
 		put(t, c.nodes[0], "k", "v")
-		origin := c.nodes[0].place.Origin.Get()
+		origin := c.nodes[0].admitter.Origin.Get()
 		c.stopAll()
 		old := c.cfgs[0]
 		for after, done := 0, false; !done; after++ {
@@ -174,7 +174,7 @@ func TestForceCutShort(t *testing.T) {
 			plan.Clear()
 			if after%2 == 0 {
 				c.cfgs[0].ForceNewCluster = false
-				if c.start(0).place.Origin.Get() == origin {
+				if c.start(0).admitter.Origin.Get() == origin {
 					c.ready(c.start(1))
 				}
 				c.ready(c.nodes[0])

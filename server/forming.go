@@ -34,20 +34,20 @@ func (n *Node) blank(ctx context.Context, url string) (uint64, error) {
 // Found answers a member without data that looks for a cluster.
 func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 	if urls, err := member.ParsePeerURLs(q.GetInviterUrls()); err == nil && s.n.Revision() <= 1 { // it may have been founded just before
-		s.n.place.Detector.Called(urls, false, false)
+		s.n.admitter.Detector.Called(urls, false, false)
 	}
-	if s.n.place.QuarantineReason() != "" { // the caller may join the other cluster, but must not found a third
+	if s.n.admitter.QuarantineReason() != "" { // the caller may join the other cluster, but must not found a third
 		return nil, status.Error(codes.Unavailable, "it has data, and stands aside for another cluster")
 	}
 	r := &peerpb.FoundResponse{
-		Member:    &peerpb.FoundingMember{Id: s.n.id, PeerUrls: s.n.place.Advertised()},
+		Member:    &peerpb.FoundingMember{Id: s.n.id, PeerUrls: s.n.admitter.Advertised()},
 		ClusterId: s.n.clusterID,
 	}
 	r.ClusterLevel = uint32(s.n.FormatLevel())
 	if leader := s.n.members.Get(s.n.Leader()); leader != nil {
 		r.LeaderUrls = leader.PeerURLs
 	}
-	if info := s.n.place.Detector.Info(); info.Leader != 0 {
+	if info := s.n.admitter.Detector.Info(); info.Leader != 0 {
 		for _, m := range info.Members {
 			r.ServedUrls = append(r.ServedUrls, m.PeerURLs...)
 		}
@@ -59,7 +59,7 @@ func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.F
 // with Config.Join, too. A member that replaces itself after damage needs no such setting, and neither does a
 // voter for which a rebuild waits.
 func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
-	if len(s.n.cfg.Join) == 0 && r.Replaces == 0 && !restored.Awaits(s.n.place.Detector.Info(), r.PeerUrls) {
+	if len(s.n.cfg.Join) == 0 && r.Replaces == 0 && !restored.Awaits(s.n.admitter.Detector.Info(), r.PeerUrls) {
 		add := "coordd member add"
 		if r.Replica {
 			add += " --replica"

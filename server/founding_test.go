@@ -57,7 +57,7 @@ func (c *cluster) refused(i int) {
 func (c *cluster) waiting(i int) {
 	c.t.Helper()
 	select {
-	case <-c.nodes[i].place.Detector.Admitted():
+	case <-c.nodes[i].admitter.Detector.Admitted():
 		c.t.Error("it takes part")
 	case <-c.nodes[i].Done():
 		c.t.Errorf("it ended: %v", c.nodes[i].Err())

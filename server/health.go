@@ -28,7 +28,7 @@ func (n *Node) Health() health.State {
 		s.Starting = cmp.Or(n.Waiting(), "it is starting")
 	}
 	select {
-	case <-n.place.Gone():
+	case <-n.admitter.Gone():
 		s.Removed = true
 	default:
 	}
@@ -50,8 +50,8 @@ func (n *Node) FollowHealth() (health.State, <-chan struct{}) { return n.monitor
 
 // presence returns the part of the state that decides whether this member is withdrawn.
 func (n *Node) presence() health.State {
-	s := health.State{Aside: n.place.QuarantineReason(), Split: n.place.Detector.Split(), SplitNoted: n.place.Detector.SplitNoted()}
-	s.SplitNamesake = n.place.Detector.SplitNamesake()
+	s := health.State{Aside: n.admitter.QuarantineReason(), Split: n.admitter.Detector.Split(), SplitNoted: n.admitter.Detector.SplitNoted()}
+	s.SplitNamesake = n.admitter.Detector.SplitNamesake()
 	if standing := n.cfg.tuning.standing; standing != nil {
 		s.Aside, s.Split = standing()
 	}
@@ -63,14 +63,14 @@ func (n *Node) presence() health.State {
 //
 // Raft stands still during a write of the WAL, so the others have a new leader after two election timeouts. A commit
 // to the data file may be large, and at first nobody waits for it.
-func (c Config) watchDisks() (Config, *stall.Guard) {
+func (c Config) watchDisks() (Config, *stall.Watchdog) {
 	limit := cmp.Or(c.tuning.stall, max(2*time.Second, 2*c.electionTimeout()))
 	log := &stall.Disk{Name: "the disk with the WAL " + c.dir().WALDir(), Limit: limit}
 	data := &stall.Disk{Name: "the disk with the data file " + c.dir().Data(), Limit: 2 * limit}
 	commit := c.CommitBy
 	c.FS = log.FS(c.FS)
 	c.CommitBy = func(write func() error) error { return data.Do(func() error { return commit(write) }) }
-	return c, &stall.Guard{Disks: []*stall.Disk{log, data}, Interval: c.Tick, Logger: c.Logger}
+	return c, &stall.Watchdog{Disks: []*stall.Disk{log, data}, Interval: c.Tick, Logger: c.Logger}
 }
 
 // newRelief returns the part that asks the others whether they serve.

@@ -42,7 +42,7 @@ type Keys struct {
 	room       uint64 // see Config.OutcomeBytes
 	times      *leaseTimes
 
-	limiter    *cost.Turns
+	limiter    *cost.Limiter
 	maxTxnKeys int64 // see Config.MaxTxnKeys
 
 	withdrawal *health.Withdrawal
@@ -70,7 +70,7 @@ func (n *Node) newKeys(
 		contents:   contents,
 		metrics:    n.metrics,
 		room:       n.cfg.OutcomeBytes,
-		limiter:    new(cost.Turns),
+		limiter:    new(cost.Limiter),
 		maxTxnKeys: int64(n.cfg.MaxTxnKeys),
 		withdrawal: withdrawal,
 		times: &leaseTimes{

@@ -98,7 +98,7 @@ func (n *Node) admissionLoops() (loops []loop) {
 		"guess-address",
 		"look-up-names",
 	}
-	for i, run := range n.place.Loops() {
+	for i, run := range n.admitter.Loops() {
 		loops = append(loops, loop{names[i], run})
 	}
 	return loops

@@ -40,11 +40,11 @@ type Members struct {
 }
 
 // newMembership returns the part that connects to the other members, and publishes this one.
-func (n *Node) newMembership(peers Transport, place *admission.Place) *membership.Membership {
+func (n *Node) newMembership(peers Transport, admitter *admission.Controller) *membership.Membership {
 	return membership.New(membership.Options{
 		ID:         n.id,
 		Name:       n.cfg.Name,
-		ClientURLs: place.ClientURLs(),
+		ClientURLs: admitter.ClientURLs(),
 		Version:    n.cfg.release().Release(),
 		State:      n.data.Members,
 		Revision:   n.data.Revision,
@@ -62,10 +62,10 @@ func (n *Node) newMembership(peers Transport, place *admission.Place) *membershi
 func (n *Node) newMembers(
 	members *membership.Membership,
 	proposer *proposal.Proposer,
-	place *admission.Place,
+	admitter *admission.Controller,
 ) *Members {
 	return &Members{
-		splitBrain: place.Detector,
+		splitBrain: admitter.Detector,
 		changes: membership.NewChanges(members, membership.ChangeOptions{
 			Replicated:  proposal.ChangeLog{Proposer: proposer, Repeat: n.cfg.electionTimeout() / 2},
 			Leader:      leaderView{n},

@@ -240,7 +240,7 @@ func TestStrictChanges(t *testing.T) {
 		})
 		c.stop(2)
 		c.eventually("notice the stop", func() error {
-			if c.nodes[0].place.Connected(stopped) {
+			if c.nodes[0].admitter.Connected(stopped) {
 				return errors.New("still connected")
 			}
 			return nil

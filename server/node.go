@@ -54,7 +54,7 @@ type Node struct {
 	metrics    *metrics
 	store      *boot.Storage
 	data       *applyloop.State
-	disks      *stall.Guard
+	disks      *stall.Watchdog
 	ids        *idutil.Generator
 	waits      *wait.Wait[apply.Result] // callers of proposals, by request id
 	jobs       *schedule.Queue          // background jobs that wait for the disk
@@ -63,7 +63,7 @@ type Node struct {
 	reporting  reporting
 
 	// assembleStorage sets these parts.
-	place      *admission.Place
+	admitter   *admission.Controller
 	withdrawal *health.Withdrawal
 	snapshots  *snapshots
 	space      *space.Quota
@@ -72,7 +72,7 @@ type Node struct {
 	failover  *admission.Failover
 	transport Transport
 	routes    compat.Links // the methods of transport that the released interface lacks
-	fitness   *grayfailure.Judge
+	fitness   *grayfailure.Detector
 	leases    *lessor.Lessor
 	clock     *wallclock.Clock
 	raft      *raftnode.Node

@@ -22,7 +22,7 @@ func TestMemberThatCannotDial(t *testing.T) {
 		}
 		n := c.start(2)
 		select {
-		case <-n.place.Detector.Admitted():
+		case <-n.admitter.Detector.Admitted():
 		case <-time.After(2*n.cfg.electionTimeout() - n.cfg.Tick):
 			t.Error("its first questions get no answer")
 		}

@@ -45,7 +45,7 @@ type Transport interface {
 
 // newTransport returns the peer layer, which is not started yet.
 func (n *Node) newTransport(
-	place *admission.Place,
+	admitter *admission.Controller,
 	snaps *snapshots,
 	failover *admission.Failover,
 ) (Transport, error) {
@@ -58,11 +58,11 @@ func (n *Node) newTransport(
 		Store:      n.storeSnapshot,
 		Data:       n.newDataSource().Open,
 		Admit:      n.admitPeer,
-		Mute:       place.Detector.Mute,
-		URLs:       place.PeerURLs,
+		Mute:       admitter.Detector.Mute,
+		URLs:       admitter.PeerURLs,
 		Leader:     n.Leader,
-		Origin:     place.Origin.Get,
-		Called:     place.Detector.Called,
+		Origin:     admitter.Origin.Get,
+		Called:     admitter.Detector.Called,
 		Level:      n.FormatLevel,
 		Gone:       failover.ReportGone,
 		Dialing:    n.cfg.dialing(),
@@ -88,7 +88,7 @@ type raftEnd struct{ n *Node }
 // Step passes on the messages that package splitbrain allows. Another member may ask for the leadership, see
 // leadership.Handover.Depose.
 func (e raftEnd) Step(msgs []*raftpb.Message) {
-	if msgs = e.n.fitness.Receive(e.n.place.Detector.Filter(msgs, e.n.Term)); len(msgs) == 0 {
+	if msgs = e.n.fitness.Receive(e.n.admitter.Detector.Filter(msgs, e.n.Term)); len(msgs) == 0 {
 		return
 	}
 	for _, m := range msgs {
@@ -101,7 +101,7 @@ func (e raftEnd) Step(msgs []*raftpb.Message) {
 
 // ReportUnreachable drops reports until Raft runs. Otherwise they would collect in its inbox.
 func (e raftEnd) ReportUnreachable(id uint64) {
-	if e.n.place.TakesPart() {
+	if e.n.admitter.TakesPart() {
 		e.n.raft.ReportUnreachable(id)
 	}
 }
@@ -163,7 +163,7 @@ func peerError(err error) error {
 
 // Info returns information about this member and the members that it knows.
 func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
-	if r.Confirmed && !s.n.place.TakesPart() {
+	if r.Confirmed && !s.n.admitter.TakesPart() {
 		return nil, peerError(errs.ErrNoLeader)
 	}
 	if why, _ := s.n.disks.Hanging(); r.Confirmed && why != "" { // or the caller would send its clients here
@@ -177,7 +177,7 @@ func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.I
 			s.n.lg.Warn("a member of another version cannot join this cluster", zap.String("its-error", err.Error()))
 		}
 	}
-	info := s.n.place.Answer(ctx, r)
+	info := s.n.admitter.Answer(ctx, r)
 	info.Priority, info.Fit = int64(s.n.cfg.LeaderPriority), s.n.fitToLead() && !s.n.fitness.Faulty()
 	if r.Report {
 		info.Report = s.n.report(r.Routine)

@@ -91,7 +91,7 @@ func (c *cluster) has(i int, key string) {
 func (c *cluster) quarantined(i int, parts ...string) {
 	c.t.Helper()
 	c.eventually(fmt.Sprintf("m%d stands aside", i+1), func() error {
-		reason := c.nodes[i].place.QuarantineReason()
+		reason := c.nodes[i].admitter.QuarantineReason()
 		for _, part := range append(parts, c.cfgs[i].DataDir, "coordd overrule") {
 			if !strings.Contains(reason, part) {
 				return fmt.Errorf("the reason %q lacks %q; error %v", reason, part, c.nodes[i].Err())
@@ -407,7 +407,7 @@ func TestAlarmWhileBothServe(t *testing.T) {
 			t.Helper()
 			c.eventually("alarm", func() error {
 				for _, n := range nodes {
-					if reason := n.place.Detector.Split(); strings.Contains(reason, "two clusters serve") != want {
+					if reason := n.admitter.Detector.Split(); strings.Contains(reason, "two clusters serve") != want {
 						return fmt.Errorf("%s has the alarm %q", n.cfg.Name, reason)
 					}
 				}

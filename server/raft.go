@@ -25,7 +25,7 @@ import (
 
 // newRaft returns Raft at the stored state. Its drive loop does not run yet.
 func (n *Node) newRaft(
-	place *admission.Place,
+	admitter *admission.Controller,
 	leases *lessor.Lessor,
 	snaps *snapshots,
 	quota *space.Quota,
@@ -50,8 +50,8 @@ func (n *Node) newRaft(
 		OnRead:         n.answerRead,
 		OnLeader:       n.onLeader,
 		OnAppend:       n.appended,
-		OnCommit:       place.Detector.Commit,
-		Floor:          place.Detector.Floor,
+		OnCommit:       admitter.Detector.Commit,
+		Floor:          admitter.Detector.Floor,
 		Defer:          leases.Deferred,
 		Logger:         n.lg.Named("raft"),
 		OnFailure:      n.beginStop,
@@ -72,7 +72,7 @@ func (n *Node) tickLoop(ctx context.Context) error {
 func (n *Node) send(msgs []*raftpb.Message) {
 	now := time.Now()
 	n.metrics.heartbeats.observe(msgs, now, n.cfg.Tick)
-	if msgs = n.place.Origin.WithoutBlindVotes(msgs, n.raft.Status().Commit); len(msgs) > 0 {
+	if msgs = n.admitter.Origin.WithoutBlindVotes(msgs, n.raft.Status().Commit); len(msgs) > 0 {
 		n.transport.Send(n.fitness.Attach(msgs, now))
 	}
 }
@@ -89,7 +89,7 @@ func (n *Node) onLeader(leader, term uint64, isSelf bool) {
 	n.fitness.NoteLeader(leader, term)
 	n.monitor.AnnounceLeader(leader)
 	if leader != 0 {
-		n.place.NoteLeader()
+		n.admitter.NoteLeader()
 		n.metrics.leaderChanges.Inc()
 	}
 	n.leases.NoteLeader()
@@ -102,7 +102,7 @@ func (n *Node) onLeader(leader, term uint64, isSelf bool) {
 // newProposer returns the part that replicates requests.
 func (n *Node) newProposer(
 	raftNode *raftnode.Node,
-	place *admission.Place,
+	admitter *admission.Controller,
 	withdrawal *health.Withdrawal,
 ) *proposal.Proposer {
 	return proposal.New(proposal.Options{
@@ -115,7 +115,7 @@ func (n *Node) newProposer(
 		Timeout:        n.cfg.requestTimeout(),
 		TimedOut:       n.timeoutError,
 		Ending:         n.ending,
-		Gone:           place.Gone(),
+		Gone:           admitter.Gone(),
 		Trusted:        n.data.Trusted,
 		Withdrawal:     withdrawal,
 		NoRetry:        n.cfg.NoWriteRetry,

@@ -13,7 +13,7 @@ import (
 // describeRebuild returns how the command rebuild has created this cluster, and which voters it still lacks. It returns
 // nil for other clusters.
 func (n *Node) describeRebuild() *coorddpb.Rebuild {
-	peerInfo := n.place.Detector.Info()
+	peerInfo := n.admitter.Detector.Info()
 	if peerInfo.GetPredecessor().GetRebuild() == nil {
 		return nil
 	}

@@ -34,16 +34,16 @@ func (n *Node) invite(ctx context.Context) error {
 		return nil
 	}
 	former, wasReplica := map[string]founding.Address{}, false
-	for _, m := range n.place.Detector.Info().Predecessor.GetMembers() {
+	for _, m := range n.admitter.Detector.Info().Predecessor.GetMembers() {
 		for _, url := range m.PeerURLs { // a copy at other addresses has none
 			former[url] = founding.Address{URL: url}
-			wasReplica = wasReplica || m.IsLearner && slices.Contains(n.place.Advertised(), url)
+			wasReplica = wasReplica || m.IsLearner && slices.Contains(n.admitter.Advertised(), url)
 		}
 	}
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	for n.cfg.network.forms && wasReplica && len(n.place.Advertised()) > 0 && ctx.Err() == nil {
-		r, listed, all := &peerpb.FoundRequest{InviterUrls: n.place.Advertised()}, n.listed(ctx), maps.Clone(former)
+	for n.cfg.network.forms && wasReplica && len(n.admitter.Advertised()) > 0 && ctx.Err() == nil {
+		r, listed, all := &peerpb.FoundRequest{InviterUrls: n.admitter.Advertised()}, n.listed(ctx), maps.Clone(former)
 		if maps.Copy(all, listed); len(listed) <= 1 && len(n.cfg.Join) == 0 { // the settings name no other member
 			return nil
 		}
@@ -76,7 +76,7 @@ func (n *Node) listed(ctx context.Context) map[string]founding.Address {
 		}
 	}
 	return founding.Resolve(ctx, founding.Config{
-		PeerURLs:   n.place.Advertised(),
+		PeerURLs:   n.admitter.Advertised(),
 		Join:       join,
 		LookupHost: n.cfg.LookupHost,
 		Timeout:    n.cfg.requestTimeout(),

@@ -44,25 +44,25 @@ func newAddresses(peerURLs, clientURLs []string) *addresses {
 
 // Advertise replaces Options.PeerURLs and Options.ClientURLs. It returns at once. The member stores the URLs in the
 // cluster as it does after a start.
-func (p *Place) Advertise(peerURLs, clientURLs []string) {
-	p.advertised.Store(newAddresses(peerURLs, clientURLs))
-	p.readvertise()
+func (ac *Controller) Advertise(peerURLs, clientURLs []string) {
+	ac.advertised.Store(newAddresses(peerURLs, clientURLs))
+	ac.readvertise()
 }
 
 // Advertised returns the peer URLs in the settings of this member, or those of the last Advertise.
-func (p *Place) Advertised() []string { return slices.Clone(p.advertised.Load().peer) }
+func (ac *Controller) Advertised() []string { return slices.Clone(ac.advertised.Load().peer) }
 
 // ClientURLs returns the client URLs that this member advertises.
-func (p *Place) ClientURLs() []string { return slices.Clone(p.advertised.Load().client) }
+func (ac *Controller) ClientURLs() []string { return slices.Clone(ac.advertised.Load().client) }
 
 // PeerURLs returns the peer URLs at which the others know this member, and those in the configuration.
-func (p *Place) PeerURLs() (urls []string) {
-	if me := p.o.Data.Members().Get(member.ID(p.id)); me != nil {
+func (ac *Controller) PeerURLs() (urls []string) {
+	if me := ac.o.Data.Members().Get(member.ID(ac.id)); me != nil {
 		urls = slices.Clone(me.PeerURLs)
 	}
 	listed := len(urls) > 0
-	for _, u := range p.advertised.Load().peer {
-		if !slices.Contains(urls, u) && (!p.o.KeepPeerURLs || !listed) {
+	for _, u := range ac.advertised.Load().peer {
+		if !slices.Contains(urls, u) && (!ac.o.KeepPeerURLs || !listed) {
 			urls = append(urls, u)
 		}
 	}
@@ -70,32 +70,32 @@ func (p *Place) PeerURLs() (urls []string) {
 }
 
 // readvertise makes advertise store the addresses again.
-func (p *Place) readvertise() { wakeup.Send(p.readvertised) }
+func (ac *Controller) readvertise() { wakeup.Send(ac.readvertised) }
 
 // advertise stores the addresses of this member when it is ready, and after each call of Advertise. It does not undo
 // a later MemberUpdate, by which an operator prepares a move.
-func (p *Place) advertise(ctx context.Context) error {
+func (ac *Controller) advertise(ctx context.Context) error {
 	select {
-	case <-p.parts.Members.Ready():
+	case <-ac.parts.Members.Ready():
 	case <-ctx.Done():
 		return nil
 	}
-	p.readyRevision.Store(p.o.Data.Revision())
-	p.Detector.Wake()
-	for pause := p.o.electionTimeout(); ; {
+	ac.readyRevision.Store(ac.o.Data.Revision())
+	ac.Detector.Wake()
+	for pause := ac.o.electionTimeout(); ; {
 		var retry <-chan time.Time
 		select {
-		case <-p.readvertised: // this try covers it
+		case <-ac.readvertised: // this try covers it
 		default:
 		}
-		a := p.advertised.Load()
-		if err := p.store(ctx, a); err != nil && ctx.Err() == nil {
-			p.o.Logger.Warn("cannot store the addresses of this member; trying again", zap.Strings("peer-urls", a.peer), zap.Error(err))
+		a := ac.advertised.Load()
+		if err := ac.store(ctx, a); err != nil && ctx.Err() == nil {
+			ac.o.Logger.Warn("cannot store the addresses of this member; trying again", zap.Strings("peer-urls", a.peer), zap.Error(err))
 			retry, pause = time.After(pause), min(2*pause, maxAdvertisePause)
 		}
 		select {
 		case <-retry:
-		case <-p.readvertised:
+		case <-ac.readvertised:
 		case <-ctx.Done():
 			return nil
 		}
@@ -104,92 +104,92 @@ func (p *Place) advertise(ctx context.Context) error {
 
 // store stores addresses in the cluster. A guess needs contact with a quorum first: a member that has lost its network
 // guesses badly, and its proposal would be committed when that network is back.
-func (p *Place) store(ctx context.Context, a *addresses) error {
-	if p.o.Guesser != nil {
-		if err := p.parts.Members.Log.LinearizableWait(ctx); err != nil {
+func (ac *Controller) store(ctx context.Context, a *addresses) error {
+	if ac.o.Guesser != nil {
+		if err := ac.parts.Members.Log.LinearizableWait(ctx); err != nil {
 			return err
 		}
-		if !a.choice.Current(p.o.Guesser.Machine()) {
+		if !a.choice.Current(ac.o.Guesser.Machine()) {
 			return errors.New("the addresses of this machine have just changed")
 		}
 	}
-	return errors.Join(p.storeClientURLs(ctx, a.client), p.storePeerURLs(ctx, a))
+	return errors.Join(ac.storeClientURLs(ctx, a.client), ac.storePeerURLs(ctx, a))
 }
 
-func (p *Place) storeClientURLs(ctx context.Context, urls []string) error {
-	if me := p.parts.Members.Get(p.id); me == nil || slices.Equal(me.ClientURLs, urls) {
+func (ac *Controller) storeClientURLs(ctx context.Context, urls []string) error {
+	if me := ac.parts.Members.Get(ac.id); me == nil || slices.Equal(me.ClientURLs, urls) {
 		return nil
 	}
-	_, err := p.parts.Members.Log.Propose(ctx, &requestpb.InternalRaftRequest{ClusterMemberAttrSet: &memberpb.ClusterMemberAttrSetRequest{
-		Member_ID:        p.id,
-		MemberAttributes: &memberpb.Attributes{Name: p.o.Name, ClientUrls: urls},
+	_, err := ac.parts.Members.Log.Propose(ctx, &requestpb.InternalRaftRequest{ClusterMemberAttrSet: &memberpb.ClusterMemberAttrSetRequest{
+		Member_ID:        ac.id,
+		MemberAttributes: &memberpb.Attributes{Name: ac.o.Name, ClientUrls: urls},
 	}})
 	return err
 }
 
 // storePeerURLs replaces the stored peer URLs of this member by those of a, if these are better. Stored URLs that work
 // remain, since an operator may have set them. The default of a forgotten flag never replaces a real address.
-func (p *Place) storePeerURLs(ctx context.Context, a *addresses) error {
+func (ac *Controller) storePeerURLs(ctx context.Context, a *addresses) error {
 	urls := a.peer
-	me := p.parts.Members.Get(p.id)
+	me := ac.parts.Members.Get(ac.id)
 	if me == nil || len(urls) == 0 || slices.Equal(me.PeerURLs, urls) {
 		return nil
 	}
 	plain := func(u string) bool { return strings.HasPrefix(u, "http:") }
 	switch stored, given := reachOf(me.PeerURLs), reachOf(urls); {
-	case p.o.PeerOnlyTLS && !p.o.KeepPeerURLs && given >= stored && slices.ContainsFunc(me.PeerURLs, plain) && !slices.ContainsFunc(urls, plain):
+	case ac.o.PeerOnlyTLS && !ac.o.KeepPeerURLs && given >= stored && slices.ContainsFunc(me.PeerURLs, plain) && !slices.ContainsFunc(urls, plain):
 		// The stored URLs work only because members ignore the scheme. A member that replaces this one would not match them.
-	case !p.o.KeepPeerURLs && a.choice.Replaces(me.PeerURLs):
+	case !ac.o.KeepPeerURLs && a.choice.Replaces(me.PeerURLs):
 		// A member reaches itself at each address of its machine, so that proves nothing about a guess.
-	case p.o.KeepPeerURLs, given < stored, given == noReach, given == stored && p.answersAt(ctx, me.PeerURLs) == nil, p.reachedByOthers(ctx):
-		p.o.Logger.Info("keeping the stored peer URLs, which differ from --initial-advertise-peer-urls; to change them, use coordd member update",
+	case ac.o.KeepPeerURLs, given < stored, given == noReach, given == stored && ac.answersAt(ctx, me.PeerURLs) == nil, ac.reachedByOthers(ctx):
+		ac.o.Logger.Info("keeping the stored peer URLs, which differ from --initial-advertise-peer-urls; to change them, use coordd member update",
 			zap.Strings("stored", me.PeerURLs), zap.Strings("peer-urls", urls))
 		return nil
 	}
-	if err := p.answersAt(ctx, urls); err != nil {
+	if err := ac.answersAt(ctx, urls); err != nil {
 		return fmt.Errorf("%w; correct --initial-advertise-peer-urls, or use coordd member update", err)
 	}
-	if p.advertised.Load() != a { // the checks have taken time, and the next try follows at once
+	if ac.advertised.Load() != a { // the checks have taken time, and the next try follows at once
 		return nil
 	}
-	_, err := p.parts.Update(ctx, p.id, urls)
+	_, err := ac.parts.Update(ctx, ac.id, urls)
 	if errors.Is(err, errs.ErrPeerURLExist) {
 		// If members have swapped their addresses, each waits for the other, until one gives up its old address.
-		if nowhere := []string{fmt.Sprintf("unix://moved-%x:0", p.id)}; !slices.Equal(me.PeerURLs, nowhere) {
-			_, _ = p.parts.Update(ctx, p.id, nowhere) // the next try repeats it
+		if nowhere := []string{fmt.Sprintf("unix://moved-%x:0", ac.id)}; !slices.Equal(me.PeerURLs, nowhere) {
+			_, _ = ac.parts.Update(ctx, ac.id, nowhere) // the next try repeats it
 		}
 		return fmt.Errorf("%w; start the member that had this address, or remove it with coordd member remove", err)
 	}
 	if err == nil {
-		p.o.Logger.Warn("stored the new peer URLs of this member", zap.Strings("old", me.PeerURLs), zap.Strings("peer-urls", urls))
+		ac.o.Logger.Warn("stored the new peer URLs of this member", zap.Strings("old", me.PeerURLs), zap.Strings("peer-urls", urls))
 	}
 	return err
 }
 
 // reachedByOthers reports whether all members that can check it, and at least one, reach this process at its stored
 // peer URLs. Behind a NAT or a tunnel, a member does not reach itself there.
-func (p *Place) reachedByOthers(ctx context.Context) bool {
-	reached, missed := p.askForProbes(ctx)
+func (ac *Controller) reachedByOthers(ctx context.Context) bool {
+	reached, missed := ac.askForProbes(ctx)
 	return reached > 0 && missed == 0
 }
 
 // askForProbes returns how many members reach this process at its stored peer URLs, and how many try that in vain.
-func (p *Place) askForProbes(ctx context.Context) (reached, missed int) {
-	limit := p.o.Timeout
-	if me := p.parts.Members.Get(p.id); me != nil && slices.ContainsFunc(me.PeerURLs, needsDNS) {
+func (ac *Controller) askForProbes(ctx context.Context) (reached, missed int) {
+	limit := ac.o.Timeout
+	if me := ac.parts.Members.Get(ac.id); me != nil && slices.ContainsFunc(me.PeerURLs, needsDNS) {
 		limit += remoteLookUp
 	}
-	for _, a := range ask.All(ctx, limit, p.others(), func(ctx context.Context, m *member.Member) (*peerpb.InfoResponse, error) {
-		if !p.Connected(uint64(m.ID)) { // it must not delay a move by remoteLookUp
-			limited, cancel := patience.WithTimeout(ctx, p.o.Timeout)
+	for _, a := range ask.All(ctx, limit, ac.others(), func(ctx context.Context, m *member.Member) (*peerpb.InfoResponse, error) {
+		if !ac.Connected(uint64(m.ID)) { // it must not delay a move by remoteLookUp
+			limited, cancel := patience.WithTimeout(ctx, ac.o.Timeout)
 			defer cancel()
 			ctx = limited
 		}
-		return p.parts.Peers.Info(ctx, uint64(m.ID), &peerpb.InfoRequest{Probe: p.id})
+		return ac.parts.Peers.Info(ctx, uint64(m.ID), &peerpb.InfoRequest{Probe: ac.id})
 	}) {
 		switch {
 		case a.Err != nil || a.Value.Process == 0: // it is down, or a release of level 1
-		case slices.Contains(a.Value.Probed, p.Detector.Info().Process):
+		case slices.Contains(a.Value.Probed, ac.Detector.Info().Process):
 			reached++
 		default:
 			missed++
@@ -205,14 +205,14 @@ func needsDNS(raw string) bool {
 }
 
 // probe returns the processes that answer at the stored peer URLs of a member.
-func (p *Place) probe(ctx context.Context, id uint64) (processes []uint64) {
-	m := p.parts.Members.Get(id)
+func (ac *Controller) probe(ctx context.Context, id uint64) (processes []uint64) {
+	m := ac.parts.Members.Get(id)
 	if m == nil {
 		return nil
 	}
 	for _, u := range m.PeerURLs {
-		limited, cancel := patience.WithTimeout(ctx, p.o.Timeout/time.Duration(2*len(m.PeerURLs)))
-		if c, err := p.ask(limited, splitbrain.Address{URL: u}, &peerpb.InfoRequest{}); err == nil {
+		limited, cancel := patience.WithTimeout(ctx, ac.o.Timeout/time.Duration(2*len(m.PeerURLs)))
+		if c, err := ac.ask(limited, splitbrain.Address{URL: u}, &peerpb.InfoRequest{}); err == nil {
 			processes = append(processes, c.Process)
 		}
 		cancel()
@@ -221,15 +221,15 @@ func (p *Place) probe(ctx context.Context, id uint64) (processes []uint64) {
 }
 
 // answersAt returns nil if this process answers at one of the peer URLs.
-func (p *Place) answersAt(ctx context.Context, urls []string) (err error) {
+func (ac *Controller) answersAt(ctx context.Context, urls []string) (err error) {
 	for _, u := range urls {
-		limited, cancel := patience.WithTimeout(ctx, p.o.Timeout)
-		c, failed := p.ask(limited, splitbrain.Address{URL: u}, &peerpb.InfoRequest{})
+		limited, cancel := patience.WithTimeout(ctx, ac.o.Timeout)
+		c, failed := ac.ask(limited, splitbrain.Address{URL: u}, &peerpb.InfoRequest{})
 		cancel()
 		switch {
 		case failed != nil:
 			err = fmt.Errorf("this member does not answer at %s: %w", u, failed)
-		case c.Process != p.Detector.Info().Process:
+		case c.Process != ac.Detector.Info().Process:
 			err = fmt.Errorf("another process answers at %s", u)
 		default:
 			return nil

@@ -1,14 +1,14 @@
 // Package admission takes a running member into its cluster, and keeps it there.
 //
-// Package internal/forming/splitbrain decides whether the member may take part. A [Place] supplies the facts for that
-// decision and carries it out: Raft runs only after the first permission. It also starts the first election, stores
-// changed addresses, and explains why the member is not ready. A [Failover] replaces a leader whose process has
+// Package internal/forming/splitbrain decides whether the member may take part. A [Controller] supplies the facts for
+// that decision and carries it out: Raft runs only after the first permission. It also starts the first election,
+// stores changed addresses, and explains why the member is not ready. A [Failover] replaces a leader whose process has
 // ended.
 //
 // # Order
 //
-// The peer layer and Raft call a Place, and it calls them. So it is built in two steps: [New] needs only the opened
-// files, and [Place.Connect] adds the parts that were built with it. Nothing runs in between.
+// The peer layer and Raft call a Controller, and it calls them. So it is built in two steps: [New] needs only the
+// opened files, and [Controller.Connect] adds the parts that were built with it. Nothing runs in between.
 //
 // # Failover
 //
@@ -25,6 +25,6 @@
 //
 // # Goroutines and locks
 //
-// Only questions have goroutines in this package. The member runs each of [Place.Loops]
+// Only questions have goroutines in this package. The member runs each of [Controller.Loops]
 // and [Failover.Run] on one of its own. There are no locks: the fields that change are atomic, or are channels.
 package admission

@@ -13,23 +13,23 @@ import (
 
 // runRaft waits until this member may take part in the cluster, and then runs the drive loop of
 // Raft. Its error ends the member.
-func (p *Place) runRaft(ctx context.Context) error {
+func (ac *Controller) runRaft(ctx context.Context) error {
 	select {
-	case <-p.Detector.Admitted():
+	case <-ac.Detector.Admitted():
 	case <-ctx.Done(): // Run returns at once, and ends the calls that wait for it
 	}
-	return p.parts.Raft.Run(ctx)
+	return ac.parts.Raft.Run(ctx)
 }
 
 // TakesPart reports whether this member may take part in the cluster.
-func (p *Place) TakesPart() bool {
-	v, _ := p.Detector.Verdict()
+func (ac *Controller) TakesPart() bool {
+	v, _ := ac.Detector.Verdict()
 	return v < splitbrain.Wait
 }
 
 // NoteLeader must be called for each new leader. One that hands over between two ticks would
 // otherwise be missed, and the first election would disturb that of its successor.
-func (p *Place) NoteLeader() { p.hadLeader.Store(true) }
+func (ac *Controller) NoteLeader() { ac.hadLeader.Store(true) }
 
 // firstElection starts an early election after the start. When all members start together, there
 // can be no leader. Nevertheless each member would wait for one to two election timeouts.
@@ -38,35 +38,35 @@ func (p *Place) NoteLeader() { p.hadLeader.Store(true) }
 // some heartbeats. To avoid a split vote, the members take turns in the order of their ids, two
 // heartbeats each. An existing leader is not disturbed: it would have sent a heartbeat on the new
 // connection, and PreVote does not raise the term.
-func (p *Place) firstElection(ctx context.Context) error {
-	turn := slices.Index(p.o.Data.Members().ConfState().GetVoters(), p.id)
-	if !p.o.InitialTickAdvance || !p.o.PreVote || turn < 0 {
+func (ac *Controller) firstElection(ctx context.Context) error {
+	turn := slices.Index(ac.o.Data.Members().ConfState().GetVoters(), ac.id)
+	if !ac.o.InitialTickAdvance || !ac.o.PreVote || turn < 0 {
 		return nil
 	}
 	select {
-	case <-p.Detector.Admitted():
+	case <-ac.Detector.Admitted():
 	case <-ctx.Done():
 		return nil
 	}
-	tick := time.NewTicker(p.o.Tick)
+	tick := time.NewTicker(ac.o.Tick)
 	defer tick.Stop()
 	connected := 0 // number of successive ticks with a connected majority
-	for range 2 * p.o.ElectionTicks {
+	for range 2 * ac.o.ElectionTicks {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return nil
 		}
-		if p.hadLeader.Load() {
+		if ac.hadLeader.Load() {
 			return nil
 		}
-		if !p.parts.Members.QuorumConnected() {
+		if !ac.parts.Members.QuorumConnected() {
 			connected = 0
 			continue
 		}
 		if connected++; connected > 2*turn+1 {
-			p.o.Logger.Info("starting an election: no message from a leader since the start", zap.Stringer("local-member-id", member.ID(p.id)))
-			_ = p.parts.Raft.Campaign() // fails only if Raft has stopped
+			ac.o.Logger.Info("starting an election: no message from a leader since the start", zap.Stringer("local-member-id", member.ID(ac.id)))
+			_ = ac.parts.Raft.Campaign() // fails only if Raft has stopped
 			return nil
 		}
 	}

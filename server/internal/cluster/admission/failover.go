@@ -17,20 +17,20 @@ const turnsPerTick = 10
 // Failover times the turns of quick elections, which replace a leader as soon as it is gone or silent.
 // Packages peer and fitness notice that, and package raftnode holds the election.
 type Failover struct {
-	place   *Place
-	changed func() <-chan struct{}
-	count   func()
-	gone    chan loss
+	controller *Controller
+	changed    func() <-chan struct{}
+	count      func()
+	gone       chan loss
 }
 
 // NewFailover returns the Failover of a member. changed returns a channel that is closed at the next change of the
 // leader or the term. count is called for each leader that was replaced.
-func NewFailover(p *Place, changed func() <-chan struct{}, count func()) *Failover {
+func NewFailover(ac *Controller, changed func() <-chan struct{}, count func()) *Failover {
 	return &Failover{
-		place:   p,
-		changed: changed,
-		count:   count,
-		gone:    make(chan loss, 1),
+		controller: ac,
+		changed:    changed,
+		count:      count,
+		gone:       make(chan loss, 1),
 	}
 }
 
@@ -56,8 +56,8 @@ func (f *Failover) ReportSilent(id uint64) bool {
 // report passes a loss to Run. Below the format level, a leader may have a release whose leases need
 // the election timeout.
 func (f *Failover) report(l loss) bool {
-	p := f.place
-	if p.o.Leader() != l.leader || !p.o.PreVote || p.o.Data.Members().Level() < formatlevel.QuickFailover {
+	ac := f.controller
+	if ac.o.Leader() != l.leader || !ac.o.PreVote || ac.o.Data.Members().Level() < formatlevel.QuickFailover {
 		return false
 	}
 	select {
@@ -86,37 +86,37 @@ func (f *Failover) Run(ctx context.Context) error {
 // replaceLeader returns when this member knows a leader again, or after an election timeout. The other
 // voters take turns in the order of their ids. The first turn leaves them time to notice the loss.
 func (f *Failover) replaceLeader(ctx context.Context, gone uint64, sign string) {
-	p := f.place
-	begin, changed, before := time.Now(), f.changed(), p.parts.Raft.Status()
+	ac := f.controller
+	begin, changed, before := time.Now(), f.changed(), ac.parts.Raft.Status()
 	if before.Leader != gone {
 		return
 	}
-	p.o.Logger.Info(sign, zap.Stringer("leader", member.ID(gone)))
-	p.parts.Raft.ReportGone(gone)
-	voters := slices.DeleteFunc(slices.Clone(p.o.Data.Members().ConfState().GetVoters()), func(id uint64) bool { return id == gone })
-	gap := p.o.Tick / turnsPerTick
-	turn := time.NewTimer(gap * time.Duration(1+slices.Index(voters, p.id)))
+	ac.o.Logger.Info(sign, zap.Stringer("leader", member.ID(gone)))
+	ac.parts.Raft.ReportGone(gone)
+	voters := slices.DeleteFunc(slices.Clone(ac.o.Data.Members().ConfState().GetVoters()), func(id uint64) bool { return id == gone })
+	gap := ac.o.Tick / turnsPerTick
+	turn := time.NewTimer(gap * time.Duration(1+slices.Index(voters, ac.id)))
 	defer turn.Stop()
-	ctx, cancel := context.WithTimeout(ctx, p.o.electionTimeout())
+	ctx, cancel := context.WithTimeout(ctx, ac.o.electionTimeout())
 	defer cancel()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-turn.C:
-			if slices.Contains(voters, p.id) {
-				p.parts.Raft.CampaignIfVacant()
+			if slices.Contains(voters, ac.id) {
+				ac.parts.Raft.CampaignIfVacant()
 				turn.Reset(gap * time.Duration(len(voters)))
 			}
 		case <-changed:
 			changed = f.changed()
-			now := p.parts.Raft.Status()
+			now := ac.parts.Raft.Status()
 			if now.Leader == 0 {
 				continue
 			}
 			if now.Term > before.Term {
 				f.count()
-				p.o.Logger.Info("a quick election has replaced the leader", zap.Stringer("old-leader", member.ID(gone)),
+				ac.o.Logger.Info("a quick election has replaced the leader", zap.Stringer("old-leader", member.ID(gone)),
 					zap.Stringer("leader", member.ID(now.Leader)), zap.Duration("took", time.Since(begin)))
 			}
 			return

@@ -27,44 +27,44 @@ const (
 )
 
 // others returns all members but this one.
-func (p *Place) others() []*member.Member {
-	return slices.DeleteFunc(slices.Clone(p.o.Data.Members().Members()), func(m *member.Member) bool { return uint64(m.ID) == p.id })
+func (ac *Controller) others() []*member.Member {
+	return slices.DeleteFunc(slices.Clone(ac.o.Data.Members().Members()), func(m *member.Member) bool { return uint64(m.ID) == ac.id })
 }
 
 // chooseAddresses advertises the follower's present choice, and returns it.
-func (p *Place) chooseAddresses() ownaddr.Choice {
+func (ac *Controller) chooseAddresses() ownaddr.Choice {
 	var stored []string
-	if me := p.o.Data.Members().Get(member.ID(p.id)); me != nil {
+	if me := ac.o.Data.Members().Get(member.ID(ac.id)); me != nil {
 		stored = me.PeerURLs
 	}
-	choice := p.follower.Choose(stored, p.others())
-	before := p.advertised.Load()
+	choice := ac.follower.Choose(stored, ac.others())
+	before := ac.advertised.Load()
 	if choice.Equal(before.choice) {
 		return choice
 	}
 	next := newAddresses(choice.Peer, choice.Client)
 	next.choice = choice
 	if !slices.Equal(next.peer, before.peer) || !slices.Equal(next.client, before.client) {
-		p.o.Logger.Info("advertising another address of this machine; to choose one, set --initial-advertise-peer-urls and --advertise-client-urls",
+		ac.o.Logger.Info("advertising another address of this machine; to choose one, set --initial-advertise-peer-urls and --advertise-client-urls",
 			zap.Strings("peer-urls", next.peer), zap.Strings("client-urls", next.client))
 	}
-	p.advertised.Store(next)
-	p.readvertise()
+	ac.advertised.Store(next)
+	ac.readvertise()
 	return choice
 }
 
 // followMachine chooses the addresses again and again, until ctx ends.
-func (p *Place) followMachine(ctx context.Context) error {
+func (ac *Controller) followMachine(ctx context.Context) error {
 	reminders := rate.Sometimes{Interval: remindPause}
 	for {
-		choice := p.chooseAddresses()
+		choice := ac.chooseAddresses()
 		// The proposal of an earlier choice may be committed after its timeout.
-		me := p.parts.Members.Get(p.id)
-		if me != nil && (choice.Replaces(me.PeerURLs) && !p.o.KeepPeerURLs || !slices.Equal(me.ClientURLs, choice.Client)) {
-			reminders.Do(p.readvertise)
+		me := ac.parts.Members.Get(ac.id)
+		if me != nil && (choice.Replaces(me.PeerURLs) && !ac.o.KeepPeerURLs || !slices.Equal(me.ClientURLs, choice.Client)) {
+			reminders.Do(ac.readvertise)
 		}
 		if choice.Test {
-			p.follower.Tested(p.testStoredURLs(ctx))
+			ac.follower.Tested(ac.testStoredURLs(ctx))
 		}
 		pause := guessPause
 		if choice.Settled {
@@ -77,16 +77,16 @@ func (p *Place) followMachine(ctx context.Context) error {
 }
 
 // followNames looks up the names in the settings until ctx ends, so that followMachine never waits for DNS.
-func (p *Place) followNames(ctx context.Context) error {
+func (ac *Controller) followNames(ctx context.Context) error {
 	for pause := guessPause; backoff.Sleep(ctx, pause) == nil; pause = min(pause+guessPause, maxLookUpPause) {
-		p.o.Guesser.LookUp(ctx)
+		ac.o.Guesser.LookUp(ctx)
 	}
 	return nil
 }
 
 // testStoredURLs returns whether any other member reaches this process at its stored peer URLs.
-func (p *Place) testStoredURLs(ctx context.Context) ownaddr.Reach {
-	switch reached, missed := p.askForProbes(ctx); {
+func (ac *Controller) testStoredURLs(ctx context.Context) ownaddr.Reach {
+	switch reached, missed := ac.askForProbes(ctx); {
 	case reached > 0:
 		return ownaddr.Reached
 	case missed > 0:

@@ -10,17 +10,17 @@ import (
 )
 
 // Waiting returns the reason why this member is not ready, or "" if it has only just started.
-func (p *Place) Waiting() string {
-	connected, missing := p.parts.Members.Voters()
-	verdict, reason := p.Detector.Verdict()
+func (ac *Controller) Waiting() string {
+	connected, missing := ac.parts.Members.Voters()
+	verdict, reason := ac.Detector.Verdict()
 	switch {
 	case verdict == splitbrain.Quarantine:
 		return "it stands aside: " + reason
-	case time.Since(p.started) < 2*p.o.electionTimeout():
+	case time.Since(ac.started) < 2*ac.o.electionTimeout():
 		return ""
-	case verdict != splitbrain.Wait && p.o.Leader() == 0 && p.unmoved() != "":
-		return p.unmoved()
-	case verdict == splitbrain.Join && p.o.Leader() == 0, verdict == splitbrain.Wait && (!p.fresh || connected > len(missing)):
+	case verdict != splitbrain.Wait && ac.o.Leader() == 0 && ac.unmoved() != "":
+		return ac.unmoved()
+	case verdict == splitbrain.Join && ac.o.Leader() == 0, verdict == splitbrain.Wait && (!ac.fresh || connected > len(missing)):
 		return reason
 	case connected <= len(missing):
 		var urls []string
@@ -29,16 +29,16 @@ func (p *Place) Waiting() string {
 		}
 		return fmt.Sprintf("it waits for more members: %d of %d are connected; there is no connection to %s",
 			connected, connected+len(missing), strings.Join(urls, ", "))
-	case p.o.Leader() == 0:
+	case ac.o.Leader() == 0:
 		return "it waits until the members have elected a leader"
 	}
 	return "it waits until the cluster has stored its name and client URLs"
 }
 
 // unmoved returns why the others may not call this member if Options.KeepPeerURLs keeps it from moving, or "".
-func (p *Place) unmoved() string {
-	me, own := p.parts.Members.Get(p.id), p.advertised.Load().peer
-	if !p.o.KeepPeerURLs || me == nil || len(own) == 0 || slices.ContainsFunc(own, func(u string) bool { return slices.Contains(me.PeerURLs, u) }) {
+func (ac *Controller) unmoved() string {
+	me, own := ac.parts.Members.Get(ac.id), ac.advertised.Load().peer
+	if !ac.o.KeepPeerURLs || me == nil || len(own) == 0 || slices.ContainsFunc(own, func(u string) bool { return slices.Contains(me.PeerURLs, u) }) {
 		return ""
 	}
 	return fmt.Sprintf("it waits for a leader: it advertises %s, but with --keep-peer-urls the others contact only its stored address %s; "+
@@ -46,8 +46,8 @@ func (p *Place) unmoved() string {
 }
 
 // QuarantineReason returns why this member is quarantined, or "" if it is not. Every request calls it.
-func (p *Place) QuarantineReason() string {
-	if verdict, reason := p.Detector.Verdict(); verdict == splitbrain.Quarantine {
+func (ac *Controller) QuarantineReason() string {
+	if verdict, reason := ac.Detector.Verdict(); verdict == splitbrain.Quarantine {
 		return reason
 	}
 	return ""

@@ -13,11 +13,11 @@ import (
 // This file polls the voters that are mute: they run an earlier release, which sends no pulses.
 
 // askMute asks the voters of earlier releases, and stores their answers as pulses without measurements.
-func (j *Judge) askMute(ctx context.Context) {
+func (det *Detector) askMute(ctx context.Context) {
 	info := func(ctx context.Context, id uint64) (*peerpb.InfoResponse, error) {
-		c, err := j.o.Peers.Info(ctx, id, &peerpb.InfoRequest{})
-		if now := time.Now(); err == nil && c.MemberId == id && slices.Contains(j.exchange.mute(now), id) {
-			j.exchange.receive(id, &peerpb.Pulse{
+		c, err := det.o.Peers.Info(ctx, id, &peerpb.InfoRequest{})
+		if now := time.Now(); err == nil && c.MemberId == id && slices.Contains(det.exchange.mute(now), id) {
+			det.exchange.receive(id, &peerpb.Pulse{
 				Leader:       c.Leader,
 				Priority:     c.Priority,
 				Fit:          c.Fit,
@@ -26,9 +26,9 @@ func (j *Judge) askMute(ctx context.Context) {
 		}
 		return c, err
 	}
-	for next := wakeup.Ticker(ctx, debounceIntervals*j.interval, nil, nil); next(); {
-		if ids := slices.DeleteFunc(j.exchange.mute(time.Now()), j.disconnected); len(ids) > 0 {
-			ask.All(ctx, j.o.ElectionTimeout, ids, info)
+	for next := wakeup.Ticker(ctx, debounceIntervals*det.interval, nil, nil); next(); {
+		if ids := slices.DeleteFunc(det.exchange.mute(time.Now()), det.disconnected); len(ids) > 0 {
+			ask.All(ctx, det.o.ElectionTimeout, ids, info)
 		}
 	}
 }

@@ -74,7 +74,7 @@
 //
 // # Goroutines and locks
 //
-// [Judge.Run] has the loop, a goroutine that asks earlier releases, and one that transfers leadership. The
+// [Detector.Run] has the loop, a goroutine that asks earlier releases, and one that transfers leadership. The
 // drive loop calls Attach, NoteLeader and Flushes.Add, and the transport calls Receive. exchange.mu,
-// history.mu and Judge.mu are never held together, or during a call of Options.
+// history.mu and Detector.mu are never held together, or during a call of Options.
 package grayfailure

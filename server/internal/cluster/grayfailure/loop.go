@@ -17,7 +17,7 @@ const silentPulses = 3
 
 // loop is the state of the goroutine that evaluates the voters.
 type loop struct {
-	*Judge
+	*Detector
 	disk     time.Duration // the p67 of the flushes
 	late     p67           // how late the ticks are
 	measured time.Time     // the last time that disk and late were updated
@@ -31,12 +31,12 @@ type loop struct {
 	since time.Time
 }
 
-func newLoop(j *Judge) *loop {
+func newLoop(det *Detector) *loop {
 	return &loop{
-		Judge:    j,
+		Detector: det,
 		measured: time.Now(),
-		tracker:  tracker{interval: j.interval, logger: j.o.Logger},
-		refusal:  refusal{interval: j.interval, logger: j.o.Logger},
+		tracker:  tracker{interval: det.interval, logger: det.o.Logger},
+		refusal:  refusal{interval: det.interval, logger: det.o.Logger},
 	}
 }
 

@@ -17,8 +17,8 @@ func refuseWhenSlow(r *rig) {
 // wantRefusal checks that only the voter id refuses, or none for 0.
 func (r *rig) wantRefusal(id uint64, reason string) {
 	r.t.Helper()
-	for other, j := range r.judges {
-		if why := j.Refusal(); (why != "") != (other == id) || other == id && !strings.Contains(why, reason) {
+	for other, det := range r.detectors {
+		if why := det.Refusal(); (why != "") != (other == id) || other == id && !strings.Contains(why, reason) {
 			r.t.Fatalf("at %v, the refusal of %d is %q", time.Since(r.start), other, why)
 		}
 	}
@@ -58,7 +58,7 @@ func TestWhoRefuses(t *testing.T) {
 				}
 				r.with(func() { heal(r) })
 				for range 30 {
-					if j := r.judges[c.id]; j != nil && j.Refusal() != "" && len(j.Report().Symptoms) == 0 {
+					if det := r.detectors[c.id]; det != nil && det.Refusal() != "" && len(det.Report().Symptoms) == 0 {
 						r.t.Error("the member refuses, and reports no symptom")
 					}
 					r.wait(time.Second)

@@ -16,13 +16,13 @@ import (
 
 const ms = time.Millisecond
 
-// rig is a cluster of judges without Raft, in which voter 1 leads at first. The simulation tests
+// rig is a cluster of detectors without Raft, in which voter 1 leads at first. The simulation tests
 // them with real members.
 type rig struct {
-	t      *testing.T
-	start  time.Time
-	ids    []uint64
-	judges map[uint64]*Judge
+	t         *testing.T
+	start     time.Time
+	ids       []uint64
+	detectors map[uint64]*Detector
 
 	mu       sync.Mutex
 	machines map[uint64]*machine
@@ -48,7 +48,7 @@ type machine struct {
 // inRig runs a test after the cluster has been up for 20 s.
 func inRig(t *testing.T, size uint64, setUp func(*rig), test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &rig{t: t, start: time.Now(), judges: map[uint64]*Judge{}, machines: map[uint64]*machine{}}
+		r := &rig{t: t, start: time.Now(), detectors: map[uint64]*Detector{}, machines: map[uint64]*machine{}}
 		r.delay = func(_, _ uint64) time.Duration { return 0 }
 		for id := uint64(1); id <= size; id++ {
 			r.ids, r.machines[id] = append(r.ids, id), &machine{r: r, id: id, flush: ms}
@@ -58,7 +58,7 @@ func inRig(t *testing.T, size uint64, setUp func(*rig), test func(*rig)) {
 		}
 		for id, m := range r.machines {
 			if !m.old {
-				r.judges[id] = New(Options{
+				r.detectors[id] = New(Options{
 					ID: id, Priority: m.priority, KeepSlowLeader: m.keep, RefuseWhenSlow: m.refuses, Tick: 100 * ms, ElectionTimeout: time.Second,
 					Peers: m, Flushes: new(Flushes), State: m.state, Heard: r.heard, MoveLeader: r.move, Replace: m.replace,
 					Logger: zap.NewNop(),
@@ -68,9 +68,9 @@ func inRig(t *testing.T, size uint64, setUp func(*rig), test func(*rig)) {
 		r.elect(1)
 		var wg sync.WaitGroup
 		t.Cleanup(wg.Wait)
-		for id, j := range r.judges {
-			wg.Go(func() { _ = j.Run(t.Context()) })
-			wg.Go(func() { r.machines[id].drive(t.Context(), j) })
+		for id, det := range r.detectors {
+			wg.Go(func() { _ = det.Run(t.Context()) })
+			wg.Go(func() { r.machines[id].drive(t.Context(), det) })
 		}
 		time.Sleep(20 * time.Second)
 		test(r)
@@ -87,8 +87,8 @@ func (r *rig) with(f func()) {
 func (r *rig) elect(id uint64) {
 	r.leader = id
 	r.term++
-	for _, j := range r.judges {
-		j.NoteLeader(id, r.term)
+	for _, det := range r.detectors {
+		det.NoteLeader(id, r.term)
 	}
 }
 
@@ -137,7 +137,7 @@ func between(a, b uint64, d time.Duration) func(from, to uint64) time.Duration {
 }
 
 // drive flushes, and sends messages between the leader and the followers.
-func (m *machine) drive(ctx context.Context, j *Judge) {
+func (m *machine) drive(ctx context.Context, det *Detector) {
 	for ctx.Err() == nil {
 		var flush time.Duration
 		var msgs []*raftpb.Message
@@ -150,8 +150,8 @@ func (m *machine) drive(ctx context.Context, j *Judge) {
 			}
 		})
 		time.Sleep(max(flush, 100*ms))
-		j.o.Flushes.Add(flush)
-		m.Send(j.Attach(msgs, time.Now()))
+		det.o.Flushes.Add(flush)
+		m.Send(det.Attach(msgs, time.Now()))
 	}
 }
 
@@ -182,8 +182,8 @@ func (m *machine) replace(leader uint64) bool {
 func (m *machine) Send(msgs []*raftpb.Message) {
 	m.r.with(func() {
 		for _, msg := range msgs {
-			if j, d := m.r.judges[*msg.To], m.r.delay(m.id, *msg.To); j != nil && d >= 0 && *msg.Type == raftpb.MsgBeat {
-				time.AfterFunc(d, func() { j.Receive([]*raftpb.Message{msg}) })
+			if det, d := m.r.detectors[*msg.To], m.r.delay(m.id, *msg.To); det != nil && d >= 0 && *msg.Type == raftpb.MsgBeat {
+				time.AfterFunc(d, func() { det.Receive([]*raftpb.Message{msg}) })
 			}
 		}
 	})

@@ -67,7 +67,7 @@ func (x till) charge(r *requestpb.InternalRaftRequest, id outcome.ID) demand {
 	if r.DeleteRange != nil {
 		return x.reserve.demand(charge{id: id, user: user}, r.DeleteRange)
 	}
-	c, _, err := new(cost.Turns).Await(x.t.Context(), x, "", r, time.Hour)
+	c, _, err := new(cost.Limiter).Await(x.t.Context(), x, "", r, time.Hour)
 	must.OK(x.t, err)
 	if r.Put != nil {
 		return x.reserve.demand(charge{cost: c.Bytes, id: id, user: user}, r.Put)

@@ -19,7 +19,7 @@ type Relief struct {
 	Timeout time.Duration
 }
 
-// Relieve implements Relieve of [Guard]. If only its data disk hangs, this member may still lead,
+// Relieve implements Relieve of [Watchdog]. If only its data disk hangs, this member may still lead,
 // until package grayfailure has handed over.
 func (r Relief) Relieve(ctx context.Context) (serves, fit bool) {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)

@@ -1,7 +1,7 @@
 // Package stall detects disks that hang, and decides whether the clients of their member should move to another one.
 //
 // A [Disk] knows the operations that are running on it. It hangs while one of them has been running for longer than
-// its limit. Time is counted in looks of the [Guard], so a process that was paused does not blame its disk.
+// its limit. Time is counted in looks of the [Watchdog], so a process that was paused does not blame its disk.
 //
 // The member is relieved while a disk hangs and another member serves. Otherwise it keeps its clients: a slow
 // answer is better than none.
@@ -11,7 +11,7 @@
 // member that is not fit relieves another one only after it has served for a whole limit. Only a leader that stops may
 // hand over to it.
 //
-// [Guard.Run] looks at the disks. During a hang, a second goroutine asks the other members, which takes time.
+// [Watchdog.Run] looks at the disks. During a hang, a second goroutine asks the other members, which takes time.
 // Disk.mu is never held during an operation.
 package stall
 
@@ -36,7 +36,7 @@ type Disk struct {
 	// Limit is the time that one operation may take.
 	Limit time.Duration
 
-	begun atomic.Pointer[wakeup.Signal] // wakes the guard; nil before that runs
+	begun atomic.Pointer[wakeup.Signal] // wakes the watchdog; nil before that runs
 
 	mu      sync.Mutex      // guards the fields below
 	now     time.Duration   // sum of the intervals of all looks
@@ -92,8 +92,8 @@ func (d *Disk) busy() bool {
 	return len(d.running) > 0 || d.now < d.steady
 }
 
-// Guard watches the disks of a member.
-type Guard struct {
+// Watchdog watches the disks of a member.
+type Watchdog struct {
 	Disks []*Disk
 	// Relieve reports whether another member serves, under another leader than this member, and whether that member is
 	// fit. It is called again and again while a disk hangs.
@@ -115,72 +115,72 @@ type hang struct {
 }
 
 // Hanging describes the disk that hangs, or returns "". Any goroutine may call it.
-func (g *Guard) Hanging() (reason string, relieved bool) {
-	if h := g.current.Load(); h != nil {
+func (w *Watchdog) Hanging() (reason string, relieved bool) {
+	if h := w.current.Load(); h != nil {
 		return h.reason, h.relieved.Load()
 	}
 	return "", false
 }
 
 // Steady reports whether no disk has come close to its limit recently. Any goroutine may call it.
-func (g *Guard) Steady() bool { return !slices.ContainsFunc(g.Disks, (*Disk).unsteady) }
+func (w *Watchdog) Steady() bool { return !slices.ContainsFunc(w.Disks, (*Disk).unsteady) }
 
 // Run watches the disks until ctx ends. It rests while they are idle and steady.
-func (g *Guard) Run(ctx context.Context) error {
+func (w *Watchdog) Run(ctx context.Context) error {
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	begun := new(wakeup.Signal)
-	for _, d := range g.Disks {
+	for _, d := range w.Disks {
 		d.begun.Store(begun)
 	}
-	busy := func() bool { return g.current.Load() != nil || slices.ContainsFunc(g.Disks, (*Disk).busy) }
-	for next := wakeup.Ticker(ctx, g.Interval, begun.Next, busy); next(); {
-		if h := g.look(); h != nil {
-			asking.Go(func() { g.ask(ctx, h) })
+	busy := func() bool { return w.current.Load() != nil || slices.ContainsFunc(w.Disks, (*Disk).busy) }
+	for next := wakeup.Ticker(ctx, w.Interval, begun.Next, busy); next(); {
+		if h := w.look(); h != nil {
+			asking.Go(func() { w.ask(ctx, h) })
 		}
 	}
 	return nil
 }
 
 // look looks at the disks once. It returns the hang that begins now, or nil.
-func (g *Guard) look() *hang {
+func (w *Watchdog) look() *hang {
 	var stuck *Disk
-	for _, d := range g.Disks {
-		if d.hangs(g.Interval) && stuck == nil {
+	for _, d := range w.Disks {
+		if d.hangs(w.Interval) && stuck == nil {
 			stuck = d
 		}
 	}
-	switch h := g.current.Load(); {
+	switch h := w.current.Load(); {
 	case stuck != nil && h == nil:
 		h = &hang{
 			reason: fmt.Sprintf("%s hangs: a write has not finished within %v; check that disk", stuck.Name, stuck.Limit),
 			since:  time.Now().Add(-stuck.Limit),
 			limit:  stuck.Limit,
 		}
-		g.current.Store(h)
-		g.Logger.Error("a disk of this member hangs", zap.String("reason", h.reason))
+		w.current.Store(h)
+		w.Logger.Error("a disk of this member hangs", zap.String("reason", h.reason))
 		return h
 	case stuck == nil && h != nil:
-		g.current.Store(nil)
-		g.Logger.Warn("the disks of this member work again", zap.Duration("after", time.Since(h.since)))
+		w.current.Store(nil)
+		w.Logger.Warn("the disks of this member work again", zap.Duration("after", time.Since(h.since)))
 	}
 	return nil
 }
 
 // ask keeps h.relieved up to date as long as h lasts.
-func (g *Guard) ask(ctx context.Context, h *hang) {
+func (w *Watchdog) ask(ctx context.Context, h *hang) {
 	var since time.Time // from which on the others have served
-	for g.current.Load() == h {
-		serves, fit := g.Relieve(ctx)
+	for w.current.Load() == h {
+		serves, fit := w.Relieve(ctx)
 		if !serves {
 			since = time.Time{}
 		} else if since.IsZero() {
 			since = time.Now()
 		}
 		// The operation may have ended since the last look.
-		hangs := slices.ContainsFunc(g.Disks, func(d *Disk) bool { return d.hangs(0) })
+		hangs := slices.ContainsFunc(w.Disks, func(d *Disk) bool { return d.hangs(0) })
 		h.relieved.Store(hangs && serves && (fit || h.relieved.Load() || time.Since(since) >= h.limit))
-		if backoff.Sleep(ctx, g.Interval) != nil {
+		if backoff.Sleep(ctx, w.Interval) != nil {
 			return
 		}
 	}

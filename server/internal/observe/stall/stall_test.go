@@ -21,20 +21,20 @@ func (slowFS) Remove(string) error {
 	return nil
 }
 
-// A guard that rests finds a hang at the first look after the limit.
+// A watchdog that rests finds a hang at the first look after the limit.
 func TestHangAfterRest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &Disk{Limit: 2 * time.Second}
-		g := &Guard{
+		w := &Watchdog{
 			Disks: []*Disk{d}, Interval: 100 * time.Millisecond, Logger: zap.NewNop(),
 			Relieve: func(context.Context) (bool, bool) { return false, false },
 		}
-		go func() { _ = g.Run(t.Context()) }() // returns nil
+		go func() { _ = w.Run(t.Context()) }() // returns nil
 		time.Sleep(time.Minute + 50*time.Millisecond)
 		go func() { _ = d.FS(slowFS{}).Remove("f") }() // likewise
 		for i, pause := range []time.Duration{2049 * time.Millisecond, 2 * time.Millisecond, time.Minute} {
 			time.Sleep(pause)
-			if why, _ := g.Hanging(); (why != "") != (i == 1) {
+			if why, _ := w.Hanging(); (why != "") != (i == 1) {
 				t.Errorf("after pause %d: %q", i, why)
 			}
 		}
@@ -47,16 +47,16 @@ func TestGuard(t *testing.T) {
 		core, logs := observer.New(zap.ErrorLevel)
 		var others atomic.Bool
 		d := &Disk{Name: "disk a", Limit: 2 * time.Second}
-		g := &Guard{
+		w := &Watchdog{
 			Disks: []*Disk{{Name: "disk b"}, d}, Interval: 100 * time.Millisecond, Logger: zap.New(core),
 			Relieve: func(context.Context) (bool, bool) { return others.Load(), true },
 		}
-		go func() { _ = g.Run(t.Context()) }() // returns nil
+		go func() { _ = w.Run(t.Context()) }() // returns nil
 		write := func(takes time.Duration) { _ = d.Do(func() error { time.Sleep(takes); return nil }) }
 		after := func(wait time.Duration, hangs, relieved bool) {
 			t.Helper()
 			time.Sleep(wait)
-			if why, got := g.Hanging(); strings.HasPrefix(why, "disk a hangs") != hangs || got != relieved {
+			if why, got := w.Hanging(); strings.HasPrefix(why, "disk a hangs") != hangs || got != relieved {
 				t.Errorf("%q, relieved: %v", why, got)
 			}
 		}
@@ -92,21 +92,21 @@ func TestBeginningOfRelief(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d, begin := &Disk{Limit: 2 * time.Second}, time.Now()
-			g := &Guard{Disks: []*Disk{d}, Interval: 100 * ms, Logger: zap.NewNop(), Relieve: func(context.Context) (bool, bool) {
+			w := &Watchdog{Disks: []*Disk{d}, Interval: 100 * ms, Logger: zap.NewNop(), Relieve: func(context.Context) (bool, bool) {
 				time.Sleep(3050*ms - time.Since(begin))
 				return true, c.fit
 			}}
-			go func() { _ = g.Run(t.Context()) }() // returns nil
+			go func() { _ = w.Run(t.Context()) }() // returns nil
 			go func() { _ = d.Do(func() error { time.Sleep(c.write); return nil }) }()
 			var got time.Duration
 			for ; time.Since(begin) < 11*time.Second; time.Sleep(10 * ms) {
 				synctest.Wait()
-				if _, relieved := g.Hanging(); relieved && got == 0 {
+				if _, relieved := w.Hanging(); relieved && got == 0 {
 					got = time.Since(begin)
 				}
 			}
-			if got != c.want || !g.Steady() {
-				t.Errorf("%s: relieved after %v, steady at the end: %t", name, got, g.Steady())
+			if got != c.want || !w.Steady() {
+				t.Errorf("%s: relieved after %v, steady at the end: %t", name, got, w.Steady())
 			}
 		})
 	}

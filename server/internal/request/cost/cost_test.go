@@ -72,7 +72,7 @@ func put(key string, keep bool) *rpcpb.RequestOp {
 
 func (m *member) refuses(t *testing.T, r *requestpb.InternalRaftRequest) bool {
 	t.Helper()
-	var turns Turns
+	var turns Limiter
 	_, turn, err := turns.Await(t.Context(), m, "", r, time.Hour)
 	if turn.End(); len(turns.users) > 0 || err != nil && !strings.Contains(err.Error(), "--max-txn-keys") {
 		t.Errorf("error %v, and %d queues are left", err, len(turns.users))
@@ -136,7 +136,7 @@ func TestLaggingMemberCatchesUp(t *testing.T) {
 
 func TestTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, turns := newMember(t, capacity), new(Turns)
+		m, turns := newMember(t, capacity), new(Limiter)
 		await := func(user string, r *requestpb.InternalRaftRequest, want error) (Cost, Turn) {
 			t.Helper()
 			c, turn, err := turns.Await(t.Context(), m, user, r, time.Minute)
@@ -171,7 +171,7 @@ func TestTurns(t *testing.T) {
 }
 
 func TestPlainPutAllocatesNothing(t *testing.T) {
-	m, turns := &member{maxSteps: capacity}, new(Turns)
+	m, turns := &member{maxSteps: capacity}, new(Limiter)
 	r := &requestpb.InternalRaftRequest{Put: put("k", false).GetRequestPut()}
 	if n := testing.AllocsPerRun(100, func() { _, _, _ = turns.Await(t.Context(), m, "", r, 0) }); n > 0 {
 		t.Errorf("%v allocations", n)

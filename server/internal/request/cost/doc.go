@@ -31,5 +31,5 @@
 //
 // # Goroutines and locks
 //
-// The package starts no goroutine. Any goroutine may use [Turns]. Turns.mu is never held during a wait.
+// The package starts no goroutine. Any goroutine may use [Limiter]. Limiter.mu is never held during a wait.
 package cost

@@ -38,7 +38,7 @@ type State struct {
 	Hangs           bool // one of its disks hangs
 }
 
-// Options of a Judge. All functions and pointers are required.
+// Options of a Detector. All functions and pointers are required.
 type Options struct {
 	// ID identifies this member.
 	ID uint64
@@ -46,7 +46,7 @@ type Options struct {
 	Priority int64
 	// KeepSlowLeader prevents moves because of slowness or silence.
 	KeepSlowLeader        bool
-	RefuseWhenSlow        bool // see [Judge.Refusal]
+	RefuseWhenSlow        bool // see [Detector.Refusal]
 	Tick, ElectionTimeout time.Duration
 
 	Peers      Peers
@@ -58,8 +58,8 @@ type Options struct {
 	Logger     *zap.Logger
 }
 
-// Judge compares the voters for one member. Any goroutine may call its methods.
-type Judge struct {
+// Detector compares the voters for one member. Any goroutine may call its methods.
+type Detector struct {
 	o Options
 	// interval is the time between two evaluations.
 	interval time.Duration
@@ -78,10 +78,10 @@ type Judge struct {
 	report *coorddpb.Fitness
 }
 
-// New returns a Judge that knows no other voters yet.
-func New(o Options) *Judge {
+// New returns a Detector that knows no other voters yet.
+func New(o Options) *Detector {
 	interval := max(minInterval, o.Tick, o.ElectionTimeout/10)
-	return &Judge{
+	return &Detector{
 		o:        o,
 		interval: interval,
 		wake:     make(chan struct{}, 1),
@@ -96,20 +96,20 @@ func New(o Options) *Judge {
 }
 
 // Attach returns outgoing messages of Raft, and the pulses that can travel with them.
-func (j *Judge) Attach(msgs []*raftpb.Message, now time.Time) []*raftpb.Message {
-	return j.exchange.attach(msgs, now)
+func (det *Detector) Attach(msgs []*raftpb.Message, now time.Time) []*raftpb.Message {
+	return det.exchange.attach(msgs, now)
 }
 
 // Receive takes the pulses out of received messages, and returns the rest.
-func (j *Judge) Receive(msgs []*raftpb.Message) []*raftpb.Message {
+func (det *Detector) Receive(msgs []*raftpb.Message) []*raftpb.Message {
 	return slices.DeleteFunc(msgs, func(m *raftpb.Message) bool {
 		if m.GetType() != raftpb.MsgBeat {
 			return false
 		}
-		if p := new(peerpb.Pulse); m.GetTo() == j.o.ID && p.UnmarshalVT(m.Context) == nil {
-			j.exchange.receive(m.GetFrom(), p, time.Now())
+		if p := new(peerpb.Pulse); m.GetTo() == det.o.ID && p.UnmarshalVT(m.Context) == nil {
+			det.exchange.receive(m.GetFrom(), p, time.Now())
 			if p.Suspects {
-				wakeup.Send(j.wake)
+				wakeup.Send(det.wake)
 			}
 		}
 		return true
@@ -117,54 +117,54 @@ func (j *Judge) Receive(msgs []*raftpb.Message) []*raftpb.Message {
 }
 
 // NoteLeader must be called at each change of the leader or term, with 0 for none. It does not block.
-func (j *Judge) NoteLeader(id, term uint64) {
+func (det *Detector) NoteLeader(id, term uint64) {
 	if id == 0 {
 		return
 	}
-	j.mu.Lock()
-	old, expected := j.leader, j.expected
-	j.leader = id
-	j.expected = move{}
-	j.mu.Unlock()
+	det.mu.Lock()
+	old, expected := det.leader, det.expected
+	det.leader = id
+	det.expected = move{}
+	det.mu.Unlock()
 	switch now := time.Now(); {
 	case old == 0 || old == id:
-	case expected.cause.member == old && now.Sub(expected.at) < windowIntervals*j.interval:
-		j.history.add(move{expected.cause, id, term, now})
-	case j.priority(id) < j.priority(old):
-		j.history.penalize(old, now)
+	case expected.cause.member == old && now.Sub(expected.at) < windowIntervals*det.interval:
+		det.history.add(move{expected.cause, id, term, now})
+	case det.priority(id) < det.priority(old):
+		det.history.penalize(old, now)
 	}
 }
 
 // expect names the cause of the next change of the leader.
-func (j *Judge) expect(cause symptom) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.expected = move{cause: cause, at: time.Now()}
+func (det *Detector) expect(cause symptom) {
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	det.expected = move{cause: cause, at: time.Now()}
 }
 
-func (j *Judge) priority(id uint64) int64 {
-	if id == j.o.ID {
-		return j.o.Priority
+func (det *Detector) priority(id uint64) int64 {
+	if id == det.o.ID {
+		return det.o.Priority
 	}
-	return j.exchange.last(id).GetPriority()
+	return det.exchange.last(id).GetPriority()
 }
 
 // Rank orders the successors of a leader that stops. It returns the priority of a voter, or the
 // lowest number if that voter is faulty, says that it is not fit, or has a penalty.
-func (j *Judge) Rank(id uint64) int64 {
-	p := j.exchange.last(id)
-	if unfit := p.GetIntervalUs() != 0 && !p.Fit; unfit || j.history.penalized(id, time.Now()) || faulty(j.Report().GetSymptoms(), id) {
+func (det *Detector) Rank(id uint64) int64 {
+	p := det.exchange.last(id)
+	if unfit := p.GetIntervalUs() != 0 && !p.Fit; unfit || det.history.penalized(id, time.Now()) || faulty(det.Report().GetSymptoms(), id) {
 		return math.MinInt64
 	}
-	return j.priority(id)
+	return det.priority(id)
 }
 
 // Faulty reports whether this member is slow. A leader of an earlier release cannot see that itself.
-func (j *Judge) Faulty() bool { return faulty(j.Report().GetSymptoms(), j.o.ID) }
+func (det *Detector) Faulty() bool { return faulty(det.Report().GetSymptoms(), det.o.ID) }
 
 // Refusal returns why this member refuses the clients of other machines, or "".
-func (j *Judge) Refusal() string {
-	why, _ := j.refuses.Load().(string)
+func (det *Detector) Refusal() string {
+	why, _ := det.refuses.Load().(string)
 	return why
 }
 
@@ -175,67 +175,67 @@ func faulty(symptoms []*coorddpb.Symptom, id uint64) bool {
 
 // Report returns the result of the last evaluation, or nil if this member is no voter. The caller must
 // not change the symptoms.
-func (j *Judge) Report() *coorddpb.Fitness {
-	j.mu.Lock()
-	last := j.report
-	j.mu.Unlock()
+func (det *Detector) Report() *coorddpb.Fitness {
+	det.mu.Lock()
+	last := det.report
+	det.mu.Unlock()
 	if last == nil {
 		return nil
 	}
 	r, now := &coorddpb.Fitness{Symptoms: last.Symptoms, Stays: last.Stays, Compared: last.Compared}, time.Now()
-	for _, m := range j.history.since(now.Add(-moveRetention)) {
+	for _, m := range det.history.since(now.Add(-moveRetention)) {
 		r.Moves = append(r.Moves, m.report(now))
 	}
 	return r
 }
 
-func (j *Judge) setReport(r *coorddpb.Fitness) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.report = r
+func (det *Detector) setReport(r *coorddpb.Fitness) {
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	det.report = r
 }
 
 // Moves returns the number of moves since the start of this member, by their cause.
-func (j *Judge) Moves() map[coorddpb.Symptom_Kind]uint64 { return j.history.counts() }
+func (det *Detector) Moves() map[coorddpb.Symptom_Kind]uint64 { return det.history.counts() }
 
 // Run compares the voters until ctx ends. It returns nil.
-func (j *Judge) Run(ctx context.Context) error {
+func (det *Detector) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { newLoop(j).run(ctx) })
-	wg.Go(func() { j.askMute(ctx) })
+	wg.Go(func() { newLoop(det).run(ctx) })
+	wg.Go(func() { det.askMute(ctx) })
 	for {
 		select {
-		case c := <-j.choices:
-			j.transferLeadership(ctx, c)
+		case c := <-det.choices:
+			det.transferLeadership(ctx, c)
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-func (j *Judge) disconnected(id uint64) bool { return j.o.Peers.ActiveSince(id).IsZero() }
+func (det *Detector) disconnected(id uint64) bool { return det.o.Peers.ActiveSince(id).IsZero() }
 
 // transferLeadership carries out a choice. It tries only once, because writes wait during a transfer.
-func (j *Judge) transferLeadership(ctx context.Context, c choice) {
+func (det *Detector) transferLeadership(ctx context.Context, c choice) {
 	// Drop a choice that the loop made just before the last transfer to this voter failed.
-	if !c.to.penalized && j.history.penalized(c.to.id, time.Now()) {
+	if !c.to.penalized && det.history.penalized(c.to.id, time.Now()) {
 		return
 	}
 	to := zap.Stringer("to", member.ID(c.to.id))
 	if c.reason == forPriority {
-		j.o.Logger.Info("transferring leadership to a voter with a higher priority", to,
-			zap.Int64("its-priority", c.to.Priority), zap.Int64("own-priority", j.o.Priority))
+		det.o.Logger.Info("transferring leadership to a voter with a higher priority", to,
+			zap.Int64("its-priority", c.to.Priority), zap.Int64("own-priority", det.o.Priority))
 	} else {
-		j.o.Logger.Warn("transferring leadership to a healthier voter; run coordd doctor", append(c.cause.fields(), to)...)
+		det.o.Logger.Warn("transferring leadership to a healthier voter; run coordd doctor", append(c.cause.fields(), to)...)
 	}
-	j.expect(c.cause)
-	limited, cancel := context.WithTimeout(ctx, j.o.ElectionTimeout)
+	det.expect(c.cause)
+	limited, cancel := context.WithTimeout(ctx, det.o.ElectionTimeout)
 	defer cancel()
-	err := j.o.MoveLeader(limited, c.to.id)
+	err := det.o.MoveLeader(limited, c.to.id)
 	// A slow leader may see the end of the transfer late.
-	if err != nil && backoff.Sleep(ctx, j.o.ElectionTimeout) == nil && j.o.State().Leader != c.to.id {
-		j.history.penalize(c.to.id, time.Now())
-		j.o.Logger.Warn("the chosen voter has not become the leader; will retry later", to, zap.Error(err))
+	if err != nil && backoff.Sleep(ctx, det.o.ElectionTimeout) == nil && det.o.State().Leader != c.to.id {
+		det.history.penalize(c.to.id, time.Now())
+		det.o.Logger.Warn("the chosen voter has not become the leader; will retry later", to, zap.Error(err))
 	}
 }

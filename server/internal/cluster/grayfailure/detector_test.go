@@ -69,16 +69,16 @@ func TestSickLeaderIsReplacedOnce(t *testing.T) {
 					r.after(c.within, 1, 0)
 					r.after(time.Minute, 1, 0) // despite its priority
 					for _, id := range r.ids[1:] {
-						got := r.judges[id].Report()
+						got := r.detectors[id].Report()
 						if len(got.Moves) != 1 || text(got.Moves[0].Cause) != c.cause || text(got.Symptoms...) != c.remains ||
-							r.judges[id].Moves()[got.Moves[0].Cause.Kind] != 1 {
+							r.detectors[id].Moves()[got.Moves[0].Cause.Kind] != 1 {
 							r.t.Errorf("voter %d reports %v", id, got)
 						}
 					}
 					r.with(func() { heal(r) })
 					r.after(15*time.Second, 2, 1)
 					r.after(15*time.Second, 2, 1)
-					if got := r.judges[2].Report(); len(got.Symptoms) > 0 || len(got.Compared) != int(size) {
+					if got := r.detectors[2].Report(); len(got.Symptoms) > 0 || len(got.Compared) != int(size) {
 						r.t.Errorf("after the fault: %v", got)
 					}
 				})
@@ -118,7 +118,7 @@ func TestLeaderStays(t *testing.T) {
 			inRig(t, 3, c.setUp, func(r *rig) {
 				r.with(func() { c.fault(r) })
 				r.after(time.Minute, 0, 1)
-				got := r.judges[1].Report()
+				got := r.detectors[1].Report()
 				if text(got.Symptoms...) != c.symptoms || !strings.Contains(got.Stays, c.stays) || c.stays == "" && got.Stays != "" {
 					r.t.Errorf("the leader reports %v", got)
 				}
@@ -136,7 +136,7 @@ func TestStarvedClusterBlamesNoDisk(t *testing.T) {
 			r.machines[2].flush = time.Second
 		})
 		r.after(time.Minute, 0, 1)
-		if got := r.judges[1].Report().Symptoms; len(got) > 0 {
+		if got := r.detectors[1].Report().Symptoms; len(got) > 0 {
 			r.t.Errorf("symptoms: %v", got)
 		}
 	})
@@ -145,7 +145,7 @@ func TestStarvedClusterBlamesNoDisk(t *testing.T) {
 func TestOneStallMovesNothing(t *testing.T) {
 	inRig(t, 3, nil, func(r *rig) {
 		for range 10 {
-			r.judges[1].o.Flushes.Add(900 * ms)
+			r.detectors[1].o.Flushes.Add(900 * ms)
 			r.after(4*time.Second, 0, 1)
 		}
 	})
@@ -157,7 +157,7 @@ func TestLossyFollowerMovesNothingAndStaysReported(t *testing.T) {
 			for _, phase := range []func(*rig){network(2, 0, 80*ms), heal, network(1, 2, -1), heal} {
 				r.with(func() { phase(r) })
 				r.after(4*time.Second, 0, 1)
-				if got := text(r.judges[3].Report().Symptoms...); !strings.Contains(got, "SLOW_NETWORK 2") {
+				if got := text(r.detectors[3].Report().Symptoms...); !strings.Contains(got, "SLOW_NETWORK 2") {
 					r.t.Fatalf("round %d: the symptoms are %q", i, got)
 				}
 			}
@@ -188,8 +188,8 @@ func TestFullLinkIsNotDown(t *testing.T) {
 			}
 		})
 		r.after(time.Minute, 0, 1)
-		for id, j := range r.judges {
-			if got := j.Report(); len(got.Symptoms) > 0 {
+		for id, det := range r.detectors {
+			if got := det.Report(); len(got.Symptoms) > 0 {
 				r.t.Errorf("voter %d reports %v", id, got)
 			}
 		}
@@ -258,12 +258,12 @@ func TestFailedHandoversBecomeRare(t *testing.T) {
 
 func TestChoiceFromBeforeASetbackIsDropped(t *testing.T) {
 	inRig(t, 3, nil, func(r *rig) {
-		j, c := r.judges[1], choice{reason: forPriority, to: voter{Pulse: new(peerpb.Pulse), id: 2}}
-		j.history.penalize(2, time.Now())
-		j.transferLeadership(r.t.Context(), c)
+		det, c := r.detectors[1], choice{reason: forPriority, to: voter{Pulse: new(peerpb.Pulse), id: 2}}
+		det.history.penalize(2, time.Now())
+		det.transferLeadership(r.t.Context(), c)
 		r.after(0, 0, 1)
 		c.to.penalized = true // the rule knew of the penalty
-		j.transferLeadership(r.t.Context(), c)
+		det.transferLeadership(r.t.Context(), c)
 		r.after(0, 1, 2)
 	})
 }
@@ -271,7 +271,7 @@ func TestChoiceFromBeforeASetbackIsDropped(t *testing.T) {
 func TestEarlierReleaseLeadsForItsPriority(t *testing.T) {
 	inRig(t, 3, func(r *rig) { r.machines[3].priority, r.machines[3].old = 1, true }, func(r *rig) {
 		r.after(time.Minute, 1, 3) // and is not suspected, although it sends no pulses
-		if got := r.judges[1].Report(); len(got.Symptoms) > 0 || len(got.Compared) != 2 {
+		if got := r.detectors[1].Report(); len(got.Symptoms) > 0 || len(got.Compared) != 2 {
 			r.t.Errorf("report: %v", got)
 		}
 		r.with(func() { r.elect(2) })
@@ -282,7 +282,7 @@ func TestEarlierReleaseLeadsForItsPriority(t *testing.T) {
 
 func TestSickVoterIsTheLastSuccessor(t *testing.T) {
 	inRig(t, 3, func(r *rig) { priorities(3, 2, 1)(r); slowDisks(2)(r) }, func(r *rig) {
-		if a, b := r.judges[1].Rank(2), r.judges[1].Rank(3); a != math.MinInt64 || b != 1 || !r.judges[2].Faulty() || r.judges[3].Faulty() {
+		if a, b := r.detectors[1].Rank(2), r.detectors[1].Rank(3); a != math.MinInt64 || b != 1 || !r.detectors[2].Faulty() || r.detectors[3].Faulty() {
 			r.t.Errorf("ranks %d and %d", a, b)
 		}
 	})
@@ -290,12 +290,12 @@ func TestSickVoterIsTheLastSuccessor(t *testing.T) {
 
 func TestUnfitVoterIsTheLastSuccessor(t *testing.T) {
 	inRig(t, 3, func(r *rig) { priorities(3, 2, 1)(r); r.machines[2].unfit = true }, func(r *rig) {
-		if a, b := r.judges[1].Rank(2), r.judges[1].Rank(3); a != math.MinInt64 || b != 1 {
+		if a, b := r.detectors[1].Rank(2), r.detectors[1].Rank(3); a != math.MinInt64 || b != 1 {
 			r.t.Errorf("ranks %d and %d", a, b)
 		}
 		r.with(func() { r.machines[2].unfit = false })
 		r.wait(time.Second)
-		if got := r.judges[1].Rank(2); got != 2 {
+		if got := r.detectors[1].Rank(2); got != 2 {
 			r.t.Errorf("rank %d after the trouble has ended", got)
 		}
 	})
@@ -338,12 +338,12 @@ func FuzzPulse(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		never := func(uint64) time.Time { return time.Time{} }
-		j := New(Options{ID: 1, ElectionTimeout: time.Second, Peers: &machine{r: new(rig)}, Heard: never, Logger: zap.NewNop()})
-		l, s := newLoop(j), State{Voters: []uint64{1, 2, 3}, Leader: 1}
+		det := New(Options{ID: 1, ElectionTimeout: time.Second, Peers: &machine{r: new(rig)}, Heard: never, Logger: zap.NewNop()})
+		l, s := newLoop(det), State{Voters: []uint64{1, 2, 3}, Leader: 1}
 		l.evaluate(s, time.Now())
 		pulse := &raftpb.Message{Type: new(raftpb.MsgBeat), From: new(uint64(2)), To: new(uint64(1)), Context: data}
 		other := &raftpb.Message{Type: new(raftpb.MsgApp)}
-		if rest := j.Receive([]*raftpb.Message{pulse, other}); len(rest) != 1 || rest[0] != other {
+		if rest := det.Receive([]*raftpb.Message{pulse, other}); len(rest) != 1 || rest[0] != other {
 			t.Errorf("Raft gets %v", rest)
 		}
 		l.evaluate(s, time.Now())
@@ -362,7 +362,7 @@ func TestLossOnQuietLinksIsFound(t *testing.T) {
 		})
 		r.after(5*time.Second, 0, 1)
 		r.after(30*time.Second, 1, 0)
-		if got := text(r.judges[2].Report().Symptoms...); !strings.Contains(got, "SLOW_") {
+		if got := text(r.detectors[2].Report().Symptoms...); !strings.Contains(got, "SLOW_") {
 			t.Errorf("symptoms: %q", got)
 		}
 	})

@@ -26,7 +26,7 @@ import (
 	"github.com/coordd/coordd/server/membership"
 )
 
-// Options of a Place. The settings have the meaning of those in server.Config.
+// Options of a Controller. The settings have the meaning of those in server.Config.
 type Options struct {
 	Name, DataDir, Version       string
 	PeerURLs, ClientURLs, Join   []string
@@ -55,14 +55,14 @@ type Options struct {
 
 func (o Options) electionTimeout() time.Duration { return o.Tick * time.Duration(o.ElectionTicks) }
 
-// Peers is the part of the peer layer that a Place uses.
+// Peers is the part of the peer layer that a Controller uses.
 type Peers interface {
 	ActiveSince(id uint64) time.Time
 	Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
 	Windows(ctx context.Context, to uint64, r *peerpb.WindowsRequest) (*peerpb.WindowsResponse, error)
 }
 
-// Parts are the parts of a member that are built with its Place.
+// Parts are the parts of a member that are built with its Controller.
 type Parts struct {
 	Raft     *raftnode.Node
 	Peers    Peers
@@ -72,8 +72,8 @@ type Parts struct {
 	Update func(ctx context.Context, id uint64, peerURLs []string) ([]*rpcpb.Member, error)
 }
 
-// Place is what a member knows about its place in the cluster. Any goroutine may call its methods after Connect.
-type Place struct {
+// Controller admits a member to its cluster, and keeps it there. Any goroutine may call its methods after Connect.
+type Controller struct {
 	Detector *splitbrain.Detector
 	Origin   boot.Origin
 
@@ -96,9 +96,9 @@ type Place struct {
 	follower     *ownaddr.Follower // nil without a Guesser; after New, only followMachine uses it
 }
 
-// New returns the place of a member at its start.
-func New(o Options) (_ *Place, err error) {
-	p := &Place{
+// New returns the Controller of a member at its start.
+func New(o Options) (_ *Controller, err error) {
+	ac := &Controller{
 		o:            o,
 		id:           o.Store.Meta.MemberID,
 		clusterID:    o.Store.Meta.ClusterID,
@@ -109,42 +109,42 @@ func New(o Options) (_ *Place, err error) {
 		gone:         make(chan struct{}),
 		readvertised: make(chan struct{}, 1),
 	}
-	p.advertised.Store(newAddresses(o.PeerURLs, o.ClientURLs))
+	ac.advertised.Store(newAddresses(o.PeerURLs, o.ClientURLs))
 	if o.Guesser != nil {
-		p.follower = o.Guesser.Follow(o.Data.Members().Get(member.ID(p.id)))
-		p.chooseAddresses()
+		ac.follower = o.Guesser.Follow(o.Data.Members().Get(member.ID(ac.id)))
+		ac.chooseAddresses()
 	}
-	if p.Detector, err = p.newDetector(); err != nil {
+	if ac.Detector, err = ac.newDetector(); err != nil {
 		return nil, err
 	}
-	p.NoteRemoval()
-	return p, nil
+	ac.NoteRemoval()
+	return ac, nil
 }
 
-// Connect completes the Place. Call it once, before any of the parts runs.
-func (p *Place) Connect(parts Parts) { p.parts = parts }
+// Connect completes the Controller. Call it once, before any of the parts runs.
+func (ac *Controller) Connect(parts Parts) { ac.parts = parts }
 
 // Gone returns a channel that is closed when this member has applied its own removal.
-func (p *Place) Gone() <-chan struct{} { return p.gone }
+func (ac *Controller) Gone() <-chan struct{} { return ac.gone }
 
 // NoteRemoval closes Gone if this member has applied its removal. The apply loop calls it after each change of members.
-func (p *Place) NoteRemoval() {
-	if !p.o.Data.Members().Removed(member.ID(p.id)) {
+func (ac *Controller) NoteRemoval() {
+	if !ac.o.Data.Members().Removed(member.ID(ac.id)) {
 		return
 	}
 	select {
-	case <-p.gone:
+	case <-ac.gone:
 	default:
-		close(p.gone)
-		p.Detector.Wake()
+		close(ac.gone)
+		ac.Detector.Wake()
 	}
 }
 
 // Answer returns the peer info of this member for a question of another one.
-func (p *Place) Answer(ctx context.Context, r *peerpb.InfoRequest) *peerpb.InfoResponse {
-	p.Detector.Asked(r)
-	peerInfo := p.Detector.Info()
-	peerInfo.Probed = p.probe(ctx, r.Probe)
+func (ac *Controller) Answer(ctx context.Context, r *peerpb.InfoRequest) *peerpb.InfoResponse {
+	ac.Detector.Asked(r)
+	peerInfo := ac.Detector.Info()
+	peerInfo.Probed = ac.probe(ctx, r.Probe)
 	return peerInfo
 }
 
@@ -157,8 +157,8 @@ func byClient(e *raftpb.Entry) bool {
 }
 
 // newDetector returns the part that decides whether this member may take part.
-func (p *Place) newDetector() (*splitbrain.Detector, error) {
-	start := p.o.Store.Start
+func (ac *Controller) newDetector() (*splitbrain.Detector, error) {
+	start := ac.o.Store.Start
 	committed := []*raftpb.Entry{{Index: &start.Index, Term: &start.Term}}
 	for _, e := range start.Entries {
 		if e.GetIndex() <= max(start.Applied, start.HardState.GetCommit()) {
@@ -166,38 +166,38 @@ func (p *Place) newDetector() (*splitbrain.Detector, error) {
 		}
 	}
 	return splitbrain.New(splitbrain.Options{
-		Name:            p.o.Name,
-		DataDir:         p.o.DataDir,
-		FS:              p.o.FS,
-		Dir:             p.o.Store.Dir,
-		Archive:         p.o.Archive,
-		Fresh:           p.fresh,
-		OwnID:           p.o.Store.OwnID,
-		Listens:         p.o.Listens,
+		Name:            ac.o.Name,
+		DataDir:         ac.o.DataDir,
+		FS:              ac.o.FS,
+		Dir:             ac.o.Store.Dir,
+		Archive:         ac.o.Archive,
+		Fresh:           ac.fresh,
+		OwnID:           ac.o.Store.OwnID,
+		Listens:         ac.o.Listens,
 		Committed:       committed,
-		Self:            p.peerInfo,
-		Quiet:           p.quiet,
-		Settled:         p.settled,
-		Configured:      p.configured,
-		Ask:             p.ask,
-		Found:           p.found,
-		Chosen:          p.readvertise,
-		Tick:            p.o.Tick,
-		ElectionTimeout: p.o.electionTimeout(),
-		Logger:          p.o.Logger,
+		Self:            ac.peerInfo,
+		Quiet:           ac.quiet,
+		Settled:         ac.settled,
+		Configured:      ac.configured,
+		Ask:             ac.ask,
+		Found:           ac.found,
+		Chosen:          ac.readvertise,
+		Tick:            ac.o.Tick,
+		ElectionTimeout: ac.o.electionTimeout(),
+		Logger:          ac.o.Logger,
 	})
 }
 
 // found lets the peer layer try the addresses at which other members have answered.
-func (p *Place) found(urls map[uint64][]string) {
-	if !p.o.KeepPeerURLs {
-		p.parts.Members.Found(urls)
+func (ac *Controller) found(urls map[uint64][]string) {
+	if !ac.o.KeepPeerURLs {
+		ac.parts.Members.Found(urls)
 	}
 }
 
 // quiet returns how long all peer listeners have been waiting for their first connection.
-func (p *Place) quiet() (least time.Duration) {
-	for i, ln := range p.o.Listeners {
+func (ac *Controller) quiet() (least time.Duration) {
+	for i, ln := range ac.o.Listeners {
 		if d := ln.Quiet(); i == 0 || d < least {
 			least = d
 		}
@@ -207,59 +207,59 @@ func (p *Place) quiet() (least time.Duration) {
 
 // Loops prepares the first election, and returns the loops that take and keep the place of this member. The member
 // runs each on a goroutine of its own, and stops at the first error.
-func (p *Place) Loops() []func(context.Context) error {
+func (ac *Controller) Loops() []func(context.Context) error {
 	// The configuration is not needed to restart a member, so an invalid list is no error.
-	listed, _ := member.ParseInitialCluster(p.o.InitialCluster, p.o.ClusterToken)
-	switch alone := len(p.o.Data.Members().Members()) == 1; {
-	case p.fresh:
+	listed, _ := member.ParseInitialCluster(ac.o.InitialCluster, ac.o.ClusterToken)
+	switch alone := len(ac.o.Data.Members().Members()) == 1; {
+	case ac.fresh:
 	case alone && len(listed) > 1:
-		p.o.Logger.Warn("this member runs alone: its data directory contains a cluster without the other members that the configuration lists; "+
-			"add them with coordd member add", zap.String("data-dir", p.o.DataDir), zap.String("initial-cluster", p.o.InitialCluster))
-	case !alone && p.o.InitialTickAdvance:
-		_ = p.parts.Raft.FastForward() // fails only if Raft has stopped
+		ac.o.Logger.Warn("this member runs alone: its data directory contains a cluster without the other members that the configuration lists; "+
+			"add them with coordd member add", zap.String("data-dir", ac.o.DataDir), zap.String("initial-cluster", ac.o.InitialCluster))
+	case !alone && ac.o.InitialTickAdvance:
+		_ = ac.parts.Raft.FastForward() // fails only if Raft has stopped
 	}
-	loops := []func(context.Context) error{p.Detector.Run, p.runRaft, p.firstElection, p.advertise}
-	if p.follower != nil {
-		loops = append(loops, p.followMachine, p.followNames)
+	loops := []func(context.Context) error{ac.Detector.Run, ac.runRaft, ac.firstElection, ac.advertise}
+	if ac.follower != nil {
+		loops = append(loops, ac.followMachine, ac.followNames)
 	}
 	return loops
 }
 
 // peerInfo returns what this member answers about itself, without the fields that the detector adds.
-func (p *Place) peerInfo() *peerpb.InfoResponse {
-	st, set, ready := p.parts.Raft.Status(), p.o.Data.Members(), p.readyRevision.Load()
+func (ac *Controller) peerInfo() *peerpb.InfoResponse {
+	st, set, ready := ac.parts.Raft.Status(), ac.o.Data.Members(), ac.readyRevision.Load()
 	c := &peerpb.InfoResponse{
-		ClusterId:      p.clusterID,
-		MemberId:       p.id,
-		Origin:         p.Origin.Get(),
-		PeerUrls:       p.advertised.Load().peer,
-		Version:        p.o.Version,
+		ClusterId:      ac.clusterID,
+		MemberId:       ac.id,
+		Origin:         ac.Origin.Get(),
+		PeerUrls:       ac.advertised.Load().peer,
+		Version:        ac.o.Version,
 		ClusterVersion: set.Version(),
-		AppliedIndex:   p.o.Data.AppliedIndex(),
-		Revision:       p.o.Data.Revision(),
+		AppliedIndex:   ac.o.Data.AppliedIndex(),
+		Revision:       ac.o.Data.Revision(),
 		Changes:        set.Changes(),
 		Blank:          st.Leader == 0 && st.Commit <= raftnode.FoundingIndex,
 		Served:         ready != 0,
 	}
-	c.Members, _ = p.parts.Members.List(context.Background(), false) // does not wait, and cannot fail
-	if leader := p.o.Leader(); p.Connected(leader) {                 // Raft forgets it only after an election timeout
+	c.Members, _ = ac.parts.Members.List(context.Background(), false) // does not wait, and cannot fail
+	if leader := ac.o.Leader(); ac.Connected(leader) {                // Raft forgets it only after an election timeout
 		c.Leader = leader
 	}
 	for _, id := range set.RemovedIDs() {
 		c.Removed = append(c.Removed, uint64(id))
 	}
 	c.Idle = ready == 0 || ready == c.Revision
-	c.Unused = !p.written && c.AppliedIndex >= raftnode.FoundingIndex && c.Changes == 0 && c.Revision <= 1 &&
-		p.o.Data.Leases().Len() == 0 && p.o.Data.Users().Untouched()
+	c.Unused = !ac.written && c.AppliedIndex >= raftnode.FoundingIndex && c.Changes == 0 && c.Revision <= 1 &&
+		ac.o.Data.Leases().Len() == 0 && ac.o.Data.Users().Untouched()
 	return c
 }
 
 // Connected reports whether id is this member, or one to which it has a connection.
-func (p *Place) Connected(id uint64) bool {
-	return id == p.id || id != 0 && !p.parts.Peers.ActiveSince(id).IsZero()
+func (ac *Controller) Connected(id uint64) bool {
+	return id == ac.id || id != 0 && !ac.parts.Peers.ActiveSince(id).IsZero()
 }
 
 // settled reports whether this member has a leader and a connection to every member.
-func (p *Place) settled() bool {
-	return p.o.Leader() != 0 && !slices.ContainsFunc(p.o.Data.Members().Members(), func(m *member.Member) bool { return !p.Connected(uint64(m.ID)) })
+func (ac *Controller) settled() bool {
+	return ac.o.Leader() != 0 && !slices.ContainsFunc(ac.o.Data.Members().Members(), func(m *member.Member) bool { return !ac.Connected(uint64(m.ID)) })
 }

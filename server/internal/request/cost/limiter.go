@@ -75,8 +75,8 @@ func (e *estimate) weight(m Member) int64 {
 	return w
 }
 
-// Turns limits the work that each user has on its way through one member. The zero value is ready for use.
-type Turns struct {
+// Limiter limits the work that each user has on its way through one member. The zero value is ready for use.
+type Limiter struct {
 	mu sync.Mutex
 	// users has the queues of the users that have or await a turn.
 	users map[string]*queue
@@ -84,10 +84,10 @@ type Turns struct {
 
 // queue is the writes of one user.
 type queue struct {
-	turns  *Turns
-	user   string
-	room   *semaphore.Weighted
-	writes int // guarded by Turns.mu
+	limiter *Limiter
+	user    string
+	room    *semaphore.Weighted
+	writes  int // guarded by Limiter.mu
 }
 
 // Turn is the turn of one write. That of a light write is the zero value.
@@ -99,10 +99,10 @@ type Turn struct {
 // Await waits for the turn of a put or a transaction, and returns its cost. It refuses a write with too
 // much work, and returns errs.ErrTooManyRequests if a wait exceeds patience. Unless there is an error,
 // the caller must end the turn.
-func (t *Turns) Await(ctx context.Context, m Member, user string, r *requestpb.InternalRaftRequest, patience time.Duration) (Cost, Turn, error) {
+func (l *Limiter) Await(ctx context.Context, m Member, user string, r *requestpb.InternalRaftRequest, patience time.Duration) (Cost, Turn, error) {
 	e := estimateOf(ctx, m, r, glance) // a long estimate needs a turn, too
 	for weight := e.weight(m); weight > 0; weight = e.weight(m) {
-		turn, waited, err := t.take(ctx, user, weight, patience)
+		turn, waited, err := l.take(ctx, user, weight, patience)
 		if err == nil && weight == capacity {
 			if err = m.CatchUp(ctx); err == nil {
 				e = estimateOf(ctx, m, r, unlimited)
@@ -127,8 +127,8 @@ func (t *Turns) Await(ctx context.Context, m Member, user string, r *requestpb.I
 }
 
 // take waits for a turn. The caller must end it, also after an error.
-func (t *Turns) take(ctx context.Context, user string, weight int64, patience time.Duration) (turn Turn, waited bool, err error) {
-	q := t.join(user)
+func (l *Limiter) take(ctx context.Context, user string, weight int64, patience time.Duration) (turn Turn, waited bool, err error) {
+	q := l.join(user)
 	if q.room.TryAcquire(weight) {
 		return Turn{q, weight}, false, nil
 	}
@@ -140,16 +140,16 @@ func (t *Turns) take(ctx context.Context, user string, weight int64, patience ti
 	return Turn{q, weight}, true, nil
 }
 
-func (t *Turns) join(user string) *queue {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	q := t.users[user]
+func (l *Limiter) join(user string) *queue {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	q := l.users[user]
 	if q == nil {
-		if t.users == nil {
-			t.users = map[string]*queue{}
+		if l.users == nil {
+			l.users = map[string]*queue{}
 		}
-		q = &queue{turns: t, user: user, room: semaphore.NewWeighted(capacity)}
-		t.users[user] = q
+		q = &queue{limiter: l, user: user, room: semaphore.NewWeighted(capacity)}
+		l.users[user] = q
 	}
 	q.writes++
 	return q
@@ -162,9 +162,9 @@ func (t Turn) End() {
 		return
 	}
 	q.room.Release(t.weight)
-	q.turns.mu.Lock()
-	defer q.turns.mu.Unlock()
+	q.limiter.mu.Lock()
+	defer q.limiter.mu.Unlock()
 	if q.writes--; q.writes == 0 {
-		delete(q.turns.users, q.user)
+		delete(q.limiter.users, q.user)
 	}
 }
