@@ -38,39 +38,39 @@ type Passwords interface {
 }
 
 type (
-	healthy  interface{ Health() health.State }
-	followed interface {
+	healthReporter interface{ Health() health.State }
+	healthFollower interface {
 		FollowHealth() (health.State, <-chan struct{})
 	}
-	awaiting interface{ AwaitLeader(context.Context) uint64 }
-	founded  interface{ Origin() uint64 }
-	leveled  interface{ FormatLevel() member.Level }
-	writes   interface {
+	leaderWaiter   interface{ AwaitLeader(context.Context) uint64 }
+	originReporter interface{ Origin() uint64 }
+	levelReporter  interface{ FormatLevel() member.Level }
+	writeStarter   interface {
 		BeginWrites() *coorddpb.BeginResponse
 	}
-	leased interface {
+	leasedKeyLister interface {
 		LeasedKeys() iter.Seq2[int64, string]
 	}
-	guarded interface {
+	guardedSnapshotter interface {
 		GuardedSnapshot(context.Context) (*backend.Snapshot, error) // checks while it is read
 	}
-	verified interface {
+	verifiedSnapshotter interface {
 		VerifiedSnapshot(context.Context) (*backend.Snapshot, error) // checks first
 	}
-	replicas interface {
+	replicaAdder interface {
 		MemberAddReplica(ctx context.Context, peerURLs []string) (*rpcpb.Member, []*rpcpb.Member, error)
 	}
-	history interface {
+	historyReader interface {
 		Times(ctx context.Context, revisions []int64) ([]*coorddpb.ChangeTime, error)
 		RevisionAt(ctx context.Context, t time.Time) (int64, error)
 	}
-	quotas interface {
+	quotaStore interface {
 		SetQuota(ctx context.Context, r *coorddpb.SetQuotaRequest) (*coorddpb.SetQuotaResponse, error)
 		DeleteQuota(ctx context.Context, r *coorddpb.DeleteQuotaRequest) (*coorddpb.DeleteQuotaResponse, error)
 		ListQuotas(ctx context.Context, serializable bool) ([]*coorddpb.Quota, error)
 		ReadableQuotas(ctx context.Context) []*coorddpb.Quota
 	}
-	reports interface {
+	describer interface {
 		Describe(ctx context.Context) *coorddpb.DescribeResponse
 		AddToReports(add func(*coorddpb.MemberReport))
 	}
@@ -78,62 +78,62 @@ type (
 
 // Node has all optional methods of a node.
 type Node interface {
-	healthy
-	followed
-	awaiting
-	founded
-	leveled
-	writes
-	replicas
-	leased
-	history
-	quotas
-	reports
-	guarded
-	verified
+	healthReporter
+	healthFollower
+	leaderWaiter
+	originReporter
+	levelReporter
+	writeStarter
+	replicaAdder
+	leasedKeyLister
+	historyReader
+	quotaStore
+	describer
+	guardedSnapshotter
+	verifiedSnapshotter
 }
 
 // NodeMethods are the optional methods of one node. A named field is nil if the node lacks its methods.
 type NodeMethods struct {
-	healthy
-	followed
-	awaiting
-	founded
-	leveled
-	writes
-	replicas
-	Leased   leased
-	History  history
-	Quotas   quotas
-	Reports  reports
-	Guarded  guarded
-	Verified verified
+	healthReporter
+	healthFollower
+	leaderWaiter
+	originReporter
+	levelReporter
+	writeStarter
+	replicaAdder
+	Leased   leasedKeyLister
+	History  historyReader
+	Quotas   quotaStore
+	Reports  describer
+	Guarded  guardedSnapshotter
+	Verified verifiedSnapshotter
 }
 
 // OfNode returns the optional methods of n. By default, it is a voter that works and never waits for a handover.
 func OfNode(n interface{ Leader() uint64 }) NodeMethods {
-	state := Or[healthy](n, plainNode{})
+	state := Or[healthReporter](n, plainNode{})
 	d := plainNode{n, state}
 	return NodeMethods{
-		healthy:  state,
-		followed: Or[followed](n, d),
-		awaiting: Or[awaiting](n, d),
-		founded:  Or[founded](n, d),
-		leveled:  Or[leveled](n, d),
-		writes:   Or[writes](n, d),
-		replicas: Or[replicas](n, d),
-		Leased:   Or[leased](n, nil),
-		History:  Or[history](n, nil),
-		Quotas:   Or[quotas](n, nil),
-		Reports:  Or[reports](n, nil),
-		Guarded:  Or[guarded](n, nil),
-		Verified: Or[verified](n, nil),
+		healthReporter: state,
+		healthFollower: Or[healthFollower](n, d),
+		leaderWaiter:   Or[leaderWaiter](n, d),
+		originReporter: Or[originReporter](n, d),
+		levelReporter:  Or[levelReporter](n, d),
+		writeStarter:   Or[writeStarter](n, d),
+		replicaAdder:   Or[replicaAdder](n, d),
+		Leased:         Or[leasedKeyLister](n, nil),
+		History:        Or[historyReader](n, nil),
+		Quotas:         Or[quotaStore](n, nil),
+		Reports:        Or[describer](n, nil),
+		Guarded:        Or[guardedSnapshotter](n, nil),
+		Verified:       Or[verifiedSnapshotter](n, nil),
 	}
 }
 
 type plainNode struct {
 	node  interface{ Leader() uint64 }
-	state healthy
+	state healthReporter
 }
 
 func (plainNode) Health() health.State                            { return health.State{} }
@@ -147,43 +147,43 @@ func (plainNode) MemberAddReplica(context.Context, []string) (*rpcpb.Member, []*
 }
 
 type (
-	failures    interface{ Failure(id uint64) error }
-	routes      interface{ Reversed(id uint64) bool }
-	connections interface{ Connections(id uint64) []string }
-	timed       interface{ RoundTrip(id uint64) time.Duration }
-	hearing     interface{ Heard(id uint64) time.Time }
+	failureReporter   interface{ Failure(id uint64) error }
+	routeReporter     interface{ Reversed(id uint64) bool }
+	connectionLister  interface{ Connections(id uint64) []string }
+	roundTripReporter interface{ RoundTrip(id uint64) time.Duration }
+	contactReporter   interface{ Heard(id uint64) time.Time }
 )
 
 // Transport has all optional methods of a transport.
 type Transport interface {
-	failures
-	routes
-	connections
-	timed
-	hearing
+	failureReporter
+	routeReporter
+	connectionLister
+	roundTripReporter
+	contactReporter
 }
 
 // Links are the optional methods of one transport.
 type Links struct {
-	failures
-	routes
-	connections
-	timed
-	hearing
+	failureReporter
+	routeReporter
+	connectionLister
+	roundTripReporter
+	contactReporter
 	Hears bool // Heard is not the default
 }
 
 // OfTransport returns the optional methods of t. By default, they return zero values.
 func OfTransport(t any) Links {
 	var d plainTransport
-	_, hears := t.(hearing)
+	_, hears := t.(contactReporter)
 	return Links{
-		failures:    Or[failures](t, d),
-		routes:      Or[routes](t, d),
-		connections: Or[connections](t, d),
-		timed:       Or[timed](t, d),
-		hearing:     Or[hearing](t, d),
-		Hears:       hears,
+		failureReporter:   Or[failureReporter](t, d),
+		routeReporter:     Or[routeReporter](t, d),
+		connectionLister:  Or[connectionLister](t, d),
+		roundTripReporter: Or[roundTripReporter](t, d),
+		contactReporter:   Or[contactReporter](t, d),
+		Hears:             hears,
 	}
 }
 
