@@ -38,11 +38,11 @@ func (c *Cluster) forked() bool {
 type Catalog struct {
 	*Archive
 	// Clusters are in the order in which they have begun.
-	Clusters []*Cluster
-	notes    []note
-	hollow   []uint64 // origins that have a folder in a directory, but no object
-	claims   []claim
-	next     map[*Period]*Period // the next period of the same cluster, or the line that has taken its place; nil for an end
+	Clusters     []*Cluster
+	notes        []note
+	emptyOrigins []uint64 // origins that have a folder in a directory, but no object
+	claims       []claim
+	next         map[*Period]*Period // the next period of the same cluster, or the line that has taken its place; nil for an end
 	// running is the period of the member that checks the archive, or nil.
 	running *Period
 }
@@ -92,7 +92,7 @@ func newCatalog(ctx context.Context, a *Archive, clusters []*Cluster, notes []no
 			markForks(cluster.Periods, notes)
 			c.Clusters = append(c.Clusters, cluster)
 		} else if a.volume != nil {
-			c.hollow = append(c.hollow, cluster.Origin)
+			c.emptyOrigins = append(c.emptyOrigins, cluster.Origin)
 		}
 	}
 	slices.SortFunc(c.Clusters, func(a, b *Cluster) int {

@@ -47,9 +47,9 @@ func (a *Archive) LoadWhole(ctx context.Context) (*Catalog, error) {
 		}
 	}
 	switch {
-	case len(c.hollow) > 0:
+	case len(c.emptyOrigins) > 0:
 		return nil, fmt.Errorf("%s has no backups in the folder %016x: complete the copy of the archive, or delete that folder if "+
-			"its cluster is not needed", a.Location, c.hollow[0])
+			"its cluster is not needed", a.Location, c.emptyOrigins[0])
 	case len(c.Clusters) == 0 && foreign != "":
 		return nil, fmt.Errorf("%s has no backups, but is not empty either, since it has %q: correct --backup-url, or complete the copy "+
 			"of the archive; for a new cluster, name an empty folder", a.Location, foreign)

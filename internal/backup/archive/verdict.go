@@ -31,7 +31,7 @@ type Verdict struct {
 	// Successors are the clusters that seem to take the place of that of the position, and lack [Archive.NoteAlive].
 	// Unopposed are those that lack [Archive.NoteRival].
 	Successors, Unopposed []uint64
-	Hollow                []uint64 // origins for [Archive.Prune], as `backup delete` of release 0.4 leaves them
+	EmptyOrigins          []uint64 // origins for [Archive.Prune], as `backup delete` of release 0.4 leaves them
 	// Requests counts the requests that the check has made.
 	Requests int
 }
@@ -113,7 +113,7 @@ func (s *Survey) judge(ctx context.Context, c *Catalog, want Position) (v Verdic
 		err = c.undecided(fmt.Sprintf("a restore would choose the restore point %v, which another cluster has written", plan.Period.End()), lines)
 	}
 	if v.Problem = cmp.Or(v.Lost, err, unusable); v.Problem == nil {
-		v.Hollow = c.hollow
+		v.EmptyOrigins = c.emptyOrigins
 	}
 	return v
 }

@@ -183,7 +183,7 @@ type handler struct {
 	load    func() error // sets files and gateway at the first request, since most members never get one
 	files   map[string]file
 	gateway *gateway.Gateway // needs no Close, because it gets no WebSocket connections
-	cache   rightsCache
+	cache   permissionCache
 	memory  *budget.Budget
 }
 
@@ -330,7 +330,7 @@ type visit struct {
 	tls         bool                     // whether the request has come over TLS
 	certificate bool                     // whether it has a client certificate
 	id          identity
-	cache       *rightsCache
+	cache       *permissionCache
 	begin       time.Time
 	giveUp      time.Time // see giveUpTime
 	kv          services.KVClient

@@ -523,7 +523,7 @@ func TestQuietPolls(t *testing.T) {
 	}
 	s.logIn("alice")
 	alice := s.header
-	s.call("session", query{}) // the console keeps the rights
+	s.call("session", query{}) // the console keeps the permissions
 	s.logIn("root")
 	if code, text := s.call("v3/auth/role/grant", map[string]any{"name": "reader", "perm": query{Key: []byte("b/1")}}); code != http.StatusOK {
 		t.Fatalf("grant: %d %s", code, text)

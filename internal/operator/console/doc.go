@@ -61,7 +61,7 @@
 // certificate is enough to read, and to write keys. Changes of users, roles and leases need a token. The
 // package has no permissions of its own. If the user may not read a whole range, a route reads the parts
 // that the roles of the user permit (scope.go). The roles are looked up first, and are kept until users or
-// roles change, so that a page that polls does not fill the audit log (rights.go).
+// roles change, so that a page that polls does not fill the audit log (permissions.go).
 //
 // A request needs the header Coordd-Console. A page of another origin cannot send it, because members do
 // not allow it with CORS. So such a page cannot use the certificate of a browser.
@@ -71,5 +71,5 @@
 //
 // # Goroutines
 //
-// The handlers keep only the rights between requests. Their goroutines end with the request.
+// The handlers keep only the permissions between requests. Their goroutines end with the request.
 package console

@@ -124,12 +124,12 @@ func (l *lease) addKey(key []byte) {
 // leases returns a page of all leases. A user who may not read all keys gets its own leases, and then
 // those of the readable keys.
 func (v *visit) leases(ctx context.Context, q *query) (any, error) {
-	rights, err := v.rights(ctx)
+	permissions, err := v.permissions(ctx)
 	if err != nil {
 		return nil, err
 	}
 	from, scanning := keyOf(q.Cursor)
-	if !scanning && rights.readsAll() {
+	if !scanning && permissions.readsAll() {
 		ids, total, err := v.leaseIDs(ctx, q.Cursor)
 		if err != nil {
 			return nil, err

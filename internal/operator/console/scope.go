@@ -36,16 +36,16 @@ type readable struct {
 // readable returns the part of s that the user may read. It follows the roles, because each refusal would be
 // a line in the audit log. Only if they are unknown, it has to try.
 func (v *visit) readable(ctx context.Context, s keytree.Span) (readable, error) {
-	rights, err := v.rights(ctx)
+	permissions, err := v.permissions(ctx)
 	if err != nil {
 		return readable{}, err
 	}
 	r := readable{Scope: keytree.Scope{s}}
-	if !rights.unknown && !rights.read.Covers(s) {
-		r.Scope = rights.read.Within(s)
+	if !permissions.unknown && !permissions.read.Covers(s) {
+		r.Scope = permissions.read.Within(s)
 		r.partial = true
 	}
-	if r.keys, r.revision, err = v.reader().Count(ctx, r.Scope, false); rights.unknown && denied(err) {
+	if r.keys, r.revision, err = v.reader().Count(ctx, r.Scope, false); permissions.unknown && denied(err) {
 		return readable{partial: true}, nil
 	}
 	return r, err

@@ -23,7 +23,7 @@ type session struct {
 
 // session returns the session. It fails if the user has to log in.
 func (v *visit) session(ctx context.Context, _ *query) (any, error) {
-	r, err := v.rights(ctx)
+	r, err := v.permissions(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -91,7 +91,7 @@ func (v *visit) revert(ctx context.Context, q *query, w http.ResponseWriter, dry
 		return status.Errorf(codes.InvalidArgument, "there is no revision %d to undo: load the page again", q.Revision)
 	case dryRun:
 		err = v.meter.take(previewBytes)
-	case q.Base < q.Revision || q.Rights != u.line.Rights: // with more rights, keys outside the preview would be written
+	case q.Base < q.Revision || q.Rights != u.line.Rights: // with more permissions, keys outside the preview would be written
 		return status.Error(codes.FailedPrecondition, "the preview is missing, or users or roles have changed since: look at a new preview")
 	default:
 		u.line.Base = q.Base
@@ -136,22 +136,22 @@ func (v *visit) undoScope(ctx context.Context, q *query, line *undoLine) (sc key
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	rights, err := v.rights(ctx)
+	permissions, err := v.permissions(ctx)
 	if err != nil {
 		return nil, err
 	}
 	sc = keytree.Scope{q.span()}
-	partial := !rights.unknown && !(rights.read.Covers(sc[0]) && rights.write.Covers(sc[0]))
+	partial := !permissions.unknown && !(permissions.read.Covers(sc[0]) && permissions.write.Covers(sc[0]))
 	if partial {
 		sc = nil
-		for _, s := range rights.read.Within(q.span()) {
-			sc = append(sc, rights.write.Within(s)...)
+		for _, s := range permissions.read.Within(q.span()) {
+			sc = append(sc, permissions.write.Within(s)...)
 		}
 	}
 	if len(sc) == 0 {
 		return nil, errs.ErrPermissionDenied
 	}
-	*line = undoLine{Rights: rights.revision, Partial: partial, Counts: map[revert.Action]int64{}}
+	*line = undoLine{Rights: permissions.revision, Partial: partial, Counts: map[revert.Action]int64{}}
 	_, line.Base, err = v.reader().Count(ctx, sc[:1], false)
 	return sc, err
 }

@@ -48,7 +48,7 @@ func (s *session) tidy(ctx context.Context) {
 		s.attempt(ctx, tidying, func(ctx context.Context) (err error) {
 			if listed != nil {
 				err, merged = s.merge(ctx, p, listed.Period, cmp.Or(merged, p.based.At.Index)), p.based.At.Index
-				err = cmp.Or(err, s.Archive.Prune(ctx, listed.Hollow...))
+				err = cmp.Or(err, s.Archive.Prune(ctx, listed.EmptyOrigins...))
 			}
 			if due { // a clock that has jumped ahead since the session began does not count
 				now := time.UnixMilli(min(s.Member.Now().UnixMilli(), wall.Add(time.Since(began)).UnixMilli()))

@@ -96,7 +96,7 @@ func (s *session) check(ctx context.Context, survey *archive.Survey, beside *com
 		s.cure(was, v)
 	case v.Period != nil:
 		s.cures = cures{}
-		s.locked(func() { s.listed = &archive.Verdict{Period: v.Mergeable, Hollow: v.Hollow} })
+		s.locked(func() { s.listed = &archive.Verdict{Period: v.Mergeable, EmptyOrigins: v.EmptyOrigins} })
 		wakeup.Send(s.untidy)
 	}
 	s.conclude(ctx, began, v)

@@ -22,15 +22,15 @@ import (
 const (
 	// rootRole is the role that permits everything.
 	rootRole = "root"
-	// rightsTime is the longest time for which rights are kept.
-	rightsTime = 15 * time.Minute
-	// maxRightsBytes limits the memory of all rights that are kept.
-	maxRightsBytes = 8 << 20
+	// permissionCacheTTL is the longest time for which permissions are kept.
+	permissionCacheTTL = 15 * time.Minute
+	// maxPermissionBytes limits the memory of all permissions that are kept.
+	maxPermissionBytes = 8 << 20
 )
 
-// rights is what the roles of a user permit. It only selects what to ask for: the member checks each call.
+// permissions is what the roles of a user permit. It only selects what to ask for: the member checks each call.
 // It is shared between requests, and does not change.
-type rights struct {
+type permissions struct {
 	auth bool // whether authentication is enabled
 	// revision is the revision of the users and roles.
 	revision    uint64
@@ -41,10 +41,10 @@ type rights struct {
 }
 
 // readsAll reports whether the user may read all keys.
-func (r *rights) readsAll() bool { return r.read.Covers(keytree.Span{}) }
+func (r *permissions) readsAll() bool { return r.read.Covers(keytree.Span{}) }
 
-// bytes estimates the memory of the rights in a cache.
-func (r *rights) bytes() int {
+// bytes estimates the memory of the permissions in a cache.
+func (r *permissions) bytes() int {
 	n := 256
 	for _, name := range r.roles {
 		n += 16 + len(name)
@@ -66,20 +66,20 @@ func identify(r *http.Request, user string) identity {
 	return sha256.Sum256(fmt.Appendf(nil, "%q %q %s", user, r.Header.Get("Authorization"), certificate))
 }
 
-// rightsCache keeps rights, because each lookup of a user or a role is a line in the audit log. It starts
+// permissionCache keeps permissions, because each lookup of a user or a role is a line in the audit log. It starts
 // again when it is full or old.
-type rightsCache struct {
+type permissionCache struct {
 	mu    sync.Mutex
-	all   map[identity]*rights
+	all   map[identity]*permissions
 	bytes int
 	since time.Time
 }
 
-// get returns the rights of an identity at a revision of users and roles, or nil.
-func (c *rightsCache) get(id identity, revision uint64) *rights {
+// get returns the permissions of an identity at a revision of users and roles, or nil.
+func (c *permissionCache) get(id identity, revision uint64) *permissions {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if time.Since(c.since) > rightsTime {
+	if time.Since(c.since) > permissionCacheTTL {
 		c.all = nil
 	}
 	if r := c.all[id]; r != nil && r.revision == revision {
@@ -88,12 +88,12 @@ func (c *rightsCache) get(id identity, revision uint64) *rights {
 	return nil
 }
 
-func (c *rightsCache) put(id identity, r *rights) {
+func (c *permissionCache) put(id identity, r *permissions) {
 	n := r.bytes()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.all == nil || c.bytes+n > maxRightsBytes {
-		c.all = map[identity]*rights{}
+	if c.all == nil || c.bytes+n > maxPermissionBytes {
+		c.all = map[identity]*permissions{}
 		c.bytes = 0
 		c.since = time.Now()
 	}
@@ -101,14 +101,14 @@ func (c *rightsCache) put(id identity, r *rights) {
 	c.bytes += n
 }
 
-// rights returns the current rights of the user.
-func (v *visit) rights(ctx context.Context) (*rights, error) {
+// permissions returns the current permissions of the user.
+func (v *visit) permissions(ctx context.Context) (*permissions, error) {
 	var header metadata.MD
 	state, err := v.auth.AuthStatus(ctx, &rpcpb.AuthStatusRequest{}, grpc.Header(&header))
 	if err != nil {
 		return nil, err
 	}
-	r := &rights{
+	r := &permissions{
 		auth:     state.Enabled,
 		revision: state.AuthRevision,
 		root:     true,
