@@ -73,9 +73,9 @@ func (c *Client) runBatches(e *endpoint) {
 	stream, err := services.NewCallsClient(e.conn).Batch(ctx)
 	var first *coorddpb.BatchResponse
 	if err == nil {
-		patience := time.AfterFunc(c.opts.dialTimeout, cancel) // a proxy may hold back the messages of a stream
+		timeout := time.AfterFunc(c.opts.dialTimeout, cancel) // a proxy may hold back the messages of a stream
 		first, err = stream.Recv()
-		patience.Stop()
+		timeout.Stop()
 	}
 	b := &e.batcher
 	s := &batchStream{

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// A call is late after leastPatience and twice the usual latency, or after mostPatience.
-	leastPatience = 40 * time.Millisecond
-	mostPatience  = time.Second
+	// A call is late after minLateAfter and twice the usual latency, or after maxLateAfter.
+	minLateAfter = 40 * time.Millisecond
+	maxLateAfter = time.Second
 
 	checkTimeout = 2 * time.Second // an endpoint has failed if it serves no probe in this time
 	probeTimeout = time.Second
@@ -34,7 +34,7 @@ const (
 )
 
 // lateAfter returns the time after which a call is late.
-func lateAfter(usual time.Duration) time.Duration { return min(leastPatience+2*usual, mostPatience) }
+func lateAfter(usual time.Duration) time.Duration { return min(minLateAfter+2*usual, maxLateAfter) }
 
 // nextUsual returns the usual latency after a call. It falls quickly and rises slowly, so it follows quick endpoints
 // and small calls.
@@ -42,7 +42,7 @@ func nextUsual(usual, took time.Duration) time.Duration {
 	if took < usual {
 		return usual - (usual-took)/2
 	}
-	return usual + (min(took, mostPatience)-usual)/16
+	return usual + (min(took, maxLateAfter)-usual)/16
 }
 
 // standing is what the checks have found out about an endpoint. pool.mu guards it.

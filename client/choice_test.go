@@ -14,7 +14,7 @@ func TestProbationDoublesWithRelapses(t *testing.T) {
 	}{{0, 4}, {0, 8}, {time.Minute, 16}, {0, 32}, {0, 32}, {time.Minute + 1, 4}} {
 		now = now.Add(c.healthyFor)
 		s = s.demoted(now).afterCheck(now, now, 0, true, false)
-		s = s.afterCheck(now.Add(-leastPatience), now, 0, true, false) // a slow probe restarts the count
+		s = s.afterCheck(now.Add(-minLateAfter), now, 0, true, false) // a slow probe restarts the count
 		probes := 0
 		for ; s.aside && probes < 100; probes++ {
 			s = s.afterCheck(now, now, 0, true, false)

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/coordd/coordd/api/codec"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
 // defaultPort is the port of endpoints that contain only a host.
@@ -120,7 +120,7 @@ func (o *options) outerTimeout() time.Duration {
 	if len(o.dialOptions) > 0 {
 		return max(o.dialTimeout, 20*time.Second)
 	}
-	return patience.ConnectTimeout
+	return nettimeout.ConnectTimeout
 }
 
 // connect returns the gRPC connection of an endpoint. It does not dial.
@@ -140,7 +140,7 @@ func (o *options) connect(name string) (*grpc.ClientConn, error) {
 		creds = credentials.NewTLS(&tls.Config{MinVersion: tls.VersionTLS12})
 	}
 	life, end := context.WithCancel(context.Background())
-	connector := patience.NewConnector(life, o.dialTimeout, func(ctx context.Context) (net.Conn, error) {
+	connector := nettimeout.NewConnector(life, o.dialTimeout, func(ctx context.Context) (net.Conn, error) {
 		return o.dial(ctx, a.network, a.dial)
 	})
 	opts := []grpc.DialOption{

@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -62,7 +62,7 @@ func (c *Client) CheckEndpoints(ctx context.Context) error {
 	if len(names) < 2 {
 		return nil
 	}
-	ctx, cancel := patience.WithTimeoutFor(ctx, time.Now(), compareTimeout, names...)
+	ctx, cancel := nettimeout.WithTimeoutFor(ctx, time.Now(), compareTimeout, names...)
 	defer cancel()
 	all := make([]identity, len(names))
 	var wg sync.WaitGroup

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -72,7 +72,7 @@ func newOptions(list []Option) (options, error) {
 		watchBuffer:      DefaultWatchBufferBytes,
 		idleChecks:       time.Minute,
 		retry:            DefaultRetryPolicy(),
-		dialer:           workdir.Current().Dialer(patience.Dial),
+		dialer:           workdir.Current().Dialer(nettimeout.Dial),
 		log:              zap.NewNop(),
 	}
 	for _, set := range list {

@@ -12,13 +12,13 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
 // Times of the warnings about an outage.
 const (
-	outagePatience = 5 * time.Second // until the first warning
-	outageInterval = time.Minute     // between further ones
+	outageWarningDelay = 5 * time.Second // until the first warning
+	outageInterval     = time.Minute     // between further ones
 )
 
 // outage is the time since the last response of any endpoint, if calls or streams have failed since.
@@ -49,7 +49,7 @@ func (o *outage) failed(endpoint string, err error) {
 		endpoint: endpoint,
 		err:      err,
 		since:    now,
-		warn:     now.Add(outagePatience),
+		warn:     now.Add(outageWarningDelay),
 	}
 	if before := o.last.Load(); before != nil {
 		f.since = before.since
@@ -68,7 +68,7 @@ func (o *outage) failed(endpoint string, err error) {
 // waited records that the context of a call ended while the call waited for its endpoint. It returns the failure of
 // DNS or of the calls before it, which is the reason, or nil if there is none.
 func (o *outage) waited(method, endpoint string, err error) *CallError {
-	if d := patience.System.Slowest(endpoint); d.Unanswered && d.Took >= patience.Slow {
+	if d := nettimeout.System.Slowest(endpoint); d.Unanswered && d.Took >= nettimeout.Slow {
 		o.failed(endpoint, status.Errorf(codes.Unavailable, "lookup %s: DNS is slow or down", d.Name))
 	}
 	if f := o.last.Load(); f != nil {

@@ -174,11 +174,11 @@ func (p *pool) pick(avoid ...*endpoint) (*endpoint, error) {
 	return p.eps[best], nil
 }
 
-// connectPatience is the time for which a call waits for the connection of its endpoint before it looks for another
+// connectWait is the time for which a call waits for the connection of its endpoint before it looks for another
 // endpoint that is connected.
-const connectPatience = 200 * time.Millisecond
+const connectWait = 200 * time.Millisecond
 
-// connected returns an endpoint like pick. If that is still connecting after connectPatience, connected picks again,
+// connected returns an endpoint like pick. If that is still connecting after connectWait, connected picks again,
 // and so prefers an endpoint that is connected by then. While none is, it keeps looking. Slow DNS, a member that waits
 // for space or for the others, or a machine that drops packets, delays the connection for long.
 func (p *pool) connected(ctx context.Context, avoid ...*endpoint) (*endpoint, error) {
@@ -194,13 +194,13 @@ func (p *pool) connected(ctx context.Context, avoid ...*endpoint) (*endpoint, er
 	}
 }
 
-// staysConnecting reports whether the attempt to connect has no result within connectPatience, or before ctx ends.
+// staysConnecting reports whether the attempt to connect has no result within connectWait, or before ctx ends.
 func (e *endpoint) staysConnecting(ctx context.Context) bool {
 	state := e.dialled.GetState()
 	if state == connectivity.Ready { // as for almost all calls
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, connectPatience)
+	ctx, cancel := context.WithTimeout(ctx, connectWait)
 	defer cancel()
 	for ; state == connectivity.Idle || state == connectivity.Connecting; state = e.dialled.GetState() {
 		e.dialled.Connect() // if it is idle

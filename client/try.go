@@ -115,7 +115,7 @@ func (c *Client) watched(ctx context.Context, e *endpoint, moves mobility, bound
 	}{w: wait{
 		moves:   moves,
 		since:   time.Now(),
-		longest: mostPatience,
+		longest: maxLateAfter,
 		wake:    make(chan bool, 1),
 	}}
 	l, w := &both.limit, &both.w
@@ -177,7 +177,7 @@ func (c *Client) tryWaiting(ctx context.Context, e *endpoint, k call, req, resp 
 		moves:   moves,
 		wake:    make(chan bool, 1),
 		since:   now,
-		due:     now.Add(min(streamPatience, longest)),
+		due:     now.Add(min(streamCheckDelay, longest)),
 		longest: longest,
 	}
 	c.pool.enter(e, w)

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// streamPatience is the time by which the next event of a watch must be overdue for a check.
-	streamPatience = time.Second
+	// streamCheckDelay is the time by which the next event of a watch must be overdue for a check.
+	streamCheckDelay = time.Second
 	// lockCheckInterval is the longest time between checks of a member at which a lock is awaited.
 	lockCheckInterval = 15 * time.Second
 	// eventsPerCheck is the number of responses after which the endpoint of a busy watch is checked.
@@ -61,7 +61,7 @@ func (w *wait) checkedLocked(at time.Time) {
 	}
 	interval := at.Sub(w.since)
 	if w.stream {
-		interval = max(interval, streamPatience)
+		interval = max(interval, streamCheckDelay)
 	}
 	if next := at.Add(min(interval, w.longest)); next.After(w.due) {
 		w.due = next
@@ -123,7 +123,7 @@ func (p *pool) track(e *endpoint, moves mobility, longest time.Duration, cancel 
 		stream:  true,
 		cancel:  cancel,
 		since:   now,
-		due:     now.Add(min(streamPatience, longest)),
+		due:     now.Add(min(streamCheckDelay, longest)),
 		longest: longest,
 	}
 	p.enter(e, w)
@@ -135,9 +135,9 @@ func (p *pool) heard(e *endpoint, w *wait) {
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	w.since, w.due = now, now.Add(min(now.Sub(w.since)+streamPatience, w.longest))
+	w.since, w.due = now, now.Add(min(now.Sub(w.since)+streamCheckDelay, w.longest))
 	if w.events++; w.events >= eventsPerCheck {
-		w.due = e.checked.Add(streamPatience)
+		w.due = e.checked.Add(streamCheckDelay)
 	}
 	p.armLocked(e, w.due)
 }
@@ -232,14 +232,14 @@ func (p *pool) vet(ctx context.Context, e *endpoint) bool {
 		wake:    make(chan bool, 1),
 		since:   now,
 		due:     now,
-		longest: mostPatience,
+		longest: maxLateAfter,
 	}
 	p.enter(e, w)
 	defer p.leave(e, w, false)
 	select {
 	case good := <-w.wake:
 		return good
-	case <-time.After(connectPatience):
+	case <-time.After(connectWait):
 	case <-ctx.Done():
 	}
 	return true

@@ -14,7 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
@@ -61,7 +61,7 @@ func (c *Config) newGuesser() *ownaddr.Guesser {
 			listed = slices.DeleteFunc(members[i].PeerURLs, func(u string) bool { return !c.guessesPeerHost(u) })
 		}
 	}
-	g := &ownaddr.Guesser{Machine: ownaddr.ThisMachine, LookupHost: patience.LookupHost}
+	g := &ownaddr.Guesser{Machine: ownaddr.ThisMachine, LookupHost: nettimeout.LookupHost}
 	g.ClientsOnDefaultRoute = !c.hasSecret() || len(c.Join) == 0
 	for _, address := range listed {
 		if host, _ := hostPort(address); isRemote(address) {
@@ -161,7 +161,7 @@ func (c *Config) awaitAddress(ctx context.Context, g *ownaddr.Guesser, lg *zap.L
 	required := forPeers && hasOthers && !c.hasWAL()
 	limit := firstLookUp
 	if required && len(c.Join) == 0 { // the guess must match Config.InitialCluster at once
-		limit = patience.Longest
+		limit = nettimeout.Longest
 	}
 	const step = "start the network, or set --initial-advertise-peer-urls and --advertise-client-urls"
 	for looks := 0; ; looks++ {

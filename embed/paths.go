@@ -15,7 +15,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/pkg/transport"
@@ -98,7 +98,7 @@ func (c *Config) listen(ctx context.Context, rawURL string, options ...transport
 
 // peerDialer returns a Config.PeerDialer that looks for relative sockets in dir.
 func peerDialer(dir workdir.Dir) func(context.Context, string) (net.Conn, error) {
-	dial := dir.Dialer(patience.DialAsMember)
+	dial := dir.Dialer(nettimeout.DialAsMember)
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		if path, ok := strings.CutPrefix(address, "unix:"); ok {
 			return dial(ctx, "unix", path)

@@ -148,11 +148,11 @@ func (c *fullCluster) wayOut() {
 	for round := 1; ; round++ {
 		c.compact()
 		keys := c.keys()
-		patience := 200 * time.Millisecond // only decides how many keys are deleted
+		timeout := 200 * time.Millisecond // only decides how many keys are deleted
 		if len(keys) == 0 {
-			patience = time.Minute
+			timeout = time.Minute
 		}
-		for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 			_, err := c.client(round).Put(testContext(c.t), "after", "1")
 			if err == nil {
 				c.t.Logf("writable after %d compactions, with %d of %d keys", round, len(keys), before)

@@ -11,7 +11,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -89,7 +89,7 @@ func (r *remote) callBack(url string) error {
 	if t.adopter.Load() == nil || !t.callsBack() || t.muted() != nil {
 		return errNoCallback
 	}
-	ctx, cancel := patience.WithTimeout(r.ctx, 2*dialTimeout)
+	ctx, cancel := nettimeout.WithTimeout(r.ctx, 2*dialTimeout)
 	defer cancel()
 	if !t.atHome(ctx) {
 		return errNoCallback

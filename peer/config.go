@@ -15,7 +15,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -40,7 +40,7 @@ const (
 	// redialRate is the number of tries to connect per second. redialBurst broken streams in a row are
 	// opened again at once.
 	redialRate, redialBurst = 10, 2
-	// dialTimeout limits one try to connect. Package patience reaches a member that needs longer.
+	// dialTimeout limits one try to connect. Package nettimeout reaches a member that needs longer.
 	dialTimeout = 3 * time.Second
 	// onlyHandshake limits the handshakes for a single call, which gets no second try. Most callers give up earlier.
 	onlyHandshake = 20 * time.Second
@@ -229,5 +229,5 @@ func (d Dialing) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if path, ok := strings.CutPrefix(addr, "unix:"); ok {
 		network, addr = "unix", path
 	}
-	return patience.DialAsMember(ctx, network, addr)
+	return nettimeout.DialAsMember(ctx, network, addr)
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/coordd/coordd/api/codec"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -28,7 +28,7 @@ import (
 // does not wait for.
 type callConn struct {
 	*grpc.ClientConn
-	connector *patience.Connector
+	connector *nettimeout.Connector
 	end       context.CancelFunc // ends the dials of connector
 
 	mu     sync.Mutex // guards the fields below
@@ -73,7 +73,7 @@ func (c *callConn) Close() error {
 type patientTLS struct {
 	credentials.TransportCredentials
 	own       *transport.ClientTLS
-	connector *patience.Connector
+	connector *nettimeout.Connector
 }
 
 // ClientHandshake implements credentials.TransportCredentials.
@@ -92,7 +92,7 @@ func needsLookup(cert *x509.Certificate, from net.Addr) bool {
 }
 
 // connect returns a gRPC connection to url, which is opened when it is first used. limit is for one try.
-// If caller is from patience.WithTimeout, its clock stops while the connection waits for DNS at either end.
+// If caller is from nettimeout.WithTimeout, its clock stops while the connection waits for DNS at either end.
 // The backoff is short because the callers limit their retries themselves.
 func (d Dialing) connect(caller context.Context, url string, limit time.Duration) (*callConn, error) {
 	t, err := d.target(url)
@@ -101,7 +101,7 @@ func (d Dialing) connect(caller context.Context, url string, limit time.Duration
 	}
 	life, end := context.WithCancel(context.WithoutCancel(caller))
 	c := &callConn{end: end}
-	c.connector = patience.NewConnector(life, limit, func(ctx context.Context) (net.Conn, error) { return d.dial(ctx, t.addr) })
+	c.connector = nettimeout.NewConnector(life, limit, func(ctx context.Context) (net.Conn, error) { return d.dial(ctx, t.addr) })
 	creds := insecure.NewCredentials()
 	if t.secure {
 		creds = patientTLS{d.ClientTLS.Credentials(), d.ClientTLS, c.connector}
@@ -122,7 +122,7 @@ func (d Dialing) connect(caller context.Context, url string, limit time.Duration
 				Jitter:     0.2,
 				MaxDelay:   time.Second,
 			},
-			MinConnectTimeout: patience.ConnectTimeout,
+			MinConnectTimeout: nettimeout.ConnectTimeout,
 		}),
 		grpc.WithNoProxy(),
 		grpc.WithDisableServiceConfig(),

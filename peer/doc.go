@@ -88,7 +88,7 @@
 // their first bytes or, with TLS, by the negotiated protocol.
 //
 // A try has failed after dialTimeout, but one such try for each URL continues beside the next ones
-// (package patience). So slow DNS at either end delays a stream, and does not prevent it.
+// (package nettimeout). So slow DNS at either end delays a stream, and does not prevent it.
 //
 // A stream's header also carries the peer URLs of the caller. A member that was down does not know
 // new members, and new addresses of others, but it must be able to answer them (Transport.meet).

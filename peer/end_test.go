@@ -21,13 +21,13 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
 func TestMain(m *testing.M) {
-	patience.System.Resolver = slowDNS{net.DefaultResolver}
+	nettimeout.System.Resolver = slowDNS{net.DefaultResolver}
 	goleak.VerifyTestMain(m)
 }
 

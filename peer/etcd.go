@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
 const noMixing = "etcd and coordd cannot be members of one cluster: replace etcd by coordd on all members, which then take over its data"
@@ -47,7 +47,7 @@ var errNeedsTLS = errors.New("peer: the other member " + errtext.RequiresTLS + "
 // identify returns ErrEtcd if the server at url lists its members as the peer port of etcd does,
 // errNeedsTLS if it refuses plain connections, and otherwise nil.
 func (d Dialing) identify(ctx context.Context, url string) error {
-	ctx, cancel := patience.WithTimeout(ctx, dialTimeout)
+	ctx, cancel := nettimeout.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := d.dialStream(ctx, url)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
 // atHome reports whether a URL of this member names an address of this machine. A cloned machine
@@ -28,7 +28,7 @@ func (t *Transport) atHome(ctx context.Context) bool {
 	return slices.ContainsFunc(t.cfg.URLs(), func(url string) bool {
 		to, _ := parseURL(url)
 		host, _, _ := net.SplitHostPort(to.addr)
-		ips, _ := patience.LookupHost(ctx, host) // a failure proves no address
+		ips, _ := nettimeout.LookupHost(ctx, host) // a failure proves no address
 		return slices.ContainsFunc(ips, local)
 	})
 }

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -73,7 +73,7 @@ func (r *remote) connect(ctx context.Context, url string, reversible bool) (*out
 		if len(r.tries) >= maxSlowTries {
 			r.dropTries()
 		}
-		r.tries[url] = new(patience.Attempts[*outbound])
+		r.tries[url] = new(nettimeout.Attempts[*outbound])
 	}
 	limited, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -92,7 +92,7 @@ func (r *remote) connect(ctx context.Context, url string, reversible bool) (*out
 
 // timeoutError returns the error for a try to connect to url that has timed out.
 func timeoutError(url string) error {
-	if d := patience.System.Slowest(url); d.Unanswered && d.Took >= patience.Slow {
+	if d := nettimeout.System.Slowest(url); d.Unanswered && d.Took >= nettimeout.Slow {
 		return fmt.Errorf("lookup %s: DNS is slow or down: %w", d.Name, os.ErrDeadlineExceeded)
 	}
 	return fmt.Errorf("no answer within %v: %w", dialTimeout, os.ErrDeadlineExceeded)

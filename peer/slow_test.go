@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/pkg/backoff"
@@ -48,11 +48,11 @@ func TestQuestionOutlastsSlowDNSAtBothEnds(t *testing.T) {
 	must.OK(t, err)
 	url := "https://" + strings.Replace(newEndOn(t, 2, ln).addr, "127.0.0.1", host, 1)
 
-	ctx, cancel := patience.WithTimeout(t.Context(), dialTimeout)
+	ctx, cancel := nettimeout.WithTimeout(t.Context(), dialTimeout)
 	defer cancel()
 	_, err = FetchInfo(ctx, url, &peerpb.InfoRequest{}, Dialing{ClientTLS: calling})
 	must.OK(t, err)
-	if d := patience.System.Slowest("caller." + host); d.Took < dialTimeout {
+	if d := nettimeout.System.Slowest("caller." + host); d.Took < dialTimeout {
 		t.Errorf("the member has not waited for the name of the caller: %v", d)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/base/protocol"
 )
 
@@ -130,7 +130,7 @@ const checkTimeout = 10 * time.Second
 
 // withCheckTimeout returns a context that ends after checkTimeout, not counting the time in which the proxy waits for DNS.
 func withCheckTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	return patience.WithTimeoutFor(ctx, time.Now(), checkTimeout, patience.AnyName)
+	return nettimeout.WithTimeoutFor(ctx, time.Now(), checkTimeout, nettimeout.AnyName)
 }
 
 // current returns the header of a response of the cluster. It returns an error if the caller may not read the range of

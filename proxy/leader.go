@@ -22,9 +22,9 @@ const (
 	leaderRetry = 100 * time.Millisecond
 	// leaderKept is the duration of a stream from which on the member had a leader.
 	leaderKept = time.Second
-	// leaderPatience is the time without a leader after which streams end, as at a member. An election or the
+	// leaderTimeout is the time without a leader after which streams end, as at a member. An election or the
 	// restart of a member is usually shorter.
-	leaderPatience = 3 * time.Second
+	leaderTimeout = 3 * time.Second
 )
 
 // leaderWatch ends the streams of clients that require a leader when no member has one. While there are such
@@ -77,7 +77,7 @@ func (l *leaderWatch) run(ctx context.Context) {
 			since, cause = time.Now(), errs.ErrUnreachable
 		case cause != errs.ErrNoLeader && errors.Is(grpcerr.FromStatus(err), errs.ErrNoLeader):
 			since, cause = time.Now(), errs.ErrNoLeader
-		case time.Since(since) >= leaderPatience:
+		case time.Since(since) >= leaderTimeout:
 			l.endAll(cause)
 			since, cause = time.Now(), errs.ErrUnreachable
 		}

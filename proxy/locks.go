@@ -26,10 +26,10 @@ import (
 )
 
 const (
-	// keyPatience is how long the proxy waits for the first message of a Hold stream whose client has hung up.
-	keyPatience = 5 * time.Second
-	// releasePatience is how long it tries to release a lock. After that, the lock ends with its lease.
-	releasePatience = time.Minute
+	// keyTimeout is how long the proxy waits for the first message of a Hold stream whose client has hung up.
+	keyTimeout = 5 * time.Second
+	// releaseTimeout is how long it tries to release a lock. After that, the lock ends with its lease.
+	releaseTimeout = time.Minute
 )
 
 // owner is the owner key of a Hold stream, which the proxy deletes when the client hangs up.
@@ -69,7 +69,7 @@ func (p *Proxy) hold(ctx context.Context, g grpc.ServerStream) error {
 		if releases && hangup.CallByClient(ctx, conn) { // the release needs the key, which the first message has
 			select {
 			case <-answered:
-			case <-time.After(keyPatience):
+			case <-time.After(keyTimeout):
 			}
 		}
 		cancel()
@@ -113,7 +113,7 @@ func (p *Proxy) hold(ctx context.Context, g grpc.ServerStream) error {
 // credentials.
 func (p *Proxy) release(o owner) {
 	p.wg.Go(func() {
-		ctx, cancel := context.WithTimeout(p.ctx, releasePatience)
+		ctx, cancel := context.WithTimeout(p.ctx, releaseTimeout)
 		defer cancel()
 		err := p.releaseOnce(ctx, o)
 		for attempt := 0; mayPass(err) && releaseRetries.Wait(ctx, attempt) == nil; attempt++ {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/base/profiles"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/server/httpapi/gateway"
@@ -63,7 +63,7 @@ func (p *Proxy) pages(metrics prometheus.Gatherer) http.Handler {
 
 // unhealthy returns the reason why the cluster cannot serve clients, or "" if it can.
 func (p *Proxy) unhealthy(ctx context.Context) string {
-	ctx, cancel := patience.WithTimeoutFor(ctx, time.Now(), healthTimeout, p.client.Endpoints()...)
+	ctx, cancel := nettimeout.WithTimeoutFor(ctx, time.Now(), healthTimeout, p.client.Endpoints()...)
 	defer cancel()
 	before := p.hub.seen.Load()
 	resp, err := p.client.Get(ctx, "health", client.WithCountOnly())

@@ -21,7 +21,7 @@ import (
 	"github.com/coordd/coordd/api/codec"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/namespace"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/internal/base/workdir"
@@ -125,7 +125,7 @@ func New(cfg Config) (*Proxy, error) {
 		health:  health.NewServer(),
 	}
 	p.conn = p.within(c.Conn())
-	p.dial = workdir.Current().Dialer(patience.Dial)
+	p.dial = workdir.Current().Dialer(nettimeout.Dial)
 	p.leader.p = p
 	p.draining, p.drain = context.WithCancel(context.Background())
 	p.ctx, p.stop = context.WithCancel(context.Background())

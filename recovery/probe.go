@@ -13,7 +13,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/member"
@@ -96,7 +96,7 @@ func presenceAt(ctx context.Context, port *ask.Port, peerURL string, newest *sou
 		network = "unix"
 		u.Host += u.Path
 	}
-	conn, err := patience.Dial(ctx, network, u.Host)
+	conn, err := nettimeout.Dial(ctx, network, u.Host)
 	if lookup, ok := errors.AsType[*net.DNSError](err); ok && lookup.IsTimeout {
 		// The silence of a name server says nothing about the member.
 		return unclear, fmt.Errorf("%w; %s", lookup, withoutDNS)

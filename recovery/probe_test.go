@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
 // Members that need TLS may have lost their data. They prevent a recovery until they are stopped, but do not
@@ -40,7 +40,7 @@ func TestMembersThatDoNotAnswer(t *testing.T) {
 
 // hostsFile knows some names. For all others, the name server times out.
 type hostsFile struct {
-	patience.Resolver
+	nettimeout.Resolver
 	listed map[string]net.IP
 }
 
@@ -52,7 +52,7 @@ func (h hostsFile) LookupIPAddr(_ context.Context, host string) ([]net.IPAddr, e
 }
 
 func TestRecoveryWithoutDNS(t *testing.T) {
-	defer func(old *patience.Names) { patience.System = old }(patience.System)
+	defer func(old *nettimeout.Names) { nettimeout.System = old }(nettimeout.System)
 	n, err := datadir.ParseFounder("m1", "m1=http://127.0.0.1:1,m2=http://lost.test:1", "", []string{"http://127.0.0.1:1"})
 	c := Recovery{To: datadir.Dir{Root: t.TempDir()}}
 	if err == nil {
@@ -61,11 +61,11 @@ func TestRecoveryWithoutDNS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	patience.System = &patience.Names{Resolver: hostsFile{}}
+	nettimeout.System = &nettimeout.Names{Resolver: hostsFile{}}
 	if _, _, err := c.Run(t.Context()); err == nil || !strings.Contains(err.Error(), withoutDNS) {
 		t.Fatal(err)
 	}
-	patience.System = &patience.Names{Resolver: hostsFile{listed: map[string]net.IP{"lost.test": net.IPv4(127, 0, 0, 1)}}}
+	nettimeout.System = &nettimeout.Names{Resolver: hostsFile{listed: map[string]net.IP{"lost.test": net.IPv4(127, 0, 0, 1)}}}
 	if _, _, err := c.Run(t.Context()); err != nil {
 		t.Error(err)
 	}

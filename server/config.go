@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/forming/memberconfig"
@@ -226,7 +226,7 @@ func (c Config) withDefaults() Config {
 		c.WallClock = time.Now
 	}
 	if c.LookupHost == nil {
-		c.LookupHost = patience.LookupHost
+		c.LookupHost = nettimeout.LookupHost
 	}
 	if c.FS == nil {
 		c.FS = vfs.OS()

@@ -15,7 +15,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
@@ -191,7 +191,7 @@ func (n *Node) slowLookup() *coorddpb.SlowLookup {
 			urls = append(urls, m.PeerURLs...)
 		}
 	}
-	d := patience.System.Measure(urls...)
+	d := nettimeout.System.Measure(urls...)
 	if d.Name == "" {
 		return nil
 	}

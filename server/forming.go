@@ -10,7 +10,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
@@ -19,7 +19,7 @@ import (
 
 // blank returns the id of the member without data at a peer URL.
 func (n *Node) blank(ctx context.Context, url string) (uint64, error) {
-	ctx, cancel := patience.WithTimeout(ctx, n.cfg.requestTimeout())
+	ctx, cancel := nettimeout.WithTimeout(ctx, n.cfg.requestTimeout())
 	defer cancel()
 	r, err := n.cfg.network.Found(ctx, ask.Address{URL: url}, &peerpb.FoundRequest{})
 	switch {

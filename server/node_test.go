@@ -24,7 +24,7 @@ import (
 )
 
 // testWait bounds how long a test waits.
-const testWait = testbed.Patience
+const testWait = testbed.Timeout
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 

@@ -122,13 +122,13 @@ func (j job) run(held context.Context, r *lastRun, due time.Time) (t turn, err e
 func (j job) end(held context.Context, r *lastRun, begin time.Time, failure error) (turn, error) {
 	r.TookMs = time.Since(begin).Milliseconds()
 	stopped := j.Loops && failure != nil && held.Err() != nil && !errors.Is(failure, ErrJobTimeout)
-	patience := cleanupTime
+	cleanupTimeout := cleanupTime
 	if stopped {
-		patience = minCleanup // without the record, the others only pause
+		cleanupTimeout = minCleanup // without the record, the others only pause
 	}
 	ctx, cancel := r.owner.s.Bind(context.WithoutCancel(held))
 	defer cancel(nil)
-	defer context.AfterFunc(held, func() { time.AfterFunc(patience, func() { cancel(context.Cause(held)) }) })()
+	defer context.AfterFunc(held, func() { time.AfterFunc(cleanupTimeout, func() { cancel(context.Cause(held)) }) })()
 	var rest []client.Op
 	switch {
 	case stopped:

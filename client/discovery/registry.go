@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
 // ErrFull is wrapped by the error for a member that is not one of the first members with its token.
@@ -64,7 +64,7 @@ func (r *Registration) isSelf(kv *kvpb.KeyValue) bool { return string(kv.Key) ==
 
 // limit returns the context for one request.
 func (r *Registration) limit(ctx context.Context) (context.Context, context.CancelFunc) {
-	return patience.WithTimeoutFor(ctx, time.Now(), r.Timeout, r.Service.Endpoints()...)
+	return nettimeout.WithTimeoutFor(ctx, time.Now(), r.Timeout, r.Service.Endpoints()...)
 }
 
 // size returns the number of members of the new cluster.

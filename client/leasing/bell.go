@@ -11,8 +11,8 @@ import (
 	"github.com/coordd/coordd/client"
 )
 
-// bellPatience is how long a deletion waits for a holder without a bell. Another KV may just have rung it.
-const bellPatience = 3 * time.Second
+// bellTimeout is how long a deletion waits for a holder without a bell. Another KV may just have rung it.
+const bellTimeout = 3 * time.Second
 
 // bell returns the key whose deletion asks the holder with a lease to give up all its keys.
 func (kv *KV) bell(lease client.LeaseID) string {
@@ -65,7 +65,7 @@ func (kv *KV) ringAndWait(ctx context.Context, found map[string]*kvpb.KeyValue, 
 	cause := fmt.Errorf("at a full quota, the holder cannot be asked if it uses etcd's client or that of coordd 0.7.0 or earlier, "+
 		"or if one of the two users may write only a part of %q. Stop the holder's program, or make room first; "+
 		"do not revoke its lease while it runs, or it may read old values: %w", kv.prefix, noSpace)
-	limited, cancel := context.WithTimeoutCause(ctx, bellPatience, cause)
+	limited, cancel := context.WithTimeoutCause(ctx, bellTimeout, cause)
 	defer cancel()
 	return kv.wait(limited, found, rev)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/proxy/tcp"
@@ -242,9 +242,9 @@ func (o *gatewayFlags) verify(ctx context.Context, url string) error {
 	if err != nil {
 		return fmt.Errorf("--trusted-ca-file: %w", err)
 	}
-	ctx, cancel := patience.WithTimeout(ctx, verifyTimeout)
+	ctx, cancel := nettimeout.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
-	conn, err := patience.Dial(ctx, "tcp", address)
+	conn, err := nettimeout.Dial(ctx, "tcp", address)
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ var layers = []layer{
 	{"internal/base/protocol", 0, "names, limits and formats on which clients, proxies and members agree"},
 	{"internal/base/hangup", 0, "whether the client has ended a call or a connection"},
 	{"internal/base/slowness", 0, "when one member is slower than another"},
-	{"internal/base/patience", 0, "look-ups, dials and time limits that tell slow from dead"},
+	{"internal/base/nettimeout", 0, "look-ups, dials and time limits that tell slow from dead"},
 	{"internal/base/errtext", 1, "recognizes errors of which only the text crosses the wire"},
 	{"internal/disk/diskfull", 0, "recognizes the errors of a full disk"},
 	{"internal/disk/watchdog", 0, "abandons an operation on a disk or store that hangs"},
@@ -133,7 +133,7 @@ var alsoAllowed = []edge{
 	},
 	{
 		from:  []string{"pkg/transport"},
-		to:    []string{"internal/base/patience"},
+		to:    []string{"internal/base/nettimeout"},
 		exact: true,
 		why:   "it looks up the names in certificates",
 	},
@@ -318,12 +318,12 @@ var never = []edge{
 var only = []edge{
 	{
 		from: []string{"pkg"},
-		to:   []string{"pkg", "internal/base/patience", "internal/base/workdir"},
-		why:  "pkg does not depend on coordd, so other programs can use it; patience and workdir need only the standard library",
+		to:   []string{"pkg", "internal/base/nettimeout", "internal/base/workdir"},
+		why:  "pkg does not depend on coordd, so other programs can use it; nettimeout and workdir need only the standard library",
 	},
 	{
 		from: []string{"client"},
-		to:   []string{"api", "pkg", "client", "internal/base/batch", "internal/base/errtext", "internal/services/groupkeys", "internal/services/keyspace", "internal/services/period", "internal/base/patience", "internal/base/workdir", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"},
+		to:   []string{"api", "pkg", "client", "internal/base/batch", "internal/base/errtext", "internal/services/groupkeys", "internal/services/keyspace", "internal/services/period", "internal/base/nettimeout", "internal/base/workdir", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"},
 		why:  "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server",
 	},
 }

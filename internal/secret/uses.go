@@ -68,8 +68,8 @@ func judge(all []Use, now int64) []Use {
 		since, renewed := newer[u.User]
 		u.Renewed = renewed && !u.Connected()
 		// A connection after the renewal is from a copy that was not replaced. Its program gets time to return.
-		patience := min(max(25*hour, 2*u.Pause), max((u.Expiry-u.Issued)/8, connected))
-		u.Replaced = u.Renewed && u.Opened <= since || last[u.User]-u.Last > patience
+		idleTimeout := min(max(25*hour, 2*u.Pause), max((u.Expiry-u.Issued)/8, connected))
+		u.Replaced = u.Renewed && u.Opened <= since || last[u.User]-u.Last > idleTimeout
 		if !renewed || u.First < since {
 			newer[u.User] = u.First
 		}

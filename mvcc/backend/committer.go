@@ -22,8 +22,8 @@ const (
 	// remapZone is the distance from the end of the memory map, in bytes, within which a commit may need a
 	// larger map. One commit writes far less.
 	remapZone = 1 << 30
-	// remapPatience is how long such a commit may take before the shared read transaction is retired.
-	remapPatience = 20 * time.Millisecond
+	// remapTimeout is how long such a commit may take before the shared read transaction is retired.
+	remapTimeout = 20 * time.Millisecond
 )
 
 // commitLoop is the committer's goroutine. It ends when jobs is closed.
@@ -302,7 +302,7 @@ func (b *Backend) watchRemap() (leave func() (retired bool)) {
 	}
 	file := b.state.Load().file
 	hurried := make(chan func(), 1) // gets the end of the hurry
-	timer := time.AfterFunc(remapPatience, func() {
+	timer := time.AfterFunc(remapTimeout, func() {
 		file.retire()
 		hurried <- b.o.Pacer.Hurry()
 	})

@@ -376,7 +376,7 @@ func TestWaitForReplacedFileIsBounded(t *testing.T) {
 		b.AppendRow(rev(1), false, make([]byte, 3<<20))
 		begin := time.Now()
 		must.OK(t, b.Commit(Position{Index: 1}, true))
-		if took := time.Since(begin); took < readerPatience || took > readerPatience+time.Second || logs.Len() != 1 {
+		if took := time.Since(begin); took < readerTimeout || took > readerTimeout+time.Second || logs.Len() != 1 {
 			t.Errorf("the commit took %v, and logged %v", took, logs.All())
 		}
 	})

@@ -65,8 +65,8 @@ func (c change) endsCompaction() bool {
 	return c.bucket == BucketMeta && string(c.key) == MetaFinishedCompactRev
 }
 
-// readerPatience is the longest wait of a commit for readers.
-const readerPatience = 30 * time.Second
+// readerTimeout is the longest wait of a commit for readers.
+const readerTimeout = 30 * time.Second
 
 // readerCheck is the interval of checks during that wait.
 const readerCheck = 5 * time.Millisecond
@@ -131,11 +131,11 @@ func (b *Backend) awaitReaders(free int64) {
 	}
 }
 
-// await reports whether ready returns true, or the backend is closed, within readerPatience. Bulk work makes no
+// await reports whether ready returns true, or the backend is closed, within readerTimeout. Bulk work makes no
 // pauses meanwhile. Committer only.
 func (b *Backend) await(ready func() bool) bool {
 	defer b.o.Pacer.Hurry()()
-	for end := time.Now().Add(readerPatience); !b.closed.Load() && !ready(); time.Sleep(readerCheck) {
+	for end := time.Now().Add(readerTimeout); !b.closed.Load() && !ready(); time.Sleep(readerCheck) {
 		if !time.Now().Before(end) {
 			return false
 		}

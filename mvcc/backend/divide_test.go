@@ -173,7 +173,7 @@ func TestRemapHurriesReaders(t *testing.T) {
 		}
 		leave := b.watchRemap()
 		early := pauses()
-		<-time.After(remapPatience)
+		<-time.After(remapTimeout)
 		late := pauses()
 		if leave() {
 			must.OK(t, b.renew(false))

@@ -25,8 +25,8 @@ const (
 	trimFraction = 8
 	// holesPerLook is the number of holes that a trim makes between two looks at the free space.
 	holesPerLook = 256
-	// trimPatience is how long a trim waits for the readers of earlier commits.
-	trimPatience = 200 * time.Millisecond
+	// trimTimeout is how long a trim waits for the readers of earlier commits.
+	trimTimeout = 200 * time.Millisecond
 	// trimPause is the time after a failure in which no trim begins, and after a vain wait in which none waits.
 	trimPause = 2 * time.Second
 )
@@ -100,7 +100,7 @@ func (t *trimmer) trim() {
 	}
 	db := t.b.db.Load()
 	defer t.b.o.Pacer.Hurry()()
-	for end := time.Now().Add(trimPatience); db.openReads() > 1; time.Sleep(readerCheck) { // one is the current view
+	for end := time.Now().Add(trimTimeout); db.openReads() > 1; time.Sleep(readerCheck) { // one is the current view
 		if time.Since(t.waited) < trimPause { // a long reader must not delay every commit
 			return
 		}

@@ -110,7 +110,7 @@ func TestTrimKeepsPagesInUse(t *testing.T) {
 	}
 }
 
-// A sweep of earlier pages ends within the patience of a trim only if it makes no pauses.
+// A sweep of earlier pages ends within the timeout of a trim only if it makes no pauses.
 func TestTrimHurriesReaders(t *testing.T) {
 	var free atomic.Int64
 	free.Store(pace.AmpleSpace)
@@ -129,7 +129,7 @@ func TestTrimHurriesReaders(t *testing.T) {
 		go func() {
 			defer reader.Release()
 			ctx := b.Background(t.Context())
-			for range trimPatience / 2 / time.Millisecond {
+			for range trimTimeout / 2 / time.Millisecond {
 				<-time.After(time.Millisecond)
 				_ = pace.Yield(ctx)
 			}

@@ -248,9 +248,9 @@ func TestSlowReaders(t *testing.T) {
 	}{
 		"nobody waits":          {[]reader{{"a", 4 * mib, 0}, {"b", 2 * mib, 0}}, "", 0},
 		"others have room":      {[]reader{{"a", 4 * mib, 0}}, "x", 0},
-		"silent":                {[]reader{{"a", 4 * mib, 0}, {"b", 2 * mib, 0}}, "x", patience},
-		"silent to itself":      {[]reader{{"a", 4 * mib, 0}}, "a", patience},
-		"slow":                  {[]reader{{"a", 4 * mib, mib / 20}, {"b", 4 * mib, mib / 20}}, "x", patience},
+		"silent":                {[]reader{{"a", 4 * mib, 0}, {"b", 2 * mib, 0}}, "x", readTimeout},
+		"silent to itself":      {[]reader{{"a", 4 * mib, 0}}, "a", readTimeout},
+		"slow":                  {[]reader{{"a", 4 * mib, mib / 20}, {"b", 4 * mib, mib / 20}}, "x", readTimeout},
 		"slow to itself":        {[]reader{{"a", 4 * mib, mib / 20}}, "a", 0},
 		"slow, but fast enough": {[]reader{{"a", 4 * mib, mib / 3}, {"b", 4 * mib, mib / 3}}, "x", 0},
 	} {

@@ -6,10 +6,10 @@ import (
 )
 
 const (
-	// patience is the time that a client has to read the next part of a response.
-	patience = 10 * time.Second
+	// readTimeout is the time that a client has to read the next part of a response.
+	readTimeout = 10 * time.Second
 	// readRate is the number of bytes per second that a client must read of a response while other
-	// clients wait for memory. The time before patience does not count.
+	// clients wait for memory. The time before readTimeout does not count.
 	readRate = 1 << 20
 )
 
@@ -43,10 +43,10 @@ func (b *Budget) tooSlow(s *Share, now time.Time) bool {
 	if b.starved == nil && (a == nil || len(a.waiting) == 0) {
 		return false // no call waits for this memory
 	}
-	if now.Sub(s.progress) >= patience {
+	if now.Sub(s.progress) >= readTimeout {
 		return true
 	}
 	read := s.size - s.held.Load()
-	expected := int64((now.Sub(s.complete) - patience).Seconds() * readRate)
+	expected := int64((now.Sub(s.complete) - readTimeout).Seconds() * readRate)
 	return b.starved != nil && b.starved != a && read < expected
 }

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testlong"
@@ -155,12 +155,12 @@ func TestClientSAN(t *testing.T) {
 // A Unix socket has no address to compare, and a name that cannot be resolved does not match.
 func TestSANWithoutAddress(t *testing.T) {
 	cert := &x509.Certificate{DNSNames: []string{"*.example.com"}, IPAddresses: []net.IP{net.IPv4(10, 0, 0, 1)}}
-	if err := checkSAN(t.Context(), new(patience.Names), cert, &net.UnixAddr{Name: "x"}); err != nil {
+	if err := checkSAN(t.Context(), new(nettimeout.Names), cert, &net.UnixAddr{Name: "x"}); err != nil {
 		t.Error(err)
 	}
 	// No look-up leaves this machine.
 	r := &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }}
-	if err := checkSAN(t.Context(), &patience.Names{Resolver: r}, cert, &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}); err == nil {
+	if err := checkSAN(t.Context(), &nettimeout.Names{Resolver: r}, cert, &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}); err == nil {
 		t.Error("a foreign address passed")
 	}
 }

@@ -110,7 +110,7 @@ func TestSilentTargetDelaysLittle(t *testing.T) {
 		a, _, connect := gateway(t)
 		a.off.Store(true)
 		begin := time.Now()
-		if at := connect()(); at != "b" || time.Since(begin) > dialPatience {
+		if at := connect()(); at != "b" || time.Since(begin) > fallbackDelay {
 			t.Errorf("at %s after %v", at, time.Since(begin))
 		}
 	})

@@ -16,7 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -25,8 +25,8 @@ const (
 	dialTimeout = 3 * time.Second
 	// maxSlowDials is the number of dials that may continue after dialTimeout. Each has a file descriptor.
 	maxSlowDials = 16
-	// dialPatience is the time after which the next member is tried as well.
-	dialPatience = 200 * time.Millisecond
+	// fallbackDelay is the time after which the next member is tried as well.
+	fallbackDelay = 200 * time.Millisecond
 	// tlsHandshake is the first byte that a server with TLS sends.
 	tlsHandshake = 0x16
 )
@@ -91,7 +91,7 @@ func New(o Config) (*Forwarder, error) {
 	o.Logger = cmp.Or(o.Logger, zap.NewNop())
 	f := &Forwarder{
 		o:         o,
-		dialer:    patience.Dial,
+		dialer:    nettimeout.Dial,
 		open:      map[*link]struct{}{},
 		slowDials: make(chan struct{}, maxSlowDials),
 	}
@@ -193,7 +193,7 @@ func (f *Forwarder) greeted(first byte) {
 	}
 }
 
-// connect opens a connection to the next target that accepts one. After dialPatience it also tries
+// connect opens a connection to the next target that accepts one. After fallbackDelay it also tries
 // the target after that, and uses the connection that is open first.
 func (f *Forwarder) connect() (net.Conn, *target, error) {
 	type result struct {
@@ -225,7 +225,7 @@ func (f *Forwarder) connect() (net.Conn, *target, error) {
 				return r.conn, r.t, nil
 			}
 			failed, running = errors.Join(failed, r.err), running-1
-		case <-time.After(dialPatience):
+		case <-time.After(fallbackDelay):
 		}
 	}
 	return nil, nil, failed
@@ -260,9 +260,9 @@ func (f *Forwarder) turn() []*target {
 // dial connects to a target, and records whether that was possible. After dialTimeout the target is down, but it may
 // be the only one, and just slow. So the dial continues until served is closed. served is nil if no client waits.
 func (f *Forwarder) dial(t *target, served <-chan struct{}) (net.Conn, error) {
-	limit, endLimit := patience.WithTimeoutFor(f.ctx, time.Now(), dialTimeout, t.address)
+	limit, endLimit := nettimeout.WithTimeoutFor(f.ctx, time.Now(), dialTimeout, t.address)
 	defer endLimit()
-	ctx, cancel := context.WithTimeout(f.ctx, patience.Longest)
+	ctx, cancel := context.WithTimeout(f.ctx, nettimeout.Longest)
 	defer cancel()
 	var conn net.Conn
 	var err error
@@ -324,7 +324,7 @@ func (f *Forwarder) record(t *target, err error) {
 func (f *Forwarder) check() {
 	for backoff.Sleep(f.ctx, f.o.CheckInterval) == nil {
 		if f.o.Find != nil {
-			ctx, cancel := context.WithTimeout(f.ctx, max(f.o.CheckInterval, patience.Longest))
+			ctx, cancel := context.WithTimeout(f.ctx, max(f.o.CheckInterval, nettimeout.Longest))
 			found, err := f.o.Find(ctx)
 			cancel()
 			if err == nil && len(found) > 0 {

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/member"
 )
 
@@ -103,7 +103,7 @@ func (f *Formation) lookUp(ctx context.Context, scheme, name string) (all []plac
 	if err != nil {
 		return []place{{name: name, err: err}}
 	}
-	ctx, cancel := patience.WithTimeout(ctx, f.Timeout)
+	ctx, cancel := nettimeout.WithTimeout(ctx, f.Timeout)
 	defer cancel()
 	ips, err := f.LookupHost(ctx, host)
 	if err == nil && len(ips) == 0 {

@@ -17,7 +17,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -265,7 +265,7 @@ func (f *Formation) ask(ctx context.Context, to place, q question) (answer, erro
 	if to.err != nil {
 		return answer{}, to.err
 	}
-	ctx, cancel := patience.WithTimeout(ctx, f.Timeout)
+	ctx, cancel := nettimeout.WithTimeout(ctx, f.Timeout)
 	defer cancel()
 	resp, err := f.Ask(ctx, to.Address, q.toWire())
 	if status.Code(err) == codes.Unimplemented {
@@ -293,7 +293,7 @@ func (f *Formation) joinCluster(ctx context.Context, wg *sync.WaitGroup, c *runn
 	f.leader++
 	url, me := c.Leader[f.leader%len(c.Leader)], f.founder.self()
 	err := f.do(ctx, wg, func(ctx context.Context) func() error {
-		ctx, cancel := patience.WithTimeout(ctx, f.JoinTimeout)
+		ctx, cancel := nettimeout.WithTimeout(ctx, f.JoinTimeout)
 		defer cancel()
 		resp, err := f.AskToJoin(ctx, url, &peerpb.JoinRequest{
 			Id:       uint64(me.ID),

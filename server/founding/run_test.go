@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -54,7 +54,7 @@ func TestReasonSurvivesTheDeadline(t *testing.T) {
 }
 
 // slowDNS answers each question after 5 s, with the address 10.1.0.2.
-type slowDNS struct{ patience.Resolver }
+type slowDNS struct{ nettimeout.Resolver }
 
 func (slowDNS) LookupIPAddr(context.Context, string) ([]net.IPAddr, error) {
 	time.Sleep(5 * time.Second)
@@ -63,7 +63,7 @@ func (slowDNS) LookupIPAddr(context.Context, string) ([]net.IPAddr, error) {
 
 func TestResolveWithSlowDNS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		names := &patience.Names{Resolver: slowDNS{}}
+		names := &nettimeout.Names{Resolver: slowDNS{}}
 		got := Resolve(t.Context(), Config{
 			PeerURLs: []string{"http://a:1"}, Join: []string{"dns://all:1"}, LookupHost: names.LookupHost, Timeout: time.Second,
 		})

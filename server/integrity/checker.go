@@ -23,9 +23,9 @@ import (
 const (
 	// interval is the time between two ends of windows, if there are entries.
 	interval = time.Second
-	// patience is how long the leader waits for the checksums of missing members before it concludes that
+	// checksumTimeout is how long the leader waits for the checksums of missing members before it concludes that
 	// no majority agrees.
-	patience = 10 * time.Second
+	checksumTimeout = 10 * time.Second
 	// answerTimeout is how long the leader waits for the answer of one member. A late member is asked again.
 	answerTimeout = time.Second
 )
@@ -235,7 +235,7 @@ func (c *Checker) decide(ctx context.Context, e electorate, w *comparison) (comp
 	if _, ok := w.sums[c.ID]; ok && v.agreed && !slices.Contains(v.diverged, c.ID) {
 		c.agreed.Store(max(c.agreed.Load(), w.until))
 	}
-	if !c.report(ctx, v, w.since, w.until, complete || time.Since(w.begun) > patience) {
+	if !c.report(ctx, v, w.since, w.until, complete || time.Since(w.begun) > checksumTimeout) {
 		return false // try again
 	}
 	for _, id := range v.diverged {

@@ -153,7 +153,7 @@ func (l *leader) run(d time.Duration) {
 // If members differ and a third one is missing, its late answer decides. If it stays away, the cluster gets
 // the alarm, until it returns.
 func TestLateAnswer(t *testing.T) {
-	for _, away := range []time.Duration{patience / 2, 2 * patience} {
+	for _, away := range []time.Duration{checksumTimeout / 2, 2 * checksumTimeout} {
 		dir := t.TempDir()
 		synctest.Test(t, func(t *testing.T) {
 			l := newLeader(t, dir)
@@ -173,7 +173,7 @@ func TestLateAnswer(t *testing.T) {
 				t.Fatal(err)
 			}
 			l.run(away)
-			if got, want := l.alarms(), []uint64{0}; away > patience && !slices.Equal(got, want) || away < patience && got != nil {
+			if got, want := l.alarms(), []uint64{0}; away > checksumTimeout && !slices.Equal(got, want) || away < checksumTimeout && got != nil {
 				t.Errorf("alarms of %v after %v without member 3", got, away)
 			}
 			l.peers.windows[3] = late

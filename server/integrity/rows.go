@@ -142,7 +142,7 @@ func (c *Checker) judgeRows(ctx context.Context, e electorate, rev int64, own ow
 	for begun := time.Now(); ; {
 		a := c.rowSums(ctx, e, rev, own)
 		v := judge(e, a.sums)
-		if !v.split || a.complete || time.Since(begun) > patience {
+		if !v.split || a.complete || time.Since(begun) > checksumTimeout {
 			return a, v
 		}
 		if backoff.Sleep(ctx, interval) != nil {

@@ -384,7 +384,7 @@ func TestLockDelay(t *testing.T) {
 		careful := func(id int64, delay time.Duration) *lockpb.LockRequest {
 			return &lockpb.LockRequest{Name: []byte("l"), Lease: id, LockDelayMs: delay.Milliseconds()}
 		}
-		r := m.mustLock(careful(m.lease(600), 10*testbed.Patience))
+		r := m.mustLock(careful(m.lease(600), 10*testbed.Timeout))
 		next := m.later(bg(t), ask1("l", m.lease(600)))
 		m.untilQueue("l", 3)
 		m.mustUnlock(r)

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 )
@@ -61,7 +61,7 @@ func (j *Join) Find(ctx context.Context) (*Cluster, error) {
 		return nil, fmt.Errorf("member %s cannot join a running cluster (--initial-cluster-state existing): "+
 			"Config.InitialCluster (--initial-cluster) lists no other member; add a member of the cluster", j.Name)
 	}
-	ctx, cancel := patience.WithTimeout(ctx, j.Timeout)
+	ctx, cancel := nettimeout.WithTimeout(ctx, j.Timeout)
 	defer cancel()
 	var reason error
 	for {
@@ -96,7 +96,7 @@ func (j *Join) try(ctx context.Context, others, self []string) (*Cluster, error)
 	var found []*peerpb.InfoResponse
 	var failed error
 	for _, url := range others {
-		limited, cancel := patience.WithTimeout(ctx, j.Timeout/4)
+		limited, cancel := nettimeout.WithTimeout(ctx, j.Timeout/4)
 		info, err := j.Info(limited, url)
 		cancel()
 		if err == nil {

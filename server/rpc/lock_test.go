@@ -72,7 +72,7 @@ func TestLockOfConnection(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(testPatience):
+	case <-time.After(testTimeout):
 		t.Fatal("the lock was not released")
 	}
 	next.Close()

@@ -33,9 +33,9 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// testPatience bounds how long a test waits, so that a test that hangs fails with its name. It is
+// testTimeout bounds how long a test waits, so that a test that hangs fails with its name. It is
 // far longer than a busy machine needs.
-const testPatience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 // testMember is a member without a log. It applies requests to a state machine one after another.
 // The test sets what a cluster would decide: leader, role and version.
@@ -379,7 +379,7 @@ func dialServer(t testing.TB, g *grpc.Server) *grpc.ClientConn {
 
 // with returns a context with metadata that ends before the test hangs.
 func with(t testing.TB, md ...string) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), testPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	return metadata.AppendToOutgoingContext(ctx, md...)
 }

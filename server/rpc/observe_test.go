@@ -123,7 +123,7 @@ func testMetrics(t *testing.T, via func(grpc.ClientConnInterface) grpc.ClientCon
 // eventually waits until a condition holds that another goroutine is about to make true.
 func eventually(t testing.TB, holds func() bool, complain func()) {
 	t.Helper()
-	deadline := time.After(testPatience)
+	deadline := time.After(testTimeout)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for !holds() {
@@ -131,7 +131,7 @@ func eventually(t testing.TB, holds func() bool, complain func()) {
 		case <-tick.C:
 		case <-deadline:
 			complain()
-			t.Fatal("still not, after", testPatience)
+			t.Fatal("still not, after", testTimeout)
 		}
 	}
 }

@@ -69,7 +69,7 @@ func serveGuarded(t testing.TB, change ...func(*Config)) *guardedMember {
 	})
 	select {
 	case <-node.Ready():
-	case <-time.After(testPatience):
+	case <-time.After(testTimeout):
 		t.Fatal("the member is not ready")
 	}
 	eventually(t, func() bool { return node.BeginWrites().Origin != 0 }, func() {})
@@ -406,7 +406,7 @@ func testPermissions(t *testing.T, m *guardedMember, cases ...permissionCase) {
 			{"user with permissions", "mine", mineToo, errs.ErrPermissionDenied},
 			{"root", auth.Root, onlyRoot, nil},
 		} {
-			ctx, cancel := context.WithTimeout(t.Context(), testPatience)
+			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			if caller.token != "" {
 				ctx = metadata.AppendToOutgoingContext(ctx, "token", caller.token)
 			}

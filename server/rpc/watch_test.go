@@ -96,7 +96,7 @@ type watchStream struct {
 
 func (s *watchServer) open(t testing.TB, md ...string) *watchStream {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), testPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	t.Cleanup(cancel)
 	w, err := s.dial(t).Watch(metadata.AppendToOutgoingContext(ctx, md...))
 	if err != nil {

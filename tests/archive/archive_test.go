@@ -58,7 +58,7 @@ func TestReturnsByItself(t *testing.T) {
 		must.OK(t, os.MkdirAll(dir+".away", 0o700))
 		must.OK(t, os.Rename(dir+".away", dir))
 		for _, m := range c.Members {
-			must.OK(t, m.WaitReady(patience))
+			must.OK(t, m.WaitReady(waitTimeout))
 		}
 		native := c.Native(t)
 		if got, now := value(t, native, "life"); got != want || now <= revision {
@@ -72,7 +72,7 @@ func TestReturnsByItself(t *testing.T) {
 				t.Error("a member has restored itself beside a running cluster")
 			}
 		}
-		c.SameHash(t, patience)
+		c.SameHash(t, waitTimeout)
 		awaitArchived(t, c)
 		wipe(t, c.Members...)
 	}
@@ -179,7 +179,7 @@ func TestRestoreThreeMembers(t *testing.T) {
 	if got, revision := value(t, native, "app/a"); got != "good" || revision <= last+3 {
 		t.Errorf("after the restore: %q at revision %d", got, revision)
 	}
-	c.SameHash(t, patience)
+	c.SameHash(t, waitTimeout)
 
 	file := filepath.Join(t.TempDir(), "backup.db")
 	run(t, nil, append([]string{"backup", "restore", dir, "--to-snapshot", file}, selection...)...)
@@ -187,7 +187,7 @@ func TestRestoreThreeMembers(t *testing.T) {
 	refused(t, "omit --data-dir", "backup", "restore", dir, "--to-snapshot", file, "--data-dir", t.TempDir())
 	if !testing.Short() {
 		run(t, nil, append([]string{"backup", "restore", dir, "--to-snapshot", file, "--for-etcd", "3.6"}, selection...)...)
-		if r := cluster.RunCommand(t, patience, testprog.Etcd(t, "3.6", "etcdutl"), "snapshot", "restore", file, "--data-dir", t.TempDir()); r.Code != 0 {
+		if r := cluster.RunCommand(t, waitTimeout, testprog.Etcd(t, "3.6", "etcdutl"), "snapshot", "restore", file, "--data-dir", t.TempDir()); r.Code != 0 {
 			t.Errorf("etcdutl: %s", r.Stderr)
 		}
 	}
@@ -319,7 +319,7 @@ func TestBucketDown(t *testing.T) {
 	}
 	c.Start(t)
 	awaitLog(t, "wrote a snapshot to the archive", c.Members...)
-	cluster.Eventually(t, patience, func() error {
+	cluster.Eventually(t, waitTimeout, func() error {
 		before := b.requests.Load()
 		if time.Sleep(3 * time.Second); b.requests.Load() != before {
 			return fmt.Errorf("an idle cluster makes requests")

@@ -47,7 +47,7 @@ type state struct {
 }
 
 func asRoot(t *testing.T, endpoints ...string) *clientv3.Client {
-	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Username: "root", Password: "pw", DialTimeout: patience, Logger: zap.NewNop()})
+	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Username: "root", Password: "pw", DialTimeout: waitTimeout, Logger: zap.NewNop()})
 	must.OK(t, err)
 	return c
 }
@@ -130,13 +130,13 @@ func live(t *testing.T, c *cluster.Cluster, rng *rand.Rand) (states []state) {
 			if err := change(ctx, root, rng, last.revision, &leases); err != nil {
 				t.Log(err)
 			}
-			cluster.Eventually(t, patience, func() (err error) { s.revision, s.text, err = read(ctx, reader); return err })
+			cluster.Eventually(t, waitTimeout, func() (err error) { s.revision, s.text, err = read(ctx, reader); return err })
 			s.back = time.Now()
 			states, last = append(states, s), s
 			time.Sleep(time.Duration(rng.Float64() * rng.Float64() * float64(600*time.Millisecond)))
 		}
 		var leader *cluster.Member
-		cluster.Eventually(t, patience, func() error {
+		cluster.Eventually(t, waitTimeout, func() error {
 			for _, leader = range c.Members {
 				if leader.Metrics(t)["etcd_server_is_leader"].GetMetric()[0].GetGauge().GetValue() == 1 {
 					return nil

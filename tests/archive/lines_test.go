@@ -63,14 +63,14 @@ func TestOldMachineReturns(t *testing.T) {
 	awaitOutput(t, `"Count" : 0`, "get", "leased", "-w", "fields", at)
 	awaitArchived(t, old)
 	awaitOutput(t, "archive-shared", "doctor", at)
-	advice := strings.Join(strings.Fields(cluster.Run(t, patience, "doctor", at).Stdout), " ")
+	advice := strings.Join(strings.Fields(cluster.Run(t, waitTimeout, "doctor", at).Stdout), " ")
 	for _, want := range []string{"coordd backup choose", newest, "(this cluster, from", "restored from " + early[:16]} {
 		if !strings.Contains(advice, want) || strings.Contains(advice, "backup delete") {
 			t.Errorf("doctor lacks %q, or would delete:\n%s", want, advice)
 		}
 	}
 	// The line of status ends after the cause, and leaves the list of timelines to doctor.
-	status := cluster.Run(t, patience, "status", at).Stdout
+	status := cluster.Run(t, waitTimeout, "status", at).Stdout
 	if !regexp.MustCompile(`(?m)^Restorable: +not confirmed: [^;\n]+ \(see coordd doctor\)$`).MatchString(status) {
 		t.Errorf("status lacks a short verdict:\n%s", status)
 	}

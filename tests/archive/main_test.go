@@ -27,7 +27,7 @@ import (
 )
 
 const (
-	patience             = 2 * time.Minute
+	waitTimeout          = 2 * time.Minute
 	accessKey, secretKey = "key-of-the-test", "secret-of-the-test"
 )
 
@@ -46,7 +46,7 @@ func TestMain(m *testing.M) {
 }
 
 func limited(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience+*outage)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*waitTimeout+*outage)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -57,7 +57,7 @@ func run(t *testing.T, result any, args ...string) string {
 	if result != nil {
 		args = append(args, "-w", "json")
 	}
-	r := cluster.Run(t, patience, args...)
+	r := cluster.Run(t, waitTimeout, args...)
 	if r.Code != 0 {
 		t.Fatalf("coordd %q: code %d\n%s%s", args, r.Code, r.Stdout, r.Stderr)
 	}
@@ -70,7 +70,7 @@ func run(t *testing.T, result any, args ...string) string {
 // refused runs a command that must fail with a text, and without a secret.
 func refused(t *testing.T, want string, args ...string) {
 	t.Helper()
-	r := cluster.Run(t, patience, args...)
+	r := cluster.Run(t, waitTimeout, args...)
 	if all := r.Stdout + r.Stderr; r.Code == 0 || !strings.Contains(all, want) || strings.Contains(all, secretKey) {
 		t.Errorf("coordd %q: code %d, want an error with %q\n%s", args, r.Code, want, all)
 	}
@@ -79,8 +79,8 @@ func refused(t *testing.T, want string, args ...string) {
 // awaitOutput waits until a command prints a text.
 func awaitOutput(t *testing.T, want string, args ...string) {
 	t.Helper()
-	cluster.Eventually(t, patience, func() error {
-		if r := cluster.Run(t, patience, args...); !strings.Contains(r.Stdout, want) {
+	cluster.Eventually(t, waitTimeout, func() error {
+		if r := cluster.Run(t, waitTimeout, args...); !strings.Contains(r.Stdout, want) {
 			return fmt.Errorf("coordd %q lacks %q:\n%s%s", args, want, r.Stdout, r.Stderr)
 		}
 		return nil
@@ -89,7 +89,7 @@ func awaitOutput(t *testing.T, want string, args ...string) {
 
 func awaitLog(t *testing.T, want string, members ...*cluster.Member) {
 	t.Helper()
-	cluster.Eventually(t, patience, func() error {
+	cluster.Eventually(t, waitTimeout, func() error {
 		for _, m := range members {
 			if strings.Contains(m.Log(), want) {
 				return nil
@@ -102,7 +102,7 @@ func awaitLog(t *testing.T, want string, members ...*cluster.Member) {
 // awaitArchived waits until the leader has archived all writes, and returns it.
 func awaitArchived(t *testing.T, c *cluster.Cluster) (leader *cluster.Member) {
 	t.Helper()
-	cluster.Eventually(t, patience, func() error {
+	cluster.Eventually(t, waitTimeout, func() error {
 		for _, leader = range c.Members {
 			if !leader.Running() {
 				continue
@@ -199,7 +199,7 @@ func newBucket(t *testing.T) *bucket {
 	t.Cleanup(transport.CloseIdleConnections)
 	admin, err := minio.New(target.Host, &minio.Options{Creds: credentials.NewStaticV4(accessKey, secretKey, ""), Transport: transport, MaxRetries: 1})
 	must.OK(t, err)
-	cluster.Eventually(t, patience, func() error {
+	cluster.Eventually(t, waitTimeout, func() error {
 		_ = admin.MakeBucket(t.Context(), "backups", minio.MakeBucketOptions{}) // may exist from the last attempt
 		_, err := admin.PutObject(t.Context(), "backups", "ready", strings.NewReader("yes"), 3, minio.PutObjectOptions{})
 		return err

@@ -42,8 +42,8 @@ func mounted(t *testing.T, dir string, args ...string) (c *cluster.Cluster, path
 }
 
 func moveLeader(t *testing.T, c *cluster.Cluster, to *cluster.Member) {
-	cluster.Eventually(t, patience, func() error {
-		if r := cluster.Run(t, patience, "move-leader", to.Name, "--endpoints", strings.Join(c.Endpoints(), ",")); r.Code != 0 {
+	cluster.Eventually(t, waitTimeout, func() error {
+		if r := cluster.Run(t, waitTimeout, "move-leader", to.Name, "--endpoints", strings.Join(c.Endpoints(), ",")); r.Code != 0 {
 			return fmt.Errorf("move-leader: %s", r.Stderr)
 		}
 		return nil
@@ -173,7 +173,7 @@ func TestWrongSettingStopsOnlyAFirstStart(t *testing.T) {
 	}
 	wipe(t, m)
 	startAll(t, m)
-	if code, err := m.Wait(patience); code == 0 || err != nil || !strings.Contains(m.Log(), "COORDD_BACKUP_RECIPIENT") {
+	if code, err := m.Wait(waitTimeout); code == 0 || err != nil || !strings.Contains(m.Log(), "COORDD_BACKUP_RECIPIENT") {
 		t.Errorf("the first start has ended with %d (%v)", code, err)
 	}
 }

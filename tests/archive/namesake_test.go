@@ -36,7 +36,7 @@ func TestRebuiltClusterRaisesTheAlarm(t *testing.T) {
 	awaitLog(t, "the same name and address", reused)
 	awaitOutput(t, "is healthy", "endpoint", "health", at)
 	for _, path := range []string{"/livez", "/readyz", "/health", "/health?serializable=true"} {
-		cluster.Eventually(t, patience, func() error {
+		cluster.Eventually(t, waitTimeout, func() error {
 			resp := must.Get(http.Get(left.ClientURL + path))(t)
 			must.OK(t, resp.Body.Close())
 			if resp.StatusCode != http.StatusOK {

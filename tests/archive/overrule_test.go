@@ -40,7 +40,7 @@ func wantChosen(t *testing.T, c *cluster.Cluster, dir string) {
 	t.Helper()
 	m := c.Members[0]
 	awaitLog(t, "recorded the choice of coordd overrule", c.Members...)
-	must.OK(t, m.WaitReady(patience))
+	must.OK(t, m.WaitReady(waitTimeout))
 	run(t, nil, "put", "k", "chosen", "--endpoints", m.ClientURL)
 	awaitArchived(t, c)
 	awaitOutput(t, "is healthy", "status", "--endpoints", m.ClientURL)
@@ -83,7 +83,7 @@ func TestOverruleWhileTheArchiveIsDown(t *testing.T) {
 	if run(t, &out, "overrule", "--data-dir", m.Dir); out.Archive.State != "pending" {
 		t.Errorf("got %+v", out)
 	}
-	must.OK(t, m.WaitReady(patience))
+	must.OK(t, m.WaitReady(waitTimeout))
 	m.Kill()
 	must.OK(t, os.Remove(dir), os.Rename(dir+".away", dir))
 	c.Start(t)

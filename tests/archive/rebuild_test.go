@@ -112,7 +112,7 @@ func TestRebuildAfterLostQuorum(t *testing.T) {
 	if after := put(t, c.Native(t), "k", "later"); after <= before {
 		t.Errorf("revision %d follows %d", after, before)
 	}
-	cluster.Eventually(t, patience, func() error {
+	cluster.Eventually(t, waitTimeout, func() error {
 		if r := reportedRebuild(t, newest); r.GetUnfinished() {
 			return fmt.Errorf("the member reports %v", r)
 		}

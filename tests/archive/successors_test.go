@@ -33,7 +33,7 @@ func TestLateDisksWait(t *testing.T) {
 	awaitOutput(t, "undo-a-restore", "doctor", "--endpoints", m.ClientURL)
 
 	run(t, nil, "overrule", "--data-dir", m.Dir)
-	must.OK(t, m.WaitReady(patience))
+	must.OK(t, m.WaitReady(waitTimeout))
 	if got, _ := value(t, native, "k"); got != "first" {
 		t.Errorf("got %q", got)
 	}

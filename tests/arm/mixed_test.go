@@ -21,7 +21,7 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 var arm = flag.String("arm", "", "path of a command that runs the program for linux/arm64")
 
@@ -78,7 +78,7 @@ func TestMixedCluster(t *testing.T) {
 
 		t.Log("a defragmentation returns to pages of 4 KiB")
 		c.Start(t)
-		run(t, to, "defrag", "--command-timeout", patience.String(), "--endpoints", strings.Join(c.Endpoints(), ","))
+		run(t, to, "defrag", "--command-timeout", waitTimeout.String(), "--endpoints", strings.Join(c.Endpoints(), ","))
 		data.check(t, c)
 		c.Kill()
 		wantPageSizes(t, c.Members, 4<<10, 4<<10)
@@ -118,7 +118,7 @@ func TestBackups(t *testing.T) {
 // run returns the output of a command that must succeed.
 func run(t *testing.T, program string, args ...string) string {
 	t.Helper()
-	r := cluster.RunCommand(t, patience, program, args...)
+	r := cluster.RunCommand(t, waitTimeout, program, args...)
 	if r.Code != 0 {
 		t.Fatalf("%s %q: code %d\n%s%s", program, args, r.Code, r.Stdout, r.Stderr)
 	}
@@ -136,7 +136,7 @@ func start(t *testing.T, c *cluster.Cluster, programs ...string) {
 
 func awaitArchived(t *testing.T, m *cluster.Member) {
 	t.Helper()
-	cluster.Eventually(t, patience, func() error {
+	cluster.Eventually(t, waitTimeout, func() error {
 		if !strings.Contains(m.Log(), "wrote a snapshot to the archive") ||
 			m.Metrics(t)["coordd_archive_behind_seconds"].GetMetric()[0].GetGauge().GetValue() != 0 {
 			return errors.New("the archive is behind")
@@ -187,7 +187,7 @@ func newModel(t *testing.T) *model {
 // change makes random puts and deletions, with a compaction in the middle. Values have up to 128 KiB.
 func (d *model) change(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	etcd := c.Etcd(t)
 	leases := []clientv3.LeaseID{clientv3.NoLease, must.Get(etcd.Grant(ctx, 3600))(t).ID}
@@ -211,8 +211,8 @@ func (d *model) change(t *testing.T, c *cluster.Cluster) {
 // check compares each member with the model, and with the others. No member may have needed a repair for that.
 func (d *model) check(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
-	c.SameHash(t, patience)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	c.SameHash(t, waitTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for i, m := range c.Members {
 		got := map[string]pair{}

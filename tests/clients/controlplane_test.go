@@ -26,8 +26,8 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// patience is the longest time that a step of a control plane may take, on a busy machine.
-const patience = 3 * time.Minute
+// waitTimeout is the longest time that a step of a control plane may take, on a busy machine.
+const waitTimeout = 3 * time.Minute
 
 // controlPlane is a kube-apiserver and a kube-controller-manager on three members with mutual TLS.
 type controlPlane struct {
@@ -124,7 +124,7 @@ func (p *controlPlane) stopStore() {
 // leader returns the member that leads.
 func (p *controlPlane) leader() (leader *cluster.Member) {
 	p.t.Helper()
-	cluster.Eventually(p.t, patience, func() error {
+	cluster.Eventually(p.t, waitTimeout, func() error {
 		for i, url := range p.probes {
 			if bytes.Contains(p.call(http.MethodGet, url+"/metrics", "", ""), []byte("\netcd_server_is_leader 1")) {
 				leader = p.store.Members[i]
@@ -255,7 +255,7 @@ func (p *controlPlane) try(ctx context.Context, method, url, accept, body string
 // call repeats try until it succeeds.
 func (p *controlPlane) call(method, url, accept, body string) (response []byte) {
 	p.t.Helper()
-	cluster.Eventually(p.t, patience, func() (err error) {
+	cluster.Eventually(p.t, waitTimeout, func() (err error) {
 		response, err = p.try(p.t.Context(), method, url, accept, body)
 		if method == http.MethodPost && errors.Is(err, errConflict) {
 			return nil // an earlier attempt has created the object

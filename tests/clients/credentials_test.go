@@ -54,7 +54,7 @@ func (o *operator) want(script, pattern string) {
 
 func (o *operator) await(script, pattern string) {
 	o.t.Helper()
-	cluster.Eventually(o.t, patience, func() error { return o.try(script, pattern) })
+	cluster.Eventually(o.t, waitTimeout, func() error { return o.try(script, pattern) })
 }
 
 func TestCredentialsAreRenewedAndRevoked(t *testing.T) {

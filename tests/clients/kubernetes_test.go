@@ -135,7 +135,7 @@ func (p *controlPlane) checkOverrides(second *cluster.Cluster) {
 func (p *controlPlane) scale(replicas int) {
 	p.t.Helper()
 	p.call(http.MethodPatch, deployments+"/d", "", fmt.Sprintf(`{"spec":{"replicas":%d}}`, replicas))
-	cluster.Eventually(p.t, patience, func() error {
+	cluster.Eventually(p.t, waitTimeout, func() error {
 		if n := len(p.list(core + "/pods").Items); n != replicas {
 			return fmt.Errorf("%d pods, want %d", n, replicas)
 		}
@@ -244,7 +244,7 @@ func (w *traffic) state() (written, watched []meta, ended error) {
 func (w *traffic) continues() {
 	w.p.t.Helper()
 	before, _, _ := w.state()
-	cluster.Eventually(w.p.t, patience, func() error {
+	cluster.Eventually(w.p.t, waitTimeout, func() error {
 		if written, watched, ended := w.state(); len(written) < len(before)+5 || !slices.Contains(watched, written[len(before)+4]) {
 			return fmt.Errorf("%d writes after %d, and %d events; last end of the watch: %v", len(written), len(before), len(watched), ended)
 		}
@@ -258,7 +258,7 @@ func (w *traffic) check() {
 	t := w.p.t
 	t.Helper()
 	w.stopWrites()
-	cluster.Eventually(t, patience, func() error {
+	cluster.Eventually(t, waitTimeout, func() error {
 		var stored []meta
 		for _, o := range w.p.list(templates).Items {
 			stored = append(stored, o.Metadata)

@@ -42,7 +42,7 @@ func TestKubernetesTenants(t *testing.T) {
 
 	secret := func(i int) string { return encodeSecret(fmt.Sprint("s", i), make([]byte, secretBytes)) }
 	stored := 0
-	cluster.Eventually(t, patience, func() error {
+	cluster.Eventually(t, waitTimeout, func() error {
 		_, err := shop.try(t.Context(), http.MethodPost, core+"/secrets", protobuf, secret(stored))
 		if text := fmt.Sprint(err); strings.Contains(text, "500 Internal Server Error") && strings.Contains(text, "database space exceeded") &&
 			strings.Contains(text, `"/tenants/shop/" has`) {

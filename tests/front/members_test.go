@@ -32,8 +32,8 @@ func TestMonitors(t *testing.T) {
 			t.Errorf("HEAD %s: %s", path, r.Status)
 		}
 	}
-	cluster.Eventually(t, patience, func() error {
-		if r := cluster.Run(t, patience, "status", "--endpoints", m.ClientURL); r.Code != 2 || !strings.Contains(r.Stdout, "the last attempt has failed on m1") {
+	cluster.Eventually(t, waitTimeout, func() error {
+		if r := cluster.Run(t, waitTimeout, "status", "--endpoints", m.ClientURL); r.Code != 2 || !strings.Contains(r.Stdout, "the last attempt has failed on m1") {
 			return fmt.Errorf("status with failing backups: code %d\n%s", r.Code, r.Stdout)
 		}
 		return nil
@@ -43,7 +43,7 @@ func TestMonitors(t *testing.T) {
 	conn, err := net.Dial("tcp", strings.TrimPrefix(m.ClientURL, "http://"))
 	must.OK(t, err)
 	defer conn.Close()
-	must.OK(t, conn.SetDeadline(time.Now().Add(patience)))
+	must.OK(t, conn.SetDeadline(time.Now().Add(waitTimeout)))
 	_, err = conn.Write([]byte(http2.ClientPreface))
 	frames := http2.NewFramer(conn, conn)
 	must.OK(t, err)
@@ -80,7 +80,7 @@ func TestLogLinesAndRemoval(t *testing.T) {
 		t.Fatalf("the page lists %q", lines)
 	}
 	await := func(m *cluster.Member, line int) {
-		cluster.Eventually(t, patience, func() error {
+		cluster.Eventually(t, waitTimeout, func() error {
 			if !strings.Contains(m.Log(), lines[line][1]) {
 				return fmt.Errorf("the log of %s lacks %s", m.Name, lines[line][1])
 			}
@@ -119,9 +119,9 @@ func TestLogLinesAndRemoval(t *testing.T) {
 	if !has() {
 		t.Fatal("the metrics lack a member")
 	}
-	cluster.Eventually(t, patience, func() error { _, err := c.Native(t, 0).MemberRemove(limited(t), status.Header.MemberId); return err })
+	cluster.Eventually(t, waitTimeout, func() error { _, err := c.Native(t, 0).MemberRemove(limited(t), status.Header.MemberId); return err })
 	await(m, 2)
-	cluster.Eventually(t, patience, func() error { // the removed member may write its line before the others are done
+	cluster.Eventually(t, waitTimeout, func() error { // the removed member may write its line before the others are done
 		if has() {
 			return fmt.Errorf("the metrics still have the removed member %s: %v", id, c.Members[0].Metrics(t))
 		}

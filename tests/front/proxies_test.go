@@ -22,12 +22,12 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 func TestMain(m *testing.M) { cluster.Main(m) }
 
 func limited(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*waitTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -68,7 +68,7 @@ func use(t *testing.T, c *cluster.Cluster, url string, config *tls.Config) {
 	must.OK(t, err)
 	defer native.Close()
 	put := func(value string) {
-		cluster.Eventually(t, patience, func() error { _, err := native.Put(ctx, "a", value); return err })
+		cluster.Eventually(t, waitTimeout, func() error { _, err := native.Put(ctx, "a", value); return err })
 	}
 	put(strings.Repeat("x", 1<<20+1000)) // above nginx's default
 	put("first")

@@ -27,8 +27,8 @@ var (
 const (
 	root        = "../.."
 	lastRelease = "5f84c670"
-	// patience is the time for one script. The processor is emulated.
-	patience = 15 * time.Minute
+	// waitTimeout is the time for one script. The processor is emulated.
+	waitTimeout = 15 * time.Minute
 	// prelude begins each script. retry repeats a command for up to five minutes.
 	prelude = `retry() { local end=$((SECONDS + 300)); until "$@" >/run/retry 2>&1; do [ $SECONDS -lt $end ] || { cat /run/retry; return 1; }; sleep 2; done; }
 trap 'echo "failed: $BASH_COMMAND"' ERR
@@ -100,7 +100,7 @@ func boot(t *testing.T) *machine {
 // result returns the output up to the next line of the agent, and the exit code in that line.
 func (m *machine) result(t *testing.T) (out string, code int) {
 	t.Helper()
-	must.OK(t, m.port.SetDeadline(time.Now().Add(patience)))
+	must.OK(t, m.port.SetDeadline(time.Now().Add(waitTimeout)))
 	for {
 		line, err := m.in.ReadString('\n')
 		if err != nil {
@@ -115,7 +115,7 @@ func (m *machine) result(t *testing.T) (out string, code int) {
 
 func (m *machine) send(t *testing.T, script string) {
 	t.Helper()
-	must.OK(t, m.port.SetDeadline(time.Now().Add(patience)))
+	must.OK(t, m.port.SetDeadline(time.Now().Add(waitTimeout)))
 	_, err := fmt.Fprintln(m.port, base64.StdEncoding.EncodeToString([]byte(prelude+script)))
 	must.OK(t, err)
 }

@@ -24,8 +24,8 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// patience is the longest time that a step may take, on a busy machine.
-const patience = 4 * time.Minute
+// waitTimeout is the longest time that a step may take, on a busy machine.
+const waitTimeout = 4 * time.Minute
 
 // kubernetes is an API server with the controllers that the chart needs.
 type kubernetes struct {
@@ -123,7 +123,7 @@ func (k *kubernetes) must(t *testing.T, method, path, body string, result any) {
 // insist repeats call until it succeeds.
 func (k *kubernetes) insist(t *testing.T, method, path, body string, result any) {
 	t.Helper()
-	cluster.Eventually(t, patience, func() error { return k.call(method, path, body, result) })
+	cluster.Eventually(t, waitTimeout, func() error { return k.call(method, path, body, result) })
 }
 
 // The types below have the fields of Kubernetes' objects that the tests read.

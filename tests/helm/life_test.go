@@ -75,7 +75,7 @@ func scaling(s *site) {
 // checkSecurity checks who is let in, and that a member uses a renewed certificate.
 func (s *site) checkSecurity() {
 	for args, want := range map[string]string{"get greeting": "user name is empty", "get greeting --user root --cert= --key=": "certificate"} {
-		cluster.Eventually(s.t, patience, func() error {
+		cluster.Eventually(s.t, waitTimeout, func() error {
 			if out, err := s.exec("store-0", strings.Fields(args)...); err == nil {
 				s.t.Fatalf("%s has succeeded: %s", args, out)
 			} else if !strings.Contains(out, want) {
@@ -122,7 +122,7 @@ func volumes(s *site) {
 	first := s.serves(3)
 	s.follow("Monitoring")
 	s.follow("Replace a lost volume")
-	cluster.Eventually(s.t, patience, func() error {
+	cluster.Eventually(s.t, waitTimeout, func() error {
 		now, err := s.members()
 		for _, m := range now.Members {
 			if m.Name == "store-1" && !strings.Contains(fmt.Sprint(first.Members), fmt.Sprint(m.ID)) {
@@ -144,7 +144,7 @@ func volumes(s *site) {
 func (s *site) awaitNoMembers() { s.awaitNoPods("app.kubernetes.io/component=member") }
 
 func (s *site) awaitNoPods(selector string) {
-	cluster.Eventually(s.t, patience, func() error {
+	cluster.Eventually(s.t, waitTimeout, func() error {
 		var pods struct{ Items []pod }
 		if err := s.call(http.MethodGet, s.path("pods?labelSelector="+selector), "", &pods); err != nil || len(pods.Items) > 0 {
 			return fmt.Errorf("%d pods: %v", len(pods.Items), err)
@@ -156,7 +156,7 @@ func (s *site) awaitNoPods(selector string) {
 // awaitLog waits for a text in the log of a pod, after an offset.
 func (s *site) awaitLog(name string, offset int, text string) {
 	s.t.Helper()
-	cluster.Eventually(s.t, patience, func() error {
+	cluster.Eventually(s.t, waitTimeout, func() error {
 		if !strings.Contains(s.log(name)[offset:], text) {
 			return fmt.Errorf("%s has not logged %q", name, text)
 		}
@@ -172,7 +172,7 @@ func backups(s *site) {
 	dir, err := s.claimDir("backups-store-0")
 	must.OK(s.t, err)
 	before, _ := filepath.Glob(dir + "/*.db")
-	cluster.Eventually(s.t, patience, func() error {
+	cluster.Eventually(s.t, waitTimeout, func() error {
 		files, _ := filepath.Glob(dir + "/*.db")
 		if len(files) < len(before)+2 { // the next one may have begun before the put
 			return fmt.Errorf("backups: %q", files)
@@ -242,7 +242,7 @@ func plain(s *site) {
 	s.run(secure + " " + stop)
 	s.awaitNoMembers()
 	s.run(upgrade + "--set-json 'offline.args=[]'")
-	cluster.Eventually(s.t, patience, func() error {
+	cluster.Eventually(s.t, waitTimeout, func() error {
 		if now := s.continues(first, 3); strings.Contains(fmt.Sprint(now), "http://") {
 			return fmt.Errorf("a member has its old URL: %+v", now)
 		}

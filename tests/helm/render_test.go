@@ -308,7 +308,7 @@ func TestAlerts(t *testing.T) {
 	must.OK(t, err)
 	write(t, dir+"/rules.yml", string(own))
 	write(t, dir+"/test.yml", strings.ReplaceAll(podAlerts, "JOB", job))
-	if r := cluster.RunCommand(t, patience, promtool, "test", "rules", dir+"/test.yml"); r.Code != 0 {
+	if r := cluster.RunCommand(t, waitTimeout, promtool, "test", "rules", dir+"/test.yml"); r.Code != 0 {
 		t.Error(r.Stdout, r.Stderr)
 	}
 }

@@ -117,7 +117,7 @@ func (s *site) refused(line, want string) {
 
 // shell runs a command of helm. Meanwhile it issues the certificates that the command asks for.
 func (s *site) shell(line string) (string, error) {
-	ctx, cancel := context.WithTimeout(s.t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), 2*waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", "exec "+line)
 	cmd.Dir, cmd.SysProcAttr = s.home, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -181,7 +181,7 @@ func (s *site) kubectl(args []string) (out string) {
 	case "wait pod":
 		s.awaitNoPods(args[3])
 	case "exec -it":
-		cluster.Eventually(s.t, patience, func() (err error) {
+		cluster.Eventually(s.t, waitTimeout, func() (err error) {
 			out, err = s.exec(args[2], args[5:]...)
 			return err
 		})
@@ -237,7 +237,7 @@ func (s *site) members() (now state, err error) {
 func (s *site) settled(n int) (now state) {
 	s.t.Helper()
 	begin := time.Now()
-	cluster.Eventually(s.t, patience, func() error {
+	cluster.Eventually(s.t, waitTimeout, func() error {
 		var set struct {
 			Metadata struct{ Generation int }
 			Status   struct{ ObservedGeneration, Replicas, UpdatedReplicas, ReadyReplicas int }

@@ -58,7 +58,7 @@ func (sh shape) story(s *site) {
 		r.has("etcd", 2)
 		must.OK(s.t, r.runs("etcd", 2))
 	} else {
-		cluster.Eventually(s.t, patience, func() error { return r.runs("coordd", sh.size) })
+		cluster.Eventually(s.t, waitTimeout, func() error { return r.runs("coordd", sh.size) })
 		r.has("etcd", sh.size)
 	}
 	r.replacePods(there[1])
@@ -85,7 +85,7 @@ func (sh shape) story(s *site) {
 	if !sh.probed {
 		r.replacePods(there[1])
 	}
-	cluster.Eventually(s.t, patience, func() error { return r.runs("coordd", sh.size) })
+	cluster.Eventually(s.t, waitTimeout, func() error { return r.runs("coordd", sh.size) })
 	r.has("coordd", sh.size)
 	if sh.bitnami {
 		r.do(r.forLastMember(repair[1]))
@@ -166,7 +166,7 @@ func (r *release) steps(heading string) []string {
 
 // try runs a line in the shell.
 func (r *release) try(line string) (string, error) {
-	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", line)
 	cmd.Dir, cmd.Env, cmd.SysProcAttr = r.home, r.env, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
@@ -191,7 +191,7 @@ func (r *release) do(lines ...string) {
 // insistOn repeats a line until it succeeds, and returns its output.
 func (r *release) insistOn(line string) (out string) {
 	r.t.Helper()
-	cluster.Eventually(r.t, patience, func() (err error) { out, err = r.try(line); return err })
+	cluster.Eventually(r.t, waitTimeout, func() (err error) { out, err = r.try(line); return err })
 	return out
 }
 
@@ -218,7 +218,7 @@ func (r *release) has(value string, n int) {
 func (r *release) runs(program string, n int) error {
 	for i := range n {
 		var p pod
-		cluster.Eventually(r.t, patience, func() error {
+		cluster.Eventually(r.t, waitTimeout, func() error {
 			p = pod{}
 			err := r.call(http.MethodGet, r.path(fmt.Sprint("pods/store-", i)), "", &p)
 			if p.Metadata.DeletionTimestamp != "" {
@@ -237,7 +237,7 @@ func (r *release) runs(program string, n int) error {
 func (r *release) replacePods(step string) {
 	r.t.Helper()
 	steps := strings.Split(step, and)
-	cluster.Eventually(r.t, patience, func() error { r.do(steps[0]); return r.runs("coordd", r.size) })
+	cluster.Eventually(r.t, waitTimeout, func() error { r.do(steps[0]); return r.runs("coordd", r.size) })
 	r.do(steps[1:]...)
 }
 

@@ -46,7 +46,7 @@ func (l longerLeases) Grant(ctx context.Context, ttl int64) (*clientv3.LeaseGran
 type finishingStore struct{ storage.Interface }
 
 func (s finishingStore) Create(ctx context.Context, key string, in, out runtime.Object, ttl uint64) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), waitTimeout)
 	defer cancel()
 	return s.Interface.Create(ctx, key, in, out, ttl)
 }
@@ -99,7 +99,7 @@ func (s *deliveringStore) Create(ctx context.Context, key string, in, out runtim
 	if err := s.Interface.Create(ctx, key, in, out, ttl); err != nil {
 		return err
 	}
-	return cluster.Poll(ctx, patience, func() error {
+	return cluster.Poll(ctx, waitTimeout, func() error {
 		if added.Load() == before {
 			return fmt.Errorf("the watch has no event for the creation of %s", key)
 		}

@@ -35,8 +35,8 @@ import (
 const (
 	// podPrefix is the prefix of the keys in Kubernetes' tests.
 	podPrefix = "/pods/"
-	// patience limits each wait of the adapters.
-	patience = time.Minute
+	// waitTimeout limits each wait of the adapters.
+	waitTimeout = time.Minute
 )
 
 // A store is Kubernetes' store of pods on a cluster, with the hooks that its tests need.
@@ -98,7 +98,7 @@ func requireFeatures(t *testing.T) {
 		}
 		return nil
 	}
-	cluster.Eventually(t, patience, check)
+	cluster.Eventually(t, waitTimeout, check)
 	t.Cleanup(func() { must.OK(t, check()) })
 }
 
@@ -115,7 +115,7 @@ func withCache(t *testing.T, direct storage.Interface, codec runtime.Codec) stor
 		},
 	}))(t)
 	t.Cleanup(cache.Stop)
-	must.OK(t, cache.Wait(target.Ctx(t, patience)))
+	must.OK(t, cache.Wait(target.Ctx(t, waitTimeout)))
 	both := cacher.NewCacheDelegator(cache, direct)
 	t.Cleanup(both.Stop)
 	return both
@@ -136,7 +136,7 @@ func (s *store) compact(ctx context.Context, t *testing.T, resourceVersion strin
 	}
 	// A member serves watches from its own state. After a linearizable read, that includes the compaction.
 	s.cluster.WaitReady()
-	cluster.Eventually(t, patience, func() error {
+	cluster.Eventually(t, waitTimeout, func() error {
 		if s.CompactRevision() != revision {
 			return errors.New("the store has not seen the compaction")
 		}

@@ -29,7 +29,7 @@ func withDir(f func(ctx context.Context, dir string) error) {
 		log.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if err := f(ctx, dir); err != nil {
 		fmt.Println(err)

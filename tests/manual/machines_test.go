@@ -48,7 +48,7 @@ func isolated(t *testing.T) bool {
 		return true
 	}
 	cmd := exec.CommandContext(t.Context(), "unshare", "--map-root-user", "--mount", "--net", "sh", "-ec", networkScript,
-		"sh", os.Args[0], "-test.v", "-test.timeout="+patience.String(), "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$")
+		"sh", os.Args[0], "-test.v", "-test.timeout="+waitTimeout.String(), "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$")
 	cmd.Env = append(os.Environ(), isolatedVariable+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	output, err := cmd.CombinedOutput()

@@ -17,8 +17,8 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// patience is the longest time for a command on a busy machine. One of them compiles the program.
-const patience = 5 * time.Minute
+// waitTimeout is the longest time for a command on a busy machine. One of them compiles the program.
+const waitTimeout = 5 * time.Minute
 
 // step is a command of a page.
 type step struct {
@@ -171,7 +171,7 @@ type process struct {
 func (x *terminal) start(command string) *process {
 	x.t.Helper()
 	p := &process{command: command, dir: x.t.TempDir(), done: make(chan struct{})}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	// The last command of the script replaces the shell, so Pdeathsig applies to it.
 	args := slices.Concat(x.enter, []string{"bash", "-c", command})
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)

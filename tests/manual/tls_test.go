@@ -119,7 +119,7 @@ func checkOnlyTLS(t *testing.T, c *cluster.Cluster, secure *client.Client) {
 	for _, m := range c.Members {
 		for kind, url := range map[string]string{"client": m.ClientURL, "peer": m.PeerURL} {
 			cluster.Eventually(t, cluster.StartLimit, func() error {
-				if r := cluster.Run(t, patience, "endpoint", "status", "--endpoints", url, "--command-timeout", "100ms"); r.Code == 0 {
+				if r := cluster.Run(t, waitTimeout, "endpoint", "status", "--endpoints", url, "--command-timeout", "100ms"); r.Code == 0 {
 					t.Fatalf("%s answers without TLS", url)
 				}
 				for line := range strings.Lines(m.Log()) {

@@ -15,8 +15,8 @@ import (
 func (d *drill) pause(most time.Duration) { time.Sleep(time.Duration(d.rand.Int64N(int64(most)))) }
 
 // within reports whether a condition becomes true in time. It returns right after that.
-func within(patience time.Duration, condition func() bool) bool {
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(time.Millisecond) {
+func within(waitTimeout time.Duration, condition func() bool) bool {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		if condition() {
 			return true
 		}
@@ -37,14 +37,14 @@ func namesIn(dir string) (names []string) {
 // more. That finds the steps of a procedure at any speed.
 func (d *drill) awaitChanges(t *testing.T, dir string, most int) {
 	var before []string
-	now, patience := namesIn(dir), 15*time.Second
+	now, waitTimeout := namesIn(dir), 15*time.Second
 	for range 1 + d.rand.IntN(most) {
 		before = now
-		if !within(patience, func() bool { now = namesIn(dir); return !slices.Equal(now, before) }) {
+		if !within(waitTimeout, func() bool { now = namesIn(dir); return !slices.Equal(now, before) }) {
 			t.Log("after the last change of names")
 			return
 		}
-		patience = 2 * time.Second
+		waitTimeout = 2 * time.Second
 	}
 	t.Logf("after %q came and %q went", without(now, before), without(before, now))
 }

@@ -81,7 +81,7 @@ func (r *run) startLoad() {
 func (r *run) callPatiently(think time.Duration) {
 	caller := r.record.Caller(ourHost, r.ours)
 	r.loop(r.load, think, func(context.Context, *rand.Rand) {
-		ctx, cancel := context.WithTimeout(context.Background(), testbed.Patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testbed.Timeout)
 		defer cancel()
 		if err := caller.Call(ctx); err != nil && !errors.Is(err, errs.ErrResponseGone) {
 			r.record.Violate("our client has failed a call: %v", err)

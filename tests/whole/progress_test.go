@@ -11,9 +11,9 @@ import (
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
-// await repeats try until it succeeds. It ends the seed after testbed.Patience, or after any violation.
+// await repeats try until it succeeds. It ends the seed after testbed.Timeout, or after any violation.
 func (r *run) await(what string, try func(context.Context) error) {
-	for end := time.Now().Add(testbed.Patience); !r.record.Failed(); time.Sleep(200 * time.Millisecond) {
+	for end := time.Now().Add(testbed.Timeout); !r.record.Failed(); time.Sleep(200 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		err := try(ctx)
 		cancel()

@@ -29,9 +29,9 @@ type shardFunc = func(ctx context.Context, shard int) error
 type runs struct {
 	*instance
 	ctx context.Context // no function starts after its end
-	// patience is the time after which a canceled function that still runs is reported.
-	patience time.Duration
-	changed  signal // raised when a run is done, fails or recovers
+	// stopTimeout is the time after which a canceled function that still runs is reported.
+	stopTimeout time.Duration
+	changed     signal // raised when a run is done, fails or recovers
 
 	// The goroutine of the steps changes these under mu, and reads them without it.
 	// A run that is neither active nor idle is stopping.
@@ -48,16 +48,16 @@ type runs struct {
 	running     sync.WaitGroup
 }
 
-func newRuns(ctx context.Context, in *instance, patience time.Duration, changed signal) *runs {
+func newRuns(ctx context.Context, in *instance, stopTimeout time.Duration, changed signal) *runs {
 	return &runs{
-		instance: in,
-		ctx:      ctx,
-		patience: patience,
-		changed:  changed,
-		byShard:  map[int]*run{},
-		active:   map[int]bool{},
-		idle:     groupkeys.Tokens{},
-		failing:  map[int]bool{},
+		instance:    in,
+		ctx:         ctx,
+		stopTimeout: stopTimeout,
+		changed:     changed,
+		byShard:     map[int]*run{},
+		active:      map[int]bool{},
+		idle:        groupkeys.Tokens{},
+		failing:     map[int]bool{},
 	}
 }
 
@@ -214,9 +214,9 @@ func (rs *runs) work(shard int, r *run) {
 func (rs *runs) reportIfStuck(shard int, r *run) (returned func()) {
 	busy, returned := context.WithCancel(context.Background())
 	context.AfterFunc(r.ctx, func() {
-		if backoff.Sleep(busy, rs.patience) == nil {
+		if backoff.Sleep(busy, rs.stopTimeout) == nil {
 			rs.report(fmt.Errorf("shard %d still runs %v after its context has ended: "+
-				"let its function return, or restart the process", shard, rs.patience))
+				"let its function return, or restart the process", shard, rs.stopTimeout))
 		}
 	})
 	return returned

@@ -15,8 +15,8 @@ import (
 // maxBatch is the number of claims in one transaction, unless the cluster permits fewer.
 const maxBatch = 100
 
-// wavePatience is the time for which slow functions delay the next wave of stops.
-const wavePatience = 200 * time.Millisecond
+// waveTimeout is the time for which slow functions delay the next wave of stops.
+const waveTimeout = 200 * time.Millisecond
 
 // steps brings the keys and the functions of one session in line with the view. Only one goroutine
 // uses it.
@@ -143,7 +143,7 @@ func (s *steps) stopSurplus(p plan) {
 	case p.share == 0: // if the count changes, all shards wait for the last of these
 		s.runs.shrink(0)
 	case len(s.runs.idle) > 0 || p.free >= maxBatch:
-	case active == len(s.runs.byShard) || s.passed(s.wave, wavePatience):
+	case active == len(s.runs.byShard) || s.passed(s.wave, waveTimeout):
 		s.runs.shrink(max(p.share, active-maxBatch))
 		s.wave = time.Now()
 		s.runs.changed.raise() // the next step arranges the next wave

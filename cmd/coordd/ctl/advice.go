@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -49,9 +49,9 @@ func (cn *connection) blameDNS(err error) string {
 		endpoints = []string{call.Endpoint}
 		unanswered = unanswered || status.Code(call.Err) == codes.Unavailable
 	}
-	d := patience.System.Slowest(endpoints...)
+	d := nettimeout.System.Slowest(endpoints...)
 	tookMost := d.Took >= cn.commandTimeout*9/10
-	if !unanswered || d.Name == "" || !tookMost && (!d.Unanswered || d.Took < patience.Slow) {
+	if !unanswered || d.Name == "" || !tookMost && (!d.Unanswered || d.Took < nettimeout.Slow) {
 		return ""
 	}
 	return "DNS is slow on this machine: " + doctor.DescribeLookup(d) +

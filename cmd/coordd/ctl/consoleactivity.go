@@ -13,8 +13,8 @@ import (
 	"github.com/coordd/coordd/client"
 )
 
-// activityPatience is the time that a member has for its response after it has counted.
-const activityPatience = 3 * time.Second
+// activityTimeout is the time that a member has for its response after it has counted.
+const activityTimeout = 3 * time.Second
 
 // steadyActivity is a connection that asks the same endpoint for its activity until that endpoint
 // fails. Each member counts only its own calls, so the figures of several cannot form one series.
@@ -34,7 +34,7 @@ func (s *steadyActivity) Invoke(ctx context.Context, method string, req, resp an
 	endpoints, d := s.client.Endpoints(), time.Duration(r.DurationMs)*time.Millisecond
 	for range endpoints {
 		n := s.failures.Load()
-		call, cancel := context.WithTimeout(ctx, d+activityPatience)
+		call, cancel := context.WithTimeout(ctx, d+activityTimeout)
 		var counts *coorddpb.ActivityResponse
 		counts, err = s.client.Activity(call, endpoints[n%int64(len(endpoints))], d, int(r.PrefixDepth))
 		cancel()

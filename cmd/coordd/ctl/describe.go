@@ -19,7 +19,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/internal/base/certexpiry"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/operator/doctor"
 )
 
@@ -81,7 +81,7 @@ func (s *settings) describeAll(ctx context.Context, target time.Duration, wait f
 			answers[i].Endpoint = endpoint
 			answers[i].Description = d
 			answers[i].Err = s.diagnosticError(err)
-			answers[i].Lookup = patience.System.Slowest(endpoint)
+			answers[i].Lookup = nettimeout.System.Slowest(endpoint)
 			done <- i
 		}()
 	}
@@ -91,7 +91,7 @@ func (s *settings) describeAll(ctx context.Context, target time.Duration, wait f
 	described := false
 	for range answers {
 		if d := answers[<-done].Description; d != nil {
-			waiting, cancel := patience.WithTimeoutFor(asking, begin, time.Since(begin)+wait(d), s.endpoints...)
+			waiting, cancel := nettimeout.WithTimeoutFor(asking, begin, time.Since(begin)+wait(d), s.endpoints...)
 			defer cancel()
 			context.AfterFunc(waiting, stop)
 			described = true
@@ -111,7 +111,7 @@ func undescribed(answers []doctor.Answer) error {
 		return !errors.Is(a.Err, context.DeadlineExceeded) && !strings.Contains(fmt.Sprint(a.Err), "dial tcp")
 	}
 	err := answers[0].Err
-	lacksDNS := answers[0].Lookup.Unanswered && answers[0].Lookup.Took >= patience.Slow // then the members may all run
+	lacksDNS := answers[0].Lookup.Unanswered && answers[0].Lookup.Took >= nettimeout.Slow // then the members may all run
 	if len(answers) == 1 || lacksDNS || slices.ContainsFunc(answers, answered) {
 		return err
 	}
@@ -125,23 +125,24 @@ func undescribed(answers []doctor.Answer) error {
 }
 
 const (
-	// leaderPatience is the time for which summarize waits for an endpoint that sees a leader.
-	leaderPatience = 1500 * time.Millisecond
-	// otherPatience is the time for which it then waits for the other endpoints, which may be of another cluster.
-	otherPatience = 300 * time.Millisecond
+	// leaderTimeout is the time for which summarize waits for an endpoint that sees a leader.
+	leaderTimeout = 1500 * time.Millisecond
+	// otherEndpointsTimeout is the time for which it then waits for the other endpoints, which may be of another
+	// cluster.
+	otherEndpointsTimeout = 300 * time.Millisecond
 )
 
 // summarize returns the state of the cluster, and the endpoint that has described it. It prefers an
 // endpoint that sees a leader, because the others may be cut off. With a target, see describe, it
 // also waits for the reports that the first endpoint lacks.
 func (s *settings) summarize(ctx context.Context, target time.Duration) (sum doctor.Summary, endpoint string, err error) {
-	deadline := time.Now().Add(leaderPatience)
+	deadline := time.Now().Add(leaderTimeout)
 	answers, err := s.describeAll(ctx, target, func(d *coorddpb.DescribeResponse) time.Duration {
 		lacks := slices.ContainsFunc(d.Members, func(m *coorddpb.MemberDescription) bool { return m.Report == nil })
 		if doctor.Summarize(d).Condition == doctor.Unavailable || target > 0 && lacks {
 			return time.Until(deadline)
 		}
-		return otherPatience
+		return otherEndpointsTimeout
 	})
 	if err != nil {
 		answers = nil

@@ -21,15 +21,15 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/operator/servicelist"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
-// doctorPatience is the time for which doctor waits for further endpoints. A starting member needs
+// doctorTimeout is the time for which doctor waits for further endpoints. A starting member needs
 // almost two seconds.
-const doctorPatience = 3 * time.Second
+const doctorTimeout = 3 * time.Second
 
 func newDoctor(s *settings) *cobra.Command {
 	var dir datadir.Dir
@@ -70,13 +70,13 @@ func newDoctor(s *settings) *cobra.Command {
 
 // describeForDoctor returns the answers of all endpoints.
 func (s *settings) describeForDoctor(ctx context.Context) ([]doctor.Answer, error) {
-	deadline := time.Now().Add(doctorPatience)
+	deadline := time.Now().Add(doctorTimeout)
 	return s.describeAll(ctx, 0, func(*coorddpb.DescribeResponse) time.Duration { return time.Until(deadline) })
 }
 
 func (s *settings) examineCluster(cmd *cobra.Command, prefix string) error {
 	answers, err := s.describeForDoctor(cmd.Context())
-	if err == nil && doctor.AwaitsLookup(answers) && backoff.Sleep(cmd.Context(), patience.Slow) == nil {
+	if err == nil && doctor.AwaitsLookup(answers) && backoff.Sleep(cmd.Context(), nettimeout.Slow) == nil {
 		answers, err = s.describeForDoctor(cmd.Context())
 	}
 	if err != nil {

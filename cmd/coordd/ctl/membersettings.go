@@ -13,13 +13,13 @@ import (
 	"github.com/coordd/coordd/internal/operator/doctor"
 )
 
-// settingsPatience is the longest time for which a change of members waits for their settings.
-const settingsPatience = time.Second
+// settingsTimeout is the longest time for which a change of members waits for their settings.
+const settingsTimeout = time.Second
 
 // beforeChange returns the description of the cluster, or nil if the endpoint gives none, as etcd does. It is read
 // before a change of members, because the change may remove the endpoint.
 func (s *settings) beforeChange(ctx context.Context, c *client.Client) *coorddpb.DescribeResponse {
-	ctx, cancel := context.WithTimeout(ctx, min(settingsPatience, s.commandTimeout/5))
+	ctx, cancel := context.WithTimeout(ctx, min(settingsTimeout, s.commandTimeout/5))
 	defer cancel()
 	d, _ := c.Describe(ctx, "")
 	return d

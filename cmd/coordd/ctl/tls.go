@@ -9,7 +9,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -107,7 +107,7 @@ func (cn *connection) adviseTLS(endpoint, text string) error {
 // probeTLS reports whether the server at an endpoint responds to a TLS handshake, and whether a secret
 // has issued its certificate.
 func (cn *connection) probeTLS(endpoint string) (hasTLS, hasSecret bool) {
-	ctx, cancel := patience.WithTimeout(context.Background(), cn.dialTimeout)
+	ctx, cancel := nettimeout.WithTimeout(context.Background(), cn.dialTimeout)
 	defer cancel()
 	if strings.HasPrefix(endpoint, "unix:") || strings.HasPrefix(endpoint, "unixs:") {
 		return false, false
@@ -116,7 +116,7 @@ func (cn *connection) probeTLS(endpoint string) (hasTLS, hasSecret bool) {
 	if _, _, err := net.SplitHostPort(address); err != nil {
 		address = net.JoinHostPort(strings.Trim(address, "[]"), "2379")
 	}
-	raw, err := patience.Dial(ctx, "tcp", address)
+	raw, err := nettimeout.Dial(ctx, "tcp", address)
 	if err != nil {
 		return false, false
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/cmd/coordd/internal/top"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/operator/doctor"
 )
 
@@ -98,7 +98,7 @@ func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
 		}
 		used, clients[i] = append(used, strings.Join(endpoints, ",")), c
 		asking.Go(func() {
-			limited, cancel := patience.WithTimeoutFor(ctx, time.Now(), m.interval+m.dialTimeout, endpoints...)
+			limited, cancel := nettimeout.WithTimeoutFor(ctx, time.Now(), m.interval+m.dialTimeout, endpoints...)
 			defer cancel()
 			result.Activity, result.Err = m.ask(limited, c, member, depth)
 		})

@@ -17,7 +17,7 @@ func TestStatusWithOtherEndpoints(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.start("other", "other")
 		l.found("m1", "m2", "m3")
-		l.admit["other:2379"], l.admit["m3:2379"] = otherPatience/2, time.Hour
+		l.admit["other:2379"], l.admit["m3:2379"] = otherEndpointsTimeout/2, time.Hour
 		l.want("status --endpoints m1:2379,other:2379", 2, "is degraded", "Findings: different-clusters")
 		for _, endpoints := range []string{"gone:2379,m1:2379", "m3:2379,m2:2379"} {
 			begin := time.Now()

@@ -72,7 +72,7 @@ func (r *retries) wait(ctx context.Context, err error) error {
 	}
 	if r.pause == 0 {
 		if r.since = time.Now(); err == errSilent {
-			r.since = r.since.Add(-Patience)
+			r.since = r.since.Add(-StallTimeout)
 		}
 	}
 	r.pause = min(max(2*r.pause, firstRetryPause), maxRetryPause)

@@ -9,22 +9,22 @@ import (
 	"github.com/coordd/coordd/internal/disk/watchdog"
 )
 
-// Patience is the time for which a store may make no progress with a request.
-const Patience = 30 * time.Second
+// StallTimeout is the time for which a store may make no progress with a request.
+const StallTimeout = 30 * time.Second
 
-var errSilent = fmt.Errorf("the store has made no progress for %v", Patience)
+var errSilent = fmt.Errorf("the store has made no progress for %v", StallTimeout)
 
 type watchdogKey struct{}
 
-// newWatchdog returns a watchdog that ends a request after [Patience] without progress.
+// newWatchdog returns a watchdog that ends a request after [StallTimeout] without progress.
 func newWatchdog(ctx context.Context) *watchdog.Watchdog {
-	w := watchdog.Start(ctx, errSilent, func(quiet time.Duration) bool { return quiet >= Patience })
+	w := watchdog.Start(ctx, errSilent, func(quiet time.Duration) bool { return quiet >= StallTimeout })
 	w.Ctx = context.WithValue(w.Ctx, watchdogKey{}, w)
 	return w
 }
 
 // Progress records that the call of a [Store] with this context has advanced without a result, as
-// with an empty page of a listing. The next step may take [Patience] and the extra time.
+// with an empty page of a listing. The next step may take [StallTimeout] and the extra time.
 func Progress(ctx context.Context, extra time.Duration) {
 	if w, ok := ctx.Value(watchdogKey{}).(*watchdog.Watchdog); ok && ctx.Err() == nil {
 		w.Feed(extra)

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
 // Address is where a question goes.
@@ -56,7 +56,7 @@ func All[To, V any](ctx context.Context, limit time.Duration, to []To, question 
 	var asking sync.WaitGroup
 	for i, one := range to {
 		asking.Go(func() {
-			ctx, cancel := patience.WithTimeout(ctx, limit)
+			ctx, cancel := nettimeout.WithTimeout(ctx, limit)
 			defer cancel()
 			value, err := question(ctx, one)
 			answers[i] = Answer[To, V]{one, value, err}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -101,7 +101,7 @@ func TestReplaceInfo(t *testing.T) {
 }
 
 // slowDNS answers after 5 s.
-type slowDNS struct{ patience.Resolver }
+type slowDNS struct{ nettimeout.Resolver }
 
 func (slowDNS) LookupIPAddr(ctx context.Context, _ string) ([]net.IPAddr, error) {
 	_, err := after(ctx, 5*time.Second)
@@ -111,7 +111,7 @@ func (slowDNS) LookupIPAddr(ctx context.Context, _ string) ([]net.IPAddr, error)
 // Slow DNS does not make a member look silent, and gives no other member more time.
 func TestAllDoesNotCountDNS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		names := &patience.Names{Resolver: slowDNS{}}
+		names := &nettimeout.Names{Resolver: slowDNS{}}
 		delays := map[string]time.Duration{"name": time.Second, "::1": 3 * time.Second}
 		got := All(t.Context(), 2*time.Second, []string{"name", "::1"}, func(ctx context.Context, host string) (time.Duration, error) {
 			if _, err := names.LookupHost(ctx, host); err != nil {

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 )
@@ -70,7 +70,7 @@ func Respell(ctx context.Context, r Resolver, name, cluster string, advertised [
 
 // sameHost reports whether two hosts have an address in common.
 func sameHost(ctx context.Context, r Resolver, x, y string) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*patience.Longest)
+	ctx, cancel := context.WithTimeout(ctx, 2*nettimeout.Longest)
 	defer cancel()
 	a, errA := r.LookupNetIP(ctx, "ip", x)
 	b, errB := r.LookupNetIP(ctx, "ip", y)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
 )
@@ -97,11 +97,11 @@ func (m *Machine) askAll(ctx context.Context, sources []*Source) ([]peer, error)
 // askOne asks at one address. It returns an error if no member with usable data runs there.
 func (m *Machine) askOne(ctx context.Context, to ask.Address) (peer, error) {
 	info := func(confirmed bool) (*peerpb.InfoResponse, error) {
-		ctx, cancel := patience.WithTimeout(ctx, answerTime)
+		ctx, cancel := nettimeout.WithTimeout(ctx, answerTime)
 		defer cancel()
 		return m.Network.Info(ctx, to, &peerpb.InfoRequest{Confirmed: confirmed})
 	}
-	limited, cancel := patience.WithTimeout(ctx, answerTime)
+	limited, cancel := nettimeout.WithTimeout(ctx, answerTime)
 	defer cancel()
 	if m.Listens != nil && !m.Listens(limited, to) {
 		return peer{}, fmt.Errorf("nothing listens at %s", to.URL)
@@ -123,7 +123,7 @@ func (m *Machine) askOne(ctx context.Context, to ask.Address) (peer, error) {
 
 // lacksData reports whether the process at an address waits without data, or with damaged ones.
 func (m *Machine) lacksData(ctx context.Context, to ask.Address) bool {
-	ctx, cancel := patience.WithTimeout(ctx, answerTime)
+	ctx, cancel := nettimeout.WithTimeout(ctx, answerTime)
 	defer cancel()
 	answer, err := m.Network.Found(ctx, to, &peerpb.FoundRequest{})
 	return err == nil && answer.ClusterId == 0 || errtext.WaitsForArchive(err) || errtext.WaitsWithDamage(err)

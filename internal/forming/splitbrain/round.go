@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
 // Address is where a question goes.
@@ -112,7 +112,7 @@ func (det *Detector) round(ctx context.Context) []answer {
 
 // resolve returns the addresses in the settings, and publishes them for the peer info.
 func (det *Detector) resolve(ctx context.Context) []Address {
-	ctx, cancel := patience.WithTimeout(ctx, det.timeout())
+	ctx, cancel := nettimeout.WithTimeout(ctx, det.timeout())
 	defer cancel()
 	all := det.o.Configured(ctx)
 	next := *det.state.Load()
@@ -153,7 +153,7 @@ func (det *Detector) ask(ctx context.Context, f facts, q question) answer {
 }
 
 func (det *Detector) askOnce(ctx context.Context, to Address, r *peerpb.InfoRequest) (*peerInfo, error) {
-	ctx, cancel := patience.WithTimeout(ctx, det.timeout())
+	ctx, cancel := nettimeout.WithTimeout(ctx, det.timeout())
 	defer cancel()
 	return det.o.Ask(ctx, to, r)
 }

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
 // This file turns what the archive shows of successors into answers.
@@ -40,11 +40,11 @@ func (det *Detector) Noted(successors []Successor) {
 
 // awaitArchive waits for the first call of Noted, unless the cluster of this member already has a leader.
 func (det *Detector) awaitArchive(ctx context.Context, answers []answer) {
-	rest := archiveWait - time.Since(det.began) + patience.System.Waited(det.began, patience.AnyName)
+	rest := archiveWait - time.Since(det.began) + nettimeout.System.Waited(det.began, nettimeout.AnyName)
 	if own, _ := det.facts(answers).sides(); det.o.Archive == "" || det.admitted || rest <= 0 || own.has(hasLeader) {
 		return
 	}
-	limited, cancel := patience.WithTimeoutFor(ctx, time.Now(), rest, patience.AnyName)
+	limited, cancel := nettimeout.WithTimeoutFor(ctx, time.Now(), rest, nettimeout.AnyName)
 	defer cancel()
 	select {
 	case <-det.archiveListed:

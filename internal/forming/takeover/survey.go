@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
@@ -52,7 +52,7 @@ func (s *survey) answers(ctx context.Context, urls []string) []answer {
 // ask asks one address until ctx ends.
 func (s *survey) ask(ctx context.Context, url string) {
 	for ctx.Err() == nil {
-		limited, cancel := patience.WithTimeout(ctx, answerTime)
+		limited, cancel := nettimeout.WithTimeout(ctx, answerTime)
 		peerInfo, err := s.network.Info(limited, url)
 		cancel()
 		a := newAnswer(url, peerInfo, err)

@@ -557,11 +557,11 @@ func TestSlowHistory(t *testing.T) {
 		s.put("b")
 	}
 	s.put("a/key")
-	history := func(pass int, patience time.Duration) historyPage {
+	history := func(pass int, timeout time.Duration) historyPage {
 		h := New(Config{Conn: &stallingConn{s.node.Conn(), pass}}).(*handler)
 		v := h.newVisit(httptest.NewRequest(http.MethodPost, "/", nil))
 		defer v.meter.close()
-		v.giveUp = v.begin.Add(patience)
+		v.giveUp = v.begin.Add(timeout)
 		p, err := v.history(testnode.Context(t), &query{Key: []byte("a/"), Prefix: true})
 		must.OK(t, err)
 		return p.(historyPage)

@@ -127,7 +127,7 @@ func (u *catchUp) progress() string {
 		return fmt.Sprintf("%s has checked and indexed a snapshot of %s for %s.", name, size(u.SnapshotBytes), lasts)
 	}
 	lag := u.c.lag(u.m)
-	text := fmt.Sprintf("%s lacks %d entries, some of which were committed more than %s ago", name, lag, Span(patience))
+	text := fmt.Sprintf("%s lacks %d entries, some of which were committed more than %s ago", name, lag, Span(stuckAfter))
 	if applies, commits, ok := u.entryRates(); ok && applies > commits {
 		text += fmt.Sprintf(". It gains %.0f a second%s", applies-commits, remaining(float64(lag), applies-commits))
 	}
@@ -154,7 +154,7 @@ func (u *catchUp) speed() float64 {
 
 // perSecond returns the recent growth of a counter of m, or 0 if m has only just started.
 func perSecond[N int64 | uint64](m *member, counter func(*coorddpb.Sample) N) float64 {
-	earlier := m.before(patience)
+	earlier := m.before(stuckAfter)
 	if earlier == nil {
 		return 0
 	}
@@ -164,7 +164,7 @@ func perSecond[N int64 | uint64](m *member, counter func(*coorddpb.Sample) N) fl
 // entryRates returns the entries per second that the member applies, and that the cluster commits. ok is false
 // unless the member has got only entries for long enough.
 func (u *catchUp) entryRates() (applies, commits float64, ok bool) {
-	earlier := u.m.before(patience)
+	earlier := u.m.before(stuckAfter)
 	if earlier == nil || earlier.IncomingBytes > 0 || u.Snapshots > 0 && u.PhaseMs < earlier.AgeMs {
 		return 0, 0, false
 	}
@@ -194,7 +194,7 @@ func (u *catchUp) obstacle() *obstacle {
 func (u *catchUp) fails() *obstacle {
 	name, leader := u.m.name, u.c.leader.name
 	switch {
-	case u.Failures == 0 || u.Phase != coorddpb.CatchUp_WAITING && millis(u.PhaseMs) >= patience:
+	case u.Failures == 0 || u.Phase != coorddpb.CatchUp_WAITING && millis(u.PhaseMs) >= stuckAfter:
 	case u.NoRoom:
 		return &obstacle{"snapshot-no-room",
 			fmt.Sprintf("%s has no room for a snapshot: %s", name, sentence(u.Error)) + u.m.oldFiles(),
@@ -211,7 +211,7 @@ func (u *catchUp) fails() *obstacle {
 
 // stuck returns the obstacle of a transfer that stands still.
 func (u *catchUp) stuck() *obstacle {
-	name, leader, now, earlier := u.m.name, u.c.leader.name, u.m.now(), u.m.before(patience)
+	name, leader, now, earlier := u.m.name, u.c.leader.name, u.m.now(), u.m.before(stuckAfter)
 	switch {
 	case u.Phase == coorddpb.CatchUp_CHECKING && u.overdue():
 		return &obstacle{"transfer-stuck",
@@ -243,7 +243,7 @@ func (u *catchUp) throttled() *obstacle {
 // snapshot than before it.
 func (u *catchUp) tooSlow() *obstacle {
 	speed, writes := u.speed(), perSecond(u.c.leader, (*coorddpb.Sample).GetAppliedBytes)
-	if speed == 0 || speed >= writes || millis(u.PhaseMs) < patience {
+	if speed == 0 || speed >= writes || millis(u.PhaseMs) < stuckAfter {
 		return nil
 	}
 	name, leader := u.m.name, u.c.leader.name

@@ -11,8 +11,8 @@ import (
 	"github.com/coordd/coordd/internal/base/errtext"
 )
 
-// patience is the time for which something must last before it counts as stuck.
-const patience = 10 * time.Second
+// stuckAfter is the time for which something must last before it counts as stuck.
+const stuckAfter = 10 * time.Second
 
 // cluster is a description with what follows directly from it.
 type cluster struct {
@@ -118,7 +118,7 @@ func (c *cluster) serves() bool {
 // behind reports whether m still lacks entries that were committed some time ago. The difference of
 // the current indexes would depend on the load.
 func (c *cluster) behind(m *member) bool {
-	return m.Report != nil && c.leader != nil && m.now().GetAppliedIndex() < c.leader.before(patience).GetCommitIndex()
+	return m.Report != nil && c.leader != nil && m.now().GetAppliedIndex() < c.leader.before(stuckAfter).GetCommitIndex()
 }
 
 // follows reports whether m has answered, is connected with the leader, and can apply entries. There must be a leader.

@@ -5,18 +5,18 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	lookups "github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
 // lookup returns the slowest look-up of the member.
-func (m *member) lookup() lookups.Delay {
+func (m *member) lookup() nettimeout.Delay {
 	l := m.Report.GetSlowLookup()
-	return lookups.Delay{Name: l.GetName(), Took: millis(l.GetTookMs()), Unanswered: l.GetUnanswered()}
+	return nettimeout.Delay{Name: l.GetName(), Took: millis(l.GetTookMs()), Unanswered: l.GetUnanswered()}
 }
 
 // slowDNS reports members that wait for their name servers.
 func (e *exam) slowDNS() {
-	slow := e.those(func(m *member) bool { return m.lookup().Took >= lookups.Slow })
+	slow := e.those(func(m *member) bool { return m.lookup().Took >= nettimeout.Slow })
 	if len(slow) == 0 {
 		return
 	}
@@ -29,7 +29,7 @@ func (e *exam) slowDNS() {
 
 // slowOwnDNS reports that this process has waited for the name of an endpoint.
 func (e *exam) slowOwnDNS(answers []Answer) {
-	i := slices.IndexFunc(answers, func(a Answer) bool { return a.Lookup.Took >= lookups.Slow })
+	i := slices.IndexFunc(answers, func(a Answer) bool { return a.Lookup.Took >= nettimeout.Slow })
 	if i < 0 {
 		return
 	}
@@ -40,14 +40,14 @@ func (e *exam) slowOwnDNS(answers []Answer) {
 }
 
 // DescribeLookup returns a part of a sentence about a slow look-up.
-func DescribeLookup(d lookups.Delay) string {
+func DescribeLookup(d nettimeout.Delay) string {
 	if d.Unanswered {
 		return fmt.Sprintf("the look-up of %s had no result after %.1f s", d.Name, d.Took.Seconds())
 	}
 	return fmt.Sprintf("the look-up of %s took %.1f s", d.Name, d.Took.Seconds())
 }
 
-func checkNameServers(where string, d lookups.Delay) Step {
+func checkNameServers(where string, d nettimeout.Delay) Step {
 	return Step{Text: fmt.Sprintf("On %s, check that each name server in /etc/resolv.conf answers for %s. "+
 		"Usually the first one is down: fix or replace it. No restart is needed.", where, d.Name)}
 }
@@ -57,7 +57,7 @@ func checkNameServers(where string, d lookups.Delay) Step {
 func AwaitsLookup(answers []Answer) bool {
 	undecided := func(m *coorddpb.MemberDescription) bool {
 		l := m.GetReport().GetSlowLookup()
-		return l.GetUnanswered() && millis(l.GetTookMs()) < lookups.Slow
+		return l.GetUnanswered() && millis(l.GetTookMs()) < nettimeout.Slow
 	}
 	return slices.ContainsFunc(answers, func(a Answer) bool { return slices.ContainsFunc(a.Description.GetMembers(), undecided) })
 }

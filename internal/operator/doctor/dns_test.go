@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	lookups "github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
 func TestSlowDNSOfTheCommand(t *testing.T) {
-	slow := lookups.Delay{Name: "a.test", Took: 5 * time.Second, Unanswered: true}
+	slow := nettimeout.Delay{Name: "a.test", Took: 5 * time.Second, Unanswered: true}
 	found := Examine([]Answer{{Endpoint: "a.test:2379", Err: context.DeadlineExceeded, Lookup: slow}}, nil)
 	if len(found) != 2 || !strings.Contains(found[0].Next[0].Text, "Fix DNS on this machine") ||
 		found[1].Seen != "DNS is slow on the machine of this command: the look-up of a.test had no result after 5.0 s." {

@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
-	lookups "github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
 // Severity is how soon a finding needs an operator.
@@ -57,7 +57,7 @@ type Answer struct {
 	Description *coorddpb.DescribeResponse // nil after an error
 	Err         error
 	// Lookup is the delay of DNS for the endpoint's name, on the machine that has asked.
-	Lookup lookups.Delay
+	Lookup nettimeout.Delay
 	// Time is the time of the answer, on that machine.
 	Time time.Time
 	// Expiring lists the certificates in the endpoint's chain that expire soon.
@@ -243,7 +243,7 @@ func (e *exam) silentEndpoints(answers []Answer) {
 			advice := "Start its member, or remove it from the endpoints of your clients."
 			if isNew {
 				advice = "Its member runs. Wait until it has caught up, and ask the other members for its progress."
-			} else if a.Lookup.Unanswered && a.Lookup.Took >= lookups.Slow {
+			} else if a.Lookup.Unanswered && a.Lookup.Took >= nettimeout.Slow {
 				advice = "Its member may run. Fix DNS on this machine, or increase --command-timeout."
 			} else if aboutTLS(fmt.Sprint(a.Err)) {
 				advice = "Correct --cert-file and --trusted-ca-file of its member, or the certificates of this command (docs/tls.md)."

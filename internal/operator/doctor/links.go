@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	lookups "github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
 // outage is a running member with its failed connections. One fault, such as a firewall, breaks
@@ -154,7 +154,7 @@ func linkAdvice(why string, from, to *member) string {
 		return fmt.Sprintf("Correct the peer certificates and CAs of %s and %s (docs/tls.md). "+
 			"Members read changed files without a restart. "+
 			"Also check --peer-cert-allowed-cn, which takes effect only after a restart.", from.name, to.name)
-	case from.lookup().Took >= lookups.Slow && has("lookup ", "timeout", "no answer", "not open yet"):
+	case from.lookup().Took >= nettimeout.Slow && has("lookup ", "timeout", "no answer", "not open yet"):
 		return fmt.Sprintf("DNS is slow on the machine of %s: fix that first. Then check the route and the firewalls to %s.", from.name, to.name)
 	case has("no such host", "lookup "):
 		return fmt.Sprintf("Make the host name in that address resolve on the machine of %s.", from.name)

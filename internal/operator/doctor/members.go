@@ -228,7 +228,7 @@ func (e *exam) progress() {
 		return
 	}
 	for _, m := range e.members {
-		r, now, earlier, u := m.Report, m.now(), m.before(patience), e.catchUp(m)
+		r, now, earlier, u := m.Report, m.now(), m.before(stuckAfter), e.catchUp(m)
 		if !e.follows(m) || e.cutOff(m) {
 			continue // another finding has the cause
 		}

@@ -257,7 +257,7 @@ func (e *exam) clients() {
 	for _, m := range e.members {
 		top := e.at(m.Member.GetClientURLs(), "top")
 		// A new watcher is behind while it reads the history.
-		if earlier := m.before(patience); earlier != nil &&
+		if earlier := m.before(stuckAfter); earlier != nil &&
 			!slices.ContainsFunc(m.within(millis(earlier.AgeMs)), func(s *coorddpb.Sample) bool { return s.SlowWatchers == 0 }) {
 			e.add("slow-watchers", Advice, fmt.Sprintf("On %s, %d of %d watchers are behind, and some have been for %s.%s", m.name, m.now().SlowWatchers, m.now().Watchers, Span(millis(earlier.AgeMs)), m.slowClients()),
 				"Their clients read events more slowly than they happen. A compaction cancels a watcher that is behind it.",

@@ -165,7 +165,7 @@ func (e *exam) freeSpace() {
 // history reports data that grow because nobody compacts them.
 func (e *exam) history() {
 	m := e.leader
-	if m == nil || m.before(patience) == nil || m.Report.GetSpace().GetAutoCompaction() {
+	if m == nil || m.before(stuckAfter) == nil || m.Report.GetSpace().GetAutoCompaction() {
 		return
 	}
 	oldest, now := m.Report.Samples[0], m.now()

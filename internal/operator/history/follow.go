@@ -15,9 +15,9 @@ const (
 	// that grows from firstPause to lastPause.
 	firstPause = 2 * time.Millisecond
 	lastPause  = 100 * time.Millisecond
-	// patience is the number of timeouts for which a watch may be silent while the cluster answers
+	// maxSilentTimeouts is the number of timeouts for which a watch may be silent while the cluster answers
 	// reads. A server needs that time to search a long history for keys that rarely change.
-	patience = 12
+	maxSilentTimeouts = 12
 	// bufferBytes limits the events that the client keeps for a watch.
 	bufferBytes = 16 << 20
 )
@@ -84,7 +84,7 @@ func (f *Follower) next(ctx context.Context) (*client.WatchResponse, error) {
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return resp, err
 		}
-		if time.Since(begin)/patience > f.keys.Timeout {
+		if time.Since(begin)/maxSilentTimeouts > f.keys.Timeout {
 			return nil, fmt.Errorf("the cluster answers reads, but has not answered a watch for %v: %w", time.Since(begin).Round(time.Second), err)
 		}
 		if time.Since(checked) > f.keys.Timeout {

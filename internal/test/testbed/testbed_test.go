@@ -121,7 +121,7 @@ func TestWaitsEnd(t *testing.T) {
 		} {
 			begin := time.Now()
 			go wait()
-			if got := <-f.failure; !strings.Contains(got, want) || time.Since(begin).Round(time.Second) != Patience {
+			if got := <-f.failure; !strings.Contains(got, want) || time.Since(begin).Round(time.Second) != Timeout {
 				t.Errorf("%q after %v, want %q", got, time.Since(begin), want)
 			}
 		}

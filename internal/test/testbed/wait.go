@@ -7,24 +7,24 @@ import (
 	"time"
 )
 
-// Patience is the longest time to wait for an event that must come.
-const Patience = time.Minute
+// Timeout is the longest time to wait for an event that must come.
+const Timeout = time.Minute
 
 // The pause between two tries begins at firstPause and doubles up to longestPause.
 const firstPause, longestPause = time.Millisecond, 16 * time.Millisecond
 
 // Context returns a context for the calls of a test. It ends in the cleanup of the test, or after
-// [Patience].
+// [Timeout].
 func Context(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// Eventually calls f until it returns nil. After [Patience], it fails the test with the last error.
+// Eventually calls f until it returns nil. After [Timeout], it fails the test with the last error.
 func Eventually(t testing.TB, what string, f func() error) {
 	t.Helper()
-	end := time.Now().Add(Patience)
+	end := time.Now().Add(Timeout)
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		err := f()
 		if err == nil {
@@ -50,12 +50,12 @@ func Until(t testing.TB, what string, ok func() bool) {
 	})
 }
 
-// Await returns the next value of c. It fails the test if none comes within [Patience].
+// Await returns the next value of c. It fails the test if none comes within [Timeout].
 func Await[T any](t testing.TB, c <-chan T) (v T) {
 	t.Helper()
 	select {
 	case v = <-c:
-	case <-time.After(Patience):
+	case <-time.After(Timeout):
 		t.Fatalf("waited in vain for a value of type %T", v)
 	}
 	return v

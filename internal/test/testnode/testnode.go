@@ -56,7 +56,7 @@ func (e *Examples) Run() int {
 	defer os.RemoveAll(dir)
 	cfg := embed.NewTestConfig(dir)
 	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
-	ctx, cancel := context.WithTimeout(context.Background(), testbed.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testbed.Timeout)
 	defer cancel()
 	n, err := embed.Start(ctx, cfg)
 	if err == nil {

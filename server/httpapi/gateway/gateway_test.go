@@ -22,8 +22,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience bounds how long a test waits, so that a test that hangs fails with its name.
-const patience = 2 * time.Minute
+// waitTimeout bounds how long a test waits, so that a test that hangs fails with its name.
+const waitTimeout = 2 * time.Minute
 
 // start starts a member and returns its URL.
 func start(t *testing.T, change func(*embed.Config)) string {
@@ -34,7 +34,7 @@ func start(t *testing.T, change func(*embed.Config)) string {
 	if change != nil {
 		change(cfg)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	n, err := embed.Start(ctx, cfg)
 	if err != nil {
@@ -93,7 +93,7 @@ func openWatch(t *testing.T, url, request string) *watch {
 	t.Helper()
 	r, w := io.Pipe()
 	go func() { _, _ = io.WriteString(w, request) }() // ends when the server reads or the test closes the pipe
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	t.Cleanup(func() { cancel(); _ = r.Close() })
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url+"/v3/watch", r)
 	if err != nil {
@@ -232,7 +232,7 @@ func waitFor(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	end := time.After(patience)
+	end := time.After(waitTimeout)
 	for !done() {
 		select {
 		case <-tick.C:
@@ -244,7 +244,7 @@ func waitFor(t *testing.T, what string, done func() bool) {
 
 func dial(t *testing.T, url string, o *websocket.DialOptions) *websocket.Conn {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	c, _, err := websocket.Dial(ctx, url, o)
 	if err != nil {
@@ -263,7 +263,7 @@ func write(t *testing.T, c *websocket.Conn, text string) {
 
 func read(t *testing.T, c *websocket.Conn) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	_, data, err := c.Read(ctx)
 	if err != nil {
@@ -275,7 +275,7 @@ func read(t *testing.T, c *websocket.Conn) string {
 // closed returns the reason why the server has closed a connection.
 func closed(t *testing.T, c *websocket.Conn) websocket.StatusCode {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	_, data, err := c.Read(ctx)
 	if err == nil {
@@ -324,7 +324,7 @@ func TestSocket(t *testing.T) {
 func TestSocketOrigin(t *testing.T) {
 	url := start(t, func(c *embed.Config) { c.CORS = []string{"http://a.example:8080"} })
 	for origin, want := range map[string]bool{"": true, "http://a.example:8080": true, "http://b.example": false, url: true} {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		o := &websocket.DialOptions{HTTPHeader: http.Header{}, Subprotocols: []string{"Bearer", "abc.1"}}
 		if origin != "" {
 			o.HTTPHeader.Set("Origin", origin)
@@ -415,7 +415,7 @@ func TestVanishedClientLeavesQueue(t *testing.T) {
 	}
 	// waitFor waits until the queue, which is the prefix "lock/", has n keys.
 	waitFor := func(n string) {
-		again, limit := time.NewTicker(10*time.Millisecond), time.After(patience)
+		again, limit := time.NewTicker(10*time.Millisecond), time.After(waitTimeout)
 		defer again.Stop()
 		for {
 			_, body := post(t, url+"/v3/kv/range", `{"key":"bG9jay8=","range_end":"bG9jazA=","count_only":true}`)

@@ -15,7 +15,7 @@ import (
 
 // run runs a command until it ends, or until its output matches.
 func run(t *testing.T, command string, want *regexp.Regexp) (output string, err error) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-c", command)
 	stdout, err := cmd.StdoutPipe()
@@ -71,7 +71,7 @@ func TestPythonExample(t *testing.T) {
 	testprog.Debian(t, "python3", "python3")
 	url := start(t, nil)
 	for _, want := range []string{"visits: 1 in the event: 1\n", "visits: 2 in the event: 2\n"} {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		cmd := exec.CommandContext(ctx, "python3", "../../../examples/python/main.py")
 		cmd.Env = append(os.Environ(), "ENDPOINT="+url)
 		if got, err := cmd.CombinedOutput(); err != nil || string(got) != want {

@@ -233,7 +233,7 @@ func (k *contender) leaveLease() {
 // lockCall is a call of the lock service for a claim. It runs on its own goroutine.
 type lockCall func(ctx context.Context, s lockServer, x *claim, l *heldLease) error
 
-// ask makes a call and waits for its answer. It returns earlier when the contender's patience ends,
+// ask makes a call and waits for its answer. It returns earlier when the contender's timeout ends,
 // or when a stream reports that the lock is held.
 func (k *contender) ask(x *claim, f lockCall) {
 	s, ok := k.c.pickLocks(k.rng)
@@ -241,14 +241,14 @@ func (k *contender) ask(x *claim, f lockCall) {
 		x.call, x.err = k.c.now(), "no member runs"
 		return
 	}
-	patience := 200*time.Millisecond + k.randomUpTo(1500*time.Millisecond)
+	timeout := 200*time.Millisecond + k.randomUpTo(1500*time.Millisecond)
 	if k.rng.IntN(3) == 0 {
-		patience = 8 * time.Second
+		timeout = 8 * time.Second
 	}
 	x.member = s.i
 	l := k.lease
-	ctx, cancel := within(k.c.stop, s.life, patience)
-	if x.method == byStream { // patience ends when the stream reports that the lock is held
+	ctx, cancel := within(k.c.stop, s.life, timeout)
+	if x.method == byStream { // timeout ends when the stream reports that the lock is held
 		cancel()
 		ctx, cancel = within(k.c.stop, s.life, 30*time.Second)
 	}
@@ -279,17 +279,17 @@ func (k *contender) ask(x *claim, f lockCall) {
 		k.book.change(func() { x.running = x.running && serves })
 		close(done)
 	})
-	k.await(x, ctx, cancel, done, patience)
+	k.await(x, ctx, cancel, done, timeout)
 	k.timedOut = errors.Is(ctx.Err(), context.DeadlineExceeded)
 }
 
 // await waits for the end of a call. In one of twelve cases it revokes the lease meanwhile.
-func (k *contender) await(x *claim, ctx context.Context, cancel context.CancelFunc, done <-chan struct{}, patience time.Duration) {
+func (k *contender) await(x *claim, ctx context.Context, cancel context.CancelFunc, done <-chan struct{}, timeout time.Duration) {
 	revoke := never
 	if k.rng.IntN(12) == 0 {
-		revoke = k.randomUpTo(patience)
+		revoke = k.randomUpTo(timeout)
 	}
-	revoking, late := time.NewTimer(revoke), time.NewTimer(patience)
+	revoking, late := time.NewTimer(revoke), time.NewTimer(timeout)
 	defer revoking.Stop()
 	defer late.Stop()
 	for {

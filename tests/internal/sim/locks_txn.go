@@ -15,7 +15,7 @@ import (
 // for one lock.
 
 // lockByTxn creates an owner key and waits until it is the first in the queue, or the contender's
-// patience ends.
+// timeout ends.
 func (k *contender) lockByTxn(x *claim) {
 	s, ok := k.c.pickLocks(k.rng)
 	if !ok {

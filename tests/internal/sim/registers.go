@@ -41,11 +41,11 @@ func (k *client) run() {
 			k.learn(k.repeat(r, id))
 			continue
 		}
-		stop, patience, owed := k.c.stop, time.Duration(500+k.rng.IntN(3500))*time.Millisecond, k.c.healthy.Load()
+		stop, timeout, owed := k.c.stop, time.Duration(500+k.rng.IntN(3500))*time.Millisecond, k.c.healthy.Load()
 		if owed { // wait as long as the member does, even after the workload has ended
-			stop, patience = context.Background(), recovery
+			stop, timeout = context.Background(), recovery
 		}
-		ctx, cancel := within(stop, life, patience)
+		ctx, cancel := within(stop, life, timeout)
 		o := k.c.do(ctx, k.id, m, n, r)
 		o.mustAnswer = owed
 		cancel()

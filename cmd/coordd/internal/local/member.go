@@ -21,8 +21,8 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// patience is the time for which a member that is asked for its state waits until it serves.
-const patience = 2 * time.Second
+// readyTimeout is the time for which a member that is asked for its state waits until it serves.
+const readyTimeout = 2 * time.Second
 
 // state describes a member at one moment.
 type state struct {
@@ -92,9 +92,10 @@ func runNode(ctx context.Context, flags []string, started chan<- *embed.Node) er
 	}
 }
 
-// observe returns the state of the member. It returns as soon as the member serves, and after patience at the latest.
+// observe returns the state of the member. It returns as soon as the member serves, and after readyTimeout at the
+// latest.
 func observe(ctx context.Context, started chan *embed.Node) (s state) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	select {
 	case <-ctx.Done():

@@ -91,7 +91,7 @@ func (p *process) failed() bool { return p.cmd.ProcessState.ExitCode() > 0 && !p
 
 // state asks the member for its state. It discards a late answer to an earlier question.
 func (p *process) state(ctx context.Context) state {
-	ctx, cancel := context.WithTimeout(ctx, patience+time.Second)
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout+time.Second)
 	defer cancel()
 	for late := p.owes; p.runs() && !p.paused && ctx.Err() == nil; late = false {
 		if !p.owes {

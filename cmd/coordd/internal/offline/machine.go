@@ -24,7 +24,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/ownurls"
 	"github.com/coordd/coordd/internal/forming/rebuild"
@@ -180,7 +180,7 @@ func machineOf(ctx context.Context, c *embed.Config) (m rebuild.Machine, err err
 	joined := founding.Resolve(ctx, founding.Config{
 		PeerURLs:   slices.Concat(m.PeerURLs, m.DefaultPeerURLs),
 		Join:       c.Join,
-		LookupHost: patience.LookupHost,
+		LookupHost: nettimeout.LookupHost,
 		Timeout:    5 * time.Second,
 	})
 	for _, name := range slices.Sorted(maps.Keys(joined)) {
@@ -229,7 +229,7 @@ func listens(ctx context.Context, to ask.Address) bool {
 	if strings.HasPrefix(u.Scheme, "unix") {
 		network, address = "unix", u.Host+u.Path
 	}
-	conn, err := patience.Dial(ctx, network, address)
+	conn, err := nettimeout.Dial(ctx, network, address)
 	if err != nil {
 		lookup, ok := errors.AsType[*net.DNSError](err)
 		return ok && lookup.IsTimeout
@@ -242,7 +242,7 @@ func listens(ctx context.Context, to ask.Address) bool {
 // showStages returns a function that names each stage that takes long, also without a terminal, and shows its progress
 // on a terminal. The caller must call pause before it prints.
 func showStages(cmd *cobra.Command) (progress func(stage string, done, size int64), pause func()) {
-	const patienceOfUser = 2 * time.Second
+	const noteDelay = 2 * time.Second
 	bar, current := terminal.NewProgress(cmd), ""
 	silence := func() {}
 	pause = func() {
@@ -256,7 +256,7 @@ func showStages(cmd *cobra.Command) (progress func(stage string, done, size int6
 			pause()
 			current = stage
 			bar.NextStage(stage)
-			timer := time.AfterFunc(patienceOfUser, func() { terminal.Note(cmd, "Still %s...", stage) })
+			timer := time.AfterFunc(noteDelay, func() { terminal.Note(cmd, "Still %s...", stage) })
 			silence = func() { timer.Stop() }
 		}
 		if size > 0 && bar.Out != nil {

@@ -21,8 +21,8 @@ const (
 	MaxDepth = 16
 	// retryPause is the time after a measurement that has failed.
 	retryPause = time.Second
-	// patience is the time by which a measurement may exceed its interval before the last frame counts as old.
-	patience = 4 * time.Second
+	// staleAfter is the time by which a measurement may exceed its interval before the last frame counts as old.
+	staleAfter = 4 * time.Second
 )
 
 // errOverdue is shown while a measurement takes too long.
@@ -84,7 +84,7 @@ func repeat(ctx context.Context, depth *atomic.Int32, interval time.Duration, me
 		}()
 		select {
 		case last = <-result:
-		case <-time.After(interval + patience):
+		case <-time.After(interval + staleAfter):
 			send(measured{err: cmp.Or(last.err, errOverdue)})
 			last = <-result
 		}

@@ -84,7 +84,7 @@ func TestOldFrame(t *testing.T) {
 		old := "OLD MEASUREMENT of " + time.Now().Format(time.TimeOnly)
 		paused := "PAUSED at " + time.Now().Format(time.TimeOnly)
 		results <- nil
-		time.Sleep(patience)
+		time.Sleep(staleAfter)
 		want(true, "q: quit")
 		time.Sleep(time.Second)
 		want(false, old+": the members have not answered")

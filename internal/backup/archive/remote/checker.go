@@ -83,7 +83,7 @@ func (c checker) exchange(r *http.Request) (*http.Response, error) {
 	return answer, nil
 }
 
-// extraTime returns the time beyond [archive.Patience] for which a request may be silent.
+// extraTime returns the time beyond [archive.StallTimeout] for which a request may be silent.
 func extraTime(r *http.Request) time.Duration {
 	if r.Method == http.MethodPost && r.URL.Query().Has("uploadId") {
 		return completeTime

@@ -17,7 +17,7 @@ import (
 
 const (
 	// keysTimeout limits a request for keys. It ends before the watchdog, so that its error is reported.
-	keysTimeout = archive.Patience * 2 / 3
+	keysTimeout = archive.StallTimeout * 2 / 3
 	// rereadTime is the time after which keys without an expiry are read again, in case of a rotation.
 	rereadTime = time.Second
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
@@ -20,16 +20,16 @@ func newTransport() *http.Transport {
 	transport, _ := minio.DefaultTransport(true) // never fails
 	transport.ResponseHeaderTimeout = 0          // the limit depends on the request
 	transport.TLSClientConfig.RootCAs = publicAuthorities()
-	transport.TLSHandshakeTimeout = patience.Longest
+	transport.TLSHandshakeTimeout = nettimeout.Longest
 	transport.DialContext = dial
 	return transport
 }
 
 // dial connects to a server. Package http lets it continue after its request, and gives the connection to the next one.
 func dial(ctx context.Context, network, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience.Longest)
+	ctx, cancel := context.WithTimeout(ctx, nettimeout.Longest)
 	defer cancel()
-	return patience.Dial(ctx, network, address)
+	return nettimeout.Dial(ctx, network, address)
 }
 
 // publicAuthorities returns the system's list, or Mozilla's for a system that has none, such as the image.

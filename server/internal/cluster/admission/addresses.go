@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/requestpb"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/ownaddr"
@@ -181,7 +181,7 @@ func (ac *Controller) askForProbes(ctx context.Context) (reached, missed int) {
 	}
 	for _, a := range ask.All(ctx, limit, ac.others(), func(ctx context.Context, m *member.Member) (*peerpb.InfoResponse, error) {
 		if !ac.Connected(uint64(m.ID)) { // it must not delay a move by remoteLookUp
-			limited, cancel := patience.WithTimeout(ctx, ac.o.Timeout)
+			limited, cancel := nettimeout.WithTimeout(ctx, ac.o.Timeout)
 			defer cancel()
 			ctx = limited
 		}
@@ -211,7 +211,7 @@ func (ac *Controller) probe(ctx context.Context, id uint64) (processes []uint64)
 		return nil
 	}
 	for _, u := range m.PeerURLs {
-		limited, cancel := patience.WithTimeout(ctx, ac.o.Timeout/time.Duration(2*len(m.PeerURLs)))
+		limited, cancel := nettimeout.WithTimeout(ctx, ac.o.Timeout/time.Duration(2*len(m.PeerURLs)))
 		if c, err := ac.ask(limited, splitbrain.Address{URL: u}, &peerpb.InfoRequest{}); err == nil {
 			processes = append(processes, c.Process)
 		}
@@ -223,7 +223,7 @@ func (ac *Controller) probe(ctx context.Context, id uint64) (processes []uint64)
 // answersAt returns nil if this process answers at one of the peer URLs.
 func (ac *Controller) answersAt(ctx context.Context, urls []string) (err error) {
 	for _, u := range urls {
-		limited, cancel := patience.WithTimeout(ctx, ac.o.Timeout)
+		limited, cancel := nettimeout.WithTimeout(ctx, ac.o.Timeout)
 		c, failed := ac.ask(limited, splitbrain.Address{URL: u}, &peerpb.InfoRequest{})
 		cancel()
 		switch {

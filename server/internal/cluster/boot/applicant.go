@@ -19,7 +19,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/patience"
+	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
@@ -208,7 +208,7 @@ func (a *applicant) apply(ctx context.Context, peerInfo *peerpb.InfoResponse) er
 	}
 	a.asking.Store(uint64(a.state.New))
 	defer a.asking.Store(0)
-	ctx, cancel := patience.WithTimeout(ctx, 2*a.RequestTimeout)
+	ctx, cancel := nettimeout.WithTimeout(ctx, 2*a.RequestTimeout)
 	defer cancel()
 	resp, err := a.Network.Join(ctx, leader.PeerURLs[rand.IntN(len(leader.PeerURLs))], &peerpb.JoinRequest{
 		Id:       uint64(a.state.New),

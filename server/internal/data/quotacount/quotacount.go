@@ -32,8 +32,8 @@ import (
 const (
 	// countCheck is the interval at which the leader looks whether a count of quotas is due.
 	countCheck = 100 * time.Millisecond
-	// countPatience is how long a call waits for the count that it has made due. That is enough for small stores.
-	countPatience = time.Second
+	// countTimeout is how long a call waits for the count that it has made due. That is enough for small stores.
+	countTimeout = time.Second
 	// countPause is the pause after a count that has failed.
 	countPause = 5 * time.Second
 )
@@ -52,11 +52,11 @@ type Counter struct {
 
 // Await waits a short time for the end of the counts that are due, but at most half of the time that ctx has left.
 func (c *Counter) Await(ctx context.Context) {
-	patience := countPatience
+	timeout := countTimeout
 	if deadline, ok := ctx.Deadline(); ok {
-		patience = min(patience, time.Until(deadline)/2)
+		timeout = min(timeout, time.Until(deadline)/2)
 	}
-	for end := time.Now().Add(patience); c.Due() && time.Now().Before(end); {
+	for end := time.Now().Add(timeout); c.Due() && time.Now().Before(end); {
 		if backoff.Sleep(ctx, countCheck/10) != nil {
 			return
 		}

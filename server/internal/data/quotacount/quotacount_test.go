@@ -63,8 +63,8 @@ func TestAwait(t *testing.T) {
 	for _, x := range []struct{ count, timeout, want time.Duration }{
 		{0, time.Hour, 0},
 		{countCheck, time.Hour, countCheck},
-		{time.Minute, time.Hour, countPatience},
-		{time.Minute, countPatience, countPatience / 2},
+		{time.Minute, time.Hour, countTimeout},
+		{time.Minute, countTimeout, countTimeout / 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			begin := time.Now()

@@ -47,8 +47,8 @@ import (
 	"github.com/coordd/coordd/server/internal/request/applyloop"
 )
 
-// patience is the time without data after which a damaged member is stranded, and between its further attempts.
-const patience = 10 * time.Second
+// strandedTimeout is the time without data after which a damaged member is stranded, and between its further attempts.
+const strandedTimeout = 10 * time.Second
 
 // Repairer replaces the data of this member while they are damaged, or while the alarm CORRUPT names it.
 type Repairer struct {
@@ -145,8 +145,8 @@ func (r *Repairer) repairDamage(ctx context.Context, t *trouble) error {
 		}
 		failures = append(failures, fmt.Sprintf("member %s: %s", m.ID, status.Convert(err).Message()))
 	}
-	if time.Since(t.reported) >= patience {
-		t.next = time.Now().Add(patience)
+	if time.Since(t.reported) >= strandedTimeout {
+		t.next = time.Now().Add(strandedTimeout)
 		r.Data.SetStranded(t.file, true)
 	}
 	slices.Sort(failures) // the log repeats only a failure that has changed

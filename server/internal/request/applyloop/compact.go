@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// removalPatience is the time without a step after which a removal counts as stopped.
-	removalPatience = 5 * time.Second
+	// removalTimeout is the time without a step after which a removal counts as stopped.
+	removalTimeout = 5 * time.Second
 	// waitLogInterval is the shortest time between two log lines about the same reason.
 	waitLogInterval = 10 * time.Minute
 )
@@ -118,7 +118,7 @@ func (l *Loop) publishWait(why reason) {
 		c.wait.Store(&removalWait{why, now})
 	}
 	because, advice, waited := l.CompactionWait()
-	if (waited >= removalPatience || why == slowWAL) && now.Sub(c.logged[why]) >= waitLogInterval {
+	if (waited >= removalTimeout || why == slowWAL) && now.Sub(c.logged[why]) >= waitLogInterval {
 		c.logged[why] = now
 		l.o.Logger.Info("a compaction waits because "+because, zap.Duration("waited", waited), zap.String("advice", advice))
 	}
@@ -136,5 +136,5 @@ func (l *Loop) CompactionWait() (because, advice string, waited time.Duration) {
 
 // stopped reports whether the removal has waited long for other work than its own. w may be nil.
 func (w *removalWait) stopped() bool {
-	return w != nil && w.why != slowWAL && w.why != unchecked && time.Since(w.since) >= removalPatience
+	return w != nil && w.why != slowWAL && w.why != unchecked && time.Since(w.since) >= removalTimeout
 }

@@ -125,7 +125,7 @@ func TestYieldToStoppedCompaction(t *testing.T) {
 				t.Error("it counts as a waiter")
 			}
 		})
-		if l.YieldToCompaction(t.Context()); time.Since(begin) != time.Minute+removalPatience {
+		if l.YieldToCompaction(t.Context()); time.Since(begin) != time.Minute+removalTimeout {
 			t.Errorf("has waited for %v", time.Since(begin))
 		}
 	})

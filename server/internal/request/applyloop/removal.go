@@ -31,9 +31,9 @@ const (
 // its use of the disk and of a processor.
 const stepsPerCommit = 5
 
-// fullPatience is the time after which a batch with stepsPerCommit steps is due. It spaces the commits of a
+// fullBatchDelay is the time after which a batch with stepsPerCommit steps is due. It spaces the commits of a
 // compaction, also if the interval of batches is set much longer.
-const fullPatience = 50 * time.Millisecond
+const fullBatchDelay = 50 * time.Millisecond
 
 const (
 	// indexRest is the rest after a step through the index, in durations of that step. Otherwise each batch of a light
@@ -74,7 +74,7 @@ type removalState struct {
 	rested    time.Time            // end of the rest after a step through the index
 	// full is the time since which the reason is commitFull, or zero.
 	full    time.Time
-	overdue bool // it has been for fullPatience, so the caller commits
+	overdue bool // it has been for fullBatchDelay, so the caller commits
 	// ceiling is the size of the live data at which postponements end: 0 = not set, -1 = reached. It lasts until all
 	// compactions are done. One read may follow the other, and a new ceiling would let the data double again.
 	ceiling int64
@@ -116,7 +116,7 @@ func decideRemoval(f removalFacts, s removalState) (rows int, why reason, next r
 		return 0, defragmenting, s
 	case room <= 0:
 		s.full = full
-		s.overdue = f.now.Sub(full) >= fullPatience
+		s.overdue = f.now.Sub(full) >= fullBatchDelay
 		return 0, commitFull, s
 	}
 	return min(f.step, room), proceeds, s

@@ -74,11 +74,11 @@ func TestRestAfterIndexStep(t *testing.T) {
 	}
 }
 
-// A batch is overdue when it has been full for fullPatience without a break.
+// A batch is overdue when it has been full for fullBatchDelay without a break.
 func TestFullBatchIsOverdue(t *testing.T) {
 	f, state := usualFacts(), removalState{}
 	for i, queued := range []int{64, 64, 0, 64, 64, 64, 0} {
-		f.Queued, f.now = queued, f.now.Add(fullPatience/2)
+		f.Queued, f.now = queued, f.now.Add(fullBatchDelay/2)
 		if _, _, state = decideRemoval(f, state); state.overdue != (i == 5) {
 			t.Errorf("step %d: overdue is %t", i, state.overdue)
 		}

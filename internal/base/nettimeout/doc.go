@@ -1,4 +1,4 @@
-// Package patience tells slow from dead while a connection is opened.
+// Package nettimeout tells slow from dead while a connection is opened.
 //
 // A short time limit finds a dead server quickly. But if each attempt is thrown away at that limit, a slow server is
 // never reached. The usual cause is DNS: while the first name server is down, each look-up takes 5 s, and succeeds.
@@ -21,7 +21,7 @@
 //
 // Each look-up and each attempt has a goroutine, which runs for at most [Longest]. Only that of a look-up cannot be
 // ended earlier. Each mutex guards its own struct, and none is held while waiting for the network.
-package patience
+package nettimeout
 
 import "time"
 

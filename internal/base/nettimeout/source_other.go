@@ -1,6 +1,6 @@
 //go:build !linux
 
-package patience
+package nettimeout
 
 import "syscall"
 
