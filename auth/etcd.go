@@ -46,7 +46,9 @@ func (e Etcd) RevokePermission(name string, key, end []byte) error {
 		return errs.ErrRoleNotFound
 	}
 	revoked := &authpb.Permission{Key: key, RangeEnd: end}
-	all := slices.DeleteFunc(slices.Clone(r.stored), func(p *authpb.Permission) bool { return comparePermissions(p, revoked) == 0 })
+	all := slices.DeleteFunc(slices.Clone(r.stored), func(p *authpb.Permission) bool {
+		return comparePermissions(p, revoked) == 0
+	})
 	if len(all) == len(r.stored) {
 		return errs.ErrPermissionNotGranted
 	}

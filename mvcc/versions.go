@@ -85,7 +85,12 @@ func ValueBytes(row []byte) int {
 // Versions is EachVersion with pauses, which may be nil.
 //
 // Deprecated: Use [Store.EachVersion] and [backend.Backend.Background].
-func (s *Store) Versions(ctx context.Context, x Extent, pauses *schedule.Pauses, visit func(key []byte, valueBytes int)) error {
+func (s *Store) Versions(
+	ctx context.Context,
+	x Extent,
+	pauses *schedule.Pauses,
+	visit func(key []byte, valueBytes int),
+) error {
 	if pauses != nil {
 		ctx = pace.With(ctx, pauses.Check)
 	}

@@ -18,12 +18,20 @@ import (
 // Like the calls below, it fails at once with codes.Unavailable if the member cannot be reached,
 // and with an error that wraps ErrUnknownMember if the member is unknown. Other errors come from
 // the member's Service.
-func (t *Transport) LeaseKeepAlive(ctx context.Context, to uint64, req *peerpb.LeaseKeepAliveRequest) (*peerpb.LeaseKeepAliveResponse, error) {
+func (t *Transport) LeaseKeepAlive(
+	ctx context.Context,
+	to uint64,
+	req *peerpb.LeaseKeepAliveRequest,
+) (*peerpb.LeaseKeepAliveResponse, error) {
 	return call(ctx, t, to, req, services.PeerClient.LeaseKeepAlive)
 }
 
 // LeaseTimeToLive asks the leader, member to, for the remaining time of a lease.
-func (t *Transport) LeaseTimeToLive(ctx context.Context, to uint64, req *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error) {
+func (t *Transport) LeaseTimeToLive(
+	ctx context.Context,
+	to uint64,
+	req *rpcpb.LeaseTimeToLiveRequest,
+) (*rpcpb.LeaseTimeToLiveResponse, error) {
 	return call(ctx, t, to, req, services.PeerClient.LeaseTimeToLive)
 }
 

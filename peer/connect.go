@@ -77,7 +77,11 @@ type patientTLS struct {
 }
 
 // ClientHandshake implements credentials.TransportCredentials.
-func (p patientTLS) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (p patientTLS) ClientHandshake(
+	ctx context.Context,
+	authority string,
+	conn net.Conn,
+) (net.Conn, credentials.AuthInfo, error) {
 	secure, info, err := p.TransportCredentials.ClientHandshake(ctx, authority, conn)
 	if err == nil && needsLookup(p.own.Certificate(), conn.LocalAddr()) {
 		p.connector.Alive()
@@ -101,7 +105,9 @@ func (d Dialing) connect(caller context.Context, url string, limit time.Duration
 	}
 	life, end := context.WithCancel(context.WithoutCancel(caller))
 	c := &callConn{end: end}
-	c.connector = nettimeout.NewConnector(life, limit, func(ctx context.Context) (net.Conn, error) { return d.dial(ctx, t.addr) })
+	c.connector = nettimeout.NewConnector(life, limit, func(ctx context.Context) (net.Conn, error) {
+		return d.dial(ctx, t.addr)
+	})
 	creds := insecure.NewCredentials()
 	if t.secure {
 		creds = patientTLS{d.ClientTLS.Credentials(), d.ClientTLS, c.connector}

@@ -17,7 +17,12 @@ import (
 
 // Data asks the leader, member to, for the file of its state machine. It calls store with the position
 // and the size of the file. store must read all of data, and must not use it after an error.
-func (t *Transport) Data(ctx context.Context, to uint64, req *peerpb.DataRequest, store func(meta *raftpb.SnapshotMetadata, size int64, data io.Reader) error) (err error) {
+func (t *Transport) Data(
+	ctx context.Context,
+	to uint64,
+	req *peerpb.DataRequest,
+	store func(meta *raftpb.SnapshotMetadata, size int64, data io.Reader) error,
+) (err error) {
 	r := (*t.remotes.Load())[to]
 	if r == nil {
 		return fmt.Errorf("%w: %x", ErrUnknownMember, to)

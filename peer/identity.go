@@ -131,7 +131,10 @@ func (t *Transport) checkOrigin(from, origin uint64) error {
 func (t *Transport) noteClaim(req *http.Request) {
 	cluster, err1 := id(req.Header.Values, keyCluster)
 	from, err2 := id(req.Header.Values, keyFrom)
-	if t.cfg.Claimed != nil && errors.Join(err1, err2) == nil && cluster != t.cfg.ClusterID && req.Header.Get(keyLeader) != "" {
+	if t.cfg.Claimed != nil &&
+		errors.Join(err1, err2) == nil &&
+		cluster != t.cfg.ClusterID &&
+		req.Header.Get(keyLeader) != "" {
 		t.cfg.Claimed(from, cluster, req.TLS != nil && len(req.TLS.VerifiedChains) > 0)
 	}
 }
@@ -154,7 +157,14 @@ func (t *Transport) logOtherCluster(md values) {
 
 // serverIdentity returns the ids that the response to a stream carries.
 func (t *Transport) serverIdentity() metadata.MD {
-	return metadata.Pairs(keyCluster, hex(t.cfg.ClusterID), keyFrom, hex(t.cfg.MemberID), keyLevel, hex(uint64(member.MaxLevel)))
+	return metadata.Pairs(
+		keyCluster,
+		hex(t.cfg.ClusterID),
+		keyFrom,
+		hex(t.cfg.MemberID),
+		keyLevel,
+		hex(uint64(member.MaxLevel)),
+	)
 }
 
 // upgradeHeader returns the header of a request for another protocol, or of its response.

@@ -20,7 +20,12 @@ type Questions struct {
 }
 
 // Found is like the function Found.
-func (q *Questions) Found(ctx context.Context, url string, r *peerpb.FoundRequest, d Dialing) (*peerpb.FoundResponse, error) {
+func (q *Questions) Found(
+	ctx context.Context,
+	url string,
+	r *peerpb.FoundRequest,
+	d Dialing,
+) (*peerpb.FoundResponse, error) {
 	key := url + " " + d.Address
 	conn := q.take(key)
 	wasSlow := conn != nil

@@ -48,7 +48,12 @@ func serverOptions(check grpc.UnaryServerInterceptor) []grpc.ServerOption {
 
 // checkUnary refuses callers that are not members of this cluster. Info, Found and Join are open to
 // all, because a member calls them before it knows its cluster.
-func (t *Transport) checkUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+func (t *Transport) checkUnary(
+	ctx context.Context,
+	req any,
+	info *grpc.UnaryServerInfo,
+	next grpc.UnaryHandler,
+) (any, error) {
 	switch info.FullMethod {
 	case services.Peer_Info_FullMethodName:
 		t.logOtherCluster(incoming(ctx))

@@ -273,7 +273,10 @@ func (h handler) Snapshot(s grpc.ClientStreamingServer[peerpb.SnapshotChunk, pee
 }
 
 // receive stores the file and then passes the message to Raft.
-func (h handler) receive(s grpc.ClientStreamingServer[peerpb.SnapshotChunk, peerpb.SnapshotAck], from uint64) (_ int64, err error) {
+func (h handler) receive(
+	s grpc.ClientStreamingServer[peerpb.SnapshotChunk, peerpb.SnapshotAck],
+	from uint64,
+) (_ int64, err error) {
 	if err := s.SendHeader(metadata.Pairs(keyAccept, encodingS2)); err != nil {
 		return 0, err
 	}
@@ -309,7 +312,10 @@ func decodeHeader(h *peerpb.SnapshotHeader, from, to uint64) (*raftpb.Message, i
 		return nil, 0, status.Errorf(codes.InvalidArgument, "peer: cannot decode the header of the snapshot: do both members run the same release? %v", err)
 	}
 	m := msgs[0]
-	if m.GetType() != raftpb.MsgSnap || m.GetTo() != to || m.GetFrom() != from || m.GetSnapshot().GetMetadata().GetIndex() == 0 {
+	if m.GetType() != raftpb.MsgSnap ||
+		m.GetTo() != to ||
+		m.GetFrom() != from ||
+		m.GetSnapshot().GetMetadata().GetIndex() == 0 {
 		return nil, 0, status.Error(codes.InvalidArgument, "peer: the header of the snapshot is not for this member")
 	}
 	return m, size, nil

@@ -68,7 +68,10 @@ func (t *Takeover) Fetch(ctx context.Context, url string, origin uint64, write f
 }
 
 // Answer answers Info with peerInfo and Fetch with send. stop closes the listeners and all connections.
-func (t *Takeover) Answer(peerInfo func() (*peerpb.InfoResponse, error), send func(origin uint64, w io.Writer) error) (stop func() error) {
+func (t *Takeover) Answer(
+	peerInfo func() (*peerpb.InfoResponse, error),
+	send func(origin uint64, w io.Writer) error,
+) (stop func() error) {
 	l := newLobby(takeoverHandler{peerInfo: peerInfo, send: send}, services.Peer_Info_FullMethodName, takingOver)
 	for _, ln := range t.Listeners {
 		l.Serve(ln)

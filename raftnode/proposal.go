@@ -149,7 +149,9 @@ func allLater(props []*Proposal) bool {
 
 // mayPropose reports whether raft may take more proposals now.
 func (n *Node) mayPropose() bool {
-	return !n.loop.blocked && n.loop.deferred.bytes < n.cfg.MaxBatchBytes && n.commit.Load() <= n.applied.Load()+n.cfg.MaxUnapplied
+	return !n.loop.blocked &&
+		n.loop.deferred.bytes < n.cfg.MaxBatchBytes &&
+		n.commit.Load() <= n.applied.Load()+n.cfg.MaxUnapplied
 }
 
 // entriesOf returns the entries for proposals. It allocates them together. raft copies them when it

@@ -104,7 +104,9 @@ func decodeSegment(h []byte, seq uint64, size int64) (segmentInfo, error) {
 	switch {
 	case string(h[:8]) != segmentMagic:
 		return s, fmt.Errorf("expected a segment header beginning with %q, found %q", segmentMagic, h[:8])
-	case crc32.Checksum(h[:headerFields], castagnoli) != s.crc || h[segmentHeader-1] != mark || len(bytes.Trim(rest, "\x00")) != 0:
+	case crc32.Checksum(h[:headerFields], castagnoli) != s.crc ||
+		h[segmentHeader-1] != mark ||
+		len(bytes.Trim(rest, "\x00")) != 0:
 		return s, errors.New("the checksum of the segment header does not match")
 	case binary.LittleEndian.Uint32(h[8:]) != segmentVersion:
 		return s, fmt.Errorf("expected format version %d, found %d (%w): use the version of coordd that wrote it",

@@ -100,7 +100,11 @@ func (f *forms) of(store *mvcc.Store, w *watcher) (e *event, first bool) {
 func (e *event) markExpired() *event {
 	body := protowire.AppendTag(bytes.Clone(e.wire[e.body:]), fieldnum.EventExpired, protowire.VarintType)
 	body = protowire.AppendVarint(body, 1)
-	b := appendHead(make([]byte, 0, sizeField(fieldnum.WatchResponseEvents, len(body))), fieldnum.WatchResponseEvents, len(body))
+	b := appendHead(
+		make([]byte, 0, sizeField(fieldnum.WatchResponseEvents, len(body))),
+		fieldnum.WatchResponseEvents,
+		len(body),
+	)
 	marked := *e
 	marked.body = uint8(len(b))
 	marked.wire = append(b, body...)

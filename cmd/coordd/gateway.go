@@ -70,7 +70,12 @@ func newGateway(stdout, stderr io.Writer) *cobra.Command {
 }
 
 // runProxy runs a proxy with a logger until ctx ends.
-func runProxy(ctx context.Context, level string, stdout, stderr io.Writer, run func(context.Context, *zap.Logger) error) error {
+func runProxy(
+	ctx context.Context,
+	level string,
+	stdout, stderr io.Writer,
+	run func(context.Context, *zap.Logger) error,
+) error {
 	lg, closeLog, err := embed.NewLogger(embed.LogOptions{
 		Logger:  "zap",
 		Format:  "json",

@@ -160,7 +160,9 @@ func (o *grpcProxyFlags) validate() error {
 		return fmt.Errorf("--max-recv-bytes is %d: it must be greater than 0", o.maxReceive)
 	case o.autoTLS && o.clients.CertFile == "" && (o.validity == 0 || o.validity > 100):
 		return fmt.Errorf("--self-signed-cert-validity is %d: set it to a number of years from 1 to 100", o.validity)
-	case o.clients.CertFile == "" && !o.autoTLS && (o.clients.KeyFile != "" || o.clients.TrustedCAFile != "" || o.clients.CRLFile != ""):
+	case o.clients.CertFile == "" &&
+		!o.autoTLS &&
+		(o.clients.KeyFile != "" || o.clients.TrustedCAFile != "" || o.clients.CRLFile != ""):
 		return errors.New("the flags for certificates of clients need --cert-file, or --auto-tls: otherwise everybody could connect")
 	}
 	return nil
@@ -207,7 +209,13 @@ func (o *grpcProxyFlags) run(ctx context.Context, lg *zap.Logger) error {
 	if files, known := transport.OpenFilesLimit(); known { // some are for the members
 		limit = transport.NewLimit(int(max(min(files, 1<<20)*3/4, 1)))
 	}
-	ln, err := transport.Listen(ctx, scheme+o.listen, transport.WithTLS(server), transport.WithLimit(limit), transport.WithPlainSockets(true))
+	ln, err := transport.Listen(
+		ctx,
+		scheme+o.listen,
+		transport.WithTLS(server),
+		transport.WithLimit(limit),
+		transport.WithPlainSockets(true),
+	)
 	if err != nil {
 		return fmt.Errorf("--listen-addr: %w", err)
 	}

@@ -110,7 +110,9 @@ func (c *Cluster) Node(i int) *embed.Node {
 func (c *Cluster) Client(opts ...client.Option) *client.Client {
 	c.t.Helper()
 	c.checkTest()
-	dialer := client.WithDialer(func(ctx context.Context, _, address string) (net.Conn, error) { return c.Dial(ctx, address) })
+	dialer := client.WithDialer(func(ctx context.Context, _, address string) (net.Conn, error) {
+		return c.Dial(ctx, address)
+	})
 	remote, err := client.New(c.Endpoints(), append([]client.Option{dialer}, opts...)...)
 	if err != nil {
 		c.t.Fatalf("coorddtest: cannot create a client: %v", err)

@@ -45,7 +45,12 @@ type stream struct {
 
 // NewStream calls a streaming method. As with gRPC, the caller must receive messages until there is
 // an error, or end the context.
-func (c *Conn) NewStream(ctx context.Context, _ *grpc.StreamDesc, name string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+func (c *Conn) NewStream(
+	ctx context.Context,
+	_ *grpc.StreamDesc,
+	name string,
+	opts ...grpc.CallOption,
+) (grpc.ClientStream, error) {
 	call, err := newCall(ctx, name, opts)
 	if err != nil {
 		return nil, err

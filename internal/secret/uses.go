@@ -74,7 +74,9 @@ func judge(all []Use, now int64) []Use {
 			newer[u.User] = u.First
 		}
 	}
-	slices.SortStableFunc(all, func(a, b Use) int { return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Expiry, b.Expiry)) })
+	slices.SortStableFunc(all, func(a, b Use) int {
+		return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Expiry, b.Expiry))
+	})
 	return all
 }
 

@@ -74,7 +74,9 @@ func (b *Backend) Put(bucket Bucket, key, value []byte) {
 
 // Delete removes a key of a small bucket, if it exists. The backend keeps the slice.
 func (b *Backend) Delete(bucket Bucket, key []byte) {
-	verify.Assert(bucket > BucketKey && bucket < bucketCount && len(key) > 0, "delete of key %x from bucket %s", key, bucket)
+	verify.Assert(bucket > BucketKey &&
+		bucket < bucketCount &&
+		len(key) > 0, "delete of key %x from bucket %s", key, bucket)
 	b.change(change{bucket: bucket, deletion: true, key: key})
 }
 

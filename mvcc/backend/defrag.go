@@ -218,7 +218,11 @@ func (d *defragmenter) awaitReplaced(t *batch) {
 		case <-d.b.Replaced():
 			return true
 		default:
-			return vfs.CheckFree(d.b.o.FreeSpace, filepath.Dir(d.b.path), 2*int64(t.bytes)+vfs.Reserve(d.b.inUse.Load())/2) == nil
+			return vfs.CheckFree(
+				d.b.o.FreeSpace,
+				filepath.Dir(d.b.path),
+				2*int64(t.bytes)+vfs.Reserve(d.b.inUse.Load())/2,
+			) == nil
 		}
 	})
 	if !done {

@@ -12,7 +12,13 @@ import (
 
 // failedSteps begin the messages that bbolt logs directly before it rolls a commit back. It holds no lock then, except
 // for that of the transaction.
-var failedSteps = []string{"allocating failed", "spilling data onto dirty pages failed", "growing db size failed", "writing data failed", "writeMeta failed"}
+var failedSteps = []string{
+	"allocating failed",
+	"spilling data onto dirty pages failed",
+	"growing db size failed",
+	"writing data failed",
+	"writeMeta failed",
+}
 
 // rollbackStopper keeps bbolt from rolling back a failed commit by itself. For that, bbolt would read all pages on a
 // goroutine of its own, where a damaged page ends the process. A failing disk causes both faults together. Nothing

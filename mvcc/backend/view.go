@@ -250,7 +250,9 @@ func searchRows(rows []tailRow, rev Revision) int {
 // Scan calls visit for each row with from ≤ revision ≤ to, in order, until visit returns false. Rows are valid
 // until Release, and are not checked. The error names a malformed row key or a damaged page of the file.
 func (v *View) Scan(from, to Revision, visit func(id RowID, row []byte) bool) error {
-	return v.backend.Damaged(v.ScanCopies(from, to, func(r CheckedRow, row []byte) bool { return visit(r.RowID, bytes.Clone(row)) }))
+	return v.backend.Damaged(v.ScanCopies(from, to, func(r CheckedRow, row []byte) bool {
+		return visit(r.RowID, bytes.Clone(row))
+	}))
 }
 
 // ScanCopies is like Scan, but passes a copy of each row, which is valid during that call, and the checksum of that

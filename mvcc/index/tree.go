@@ -94,7 +94,12 @@ func (t *Tree) Put(key []byte, rev backend.Revision, lease int64) (before, after
 }
 
 // PutRow is like Put, and stores the checksum that write returns. write makes the row from the new entry.
-func (t *Tree) PutRow(key []byte, rev backend.Revision, lease int64, write func(after *Entry) uint32) (before, after *Entry) {
+func (t *Tree) PutRow(
+	key []byte,
+	rev backend.Revision,
+	lease int64,
+	write func(after *Entry) uint32,
+) (before, after *Entry) {
 	var p path
 	t.find(key, &p)
 	if before = p.entry(); before != nil {

@@ -107,7 +107,12 @@ func (t *transfer) run(p []byte) (int, error) {
 // read reads once. It returns false if there is no data yet.
 func (t *transfer) read(fd uintptr) bool {
 	for {
-		n, _, errno := syscall.RawSyscall(syscall.SYS_READ, fd, uintptr(unsafe.Pointer(&t.p[0])), uintptr(min(len(t.p), maxTransfer)))
+		n, _, errno := syscall.RawSyscall(
+			syscall.SYS_READ,
+			fd,
+			uintptr(unsafe.Pointer(&t.p[0])),
+			uintptr(min(len(t.p), maxTransfer)),
+		)
 		switch errno {
 		case syscall.EINTR:
 			continue
@@ -126,7 +131,12 @@ func (t *transfer) read(fd uintptr) bool {
 func (t *transfer) write(fd uintptr) bool {
 	for t.n < len(t.p) {
 		rest := t.p[t.n:]
-		n, _, errno := syscall.RawSyscall(syscall.SYS_WRITE, fd, uintptr(unsafe.Pointer(&rest[0])), uintptr(min(len(rest), maxTransfer)))
+		n, _, errno := syscall.RawSyscall(
+			syscall.SYS_WRITE,
+			fd,
+			uintptr(unsafe.Pointer(&rest[0])),
+			uintptr(min(len(rest), maxTransfer)),
+		)
 		switch errno {
 		case 0:
 			if t.n += int(n); t.n < len(t.p) {

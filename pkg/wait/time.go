@@ -48,7 +48,9 @@ func (t *WaitTime) Wait(deadline uint64) <-chan struct{} {
 		return t.passed
 	}
 	// Deadlines arrive mostly in ascending order, so Insert seldom has to move entries.
-	i, found := slices.BinarySearchFunc(t.pending, deadline, func(a alarm, d uint64) int { return cmp.Compare(a.deadline, d) })
+	i, found := slices.BinarySearchFunc(t.pending, deadline, func(a alarm, d uint64) int {
+		return cmp.Compare(a.deadline, d)
+	})
 	if !found {
 		t.pending = slices.Insert(t.pending, i, alarm{deadline, make(chan struct{})})
 	}

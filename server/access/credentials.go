@@ -45,7 +45,11 @@ func certCaller(ctx context.Context, named bool) *auth.Caller {
 	switch claim, issued := secret.Verified(chains); {
 	case claim.Kind == secret.KindUser, claim.Kind == secret.KindHolder:
 		return &auth.Caller{User: claim.User, Generation: claim.Generation, Revision: always}
-	case issued, !named, len(chains) == 0, len(chains[0]) == 0, len(metadata.ValueFromIncomingContext(ctx, protocol.FromGateway)) > 0:
+	case issued,
+		!named,
+		len(chains) == 0,
+		len(chains[0]) == 0,
+		len(metadata.ValueFromIncomingContext(ctx, protocol.FromGateway)) > 0:
 		return &auth.Caller{}
 	}
 	return &auth.Caller{User: commonName(chains[0][0]), Revision: always}

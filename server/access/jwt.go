@@ -66,7 +66,11 @@ func newJWTTokens(member Member, o jwtOptions, lg *zap.Logger) (*jwtTokens, erro
 		o:      o,
 		lg:     lg,
 		clock:  clock.New(),
-		parser: jwt.NewParser(jwt.WithValidMethods([]string{o.method.Alg()}), jwt.WithExpirationRequired(), jwt.WithStrictDecoding()),
+		parser: jwt.NewParser(
+			jwt.WithValidMethods([]string{o.method.Alg()}),
+			jwt.WithExpirationRequired(),
+			jwt.WithStrictDecoding(),
+		),
 	}
 	t.use(k)
 	return t, nil

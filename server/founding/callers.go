@@ -57,7 +57,8 @@ func (f *founder) hearCaller(url string, a answer, err error) {
 		c.had = a
 	}
 	f.callers[url] = c
-	if c.had.Cluster == 0 || slices.ContainsFunc(f.sights, func(s sight) bool { return s.url == url || s.answer.Member.ID == c.had.Member.ID }) {
+	if c.had.Cluster == 0 ||
+		slices.ContainsFunc(f.sights, func(s sight) bool { return s.url == url || s.answer.Member.ID == c.had.Member.ID }) {
 		delete(f.callers, url)
 	}
 }
@@ -97,7 +98,8 @@ func (f *founder) mayBelongTo(c caller, founders []candidate) bool {
 	listed := 0
 	for _, m := range founders {
 		// The caller has reached this member, perhaps by another name for its address.
-		if m.ID == f.state.ID || slices.ContainsFunc(m.PeerURLs, func(url string) bool { return slices.Contains(c.had.Served, url) }) {
+		if m.ID == f.state.ID ||
+			slices.ContainsFunc(m.PeerURLs, func(url string) bool { return slices.Contains(c.had.Served, url) }) {
 			listed++
 		}
 	}

@@ -335,7 +335,9 @@ func (f *Formation) log() {
 		f.OnWait(state + ": " + f.founder.problem)
 	}
 	now := time.Now()
-	if f.founder.problem == "" || now.Sub(f.loggedAt) < time.Second || f.founder.problem == f.logged && now.Sub(f.loggedAt) < 30*time.Second {
+	if f.founder.problem == "" ||
+		now.Sub(f.loggedAt) < time.Second ||
+		f.founder.problem == f.logged && now.Sub(f.loggedAt) < 30*time.Second {
 		return
 	}
 	f.logged = f.founder.problem

@@ -82,7 +82,9 @@ func (f *founder) running() (*running, string) {
 	if found != nil && found.Leader == nil {
 		return nil, fmt.Sprintf("%s belongs to cluster %v, which has no leader that could admit this member: start the other members of the cluster", at, found.ID)
 	}
-	if found != nil && f.Replica && !slices.ContainsFunc(sights, func(s sight) bool { return s.answer.Level >= formatlevel.ReadReplicas }) {
+	if found != nil &&
+		f.Replica &&
+		!slices.ContainsFunc(sights, func(s sight) bool { return s.answer.Level >= formatlevel.ReadReplicas }) {
 		return nil, fmt.Sprintf("cluster %v does not admit this member: %v", found.ID, errs.ErrReplicasUnsupported)
 	}
 	return found, ""
@@ -94,7 +96,8 @@ func (f *founder) namesake() bool {
 	me := f.state.ID
 	return slices.ContainsFunc(f.sights, func(s sight) bool {
 		m := s.answer.Member
-		return uint16(m.ID) == uint16(me) && (m.ID < me && s.err == nil || m.ID == me && !slices.Equal(m.PeerURLs, f.PeerURLs))
+		return uint16(m.ID) == uint16(me) &&
+			(m.ID < me && s.err == nil || m.ID == me && !slices.Equal(m.PeerURLs, f.PeerURLs))
 	})
 }
 

@@ -43,7 +43,11 @@ func (q question) toWire() *peerpb.FoundRequest {
 // verdict are known.
 func questionFrom(r *peerpb.FoundRequest) (question, error) {
 	q := question{Step: step(r.Step), Ballot: r.Ballot, Verdict: verdict(r.Verdict)}
-	if q.Step < stepLook || q.Step > stepCast || q.Verdict < voteNone || q.Verdict > voteVoid || q.Step == stepCast && q.Verdict == voteNone {
+	if q.Step < stepLook ||
+		q.Step > stepCast ||
+		q.Verdict < voteNone ||
+		q.Verdict > voteVoid ||
+		q.Step == stepCast && q.Verdict == voteNone {
 		return q, errMalformed
 	}
 	if r.Record == nil {

@@ -27,7 +27,14 @@ func newRaftVars(s *rpcpb.StatusResponse) raftVars {
 	if self == s.Leader {
 		state = "StateLeader"
 	}
-	return raftVars{fmt.Sprintf("%x", self), s.RaftTerm, s.RaftIndex, fmt.Sprintf("%x", s.Leader), state, s.RaftAppliedIndex}
+	return raftVars{
+		fmt.Sprintf("%x", self),
+		s.RaftTerm,
+		s.RaftIndex,
+		fmt.Sprintf("%x", s.Leader),
+		state,
+		s.RaftAppliedIndex,
+	}
 }
 
 // vars writes the variables that etcd publishes, as JSON.

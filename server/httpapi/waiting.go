@@ -49,7 +49,9 @@ func NewWaiting(cfg Config, reason func() string) (*Waiting, error) {
 func (a *Waiting) Handler() http.Handler {
 	mux := a.monitoring()
 	mux.HandleFunc("/version", func(w http.ResponseWriter, r *http.Request) { a.api.writeVersion(w, r, "", 0) })
-	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { http.Error(w, a.reason(), http.StatusServiceUnavailable) })
+	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, a.reason(), http.StatusServiceUnavailable)
+	})
 	refuse := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if gateway.Serves(r.URL.Path) {
 			gateway.Refuse(w, status.Error(codes.Unavailable, a.reason()))

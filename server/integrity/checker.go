@@ -152,7 +152,9 @@ func (c *Checker) electorate() (e electorate) {
 // endWindow appends the end of a window, if there are entries since the last one. While a member waits for
 // the data of this one, it always does, because a majority must agree with them first.
 func (c *Checker) endWindow(ctx context.Context) {
-	waiting := slices.ContainsFunc(c.Member.Alarms().List(), func(a apply.Alarm) bool { return a.Until != 0 && a.Member != 0 })
+	waiting := slices.ContainsFunc(c.Member.Alarms().List(), func(a apply.Alarm) bool {
+		return a.Until != 0 && a.Member != 0
+	})
 	if c.Member.AppliedIndex() <= c.Windows.Ended() && !waiting {
 		return
 	}
@@ -290,7 +292,12 @@ func (c *Checker) propose(ctx context.Context, r *requestpb.DivergenceRequest) b
 }
 
 // ask calls f for all members at the same time, and returns the answers of those that respond in time.
-func ask[R any](ctx context.Context, timeout time.Duration, members []uint64, f func(ctx context.Context, id uint64) (R, error)) map[uint64]R {
+func ask[R any](
+	ctx context.Context,
+	timeout time.Duration,
+	members []uint64,
+	f func(ctx context.Context, id uint64) (R, error),
+) map[uint64]R {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	answers := map[uint64]R{}

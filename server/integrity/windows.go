@@ -90,7 +90,9 @@ func (c *Checker) Agrees(ctx context.Context, id uint64) error {
 	}
 	own := c.Windows.Answer(new(peerpb.WindowsRequest)).GetWindows()
 	for _, w := range theirs.GetWindows() {
-		i, found := slices.BinarySearchFunc(own, w.GetUntil(), func(x *peerpb.Window, until uint64) int { return cmp.Compare(x.GetUntil(), until) })
+		i, found := slices.BinarySearchFunc(own, w.GetUntil(), func(x *peerpb.Window, until uint64) int {
+			return cmp.Compare(x.GetUntil(), until)
+		})
 		if found && own[i].GetSince() == w.GetSince() && own[i].GetSum() != w.GetSum() {
 			return fmt.Errorf("integrity: the entries after %d, up to %d, have had another effect there", w.GetSince(), w.GetUntil())
 		}

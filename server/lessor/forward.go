@@ -176,7 +176,9 @@ func until(ctx context.Context, end <-chan struct{}) (_ context.Context, stop co
 
 // temporary reports whether another call may succeed after err.
 func temporary(err error) bool {
-	if errors.Is(err, errs.ErrNotPrimaryLessor) || errors.Is(err, errs.ErrLeaderChanged) || errors.Is(err, context.Canceled) {
+	if errors.Is(err, errs.ErrNotPrimaryLessor) ||
+		errors.Is(err, errs.ErrLeaderChanged) ||
+		errors.Is(err, context.Canceled) {
 		return true
 	}
 	switch status.Code(err) {

@@ -175,7 +175,10 @@ func (l *Lessor) LeaseRevoke(ctx context.Context, r *rpcpb.LeaseRevokeRequest) (
 
 // LeaseTimeToLive returns how long a lease has left; the TTL is -1 if there is no such lease. A member
 // that does not lead asks the leader.
-func (l *Lessor) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest) (resp *rpcpb.LeaseTimeToLiveResponse, err error) {
+func (l *Lessor) LeaseTimeToLive(
+	ctx context.Context,
+	r *rpcpb.LeaseTimeToLiveRequest,
+) (resp *rpcpb.LeaseTimeToLiveResponse, err error) {
 	if resp, err = l.AnswerTimeToLive(ctx, r); !errors.Is(err, errs.ErrNotPrimaryLessor) {
 		return resp, err
 	}
@@ -196,7 +199,10 @@ func (l *Lessor) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRe
 
 // AnswerTimeToLive is LeaseTimeToLive for another member. It returns errs.ErrNotPrimaryLessor if this
 // member does not lead.
-func (l *Lessor) AnswerTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error) {
+func (l *Lessor) AnswerTimeToLive(
+	ctx context.Context,
+	r *rpcpb.LeaseTimeToLiveRequest,
+) (*rpcpb.LeaseTimeToLiveResponse, error) {
 	if err := l.upToDate(ctx); err != nil {
 		return nil, err
 	}

@@ -32,7 +32,13 @@ func newMetrics() metrics {
 }
 
 func (m *metrics) register(to prometheus.Registerer) error {
-	return errors.Join(to.Register(m.expired), to.Register(m.granted), to.Register(m.revoked), to.Register(m.renewed), to.Register(m.ttl))
+	return errors.Join(
+		to.Register(m.expired),
+		to.Register(m.granted),
+		to.Register(m.revoked),
+		to.Register(m.renewed),
+		to.Register(m.ttl),
+	)
 }
 
 // count counts applied changes.

@@ -74,7 +74,10 @@ func (l *Lessor) renew(ctx context.Context, id int64, by *lane) (int64, error) {
 
 // AnswerKeepAlive renews leases for clients of another member. It returns errs.ErrNotPrimaryLessor if
 // this member does not lead.
-func (l *Lessor) AnswerKeepAlive(ctx context.Context, r *peerpb.LeaseKeepAliveRequest) (*peerpb.LeaseKeepAliveResponse, error) {
+func (l *Lessor) AnswerKeepAlive(
+	ctx context.Context,
+	r *peerpb.LeaseKeepAliveRequest,
+) (*peerpb.LeaseKeepAliveResponse, error) {
 	term := l.o.Member.Status().Term
 	ttls, err := l.renewHere(ctx, r.Ids, r.Wait)
 	if err != nil {

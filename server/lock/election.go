@@ -12,7 +12,11 @@ import (
 // Campaign makes the caller a candidate and waits until it leads. A lease that is a candidate
 // already keeps its position, and its key gets the new value. Errors are those of Lock, except
 // errs.ErrMixedLimits and errs.ErrOtherMode.
-func (s *Service) Campaign(ctx context.Context, conn Connection, r *electionpb.CampaignRequest) (*electionpb.CampaignResponse, error) {
+func (s *Service) Campaign(
+	ctx context.Context,
+	conn Connection,
+	r *electionpb.CampaignRequest,
+) (*electionpb.CampaignResponse, error) {
 	if r.GetTtl() < 0 {
 		return nil, errs.ErrLockRequest
 	}

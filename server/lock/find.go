@@ -37,7 +37,11 @@ func ownerPrefixes(leased iter.Seq2[int64, string]) iter.Seq[string] {
 
 // Find returns the names of the queues whose keys begin with the name in r. leased yields each lease of
 // this member with each of its keys. The names are at least as new as the revision in the header.
-func (s *Service) Find(ctx context.Context, r *coorddpb.ListLocksRequest, leased iter.Seq2[int64, string]) (*coorddpb.ListLocksResponse, error) {
+func (s *Service) Find(
+	ctx context.Context,
+	r *coorddpb.ListLocksRequest,
+	leased iter.Seq2[int64, string],
+) (*coorddpb.ListLocksResponse, error) {
 	if r.GetLimit() < 0 {
 		return nil, errs.ErrLockRequest
 	}

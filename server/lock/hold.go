@@ -36,7 +36,12 @@ type holdStream struct {
 // ctx ends without a cause, and conn.Alive has not ended with one. After every other end, an owner key
 // that a message has named stays until its lease ends. A session is renewed only while Hold runs.
 // Hold never deletes a key that a later call with the same lease has written.
-func (s *Service) Hold(ctx context.Context, conn Connection, r *coorddpb.HoldRequest, send func(*coorddpb.HoldResponse) error) error {
+func (s *Service) Hold(
+	ctx context.Context,
+	conn Connection,
+	r *coorddpb.HoldRequest,
+	send func(*coorddpb.HoldResponse) error,
+) error {
 	caller := ctx
 	endedByCaller := func() bool { return s.stopped.Err() == nil && hangup.CallByClient(caller, conn.Alive) }
 	ctx, done := s.bind(ctx)
@@ -48,7 +53,15 @@ func (s *Service) Hold(ctx context.Context, conn Connection, r *coorddpb.HoldReq
 		}
 		return h.followKey(ctx, r)
 	}
-	req, err := lockRequest(r.GetName(), r.GetLease(), r.GetTtl(), r.GetLimit(), r.GetLockDelayMs(), r.GetShared(), r.GetTry())
+	req, err := lockRequest(
+		r.GetName(),
+		r.GetLease(),
+		r.GetTtl(),
+		r.GetLimit(),
+		r.GetLockDelayMs(),
+		r.GetShared(),
+		r.GetTry(),
+	)
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,15 @@ import (
 // After an error, no key that the call created stays in the queue, except in the cases that the
 // package comment names.
 func (s *Service) Lock(ctx context.Context, conn Connection, r *lockpb.LockRequest) (*lockpb.LockResponse, error) {
-	req, err := lockRequest(r.GetName(), r.GetLease(), r.GetTtl(), r.GetLimit(), r.GetLockDelayMs(), r.GetShared(), r.GetTry())
+	req, err := lockRequest(
+		r.GetName(),
+		r.GetLease(),
+		r.GetTtl(),
+		r.GetLimit(),
+		r.GetLockDelayMs(),
+		r.GetShared(),
+		r.GetTry(),
+	)
 	if err != nil {
 		return nil, err
 	}

@@ -49,7 +49,8 @@ func (o *observer) leaderChanged(rev int64, kv *kvpb.KeyValue) {
 
 // add appends a change to pending. The caller holds o.mu.
 func (o *observer) add(rev int64, kv *kvpb.KeyValue) {
-	elected := kv != nil && (!bytes.Equal(kv.GetKey(), o.last.GetKey()) || kv.GetCreateRevision() != o.last.GetCreateRevision())
+	elected := kv != nil &&
+		(!bytes.Equal(kv.GetKey(), o.last.GetKey()) || kv.GetCreateRevision() != o.last.GetCreateRevision())
 	size := sizeOf(kv)
 	if len(o.pending) >= maxPending || len(o.pending) > 0 && o.bytes+size > maxPendingBytes {
 		for i := range o.pending {

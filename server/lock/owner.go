@@ -258,7 +258,11 @@ func (s *Service) release(ctx context.Context, key []byte, create, mod, lease in
 }
 
 // deleteOwner is release without the end of the sessions. It returns the deleted pair, or nil.
-func (s *Service) deleteOwner(ctx context.Context, key []byte, create, mod, lease int64) (deleted *kvpb.KeyValue, rev int64, err error) {
+func (s *Service) deleteOwner(
+	ctx context.Context,
+	key []byte,
+	create, mod, lease int64,
+) (deleted *kvpb.KeyValue, rev int64, err error) {
 	_, id, ok := parseKey(key)
 	if !ok {
 		kv, rev, err := s.get(ctx, key, false)

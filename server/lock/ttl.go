@@ -103,7 +103,10 @@ func (s *Service) timeToLive(ctx context.Context, id int64) (remaining, granted 
 }
 
 // askLease is timeToLive for a request that may ask for the name.
-func (s *Service) askLease(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest) (remaining, granted time.Duration, name string, err error) {
+func (s *Service) askLease(
+	ctx context.Context,
+	r *rpcpb.LeaseTimeToLiveRequest,
+) (remaining, granted time.Duration, name string, err error) {
 	start := s.now()
 	resp, err := s.leases.LeaseTimeToLive(ctx, r)
 	if err != nil {

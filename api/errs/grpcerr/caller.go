@@ -22,7 +22,8 @@ func ForCaller(ctx context.Context, err error) error {
 	text, limited := strings.CutSuffix(s.Message(), errs.ResponseLimit)
 	full := strings.HasPrefix(text, errs.ErrPrefixQuota.Error())
 	switch {
-	case !limited && !full, !slices.Contains(metadata.ValueFromIncomingContext(ctx, "content-type"), "application/grpc+proto"):
+	case !limited && !full,
+		!slices.Contains(metadata.ValueFromIncomingContext(ctx, "content-type"), "application/grpc+proto"):
 		return err
 	case full:
 		return status.Error(codes.FailedPrecondition, text)

@@ -243,7 +243,14 @@ func (e *stopError) Unwrap() error { return e.err }
 
 // isFinal reports whether all further operations would fail with the same error, or harm the cluster.
 func isFinal(err error) bool {
-	finals := []error{errs.ErrNoSpace, errs.ErrCorrupt, errs.ErrPermissionDenied, errs.ErrAuthFailed, errs.ErrRequestTooLarge, errs.ErrTooManyOps}
+	finals := []error{
+		errs.ErrNoSpace,
+		errs.ErrCorrupt,
+		errs.ErrPermissionDenied,
+		errs.ErrAuthFailed,
+		errs.ErrRequestTooLarge,
+		errs.ErrTooManyOps,
+	}
 	return slices.ContainsFunc(finals, func(final error) bool { return errors.Is(err, final) })
 }
 

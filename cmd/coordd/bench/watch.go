@@ -38,7 +38,13 @@ func startWatch(ctx context.Context, r *run) (operation, error) {
 	f := &fanOut{run: r, epoch: time.Now()}
 	watching, stop := context.WithCancel(context.WithoutCancel(ctx))
 	for i := range r.Watchers {
-		w := r.clients[i%len(r.clients)].Watch(watching, r.Prefix, client.WithPrefix(), client.WithRev(now.Header.Revision+1), client.WithoutDeletes())
+		w := r.clients[i%len(r.clients)].Watch(
+			watching,
+			r.Prefix,
+			client.WithPrefix(),
+			client.WithRev(now.Header.Revision+1),
+			client.WithoutDeletes(),
+		)
 		f.watching.Go(func() { f.follow(watching, w) })
 	}
 	r.last = func() { f.end(watching, stop) }

@@ -94,7 +94,11 @@ func get(ctx context.Context, w *worker, _ int64, t *timer) error {
 
 func scan(ctx context.Context, w *worker, _ int64, t *timer) error {
 	first := w.rand.Int64N(int64(max(1, w.Keys-w.Limit+1))) // so that the range has as many keys as possible
-	_, err := w.client.Get(ctx, w.key(first), w.consistency(client.WithRange(string(client.PrefixEnd([]byte(w.Prefix)))), client.WithLimit(int64(w.Limit)))...)
+	_, err := w.client.Get(
+		ctx,
+		w.key(first),
+		w.consistency(client.WithRange(string(client.PrefixEnd([]byte(w.Prefix)))), client.WithLimit(int64(w.Limit)))...,
+	)
 	return t.step("range", err)
 }
 

@@ -56,7 +56,10 @@ func New(ctx context.Context, c *embed.Config, lg *zap.Logger) (*Exporter, error
 		return nil, fmt.Errorf("--distributed-tracing-address=%s: %w", c.TracingAddress, err)
 	}
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { lg.Warn("failed to export traces", zap.Error(err)) }))
-	about := []attribute.KeyValue{attribute.String("service.name", c.TracingServiceName), attribute.String("service.version", embed.Version)}
+	about := []attribute.KeyValue{
+		attribute.String("service.name", c.TracingServiceName),
+		attribute.String("service.version", embed.Version),
+	}
 	if c.TracingInstanceID != "" {
 		about = append(about, attribute.String("service.instance.id", c.TracingInstanceID))
 	}
@@ -127,7 +130,12 @@ func (s *span) End(err error) {
 	st := status.Convert(err)
 	s.call.SetAttributes(attribute.Int64("rpc.grpc.status_code", int64(st.Code())))
 	switch st.Code() {
-	case grpccodes.Unknown, grpccodes.DeadlineExceeded, grpccodes.Unimplemented, grpccodes.Internal, grpccodes.Unavailable, grpccodes.DataLoss:
+	case grpccodes.Unknown,
+		grpccodes.DeadlineExceeded,
+		grpccodes.Unimplemented,
+		grpccodes.Internal,
+		grpccodes.Unavailable,
+		grpccodes.DataLoss:
 		s.call.SetStatus(codes.Error, st.Message())
 	}
 	s.call.End()

@@ -54,7 +54,8 @@ func WaitsForArchive(err error) bool { return status.Convert(err).Message() == R
 // after damage. Such a leader takes the caller for a new member, or lacks the call Join.
 func CannotReadmit(err error) bool {
 	s := status.Convert(err)
-	return s.Code() == codes.Unimplemented || strings.HasPrefix(s.Message(), "the members of this cluster were started without --join")
+	return s.Code() == codes.Unimplemented ||
+		strings.HasPrefix(s.Message(), "the members of this cluster were started without --join")
 }
 
 // FromPeer reports whether the message of a failed call comes from the peer port of a member, and not from gRPC.

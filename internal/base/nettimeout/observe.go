@@ -118,7 +118,12 @@ func (n *Names) Waited(since time.Time, addresses ...string) (sum time.Duration)
 
 // WithTimeoutFor is like [WithTimeout] for calls of a client, which dials on goroutines of its own. The context ends
 // d after since, plus the time for which DNS has held up the dials to the endpoints.
-func WithTimeoutFor(ctx context.Context, since time.Time, d time.Duration, endpoints ...string) (context.Context, context.CancelFunc) {
+func WithTimeoutFor(
+	ctx context.Context,
+	since time.Time,
+	d time.Duration,
+	endpoints ...string,
+) (context.Context, context.CancelFunc) {
 	inner, cancel := context.WithCancelCause(ctx)
 	left := func() time.Duration { return d + System.Waited(since, endpoints...) - time.Since(since) }
 	go func() {

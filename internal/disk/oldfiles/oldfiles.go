@@ -56,7 +56,11 @@ type Set struct{ WAL, Snap, Member Shelf }
 // Of returns the directories of a member. The data file is always on the file system of the operating system, and the
 // other files are on files.
 func Of(files vfs.FS, d Layout) Set {
-	return Set{Shelf{files, d.WALDir(), walFiles}, Shelf{vfs.OS(), d.Snap(), snapFiles}, Shelf{files, d.Member(), memberFiles}}
+	return Set{
+		Shelf{files, d.WALDir(), walFiles},
+		Shelf{vfs.OS(), d.Snap(), snapFiles},
+		Shelf{files, d.Member(), memberFiles},
+	}
 }
 
 func (s Set) shelves() []Shelf { return []Shelf{s.WAL, s.Snap, s.Member} }

@@ -51,7 +51,12 @@ type Answer[To, V any] struct {
 // of to. The context of a question ends with ctx, or after limit. Waiting for DNS does not count,
 // because callers take silence to mean that a member is down. All waits until each call has
 // returned, so question must respect its context.
-func All[To, V any](ctx context.Context, limit time.Duration, to []To, question func(context.Context, To) (V, error)) []Answer[To, V] {
+func All[To, V any](
+	ctx context.Context,
+	limit time.Duration,
+	to []To,
+	question func(context.Context, To) (V, error),
+) []Answer[To, V] {
 	answers := make([]Answer[To, V], len(to))
 	var asking sync.WaitGroup
 	for i, one := range to {

@@ -50,7 +50,10 @@ func (c Choice) Replaces(stored []string) bool {
 
 // Equal reports whether two choices make the member store the same URLs.
 func (c Choice) Equal(d Choice) bool {
-	return slices.Equal(c.Peer, d.Peer) && slices.Equal(c.Client, d.Client) && slices.Equal(c.left, d.left) && c.missing == d.missing
+	return slices.Equal(c.Peer, d.Peer) &&
+		slices.Equal(c.Client, d.Client) &&
+		slices.Equal(c.left, d.left) &&
+		c.missing == d.missing
 }
 
 // residence is the address in one kind of URLs.

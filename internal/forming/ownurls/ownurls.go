@@ -87,7 +87,9 @@ func match(a, b []string, same func(x, y string) bool) bool {
 		if errP != nil || errQ != nil || !strings.HasPrefix(p.Scheme, "http") {
 			return x == y
 		}
-		return p.Scheme == q.Scheme && p.Port() == q.Port() && (strings.EqualFold(p.Host, q.Host) || same(p.Hostname(), q.Hostname()))
+		return p.Scheme == q.Scheme &&
+			p.Port() == q.Port() &&
+			(strings.EqualFold(p.Host, q.Host) || same(p.Hostname(), q.Hostname()))
 	}
 	covers := func(a, b []string) bool {
 		for _, x := range a {

@@ -132,7 +132,10 @@ func (m *Machine) lacksData(ctx context.Context, to ask.Address) bool {
 // describeRunning completes the source of a running member from its peer info, because its data file is locked.
 func (s *Source) describeRunning(peers []peer) {
 	for _, p := range peers {
-		if !s.Running || p.peerInfo == nil || p.peerInfo.MemberId != uint64(s.id) || p.peerInfo.ClusterId != uint64(s.cluster) {
+		if !s.Running ||
+			p.peerInfo == nil ||
+			p.peerInfo.MemberId != uint64(s.id) ||
+			p.peerInfo.ClusterId != uint64(s.cluster) {
 			continue
 		}
 		s.Origin = p.peerInfo.Origin

@@ -132,7 +132,15 @@ func Rebuild(ctx context.Context, m Machine, o Options) (*Plan, error) {
 
 // request returns the text by which a repeated command is recognized.
 func (r *rebuilding) request() string {
-	text := fmt.Sprintln(r.Use, r.Target.Position, r.Target.At.UnixMilli(), r.Target.Revision, r.Clock, r.Voters, r.PeerURLs)
+	text := fmt.Sprintln(
+		r.Use,
+		r.Target.Position,
+		r.Target.At.UnixMilli(),
+		r.Target.Revision,
+		r.Clock,
+		r.Voters,
+		r.PeerURLs,
+	)
 	for _, d := range r.From {
 		text += absolute(d.Root) + "\n"
 	}

@@ -42,7 +42,8 @@ var rules = []rule{
 
 	// Our side has nothing that the other cluster lacks.
 	{"unwritten", func(c contest) bool {
-		return (c.empty || stale(c.self, c.them.Info, c.other.id)) && (c.starting() || c.otherServes() || c.other.quorum(takesPart))
+		return (c.empty || stale(c.self, c.them.Info, c.other.id)) &&
+			(c.starting() || c.otherServes() || c.other.quorum(takesPart))
 	}, contest.yields},
 
 	// The other cluster sits at so many of our addresses that our side cannot have a quorum.
@@ -77,7 +78,10 @@ var rules = []rule{
 	// Of two sides that start together, one waits.
 	{"start together", func(c contest) bool {
 		canServe := c.other.has(hasLeader) || c.other.quorum(takesPart)
-		first := c.other.has(hasLeader) || c.other.has(served) || succeeds(c.self, c.them.Info) || precedes(c.them.Info, c.self)
+		first := c.other.has(hasLeader) ||
+			c.other.has(served) ||
+			succeeds(c.self, c.them.Info) ||
+			precedes(c.them.Info, c.self)
 		return c.starting() && canServe && first
 	}, waits("this member waits to see whether the other cluster serves")},
 
@@ -94,7 +98,9 @@ func (f facts) against(own clusterView, r conflictingCluster) decision {
 		empty: !own.has(used) && r.has(used),
 	}
 	notice := decision{notice: f.describeBoth(r.representative(), r.id)}
-	c.other.clusterView = slices.DeleteFunc(slices.Clone(r.clusterView), func(a answer) bool { return a.Info.Aside || !c.empty && !f.evidence(a) })
+	c.other.clusterView = slices.DeleteFunc(slices.Clone(r.clusterView), func(a answer) bool {
+		return a.Info.Aside || !c.empty && !f.evidence(a)
+	})
 	if len(c.other.clusterView) == 0 {
 		return notice
 	}
@@ -192,7 +198,8 @@ func (f facts) overrules(id sideID) bool {
 	if id.Cluster == 0 {
 		return slices.ContainsFunc(f.overruled, func(o sideID) bool { return o.Origin == id.Origin })
 	}
-	return slices.Contains(f.overruled, id) || id.Cluster != f.self.ClusterId && slices.Contains(f.overruled, sideID{Cluster: id.Cluster})
+	return slices.Contains(f.overruled, id) ||
+		id.Cluster != f.self.ClusterId && slices.Contains(f.overruled, sideID{Cluster: id.Cluster})
 }
 
 // overruledBy reports whether an operator has chosen the side of an answer over ours.

@@ -131,14 +131,18 @@ func (f facts) withoutLog(own clusterView) decision {
 		}
 	}
 	own = slices.DeleteFunc(slices.Clone(own), func(a answer) bool { return !f.evidence(a) && !f.self.Unused })
-	if f.ownID || len(f.self.Members) == 1 || own.has(func(a answer) bool { return a.Confirmed && find(a.Info.Members, id) != nil }) {
+	if f.ownID ||
+		len(f.self.Members) == 1 ||
+		own.has(func(a answer) bool { return a.Confirmed && find(a.Info.Members, id) != nil }) {
 		return decision{}
 	}
 	if reason := f.besideEtcd(); reason != "" {
 		return decision{verdict: Wait, reason: reason}
 	}
 	for _, a := range f.answers {
-		listed := slices.ContainsFunc(f.self.Members, func(m *rpcpb.Member) bool { return slices.Contains(m.PeerURLs, a.URL) })
+		listed := slices.ContainsFunc(f.self.Members, func(m *rpcpb.Member) bool {
+			return slices.Contains(m.PeerURLs, a.URL)
+		})
 		if c := a.Info; listed && c != nil && c.ClusterId != f.self.ClusterId && !succeeds(f.self, c) {
 			return decision{verdict: Leave, reason: f.foreign(a)}
 		}

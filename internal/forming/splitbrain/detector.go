@@ -272,7 +272,8 @@ func (det *Detector) updateListed(answers []answer) bool {
 	own, _ := f.sides()
 	det.listed = f.storedURLs(own)
 	return slices.ContainsFunc(det.listed, func(url string) bool {
-		return !slices.Contains(f.self.PeerUrls, url) && !clusterView(answers).has(func(a answer) bool { return a.URL == url })
+		return !slices.Contains(f.self.PeerUrls, url) &&
+			!clusterView(answers).has(func(a answer) bool { return a.URL == url })
 	})
 }
 
@@ -425,11 +426,16 @@ func (det *Detector) updateRecord(f facts, d decision) {
 		r.Reason = d.reason
 	case d.verdict == Quarantine:
 		r.Floor = d.floor
-		if r.Conflict == nil || d.conflict.Confirmed && (!r.Conflict.Confirmed || r.Conflict.Info.Changes != d.conflict.Info.Changes || !sameIdentity(r.Conflict.Info, d.conflict.Info)) {
+		if r.Conflict == nil ||
+			d.conflict.Confirmed &&
+				(!r.Conflict.Confirmed ||
+					r.Conflict.Info.Changes != d.conflict.Info.Changes ||
+					!sameIdentity(r.Conflict.Info, d.conflict.Info)) {
 			r.Conflict = d.conflict
 			r.Reason = d.reason
 		}
-	case d.verdict == Join && (r.Floor != 0 || len(voters(f.self)) == 1 || f.self.Leader == 0 && time.Since(det.began) > startupGrace):
+	case d.verdict == Join &&
+		(r.Floor != 0 || len(voters(f.self)) == 1 || f.self.Leader == 0 && time.Since(det.began) > startupGrace):
 		if r.Floor == 0 || r.Conflict != nil || r.Reason == "" {
 			r.Conflict = nil
 			r.Floor = d.floor
@@ -531,7 +537,9 @@ func (det *Detector) report(old, d decision) {
 		if d.conflict != nil && !d.conflict.Noted && d.conflict.Info.GetClusterId() != det.o.Self().ClusterId {
 			mismatch = errors.New("cluster ID mismatch")
 		}
-		det.reminders.Do(func() { lg.Error("this member stands aside", zap.String("reason", d.reason), zap.Error(mismatch)) })
+		det.reminders.Do(func() {
+			lg.Error("this member stands aside", zap.String("reason", d.reason), zap.Error(mismatch))
+		})
 	case d.alarm() != "":
 		det.reminders.Do(func() { lg.Error("alarm SPLIT", zap.String("reason", d.alarm())) })
 	case d.verdict != Serve && time.Since(det.began) > startupGrace && det.o.Self().Leader == 0:

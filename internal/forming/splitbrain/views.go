@@ -65,7 +65,11 @@ func ofSuccessor(a answer) bool { return isSuccessor(a.Info) }
 func (s clusterView) representative() answer {
 	best := s[0]
 	for _, a := range s[1:] {
-		ahead := cmp.Or(cmp.Compare(a.Info.Changes, best.Info.Changes), cmp.Compare(a.Info.AppliedIndex, best.Info.AppliedIndex), cmp.Compare(best.URL, a.URL))
+		ahead := cmp.Or(
+			cmp.Compare(a.Info.Changes, best.Info.Changes),
+			cmp.Compare(a.Info.AppliedIndex, best.Info.AppliedIndex),
+			cmp.Compare(best.URL, a.URL),
+		)
 		if a.Confirmed && !best.Confirmed || a.Confirmed == best.Confirmed && ahead > 0 {
 			best = a
 		}
@@ -129,7 +133,9 @@ func succeeds(a, b *peerInfo) bool {
 // samePredecessor reports whether the clusters of a and b have both begun with the data of a third one.
 func samePredecessor(a, b *peerInfo) bool {
 	return a.Predecessor.GetOrigin() == b.Predecessor.GetOrigin() &&
-		slices.ContainsFunc(a.Predecessor.GetMembers(), func(m *rpcpb.Member) bool { return find(b.Predecessor.GetMembers(), m.GetID()) != nil })
+		slices.ContainsFunc(a.Predecessor.GetMembers(), func(m *rpcpb.Member) bool {
+			return find(b.Predecessor.GetMembers(), m.GetID()) != nil
+		})
 }
 
 // claims reports whether the settings or data of a list the address of b.
@@ -187,5 +193,7 @@ func (f facts) sides() (own clusterView, conflicts []conflictingCluster) {
 		}
 	}
 	// A member that lags agrees with both sides of a fork. It belongs to that of its leader.
-	return slices.DeleteFunc(own, func(a answer) bool { return a.Info != f.self && slices.Contains(forked, a.Info.Leader) }), conflicts
+	return slices.DeleteFunc(own, func(a answer) bool {
+		return a.Info != f.self && slices.Contains(forked, a.Info.Leader)
+	}), conflicts
 }

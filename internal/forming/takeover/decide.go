@@ -103,7 +103,8 @@ func (f facts) withoutOthers() step {
 		switch {
 		case errors.Is(a.err, errNotAsked):
 			return step{reason: "it checks that the other members are stopped"}
-		case errors.Is(a.err, peer.ErrEtcd), member.ID(a.peerInfo.GetClusterId()) == f.self.Cluster && member.ID(a.peerInfo.GetMemberId()) != f.self.ID:
+		case errors.Is(a.err, peer.ErrEtcd),
+			member.ID(a.peerInfo.GetClusterId()) == f.self.Cluster && member.ID(a.peerInfo.GetMemberId()) != f.self.ID:
 			return step{action: refuse, reason: notAlone(a)}
 		}
 	}
@@ -261,5 +262,7 @@ func (f facts) remaining(members []member.Member) []member.Member {
 // names reports whether word is the name, the id or a peer URL of m.
 func names(word string, m member.Member) bool {
 	id, err := member.ParseID(word)
-	return word != "" && word == m.Name || err == nil && id == m.ID || slices.Contains(m.PeerURLs, strings.TrimSuffix(word, "/"))
+	return word != "" && word == m.Name ||
+		err == nil && id == m.ID ||
+		slices.Contains(m.PeerURLs, strings.TrimSuffix(word, "/"))
 }

@@ -54,7 +54,10 @@ func (d dir) kept() []string {
 
 // fences returns the fence in the directory of the WAL, and then the one for an etcd without its --wal-dir.
 func (d dir) fences() []string {
-	return slices.Compact([]string{filepath.Join(d.WALDir(), fenceName), filepath.Join(datadir.Dir{Root: d.Root}.WALDir(), fenceName)})
+	return slices.Compact([]string{
+		filepath.Join(d.WALDir(), fenceName),
+		filepath.Join(datadir.Dir{Root: d.Root}.WALDir(), fenceName),
+	})
 }
 
 // Pending reports whether d has a member of etcd, or an incomplete takeover. Then [Run] must precede any other use.

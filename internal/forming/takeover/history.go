@@ -39,7 +39,9 @@ func (d dir) spans(commit uint64) ([]*peerpb.Span, error) {
 	if err != nil {
 		return nil, err
 	}
-	return splitbrain.Spans(slices.DeleteFunc(log.Entries, func(e *raftpb.Entry) bool { return e.GetIndex() > commit })), nil
+	return splitbrain.Spans(slices.DeleteFunc(log.Entries, func(e *raftpb.Entry) bool {
+		return e.GetIndex() > commit
+	})), nil
 }
 
 // soleVoter reports whether the member is the only voter of its log.

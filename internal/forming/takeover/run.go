@@ -237,7 +237,9 @@ func (t *taker) take(ctx context.Context, s step) error {
 	case convert:
 		return t.replaceCopy(t.self.Load().size, copied, func() (*choice, error) { return t.convert(ctx, *s.choice) })
 	case fetch:
-		return t.replaceCopy(s.choice.Size, copied, func() (*choice, error) { return s.choice, t.fetch(ctx, s.from.url, s.choice) })
+		return t.replaceCopy(s.choice.Size, copied, func() (*choice, error) {
+			return s.choice, t.fetch(ctx, s.from.url, s.choice)
+		})
 	case bind:
 		return t.enter(bound, t.self.Load().Choice)
 	case install:
@@ -246,7 +248,9 @@ func (t *taker) take(ctx context.Context, s step) error {
 		if err := t.fence(); err != nil {
 			return err
 		}
-		return t.replaceCopy(0, installing, func() (*choice, error) { return nil, t.dir.emptyCopy(membersOf(s.from.peerInfo)) })
+		return t.replaceCopy(0, installing, func() (*choice, error) {
+			return nil, t.dir.emptyCopy(membersOf(s.from.peerInfo))
+		})
 	}
 	t.announce(s.reason)
 	return nil

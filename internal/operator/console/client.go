@@ -30,7 +30,12 @@ type visitorConn struct {
 }
 
 // NewStream implements grpc.ClientConnInterface.
-func (c visitorConn) NewStream(ctx context.Context, d *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+func (c visitorConn) NewStream(
+	ctx context.Context,
+	d *grpc.StreamDesc,
+	method string,
+	opts ...grpc.CallOption,
+) (grpc.ClientStream, error) {
 	if p, ok := peer.FromContext(c.request); ok {
 		ctx = peer.NewContext(ctx, p)
 	}

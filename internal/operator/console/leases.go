@@ -71,7 +71,12 @@ func fromCursor(ids []int64, cursor []byte) []int64 {
 
 // eachLease calls each with the index and the state of the leases that still exist, from several goroutines.
 // With keys, the state has the keys, the name and the owner, if the user may read all of the keys.
-func (v *visit) eachLease(ctx context.Context, ids []int64, keys bool, each func(int, *rpcpb.LeaseTimeToLiveResponse)) error {
+func (v *visit) eachLease(
+	ctx context.Context,
+	ids []int64,
+	keys bool,
+	each func(int, *rpcpb.LeaseTimeToLiveResponse),
+) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for worker := range min(parallel, len(ids)) {
 		g.Go(func() error {

@@ -33,7 +33,8 @@ func Local(cfg Config, listener net.Addr) (h http.Handler, address string) {
 			http.Error(w, "open the address that coordd console has printed", http.StatusMisdirectedRequest)
 		case !strings.HasPrefix(r.URL.Path, pagePath):
 			http.Redirect(w, r, pagePath, http.StatusFound)
-		case strings.HasPrefix(r.URL.Path, apiPath) && subtle.ConstantTimeCompare([]byte(r.Header.Get("Coordd-Secret")), []byte(secret)) != 1:
+		case strings.HasPrefix(r.URL.Path, apiPath) &&
+			subtle.ConstantTimeCompare([]byte(r.Header.Get("Coordd-Secret")), []byte(secret)) != 1:
 			gateway.Refuse(w, errSecret)
 		case r.URL.Path == apiPath+"v3/auth/authenticate":
 			gateway.Refuse(w, errLogin)

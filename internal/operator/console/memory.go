@@ -176,7 +176,12 @@ func (c meteredConn) Invoke(ctx context.Context, method string, req, resp any, o
 }
 
 // NewStream implements grpc.ClientConnInterface.
-func (c meteredConn) NewStream(ctx context.Context, d *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+func (c meteredConn) NewStream(
+	ctx context.Context,
+	d *grpc.StreamDesc,
+	method string,
+	opts ...grpc.CallOption,
+) (grpc.ClientStream, error) {
 	s, err := c.ClientConnInterface.NewStream(ctx, d, method, opts...)
 	if err != nil {
 		return nil, err

@@ -38,7 +38,12 @@ type Walk struct {
 //
 // Step reports whether it has visited the whole window. If not, the caller must drop these events. The
 // next step then has a smaller window. After an error, the walk is unchanged.
-func (w *Walk) Step(ctx context.Context, sets []Keys, oldest, current int64, visit func(*kvpb.Event)) (whole bool, err error) {
+func (w *Walk) Step(
+	ctx context.Context,
+	sets []Keys,
+	oldest, current int64,
+	visit func(*kvpb.Event),
+) (whole bool, err error) {
 	window := w.Window
 	if window <= 0 {
 		window = firstWindow

@@ -134,7 +134,12 @@ func (s *Search) get(ctx context.Context, key string, opts ...client.GetOption) 
 }
 
 // each calls f for the pairs in a range, with the current revision when their page was read.
-func (s *Search) each(ctx context.Context, from, end string, f func(*kvpb.KeyValue, int64) error, opt client.GetOption) error {
+func (s *Search) each(
+	ctx context.Context,
+	from, end string,
+	f func(*kvpb.KeyValue, int64) error,
+	opt client.GetOption,
+) error {
 	for size := int64(pageKeys); ; {
 		page, err := s.get(ctx, from, client.WithRange(end), client.WithLimit(size), opt)
 		if locklist.CodeOf(err) == codes.ResourceExhausted && size > 1 { // the pairs are large, or responses are limited

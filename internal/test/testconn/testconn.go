@@ -137,7 +137,12 @@ func (c *Conn) happens(probability func(Faults) float64) bool {
 }
 
 // NewStream opens a stream that can break.
-func (c *Conn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+func (c *Conn) NewStream(
+	ctx context.Context,
+	desc *grpc.StreamDesc,
+	method string,
+	opts ...grpc.CallOption,
+) (grpc.ClientStream, error) {
 	if err := c.fail(true); err != nil {
 		return nil, err
 	}

@@ -148,7 +148,8 @@ func advice(err error, call *client.CallError) string {
 	if call != nil && call.Last == nil && errors.Is(call.Err, context.DeadlineExceeded) && call.Endpoint != "" {
 		return "it did not answer in time: check with `doctor` that a majority runs, or increase --command-timeout"
 	}
-	if errors.Is(err, context.DeadlineExceeded) || call != nil && slices.Contains([]codes.Code{codes.Unavailable, codes.Canceled}, status.Code(call.Err)) {
+	if errors.Is(err, context.DeadlineExceeded) ||
+		call != nil && slices.Contains([]codes.Code{codes.Unavailable, codes.Canceled}, status.Code(call.Err)) {
 		return "check that the server runs and that --endpoints is correct, or increase --command-timeout"
 	}
 	return ""

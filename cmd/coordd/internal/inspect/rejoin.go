@@ -15,7 +15,9 @@ import (
 
 // Damaged reports whether err shows damage after which a member gets the data from the others when it is started.
 func Damaged(err error) bool {
-	return errors.Is(err, wal.ErrCorrupt) || errors.Is(err, backend.ErrChanged) || errors.As(err, new(*backend.DamagedError))
+	return errors.Is(err, wal.ErrCorrupt) ||
+		errors.Is(err, backend.ErrChanged) ||
+		errors.As(err, new(*backend.DamagedError))
 }
 
 // Rejoin returns the step that lets the stopped member in d rejoin its cluster after damage.

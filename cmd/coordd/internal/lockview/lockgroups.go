@@ -59,7 +59,17 @@ func (l groupList) rows() (rows [][]string) {
 	for _, g := range l {
 		name, kind := keytext.Key(g.Name), fmt.Sprint("group shards ", g.Shards)
 		for _, in := range g.Instances {
-			rows = append(rows, []string{name, kind, owned(in), "", fmt.Sprintf("%016x", in.Lease), "", "", keytext.Printable(in.Record), ""})
+			rows = append(rows, []string{
+				name,
+				kind,
+				owned(in),
+				"",
+				fmt.Sprintf("%016x", in.Lease),
+				"",
+				"",
+				keytext.Printable(in.Record),
+				"",
+			})
 		}
 		if len(g.Unowned) > 0 {
 			rows = append(rows, []string{name, kind, "unowned " + g.Unowned.String(), "", "", "", "", g.Problem.Check, ""})

@@ -218,7 +218,16 @@ func (l *Listing) json() any {
 	}{[]lock{}, l.More, l.Jobs, l.Cut != "", l.Groups}
 	for _, x := range l.Locks {
 		none := []*coorddpb.LockEntry{} // instead of null
-		item := lock{x.Name, x.Kind, x.Limit, x.Holding, x.Waiting, append(none, x.Holders...), append(none, x.Waiters...), ""}
+		item := lock{
+			x.Name,
+			x.Kind,
+			x.Limit,
+			x.Holding,
+			x.Waiting,
+			append(none, x.Holders...),
+			append(none, x.Waiters...),
+			"",
+		}
 		if x.Err != nil {
 			item.Error = x.Err.Error()
 		}

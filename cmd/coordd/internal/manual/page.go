@@ -63,7 +63,9 @@ func parse(text string) page {
 
 // find returns the section with an anchor, followed by its subsections.
 func (p page) find(anchor string) (text string, found bool) {
-	i := slices.IndexFunc(p.sections, func(s section) bool { return s.anchor == anchor || slices.Contains(s.former, anchor) })
+	i := slices.IndexFunc(p.sections, func(s section) bool {
+		return s.anchor == anchor || slices.Contains(s.former, anchor)
+	})
 	if i < 0 {
 		return "", false
 	}

@@ -174,7 +174,8 @@ func operand(s, stop string) (value, rest string, err error) {
 		return "", "", errors.New("its quote has a backslash: remove that")
 	}
 	value, rest, err = inConditions.word(s, stop)
-	if !strings.Contains(inConditions.quotes, s[:1]) && strings.TrimRight(value, inConditions.quotes+typesetQuotes) != value {
+	if !strings.Contains(inConditions.quotes, s[:1]) &&
+		strings.TrimRight(value, inConditions.quotes+typesetQuotes) != value {
 		return "", "", errQuotes
 	}
 	return value, rest, err

@@ -88,7 +88,9 @@ func appendRun(out []string, mark string, run, others []udiff.Line) []string {
 		line, common := strings.TrimSuffix(l.Content, "\n"), 0
 		if i < len(others) {
 			other := strings.TrimSuffix(others[i].Content, "\n")
-			for max(len(line), len(other)) > maxWidth && common < min(len(line), len(other)) && line[common] == other[common] {
+			for max(len(line), len(other)) > maxWidth &&
+				common < min(len(line), len(other)) &&
+				line[common] == other[common] {
 				common++
 			}
 		}

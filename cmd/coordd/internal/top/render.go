@@ -30,7 +30,13 @@ func Render(f Frame, width, height int) string {
 	}, problems...)
 	methods := table{{"METHOD", "CALLS/S", "ERRORS/S", "MEDIAN", "P99"}}
 	for _, m := range f.Methods {
-		methods = append(methods, []string{m.Name, figure(m.PerSecond), figure(m.Errors), duration(m.MedianUs), duration(m.P99Us)})
+		methods = append(methods, []string{
+			m.Name,
+			figure(m.PerSecond),
+			figure(m.Errors),
+			duration(m.MedianUs),
+			duration(m.P99Us),
+		})
 	}
 	prefixes, clients, watches := rates("PREFIX", "USES/S", f.Prefixes), rates("CLIENT", "CALLS/S", f.Clients), rates("WATCH", "EVENTS/S", f.Watches)
 	bands := [][]table{{methods}, {prefixes, clients}, {watches}}

@@ -56,7 +56,15 @@ type measured struct {
 
 // Run shows first and then new frames, until the user ends it or ctx ends. interval is the usual
 // duration of a measurement.
-func Run(ctx context.Context, in io.Reader, out io.Writer, first Frame, depth int, interval time.Duration, measure Measure) error {
+func Run(
+	ctx context.Context,
+	in io.Reader,
+	out io.Writer,
+	first Frame,
+	depth int,
+	interval time.Duration,
+	measure Measure,
+) error {
 	s := screen{depth: new(atomic.Int32), last: dated{first, time.Now()}}
 	s.depth.Store(int32(depth))
 	p := tea.NewProgram(s, tea.WithContext(ctx), tea.WithInput(in), tea.WithOutput(out), tea.WithoutSignalHandler())

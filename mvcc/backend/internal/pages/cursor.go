@@ -93,7 +93,8 @@ func (c *Cursor) Seek(key []byte) error {
 		low, high := 0, p.count()
 		for low < high {
 			mid := int(uint(low+high) >> 1)
-			if branch && bytes.Compare(p.branch(mid).key(), key) <= 0 || !branch && bytes.Compare(p.leaf(mid).key(), key) < 0 {
+			if branch && bytes.Compare(p.branch(mid).key(), key) <= 0 ||
+				!branch && bytes.Compare(p.leaf(mid).key(), key) < 0 {
 				low = mid + 1
 			} else {
 				high = mid

@@ -137,11 +137,19 @@ func (ac *Controller) storePeerURLs(ctx context.Context, a *addresses) error {
 	}
 	plain := func(u string) bool { return strings.HasPrefix(u, "http:") }
 	switch stored, given := reachOf(me.PeerURLs), reachOf(urls); {
-	case ac.o.PeerOnlyTLS && !ac.o.KeepPeerURLs && given >= stored && slices.ContainsFunc(me.PeerURLs, plain) && !slices.ContainsFunc(urls, plain):
+	case ac.o.PeerOnlyTLS &&
+		!ac.o.KeepPeerURLs &&
+		given >= stored &&
+		slices.ContainsFunc(me.PeerURLs, plain) &&
+		!slices.ContainsFunc(urls, plain):
 		// The stored URLs work only because members ignore the scheme. A member that replaces this one would not match them.
 	case !ac.o.KeepPeerURLs && a.choice.Replaces(me.PeerURLs):
 		// A member reaches itself at each address of its machine, so that proves nothing about a guess.
-	case ac.o.KeepPeerURLs, given < stored, given == noReach, given == stored && ac.answersAt(ctx, me.PeerURLs) == nil, ac.reachedByOthers(ctx):
+	case ac.o.KeepPeerURLs,
+		given < stored,
+		given == noReach,
+		given == stored && ac.answersAt(ctx, me.PeerURLs) == nil,
+		ac.reachedByOthers(ctx):
 		ac.o.Logger.Info("keeping the stored peer URLs, which differ from --initial-advertise-peer-urls; to change them, use coordd member update",
 			zap.Strings("stored", me.PeerURLs), zap.Strings("peer-urls", urls))
 		return nil
@@ -255,7 +263,11 @@ func reachOf(urls []string) (widest reach) {
 			continue
 		}
 		ip := net.ParseIP(u.Hostname())
-		if u.Scheme != "unix" && u.Scheme != "unixs" && u.Hostname() != "localhost" && !ip.IsLoopback() && !ip.IsUnspecified() {
+		if u.Scheme != "unix" &&
+			u.Scheme != "unixs" &&
+			u.Hostname() != "localhost" &&
+			!ip.IsLoopback() &&
+			!ip.IsUnspecified() {
 			return networkReach
 		}
 		widest = localReach

@@ -51,7 +51,11 @@ func (ac *Controller) configured(ctx context.Context) (all []splitbrain.Address)
 }
 
 // ask returns the peer info of the member at an address.
-func (ac *Controller) ask(ctx context.Context, to splitbrain.Address, r *peerpb.InfoRequest) (c *peerpb.InfoResponse, err error) {
+func (ac *Controller) ask(
+	ctx context.Context,
+	to splitbrain.Address,
+	r *peerpb.InfoRequest,
+) (c *peerpb.InfoResponse, err error) {
 	if to.URL == "" || to.Member != ac.id && ac.Connected(to.Member) {
 		c, err = ac.parts.Peers.Info(ctx, to.Member, r)
 	} else {
@@ -68,7 +72,11 @@ func (ac *Controller) ask(ctx context.Context, to splitbrain.Address, r *peerpb.
 
 // askAt asks on a new connection. If the link to the member is reversed meanwhile, it asks there.
 // Otherwise a member that cannot connect would take part without having heard any answer.
-func (ac *Controller) askAt(ctx context.Context, to splitbrain.Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
+func (ac *Controller) askAt(
+	ctx context.Context,
+	to splitbrain.Address,
+	r *peerpb.InfoRequest,
+) (*peerpb.InfoResponse, error) {
 	direct, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -96,7 +104,8 @@ func (ac *Controller) completeInfo(ctx context.Context, c *peerpb.InfoResponse) 
 	}
 	_, err := ac.parts.Peers.Windows(ctx, c.MemberId, &peerpb.WindowsRequest{After: c.AppliedIndex})
 	switch s := status.Convert(err); {
-	case s.Code() == codes.PermissionDenied && !slices.ContainsFunc(c.Members, func(m *rpcpb.Member) bool { return m.ID == ac.id }):
+	case s.Code() == codes.PermissionDenied &&
+		!slices.ContainsFunc(c.Members, func(m *rpcpb.Member) bool { return m.ID == ac.id }):
 		c.Removed = []uint64{ac.id}
 	case s.Code() == codes.FailedPrecondition:
 		c.Origin = cmp.Or(errtext.OtherOrigin(s.Message()), c.Origin) // with 0, the id of the cluster decides

@@ -261,5 +261,8 @@ func (ac *Controller) Connected(id uint64) bool {
 
 // settled reports whether this member has a leader and a connection to every member.
 func (ac *Controller) settled() bool {
-	return ac.o.Leader() != 0 && !slices.ContainsFunc(ac.o.Data.Members().Members(), func(m *member.Member) bool { return !ac.Connected(uint64(m.ID)) })
+	return ac.o.Leader() != 0 &&
+		!slices.ContainsFunc(ac.o.Data.Members().Members(), func(m *member.Member) bool {
+			return !ac.Connected(uint64(m.ID))
+		})
 }

@@ -28,7 +28,9 @@ const (
 
 // others returns all members but this one.
 func (ac *Controller) others() []*member.Member {
-	return slices.DeleteFunc(slices.Clone(ac.o.Data.Members().Members()), func(m *member.Member) bool { return uint64(m.ID) == ac.id })
+	return slices.DeleteFunc(slices.Clone(ac.o.Data.Members().Members()), func(m *member.Member) bool {
+		return uint64(m.ID) == ac.id
+	})
 }
 
 // chooseAddresses advertises the follower's present choice, and returns it.
@@ -60,7 +62,8 @@ func (ac *Controller) followMachine(ctx context.Context) error {
 		choice := ac.chooseAddresses()
 		// The proposal of an earlier choice may be committed after its timeout.
 		me := ac.parts.Members.Get(ac.id)
-		if me != nil && (choice.Replaces(me.PeerURLs) && !ac.o.KeepPeerURLs || !slices.Equal(me.ClientURLs, choice.Client)) {
+		if me != nil &&
+			(choice.Replaces(me.PeerURLs) && !ac.o.KeepPeerURLs || !slices.Equal(me.ClientURLs, choice.Client)) {
 			reminders.Do(ac.readvertise)
 		}
 		if choice.Test {

@@ -20,7 +20,8 @@ func (ac *Controller) Waiting() string {
 		return ""
 	case verdict != splitbrain.Wait && ac.o.Leader() == 0 && ac.unmoved() != "":
 		return ac.unmoved()
-	case verdict == splitbrain.Join && ac.o.Leader() == 0, verdict == splitbrain.Wait && (!ac.fresh || connected > len(missing)):
+	case verdict == splitbrain.Join && ac.o.Leader() == 0,
+		verdict == splitbrain.Wait && (!ac.fresh || connected > len(missing)):
 		return reason
 	case connected <= len(missing):
 		var urls []string
@@ -38,7 +39,10 @@ func (ac *Controller) Waiting() string {
 // unmoved returns why the others may not call this member if Options.KeepPeerURLs keeps it from moving, or "".
 func (ac *Controller) unmoved() string {
 	me, own := ac.parts.Members.Get(ac.id), ac.advertised.Load().peer
-	if !ac.o.KeepPeerURLs || me == nil || len(own) == 0 || slices.ContainsFunc(own, func(u string) bool { return slices.Contains(me.PeerURLs, u) }) {
+	if !ac.o.KeepPeerURLs ||
+		me == nil ||
+		len(own) == 0 ||
+		slices.ContainsFunc(own, func(u string) bool { return slices.Contains(me.PeerURLs, u) }) {
 		return ""
 	}
 	return fmt.Sprintf("it waits for a leader: it advertises %s, but with --keep-peer-urls the others contact only its stored address %s; "+

@@ -121,7 +121,12 @@ func (s *Storage) removeOthers(ctx context.Context, cfg Config) error {
 
 // forcedEntries returns the entries for the changes, without their positions. If the cluster loses
 // members, it may also lose revisions that clients have seen. Then a last entry raises the revision.
-func forcedEntries(changes []*raftpb.ConfChange, loses bool, revision int64, version string) (entries []*raftpb.Entry, err error) {
+func forcedEntries(
+	changes []*raftpb.ConfChange,
+	loses bool,
+	revision int64,
+	version string,
+) (entries []*raftpb.Entry, err error) {
 	for _, cc := range changes {
 		data, err := proto.Marshal(cc)
 		if err != nil {

@@ -46,5 +46,7 @@ func (o Origin) WithoutBlindVotes(msgs []*raftpb.Message, committed uint64) []*r
 	if o.Get() != 0 || o.data.AppliedIndex() >= committed {
 		return msgs
 	}
-	return slices.DeleteFunc(msgs, func(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgVoteResp && !m.GetReject() })
+	return slices.DeleteFunc(msgs, func(m *raftpb.Message) bool {
+		return m.GetType() == raftpb.MsgVoteResp && !m.GetReject()
+	})
 }

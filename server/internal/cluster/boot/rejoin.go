@@ -42,7 +42,8 @@ func (n oneCluster) errOther() error {
 // Info implements ask.Network.
 func (n oneCluster) Info(ctx context.Context, to ask.Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
 	peerInfo, err := n.Network.Info(ctx, to, r)
-	if err == nil && (peerInfo.ClusterId != n.record.Cluster || n.record.Origin != 0 && peerInfo.Origin != n.record.Origin) {
+	if err == nil &&
+		(peerInfo.ClusterId != n.record.Cluster || n.record.Origin != 0 && peerInfo.Origin != n.record.Origin) {
 		return nil, n.errOther()
 	}
 	return peerInfo, err

@@ -111,7 +111,8 @@ func checkPresent(d datadir.Dir) error {
 // checkEnd returns an error if the WAL lacks an entry that was committed. Its lost end looks like a torn write.
 func checkEnd(d datadir.Dir, rec *wal.Recovered, data backend.Position) error {
 	last, committed := rec.Start.Index+uint64(len(rec.Entries)), max(data.Index, rec.HardState.GetCommit())
-	if committed <= last && (data.Index == rec.Start.Index || rec.Entries[data.Index-rec.Start.Index-1].GetTerm() == data.Term) {
+	if committed <= last &&
+		(data.Index == rec.Start.Index || rec.Entries[data.Index-rec.Start.Index-1].GetTerm() == data.Term) {
 		return nil
 	}
 	return lostWrites{fmt.Errorf("the WAL in %s lacks the committed entry %d: the log has lost entries, or it is an old copy below a volume "+

@@ -72,7 +72,9 @@ func (c *seeder) awaitGone(ctx context.Context) error {
 func (c *seeder) survives(ctx context.Context, url string) (string, error) {
 	peerInfo, err := c.Network.Info(ctx, ask.Address{URL: url}, &peerpb.InfoRequest{})
 	switch {
-	case err == nil && !slices.Contains(c.seen.origins, peerInfo.Origin) && !slices.Contains(c.seen.origins, peerInfo.GetPredecessor().GetOrigin()):
+	case err == nil &&
+		!slices.Contains(c.seen.origins, peerInfo.Origin) &&
+		!slices.Contains(c.seen.origins, peerInfo.GetPredecessor().GetOrigin()):
 		return "", nil // an unrelated cluster has that address now
 	case err == nil:
 		return hasData(url, peerInfo.ClusterId), nil

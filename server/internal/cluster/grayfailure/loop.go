@@ -88,7 +88,11 @@ func (l *loop) evaluate(s State, now time.Time) {
 		if premature(cause, l.interval) {
 			cause = nil
 		}
-		l.refuses.Store(l.refusal.update(refusalTexts[cause.GetKind()], len(w.voters) == len(s.Voters) && w.dispensable(), now))
+		l.refuses.Store(l.refusal.update(
+			refusalTexts[cause.GetKind()],
+			len(w.voters) == len(s.Voters) && w.dispensable(),
+			now,
+		))
 		if cause != nil {
 			l.refusal.cause = cause
 		} else if l.refusal.reason != "" {
@@ -175,7 +179,9 @@ func (l *loop) view(s State, now time.Time) view {
 		v.behind = v.AppliedIndex < l.commits[min(debounceIntervals+int(max(now.Sub(v.heard), 0)/l.interval), len(l.commits)-1)]
 		v.penalized = l.history.penalized(v.id, now)
 		v.eligible = !connected.IsZero() && now.Sub(connected) >= w.stableAfter && !slices.Contains(former, v.id)
-		v.arbiter = !slices.ContainsFunc(s.Voters, func(id uint64) bool { return id != v.id && l.priority(id) <= v.Priority })
+		v.arbiter = !slices.ContainsFunc(s.Voters, func(id uint64) bool {
+			return id != v.id && l.priority(id) <= v.Priority
+		})
 		w.voters = append(w.voters, v)
 	}
 	return w

@@ -54,7 +54,8 @@ func (p symptomKey) explains(o symptomKey) bool {
 	if p.member != o.member && p.member != o.other || o.kind == p.kind || o.kind == coorddpb.Symptom_LINK_DOWN {
 		return false
 	}
-	return p.kind == coorddpb.Symptom_STARVED || p.kind == coorddpb.Symptom_SLOW_NETWORK && o.kind == coorddpb.Symptom_SLOW_LINK
+	return p.kind == coorddpb.Symptom_STARVED ||
+		p.kind == coorddpb.Symptom_SLOW_NETWORK && o.kind == coorddpb.Symptom_SLOW_LINK
 }
 
 // symptoms returns the voters and links that stand out. A link can occur once for each end.

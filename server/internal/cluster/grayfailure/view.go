@@ -104,6 +104,8 @@ func (w view) bridges(v voter, down *peerpb.PulseLink) bool {
 // any leader.
 func (w view) flaky(id uint64) bool {
 	return slices.ContainsFunc(w.lasting, func(s *coorddpb.Symptom) bool {
-		return (s.Member == id || s.Other == id) && s.Kind != coorddpb.Symptom_SLOW_DISK && s.Kind != coorddpb.Symptom_LINK_DOWN
+		return (s.Member == id || s.Other == id) &&
+			s.Kind != coorddpb.Symptom_SLOW_DISK &&
+			s.Kind != coorddpb.Symptom_LINK_DOWN
 	})
 }

@@ -205,7 +205,11 @@ func (h *Handover) closestVoter(ctx context.Context) (id uint64, rank int64, fin
 
 // chooseSuccessor returns the best active voter, or 0, and its rank, which is the lowest one if it lags. final is false
 // if a connected voter that is not active might have a higher rank.
-func chooseSuccessor(st raft.Status, connected func(id uint64) bool, rankOf func(id uint64) int64) (id uint64, _ int64, final bool) {
+func chooseSuccessor(
+	st raft.Status,
+	connected func(id uint64) bool,
+	rankOf func(id uint64) int64,
+) (id uint64, _ int64, final bool) {
 	best, highest, silent := uint64(0), int64(math.MinInt64), int64(math.MinInt64)
 	for other, p := range st.Progress {
 		if other == st.ID || p.IsLearner || !connected(other) || p.State == tracker.StateSnapshot {

@@ -71,7 +71,9 @@ func (c *Counter) Run(ctx context.Context) error {
 		}
 		err := c.countOnce(ctx)
 		passing := func(e error) bool { return errors.Is(err, e) }
-		if err != nil && ctx.Err() == nil && !slices.ContainsFunc([]error{errs.ErrFutureRev, errs.ErrCompacted, errs.ErrStopped}, passing) {
+		if err != nil &&
+			ctx.Err() == nil &&
+			!slices.ContainsFunc([]error{errs.ErrFutureRev, errs.ErrCompacted, errs.ErrStopped}, passing) {
 			c.Logger.Warn("failed to count the bytes of quotas; they include compacted history until the next attempt succeeds", zap.Error(err))
 			_ = backoff.Sleep(ctx, countPause) // the loop ends with ctx
 		}

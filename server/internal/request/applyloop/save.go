@@ -44,7 +44,11 @@ func (l *Loop) saveLoop(ctx context.Context) {
 		if !resting {
 			rested = time.Now().Add(saveRest * time.Since(begin))
 		}
-		if err != nil && ctx.Err() == nil && !errors.Is(err, errs.ErrStopped) && m.Backend.Err() == nil && l.state.machine.Load() == m {
+		if err != nil &&
+			ctx.Err() == nil &&
+			!errors.Is(err, errs.ErrStopped) &&
+			m.Backend.Err() == nil &&
+			l.state.machine.Load() == m {
 			l.o.Logger.Warn("failed to save the index, so the next start may take longer; will retry", zap.Error(err))
 			rested = time.Now().Add(max(time.Until(rested), saveRetry))
 		}

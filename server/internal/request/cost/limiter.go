@@ -99,7 +99,13 @@ type Turn struct {
 // Await waits for the turn of a put or a transaction, and returns its cost. It refuses a write with too
 // much work, and returns errs.ErrTooManyRequests if a wait exceeds timeout. Unless there is an error,
 // the caller must end the turn.
-func (l *Limiter) Await(ctx context.Context, m Member, user string, r *requestpb.InternalRaftRequest, timeout time.Duration) (Cost, Turn, error) {
+func (l *Limiter) Await(
+	ctx context.Context,
+	m Member,
+	user string,
+	r *requestpb.InternalRaftRequest,
+	timeout time.Duration,
+) (Cost, Turn, error) {
 	e := estimateOf(ctx, m, r, glance) // a long estimate needs a turn, too
 	for weight := e.weight(m); weight > 0; weight = e.weight(m) {
 		turn, waited, err := l.take(ctx, user, weight, timeout)
@@ -127,7 +133,12 @@ func (l *Limiter) Await(ctx context.Context, m Member, user string, r *requestpb
 }
 
 // take waits for a turn. The caller must end it, also after an error.
-func (l *Limiter) take(ctx context.Context, user string, weight int64, timeout time.Duration) (turn Turn, waited bool, err error) {
+func (l *Limiter) take(
+	ctx context.Context,
+	user string,
+	weight int64,
+	timeout time.Duration,
+) (turn Turn, waited bool, err error) {
 	q := l.join(user)
 	if q.room.TryAcquire(weight) {
 		return Turn{q, weight}, false, nil
