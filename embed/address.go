@@ -172,7 +172,8 @@ func (c *Config) awaitAddress(ctx context.Context, g *ownaddr.Guesser, lg *zap.L
 			return hostOf(ip), nil
 		}
 		if looks%30 == 0 {
-			lg.Warn("this machine has neither a default route nor a single address to advertise; waiting", zap.String("next-step", step))
+			lg.Warn("this machine has neither a default route nor a single address to advertise; waiting",
+				zap.String("next-step", step))
 		}
 		if err := backoff.Sleep(ctx, addressLook); err != nil {
 			return "", fmt.Errorf("embed: this machine has no address to advertise: %s: %w", step, err)

@@ -34,7 +34,9 @@ func newHTTPServer(h http.Handler, errorLog *log.Logger) *http.Server {
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 		ErrorLog:          errorLog,
-		ConnContext:       func(ctx context.Context, c net.Conn) context.Context { return peer.NewContext(ctx, rpc.HTTPPeer(c)) },
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			return peer.NewContext(ctx, rpc.HTTPPeer(c))
+		},
 	}
 }
 

@@ -130,7 +130,8 @@ func (c *Config) checkPaths(lg *zap.Logger) error {
 	for _, path := range append(files, c.Dir, c.WALDir, c.Backup.Dir) {
 		if path != "" && !filepath.IsAbs(path) {
 			lg.Warn("this user cannot reach the working directory by its path, so the program must stay in that directory",
-				zap.String("relative-path", path), zap.String("next-step", "let this user search all parent directories"))
+				zap.String("relative-path", path),
+				zap.String("next-step", "let this user search all parent directories"))
 			break
 		}
 	}

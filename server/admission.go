@@ -47,7 +47,8 @@ func (n *Node) newAdmission() (*admission.Controller, error) {
 
 // newFailover returns the part that times quick elections.
 func (n *Node) newFailover(admitter *admission.Controller, r *registry) *admission.Failover {
-	count := r.counter("coordd_quick_elections_total", "Number of leaders that were replaced before the election timeout because they were gone or silent.")
+	count := r.counter("coordd_quick_elections_total",
+		"Number of leaders that were replaced before the election timeout because they were gone or silent.")
 	return admission.NewFailover(admitter, n.leadership.Changed, count.Inc)
 }
 
@@ -60,7 +61,8 @@ type ownCluster struct {
 
 func (s ownCluster) Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
 	c, err := s.Transport.Info(ctx, to, r)
-	if err == nil && c.MemberId == to && len(c.Takeover) == 0 && !c.Aside && s.admitter.QuarantineReason() == "" && s.admitter.Detector.Foreign(c) {
+	if err == nil && c.MemberId == to && len(c.Takeover) == 0 && !c.Aside && s.admitter.QuarantineReason() == "" &&
+		s.admitter.Detector.Foreign(c) {
 		return nil, errors.New("a member of another cluster with the same ids answers at its address")
 	}
 	return c, err
@@ -90,7 +92,12 @@ func (n *Node) storeSnapshot(ctx context.Context, meta *raftpb.SnapshotMetadata,
 }
 
 // fetchData is Transport.Data for a file that may replace that of this member.
-func (n *Node) fetchData(ctx context.Context, leader uint64, r *peerpb.DataRequest, store func(*raftpb.SnapshotMetadata, int64, io.Reader) error) error {
+func (n *Node) fetchData(
+	ctx context.Context,
+	leader uint64,
+	r *peerpb.DataRequest,
+	store func(*raftpb.SnapshotMetadata, int64, io.Reader) error,
+) error {
 	if err := n.admitter.Detector.Vouch(ctx, leader); err != nil {
 		return err
 	}

@@ -27,7 +27,8 @@ type archivedMember struct{ n *Node }
 
 func (m archivedMember) Leadership() (term uint64, vacant bool) {
 	st := m.n.raft.Status()
-	if m.n.Leader() != m.n.id || st.Leader != m.n.id || m.n.FormatLevel() < formatlevel.Archive || m.n.data.Members().Version() == "" {
+	if m.n.Leader() != m.n.id || st.Leader != m.n.id || m.n.FormatLevel() < formatlevel.Archive ||
+		m.n.data.Members().Version() == "" {
 		return 0, st.Leader == 0
 	}
 	return st.Term, false
@@ -69,7 +70,8 @@ func (m archivedMember) ReadApplied(ctx context.Context, from, maxBytes uint64) 
 func (m archivedMember) borrow(ctx context.Context, id, from, maxBytes uint64) (entries []*raftpb.Entry) {
 	ctx, cancel := context.WithTimeout(ctx, m.n.cfg.requestTimeout())
 	defer cancel()
-	resp, _ := m.n.transport.Windows(ctx, id, &peerpb.WindowsRequest{After: from - 1, EntryBytes: max(maxBytes, 1)}) // the caller asks the next
+	req := &peerpb.WindowsRequest{After: from - 1, EntryBytes: max(maxBytes, 1)}
+	resp, _ := m.n.transport.Windows(ctx, id, req) // the caller asks the next
 	for i, data := range resp.GetEntries() {
 		e := new(raftpb.Entry)
 		if proto.Unmarshal(data, e) != nil || e.GetIndex() != from+uint64(i) {

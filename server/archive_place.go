@@ -70,7 +70,8 @@ func (p archivedPlace) Addresses() (all []string) {
 			continue
 		}
 		at := u.Host + u.Path
-		if ip, _ := netip.ParseAddr(u.Hostname()); ip.IsLoopback() || u.Hostname() == "localhost" || strings.HasPrefix(u.Scheme, "unix") {
+		if ip, _ := netip.ParseAddr(u.Hostname()); ip.IsLoopback() || u.Hostname() == "localhost" ||
+			strings.HasPrefix(u.Scheme, "unix") {
 			at = machine + " " + at
 		}
 		all = append(all, at)

@@ -81,9 +81,11 @@ type Config struct {
 	// one user, 0 = 32 MiB. It applies to the writes that this member proposes. Tests use it to fill the table.
 	OutcomeBytes uint64
 
-	Version         string        // of this member; "" = APIVersion. Tests use it to mix releases
-	VersionInterval time.Duration // between two checks whether the cluster can use a newer version; 0 = 5 s
-	MaxFormatLevel  member.Level  // highest format level to which the cluster may rise; 0 = the newest
+	// Version is the version of this member; "" = APIVersion. Tests use it to mix releases.
+	Version string
+	// VersionInterval is the time between two checks whether the cluster can use a newer version; 0 = 5 s.
+	VersionInterval time.Duration
+	MaxFormatLevel  member.Level // highest format level to which the cluster may rise; 0 = the newest
 
 	MaxLearners     int  // 0 = 1
 	KeepPeerURLs    bool // a member never moves to new peer URLs by itself; only MemberUpdate changes them
@@ -94,9 +96,10 @@ type Config struct {
 	CompactionBatch int           // rows removed per step of a compaction; 0 = 1000
 	SegmentBytes    int64         // size of a WAL segment; 0 = 64,000,000, see wal.Options
 	Mlock           bool          // lock the data file in memory, see backend.Options
-	StartDefrag     int64         // free bytes in the data file above which it is defragmented after the start; 0 = never
-	SaveIndexBytes  int64         // size of the live data from which the index is saved; 0 = 64 MiB
-	UnsafeNoFsync   bool          // omit every fsync; for tests, since a power cut may lose acknowledged writes
+	// StartDefrag is the number of free bytes above which the data file is defragmented after the start; 0 = never.
+	StartDefrag    int64
+	SaveIndexBytes int64 // size of the live data from which the index is saved; 0 = 64 MiB
+	UnsafeNoFsync  bool  // omit every fsync; for tests, since a power cut may lose acknowledged writes
 
 	NoLeaseCheckpoints bool // a change of leader gives every lease its whole TTL again
 	NoWriteRetry       bool // a write that was lost with a leader is not proposed again
@@ -183,13 +186,16 @@ type Config struct {
 	// internal has the newer settings, because Config gets no more exported fields. Open takes it from its context.
 	internal memberconfig.Config
 
-	tuning  tuning
-	network peerNetwork          // set by Open
-	flushes *grayfailure.Flushes // of the WAL; set by withDefaults
-	pacer   *pace.Pacer          // of bulk work; set by withDefaults
+	tuning tuning
+	// network reaches the other members. withNetwork sets it.
+	network peerNetwork
+	// flushes has the durations of the WAL's flushes. withDefaults sets it.
+	flushes *grayfailure.Flushes
+	// pacer makes bulk work yield to the WAL. withDefaults sets it.
+	pacer *pace.Pacer
 
 	realDataDir string // DataDir without symbolic links; set by anchored
-	realWALDir  string // the same for WALDir
+	realWALDir  string // WALDir without symbolic links; set by anchored
 }
 
 // tuning are settings of the parts that only tests change. Zero values stand for the defaults of the parts.
@@ -252,7 +258,8 @@ func (c Config) Validate() error {
 	case c.Replica && c.Expect != 0:
 		return errors.New("server: a read replica cannot bootstrap a cluster, so Expect must be 0")
 	case c.Tick <= 0 || c.ElectionTicks < 5:
-		return fmt.Errorf("server: the election timeout (%d heartbeats of %v) must be at least 5 heartbeats", c.ElectionTicks, c.Tick)
+		return fmt.Errorf("server: the election timeout (%d heartbeats of %v) must be at least 5 heartbeats",
+			c.ElectionTicks, c.Tick)
 	case c.electionTimeout() > 50*time.Second:
 		return fmt.Errorf("server: the election timeout %v is above 50s", c.electionTimeout())
 	}

@@ -30,9 +30,12 @@ type reporting struct {
 	samples    report.Samples
 	handshakes *report.Handshakes
 	catchUps   catchup.Tracker
-	lastBackup atomic.Pointer[backupAttempt]             // nil before the first
-	oldFiles   atomic.Pointer[oldfiles.Summary]          // see followOldFiles
-	leftBehind atomic.Pointer[[]*coorddpb.FormerReplica] // see followFormerReplicas
+	// lastBackup is the outcome of the latest backup, or nil before the first.
+	lastBackup atomic.Pointer[backupAttempt]
+	// oldFiles describes the files that a return after damage has kept, see followOldFiles.
+	oldFiles atomic.Pointer[oldfiles.Summary]
+	// leftBehind lists the read replicas that remain in the earlier cluster, see followFormerReplicas.
+	leftBehind atomic.Pointer[[]*coorddpb.FormerReplica]
 
 	mu        sync.Mutex // guards additions
 	additions []func(*coorddpb.MemberReport)

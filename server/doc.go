@@ -17,49 +17,49 @@
 // Each part is a type that owns its state, and declares what it needs of the others. This package connects them, in
 // the files named below or in raft.go. These parts run requests:
 //
-//	Keys                 checks reads and writes of keys (kv.go), and dates their revisions (times.go)
-//	lessor.Lessor        manages the leases; Leases checks what callers may do with them (leases.go)
-//	Contents             reads the whole data file: checksums and snapshots (contents.go)
-//	access.Access        verifies the credentials of callers (users.go)
-//	authorizer           decides on this member what callers may do (authorizer.go)
-//	proposal.Proposer    replicates requests and returns their results
-//	readindex.Indexer    makes local reads linearizable
-//	applyloop.Loop       applies committed entries, and installs or replaces the data (applier.go)
-//	applyloop.State      lets the other parts read the data
+//	Keys                  checks reads and writes of keys (kv.go), and dates their revisions (times.go)
+//	lessor.Lessor         manages the leases; Leases checks what callers may do with them (leases.go)
+//	Contents              reads the whole data file: checksums and snapshots (contents.go)
+//	access.Access         verifies the credentials of callers (users.go)
+//	authorizer            decides on this member what callers may do (authorizer.go)
+//	proposal.Proposer     replicates requests and returns their results
+//	readindex.Indexer     makes local reads linearizable
+//	applyloop.Loop        applies committed entries, and installs or replaces the data (applier.go)
+//	applyloop.State       lets the other parts read the data
 //
 // These make the member a part of its cluster:
 //
-//	boot.Storage         opens the data directory, or creates a member there (bootstrap.go). It can turn
-//	                     a member into a cluster of its own
-//	peerNetwork          reaches other members by their addresses (network.go)
-//	peerService          answers the requests of other members (peers.go)
-//	membership           connects to the other members, and publishes this one (members.go)
-//	admission.Controller lets Raft run when this member may take part, and stores its addresses (admission.go)
-//	admission.Failover   times the election after the process of the leader has ended
-//	leadership.Tracker   records the current leader
-//	leadership.Handover  transfers the leadership to another voter
-//	grayfailure.Detector lets the fittest voter lead, and finds sick voters and links (fitness.go)
-//	snapshots            exchanges data files with other members, at the rate of a transfer.Pacer (snapshot.go)
+//	boot.Storage          opens the data directory, or creates a member there (bootstrap.go). It can turn
+//	                      a member into a cluster of its own
+//	peerNetwork           reaches other members by their addresses (network.go)
+//	peerService           answers the requests of other members (peers.go)
+//	membership            connects to the other members, and publishes this one (members.go)
+//	admission.Controller  lets Raft run when this member may take part, and stores its addresses (admission.go)
+//	admission.Failover    times the election after the process of the leader has ended
+//	leadership.Tracker    records the current leader
+//	leadership.Handover   transfers the leadership to another voter
+//	grayfailure.Detector  lets the fittest voter lead, and finds sick voters and links (fitness.go)
+//	snapshots             exchanges data files with other members, at the rate of a transfer.Pacer (snapshot.go)
 //
 // These look after the data:
 //
-//	space.Quota          enforces the quota of the data file (space.go)
-//	space.Defragmenter   returns free space of the data file to the file system (space.go)
-//	quotacount.Counter   counts the bytes of prefixes with a quota while this member is the leader (quotas.go)
-//	retention            compacts the history automatically (compaction.go)
-//	integrity.Checker    compares the data of the members while this member is the leader (integrity.go)
-//	scrub.Scrubber       finds data that have changed on the disk
-//	repair.Repairer      replaces the data of this member if they are wrong (integrity.go)
-//	backup               saves snapshots at intervals (backup.go)
-//	archiver.Archiver    writes the continuous archive while this member is the leader (archive.go)
+//	space.Quota           enforces the quota of the data file (space.go)
+//	space.Defragmenter    returns free space of the data file to the file system (space.go)
+//	quotacount.Counter    counts the bytes of prefixes with a quota while this member is the leader (quotas.go)
+//	retention             compacts the history automatically (compaction.go)
+//	integrity.Checker     compares the data of the members while this member is the leader (integrity.go)
+//	scrub.Scrubber        finds data that have changed on the disk
+//	repair.Repairer       replaces the data of this member if they are wrong (integrity.go)
+//	backup                saves snapshots at intervals (backup.go)
+//	archiver.Archiver     writes the continuous archive while this member is the leader (archive.go)
 //
 // These observe the member:
 //
-//	stall.Watchdog       finds disks that hang (health.go)
-//	health.State         decides what the member serves and reports (health.go)
-//	health.Monitor       passes changes of that state to watches, waiting requests and the program
-//	reporting            describes this member, and collects the reports of the others (describe.go)
-//	metrics              measures the other parts for Prometheus (metrics.go)
+//	stall.Watchdog        finds disks that hang (health.go)
+//	health.State          decides what the member serves and reports (health.go)
+//	health.Monitor        passes changes of that state to watches, waiting requests and the program
+//	reporting             describes this member, and collects the reports of the others (describe.go)
+//	metrics               measures the other parts for Prometheus (metrics.go)
 //
 // # Requests
 //

@@ -15,7 +15,11 @@ import (
 )
 
 // newGrayFailureDetector returns the part that lets the fittest voter lead.
-func (n *Node) newGrayFailureDetector(peers Transport, routes compat.Links, failover *admission.Failover) *grayfailure.Detector {
+func (n *Node) newGrayFailureDetector(
+	peers Transport,
+	routes compat.Links,
+	failover *admission.Failover,
+) *grayfailure.Detector {
 	j := grayfailure.New(grayfailure.Options{
 		ID:              n.id,
 		Priority:        int64(n.cfg.LeaderPriority),

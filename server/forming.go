@@ -26,14 +26,16 @@ func (n *Node) blank(ctx context.Context, url string) (uint64, error) {
 	case err != nil:
 		return 0, errors.New(status.Convert(err).Message())
 	case r.ClusterId != 0:
-		return 0, fmt.Errorf("member %v at %s belongs to cluster %v", member.ID(r.GetMember().GetId()), url, member.ID(r.ClusterId))
+		return 0, fmt.Errorf("member %v at %s belongs to cluster %v",
+			member.ID(r.GetMember().GetId()), url, member.ID(r.ClusterId))
 	}
 	return r.GetMember().GetId(), nil
 }
 
 // Found answers a member without data that looks for a cluster.
 func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
-	if urls, err := member.ParsePeerURLs(q.GetInviterUrls()); err == nil && s.n.Revision() <= 1 { // it may have been founded just before
+	// This member's cluster may have been bootstrapped just before the invitation.
+	if urls, err := member.ParsePeerURLs(q.GetInviterUrls()); err == nil && s.n.Revision() <= 1 {
 		s.n.admitter.Detector.Called(urls, false, false)
 	}
 	if s.n.admitter.QuarantineReason() != "" { // the caller may join the other cluster, but must not found a third
@@ -65,7 +67,8 @@ func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.J
 			add += " --replica"
 		}
 		return nil, status.Errorf(codes.FailedPrecondition,
-			"the members of this cluster were started without --join; add the new member with %q, or restart them with --join", add)
+			"the members of this cluster were started without --join; add the new member with %q, or restart them with --join",
+			add)
 	}
 	if err := s.n.admitLevel(r.Level); err != nil {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())

@@ -50,7 +50,11 @@ func (n *Node) FollowHealth() (health.State, <-chan struct{}) { return n.monitor
 
 // presence returns the part of the state that decides whether this member is withdrawn.
 func (n *Node) presence() health.State {
-	s := health.State{Aside: n.admitter.QuarantineReason(), Split: n.admitter.Detector.Split(), SplitNoted: n.admitter.Detector.SplitNoted()}
+	s := health.State{
+		Aside:      n.admitter.QuarantineReason(),
+		Split:      n.admitter.Detector.Split(),
+		SplitNoted: n.admitter.Detector.SplitNoted(),
+	}
 	s.SplitNamesake = n.admitter.Detector.SplitNamesake()
 	if standing := n.cfg.tuning.standing; standing != nil {
 		s.Aside, s.Split = standing()
@@ -59,7 +63,7 @@ func (n *Node) presence() health.State {
 	return s
 }
 
-// watchDisks returns a configuration whose writes the returned guard sees.
+// watchDisks returns a configuration whose writes the returned watchdog sees.
 //
 // Raft stands still during a write of the WAL, so the others have a new leader after two election timeouts. A commit
 // to the data file may be large, and at first nobody waits for it.
@@ -136,6 +140,7 @@ func registerHealth(r *registry, n *Node) {
 		func() float64 { return bit(n.Health().CutOff() != "") })
 	r.gaugeFunc("coordd_refuses_when_slow", "1 while this voter refuses clients on other machines because it is slow.",
 		func() float64 { return bit(n.Health().Slow != "") })
-	r.gaugeFunc("coordd_stands_aside", "1 while this member stands aside: it has quarantined itself because of a possible split brain.",
+	r.gaugeFunc("coordd_stands_aside",
+		"1 while this member stands aside: it has quarantined itself because of a possible split brain.",
 		func() float64 { return bit(n.Health().Aside != "") })
 }

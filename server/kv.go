@@ -39,14 +39,16 @@ type Keys struct {
 	space      *space.Quota
 	contents   *Contents
 	metrics    *metrics
-	room       uint64 // see Config.OutcomeBytes
-	times      *leaseTimes
+	// room is Config.OutcomeBytes.
+	room  uint64
+	times *leaseTimes
 
 	limiter    *cost.Limiter
-	maxTxnKeys int64 // see Config.MaxTxnKeys
+	maxTxnKeys int64
 
 	withdrawal *health.Withdrawal
-	ahead      *futurerev.Detector // finds clients whose revisions are far ahead of the cluster
+	// ahead finds clients whose revisions are far ahead of the cluster.
+	ahead *futurerev.Detector
 }
 
 // newKeys returns the part that reads and writes keys.
@@ -88,7 +90,11 @@ func (n *Node) newKeys(
 
 // Range reads keys. It calls visit for each row, a marshalled kvpb.KeyValue that is valid only
 // during that call. See query.Range for the values that ctx may contain.
-func (k *Keys) Range(ctx context.Context, r *rpcpb.RangeRequest, visit func(row []byte) error) (res query.Result, err error) {
+func (k *Keys) Range(
+	ctx context.Context,
+	r *rpcpb.RangeRequest,
+	visit func(row []byte) error,
+) (res query.Result, err error) {
 	begin := time.Now()
 	defer func() { k.metrics.request.observe("Range", begin, err) }()
 	if err := k.awaitRead(ctx, !r.Serializable); err != nil {
@@ -157,7 +163,12 @@ func (k *Keys) TxnLater(ctx context.Context, r *rpcpb.TxnRequest) (*rpcpb.TxnRes
 
 // write takes a put, a deletion or a transaction through all steps before its proposal, and returns its result. r is
 // the caller's message in req. A committed entry cannot be interrupted, so a harmful write must be refused here.
-func (k *Keys) write(ctx context.Context, req *requestpb.InternalRaftRequest, r interface{ SizeVT() int }, later bool) (any, error) {
+func (k *Keys) write(
+	ctx context.Context,
+	req *requestpb.InternalRaftRequest,
+	r interface{ SizeVT() int },
+	later bool,
+) (any, error) {
 	if err := k.prepareTTLs(ctx, req); err != nil { // 1. the form of TTLs
 		return nil, err
 	}

@@ -36,7 +36,8 @@ const (
 type Members struct {
 	changes    *membership.Changes
 	splitBrain *splitbrain.Detector
-	leaving    atomic.Bool // see ExpectRemoval
+	// leaving makes the removal of this member an orderly end.
+	leaving atomic.Bool
 }
 
 // newMembership returns the part that connects to the other members, and publishes this one.
@@ -85,7 +86,11 @@ func (m *Members) MemberList(ctx context.Context, linearizable bool) ([]*rpcpb.M
 }
 
 // MemberAdd adds a member, see [membership.Changes.Add].
-func (m *Members) MemberAdd(ctx context.Context, peerURLs []string, learner bool) (*rpcpb.Member, []*rpcpb.Member, error) {
+func (m *Members) MemberAdd(
+	ctx context.Context,
+	peerURLs []string,
+	learner bool,
+) (*rpcpb.Member, []*rpcpb.Member, error) {
 	return m.changes.Add(ctx, peerURLs, learner)
 }
 

@@ -33,13 +33,26 @@ type Transport interface {
 	ActiveSince(id uint64) time.Time
 	Queued(id uint64) (bytes int)
 	Callers() map[uint64][]string
-	LeaseKeepAlive(ctx context.Context, to uint64, r *peerpb.LeaseKeepAliveRequest) (*peerpb.LeaseKeepAliveResponse, error)
-	LeaseTimeToLive(ctx context.Context, to uint64, r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error)
+	LeaseKeepAlive(
+		ctx context.Context,
+		to uint64,
+		r *peerpb.LeaseKeepAliveRequest,
+	) (*peerpb.LeaseKeepAliveResponse, error)
+	LeaseTimeToLive(
+		ctx context.Context,
+		to uint64,
+		r *rpcpb.LeaseTimeToLiveRequest,
+	) (*rpcpb.LeaseTimeToLiveResponse, error)
 	Promote(ctx context.Context, to uint64, r *peerpb.PromoteRequest) (*peerpb.PromoteResponse, error)
 	Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
 	HashKV(ctx context.Context, to uint64, r *rpcpb.HashKVRequest) (*rpcpb.HashKVResponse, error)
 	Windows(ctx context.Context, to uint64, r *peerpb.WindowsRequest) (*peerpb.WindowsResponse, error)
-	Data(ctx context.Context, to uint64, r *peerpb.DataRequest, store func(meta *raftpb.SnapshotMetadata, size int64, data io.Reader) error) error
+	Data(
+		ctx context.Context,
+		to uint64,
+		r *peerpb.DataRequest,
+		store func(meta *raftpb.SnapshotMetadata, size int64, data io.Reader) error,
+	) error
 	Close() error
 }
 
@@ -113,13 +126,19 @@ func (e raftEnd) ReportSnapshot(id uint64, ok bool) { e.n.raft.ReportSnapshot(id
 type peerService struct{ n *Node }
 
 // LeaseKeepAlive renews leases for the clients of a follower.
-func (s peerService) LeaseKeepAlive(ctx context.Context, r *peerpb.LeaseKeepAliveRequest) (*peerpb.LeaseKeepAliveResponse, error) {
+func (s peerService) LeaseKeepAlive(
+	ctx context.Context,
+	r *peerpb.LeaseKeepAliveRequest,
+) (*peerpb.LeaseKeepAliveResponse, error) {
 	resp, err := s.n.leases.AnswerKeepAlive(ctx, r)
 	return resp, peerError(err)
 }
 
 // LeaseTimeToLive returns the remaining TTL of a lease for a client of a follower.
-func (s peerService) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error) {
+func (s peerService) LeaseTimeToLive(
+	ctx context.Context,
+	r *rpcpb.LeaseTimeToLiveRequest,
+) (*rpcpb.LeaseTimeToLiveResponse, error) {
 	resp, err := s.n.leases.AnswerTimeToLive(ctx, r)
 	return resp, peerError(err)
 }
@@ -178,7 +197,8 @@ func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.I
 		}
 	}
 	info := s.n.admitter.Answer(ctx, r)
-	info.Priority, info.Fit = int64(s.n.cfg.LeaderPriority), s.n.fitToLead() && !s.n.fitness.Faulty()
+	info.Priority = int64(s.n.cfg.LeaderPriority)
+	info.Fit = s.n.fitToLead() && !s.n.fitness.Faulty()
 	if r.Report {
 		info.Report = s.n.report(r.Routine)
 	}

@@ -96,7 +96,10 @@ func (n *Node) onLeader(leader, term uint64, isSelf bool) {
 	if !isSelf {
 		n.leases.Demote()
 	}
-	n.lg.Info("leader changed", zap.Stringer("leader", member.ID(leader)), zap.Uint64("term", term), zap.Bool("is-self", isSelf))
+	n.lg.Info("leader changed",
+		zap.Stringer("leader", member.ID(leader)),
+		zap.Uint64("term", term),
+		zap.Bool("is-self", isSelf))
 }
 
 // newProposer returns the part that replicates requests.

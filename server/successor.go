@@ -20,13 +20,14 @@ import (
 	"github.com/coordd/coordd/server/founding"
 )
 
-// silentReplicaReported is the time after a restore or recovery for which a former replica that does not answer is reported.
+// silentReplicaReported is the time after a restore or recovery for which a former replica that does not answer is
+// reported.
 const silentReplicaReported = 24 * time.Hour
 
 // invite calls the addresses of the predecessor and those in the settings, so that members without data join this
-// cluster instead of founding another one. Only a member in the place of a replica does that, since the others do not know
-// its address. It ends when they can find this cluster at the addresses in the settings. Later, the old addresses may
-// belong to strangers.
+// cluster instead of founding another one. Only a member in the place of a replica does that, since the others do not
+// know its address. It ends when they can find this cluster at the addresses in the settings. Later, the old addresses
+// may belong to strangers.
 func (n *Node) invite(ctx context.Context) error {
 	select {
 	case <-n.members.Ready():
@@ -51,18 +52,19 @@ func (n *Node) invite(ctx context.Context) error {
 			return nil
 		}
 		var ours atomic.Int64
-		ask.All(ctx, 2*n.cfg.electionTimeout(), slices.Collect(maps.Keys(all)), func(ctx context.Context, name string) (none struct{}, err error) {
-			for ; err == nil; err = backoff.Sleep(ctx, n.cfg.Tick) { // founders listen for only a few ticks
-				if a, _ := n.cfg.network.Found(ctx, ask.Address(all[name]), r); a.GetClusterId() != n.clusterID {
-					continue
+		ask.All(ctx, 2*n.cfg.electionTimeout(), slices.Collect(maps.Keys(all)),
+			func(ctx context.Context, name string) (none struct{}, err error) {
+				for ; err == nil; err = backoff.Sleep(ctx, n.cfg.Tick) { // founders listen for only a few ticks
+					if a, _ := n.cfg.network.Found(ctx, ask.Address(all[name]), r); a.GetClusterId() != n.clusterID {
+						continue
+					}
+					if listed[name].URL != "" && 2*int(ours.Add(1)) > len(listed) {
+						end()
+					}
+					<-ctx.Done()
 				}
-				if listed[name].URL != "" && 2*int(ours.Add(1)) > len(listed) {
-					end()
-				}
-				<-ctx.Done()
-			}
-			return none, nil
-		})
+				return none, nil
+			})
 	}
 	return nil
 }
@@ -70,7 +72,8 @@ func (n *Node) invite(ctx context.Context) error {
 // listed returns the addresses in Config.Join, or else those in Config.InitialCluster, by their readable names.
 func (n *Node) listed(ctx context.Context) map[string]founding.Address {
 	join := n.cfg.Join
-	if initial, _ := member.ParseInitialCluster(n.cfg.InitialCluster, n.cfg.ClusterToken); len(join) == 0 { // an invalid list has none
+	// An invalid list has no members.
+	if initial, _ := member.ParseInitialCluster(n.cfg.InitialCluster, n.cfg.ClusterToken); len(join) == 0 {
 		for _, m := range initial {
 			join = append(join, m.PeerURLs...)
 		}
@@ -91,9 +94,10 @@ func (n *Node) followFormerReplicas(ctx context.Context) error {
 	}
 	for len(former.Members) > 0 {
 		var left []*coorddpb.FormerReplica
-		for _, a := range ask.All(ctx, 2*n.cfg.electionTimeout(), former.Members, func(ctx context.Context, m *member.Member) (*peerpb.InfoResponse, error) {
+		askInfo := func(ctx context.Context, m *member.Member) (*peerpb.InfoResponse, error) {
 			return n.cfg.network.infos.Info(ctx, ask.Address{URL: m.PeerURLs[0]}, &peerpb.InfoRequest{})
-		}) {
+		}
+		for _, a := range ask.All(ctx, 2*n.cfg.electionTimeout(), former.Members, askInfo) {
 			runs := a.Err == nil && a.Value.MemberId == uint64(a.To.ID)
 			if r := (&coorddpb.FormerReplica{Name: a.To.Name, PeerUrls: a.To.PeerURLs, Runs: runs}); runs ||
 				a.Err != nil && time.Since(former.Since) < silentReplicaReported && !n.hasMemberLike(r) {
