@@ -87,19 +87,11 @@ func (n *Node) listenerLoops() (loops []loop) {
 	return loops
 }
 
-// admissionLoops prepares the first election, and names the loops of package admission in their order. The last two
-// exist only if the member guesses its address.
+// admissionLoops prepares the first election, and returns the loops of package admission, such as "split-brain" and
+// "raft".
 func (n *Node) admissionLoops() (loops []loop) {
-	names := []string{
-		"split-brain",
-		"raft",
-		"first-election",
-		"advertise",
-		"guess-address",
-		"look-up-names",
-	}
-	for i, run := range n.admitter.Loops() {
-		loops = append(loops, loop{names[i], run})
+	for _, l := range n.admitter.Loops() {
+		loops = append(loops, loop{l.Name, l.Run})
 	}
 	return loops
 }

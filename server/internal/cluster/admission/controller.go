@@ -205,9 +205,15 @@ func (ac *Controller) quiet() (least time.Duration) {
 	return least
 }
 
+// Loop is a goroutine that the member runs for the Controller.
+type Loop struct {
+	Name string
+	Run  func(context.Context) error
+}
+
 // Loops prepares the first election, and returns the loops that take and keep the place of this member. The member
 // runs each on a goroutine of its own, and stops at the first error.
-func (ac *Controller) Loops() []func(context.Context) error {
+func (ac *Controller) Loops() []Loop {
 	// The configuration is not needed to restart a member, so an invalid list is no error.
 	listed, _ := member.ParseInitialCluster(ac.o.InitialCluster, ac.o.ClusterToken)
 	switch alone := len(ac.o.Data.Members().Members()) == 1; {
@@ -218,9 +224,17 @@ func (ac *Controller) Loops() []func(context.Context) error {
 	case !alone && ac.o.InitialTickAdvance:
 		_ = ac.parts.Raft.FastForward() // fails only if Raft has stopped
 	}
-	loops := []func(context.Context) error{ac.Detector.Run, ac.runRaft, ac.firstElection, ac.advertise}
+	loops := []Loop{
+		{"split-brain", ac.Detector.Run},
+		{"raft", ac.runRaft},
+		{"first-election", ac.firstElection},
+		{"advertise", ac.advertise},
+	}
 	if ac.follower != nil {
-		loops = append(loops, ac.followMachine, ac.followNames)
+		loops = append(loops,
+			Loop{"guess-address", ac.followMachine},
+			Loop{"look-up-names", ac.followNames},
+		)
 	}
 	return loops
 }
