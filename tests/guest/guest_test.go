@@ -47,17 +47,17 @@ func reboot(t *testing.T, m *machine) {
 
 func restore(t *testing.T, m *machine) {
 	steps := "coordd snapshot save backup.db; coordd put k mistake\n"
-	for _, command := range []string{
-		"coordd snapshot verify backup.db",
-		"systemctl stop coordd",
-		`old=/var/lib/coordd-backups/before-restore-$(date +%s); mkdir -p "$old" /var/lib/coordd`,
-		`find /var/lib/coordd -maxdepth 1 -name 'member*' -exec mv -t "$old" {} +`,
-		"coordd snapshot restore backup.db --env-file /etc/coordd/coordd.env --data-dir /var/lib/coordd",
-		"chown -R coordd:coordd /var/lib/coordd",
-		"systemctl start --no-block coordd",
-	} {
-		steps += manual(t, "restore.md", command)
-	}
+	steps += manual(t, "restore.md", "coordd snapshot verify backup.db")
+	stop := manual(t, "recovery.md", "systemctl stop coordd")
+	start := manual(t, "recovery.md", "systemctl start coordd")
+	rebuild := strings.TrimSpace(manual(t, "restore.md", "coordd rebuild --use backup.db")) + " --yes --on $(uname -n)\n"
+	m.run(t, steps+stop+rebuild+start+serves+"coordd get k", "k\nold")
+
+	// Scripts for earlier releases use the lower-level command.
+	steps = "coordd snapshot save backup.db; coordd put k mistake\n" + stop + "rm -r /var/lib/coordd/member*\n"
+	steps += manual(t, "restore.md",
+		"coordd snapshot restore backup.db --env-file /etc/coordd/coordd.env --data-dir /var/lib/coordd")
+	steps += "chown -R coordd:coordd /var/lib/coordd\n" + start
 	m.run(t, steps+serves+"coordd get k", "k\nold")
 	m.run(t, "echo COORDD_BACKUP_DIR=/srv/backups >>/etc/coordd/coordd.env; systemctl restart coordd\n"+
 		"retry sh -c 'coordd status | grep degraded'; coordd status || coordd doctor || true", "the last attempt has failed", "backup-fails")

@@ -15,16 +15,10 @@ const quickly = " --heartbeat-interval 40 --election-timeout 400"
 
 const (
 	restorePage = "docs/restore.md"
+	lowerLevel  = "Lower-level commands"
 	// packageSettings are the flags by which the restore commands of that page find the settings of the member.
 	packageSettings = "--env-file /etc/coordd/coordd.env --data-dir /var/lib/coordd"
 )
-
-// moveAway returns the commands that empty the data directory before a restore.
-func moveAway(t *testing.T) string {
-	t.Helper()
-	page := readPassage(t, restorePage, "Restore a cluster")
-	return page.code("old=") + "\n" + page.code("find ") + "\n"
-}
 
 // awaitLog waits until the member has logged a text.
 func (m *machine) awaitLog(text string) {
@@ -46,7 +40,7 @@ func (ms machines) addReplica(member string) (*machine, string) {
 	return r, command
 }
 
-// restoreToATime follows docs/restore.md. One machine first restores another state.
+// restoreToATime uses the lower-level commands of docs/restore.md. One machine first restores another state.
 func restoreToATime(t *testing.T, ms machines) {
 	m, archive := ms[0], t.TempDir()
 	member := ms.found(quickly + " --backup-upload-interval 50ms --backup-url " + archive)
@@ -57,13 +51,13 @@ func restoreToATime(t *testing.T, ms machines) {
 	m.await("coordd backup restore "+archive+" --rev 3 --to-snapshot archived.db", "") // the put is uploaded
 
 	settings := "secret-file: cluster.secret\ndata-dir: data\nexpect: 3\njoin: 10.0.0.1:2380,10.0.0.2:2380,10.0.0.3:2380\nbackup-url: " + archive
-	page := readPassage(t, restorePage, "Restore a cluster")
-	own := strings.NewReplacer("2026-12-26T14:05:00Z", at, packageSettings, "--config-file coordd.yaml").Replace
-	restore, newest := own(page.code("coordd backup restore --at")), own(page.code("coordd backup restore --env-file"))
+	page := readPassage(t, restorePage, lowerLevel)
+	newest := strings.Replace(page.code("coordd backup restore"), packageSettings, "--config-file coordd.yaml", 1)
+	restore := newest + " --at " + at
 	ms.kill()
-	m.do(strings.Replace(page.code("coordd backup verify"), "URL", archive, 1))
+	m.do("coordd backup verify --latest " + archive)
 	for i, command := range []string{restore, restore, newest} {
-		ms[i].do("echo '" + settings + "' >coordd.yaml\n" + moveAway(t) + command)
+		ms[i].do("echo '" + settings + "' >coordd.yaml\nmv data/member before\n" + command)
 		ms[i].serve("coordd --config-file coordd.yaml")
 	}
 	m.awaitLog("but https://10.0.0.3:2380 has the restored state")
@@ -81,7 +75,7 @@ func restoreToATime(t *testing.T, ms machines) {
 	m.await("coordd doctor"+withSecret+" | grep -c left-behind || true", `^0\n`)
 }
 
-// loseAllVoters follows docs/sites.md. The voters wait during the recovery, and start again after it.
+// loseAllVoters runs the command recover on a read replica. The voters wait meanwhile, and start again after it.
 func loseAllVoters(t *testing.T, ms machines) {
 	member := ms.found(quickly)
 	replica, replicaCommand := ms.addReplica(member)
@@ -94,7 +88,7 @@ func loseAllVoters(t *testing.T, ms machines) {
 	ms[0].awaitLog("10.0.0.4:2380 has contacted this one")
 	replica.stop(syscall.SIGTERM)
 	page := readPassage(t, "docs/sites.md", "A standby site")
-	replica.do(page.code("coordd recover") + withSecret)
+	replica.do(readPassage(t, restorePage, lowerLevel).code("coordd recover") + withSecret)
 	ms.kill()
 	machines{replica}.serve(replicaCommand)
 	ms.serve(member)

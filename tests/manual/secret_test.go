@@ -154,10 +154,10 @@ func restoreWithSecret(t *testing.T, ms machines) {
 	m := ms[0]
 	member := ms.found("")
 	revoke := readPassage(t, secretPage, "Revoke leaked credentials").scripts(1)[0]
-	page := readPassage(t, restorePage, "Restore a cluster")
+	page := readPassage(t, restorePage, lowerLevel)
 	secure := strings.NewReplacer("http:", "https:").Replace
 	m.do(readPassage(t, "docs/backup.md", "Save a snapshot now").code("coordd snapshot save") + withSecret)
-	m.do(page.code("coordd snapshot verify"))
+	m.do(readPassage(t, restorePage, "Restore a cluster").code("coordd snapshot verify"))
 	flags := readPassage(t, secretPage, "Start members").code("coordd --secret-file")
 	m.copyTo("backup.db", ms[1:]...)
 	for _, restore := range []string{

@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// TestUndoRestore returns to the old directories after a mistaken restore, as docs/undo.md describes it. The
+// TestUndoRestore returns to the old directories after a mistaken restore, with the command recover. The
 // restore uses the long clock, and the old data the short one. So a recovery alone would lower the revision.
 func TestUndoRestore(t *testing.T) {
 	c, ctx := cluster.New(t, 3), t.Context()
