@@ -169,10 +169,10 @@ func restoreWithSecret(t *testing.T, ms machines) {
 			each.do("rm -r data/member\n" + each.own(restore))
 		}
 		ms.serve(member)
-		m.await(readShop, "yes") // the second restore undoes the revocation
+		m.await(readOld, "yes") // the second restore undoes the revocation
 		ms.checkSecure()
 		m.do(revoke)
-		m.awaitError(readShop, "revoked")
+		m.awaitError(readOld, "revoked")
 	}
 }
 
