@@ -10,10 +10,14 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 )
 
 // This file lists a directory in order. A file system returns names in any order, and an archive
 // can have millions. So a large folder is read several times, each time for one range of names.
+//
+// A read may miss any file that is created or deleted meanwhile. So it can show a log without the
+// one before it, or neither a merged log nor its parts. See [dir.scan] for the remedy.
 
 const (
 	// listBatch is the number of files that one operation of a listing describes.
@@ -56,6 +60,7 @@ type dirListing struct {
 	folder string
 	last   string // the name up to which the listing is done
 	again  int    // what is left of listAgain
+	gone   string // the last name of a range that has vanished most recently
 	yield  func(Object, error) bool
 }
 
@@ -90,6 +95,9 @@ func (l *dirListing) describe(ctx context.Context, names []string) (stale bool, 
 			l.again--
 			return true, nil
 		}
+		if l.lostEnd(names[len(names)-1], batch, objects) {
+			return true, nil
+		}
 		for _, o := range objects {
 			if !l.yield(o, nil) {
 				return false, errEnough
@@ -100,11 +108,69 @@ func (l *dirListing) describe(ctx context.Context, names []string) (stale bool, 
 	return false, nil
 }
 
+// lostEnd reports whether a batch has the last name of a range, and that file has vanished. Other
+// omissions show as gaps, but this one would end a restore early, so listAgain does not limit it.
+// It reports a name only once, because a broken link never has an object.
+func (l *dirListing) lostEnd(end string, batch []string, objects []Object) bool {
+	isEnd := func(o Object) bool { return strings.TrimSuffix(o.Name, "/") == l.folder+end }
+	if batch[len(batch)-1] != end || end == l.gone || slices.ContainsFunc(objects, isEnd) {
+		return false
+	}
+	l.gone = end
+	return true
+}
+
 // scanned has the sorted names of a range or, if they are too many, the ends of smaller ranges.
 type scanned struct{ names, bounds []string }
 
-// scan reads a folder once, for the names above after and up to end. An empty end is no limit.
+// scan finds the names of a folder above after and up to end. An empty end is no limit.
+//
+// The leader writes in the last range, so scan repeats that one if the folder changes meanwhile. The
+// second read finds the end, if a merge has hidden it from the first. The third one finds all files
+// that were written before that end.
 func (d *dir) scan(ctx context.Context, folder, after, end string) (scanned, error) {
+	before := d.modified(folder)
+	found, err := d.scanOnce(ctx, folder, after, end)
+	between := d.modified(folder)
+	if err != nil || end != "" || found.bounds != nil || between.Equal(before) {
+		return found, err
+	}
+	names, err := d.addMissed(ctx, folder, found.names, func(name string) bool { return name > after })
+	if err != nil || len(names) == 0 || d.modified(folder).Equal(between) {
+		return scanned{names: names}, err
+	}
+	last := names[len(names)-1]
+	names, err = d.addMissed(ctx, folder, names, func(name string) bool { return after < name && name < last })
+	return scanned{names: names}, err
+}
+
+// modified returns the time of the last change of a folder. It is zero after an error, which a read
+// of the folder reports.
+func (d *dir) modified(folder string) time.Time {
+	info, err := os.Stat(d.path(folder))
+	if err != nil {
+		return time.Time{}
+	}
+	return info.ModTime()
+}
+
+// addMissed reads a folder again, and adds the new names that fit to the sorted names.
+func (d *dir) addMissed(ctx context.Context, folder string, names []string, fits func(string) bool) ([]string, error) {
+	known := len(names)
+	err := d.readNames(ctx, folder, func(name string) {
+		if !fits(name) {
+			return
+		}
+		if _, ok := slices.BinarySearch(names[:known], name); !ok {
+			names = append(names, name)
+		}
+	})
+	slices.Sort(names)
+	return slices.Compact(names), err
+}
+
+// scanOnce is like scan, but reads the folder only once.
+func (d *dir) scanOnce(ctx context.Context, folder, after, end string) (scanned, error) {
 	var names, samples []string
 	count := 0
 	err := d.readNames(ctx, folder, func(name string) {
