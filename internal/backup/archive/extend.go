@@ -88,7 +88,7 @@ func (a *Archive) grownBesideFork(ctx context.Context, c *Cluster) (*Period, err
 		if !side.Fork || len(side.Logs) == 0 {
 			continue
 		}
-		if ends, err := a.stillEnds(ctx, side.End()); !ends {
+		if ends, err := a.stillEnds(ctx, c, side.End()); !ends {
 			return nil, err
 		}
 	}
@@ -104,20 +104,32 @@ func (a *Archive) grownBesideFork(ctx context.Context, c *Cluster) (*Period, err
 	p.Bases = slices.Concat(basesUpTo(old.Bases, after), p.Bases)
 	p.Logs = slices.Concat(old.Logs[:len(old.Logs)-len(old.LogsFrom(after+1))], p.Logs)
 	p.Fork = old.Fork
+	// The next check must not take the old spare logs for new logs of another side.
+	for _, l := range old.Spare {
+		if p.Fork && l.To.Index <= after {
+			p.Spare = append(p.Spare, l)
+		}
+	}
 	return p, nil
 }
 
-// stillEnds reports whether a log ends at a position, and none on the same page continues it.
-func (a *Archive) stillEnds(ctx context.Context, end Position) (bool, error) {
+// stillEnds reports whether a log still ends where a side of c has ended, and no new log goes on from
+// there. Names are ordered by their ends, so many logs of another side may come before such a log.
+func (a *Archive) stillEnds(ctx context.Context, c *Cluster, end Position) (bool, error) {
 	var reached, passed bool
-	count := 0
 	err := a.listLogs(ctx, end.Origin, end.Index, func(l Log) bool {
 		reached = reached || l.To == end
-		passed = l.From == end
-		count++
-		return !passed && count < pageNames-1
+		passed = l.From == end || l.spans(end.Index) && !c.hasLog(l)
+		return !passed && l.To.Index <= end.Index+LogEntries
 	})
 	return err == nil && reached && !passed, err
+}
+
+// hasLog reports whether a period of c has a log outside of its runs.
+func (c *Cluster) hasLog(l Log) bool {
+	return slices.ContainsFunc(c.Periods, func(p *Period) bool {
+		return slices.Contains(p.Logs, l) || slices.Contains(p.Spare, l)
+	})
 }
 
 // hasBases reports whether the periods of c have exactly the given bases, up to an index.

@@ -26,12 +26,16 @@ func TestCheckListsFewOfManyBases(t *testing.T) {
 
 // An operator has chosen one side of a fork, and has kept the other one.
 func TestCheckBesideAnOldFork(t *testing.T) {
-	const end = 20_000
+	// The chosen side has two pages of short logs, and then many pages of long ones.
+	const short, step = 2 * pageNames, 1000
+	const end = short + 18*pageNames*step
 	for name, c := range map[string]struct {
 		change func(own, other side, chosen []Log)
 		fork   bool
 	}{
-		"the other side goes on": {func(_, other side, _ []Log) { other.logs(7, 8) }, true},
+		"the other side goes on":          {func(_, other side, _ []Log) { other.logs(7, 8) }, true},
+		"the other side repeats an entry": {func(_, other side, _ []Log) { other.logs(6, 8) }, true},
+		"the other side writes a backlog": {func(_, other side, _ []Log) { other.logs(7, short) }, true},
 		"the other side goes on after a gap": {func(_, other side, _ []Log) {
 			other.logs(10, 11)
 			other.base(11)
@@ -51,9 +55,14 @@ func TestCheckBesideAnOldFork(t *testing.T) {
 			other.shared = 5
 			chosen := own.logs(1, 5, 9, 12, 15)[2:]
 			own.base(2)
+			// A spare log spans the end of the other side.
+			own.logs(6, 9)
 			other.logs(5, 7)
 			must.Get(own.catalog().Prefer(t.Context(), own.at(15)))(t)
-			own.oldLogs(store, 15, end)
+			own.oldLogs(store, 15, short)
+			for i := uint64(short); i < end; i += step {
+				store.objects[Log{From: own.at(i), To: own.at(i + step)}.Name()] = []byte("x")
+			}
 			own.base(end)
 			must.OK(t, survey.Check(t.Context(), own.at(end)).Problem)
 
@@ -62,6 +71,10 @@ func TestCheckBesideAnOldFork(t *testing.T) {
 			v := survey.Check(t.Context(), own.at(end+5))
 			if v.Problem != nil || v.Requests > 15 || len(v.Period.Bases) != 3 || v.Period.First() != 1 {
 				t.Fatalf("got %+v", v)
+			}
+
+			if v := survey.Check(t.Context(), own.at(end+5)); v.Problem != nil || v.Requests > 15 {
+				t.Fatalf("the next check: got %+v", v)
 			}
 
 			c.change(own, other, chosen)

@@ -17,6 +17,9 @@ import (
 // maxEntry is the size of the largest entry. No request is larger.
 const maxEntry = 1<<31 - 1
 
+// LogEntries is the largest number of entries that a leader writes into one log. A merged log may have more.
+const LogEntries = 200_000
+
 // Write stores an object. It also succeeds if the store refuses to replace an intact copy.
 func (a *Archive) Write(ctx context.Context, name string, data []byte) error {
 	dog := newWatchdog(ctx)

@@ -23,7 +23,7 @@ import (
 const (
 	// logBytes and logEntries are the size at which a log takes no more entries.
 	logBytes   = 8 << 20
-	logEntries = 200_000
+	logEntries = archive.LogEntries
 	// lastWords is the time for which a member that knows no leader any more still archives what it has.
 	lastWords = 10 * time.Second
 )
