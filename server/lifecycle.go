@@ -116,6 +116,7 @@ func (n *Node) resign() {
 }
 
 // beginStop ends the context of the loops, as the error of a loop does, and so makes stop run. It does not wait.
+// Raft calls it when it fails, because its loop may have to wait for the disk before it can return the error.
 func (n *Node) beginStop() { n.cancel() }
 
 // stop runs once, when the context of the loops has ended.
@@ -126,7 +127,8 @@ func (n *Node) stop(loops *errgroup.Group, runs *report.Runs) {
 	// 2. Close the peer layer. Its listeners are the only loops that do not end with the context.
 	peersErr := n.transport.Close()
 
-	// 3. Wait for the loops, which still use the files.
+	// 3. Wait for the loops, which still use the files. A removal that the program has announced with ExpectRemoval
+	// is no error.
 	err := loops.Wait()
 	if n.leaving.Load() && n.Removed() {
 		err = nil
@@ -144,7 +146,8 @@ func (n *Node) stop(loops *errgroup.Group, runs *report.Runs) {
 }
 
 // closeParts closes first the readers of the data file, then that file, and at last the WAL and the lock of the data
-// directory. No loop may run. Parts are missing if assemble has failed.
+// directory. The data file gets a last commit, so that the next start need not apply its entries again. No loop may
+// run. Parts are missing if assemble has failed.
 func (n *Node) closeParts() error {
 	var errs []error
 	if n.transport != nil {
