@@ -182,7 +182,7 @@ func (d Dir) CheckUnused() error {
 		rows, err = backend.HasRows(d.Data())
 	}
 	if err == nil && (rows || pos.Index > raftnode.FoundingIndex) {
-		err = fmt.Errorf("data file %s contains data up to entry %d, but there is no WAL in %s; check --wal-dir and its disk, or restore the WAL; if it is lost and the other members have a quorum, move the data directory to a safe place, remove this member and add it again", d.Data(), pos.Index, d.WALDir())
+		err = fmt.Errorf("data file %s contains data up to entry %d, but there is no WAL in %s; check --wal-dir and its disk, or restore the WAL; if it is lost and the other members have a quorum, remove this member and add it again (coordd rejoin)", d.Data(), pos.Index, d.WALDir())
 	}
 	return err
 }

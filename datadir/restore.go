@@ -179,7 +179,8 @@ func (d Dir) checkEmpty() error {
 			return fmt.Errorf("cannot read the data directory: %w", err)
 		}
 		if i := slices.IndexFunc(names, func(name string) bool { return !slices.Contains(ignore, name) }); i >= 0 {
-			return fmt.Errorf("directory %s is not empty: it contains %s; choose another one, or stop the member that uses it and move its contents away", dir, names[i])
+			return fmt.Errorf("directory %s is not empty: it contains %s; choose another one, or stop the member that uses it and move its contents away; "+
+				"`coordd rebuild` restores a member in place, and keeps its old files", dir, names[i])
 		}
 	}
 	return nil

@@ -123,7 +123,8 @@ func (t *Transport) checkOrigin(from, origin uint64) error {
 		return nil
 	}
 	return status.Errorf(codes.FailedPrecondition, "peer: the data of member %x and of member %x come from two clusters that were bootstrapped with the same ids "+errtext.Origins+"%x and %x), "+
-		"for example because a backup was restored twice: decide which data to keep (docs/split.md#split-brain); move the data directory of the member that you give up to a safe place, remove that member with \"coordd member remove\", and add it again",
+		"for example because a backup was restored twice: decide which data to keep (docs/split.md#split-brain); "+
+		"stop the member that you give up, and run `coordd rejoin` on its machine",
 		from, t.cfg.MemberID, origin, own)
 }
 

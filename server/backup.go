@@ -53,15 +53,14 @@ func (n *Node) backUp(ctx context.Context) error {
 
 // restoreAdvice returns how to restore this member's cluster from what the member saves.
 func (c Config) restoreAdvice() string {
+	source, use := "a backup", "FILE"
 	switch {
 	case c.Archive.Archive != nil:
-		return fmt.Sprintf("restore the cluster with `coordd backup restore %s --data-dir NEW-DIR` (docs/backup.md)",
-			c.Archive.Archive.Location)
+		source, use = c.Archive.Archive.Location, "archive"
 	case c.Backup.Dir != "":
-		return fmt.Sprintf("restore the cluster from the newest file in %s with `coordd snapshot restore FILE --data-dir NEW-DIR` (docs/backup.md)",
-			c.Backup.Dir)
+		source, use = "the newest file in "+c.Backup.Dir, "snapshot"
 	}
-	return "restore the cluster from a backup with `coordd snapshot restore` (docs/backup.md)"
+	return fmt.Sprintf("restore the cluster from %s with `coordd rebuild --use %s` (docs/backup.md)", source, use)
 }
 
 // backupAttempt is the outcome of saving a backup.

@@ -282,7 +282,7 @@ func TestDescribeRefusedCertificate(t *testing.T) {
 			found := examine(c.nodes[from].Describe(t.Context()))
 			text := fmt.Sprint(found)
 			if len(found) == 0 || found[0].Check != check || !strings.HasPrefix(found[0].Next[0].Text, "Correct the peer certificates") ||
-				strings.Contains(text, "coordd recover") || strings.Contains(text, "member remove") {
+				strings.Contains(text, "coordd rebuild") || strings.Contains(text, "member remove") {
 				return errors.New(text)
 			}
 			return nil

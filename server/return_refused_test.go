@@ -178,7 +178,7 @@ func TestSingleDamagedMemberExits(t *testing.T) {
 		c.retire(0)
 		c.harmWAL(0)
 		c.cfgs[0].InitialCluster += ",former=http://former:2380"
-		if c.stays(0, "coordd snapshot restore") {
+		if c.stays(0, "coordd rebuild") {
 			t.Error("the member waits")
 		}
 	})

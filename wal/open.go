@@ -158,7 +158,7 @@ func (o *opener) recovered() *Recovered {
 // corrupt returns the error for a damaged log.
 func (o *opener) corrupt(seq uint64, off int64, format string, args ...any) error {
 	return fmt.Errorf("wal: %w: %s at offset %d: %w; nothing was changed: check the disk, and keep the files; if other members have the data,"+
-		" replace this member (remove it, move its data directory away, add it again), and otherwise restore a backup", ErrCorrupt, o.path(seq), off, fmt.Errorf(format, args...))
+		" replace this member (coordd rejoin can remove it and add it again), and otherwise restore a backup (coordd rebuild)", ErrCorrupt, o.path(seq), off, fmt.Errorf(format, args...))
 }
 
 // listSegments returns the sequence numbers of the segments, which must be

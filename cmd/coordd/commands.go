@@ -34,6 +34,9 @@ func command(ctx context.Context, name string, args []string, stdout, stderr io.
 			return fail(stderr, err)
 		}
 	} else if cmd, _, err := root.Find(args); err != nil || cmd == root {
+		if args[0] == "restore" {
+			return fail(stderr, errors.New(waysToRestore))
+		}
 		return fail(stderr, fmt.Errorf("%q is not a valid flag or command%s; run coordd help for the commands, or coordd --help for the flags of the server", args[0], ctl.Similar(root, args[0])))
 	}
 	err := root.ExecuteContext(ctx)

@@ -24,7 +24,7 @@ var tasks = []struct{ label, title, commands string }{
 	{"access", "Control access:", "secret credentials tenant user role auth quota"},
 	{"maintain", "Maintain a cluster:", "member move-leader alarm compaction defrag downgrade"},
 	{"back up", "Back up:", "snapshot backup dump load revert"},
-	{"repair", "Repair a cluster:", "rebuild rejoin recover overrule remove-damaged"},
+	{"repair", "Repair or restore a cluster (start with doctor):", "rebuild rejoin overrule remove-damaged recover"},
 	{"migrate", "Move from etcd or another cluster:", "import abort-takeover migrate make-mirror"},
 	{"about", "About this program:", aboutProgram},
 }
@@ -46,6 +46,8 @@ const waysToStart = `Usage:
   coordd [flags]        run one member of a cluster
   coordd help           list the other commands: get, put, watch, …
   coordd manual         read the manual, which messages cite as docs/…
+  coordd doctor         find out what is wrong, and what to do next
+  coordd help rebuild   restore a cluster after a disaster, or to a point in time
 
 To try things out, run three members on this machine:
   coordd cluster
@@ -84,6 +86,15 @@ coordd COMMAND [--endpoints HOST:2379] [--credentials DIR] [-w json]
 coordd help [COMMAND]             describe all commands, or one
 coordd --help-all                 list all flags of a member
 `
+
+// waysToRestore is the error of coordd restore.
+const waysToRestore = `"restore" is not a valid flag or command; did you mean rebuild?
+  coordd rebuild           restore a cluster on one machine: after a disaster, or to a point in time
+  coordd rejoin            then let each other machine join it
+  coordd revert            undo writes while the cluster runs
+  coordd backup open       look at the keys in a backup, or test it
+  coordd cluster restore   restore a local cluster
+The lower-level commands are backup restore, snapshot restore and recover`
 
 // helpOnScreen prints the short help, and returns the exit code.
 func helpOnScreen(stdout, stderr io.Writer) int {

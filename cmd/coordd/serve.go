@@ -189,7 +189,7 @@ func runOnce(
 // stopReason returns the reason why a member stopped by itself, where err is the error of its node.
 func stopReason(err error) error {
 	if err == nil {
-		return errors.New("it was removed from the cluster; to add it again, add it as a new member with an empty data directory")
+		return errors.New("it was removed from the cluster; to add it again as a new member, run `coordd rejoin` with its settings")
 	}
 	return err
 }

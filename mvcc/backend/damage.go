@@ -34,7 +34,8 @@ func (e *DamagedError) Error() string {
 // Unwrap returns Err.
 func (e *DamagedError) Unwrap() error { return e.Err }
 
-const adviceDamaged = "keep the file; if other members have the data, remove this member and add it again with an empty data directory, and otherwise restore it from a snapshot (docs/recovery.md)"
+const adviceDamaged = "keep the file; if other members have the data, remove this member and add it again (coordd rejoin), " +
+	"and otherwise restore it from a snapshot (coordd rebuild, docs/recovery.md)"
 
 // isDamage reports whether err is about the contents of a file.
 func isDamage(err error) bool {

@@ -80,8 +80,8 @@ func (f *founder) survivor(founders []candidate) string {
 	}
 	for _, url := range slices.Sorted(maps.Keys(f.callers)) {
 		if f.mayBelongTo(f.callers[url], founders) {
-			return fmt.Sprintf("the member at %s has contacted this one, and has data. If its voters are lost, stop it, run `coordd recover` on its "+
-				"directory, and start it: this member then joins it. If its cluster serves and this member belongs to it, name it in --join. "+
+			return fmt.Sprintf("the member at %s has contacted this one, and has data. If its voters are lost, stop it, run `coordd rebuild` on its "+
+				"machine, and start it: this member then joins it. If its cluster serves and this member belongs to it, name it in --join. "+
 				"If this member merely reuses the address of a lost member, run `coordd member remove` for that member in the other cluster. "+
 				"To discard the data at %[1]s and begin empty, stop that member, and restart all waiting members", url)
 		}

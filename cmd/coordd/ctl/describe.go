@@ -107,21 +107,13 @@ func (s *settings) describeAll(ctx context.Context, target time.Duration, wait f
 // undescribed returns the error for answers without a description. It is that of the first endpoint, with further
 // advice if there are several endpoints and none of them has answered.
 func undescribed(answers []doctor.Answer) error {
-	answered := func(a doctor.Answer) bool {
-		return !errors.Is(a.Err, context.DeadlineExceeded) && !strings.Contains(fmt.Sprint(a.Err), "dial tcp")
-	}
 	err := answers[0].Err
-	lacksDNS := answers[0].Lookup.Unanswered && answers[0].Lookup.Took >= nettimeout.Slow // then the members may all run
-	if len(answers) == 1 || lacksDNS || slices.ContainsFunc(answers, answered) {
+	if len(answers) == 1 || lacksDNS(answers[0]) || slices.ContainsFunc(answers, answered) {
 		return err
 	}
-	step := fmt.Sprintf("none of the %d endpoints answers: check --endpoints. "+
-		"Unless somebody has restored or recovered the cluster at other addresses, start the members. "+
-		"If all their disks are lost, see docs/restore.md#restore-a-cluster", len(answers))
-	if first, ok := errors.AsType[*exit.Advised](err); ok {
-		step = first.Step + "\n  " + step
-	}
-	return exit.Advise(err, step)
+	return adviseFurther(err, fmt.Sprintf("none of the %d endpoints answers: check --endpoints. "+
+		"Unless somebody has rebuilt or restored the cluster at other addresses, start the members. "+
+		"If their disks are lost, see coordd rebuild --help", len(answers)))
 }
 
 const (

@@ -41,7 +41,9 @@ func newDoctor(s *settings) *cobra.Command {
 			"endpoint is enough. With several, it also sees members that are cut off, and endpoints of different clusters.\n" +
 			"The exit code is 1 if something is broken or about to break. Advice alone does not change it.\n" +
 			"Problems of periodic jobs and groups are advice. `coordd manual docs/checks.md` lists the checks.\n\n" +
-			"With --data-dir, it examines the files of a stopped member instead.",
+			"With --data-dir, it examines the files of a stopped member instead.\n\n" +
+			"It cannot know that a write or a restore was a mistake. `coordd revert` undoes writes while the cluster runs.\n" +
+			"`coordd rebuild` takes the whole cluster back to a point in time, or undoes a rebuild.",
 		Example: "  coordd doctor --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379\n  coordd doctor --data-dir /var/lib/coordd",
 		Args:    cliargs.Arguments(0, 0, "no arguments; name a directory with --data-dir"),
 	}
@@ -80,7 +82,7 @@ func (s *settings) examineCluster(cmd *cobra.Command, prefix string) error {
 		answers, err = s.describeForDoctor(cmd.Context())
 	}
 	if err != nil {
-		return err
+		return withDisasterSteps(err, answers)
 	}
 	s.addHashes(cmd.Context(), answers)
 	services, denied, err := s.examineServices(cmd.Context(), answers, prefix)

@@ -38,3 +38,28 @@ func TestDoctorLateDisk(t *testing.T) {
 		l.want("get k", 0, "second")
 	})
 }
+
+// An old member boots after a restore at another address. That may have been a drill, so the member only warns.
+func TestDoctorLaterClusterElsewhere(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) { c.Archive.URL = l.path("archive") }
+		must.OK(l.t, os.Mkdir(l.path("archive"), 0o700))
+		l.found("m1", "m2")
+		l.want("put k old", 0)
+		l.settle()
+		l.stop("m1", "m2")
+		l.want("backup restore "+l.path("archive")+" --name m4 --initial-advertise-peer-urls http://m4:2380 --data-dir "+
+			l.path("m4"), 0, "a cluster of one member")
+		l.found("m4")
+		l.settle()
+		l.stop("m4")
+
+		l.start("m1")
+		l.settle()
+		l.want("status", 1, "shows that a later cluster")
+		l.want("doctor", 1, "Start no further old member", "coordd rejoin --data-dir "+l.path("m1"))
+		l.start("m2")
+		l.settle()
+		l.want("get k", 0, "old")
+	})
+}

@@ -68,15 +68,16 @@ func TestDoctorLostMembers(t *testing.T) {
 			l.t.Error(lost.Seen)
 		}
 		l.stop("m1")
-		l.want(lost.Next[2].Command+" --force", 0) // otherwise it looks for the others in the real network
+		l.want(lost.Next[3].Command+" --yes --on m1 --force", 0) // otherwise it looks for the others in the real network
 		l.start("m1")
 		l.settle()
-		l.findings("")
+		l.findings("", "rebuild-unfinished")
+		l.want("status", 2, "The rebuild is unfinished", "m2 at http://m2:2380", "coordd rejoin")
 
 		l.start("m2") // a lost machine boots
 		l.settle()
 		l.findings("--endpoints m2:2379", "stands-aside")
-		l.findings("--endpoints m1:2379,m2:2379", "stands-aside")
+		l.findings("--endpoints m1:2379,m2:2379", "stands-aside", "rebuild-unfinished")
 		l.stop("m2")
 		l.findings("--data-dir "+filepath.Join(l.dir, "m2"), "held-back")
 		l.rejoin("m2", "m1")
@@ -115,7 +116,7 @@ func TestDoctorOverrule(t *testing.T) {
 		l.settle()
 		aside := l.findings("--endpoints m2:2379", "stands-aside", "stands-aside")[0]
 		if !strings.Contains(aside.Next[0].Text, "it has the later writes, so keep it") ||
-			!strings.Contains(aside.Next[0].Text, "With --join") ||
+			!strings.Contains(aside.Next[0].Command, "coordd rejoin --data-dir "+l.path("m2")) ||
 			!strings.HasPrefix(aside.Next[len(aside.Next)-1].Text, "Only if") {
 			l.t.Errorf("the steps are %q", aside.Next)
 		}
@@ -474,8 +475,8 @@ func TestDoctorDataDir(t *testing.T) {
 		l.damage(segments[0])
 		rescue := l.findings(flags, "wal-damaged")[0]
 		delete(l.env, "COORDD_USER")
-		l.want(strings.Replace(rescue.Next[1].Command, " rescued", " "+filepath.Join(l.dir, "rescued"), 1), 0)
-		l.findings("--data-dir " + filepath.Join(l.dir, "rescued"))
+		l.want(rescue.Next[1].Command, 1, "--use "+d.Root)
+		l.want(rescue.Next[1].Command+" --force --use "+d.Root, 0)
 		l.damage(d.Data())
 		l.findings(flags, "data-damaged", "wal-damaged")
 	})
@@ -493,10 +494,11 @@ func TestDoctorRecoversFromAll(t *testing.T) {
 		l.settle()
 		out, _ := l.run("doctor")
 		l.stop(all[:2]...)
-		_, command, _ := strings.Cut(out, "coordd recover")
-		command, _, _ = strings.Cut(command, "\n")
-		dir := filepath.Join(l.dir, "m2")
-		l.want("recover --force"+strings.NewReplacer("WAL_COPY_OF_m2", dir+"-wal", "COPY_OF_m2", dir).Replace(command), 0)
-		l.findings(fmt.Sprintf("--data-dir %s-recovered --wal-dir %[1]s-wal-recovered", filepath.Join(l.dir, "m1")))
+		_, command, _ := strings.Cut(out, "coordd rebuild")
+		command, _, _ = strings.Cut(command, "--dry-run")
+		l.want("rebuild --force --yes --on m1"+command, 0)
+		l.start("m1")
+		l.settle()
+		l.want("status", 2, "1 of 5 voters")
 	})
 }

@@ -64,6 +64,14 @@ func writeStatus(w *output.Lines, s doctor.Summary) {
 	writeRoundTrips(w, s.Members)
 	writeCatchUps(w, s.Members)
 	writeFaults(w, s.Faults)
+	if s.Rebuild != nil {
+		w.Line("")
+		w.Wrapped("", s.Rebuild.Seen()+" On each missing machine, stop the member, run `coordd rejoin`, and start it.")
+	}
+	if s.LaterCluster != "" {
+		w.Line("")
+		w.Wrapped("", s.LaterCluster+" Run `coordd doctor` before you start another member.")
+	}
 	for _, r := range s.LeftBehind {
 		w.Line("")
 		w.Wrapped("", r.Seen()+" "+r.Next())

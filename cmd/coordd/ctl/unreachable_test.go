@@ -159,12 +159,12 @@ func TestUnreachable(t *testing.T) {
 	})
 }
 
-// If all members are down, doctor says so, and names the page for lost disks.
+// If all members are down, doctor says so, and names the commands for lost disks.
 func TestDoctorWithoutAnswers(t *testing.T) {
 	endpoints := deadPort(t) + "," + deadPort(t)
 	_, output, code := new(tool).runWith(testnode.Context(t), new(net.Dialer).DialContext,
 		"doctor", "--endpoints", endpoints, "--dial-timeout", "100ms", "--command-timeout", "200ms")
-	for _, want := range []string{"--endpoints", "none of the 2 endpoints answers", "docs/restore.md#restore-a-cluster"} {
+	for _, want := range []string{"--endpoints", "none of the 2 endpoints answers", "coordd rebuild --dry-run", "coordd rejoin"} {
 		if code != exit.Failed || !strings.Contains(output, want) {
 			t.Errorf("want %q, got exit %d:\n%s", want, code, output)
 		}

@@ -25,6 +25,7 @@ const (
 	RequiresTLS      = "requires TLS" // package transport cannot import this; a test compares its answer
 	ReadsArchive     = "it has no data yet, and reads its archive"
 	NotedSuccessor   = "has served at the same addresses"
+	LaterCluster     = "was rebuilt or restored from this one, and has served at other addresses"
 	RunningSuccessor = "which was recovered or restored to take its place"
 	Predecessor      = "from which the first was recovered or restored"
 	Namesake         = "each has a member with the same name and address"
@@ -70,6 +71,9 @@ func WaitsForLevel(problem string) bool { return strings.Contains(problem, Archi
 // NamesNotedSuccessor reports whether a member stands aside, or has the alarm SPLIT, because of a restored cluster that
 // only its archive shows.
 func NamesNotedSuccessor(reason string) bool { return strings.Contains(reason, NotedSuccessor) }
+
+// NamesLaterCluster reports whether a member warns of a restored cluster at other addresses, which its archive shows.
+func NamesLaterCluster(reason string) bool { return strings.Contains(reason, LaterCluster) }
 
 // NamesRunningSuccessor reports whether a member stands aside because a cluster that was restored from its own has
 // answered.

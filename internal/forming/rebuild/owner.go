@@ -30,6 +30,24 @@ func ownerOf(d datadir.Dir) owner {
 	return owner{}
 }
 
+// GiveToOwner gives the member that root has restored in d to the user who owns the data directory. It changes nothing
+// for other users, or if the directories belong to root.
+func GiveToOwner(d datadir.Dir) error {
+	o := ownerOf(d)
+	if err := o.give(d.Member()); err != nil || d.WAL == "" {
+		return err
+	}
+	wal, err := filepath.EvalSymlinks(d.WAL)
+	if os.IsNotExist(err) {
+		// A member with --join creates its WAL at its first start.
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return o.give(wal)
+}
+
 // makeDir durably creates a directory and its missing parents for the owner.
 func (o owner) makeDir(files vfs.FS, dir string) error {
 	if exists(dir) {

@@ -173,10 +173,14 @@ func (det *Detector) SplitNamesake() bool {
 func (det *Detector) SplitNoted() bool { return det.state.Load().onlyNoted }
 
 // Contested returns a description of both sides while a conflicting cluster is active, but has neither made this
-// member yield nor raised the alarm. Otherwise it returns "".
+// member yield nor raised the alarm. Without a leader, it also describes a successor at other addresses. Otherwise it
+// returns "".
 func (det *Detector) Contested() string {
 	if s := det.state.Load(); s.contested && s.verdict != Quarantine && s.split == "" {
 		return s.notice
+	}
+	if later := det.describeLater(det.noted.Load()); later != "" && det.state.Load().verdict != Quarantine && det.Info().Leader == 0 {
+		return later
 	}
 	return ""
 }
@@ -265,7 +269,7 @@ func (det *Detector) Run(ctx context.Context) error {
 	return nil
 }
 
-// updateListed updates k.listed, the addresses that the cluster has stored for this member, and reports whether the
+// updateListed updates det.listed, the addresses that the cluster has stored for this member, and reports whether the
 // round has missed one of them.
 func (det *Detector) updateListed(answers []answer) bool {
 	f := det.facts(answers)

@@ -60,15 +60,16 @@ func (f facts) sharedWith(a answer) string {
 func (f facts) yielded(a answer, id sideID) string {
 	if a.Noted {
 		return fmt.Sprintf("%s. This member keeps its files. Compare both with coordd backup list. If clients have used the later cluster, "+
-			"go on with its data, which a volume at %s may hide now (docs/split.md#old-disks-return). If it was only a drill, run %s",
+			"go on with its data, which a volume at %s may hide now (docs/split.md#old-disks-return). "+
+			"If it serves on other machines, stop this member and run `coordd rejoin`. If it was only a drill, run %s",
 			f.describeSuccessor(a), f.dir, f.overrule())
 	}
 	kept := "This member keeps its files, which may have writes that the other cluster lacks"
 	if f.self.Unused {
 		kept = "This member has started empty, and has no writes"
 	}
-	return fmt.Sprintf("%s. %s. Compare both clusters, and choose one. To use the other cluster, check that it is healthy, move %s to a safe place, and add this machine to it as a new member. "+
-		"To use the data of this member, stop the other cluster and run %s", f.describeBoth(a, id), kept, f.dir, f.overrule())
+	return fmt.Sprintf("%s. %s. Compare both clusters, and choose one. To use the other cluster, stop this member, run %s, and start it again. "+
+		"To use the data of this member, stop the other cluster and run %s", f.describeBoth(a, id), kept, f.rejoin(), f.overrule())
 }
 
 func (f facts) copied(url string, presumed bool) string {
@@ -82,7 +83,8 @@ func (f facts) copied(url string, presumed bool) string {
 }
 
 func (f facts) splitBy(a answer, id sideID) string {
-	return "two clusters serve clients: " + f.describeBoth(a, id) + ". Save a snapshot of each, choose one, and stop all members of the other"
+	return "two clusters serve clients: " + f.describeBoth(a, id) + ". Save a snapshot of each, choose one, and stop all members of the other. " +
+		"Then run `coordd rejoin` on their machines"
 }
 
 // namesakeAnswers describes a namesake that runs at the address of our member m.
@@ -120,15 +122,20 @@ func (f facts) overrule() string {
 	return "coordd overrule --data-dir " + keytext.Quote(f.dir)
 }
 
+// rejoin returns the command that replaces this member by a new one, as part of a sentence.
+func (f facts) rejoin() string {
+	return "`coordd rejoin --data-dir " + keytext.Quote(f.dir) + "` with the member's settings"
+}
+
 func (f facts) removed() string {
 	return fmt.Sprintf("the member has been permanently removed from the cluster: member %v, cluster %v; "+
-		"to use this server again, move %s away and add a new member (coordd member add)", member.ID(f.self.MemberId), member.ID(f.self.ClusterId), f.dir)
+		"to use this server again, run %s", member.ID(f.self.MemberId), member.ID(f.self.ClusterId), f.rejoin())
 }
 
 func (f facts) bootstrapped(why string) string {
 	return fmt.Sprintf("member %s (%v) has already been bootstrapped: it %s, but %s does not contain its data; it has lost entries that it had acknowledged, "+
 		"so it must not take part again; restore its latest files, not an older copy, or remove the member and add it again with an empty data directory "+
-		"(coordd member remove, coordd member add)", f.name, member.ID(f.self.MemberId), why, f.dir)
+		"(coordd member remove, coordd member add); `coordd rejoin` does both", f.name, member.ID(f.self.MemberId), why, f.dir)
 }
 
 func (f facts) foreign(a answer) string {
@@ -139,8 +146,8 @@ func (f facts) foreign(a answer) string {
 	}
 	return fmt.Sprintf("member %s is new in %s, but the member at %s belongs to %s; start all members of a cluster with the same "+
 		"Config.InitialCluster (--initial-cluster) and Config.ClusterToken (--initial-cluster-token), and each new member with an empty data directory; "+
-		"to join that cluster, as after a recovery, run coordd member add, and start this member with a new directory and --initial-cluster-state existing",
-		f.name, describe(f.self), a.URL, describe(a.Info))
+		"to join that cluster, as after a rebuild, run %s",
+		f.name, describe(f.self), a.URL, describe(a.Info), f.rejoin())
 }
 
 // unconfirmed returns what a member without a log waits for.

@@ -2,6 +2,7 @@ package splitbrain
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
@@ -27,7 +29,12 @@ type Successor struct {
 
 // Noted replaces the successors that the archive shows. The latest comes first.
 func (det *Detector) Noted(successors []Successor) {
-	switch old := det.noted.Swap(&successors); {
+	old := det.noted.Swap(&successors)
+	if later := det.describeLater(&successors); later != "" && later != det.describeLater(old) {
+		det.o.Logger.Warn("another cluster may have replaced this one", zap.String("reason", later),
+			zap.String("next-step", "unless that was a drill, stop the old members, and run `coordd rejoin` on their machines"))
+	}
+	switch {
 	case old == nil:
 		close(det.archiveListed)
 		if len(successors) > 0 {
@@ -36,6 +43,21 @@ func (det *Detector) Noted(successors []Successor) {
 	case !slices.Equal(*old, successors):
 		det.Wake()
 	}
+}
+
+// describeLater describes the latest successor at other addresses that our cluster has not outlived, or returns "".
+// It may be a drill, so it changes no verdict.
+func (det *Detector) describeLater(successors *[]Successor) string {
+	if successors == nil {
+		return ""
+	}
+	for _, s := range *successors {
+		if !s.Here && !s.Outlived {
+			return fmt.Sprintf("the archive %s shows that a later cluster (origin %016x) %s",
+				det.o.Archive, s.Origin, errtext.LaterCluster)
+		}
+	}
+	return ""
 }
 
 // awaitArchive waits for the first call of Noted, unless the cluster of this member already has a leader.

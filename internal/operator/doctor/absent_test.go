@@ -86,7 +86,7 @@ func TestWaitingMembers(t *testing.T) {
 		t.Errorf("with a member without data: %s", text)
 	}
 	d.Members[1].Waiting.Reason = errtext.RestoredWaits + ": m1 belongs to a cluster"
-	if text := fmt.Sprint(Examine(answers, nil)); strings.Contains(text, "coordd recover") || !strings.Contains(text, "done for m2, but not for m1") {
+	if text := fmt.Sprint(Examine(answers, nil)); strings.Contains(text, "coordd rebuild") || !strings.Contains(text, "done for m2, but not for m1") {
 		t.Errorf("with a restored member: %s", text)
 	}
 }

@@ -84,7 +84,8 @@ func (e *exam) chooseLine(m *member) []Step {
 		{m.withURLHint("See how the keys of the other timeline differ, with its restore point from the list. " +
 			"This changes nothing"), e.command(compare...)},
 		{Text: "Stop the cluster that should not write here, which may be this one, or give it another --backup-url."},
-		{Text: "If this cluster should have the data of the other timeline, restore that timeline " +
+		{Text: "If this cluster should have the data of the other timeline, stop all members, and run " +
+			"`coordd rebuild --position OTHER_POSITION` on one machine " +
 			"(docs/backup.md#choose-a-timeline)."},
 		e.chooseOwnLine(m, "Otherwise record that restores take this cluster. "+
 			"That deletes nothing, and you can choose again with a restore point of another timeline")}

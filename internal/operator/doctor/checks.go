@@ -72,6 +72,14 @@ var Checks = []Check{
 		Meaning:    "Too few voters answer.",
 	},
 	{
+		Name:       "rebuild-unfinished",
+		Severities: of(Urgent),
+		Degrades:   Urgent,
+		Section:    "recovery.md#lost-quorum",
+		Meaning: "`coordd rebuild` has created the cluster, and some of the expected voters have not joined it yet. " +
+			"To stay smaller on purpose, lower `--expect` and shorten `--join`.",
+	},
+	{
 		Name:       "no-leader",
 		Severities: of(Broken),
 		Section:    "alerts.md#coorddnoleader",

@@ -81,7 +81,7 @@ type exam struct {
 // checks are all checks of one cluster. Findings of the same severity have this order.
 var checks = []func(*exam){
 	(*exam).sides, (*exam).copies, (*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).slowDNS, (*exam).slowMembers,
-	(*exam).progress, (*exam).leftBehind, (*exam).voterCount, (*exam).timeouts, (*exam).priorities,
+	(*exam).progress, (*exam).rebuilds, (*exam).leftBehind, (*exam).voterCount, (*exam).timeouts, (*exam).priorities,
 	(*exam).disks, (*exam).returns, (*exam).space, (*exam).quotas, (*exam).history, (*exam).compactions,
 	(*exam).integrity, (*exam).backupSettings, (*exam).backups, (*exam).archive,
 	(*exam).addresses, (*exam).foundingFlags, (*exam).outdatedExpect,
@@ -214,7 +214,8 @@ func (e *exam) starts() {
 
 func (e *exam) differentClusters(sides [][]Answer) {
 	var seen []string
-	next := []Step{{Text: "Give each client the endpoints of only one cluster. If both claim to be the same cluster, choose one as docs/split.md#split-brain says."}}
+	next := []Step{{Text: "Give each client the endpoints of only one cluster. " +
+		"If both claim to be the same cluster, save a snapshot of each, and choose one. " + rejoinLosers}}
 	for _, side := range sides {
 		var endpoints []string
 		for _, a := range side {
@@ -241,6 +242,9 @@ func (e *exam) silentEndpoints(answers []Answer) {
 		catchesUp := isNew && slices.ContainsFunc(e.members, func(m *member) bool { return e.catchUp(m) != nil })
 		if a.Description == nil && !catchesUp && !slices.ContainsFunc(e.members, explains) {
 			advice := "Start its member, or remove it from the endpoints of your clients."
+			if e.unfinishedRebuild() != nil {
+				advice = "If its machine has not joined the rebuilt cluster yet, run `coordd rejoin` there before you start its member."
+			}
 			if isNew {
 				advice = "Its member runs. Wait until it has caught up, and ask the other members for its progress."
 			} else if a.Lookup.Unanswered && a.Lookup.Took >= nettimeout.Slow {

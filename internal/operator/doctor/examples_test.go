@@ -14,7 +14,7 @@ var keep = func(*coorddpb.DescribeResponse) {}
 // lenders are the tests whose descriptions are also examples.
 var lenders = []func(*testing.T){
 	TestFindings, TestCatchUp, TestArchive, TestFaults, TestSiteFindings, TestSecretFindings, TestMemberCopied, TestWrongCertificate,
-	TestWithOlderRelease, TestAdviceFits, TestRefusedCredentials, TestCrashingVoter, TestOutdatedJoin,
+	TestWithOlderRelease, TestAdviceFits, TestRefusedCredentials, TestCrashingVoter, TestOutdatedJoin, TestUnfinishedRebuild,
 }
 
 // ownExamples change a healthy cluster of three, for the checks that no test in lenders produces.

@@ -33,6 +33,9 @@ func (e *exam) outdatedExpect() {
 // or 0.
 func SettingsAfter(before *coorddpb.DescribeResponse, after []*rpcpb.Member, newVoter uint64) string {
 	c := newCluster(before)
+	if c.unfinishedRebuild() != nil {
+		return ""
+	}
 	var former, present, join []string
 	for _, m := range c.members {
 		former = append(former, hostPorts(m.Member.GetPeerURLs())...)

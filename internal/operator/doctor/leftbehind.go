@@ -28,9 +28,9 @@ func (r FormerReplica) Seen() string {
 
 // Next returns what to do about the replica.
 func (r FormerReplica) Next() string {
-	return "To use it again, stop " + r.Name + ", move its data directory and its WAL to a safe place, and start it " +
+	return "To use it again, stop " + r.Name + ", run `coordd rejoin` with its settings on its machine, and start it " +
 		"as a new read replica (docs/sites.md#after-a-restore-or-recovery). " +
-		"Its files may have the only copy of the last writes."
+		"The command keeps its files, which may have the only copy of the last writes."
 }
 
 // formerReplicas returns the replicas that any member reports as left behind.

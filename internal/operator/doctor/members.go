@@ -9,7 +9,6 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // dataDir returns the data directory of m, or a placeholder if it is unknown.
@@ -26,9 +25,13 @@ func (e *exam) leadership() {
 	}
 	silent := e.those(func(m *member) bool { return m.votes() && m.Report == nil && len(e.reachedBy(m)) == 0 })
 	if len(e.voters())-len(silent) >= e.quorum() {
+		next := []Step{{"Follow the other findings, wait ten seconds, and check again:", e.command("doctor")}}
+		if len(e.those((*member).damaged)) >= e.quorum() {
+			next = append(next, e.rebuildSteps("Only if this lasts, because most members have damaged data", e.bestSurvivor())...)
+		}
 		e.add("no-leader", Broken, fmt.Sprintf("The cluster has no working leader, although %d of %d voters run.", len(e.voters())-len(silent), len(e.voters())),
 			"Nobody can write. An election takes a few seconds. If this lasts, the members do not reach each other, or their disks do not work.",
-			Step{"Follow the other findings, wait ten seconds, and check again:", e.command("doctor")})
+			next...)
 		return
 	}
 	seen := fmt.Sprintf("%s reaches %d of %d voters, and the cluster needs %d.", e.self.name, len(e.voters())-len(silent), len(e.voters()), e.quorum())
@@ -42,6 +45,10 @@ func (e *exam) leadership() {
 		endpoints = append(endpoints, m.Member.GetClientURLs()...)
 	}
 	const means = "Nobody can write here, and most reads fail. If the missing members reach each other, they may still serve."
+	if witnesses := e.those((*member).seesLaterCluster); len(witnesses) > 0 {
+		e.add("quorum-lost", Broken, e.laterCluster()+" "+seen, means, e.laterClusterSteps(witnesses[0])...)
+		return
+	}
 	if i := slices.IndexFunc(silent, e.refuses); i >= 0 { // it runs, so a recovery would make a second cluster
 		e.add("quorum-lost", Broken, seen, means, Step{Text: linkAdvice(e.silence(silent[i]), e.self, silent[i])},
 			Step{"Check that no other cluster has replaced this one, for example by a restore at other addresses. " +
@@ -65,66 +72,23 @@ func (e *exam) leadership() {
 			"as before. Nothing is lost then. A member that runs already is cut off, so ask it, too:",
 			e.at(endpoints, "doctor")})
 	}
-	useless := func(m *member) bool {
-		return m.Report.Repairing || m.Report.Damage != "" || !m.votes() && m.now().GetAppliedIndex() == 0
-	}
-	if whole := slices.DeleteFunc(answering, useless); len(whole) > 0 {
-		next = append(next, e.recovery(whole))
-	}
+	const lost = "Only if no such cluster exists, and the data of the missing members are permanently lost or damaged"
+	next = append(next, e.rebuildSteps(lost, e.bestSurvivor())...)
 	e.add("quorum-lost", Broken, seen, means, next...)
 }
 
 // notReplacedYet returns the step that must precede the advice to start or to recover members. Members that were away
 // during a restore at other addresses do not stand aside, and their reports do not show the restored cluster.
 func notReplacedYet(left []*member) Step {
-	const text = "Before you start or recover any member, check that nobody has restored or recovered this cluster " +
+	const text = "Before you start or rebuild anything, check that nobody has rebuilt or restored this cluster " +
 		"already, perhaps at other addresses. Ask the other operators, and check which endpoints the clients use. " +
-		"If such a cluster exists, stop the old members and keep them stopped, or you can get two clusters " +
+		"If such a cluster exists, stop the old members and run `coordd rejoin` on their machines, or you can get two clusters " +
 		"(docs/recovery.md#lost-quorum)."
 	if i := slices.IndexFunc(left, func(m *member) bool { return m.archive() != nil }); i >= 0 {
 		return left[i].archiveStep(text+` In the archive, look for a window with "restored from" that begins after `+
 			"the failure", "backup", "list")
 	}
 	return Step{Text: text}
-}
-
-// recovery returns the step that makes a new cluster of the data of some members. The applied index
-// does not show which of them has the longest Raft log, so the command gets all their directories.
-func (e *exam) recovery(left []*member) Step {
-	at := mostAdvanced(left)
-	text := "Only if nobody has restored or recovered the cluster, and the disks of the missing members are " +
-		"permanently lost: stop all members. "
-	var from, wals []string
-	if others := without(left, at); len(others) > 0 {
-		text += fmt.Sprintf("Copy the data directories of %s to the machine of %s, so that the command can choose the newest data. ", names(others), at.name)
-		for _, m := range others {
-			from = append(from, "COPY_OF_"+m.argument())
-			wals = append(wals, "WAL_COPY_OF_"+m.argument())
-		}
-	}
-	text += "Run this on the machine of " + at.name
-	words := []string{"coordd", "recover", "--data-dir", at.dataDir()}
-	if wal := at.Report.GetSetup().GetWalDir(); wal != "" { // such a member cannot be replaced in its place
-		text += ", and start it with the two new directories"
-		words = []string{"coordd", "recover", "--data-dir", at.dataDir() + "-recovered", "--wal-dir", wal + "-recovered"}
-		from, wals = append([]string{at.dataDir()}, from...), append([]string{wal}, wals...)
-	}
-	if len(from) > 0 {
-		words = append(words, "--from", strings.Join(from, ","))
-	}
-	if len(wals) > 0 && slices.ContainsFunc(left, func(m *member) bool { return m.Report.GetSetup().GetWalDir() != "" }) {
-		words = append(words, "--from-wal-dir", strings.Join(wals, ","))
-	}
-	if file := e.secretFile(); file != "" { // without it, the command cannot ask whether the other members still run
-		text += ". --secret-file must name the secret on that machine"
-		words = append(words, "--secret-file", file)
-	}
-	if at.Member.GetIsReplica() {
-		return Step{text + ". Start " + at.name + " first, and then the others, all with their usual settings. " +
-			"Writes that no read replica has received are lost " +
-			"(docs/sites.md#all-voters-are-lost).", keytext.Command(words...)}
-	}
-	return Step{text + ". Writes that only the lost members had are lost (docs/recovery.md).", keytext.Command(words...)}
 }
 
 // refuses reports whether a silent member runs, but TLS fails between it and the answering one.
@@ -217,9 +181,7 @@ func (e *exam) startSteps(m *member) []Step {
 		ask.Text += " To examine it:"
 		ask.Command = e.at(urls, "doctor")
 	}
-	return []Step{ask, {Text: "To keep this cluster, stop that process, and move its data directory and its WAL to a safe place. Then start " + m.name +
-		" again. With --join, it rejoins automatically. Without --join, replace it " +
-		"(docs/split.md#keep-the-other-cluster)."}}
+	return []Step{ask, e.rejoinStep("To keep this cluster (docs/split.md#keep-the-other-cluster),", m)}
 }
 
 // progress reports members that are connected, but do not keep up or do not serve.
@@ -261,6 +223,9 @@ func (e *exam) voterCount() {
 		return
 	}
 	n := len(e.voters())
+	if e.unfinishedRebuild() != nil {
+		return
+	}
 	if n%2 == 1 || !e.serves() || slices.ContainsFunc(e.members, func(m *member) bool { return m.Promoting }) {
 		return
 	}

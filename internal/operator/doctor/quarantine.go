@@ -23,24 +23,21 @@ func (e *exam) quarantineSteps(m *member) []Step {
 		return append(e.laterDataSteps(m), overruleSteps(m.dataDir(), "Only if the later cluster was a drill, and you want none of its writes: stop it, and run this on the machine of "+
 			m.name+". One member is enough: the rest of this cluster follows, and the archive records the choice.")...)
 	}
-	leave := "check that it is healthy, stop " + m.name + ", move its data directory and its WAL to a safe place, " +
-		"and start it again. With --join, it joins that cluster automatically. Without --join, replace it as " +
-		"docs/members.md#replace-a-member describes."
 	next := []Step{
 		{Text: "Either cluster can be the right one. Compare their members and their keys. " +
-			"docs/split.md#split-brain shows how to read those of a member that stands aside."},
-		{Text: "To keep the other cluster, " + leave},
+			"When " + m.name + " is stopped, `" + keytext.Command("coordd", "backup", "open", m.dataDir()) +
+			"` serves a copy of its keys (docs/split.md#split-brain)."},
+		e.rejoinStep("To keep the other cluster,", m),
 	}
 	keep := "To keep the data of " + m.name + ", save"
 	if restored {
-		next = []Step{{Text: "The other cluster was restored or recovered from this one. If clients have used it, " +
-			"it has the later writes, so keep it (docs/split.md#keep-the-other-cluster): " + leave}}
+		next = []Step{e.rejoinStep("The other cluster was rebuilt or restored from this one. If clients have used it, "+
+			"it has the later writes, so keep it (docs/split.md#keep-the-other-cluster):", m)}
 		keep = "Only if you want the old data of " + m.name + " back, and none of the other cluster's writes: save"
 	}
 	if !errtext.NamesPredecessor(why) {
-		next = append(next, Step{Text: "Only if you want the old data of " + m.name + " back, although the other " +
-			"cluster was restored from this one and clients have used it: follow docs/undo.md#undo-a-restore " +
-			"instead of the next step. That raises the revision, so fencing tokens do not repeat."})
+		next = append(next, e.undoStep("Only if you want the old data of "+m.name+" back, although the other "+
+			"cluster was restored from this one and clients have used it, do this instead of the next steps", m))
 	}
 	return append(next, overruleSteps(m.dataDir(), keep+" a snapshot of the other cluster, stop all its members, and run this on the machine of "+
 		m.name+". One member is enough, because the rest of its cluster follows.")...)
@@ -56,9 +53,13 @@ func overruleSteps(dir, text string) []Step {
 
 // laterDataSteps returns the steps that lead to the data of a restored cluster which only the archive of m shows.
 func (e *exam) laterDataSteps(m *member) []Step {
-	restore := "restore the later cluster from the archive (docs/restore.md#restore-a-cluster)."
+	restore := Step{
+		"If the later directories are lost, stop all members, and rebuild the later cluster from the archive:",
+		e.onMachine(m, "rebuild", "--use", "archive"),
+	}
 	if m.archive().GetRestores() {
-		restore = "start the members with empty data directories. --backup-restore then restores the later cluster, or the log says why it waits."
+		restore = Step{Text: "If the later directories are lost, keep the old ones, and start the members with empty " +
+			"data directories. --backup-restore then restores the later cluster, or the log says why it waits."}
 	}
 	dir := "the data directory"
 	if known := m.Report.GetSetup().GetDataDir(); known != "" {
@@ -68,11 +69,11 @@ func (e *exam) laterDataSteps(m *member) []Step {
 		m.archiveStep(fmt.Sprintf("See when the later cluster has served (docs/split.md#old-disks-return). "+
 			"The restore points of this older cluster begin with %016x", e.GetOrigin()),
 			"backup", "list"),
-		{Text: "If clients have used the later cluster, go on with its data. Stop the members of this one, move their data directories and WALs to a safe place, " +
-			"and put the later ones in their place. A volume that was mounted late at " + dir + " hides the later files, so unmount it to copy them."},
-		{Text: "If the later directories are lost, still move the old ones away, and " + restore},
-		{Text: "To return to the old data although clients have used the later cluster, follow docs/undo.md#undo-a-restore. " +
-			"That raises the revision, so fencing tokens do not repeat."},
+		e.rejoinStep("If clients have used the later cluster, go on with its data. Start its members. "+
+			"A volume that was mounted late at "+dir+" hides the later files, so unmount it to reach them. "+
+			"When that cluster serves, and unless this machine has its files,", m),
+		restore,
+		e.undoStep("To return to the old data although clients have used the later cluster", m),
 	}
 }
 
@@ -92,9 +93,9 @@ func (e *exam) split(m *member) {
 	}
 	next := []Step{
 		{"Save a snapshot of each cluster, with only its own endpoints:", save},
-		{Text: "Choose one cluster, and stop all members of the other. Move their data directories and WALs to a safe place. Add them as new members, after removing those that the chosen cluster still lists (docs/split.md#split-brain)."},
+		{Text: "Choose one cluster. " + rejoinLosers},
 		{Text: "If you choose a cluster from which the other was restored, and clients have used both, its revisions and fencing tokens are too low. " +
-			"Raise them as docs/undo.md#undo-a-restore says."},
+			"To raise them, stop both, and run `coordd rebuild --use DIR` with its data first (docs/undo.md#undo-a-restore)."},
 	}
 	if m.archive() != nil {
 		next = append(next, e.chooseOwnLine(m, "If you keep this cluster, and both have written to its archive, also record your choice there (docs/backup.md#choose-a-timeline)"))
@@ -120,7 +121,7 @@ func (e *exam) namesake(m *member, save string) {
 		Step{Text: "Find out why that machine was set up again, before you stop or remove anything. " +
 			"A removal ends the alarm even if clients still use both clusters (docs/drills.md#two-clusters-list-the-same-member)."},
 		Step{"If one cluster was built to replace the other, save a snapshot of each, with only its own endpoints. " +
-			"Then choose one, stop all members of the other, and move their data directories and WALs to a safe place:", save},
+			"Then choose one, stop all members of the other, and run `coordd rejoin` on their machines:", save},
 		Step{Text: "Only if they are separate services, keep both running. In the cluster that has lost the machine, " +
 			"take its address out of all clients, load balancers and --join. Then remove that member, or move it to another address. " +
 			"Give the command only endpoints of that cluster, because the name exists in both."})

@@ -58,7 +58,7 @@ func (e *exam) foundingFlags() {
 				"disk were lost. This cluster has %d voters.", m.name, with, len(e.voters())),
 				"That cluster would be empty. It stands aside (quarantines itself) when it meets this one, but until "+
 					"then it may serve clients.", e.restart([]*member{m}, how))
-		} else {
+		} else if e.unfinishedRebuild() == nil {
 			e.outdatedJoin(m)
 		}
 		if s.GetForceNewCluster() {

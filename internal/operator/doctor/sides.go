@@ -53,12 +53,11 @@ func (e *exam) sides() {
 					"It keeps its files, which may have the only copy of some writes.", e.quarantineSteps(m)...)
 		}
 	}
-	if contested := e.those(func(m *member) bool { return m.Report.GetContested() != "" }); len(contested) > 0 {
+	contested := e.those(func(m *member) bool { return m.Report.GetContested() != "" && !m.seesLaterCluster() })
+	if len(contested) > 0 {
 		e.add("place-contested", Urgent, fmt.Sprintf("%s knows of another cluster in the place of this one: %s", contested[0].name, sentence(contested[0].Report.Contested)),
 			"They do not both serve now. Clients that reach the wrong one read and write other data.",
-			Step{Text: "Compare the members and revisions of both, and choose one. " +
-				"Stop all members of the other permanently, and start all those of the chosen one " +
-				"(docs/split.md#split-brain)."})
+			Step{Text: "Compare the members and revisions of both, choose one, and start all its members. " + rejoinLosers})
 	}
 	if split := e.those(func(m *member) bool { return m.Report.GetSplit() != "" }); len(split) > 0 {
 		// A namesake may be harmless, so it must not hide what another member knows.

@@ -39,7 +39,7 @@ func TestSteps(t *testing.T) {
 		"late disk": {3, "", "stands-aside", func(d *described, m2 *report) {
 			archive(d, "/it's; here")
 			m2.Aside, m2.Setup.DataDir = errtext.NotedSuccessor, "/data"
-		}, []string{`coordd backup list '/it'\''s; here'`, "late at /data hides", "#restore-a-cluster", "#undo-a-restore", "coordd overrule --data-dir /data"}, "backup choose"},
+		}, []string{`coordd backup list '/it'\''s; here'`, "late at /data hides", "--use archive", "#undo-a-restore", "coordd overrule --data-dir /data"}, "backup choose"},
 		"old replica": {3, "", "stands-aside", func(d *described, m2 *report) {
 			d.Members[1].Member.IsLearner, d.Members[1].Member.IsReplica, m2.Aside = true, true, errtext.RunningSuccessor
 		}, []string{"start it as a new read replica"}, "overrule"},
@@ -53,7 +53,7 @@ func TestSteps(t *testing.T) {
 			for _, m := range d.Members[:2] {
 				m.Report.Links[1] = &coorddpb.Link{To: 3, Error: "peer: member 1 of cluster 7 called member a of cluster 8: check"}
 			}
-		}, []string{"another cluster runs", "coordd doctor --endpoints m3", "safe place", "member remove m3"}, "check the network"},
+		}, []string{"another cluster runs", "coordd doctor --endpoints m3", "coordd rejoin", "member remove m3"}, "check the network"},
 		"namesake": {3, "", "split", func(_ *described, m2 *report) { m2.Split = errtext.Namesake },
 			[]string{"before you stop or remove", "snapshot save", "Only if they are separate", "remove that member"}, "undo-a-restore"},
 		"namesake and rival": {3, "", "split", func(d *described, m2 *report) {
@@ -64,7 +64,7 @@ func TestSteps(t *testing.T) {
 			for _, m := range d.Members[:2] {
 				m.Report.Links[1] = &coorddpb.Link{To: 3, Error: "peer: member 1 of cluster 7 called member a of cluster 8: check"}
 			}
-		}, []string{"the finding split"}, "stop that process"},
+		}, []string{"the finding split"}, "coordd rejoin"},
 		"split by a note": {3, "", "split", func(d *described, m2 *report) {
 			archive(d, "/archive")
 			m2.Split = errtext.NotedSuccessor
@@ -83,14 +83,26 @@ func TestSteps(t *testing.T) {
 			a := archive(d, "s3://b/p")
 			a.Fork, a.Url = true, "s3://b/p?endpoint=https://minio:9000&region=r"
 		}, []string{"backup choose 's3://b/p?endpoint=https://minio:9000&region=r' --position " + position}, "add them"},
-		"recovery": {3, "", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) }, []string{"coordd recover --data-dir /data"}, "--secret-file"},
+		"recovery": {3, "", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) }, []string{"coordd rebuild --data-dir /data"}, "--secret-file"},
 		"check before a start or a recovery": {3, "", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) },
-			[]string{"check that nobody has restored or recovered", "start m2 and m3", "coordd recover"},
+			[]string{"check that nobody has rebuilt or restored", "start m2 and m3", "coordd rebuild"},
 			"backup list"},
 		"check of the archive before a start": {3, "", "quorum-lost", func(d *described, _ *report) {
 			archive(d, "/archive")
 			loseQuorum(d)
-		}, []string{"nobody has restored or recovered", "coordd backup list /archive", "start m2 and m3"}, "COPY_OF"},
+		}, []string{"nobody has rebuilt or restored", "coordd backup list /archive", "start m2 and m3"}, "coordd recover"},
+		"rebuild with an archive": {3, "", "quorum-lost", func(d *described, _ *report) {
+			archive(d, "/archive")
+			loseQuorum(d)
+		}, []string{"coordd rebuild --data-dir /data --backup-url /archive --dry-run", "ONE", "coordd rejoin"}, "--force"},
+		"rebuild with a damaged survivor": {3, "", "quorum-lost", func(d *described, _ *report) {
+			loseQuorum(d)
+			d.Members[0].Report.Damage = "a checksum is wrong"
+		}, []string{"coordd rebuild --data-dir /data --dry-run"}, "--force"},
+		"lost quorum of pods": {3, "", "quorum-lost", func(d *described, _ *report) {
+			loseQuorum(d)
+			d.Members[0].Member.PeerURLs = []string{"https://store-0.store.default.svc:2380"}
+		}, []string{"docs/helm-operations.md"}, "--data-dir"},
 		"full store with a retention": {3, "", "alarm-nospace", func(d *described, m2 *report) {
 			d.Alarms = []*coorddpb.StoredAlarm{{Type: "NOSPACE", MemberId: 2}}
 			m2.Space.AutoCompaction = true
@@ -98,9 +110,9 @@ func TestSteps(t *testing.T) {
 		}, []string{"compaction --now --physical --command-timeout 10m", "Wait a few seconds", "coordd alarm list",
 			"compact again"}, "disarm"},
 		"recovery with the secret": {3, "--secret-file s", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) },
-			[]string{"coordd recover --data-dir /data --secret-file s"}, "SECRET_FILE"},
+			[]string{"coordd rebuild --data-dir /data --secret-file s"}, "SECRET_FILE"},
 		"recovery with credentials": {3, "--credentials c", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) },
-			[]string{"coordd recover --data-dir /data --secret-file SECRET_FILE"}, "COPY_OF"},
+			[]string{"coordd rebuild --data-dir /data --secret-file SECRET_FILE"}, "coordd recover"},
 		"replacement": {4, "", "even-voters", func(d *described, _ *report) { expect(d, 3) },
 			[]string{"m1, m2, m3 and m4", "member remove OLD_MEMBER", "add another member"}, "promote"},
 		"replacement with an archive": {4, "", "archive-few-founders", func(d *described, _ *report) {

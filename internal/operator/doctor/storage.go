@@ -218,12 +218,17 @@ func (e *exam) integrity() {
 					"member. Such damage suggests a fault of the machine.",
 				Step{"Check the memory and the disk of its machine (docs/integrity.md#corrupt-data):", "dmesg -T | tail -n 50"})
 		case m.Report.GetDamage() != "":
+			next := []Step{
+				{Text: "Start the members that are down, if there are any. Otherwise overwrite the damaged keys and " +
+					"compact the history, if you know their values (docs/integrity.md#no-member-has-an-intact-copy)."},
+				{
+					"To keep a copy of its data (the copy does not mark the wrong values):",
+					e.at(first(m.Member.GetClientURLs()), "snapshot", "save", "--force", "damaged-"+m.argument()+".db"),
+				},
+			}
+			next = append(next, e.rebuildSteps("To use the archive or a backup instead", e.bestSurvivor())...)
 			e.add("data-damaged", Broken, fmt.Sprintf("%s has found damage: %s", m.name, sentence(m.Report.Damage)),
-				"No running member can repair it. Its damaged keys fail, and it saves no backups.",
-				Step{Text: "Start the members that are down, if there are any. Otherwise overwrite the damaged keys and compact the history, " +
-					"or stop all members and restore a backup (docs/integrity.md#no-member-has-an-intact-copy)."},
-				Step{"To keep a copy of its data (the copy does not mark the wrong values):",
-					e.at(first(m.Member.GetClientURLs()), "snapshot", "save", "--force", "damaged-"+m.argument()+".db")})
+				"No running member can repair it. Its damaged keys fail, and it saves no backups.", next...)
 		}
 	}
 	for _, a := range e.GetAlarms() {

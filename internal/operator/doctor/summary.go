@@ -49,6 +49,10 @@ type Summary struct {
 	Moves []Move `json:"leader_moves,omitempty"`
 	// LeftBehind are no members, so the cluster stays healthy.
 	LeftBehind []FormerReplica `json:"left_behind,omitempty"`
+	// Rebuild is set until the expected voters have joined a rebuilt cluster.
+	Rebuild *UnfinishedRebuild `json:"unfinished_rebuild,omitempty"`
+	// LaterCluster describes a cluster in the archive that may have replaced this one, which is unavailable.
+	LaterCluster string `json:"later_cluster,omitempty"`
 }
 
 // Member is the state of one member. Its figures are 0 if it has not answered.
@@ -112,15 +116,17 @@ func figures(d *coorddpb.DescribeResponse, answers []Answer) Summary {
 	able := c.those(func(m *member) bool { return m.votes() && c.presentTrouble(m) == "" })
 	steady := slices.DeleteFunc(slices.Clone(able), (*member).flaps)
 	s := Summary{
-		ClusterID:   hex(d.GetHeader().GetClusterId()),
-		SeenBy:      keytext.Printable(c.self.name),
-		FormatLevel: d.GetFormatLevel(),
-		Voters:      len(c.voters()),
-		Working:     len(steady),
-		Alarms:      c.alarms(),
-		Members:     []Member{},
-		Faults:      c.faults(),
-		LeftBehind:  c.formerReplicas(),
+		ClusterID:    hex(d.GetHeader().GetClusterId()),
+		SeenBy:       keytext.Printable(c.self.name),
+		FormatLevel:  d.GetFormatLevel(),
+		Voters:       len(c.voters()),
+		Working:      len(steady),
+		Alarms:       c.alarms(),
+		Members:      []Member{},
+		Faults:       c.faults(),
+		LeftBehind:   c.formerReplicas(),
+		Rebuild:      c.unfinishedRebuild(),
+		LaterCluster: keytext.Printable(c.laterCluster()),
 	}
 	for _, m := range c.moves() {
 		s.Moves = append(s.Moves, m.Move)

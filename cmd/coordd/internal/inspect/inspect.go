@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
@@ -68,7 +69,16 @@ func Examine(ctx context.Context, d datadir.Dir) (Directory, error) {
 			doctor.Step{Text: "To take it over, start coordd with the flags of etcd on all members (docs/migration.md)."})
 		return in.Directory, nil
 	}
-	if seed, _ := restored.ReadSeed(vfs.OS(), d.Member()); seed.Name != "" { // a damaged file shows as a missing WAL
+	// A damaged file shows as a missing WAL.
+	seed, _ := restored.ReadSeed(vfs.OS(), d.Member())
+	if seed.Rejoin != nil && !wal.Exists(vfs.OS(), d.WALDir()) {
+		in.add("restored", doctor.Advice,
+			"`coordd rejoin` has prepared "+d.Root+" for the cluster at "+strings.Join(seed.Rejoin.PeerURLs, ", ")+".",
+			"The member has no data yet, and joins only that cluster.",
+			doctor.Step{Text: "Start the member while that cluster serves."})
+		return in.Directory, nil
+	}
+	if seed.Name != "" {
 		in.add("restored", doctor.Advice, d.Root+" has "+seed.Name+", and no cluster yet.", "Its files were not checked.",
 			doctor.Step{Text: "Restore the same state for all initial members, and start them " +
 				"(docs/restore.md#restore-a-cluster)."})
@@ -77,7 +87,8 @@ func Examine(ctx context.Context, d datadir.Dir) (Directory, error) {
 	_, noData := os.Stat(d.Data())
 	hasWAL := wal.Exists(vfs.OS(), d.WALDir())
 	if noData != nil && (!hasWAL || !errors.Is(noData, fs.ErrNotExist)) {
-		return Directory{}, fmt.Errorf("cannot find a member in %s: %w; use the --data-dir and the user of the member, and check that its disk is mounted", d.Root, noData)
+		return Directory{}, fmt.Errorf("cannot find a member in %s: %w; use the --data-dir and the user of the member, and check that its disk is mounted.\n"+
+			"If its data are lost, run `coordd rejoin` here. If most members have lost theirs, see `coordd rebuild --help`", d.Root, noData)
 	}
 	lock, err := d.LockToRead()
 	if errors.Is(err, vfs.ErrLocked) {
@@ -99,6 +110,15 @@ func Examine(ctx context.Context, d datadir.Dir) (Directory, error) {
 
 func (in *inspection) add(check string, severity doctor.Severity, seen, means string, next ...doctor.Step) {
 	in.Findings = append(in.Findings, doctor.NewFinding(check, severity, seen, means, next...))
+}
+
+// step returns a step with rebuild or rejoin for the examined directory. The text has no final stop.
+func (in *inspection) step(text, command string, flags ...string) doctor.Step {
+	words := []string{"coordd", command, "--data-dir", in.dir.Root}
+	if in.dir.WAL != "" {
+		words = append(words, "--wal-dir", in.dir.WAL)
+	}
+	return doctor.Step{Text: text + ". " + doctor.AddSettings + ":", Command: keytext.Command(append(words, flags...)...)}
 }
 
 // otherWAL is the error for a WAL that is missing, or belongs to another member.
@@ -158,7 +178,7 @@ func (in *inspection) readData(ctx context.Context) error {
 	}
 	if slices.Contains(m.Members.RemovedIDs(), in.id) || splitbrain.WasRemoved(vfs.OS(), in.dir.Member()) {
 		in.add("member-removed", doctor.Broken, "The member was removed from its cluster.", "It cannot start with these data, which are old.",
-			doctor.Step{Text: "Move the directory to a safe place, and add a new member (docs/members.md)."})
+			in.step("To use this machine again, run this, and start the member", "rejoin"))
 	}
 	if _, diverged := m.Alarms.Diverged(uint64(in.id)); diverged && in.id != 0 {
 		in.add("data-differ", doctor.Urgent, "The cluster has found that the data of this member differ from those of the majority.", "Do not recover a cluster from them.",
@@ -170,16 +190,13 @@ func (in *inspection) readData(ctx context.Context) error {
 
 // judge adds the findings for the errors of the two files.
 func (in *inspection) judge(walErr, dataErr error) {
-	replace := doctor.Step{Text: "If the other members have a quorum, move the directory to a safe place, and replace the member (docs/members.md)."}
+	replace := in.step("If the other members have a quorum, run this, and start the member", "rejoin")
 	if (walErr == nil || Damaged(walErr)) && (dataErr == nil || Damaged(dataErr)) {
 		replace = Rejoin(in.dir)
 	}
-	rescue := doctor.Step{
-		Text:    "If this is the only copy, make a new cluster of the data file. The writes of the last moments are missing:",
-		Command: keytext.Command("coordd", "snapshot", "restore", in.dir.Data(), "--skip-hash-check", "--data-dir", "rescued"),
-	}
+	rescue := in.step("If most members are lost or damaged, rebuild the cluster, preferably on a machine with intact files. "+
+		"This compares these files with the archive and the backups, and lists the choices", "rebuild", "--dry-run")
 	if dataErr != nil {
-		rescue = doctor.Step{Text: "Otherwise use the data of another member (docs/recovery.md), or restore a backup (docs/backup.md)."}
 		in.add("data-damaged", doctor.Broken, "The data file is damaged or incomplete: "+errtext.WithoutReplacement(dataErr).Error(), "The member may not start, or may fail the damaged keys.", replace, rescue)
 	}
 	switch {
@@ -193,6 +210,7 @@ func (in *inspection) judge(walErr, dataErr error) {
 		in.add("held-back", doctor.Urgent, "The member stands aside because it has met another cluster, or it must "+
 			"not lead because it lacks committed entries.",
 			"That still holds after its next start. Its files may have the only copy of some writes.",
-			doctor.Step{Text: "Start it, and read the reason in its log or with coordd doctor. docs/split.md#split-brain has the choices."})
+			doctor.Step{Text: "Start it, and read the reason in its log or with coordd doctor. docs/split.md#split-brain has the choices."},
+			in.step("If another cluster has replaced this one, run this instead, and start the member", "rejoin"))
 	}
 }

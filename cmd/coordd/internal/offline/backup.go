@@ -138,14 +138,15 @@ func newBackupRestore(s *Settings) *cobra.Command {
 	var etcd ForEtcd
 	c := &cobra.Command{
 		Use:   "restore <url>",
-		Short: "Create the data directory of a member, or a snapshot, from the archive",
-		Long: "Creates the data directory of a member from the archive, as `snapshot restore` does from a file. It takes the newest\n" +
+		Short: "Lower-level: create a data directory or a snapshot (prefer coordd rebuild)",
+		Long: preferRebuild +
+			"Creates the data directory of a member from the archive, as `snapshot restore` does from a file. It takes the newest\n" +
 			"state, unless --at, --rev or --position names another one. For a cluster of several members, run the command for each of\n" +
 			"them with the same --initial-cluster and the --position that the first one prints.\n\n" + memberSettingsHelp +
 			" The settings also replace the URL and --identity-file.",
-		Example: "  coordd backup restore s3://backups/prod --data-dir /var/lib/coordd\n" +
+		Example: "  coordd backup restore --config-file /etc/coordd/coordd.yaml\n" +
 			"  coordd backup restore --at \"2026-12-26 14:05\" --config-file /etc/coordd/coordd.yaml\n" +
-			"  coordd backup restore /backup --at 14:05 --data-dir /var/lib/coordd\n" +
+			"  coordd backup restore /backup --at 14:05 --to-snapshot earlier.db\n" +
 			"  coordd backup restore /backup --to-snapshot etcd.db --for-etcd 3.6",
 		Args: to.settings.arguments(archiveArgument, true),
 	}
@@ -184,7 +185,7 @@ func newBackupRestore(s *Settings) *cobra.Command {
 		if end(); err != nil {
 			return archiveError(cmd, err)
 		}
-		to.clock.note(cmd, r.Dir)
+		to.finish(cmd, r.Dir, made)
 		return s.Printer(cmd).Show(replayedView(&to, r.Dir.Root, made, NewReplayed(state), own != nil))
 	}
 	return c

@@ -269,15 +269,15 @@ const maxBump = 1 << 40
 func NewSnapshotRestore(s *Settings) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore <file>",
-		Short: "Create the data directory of a member from a snapshot",
-		Long: "Creates the data directory of a member from a snapshot of coordd, or of etcd 3.5 or later. The member belongs to a new\n" +
+		Short: "Lower-level: create a data directory (prefer coordd rebuild --use FILE)",
+		Long: preferRebuild +
+			"Creates the data directory of a member from a snapshot of coordd, or of etcd 3.5 or later. The member belongs to a new\n" +
 			"cluster with the keys, leases and users of the snapshot. For a cluster of several members, run the command for each of\n" +
 			"them with the same snapshot and the same --initial-cluster. Then start all members.\n\n" + memberSettingsHelp + "\n\n" +
 			"The new cluster starts at a revision above all that the old one can have used. So watchers and caches learn that they\n" +
 			"must read again, and fencing tokens never repeat.",
-		Example: "  coordd snapshot restore backup.db --data-dir /var/lib/coordd\n" +
-			"  coordd snapshot restore backup.db --config-file /etc/coordd/coordd.yaml\n" +
-			"  coordd snapshot restore backup.db --data-dir /var/lib/coordd --for-release 0.4\n" +
+		Example: "  coordd snapshot restore backup.db --config-file /etc/coordd/coordd.yaml\n" +
+			"  coordd snapshot restore backup.db --env-file /etc/coordd/coordd.env --data-dir /var/lib/coordd\n" +
 			"  coordd snapshot restore backup.db --name m1 --initial-advertise-peer-urls http://m1:2380 \\\n" +
 			"    --initial-cluster m1=http://m1:2380,m2=http://m2:2380,m3=http://m3:2380",
 	}
@@ -302,7 +302,7 @@ func NewSnapshotRestore(s *Settings) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		to.clock.note(cmd, r.Dir)
+		to.finish(cmd, r.Dir, made)
 		return s.Printer(cmd).Show(to.view(r.Dir.Root, made))
 	}
 	return c

@@ -91,7 +91,7 @@ func NewOverrule(s *Settings) *cobra.Command {
 				}
 				w.Line("The member follows within seconds, or at its next start. It serves when its cluster has a quorum")
 				if choice == nil || !choice.serves {
-					w.Line("If too few members are left for that, stop it and use coordd recover")
+					w.Line("If too few members are left for that, stop it and use coordd rebuild")
 				}
 				if choice != nil {
 					choice.write(w)

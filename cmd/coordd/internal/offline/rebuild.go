@@ -53,7 +53,7 @@ func NewRebuild(s *Settings) *cobra.Command {
 	var o rebuildFlags
 	c := &cobra.Command{
 		Use:   "rebuild",
-		Short: "Rebuild a lost cluster on one machine, from the best data",
+		Short: "Restore a cluster after a disaster or to a point in time, or undo that",
 		Long:  rebuildHelp,
 		Example: "  coordd rebuild --dry-run\n" +
 			"  coordd rebuild\n" +

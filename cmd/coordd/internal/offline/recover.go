@@ -13,7 +13,9 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/forming/ownurls"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/recovery"
@@ -113,10 +115,11 @@ func NewRecover(s *Settings) *cobra.Command {
 	var r recovery.Recovery
 	c := &cobra.Command{
 		Use:   "recover",
-		Short: "Recover from a lost quorum, or undo a restore",
-		Long: "Recovers a cluster that has permanently lost half or more of its members, as a new cluster of one member. The new member\n" +
+		Short: "Lower-level: make a cluster of one member from its files (prefer rebuild)",
+		Long: "Prefer `coordd rebuild`. This lower-level command does not ask, and ignores the archive, which may be newer.\n\n" +
+			"Recovers a cluster that has permanently lost half or more of its members, as a new cluster of one member. The new member\n" +
 			"has all data of a stopped one, and takes its place in the data directory. The old files are kept in member.old. After\n" +
-			"that, start the member as before, and replace the others.\n\n" +
+			"that, start the member as before, and run `coordd rejoin` on the other machines.\n\n" +
 			"First check that nobody has restored or recovered this cluster already, or you get two clusters.\n" +
 			"The command cannot detect a cluster at other addresses. Ask the other operators, and check which\n" +
 			"endpoints the clients use. If there is an archive, run `coordd backup list URL`, and look for a\n" +
@@ -124,8 +127,8 @@ func NewRecover(s *Settings) *cobra.Command {
 			"If the data of further members is left, name their directories with --from. The most advanced data is used.\n\n" +
 			"With --instead-of, the command returns to the data from before a mistaken restore. Putting the old directories back would\n" +
 			"lower the revision, and watchers would miss events. Stop the restored cluster first. Its writes are given up.",
-		Example: "  coordd recover --data-dir /var/lib/coordd\n  coordd recover --data-dir /var/lib/coordd --from /mnt/m2/coordd\n" +
-			"  coordd recover --data-dir /var/lib/coordd --instead-of /var/lib/coordd --from /safe/m1,/safe/m2",
+		Example: "  coordd rebuild --dry-run   # first see whether the archive or another machine has newer data\n" +
+			"  coordd recover --from /mnt/m1/coordd,/mnt/m2/coordd --data-dir recovered",
 		Args: cliargs.Arguments(0, 0, "no arguments"),
 	}
 	f := c.Flags()
@@ -158,6 +161,9 @@ func NewRecover(s *Settings) *cobra.Command {
 		}
 		clock.noteRemoved(cmd)
 		warnOfRevocations(cmd, r.To)
+		if r.InsteadOf.Root == "" {
+			noteIgnoredArchive(cmd, r.To)
+		}
 		return s.Printer(cmd).Show(recoveredView(&report, self.ID, r.To.Root, func(w *output.Lines) {
 			w.Line("Created a new cluster with member %s in %s", recovery.Label(&self), r.To.Root)
 			if r.InsteadOf.Root != "" {
@@ -174,6 +180,17 @@ func NewRecover(s *Settings) *cobra.Command {
 		}))
 	}
 	return c
+}
+
+// noteIgnoredArchive says how to find writes that a recovery has missed. A data directory does not name its archive.
+func noteIgnoredArchive(cmd *cobra.Command, d datadir.Dir) {
+	compare := []string{"coordd", "rebuild", "--dry-run", "--data-dir", d.Root}
+	if d.WAL != "" {
+		compare = append(compare, "--wal-dir", d.WAL)
+	}
+	terminal.Note(cmd, "Note: if the cluster has an archive (--backup-url), it may have newer writes, which recover ignores.")
+	terminal.Note(cmd, "Compare them before you start this member: %s --backup-url URL", keytext.Command(compare...))
+	terminal.Note(cmd, "Recover on only one machine. On the others, `coordd rejoin` sets the old files aside.")
 }
 
 // adviseStart prints the steps after a recovery.

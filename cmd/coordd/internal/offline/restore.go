@@ -16,9 +16,17 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/forming/ownurls"
+	"github.com/coordd/coordd/internal/forming/rebuild"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/snapshot"
 )
+
+// preferRebuild begins the help of both restores.
+const preferRebuild = `To restore a cluster, prefer "coordd rebuild" and "coordd rejoin", which compare the data and keep the old files.
+To look at a backup, use "coordd backup open". Without the member's settings or --initial-cluster, this lower-level
+command creates a cluster of one member, so running it on several machines creates separate clusters.
+
+`
 
 // restoreFlags describe the member that a restore creates.
 type restoreFlags struct {
@@ -68,7 +76,7 @@ func (o *restoreFlags) adopt(cmd *cobra.Command, c *embed.Config) (join bool, er
 	switch o.founders = c.Expect; {
 	case c.Replica:
 		return false, exit.Errorf(exit.Arguments, "these are the settings of a read replica, which needs no restore: "+
-			"restore the voters, and then start the read replica with an empty data directory")
+			"restore the voters, start them, and then run `coordd rejoin` on this machine")
 	case o.dir == "": // members that start beside their restored data found an empty cluster
 		return false, exit.Errorf(exit.Arguments, "the settings of the member name no data directory: add --data-dir, "+
 			"which is /var/lib/coordd for the unit of the packages")
@@ -118,6 +126,19 @@ func (o *restoreFlags) restoring(cmd *cobra.Command, c *embed.Config) (r snapsho
 		Clock:         o.clock.Clock,
 		Lowering:      o.clock.lowering(),
 	}, err
+}
+
+// finish gives the restored files to the member's user, and prints what the operator must know before the start.
+func (o *restoreFlags) finish(cmd *cobra.Command, d datadir.Dir, made datadir.New) {
+	o.clock.note(cmd, d)
+	if err := rebuild.GiveToOwner(d); err != nil {
+		terminal.Warn(cmd, "the new files still belong to root: "+err.Error()+". Give them to the member's user with chown -R")
+	}
+	if len(made.Members) == 1 && o.cluster == "" && o.founders == 0 {
+		terminal.Note(cmd, "Note: this is a cluster of one member, whatever its flags at the start. "+
+			"The same restore on another machine creates a separate cluster.")
+		terminal.Note(cmd, "For more members, start only this one, and run `coordd rejoin` on the other machines.")
+	}
 }
 
 // view describes the result of a restore.

@@ -38,7 +38,7 @@ type applicant struct {
 }
 
 var errAlone = errors.New(`it knows no other member; keep its files, and see "A member does not start" in docs/recovery.md ` +
-	"before you restore its archive (coordd backup restore) or a backup (coordd snapshot restore)")
+	"before you restore its archive or a backup (coordd rebuild)")
 
 // final is a reason for which the member will never be admitted.
 type final struct{ error }
@@ -193,7 +193,7 @@ func (a *applicant) apply(ctx context.Context, peerInfo *peerpb.InfoResponse) er
 	case err != nil:
 		return final{err}
 	case old == nil && next == nil, next.GetName() != "":
-		return final{fmt.Errorf("member %v has been permanently removed from the cluster; move %s away and add a new member (coordd member add)", a.state.Old, a.Dir.Root)}
+		return final{fmt.Errorf("member %v has been permanently removed from the cluster; to use %s again, run `coordd rejoin` with the settings of this member", a.state.Old, a.Dir.Root)}
 	case len(leader.GetPeerURLs()) == 0:
 		return errors.New("the cluster is electing a leader")
 	case next == nil && (!usable(peerInfo, a.state.New) || !slices.Equal(a.state.PeerURLs, old.PeerURLs)):

@@ -99,7 +99,7 @@ func (c *seeder) restore(ctx context.Context, n *datadir.New, seed string) error
 	if c.state.Voters > len(n.Members) {
 		return fmt.Errorf("the cluster in the archive has %d voters, but only %d have shown that they have no data, so "+
 			"--backup-restore could displace the others: delete this data directory, and start all voters with --join and --expect %[1]d, "+
-			"or use `coordd backup restore`; its members were at %[3]s", c.state.Voters, len(n.Members), strings.Join(c.state.PeerURLs, ", "))
+			"or use `coordd rebuild`; its members were at %[3]s", c.state.Voters, len(n.Members), strings.Join(c.state.PeerURLs, ", "))
 	}
 	c.Logger.Info("restored the data from the archive", zap.Int64("revision", c.state.Revision), zap.Time("last-write", c.state.Time))
 	n.Successor = true

@@ -58,8 +58,8 @@ func (c *seeder) awaitGone(ctx context.Context) error {
 		}
 		if survivor != "" {
 			return fmt.Errorf("%s. If its cluster serves and this member belongs to it, restart this one with only that address in --join. "+
-				"If its voters are lost, it may have newer writes than the archive: stop all members, run `coordd recover --data-dir DIR` "+
-				"on its directory, and start it before the others. Or stop only that member to give up those writes. "+
+				"If its voters are lost, it may have newer writes than the archive: stop all members, run `coordd rebuild` "+
+				"on its machine, and start it before the others. Or stop only that member to give up those writes. "+
 				"Only a separate, new and empty cluster, such as staging, needs another --backup-url", survivor)
 		}
 		if gone || backoff.Sleep(ctx, callerWait/4) != nil {
@@ -80,7 +80,7 @@ func (c *seeder) survives(ctx context.Context, url string) (string, error) {
 		return hasData(url, peerInfo.ClusterId), nil
 	case refusedByTLS.MatchString(err.Error()), errtext.LacksTLS(err.Error()):
 		return fmt.Sprintf("the archive names the member at %s, which runs, but cannot be asked for its data (%v). "+
-			"If an unrelated server has that address now, restore by hand with `coordd backup restore`", url, err), nil
+			"If an unrelated server has that address now, restore by hand with `coordd rebuild`", url, err), nil
 	}
 	founder, err := c.Network.Found(ctx, ask.Address{URL: url}, &peerpb.FoundRequest{}) // a member without data answers only that
 	if founder.GetClusterId() != 0 {

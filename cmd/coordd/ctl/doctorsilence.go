@@ -1,0 +1,52 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/internal/operator/doctor"
+)
+
+// disasterSteps is the advice of doctor if no member describes the cluster.
+const disasterSteps = `if a member does not start, examine its files: coordd doctor --data-dir DIR
+  only if most members have lost their data, or have damaged files, rebuild the cluster (docs/recovery.md#lost-quorum):
+    1. coordd rebuild --dry-run   on each machine: compares its data with the archive and the backups
+    2. coordd rebuild             on ONE machine, with all members stopped; then start that member
+    3. coordd rejoin              on each other machine; then start its member
+  both commands need the member's settings: see coordd rebuild --help
+  a local cluster uses coordd cluster restore instead, and the Helm chart has its own procedure (docs/helm-operations.md)`
+
+// withDisasterSteps adds that advice to an error if each endpoint is down, or has a member that takes no part.
+func withDisasterSteps(err error, answers []doctor.Answer) error {
+	if len(answers) == 0 || errors.Is(err, exit.ErrInterrupted) {
+		return err
+	}
+	for _, a := range answers {
+		_, waits := errtext.RefusalReason(a.Err)
+		if !waits && (answered(a) || lacksDNS(a)) {
+			return err
+		}
+	}
+	return adviseFurther(err, disasterSteps)
+}
+
+// answered reports whether a process has answered at the endpoint, if only with an error.
+func answered(a doctor.Answer) bool {
+	return !errors.Is(a.Err, context.DeadlineExceeded) && !strings.Contains(fmt.Sprint(a.Err), "dial tcp")
+}
+
+// lacksDNS reports whether the endpoint has failed for a silent name server. Its member may run.
+func lacksDNS(a doctor.Answer) bool { return a.Lookup.Unanswered && a.Lookup.Took >= nettimeout.Slow }
+
+// adviseFurther adds a step to the advice that an error has already.
+func adviseFurther(err error, step string) error {
+	if first, ok := errors.AsType[*exit.Advised](err); ok {
+		step = first.Step + "\n  " + step
+	}
+	return exit.Advise(err, step)
+}

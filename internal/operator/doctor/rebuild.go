@@ -1,0 +1,183 @@
+package doctor
+
+// This file has the steps that lead to the commands rebuild and rejoin, and the check for an unfinished rebuild.
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/keytext"
+)
+
+// AddSettings completes a step with rebuild or rejoin. No report shows where a member's settings come from.
+const AddSettings = "Unless the member's settings are in /etc/coordd/coordd.env, add its --env-file or --config-file, " +
+	"or -- and its flags"
+
+// onMachine returns a command for the files of m.
+func (e *exam) onMachine(m *member, command string, flags ...string) string {
+	words := []string{"coordd", command}
+	add := func(flag, value string) {
+		if value != "" {
+			words = append(words, flag, value)
+		}
+	}
+	add("--data-dir", m.Report.GetSetup().GetDataDir())
+	add("--wal-dir", m.Report.GetSetup().GetWalDir())
+	// An incomplete URL would override the right one in the member's settings.
+	if url, hint := m.archiveURL(); command == "rebuild" && m.archive() != nil && hint == "" {
+		add("--backup-url", url)
+	}
+	add("--secret-file", e.secretFile())
+	return keytext.Command(append(words, flags...)...)
+}
+
+// rebuildSteps returns the whole procedure, beginning on the machine of m. The condition has no final stop.
+func (e *exam) rebuildSteps(condition string, m *member) []Step {
+	if m.inKubernetes() {
+		return []Step{{Text: condition + ", follow docs/helm-operations.md#recover-from-the-loss-of-a-majority, " +
+			"or restore the archive if that is newer. Without the Helm chart, see `coordd rebuild --help`."}}
+	}
+	compares := "It changes nothing, and says if another machine has newer data"
+	if m.archive() != nil {
+		compares = "It changes nothing, and says if the archive or another machine has newer data"
+	}
+	return []Step{
+		{
+			fmt.Sprintf("%s, rebuild the cluster. First see the plan on the machine of %s, while the members run. %s. %s:",
+				condition, m.name, compares, AddSettings),
+			e.onMachine(m, "rebuild", "--dry-run"),
+		},
+		{
+			"Stop all members, including read replicas. Repeat that command without --dry-run on ONE machine, " +
+				"and start its member. Writes that none of the listed sources has are lost:",
+			e.onMachine(m, "rebuild"),
+		},
+		{
+			"On each other machine, also a new or empty one, run this with its member's settings, and start the member:",
+			"coordd rejoin",
+		},
+	}
+}
+
+// inKubernetes reports whether m has the address of a pod.
+func (m *member) inKubernetes() bool {
+	return slices.ContainsFunc(m.Member.GetPeerURLs(), func(url string) bool {
+		return strings.Contains(url, ".svc.") || strings.Contains(url, ".svc:")
+	})
+}
+
+// bestSurvivor returns the member on whose machine a rebuild should begin.
+func (e *exam) bestSurvivor() *member {
+	intact := e.those(func(m *member) bool {
+		return m.Report != nil && m.Report.Aside == "" && !m.damaged() && (m.votes() || m.now().GetAppliedIndex() > 0)
+	})
+	if len(intact) == 0 {
+		return e.self
+	}
+	return mostAdvanced(intact)
+}
+
+func (m *member) damaged() bool { return m.Report.GetRepairing() || m.Report.GetDamage() != "" }
+
+// rejoinStep returns the step that makes m a member of another cluster. It continues the sentence in text.
+func (e *exam) rejoinStep(text string, m *member) Step {
+	return Step{
+		fmt.Sprintf("%s stop %s, run this on its machine, and start it again. "+
+			"The command keeps the old files, and refuses if only they may have some writes. %s:", text, m.name, AddSettings),
+		e.onMachine(m, "rejoin"),
+	}
+}
+
+// rejoinLosers is the advice for a split brain, after the operator has chosen one cluster.
+const rejoinLosers = "Stop all members of the other. On each of their machines, run `coordd rejoin` with the member's " +
+	"settings, and start the member. That command keeps the old files, and needs --force to give up their writes " +
+	"(docs/split.md#split-brain)."
+
+// undoStep returns the step that goes back to the data of m, after clients have used a later cluster.
+func (e *exam) undoStep(condition string, m *member) Step {
+	return Step{
+		fmt.Sprintf("%s: stop both clusters, and rebuild from the old data (docs/undo.md#undo-a-restore). "+
+			"That raises the revision, so fencing tokens do not repeat. Copy the directories of the other old members, "+
+			"and one of the later cluster, to the machine of %s, and run there:", condition, m.name),
+		e.onMachine(m, "rebuild", "--use", m.dataDir(), "--from", "COPY1,COPY2"),
+	}
+}
+
+// seesLaterCluster reports whether the archive of m shows a cluster that may have replaced this one.
+func (m *member) seesLaterCluster() bool { return errtext.NamesLaterCluster(m.Report.GetContested()) }
+
+// laterCluster returns a sentence about such a cluster, or "".
+func (c *cluster) laterCluster() string {
+	witnesses := c.those((*member).seesLaterCluster)
+	if len(witnesses) == 0 || c.serves() {
+		return ""
+	}
+	return fmt.Sprintf("%s may have outdated data: %s", witnesses[0].name, sentence(witnesses[0].Report.Contested))
+}
+
+// laterClusterSteps returns the steps for a lost quorum if the archive of m shows a later cluster.
+func (e *exam) laterClusterSteps(m *member) []Step {
+	return []Step{
+		m.archiveStep("Start no further old member, or two clusters may serve. See when the later cluster has written",
+			"backup", "list"),
+		e.rejoinStep("If that cluster serves, join it, with its client address as --endpoints:", m),
+		{
+			"If it is lost, too, see the plan for a rebuild from its data:",
+			e.onMachine(m, "rebuild", "--use", "archive", "--dry-run"),
+		},
+		{Text: "Only if it was a drill, stop it, and start the missing members of this cluster. " +
+			"If they are lost, use `coordd rebuild`, which lists the choices."},
+	}
+}
+
+// UnfinishedRebuild describes a rebuilt cluster that still lacks voters.
+type UnfinishedRebuild struct {
+	Voters   int `json:"voters"`
+	Expected int `json:"expected_voters"`
+	// Missing has the names and peer URLs of the former voters that have not joined, as far as they are known.
+	Missing []string `json:"missing"`
+}
+
+// Seen describes the state of the rebuild.
+func (r *UnfinishedRebuild) Seen() string {
+	text := fmt.Sprintf("The rebuild is unfinished: the cluster has %d of %d voters.", r.Voters, r.Expected)
+	if len(r.Missing) > 0 {
+		text += " Missing: " + strings.Join(r.Missing, ", ") + "."
+	}
+	return text
+}
+
+// unfinishedRebuild returns nil unless the leader reports one. A member that joins does not know all others yet.
+func (c *cluster) unfinishedRebuild() *UnfinishedRebuild {
+	if !c.serves() || !c.leader.Report.GetRebuild().GetUnfinished() {
+		return nil
+	}
+	reported := c.leader.Report.Rebuild
+	r := &UnfinishedRebuild{Voters: len(c.voters()), Expected: int(reported.ExpectedVoters), Missing: []string{}}
+	for _, voter := range reported.Missing {
+		machine := strings.Join(voter.GetPeerUrls(), ",")
+		if voter.GetName() != "" {
+			machine = voter.Name + " at " + machine
+		}
+		r.Missing = append(r.Missing, keytext.Printable(machine))
+	}
+	return r
+}
+
+// rebuilds reports an unfinished rebuild.
+func (e *exam) rebuilds() {
+	r := e.unfinishedRebuild()
+	if r == nil {
+		return
+	}
+	e.add("rebuild-unfinished", Urgent, r.Seen(),
+		"The cluster serves, but its data have fewer copies than before. Do not rebuild it on another machine.",
+		Step{
+			"On each missing machine, or on its replacement, stop the member, run this, and start the member. " +
+				AddSettings + ":",
+			"coordd rejoin",
+		},
+		Step{"A member gets its vote when it has caught up. Then check the result:", e.command("doctor")})
+}
