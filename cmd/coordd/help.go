@@ -87,14 +87,14 @@ coordd help [COMMAND]             describe all commands, or one
 coordd --help-all                 list all flags of a member
 `
 
-// waysToRestore is the error of coordd restore.
-const waysToRestore = `"restore" is not a valid flag or command; did you mean rebuild?
+// waysToRestore is the advice for coordd restore.
+const waysToRestore = `did you mean one of these?
   coordd rebuild           restore a cluster on one machine: after a disaster, or to a point in time
   coordd rejoin            then let each other machine join it
   coordd revert            undo writes while the cluster runs
   coordd backup open       look at the keys in a backup, or test it
   coordd cluster restore   restore a local cluster
-The lower-level commands are backup restore, snapshot restore and recover`
+  the lower-level commands are backup restore, snapshot restore and recover`
 
 // helpOnScreen prints the short help, and returns the exit code.
 func helpOnScreen(stdout, stderr io.Writer) int {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/cmd/coordd/ctl"
 	"github.com/coordd/coordd/cmd/coordd/internal/manual"
+	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testlong"
 )
@@ -21,9 +22,8 @@ func TestManualHasAllThatIsCited(t *testing.T) {
 	var (
 		source  = regexp.MustCompile(`\.(go|proto|js|java|py|json|ya?ml|tpl|txt|env|service|conf|sh|html)$`)
 		skipped = regexp.MustCompile(`^(\.git|tests|testdata|node_modules)$`)
-		mention = regexp.MustCompile(`(?:\bdocs/|Section: ")[\w/-]+\.(?:md|yml|json)(?:#[\w-]+)?`)
+		mention = regexp.MustCompile(`\bdocs/[\w/-]+\.(?:md|yml|json)(?:#[\w-]+)?`)
 		titled  = regexp.MustCompile(`"([A-Z][\w ]+)" in (docs/\w+\.md)`)
-		check   = regexp.MustCompile(`\{Name: "([\w-]+)", Severities`) // alerts and doctor build these anchors
 	)
 	cited, files := map[string]string{}, os.DirFS("../..")
 	must.OK(t, fs.WalkDir(files, ".", func(name string, d fs.DirEntry, err error) error {
@@ -37,17 +37,19 @@ func TestManualHasAllThatIsCited(t *testing.T) {
 				continue
 			}
 			for _, m := range mention.FindAllString(line, -1) {
-				cited[strings.Replace(m, `Section: "`, "docs/", 1)] = name
+				cited[m] = name
 			}
 			if m := titled.FindStringSubmatch(line); m != nil {
 				cited[m[2]+"#"+strings.ReplaceAll(m[1], " ", "-")] = name
 			}
-			if m := check.FindStringSubmatch(line); m != nil {
-				cited["docs/checks.md#"+m[1]] = name
-			}
 		}
 		return nil
 	}))
+	// Alerts and doctor build these citations.
+	for _, c := range doctor.Checks {
+		cited["docs/checks.md#"+c.Name] = "the check " + c.Name
+		cited["docs/"+c.Section] = "the check " + c.Name
+	}
 	for _, c := range []string{"docs/checks.md#alarm-nospace", "docs/alerts.md#coorddsplit", "docs/install.md#image"} {
 		if cited[c] == "" {
 			t.Errorf("the search has missed %s", c)

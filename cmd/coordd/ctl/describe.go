@@ -111,7 +111,7 @@ func undescribed(answers []doctor.Answer) error {
 	if len(answers) == 1 || lacksDNS(answers[0]) || slices.ContainsFunc(answers, answered) {
 		return err
 	}
-	return adviseFurther(err, fmt.Sprintf("none of the %d endpoints answers: check --endpoints. "+
+	return exit.AdviseFurther(err, fmt.Sprintf("none of the %d endpoints answers: check --endpoints. "+
 		"Unless somebody has rebuilt or restored the cluster at other addresses, start the members. "+
 		"If their disks are lost, see coordd rebuild --help", len(answers)))
 }

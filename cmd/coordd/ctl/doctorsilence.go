@@ -32,7 +32,7 @@ func withDisasterSteps(err error, answers []doctor.Answer) error {
 			return err
 		}
 	}
-	return adviseFurther(err, disasterSteps)
+	return exit.AdviseFurther(err, disasterSteps)
 }
 
 // answered reports whether a process has answered at the endpoint, if only with an error.
@@ -42,11 +42,3 @@ func answered(a doctor.Answer) bool {
 
 // lacksDNS reports whether the endpoint has failed for a silent name server. Its member may run.
 func lacksDNS(a doctor.Answer) bool { return a.Lookup.Unanswered && a.Lookup.Took >= nettimeout.Slow }
-
-// adviseFurther adds a step to the advice that an error has already.
-func adviseFurther(err error, step string) error {
-	if first, ok := errors.AsType[*exit.Advised](err); ok {
-		step = first.Step + "\n  " + step
-	}
-	return exit.Advise(err, step)
-}

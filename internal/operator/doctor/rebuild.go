@@ -163,6 +163,7 @@ func (c *cluster) unfinishedRebuild() *UnfinishedRebuild {
 		}
 		r.Missing = append(r.Missing, keytext.Printable(machine))
 	}
+	slices.Sort(r.Missing)
 	return r
 }
 

@@ -187,7 +187,7 @@ func TestOldDiskAtTheAddressOfAMember(t *testing.T) {
 		}
 		var checks []string
 		for _, f := range Examine(answers, nil) {
-			if checks = append(checks, f.Check); f.Severity != Broken || !strings.Contains(fmt.Sprint(f.Next), "With --join") {
+			if checks = append(checks, f.Check); f.Severity != Broken || !strings.Contains(fmt.Sprint(f.Next), "coordd rejoin") {
 				t.Errorf("%q: got %+v", c.oldURL, f)
 			}
 		}

@@ -124,6 +124,19 @@ func Explain(err error) (text string, steps []string) {
 	return text, steps
 }
 
+// AdviseFurther is like Advise, but keeps the step that the error has already.
+func AdviseFurther(err error, step string) error {
+	call, _ := errors.AsType[*client.CallError](err)
+	first := advice(err, call)
+	if advised, ok := errors.AsType[*Advised](err); ok {
+		first = advised.Step
+	}
+	if first != "" {
+		step = first + "\n  " + step
+	}
+	return Advise(err, step)
+}
+
 // advice returns the next step after an error, or "" if there is none. call may be nil.
 func advice(err error, call *client.CallError) string {
 	if call != nil {

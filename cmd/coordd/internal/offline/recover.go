@@ -162,7 +162,7 @@ func NewRecover(s *Settings) *cobra.Command {
 		clock.noteRemoved(cmd)
 		warnOfRevocations(cmd, r.To)
 		if r.InsteadOf.Root == "" {
-			noteIgnoredArchive(cmd, r.To)
+			noteIgnoredArchive(cmd, r.To, report.Index)
 		}
 		return s.Printer(cmd).Show(recoveredView(&report, self.ID, r.To.Root, func(w *output.Lines) {
 			w.Line("Created a new cluster with member %s in %s", recovery.Label(&self), r.To.Root)
@@ -183,13 +183,14 @@ func NewRecover(s *Settings) *cobra.Command {
 }
 
 // noteIgnoredArchive says how to find writes that a recovery has missed. A data directory does not name its archive.
-func noteIgnoredArchive(cmd *cobra.Command, d datadir.Dir) {
+func noteIgnoredArchive(cmd *cobra.Command, d datadir.Dir, index uint64) {
 	compare := []string{"coordd", "rebuild", "--dry-run", "--data-dir", d.Root}
 	if d.WAL != "" {
 		compare = append(compare, "--wal-dir", d.WAL)
 	}
 	terminal.Note(cmd, "Note: if the cluster has an archive (--backup-url), it may have newer writes, which recover ignores.")
 	terminal.Note(cmd, "Compare them before you start this member: %s --backup-url URL", keytext.Command(compare...))
+	terminal.Note(cmd, "If that shows the archive beyond entry %d, replace --dry-run by --use archive.", index)
 	terminal.Note(cmd, "Recover on only one machine. On the others, `coordd rejoin` sets the old files aside.")
 }
 

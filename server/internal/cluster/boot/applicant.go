@@ -182,7 +182,8 @@ func (a *applicant) confirmed(ctx context.Context, others []ask.Address) (*peerp
 	}
 	slices.Sort(reasons)
 	return nil, fmt.Errorf("no member of its cluster has a quorum (%s); start the other members, unless the cluster "+
-		"was restored or recovered elsewhere, and keep the files of this one, which may be the last copy",
+		"was restored or recovered elsewhere, and keep the files of this one, which may be the last copy; "+
+		"if most members have lost their data, see `coordd rebuild --help`",
 		strings.Join(reasons, "; "))
 }
 
