@@ -256,7 +256,8 @@ func (n *Node) openMember(ctx context.Context, tls security, guesser *ownaddr.Gu
 	if cfg.AutoCompaction, err = n.cfg.autoCompaction(); err != nil {
 		return nil, err
 	}
-	internal := memberconfig.Config{Guesser: n.cfg.completeGuesser(guesser, tls)}
+	internal := memberconfig.FromContext(ctx)
+	internal.Guesser = n.cfg.completeGuesser(guesser, tls)
 	if internal.Flags, err = copyFields[memberconfig.Flags](n.cfg); err != nil {
 		return nil, err
 	}

@@ -28,6 +28,10 @@ func (n *Node) newLessor(peers Transport) (*lessor.Lessor, error) {
 	if now == nil {
 		now = clock.New().Now
 	}
+	if n.cfg.internal.Frozen {
+		start := now()
+		now = func() time.Duration { return start }
+	}
 	return lessor.New(lessor.Options{
 		Member:          leaseMember{n},
 		Peers:           peers,

@@ -121,6 +121,7 @@ func (n *Node) newProposer(
 		Gone:           admitter.Gone(),
 		Trusted:        n.data.Trusted,
 		Withdrawal:     withdrawal,
+		ReadOnly:       n.cfg.internal.Frozen,
 		NoRetry:        n.cfg.NoWriteRetry,
 		PriorityRevoke: n.cfg.PriorityRevoke,
 		Applied:        n.data.AppliedIndex,

@@ -124,6 +124,13 @@ func (s *Set) Client(c Claim) (Pair, error) {
 	return s.newest().authorities[forClients].export(order{subject: c.subject(), expiry: c.Expiry})
 }
 
+// Holder returns credentials that act as root, for a program that cannot read a secret. They cannot be revoked and do
+// not expire, so they must be stored only beside the secret.
+func (s *Set) Holder() (Pair, error) {
+	subject := Claim{Kind: KindHolder, User: "root"}.subject()
+	return s.newest().authorities[forClients].export(order{subject: subject, expiry: never})
+}
+
 // ProxyServer returns a server certificate for the hosts of a proxy. Like that of a member, it is of
 // the oldest secret.
 func (s *Set) ProxyServer(hosts []string, expiry time.Time) (Pair, error) {

@@ -57,6 +57,17 @@ func cannotRun(command []string, err error) error {
 	return exit.Errorf(exit.IO, "cannot run command %q: %w", command[0], err)
 }
 
+// childProcess prepares a command that has the standard streams of cmd.
+func childProcess(cmd *cobra.Command, command, environ []string) *exec.Cmd {
+	c := exec.Command(command[0], command[1:]...)
+	c.Env = environ
+	c.Stdin = cmd.InOrStdin()
+	c.Stdout = interrupt.Unwrap(cmd.OutOrStdout())
+	c.Stderr = interrupt.Unwrap(cmd.ErrOrStderr())
+	c.WaitDelay = stopTime
+	return c
+}
+
 // underLock runs a command and returns its exit code as an error. When it returns, no process of
 // the command is left, or it has reported that. The command is killed when held ends, which is the
 // loss of the lock, or at the time of validUntil. When ctx ends, which is an interrupt by the user,
@@ -70,12 +81,7 @@ func underLock(ctx, held context.Context, validUntil func() time.Time, cmd *cobr
 		return lost(context.Cause(held))
 	}
 	defer interrupt.Postpone(ctx)() // the job has its own time to end
-	c := exec.Command(command[0], command[1:]...)
-	c.Env = append(os.Environ(), env...)
-	c.Stdin = cmd.InOrStdin()
-	c.Stdout = interrupt.Unwrap(cmd.OutOrStdout())
-	c.Stderr = interrupt.Unwrap(cmd.ErrOrStderr())
-	c.WaitDelay = stopTime
+	c := childProcess(cmd, command, append(os.Environ(), env...))
 	limits := job.Limits{
 		ValidUntil: validUntil,
 		Linger:     linger.limit,

@@ -43,13 +43,15 @@ func commands(s *settings) []*cobra.Command {
 		prepare(c)
 	}
 	files := s.forFiles()
+	backup := offline.NewBackup(files)
+	backup.AddCommand(newBackupOpen(s))
 	secrets := offline.NewSecret(files)
 	for _, c := range secrets.Commands() {
 		s.offline(c)
 	}
 	secrets.AddCommand(newSecretStatus(s))
 	for _, c := range []*cobra.Command{
-		offline.NewBackup(files), secrets, offline.NewHashKV(files), offline.NewMigrate(files), newCheck(s),
+		backup, secrets, offline.NewHashKV(files), offline.NewMigrate(files), newCheck(s),
 		offline.NewImport(files), offline.NewRecover(files), offline.NewOverrule(files), offline.NewAbortTakeover(files),
 		offline.NewRemoveDamaged(files), offline.NewRebuild(files),
 	} {

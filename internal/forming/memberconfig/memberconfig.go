@@ -21,6 +21,9 @@ type Config struct {
 	Flags
 	// Guesser keeps guessed URLs up to date. It is nil if no URL is a guess.
 	Guesser *ownaddr.Guesser
+	// Frozen makes the only member of a cluster keep its data as they are: it refuses changes, and the time of its leases
+	// stands still. The caller of embed.Start sets it, in the context of that call.
+	Frozen bool
 }
 
 type contextKey struct{}

@@ -27,7 +27,7 @@ const archiveArgument = "the URL or directory of the archive, as in --backup-url
 
 // NewBackup returns the command backup.
 func NewBackup(s *Settings) *cobra.Command {
-	return cliargs.Group("backup", "List, verify and restore the continuous archive of --backup-url",
+	return cliargs.Group("backup", "List, verify, open and restore the continuous archive of --backup-url",
 		newBackupList(s), newBackupVerify(s), newBackupRestore(s), newBackupChoose(s), newBackupDelete(s))
 }
 

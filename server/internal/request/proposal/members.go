@@ -28,6 +28,9 @@ func (l ChangeLog) ChangeMembers(
 	number uint64,
 	build func(member.Request) *raftpb.ConfChange,
 ) error {
+	if l.ReadOnly {
+		return errReadOnly
+	}
 	begin, snapshots := time.Now(), l.applied.Load().snapshots
 	r := member.Request{Proposer: member.ID(l.Member), ID: l.IDs.Next(), Number: number}
 	cc := build(r)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
@@ -31,6 +33,10 @@ const maxApplyLag = 5000
 
 // maxRevokeLag is the same limit for revokes of leases if they have priority. A revoke frees space.
 const maxRevokeLag = 2 * maxApplyLag
+
+// errReadOnly is the refusal of Options.ReadOnly. Clients do not retry a call that fails with its code.
+var errReadOnly = status.Error(codes.FailedPrecondition,
+	"coordd: this is a read-only copy from `coordd backup open`: send changes to the real cluster")
 
 // Raft is the part of [raftnode.Node] that a Proposer uses.
 type Raft interface {
@@ -57,6 +63,8 @@ type Options struct {
 	Timeout  time.Duration
 	// NoRetry makes a lost request fail instead of being proposed again.
 	NoRetry bool
+	// ReadOnly refuses all changes of keys, their history, leases, users, quotas and members.
+	ReadOnly bool
 	// PriorityRevoke accepts revokes of leases for longer in an overload.
 	PriorityRevoke bool
 
@@ -199,6 +207,9 @@ func (p *Proposer) Enqueue(ctx context.Context, req *requestpb.InternalRaftReque
 }
 
 func (w *Pending) enqueue(ctx context.Context, later bool) error {
+	if w.ReadOnly && entrykind.Has(w.req, entrykind.Dated) {
+		return errReadOnly
+	}
 	if err := w.Withdrawal.Err(); err != nil {
 		return err
 	}

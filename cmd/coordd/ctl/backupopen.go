@@ -1,0 +1,155 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/signal"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/frozen"
+	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
+	"github.com/coordd/coordd/cmd/coordd/internal/job"
+	"github.com/coordd/coordd/cmd/coordd/internal/offline"
+	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/internal/base/keytext"
+)
+
+func newBackupOpen(s *settings) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "open <source> [-- <command> [arguments]]",
+		Short: "Serve a temporary read-only copy of an archive, a snapshot or a stopped member",
+		Long: "Serves a read-only copy with its history, until ^C or until the command ends. The source is an archive, a snapshot,\n" +
+			"the directory of a stopped member, or the files that rebuild or rejoin has kept. It is never changed, and the copy\n" +
+			"cannot contact any cluster. TMPDIR needs room for the data, which are removed at the end.\n\n" +
+			"The copy listens on loopback, and requires a temporary secret. The command gets both in the variables of coordd and\n" +
+			"etcdctl, in place of inherited addresses and logins. Its exit code is passed on.",
+		Example: "  coordd backup open s3://backups/prod -- coordd get app/ --prefix\n" +
+			"  coordd backup open /backup --at 14:05 -- coordd history app/ --prefix\n" +
+			"  coordd backup open /var/lib/coordd -- coordd ls\n" +
+			"  coordd backup open backup.db",
+		Args: func(cmd *cobra.Command, args []string) error {
+			dash := cmd.ArgsLenAtDash()
+			if dash < 0 && len(args) == 1 || dash == 1 && len(args) > 1 {
+				return nil
+			}
+			return exit.Errorf(exit.Arguments, "%s takes an archive, a snapshot or a data directory, "+
+				"and optionally -- and a command. Try `%[1]s --help`", cmd.CommandPath())
+		},
+	}
+	var from offline.SourceFlags
+	from.Register(c)
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		command := args[1:]
+		if err := cmp.Or(s.TextOrJSON(), checkCommand(command)); err != nil {
+			return err
+		}
+		defer catchFatalSignals(cmd)()
+		return from.Copy(cmd, args[0], func(path string) error {
+			served, err := frozen.Serve(cmd.Context(), path)
+			if err != nil {
+				return exit.OrInterrupted(cmd.Context(), fmt.Errorf("cannot start the copy: %w", err))
+			}
+			defer served.Node.Close() // Its files are removed next.
+			if len(command) > 0 {
+				return runOnCopy(cmd, served, command)
+			}
+			return s.offerCopy(cmd, served)
+		})
+	}
+	return c
+}
+
+// catchFatalSignals lets a command remove its files after the signals that the program does not handle otherwise.
+// Until stop is called, SIGQUIT interrupts the command, and a write to a closed pipe returns an error.
+func catchFatalSignals(cmd *cobra.Command) (stop func()) {
+	ctx, cancel := signal.NotifyContext(cmd.Context(), syscall.SIGQUIT)
+	cmd.SetContext(ctx)
+	discard := make(chan os.Signal, 1)
+	signal.Notify(discard, syscall.SIGPIPE)
+	return func() {
+		signal.Stop(discard)
+		cancel()
+	}
+}
+
+// offerCopy prints how to connect to a copy, and waits for an interrupt.
+func (s *settings) offerCopy(cmd *cobra.Command, served *frozen.Copy) error {
+	err := s.Printer(cmd).Show(output.View{
+		JSON: served,
+		Simple: func(w *output.Lines) {
+			w.Line("Serving a read-only copy at revision %d. Try in another terminal:", served.Revision)
+			w.Line("  coordd ls --endpoints %s --secret-file %s", served.Endpoint, keytext.Command(served.SecretFile))
+			w.Line("Interrupt with ^C to stop, and to remove the copy.")
+		},
+	})
+	if err != nil {
+		return err
+	}
+	select {
+	case <-cmd.Context().Done():
+		return nil
+	case <-served.Node.Done():
+		return fmt.Errorf("the copy has stopped: %w", served.Node.Err())
+	}
+}
+
+// runOnCopy runs a command that is connected to a copy, and returns its exit code as an error.
+func runOnCopy(cmd *cobra.Command, served *frozen.Copy, command []string) error {
+	ctx := cmd.Context()
+	defer interrupt.Postpone(ctx)()
+	terminal.Note(cmd, "Opened a read-only copy at revision %d.", served.Revision)
+	child := childProcess(cmd, command, copyEnvironment(os.Environ(), served.Access))
+	r, err := job.Run(ctx, context.WithoutCancel(ctx), child, job.Limits{
+		ValidUntil: func() time.Time { return time.Now().Add(never) },
+		Linger:     stopTime,
+		Stop:       stopTime,
+		Kill:       killTime,
+	})
+	if err != nil {
+		return cannotRun(command, err)
+	}
+	r.Asked = r.Asked || ctx.Err() != nil
+	if err := served.Node.Err(); err != nil && !r.Asked {
+		terminal.Note(cmd, "Warning: the copy has stopped early: %v", err)
+	}
+	if r.Unguarded {
+		return fmt.Errorf("command %q was killed because its parent process has died", command[0])
+	}
+	if r.Cut && !r.Asked {
+		terminal.Note(cmd, "Warning: processes that %q left behind were ended: wait for them in the command", command[0])
+	}
+	return exitStatus(command[0], r)
+}
+
+// tuningFlag matches the flags of a connection that select neither a cluster nor a login.
+var tuningFlag = regexp.MustCompile(`-(timeout|time|bytes)$|^debug$`)
+
+// copyEnvironment returns environ with the address and the login of a copy in place of all others.
+func copyEnvironment(environ []string, to frozen.Access) []string {
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	new(connection).registerConnection(flags)
+	environ = slices.DeleteFunc(environ, func(variable string) bool {
+		name, _, _ := strings.Cut(strings.ToLower(variable), "=")
+		program, flag, _ := strings.Cut(strings.ReplaceAll(name, "_", "-"), "-")
+		return (program == "coordd" || program == "etcdctl") && flags.Lookup(flag) != nil && !tuningFlag.MatchString(flag)
+	})
+	return append(environ,
+		"COORDD_ENDPOINTS="+to.Endpoint,
+		"COORDD_SECRET_FILE="+to.SecretFile,
+		"ETCDCTL_ENDPOINTS="+to.Endpoint,
+		"ETCDCTL_CACERT="+to.CAFile,
+		"ETCDCTL_CERT="+to.CertFile,
+		"ETCDCTL_KEY="+to.KeyFile,
+	)
+}

@@ -1,0 +1,121 @@
+// Package frozen serves a data file as a read-only cluster of one member, for the command backup open.
+//
+// The copy cannot meet the cluster that its data come from. It has new ids, no archive and no peer listener, it cannot
+// dial a peer, and it takes no settings from the environment. Its only listener is on loopback, and requires a
+// certificate of a new secret, even if the data have no authentication.
+package frozen
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/forming/memberconfig"
+	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/member"
+)
+
+// peerURL is in the list of members, which needs one. Nothing listens there.
+const peerURL = "unixs://backup-open:0"
+
+// Access is what a client needs to read a copy as root: the endpoint, and either the secret or the other three files.
+type Access struct {
+	Endpoint   string `json:"endpoint"`
+	SecretFile string `json:"secret_file"`
+	CAFile     string `json:"cacert"`
+	CertFile   string `json:"cert"`
+	KeyFile    string `json:"key"`
+}
+
+// Copy is a running copy. The caller must close its node.
+type Copy struct {
+	Access
+	Revision int64       `json:"revision"`
+	Node     *embed.Node `json:"-"`
+}
+
+// Serve takes over the data file at path, and returns when it is served. It creates its other files in the same
+// directory, which must be private, and which the caller removes.
+func Serve(ctx context.Context, path string) (*Copy, error) {
+	dir := filepath.Dir(path)
+	access, err := writeSecret(dir)
+	if err != nil {
+		return nil, err
+	}
+	cfg := config(filepath.Join(dir, "data"), access.SecretFile)
+	self := member.Member{ID: member.BootstrapID(cfg.AdvertisePeerURLs, rand.Text()), PeerURLs: cfg.AdvertisePeerURLs}
+	founder := datadir.Founder(self.ID, []member.Member{self})
+	founder.Fill = func(to string) error { return os.Rename(path, to) }
+	if err := (datadir.Dir{Root: cfg.Dir}).Restore(founder, datadir.Options{}); err != nil {
+		return nil, err
+	}
+	node, err := embed.Start(memberconfig.NewContext(ctx, memberconfig.Config{Frozen: true}), cfg)
+	if err != nil {
+		return nil, err
+	}
+	revision, err := awaitRevision(ctx, node)
+	if err != nil {
+		return nil, errors.Join(err, node.Close())
+	}
+	access.Endpoint = node.ClientURLs()[0]
+	return &Copy{Access: access, Revision: revision, Node: node}, nil
+}
+
+// config returns the settings of the copy's member.
+func config(dir, secretFile string) *embed.Config {
+	cfg := embed.NewConfig()
+	cfg.Name = "backup-open"
+	cfg.Dir = dir
+	cfg.SecretFile = secretFile
+	cfg.ListenClientURLs = []string{"https://127.0.0.1:0"}
+	cfg.AdvertisePeerURLs = []string{peerURL}
+	cfg.PeerDialer = func(context.Context, string) (net.Conn, error) {
+		return nil, errors.New("a read-only copy contacts no other member")
+	}
+	// The original cluster may have had any quota.
+	cfg.QuotaBytes = -1
+	cfg.UnsafeNoFsync = true
+	cfg.Logger = zap.NewNop()
+	return cfg
+}
+
+// awaitRevision returns the revision of a node, once it serves.
+func awaitRevision(ctx context.Context, node *embed.Node) (int64, error) {
+	if err := node.WaitReady(ctx); err != nil {
+		return 0, err
+	}
+	r, err := node.Client().Get(ctx, "any key")
+	return r.GetHeader().GetRevision(), err
+}
+
+// writeSecret creates a secret and root's certificate in dir.
+func writeSecret(dir string) (Access, error) {
+	text := secret.New()
+	set, err := secret.Parse(text)
+	if err != nil {
+		return Access{}, err
+	}
+	root, err := set.Holder()
+	if err != nil {
+		return Access{}, err
+	}
+	a := Access{
+		SecretFile: filepath.Join(dir, "secret"),
+		CAFile:     filepath.Join(dir, secret.CAFile),
+		CertFile:   filepath.Join(dir, secret.CertFile),
+		KeyFile:    filepath.Join(dir, secret.KeyFile),
+	}
+	return a, errors.Join(
+		os.WriteFile(a.SecretFile, text, 0o600),
+		os.WriteFile(a.CAFile, set.CA(), 0o600),
+		os.WriteFile(a.CertFile, root.Cert, 0o600),
+		os.WriteFile(a.KeyFile, root.Key, 0o600),
+	)
+}

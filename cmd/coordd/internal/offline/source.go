@@ -1,0 +1,129 @@
+package offline
+
+// This file reads the source of backup open.
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
+	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/backup/replay"
+	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/forming/rebuild"
+)
+
+// SourceFlags select a state in an archive, a snapshot or the directory of a stopped member.
+type SourceFlags struct {
+	archive  ArchiveFlags
+	at       cliargs.TimeFlag
+	revision int64
+	walDir   string
+}
+
+// Register adds the flags to c, whose Args must be set.
+func (o *SourceFlags) Register(c *cobra.Command) {
+	f := c.Flags()
+	o.archive.Fallback = true
+	o.archive.Register(f)
+	o.at.Register(f, "at", "open the state of the archive at this time")
+	cliargs.RefuseSplitTimes(c, &o.at)
+	f.Int64Var(&o.revision, "rev", 0, "open this revision of the archive")
+	f.StringVar(&o.walDir, "wal-dir", "", "the --wal-dir of the stopped member, if it has one")
+	f.BoolVar(&o.archive.force, "force", false, "accept damaged data; keys and values may be wrong or missing")
+}
+
+// Copy writes the selected state to a data file in a private temporary directory, and calls use with the file's
+// absolute path. It removes the directory when use returns, or as soon as the command is interrupted.
+func (o *SourceFlags) Copy(cmd *cobra.Command, source string, use func(path string) error) error {
+	return inScratch("", func(path string) error {
+		path, err := filepath.Abs(path)
+		if err != nil {
+			return err
+		}
+		// A second signal ends the process at once, so the removal cannot wait for a slow use.
+		stop := context.AfterFunc(cmd.Context(), func() { _ = os.RemoveAll(filepath.Dir(path)) })
+		defer stop()
+		if err := o.write(cmd, source, path); err != nil {
+			return exit.OrInterrupted(cmd.Context(), err)
+		}
+		return use(path)
+	})
+}
+
+// write finds out the kind of a source, and writes its state to path.
+func (o *SourceFlags) write(cmd *cobra.Command, source, path string) error {
+	if !archive.IsPath(source) {
+		return o.replay(cmd, source, path)
+	}
+	source = cliargs.ReadPath(cmd, source)
+	info, err := os.Stat(source)
+	if err != nil {
+		return exit.OfFile(fmt.Errorf("cannot read the source: %w", err))
+	}
+	if _, err := os.Stat(datadir.Dir{Root: source}.Source().Member()); info.IsDir() && os.IsNotExist(err) {
+		return o.replay(cmd, source, path)
+	}
+	for _, flag := range []string{"at", "rev", "position"} {
+		if cmd.Flags().Changed(flag) {
+			return exit.Errorf(exit.Arguments, "--%s needs an archive, and %s is none: omit the flag, "+
+				"and read earlier states of the copy with `get --rev` or `history`", flag, source)
+		}
+	}
+	if info.IsDir() {
+		return o.extract(cmd, source, path)
+	}
+	if err := o.refuseWAL(); err != nil {
+		return err
+	}
+	return Unpacked(cmd, source, func(plain string) error { return o.extract(cmd, plain, path) })
+}
+
+// refuseWAL returns an error if --wal-dir is set.
+func (o *SourceFlags) refuseWAL() error {
+	if o.walDir == "" {
+		return nil
+	}
+	return exit.Errorf(exit.Arguments, "--wal-dir needs the data directory of a member as the source: "+
+		"correct the source, or omit the flag")
+}
+
+// replay writes the selected state of an archive to path.
+func (o *SourceFlags) replay(cmd *cobra.Command, url, path string) error {
+	if err := o.refuseWAL(); err != nil {
+		return err
+	}
+	a, plan, err := o.archive.Choose(cmd, url, o.at, o.revision)
+	if err != nil {
+		return err
+	}
+	options, end := o.archive.replaying(cmd)
+	state, err := replay.Build(cmd.Context(), a, plan, path, options)
+	end()
+	if err == nil && !state.Time.IsZero() {
+		terminal.Note(cmd, "Replayed the archive up to %s.", state.Time.Local().Format(spelling.TimeLayout))
+	}
+	return archiveError(cmd, err)
+}
+
+// extract writes the state of a directory or an uncompressed file to path.
+func (o *SourceFlags) extract(cmd *cobra.Command, source, path string) error {
+	progress, pause := showStages(cmd)
+	defer pause()
+	return rebuild.Extract(cmd.Context(), rebuild.Extraction{
+		From:     datadir.Dir{Root: source, WAL: o.walDir},
+		Force:    o.archive.force,
+		Progress: progress,
+		Warn: func(text string) {
+			pause()
+			terminal.Warn(cmd, text)
+		},
+	}, path)
+}
