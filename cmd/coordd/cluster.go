@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/cmd/coordd/internal/local"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/backup/replay"
@@ -132,7 +133,7 @@ type clusterWork func(ctx context.Context, running local.Cluster, args []string)
 // onCluster makes c do some work on the cluster that runs in a directory.
 func onCluster(c *cobra.Command, dir *string, work clusterWork) *cobra.Command {
 	c.RunE = func(_ *cobra.Command, args []string) error {
-		r, err := local.Do(c.Context(), *dir, local.Request{})
+		r, err := local.Do(c.Context(), *dir, local.Request{Early: c.Name() == "restore"})
 		if err == nil {
 			r.Text, err = work(c.Context(), r.Cluster, args)
 		}
@@ -183,7 +184,7 @@ func newChaos(dir *string) *cobra.Command {
 	return onCluster(c, dir, func(ctx context.Context, running local.Cluster, _ []string) (string, error) {
 		defer surviveClosedPipes()()
 		defer interrupt.Postpone(ctx)() // an interrupted run must undo its fault
-		return "", chaos.Run(ctx, running, *duration, cmp.Or(*seed, 1+rand.Uint64N(999_999)), c.OutOrStdout())
+		return "", chaos.Run(waiting.Silent(ctx), running, *duration, cmp.Or(*seed, 1+rand.Uint64N(999_999)), c.OutOrStdout())
 	})
 }
 

@@ -261,3 +261,41 @@ func TestClusterTakesTheFlagsThatDoctorAdvises(t *testing.T) {
 		t.Error("a refused run has created its directory")
 	}
 }
+
+// A cluster that has lost its quorum never becomes ready, and that is when it needs a restore.
+func TestClusterRestoreWithoutQuorum(t *testing.T) {
+	c, archive := newLocalCluster(t), t.TempDir()
+	line := c.line() + "--backup-upload-interval 50ms --backup-url " + archive
+	out, done, stop := background(t, strings.Fields(line)...)
+	defer stop()
+	out.wait(t, "Interrupt with ^C", 1, done)
+	succeeds(t, "put k kept"+c.at(1))
+	succeedsSoon(t, "backup verify --rev 2 "+archive)
+	stop()
+	must.OK(t, os.RemoveAll(filepath.Join(c.dir, "m1")))
+	must.OK(t, os.RemoveAll(filepath.Join(c.dir, "m2")))
+
+	out = serving(t, line, "m3  clients")
+	succeedsSoon(t, "cluster restore --data-dir "+c.dir)
+	out.wait(t, "Interrupt with ^C", 1, nil)
+	c.has("kept")
+
+	c.does("kill m1", "^Killed")
+	t.Chdir(c.dir)
+	others := fmt.Sprintf("--endpoints 127.0.0.1:%d,127.0.0.1:%d", c.base+10, c.base+20)
+	failsWith(t, fmt.Sprint("get k --endpoints 127.0.0.1:", c.base), others)
+}
+
+// succeedsSoon repeats a command line until it succeeds.
+func succeedsSoon(t *testing.T, line string) {
+	t.Helper()
+	for limit := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		code, _, text := exec(t, nil, strings.Fields(line)...)
+		if code == 0 {
+			return
+		}
+		if time.Now().After(limit) {
+			t.Fatalf("%s: exit %d: %s", line, code, text)
+		}
+	}
+}

@@ -17,6 +17,8 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/cmd/coordd/internal/job"
 	"github.com/coordd/coordd/cmd/coordd/internal/manual"
+	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/disk/diskfull"
 )
@@ -63,7 +65,7 @@ func main() {
 		fail(os.Stderr, fmt.Errorf("%w, but did not stop within %v; exiting without cleanup", cause, interrupt.Limit))
 		os.Exit(dieBy(cause, interruptedCode))
 	})
-	code := run(limited, os.Args, os.Environ(), os.Stdout, os.Stderr)
+	code := run(withNotices(limited), os.Args, os.Environ(), os.Stdout, os.Stderr)
 	switch code {
 	case endedBySignal:
 		code = dieBy(context.Cause(ctx), 0)
@@ -75,6 +77,15 @@ func main() {
 		}
 	}
 	os.Exit(code)
+}
+
+// withNotices makes commands say what they wait for. Scripts for etcd's programs get no lines that these lack.
+func withNotices(ctx context.Context) context.Context {
+	onTerminal := terminal.Of(os.Stderr) != nil
+	if name, _ := splitProgram(os.Args); !onTerminal && (name == "etcdctl" || name == "etcdutl") {
+		return ctx
+	}
+	return waiting.WithNotices(ctx, os.Stderr, onTerminal)
 }
 
 // signalError is the cause of a context that a signal has ended.

@@ -120,7 +120,7 @@ func RunCommand(t testing.TB, limit time.Duration, name string, args ...string) 
 	if err != nil && !errors.As(err, &exit) {
 		t.Fatal(err)
 	}
-	return programResult{cmd.ProcessState.ExitCode(), stdout.String(), stderr.String()}
+	return programResult{cmd.ProcessState.ExitCode(), stdout.String(), WithoutNotices(stderr.String())}
 }
 
 // environment returns the environment of the test without variables that configure the program,

@@ -136,7 +136,7 @@ func run(t *testing.T, c *cluster.Cluster, bin string, steps []step) []result {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return strings.ReplaceAll(string(b), dir, "DIR")
+		return strings.ReplaceAll(cluster.WithoutNotices(string(b)), dir, "DIR")
 	}
 	out, err := cmd.CombinedOutput()
 	if cmd.Process != nil {

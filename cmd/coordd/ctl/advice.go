@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +14,9 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/local"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/pkg/transport"
@@ -42,6 +45,19 @@ func (cn *connection) suspectQuorum(err error) error {
 		"have lost its quorum: run `doctor` with the same --endpoints", len(cn.endpoints)))
 }
 
+// suggestLocalMembers returns advice if the only endpoint is a dead or paused member of a local cluster, and otherwise "".
+func (cn *connection) suggestLocalMembers(err error) string {
+	call, ok := errors.AsType[*client.CallError](err)
+	if !ok || len(cn.endpoints) != 1 {
+		return ""
+	}
+	cause := cmp.Or(call.Last, call.Err)
+	if !memberDown.MatchString(exit.Reason(cause)) && !errtext.ConnectTimedOut(cause) {
+		return ""
+	}
+	return local.OtherEndpoints(call.Endpoint)
+}
+
 // blameDNS returns advice if err is a timeout or a failed connection that slow DNS explains, and otherwise "".
 func (cn *connection) blameDNS(err error) string {
 	endpoints, unanswered := cn.endpoints, errors.Is(err, context.DeadlineExceeded)
@@ -66,6 +82,9 @@ func (cn *connection) advise(err error) error {
 		return err
 	}
 	if step := cn.blameDNS(err); step != "" {
+		return exit.Advise(err, step)
+	}
+	if step := cn.suggestLocalMembers(err); step != "" {
 		return exit.Advise(err, step)
 	}
 	// The client makes only one attempt of some calls, and then does not call permanent.

@@ -22,6 +22,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/internal/base/keytext"
 )
 
@@ -56,7 +57,9 @@ func newBackupOpen(s *settings) *cobra.Command {
 		}
 		defer catchFatalSignals(cmd)()
 		return from.Copy(cmd, args[0], func(path string) error {
+			started := waiting.BeginUsual(cmd.Context(), "starting the copy")
 			served, err := frozen.Serve(cmd.Context(), path)
+			started()
 			if err != nil {
 				return exit.OrInterrupted(cmd.Context(), fmt.Errorf("cannot start the copy: %w", err))
 			}

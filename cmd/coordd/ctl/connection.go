@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/usertext"
@@ -99,6 +100,7 @@ func (cn *connection) discover(ctx context.Context, r discovery.Resolver) error 
 	}
 	ctx, cancel := context.WithTimeout(ctx, cn.commandTimeout)
 	defer cancel()
+	defer waiting.Begin(ctx, "waiting for the SRV records of "+cn.srv)()
 	found, err := discovery.Endpoints(ctx, r, cn.srv, cn.srvName, cn.insecureSRV)
 	if err != nil {
 		return exit.Errorf(exit.Arguments, "--discovery-srv: %w", err)

@@ -82,7 +82,7 @@ func newConsole(s *settings) *cobra.Command {
 
 // tryConsole returns an error if no member answers, or if the credentials are refused.
 func (s *settings) tryConsole(ctx context.Context, c *client.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
+	ctx, cancel := s.callContext(ctx)
 	defer cancel()
 	_, err := c.Describe(ctx, "")
 	if status.Code(err) == codes.Unimplemented { // only the overview needs the call

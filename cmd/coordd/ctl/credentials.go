@@ -209,7 +209,7 @@ func (i *issuing) issue(ctx context.Context, c *client.Client, p *output.Printer
 		},
 		func(ctx context.Context) error { return i.try(ctx, next) },
 	} {
-		ctx, cancel := context.WithTimeout(ctx, i.s.commandTimeout)
+		ctx, cancel := i.s.callContext(ctx)
 		err := step(ctx)
 		cancel()
 		if err != nil {

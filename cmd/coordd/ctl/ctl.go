@@ -214,6 +214,7 @@ func (s *settings) run(cmd *cobra.Command, do func(ctx context.Context, c *clien
 	return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
 		ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
 		defer cancel()
+		defer s.awaitOutput(ctx, p)()
 		return do(ctx, c, p)
 	})
 }

@@ -66,7 +66,7 @@ func noteCertificates(a *doctor.Answer) client.Option {
 // there is no description, and the answers then have all errors. For target, see describe.
 func (s *settings) describeAll(ctx context.Context, target time.Duration, wait func(*coorddpb.DescribeResponse) time.Duration) ([]doctor.Answer, error) {
 	begin := time.Now()
-	asking, stop := context.WithTimeout(ctx, s.commandTimeout)
+	asking, stop := s.callContext(ctx)
 	defer stop()
 	answers := make([]doctor.Answer, len(s.endpoints))
 	done := make(chan int, len(answers))

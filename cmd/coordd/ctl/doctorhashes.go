@@ -15,7 +15,7 @@ func (s *settings) addHashes(ctx context.Context, answers []doctor.Answer) {
 	if i < 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
+	ctx, cancel := s.callContext(ctx)
 	defer cancel()
 	members := answers[i].Description.Members
 	hashes := make([]*rpcpb.HashKVResponse, len(members))

@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/operator/history"
 	"github.com/coordd/coordd/internal/services/keyspace"
@@ -115,7 +116,7 @@ func (s *settings) writeDump(cmd *cobra.Command, p *output.Printer, keys history
 
 // reportedNamespace returns the namespace of a client, or "" if it has none or a proxy hides it.
 func (s *settings) reportedNamespace(ctx context.Context, c *client.Client) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
+	ctx, cancel := s.callContext(ctx)
 	defer cancel()
 	view, err := keyspace.Announced(ctx, c)
 	return view.Namespace, err
@@ -245,7 +246,9 @@ func (r *reverting) deniedStep(key []byte) string {
 func readDump(cmd *cobra.Command, path string, o dump.Options) (*dump.File, error) {
 	in, name, size := terminal.NewInput(cmd), "the standard input", int64(0)
 	if path != "-" {
+		opened := waiting.BeginUsual(cmd.Context(), "waiting for the other end of "+path)
 		f, err := terminal.Await(cmd.Context(), func() (*os.File, error) { return os.Open(path) }) // a named pipe blocks
+		opened()
 		if err != nil {
 			return nil, exit.OfFile(err)
 		}

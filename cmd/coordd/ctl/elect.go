@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 )
 
 func newElect(s *settings) *cobra.Command {
@@ -61,7 +62,10 @@ func (s *settings) campaign(ctx context.Context, c *client.Client, p *output.Pri
 	}
 	defer func() { closeSession(session, p, err) }()
 	e := concurrency.NewElection(session, name)
-	if err := e.Campaign(ctx, value); err != nil {
+	elected := waiting.BeginUsual(ctx, fmt.Sprintf("waiting to become the leader of %q", name))
+	err = e.Campaign(ctx, value)
+	elected()
+	if err != nil {
 		return exit.OrInterrupted(ctx, lost(err))
 	}
 	held, done := e.WhileLeader(context.WithoutCancel(ctx))

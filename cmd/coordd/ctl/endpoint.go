@@ -74,6 +74,7 @@ func each[T any](s *settings, cmd *cobra.Command, cluster bool, ask func(ctx con
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(cmd.Context(), s.commandTimeout)
 			defer cancel()
+			defer awaitResponse(ctx, e)()
 			results[i] = ask(ctx, clients[i], e)
 		})
 	}

@@ -44,6 +44,7 @@ removes old versions, and the output says where.
 				return err
 			}
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+				defer s.awaitOutput(ctx, p)()
 				keys := history.Keys{
 					Client:  c,
 					Key:     args[0],
@@ -193,7 +194,7 @@ func historyJSON(p *output.Printer, l *history.Listing, each versions) error {
 // RevisionAt returns the function of a client, with --command-timeout.
 func (s *settings) revisionAt(c *client.Client) cliargs.RevisionAt {
 	return func(ctx context.Context, t time.Time) (int64, error) {
-		ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
+		ctx, cancel := s.callContext(ctx)
 		defer cancel()
 		return c.RevisionAt(ctx, t)
 	}
@@ -209,7 +210,7 @@ func revisionsOf(events []*kvpb.Event) (revisions []int64) {
 
 // changeTimes returns the times of revisions. They are zero for a server that has none.
 func (s *settings) changeTimes(ctx context.Context, c *client.Client, revisions []int64) ([]client.ChangeTime, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
+	ctx, cancel := s.callContext(ctx)
 	defer cancel()
 	times, err := c.Times(ctx, revisions...)
 	if errors.Is(err, errs.ErrTimesUnsupported) {

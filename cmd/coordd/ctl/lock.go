@@ -160,7 +160,7 @@ func (s *settings) session(ctx context.Context, c *client.Client, ttl int, holde
 	if ttl <= 0 {
 		return nil, exit.Errorf(exit.Arguments, "bad --ttl %d: want a positive number of seconds", ttl)
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
+	ctx, cancel := s.callContext(ctx)
 	defer cancel()
 	opts = append(opts, concurrency.WithTTL(time.Duration(ttl)*time.Second))
 	if holder != "" {
@@ -218,7 +218,7 @@ func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Clien
 	}
 	// The end of the session alone would start the delay, and would not show whether the lock was still held.
 	if (f.delay != 0 || f.wait.distinct) && !errors.Is(err, concurrency.ErrSessionExpired) {
-		unlock, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.commandTimeout)
+		unlock, cancel := s.callContext(context.WithoutCancel(ctx))
 		defer cancel()
 		failed := m.Unlock(unlock) // after other errors, closeSession fails, too, and reports it
 		if f.wait.distinct && (errors.Is(failed, concurrency.ErrNotHeld) || failed != nil && session.Err() != nil) {

@@ -96,7 +96,7 @@ The exit code is 1 if a listed lock could not be read. --command-timeout limits 
 // findLocks returns at most limit locks below a prefix, each with at most entries holders and waiters.
 func (s *settings) findLocks(ctx context.Context, c *client.Client, prefix string, limit, entries int64) (*lockview.Listing, error) {
 	list := func(ctx context.Context, r *coorddpb.ListLocksRequest) (*coorddpb.ListLocksResponse, error) {
-		ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
+		ctx, cancel := s.callContext(ctx)
 		defer cancel()
 		return c.QueryLocks(ctx, r)
 	}

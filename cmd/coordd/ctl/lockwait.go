@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/internal/services/period"
 )
 
@@ -69,6 +70,7 @@ const outagePause = 250 * time.Millisecond
 func (s *settings) awaitLock(ctx context.Context, c *client.Client, p *output.Printer, name string, f lockFlags) (session *concurrency.Session, m locker, err error) {
 	warn, end := waitWarnings(p)
 	defer end()
+	defer waiting.BeginUsual(ctx, fmt.Sprintf("waiting for the lock %q", name))()
 	if f.period > 0 {
 		defer time.AfterFunc(f.period, func() { warn(period.LongWait(name, f.period)) }).Stop()
 	}
@@ -156,7 +158,7 @@ func (s *settings) checkJobName(ctx context.Context, c *client.Client, name stri
 	if f.period == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
+	ctx, cancel := s.callContext(ctx)
 	defer cancel()
 	queue, _ := c.Get(ctx, name+"/", client.WithPrefix(), client.WithLimit(period.CheckedKeys)) // the lock reports errors
 	return period.CheckName(name, queue.GetKvs())

@@ -44,6 +44,7 @@ or may not appear. --command-timeout limits each response, not the whole command
 				l.Depth = 1
 			}
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+				defer s.awaitOutput(ctx, p)()
 				prefix, empty := []byte(strings.Join(args, "")), true
 				keys := history.Keys{
 					Client:  c,

@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/forming/rebuild"
 	"github.com/coordd/coordd/pkg/backoff"
@@ -74,6 +75,7 @@ func (r rejoinedCluster) Enroll(cmd *cobra.Command, member *embed.Config, e rebu
 	if err := r.adopt(member); err != nil {
 		return err
 	}
+	defer waiting.Begin(cmd.Context(), "waiting for the cluster to accept another member")()
 	// The cluster refuses changes for some seconds after another member has joined.
 	const attempts = 30
 	for attempt := 1; ; attempt++ {

@@ -20,6 +20,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/snapshot"
 )
@@ -162,7 +163,7 @@ func (s *settings) receiveSnapshot(
 	p := terminal.NewProgress(cmd)
 	defer p.End()
 	receive := func(w io.Writer) error {
-		_, err := io.CopyBuffer(w, &received{snap, p, 0}, make([]byte, 1<<20))
+		_, err := io.CopyBuffer(w, &received{ctx: ctx, snap: snap, p: p}, make([]byte, 1<<20))
 		if status.Code(err) == codes.Unavailable {
 			return exit.Advise(err, "the transfer broke off, and cannot be resumed: check that the member runs, and repeat the command")
 		}
@@ -186,12 +187,14 @@ func (s *settings) receiveSnapshot(
 
 // received shows the progress of a snapshot while it is read.
 type received struct {
+	ctx  context.Context
 	snap *client.Snapshot
 	p    *terminal.Progress
 	done int64
 }
 
 func (r *received) Read(b []byte) (int, error) {
+	defer waiting.Begin(r.ctx, "waiting for the member to send more of the snapshot")()
 	n, err := r.snap.Read(b)
 	r.done += int64(n)
 	r.p.Update(r.done, r.done+r.snap.Remaining())

@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/pkg/backoff"
 )
@@ -39,7 +40,7 @@ func (s *settings) stream(cmd *cobra.Command, do func(ctx context.Context, c *cl
 
 // reach returns an error if no member of a cluster with a quorum responds within --command-timeout.
 func (cn *connection) reach(ctx context.Context, c *client.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, cn.commandTimeout)
+	ctx, cancel := cn.callContext(ctx)
 	defer cancel()
 	_, err := c.MemberList(ctx)
 	switch {
@@ -62,7 +63,7 @@ func (hiddenDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
 // connect.
 func (cn *connection) openSnapshot(ctx context.Context, c *client.Client, endpoint string) (*client.Snapshot, error) {
 	const pause = 100 * time.Millisecond
-	connecting, cancel := context.WithTimeout(ctx, cn.commandTimeout)
+	connecting, cancel := cn.callContext(ctx)
 	defer cancel()
 	for {
 		snapshot, err := c.Snapshot(hiddenDeadline{ctx}, endpoint)
@@ -77,7 +78,7 @@ func (cn *connection) openSnapshot(ctx context.Context, c *client.Client, endpoi
 // again, until ctx ends.
 func (cn *connection) reportConnection(ctx context.Context, c *client.Client, p *output.Printer) {
 	for lost := false; backoff.Sleep(ctx, connectionCheckInterval) == nil; {
-		err := cn.reach(ctx, c)
+		err := cn.reach(waiting.Silent(ctx), c)
 		if ctx.Err() != nil {
 			return
 		}

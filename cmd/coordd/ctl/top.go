@@ -20,6 +20,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/cmd/coordd/internal/top"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/operator/doctor"
 )
@@ -50,7 +51,7 @@ func newTop(s *settings) *cobra.Command {
 			return exit.OrInterrupted(cmd.Context(), err)
 		}
 		if out := terminal.Of(cmd.OutOrStdout()); out != nil && terminal.Stdin(cmd) != nil && s.Format == "simple" {
-			return top.Run(cmd.Context(), cmd.InOrStdin(), out, frame, *depth, *interval, m.measure)
+			return top.Run(waiting.Silent(cmd.Context()), cmd.InOrStdin(), out, frame, *depth, *interval, m.measure)
 		}
 		return s.Printer(cmd).Show(output.View{
 			JSON:   frame,

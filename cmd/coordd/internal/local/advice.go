@@ -1,9 +1,12 @@
 package local
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/coordd/coordd/internal/base/keytext"
@@ -50,6 +53,15 @@ If something fails, run %[3]s doctor%[2]s
 `, own, endpoints, programName(), first, faults)
 }
 
+// startActivity describes the wait for the first start of the members.
+func (c Cluster) startActivity() string {
+	activity := "waiting for the members, whose logs say why"
+	if c.Archive != "" {
+		activity += " (if most have lost their data, run `" + c.command("restore") + "` in another terminal)"
+	}
+	return activity
+}
+
 // programName returns the command that runs this program in a shell: its name if the shell finds
 // it, or its path.
 func programName() string {
@@ -66,4 +78,26 @@ func (c Cluster) command(words string) string {
 		words += " --data-dir " + keytext.Command(absolute(c.Dir))
 	}
 	return programName() + " cluster " + words
+}
+
+// OtherEndpoints returns advice about an endpoint that does not answer, if it is that of one of several members of the
+// local cluster in the working directory. Otherwise it returns "".
+func OtherEndpoints(endpoint string) string {
+	address := strings.NewReplacer("http://", "", "https://", "", "localhost", "127.0.0.1").Replace(endpoint)
+	for _, dir := range []string{DefaultDir, "."} {
+		var p Plan
+		data, err := os.ReadFile(filepath.Join(dir, planFile))
+		if err != nil || json.Unmarshal(data, &p) != nil || p.validate() != nil {
+			continue
+		}
+		all, _ := p.addresses()
+		i := slices.Index(all, address)
+		if i < 0 || p.Size == 1 {
+			continue
+		}
+		others := strings.Join(slices.Delete(all, i, i+1), ",")
+		return fmt.Sprintf("%s of the local cluster in this directory does not answer: if `coordd cluster` runs, "+
+			"try its other members with --endpoints %s", name(i), others)
+	}
+	return ""
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -34,6 +35,7 @@ type Request struct {
 	Undo   string // is a second action on the same member, or ""
 	Lasts  time.Duration
 	Staged string // is the folder with the data of a restore, instead of an action
+	Early  bool   // asks for a reply even if the cluster has not become ready, which it never does without a quorum
 }
 
 // Reply is the result of a request.
@@ -87,7 +89,10 @@ func (s *supervisor) serve(conn net.Conn) {
 	defer cancel()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err = cmp.Or(err, ctx.Err()); err == nil && q.Staged != "" {
+	for !s.ready && !q.Early && ctx.Err() == nil {
+		s.sleep(pollPause)
+	}
+	if err = cmp.Or(err, context.Cause(ctx)); err == nil && q.Staged != "" {
 		r, err = s.replace(ctx, filepath.Base(q.Staged))
 	} else if err == nil && q.Action != "" {
 		r, err = s.act(ctx, q)
@@ -109,6 +114,7 @@ func Do(ctx context.Context, dir string, q Request) (r Reply, err error) {
 			"or name its directory with --data-dir (%w)", dir, err)
 	}
 	defer conn.Close() // error ignored: the reply was read
+	defer waiting.Begin(ctx, "waiting for the members, whose logs are in "+dir)()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	if err := cmp.Or(json.NewEncoder(conn).Encode(q), json.NewDecoder(conn).Decode(&r)); err != nil {
 		return r, fmt.Errorf("the cluster in %s has stopped, and its terminal says why: %w", dir, err)
@@ -130,7 +136,7 @@ func (c Cluster) Restore(ctx context.Context, create func(datadir.Dir) error) (R
 			return Reply{}, err
 		}
 	}
-	return Do(context.WithoutCancel(ctx), c.Dir, Request{Staged: staged}) // The files must stay until the reply.
+	return Do(context.WithoutCancel(ctx), c.Dir, Request{Staged: staged, Early: true}) // The files must stay until the reply.
 }
 
 // Client returns a client of the members with the indexes from first to last. With a secret, its user is root.

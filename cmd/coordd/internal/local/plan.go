@@ -43,6 +43,9 @@ type Cluster struct {
 	CertFile, KeyFile string // are "" without --tls
 }
 
+// planFile has the Plan of the cluster in a directory.
+const planFile = "cluster.json"
+
 // name returns the name of member i.
 func name(i int) string { return fmt.Sprintf("m%d", i+1) }
 
@@ -101,7 +104,7 @@ func (c *Cluster) Settle(given func(flag string) bool) error {
 	c.WALDir = absolute(c.WALDir)
 	c.SecretFile = absolute(c.SecretFile)
 
-	path := filepath.Join(c.Dir, "cluster.json")
+	path := filepath.Join(c.Dir, planFile)
 	data, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return c.save(path)

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -32,6 +33,7 @@ type supervisor struct {
 	mu      sync.Mutex // guards the fields below, and the processes
 	write   func(string)
 	members []*process
+	ready   bool // The first start of the members is complete.
 }
 
 // Run runs the cluster until ctx ends or a member fails. A member that is killed or removed does not end the cluster.
@@ -71,9 +73,12 @@ func Run(ctx context.Context, c Cluster, out io.Writer) (err error) {
 	}
 	accept, closeSocket := s.listen()
 	defer closeSocket()
+	go accept()
+	started := waiting.Begin(ctx, c.startActivity())
 	err = s.startAll(s.ctx)
+	started()
 	if release(); err == nil {
-		go accept()
+		s.ready = true
 		s.say("Ready after %.1f s.\n%s", time.Since(begin).Seconds(), s.advice())
 		s.sleep(math.MaxInt64)
 		if err = context.Cause(s.ctx); ctx.Err() != nil {

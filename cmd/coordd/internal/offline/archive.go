@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/backup/archive/remote"
 	"github.com/coordd/coordd/internal/backup/replay"
@@ -59,6 +60,7 @@ func (o *ArchiveFlags) Register(f *pflag.FlagSet) {
 
 // load lists the archive at a URL. Once the store has answered, the command outlasts its faults.
 func (o *ArchiveFlags) load(cmd *cobra.Command, url string) (*archive.Catalog, error) {
+	defer waiting.Begin(cmd.Context(), "listing the archive")()
 	access := archive.Access{URL: spelling.Home(url), IdentityFile: spelling.Home(o.identity), Command: true}
 	a, err := access.Open(remote.Driver{})
 	if err != nil {

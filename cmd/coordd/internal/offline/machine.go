@@ -22,6 +22,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/base/nettimeout"
@@ -242,7 +243,6 @@ func listens(ctx context.Context, to ask.Address) bool {
 // showStages returns a function that names each stage that takes long, also without a terminal, and shows its progress
 // on a terminal. The caller must call pause before it prints.
 func showStages(cmd *cobra.Command) (progress func(stage string, done, size int64), pause func()) {
-	const noteDelay = 2 * time.Second
 	bar, current := terminal.NewProgress(cmd), ""
 	silence := func() {}
 	pause = func() {
@@ -256,8 +256,7 @@ func showStages(cmd *cobra.Command) (progress func(stage string, done, size int6
 			pause()
 			current = stage
 			bar.NextStage(stage)
-			timer := time.AfterFunc(noteDelay, func() { terminal.Note(cmd, "Still %s...", stage) })
-			silence = func() { timer.Stop() }
+			silence = waiting.Begin(cmd.Context(), stage)
 		}
 		if size > 0 && bar.Out != nil {
 			silence()

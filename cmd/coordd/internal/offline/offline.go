@@ -22,6 +22,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/inspect"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
@@ -43,14 +44,15 @@ func (s *Settings) RegisterLockTimeout(f *pflag.FlagSet) {
 }
 
 // open opens a snapshot or a data file.
-func open(path string, timeout time.Duration) (*snapshot.File, error) {
+func open(ctx context.Context, path string, timeout time.Duration) (*snapshot.File, error) {
+	defer waiting.BeginUsual(ctx, "opening "+path+", which is large or locked by a running member")()
 	f, err := snapshot.Open(path, cmp.Or(timeout, math.MaxInt64/2))
 	return f, exit.OfFile(err)
 }
 
 // fileStatus returns the status of a snapshot or a data file.
 func (s *Settings) fileStatus(ctx context.Context, path string) (snapshot.Status, error) {
-	f, err := open(path, s.lockTimeout)
+	f, err := open(ctx, path, s.lockTimeout)
 	if err != nil {
 		return snapshot.Status{}, err
 	}
@@ -88,7 +90,7 @@ func (s *Settings) showPeerURLs(cmd *cobra.Command, path string) error {
 	if err := s.TextOrJSON(); err != nil {
 		return err
 	}
-	f, err := open(path, s.lockTimeout)
+	f, err := open(cmd.Context(), path, s.lockTimeout)
 	if err != nil {
 		return err
 	}
@@ -183,7 +185,7 @@ func adviseRejoin(d datadir.Dir, err error) error {
 // checkMember is check for a data directory. It also reads the WAL. Meanwhile the data file is open, so the member
 // cannot start.
 func (s *Settings) checkMember(cmd *cobra.Command, d datadir.Dir) error {
-	f, err := open(d.Root, s.lockTimeout)
+	f, err := open(cmd.Context(), d.Root, s.lockTimeout)
 	if err != nil {
 		return err
 	}
@@ -202,7 +204,7 @@ func (s *Settings) checkMember(cmd *cobra.Command, d datadir.Dir) error {
 
 // check reads all data of a file from its [Unpacked] path, and prints what it has found.
 func (s *Settings) check(cmd *cobra.Command, path, plain string) error {
-	f, err := open(plain, s.lockTimeout)
+	f, err := open(cmd.Context(), plain, s.lockTimeout)
 	if err != nil {
 		return err
 	}
@@ -234,7 +236,7 @@ func NewHashKV(s *Settings) *cobra.Command {
 	rev := c.Flags().Int64("rev", 0, "revision up to which to hash; 0 = the last one")
 	s.RegisterLockTimeout(c.Flags())
 	c.RunE = onSnapshot(func(cmd *cobra.Command, _, plain string) error {
-		f, err := open(plain, s.lockTimeout)
+		f, err := open(cmd.Context(), plain, s.lockTimeout)
 		if err != nil {
 			return err
 		}

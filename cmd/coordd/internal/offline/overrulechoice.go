@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
@@ -42,6 +43,7 @@ type archivedChoice struct {
 func awaitChoice(ctx context.Context, dir datadir.Dir, earlier *splitbrain.Choice, successor uint64) *archivedChoice {
 	ctx, cancel := context.WithTimeout(ctx, choiceWait)
 	defer cancel()
+	defer waiting.Begin(ctx, "waiting for the member to record the choice in the archive")()
 	c := &archivedChoice{State: choicePending, Successor: fmt.Sprintf("%016x", successor)}
 	for c.State == choicePending && backoff.Sleep(ctx, choicePoll) == nil {
 		last, now, err := splitbrain.ReadChoice(vfs.OS(), dir.Member())

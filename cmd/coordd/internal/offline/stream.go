@@ -10,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/snapshot"
 )
 
@@ -28,7 +29,9 @@ func WriteSnapshot(cmd *cobra.Command, path string, fill func(io.Writer) error) 
 	case !IsStream(path):
 		return snapshot.Write(path, fill)
 	}
+	opened := waiting.BeginUsual(cmd.Context(), "waiting for the other end of "+path)
 	f, err := terminal.Await(cmd.Context(), func() (*os.File, error) { return os.OpenFile(path, os.O_WRONLY, 0) })
+	opened()
 	if err != nil {
 		return fmt.Errorf("cannot open the file: %w", err)
 	}

@@ -7,6 +7,8 @@ import (
 	"io"
 
 	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 )
 
 // Input is the standard input of a command. A read fails when the command is interrupted, and what arrives
@@ -21,6 +23,10 @@ func NewInput(cmd *cobra.Command) *Input { return &Input{cmd.Context(), cmd.InOr
 
 // Read reads like the standard input.
 func (i *Input) Read(b []byte) (int, error) {
+	// A notice would disturb somebody who types.
+	if Of(i.In) == nil {
+		defer waiting.BeginUsual(i.ctx, "waiting for input")()
+	}
 	buffer := make([]byte, len(b)) // a read that goes on after an interrupt must not write to b
 	n, err := Await(i.ctx, func() (int, error) { return i.In.Read(buffer) })
 	return copy(b, buffer[:n]), err
