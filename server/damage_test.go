@@ -238,7 +238,7 @@ func TestDamagedKeyOfOnlyMember(t *testing.T) {
 				t.Errorf("a watch ends with %v; the status has %q", err, n.Status().Errors)
 			}
 			for i, err := range []error{keep, compare, remove, readAccount(t, n, "a")} {
-				if status.Code(err) != codes.DataLoss || !strings.Contains(err.Error(), `key "a"`) || !strings.Contains(err.Error(), "snapshot restore") {
+				if status.Code(err) != codes.DataLoss || !strings.Contains(err.Error(), `key "a"`) || !strings.Contains(err.Error(), "coordd rebuild") {
 					t.Errorf("call %d: %v", i, err)
 				}
 			}

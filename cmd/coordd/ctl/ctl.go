@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/internal/forming/ask"
 )
 
 // settings has the flags that all commands share.
@@ -25,6 +26,9 @@ type settings struct {
 
 	issues bool                             // the command needs the secret itself
 	lookup func(name string) (string, bool) // returns an environment variable
+
+	// peers is passed on as offline.Settings.PeerNetwork.
+	peers ask.Network
 }
 
 // Commands returns new sub-commands for a root command.
@@ -103,7 +107,7 @@ func (s *settings) offline(c *cobra.Command) *cobra.Command {
 
 // forFiles returns the settings for the commands of package offline.
 func (s *settings) forFiles() *offline.Settings {
-	return &offline.Settings{Flags: &s.Flags, Lookup: s.lookup}
+	return &offline.Settings{Flags: &s.Flags, Lookup: s.lookup, PeerNetwork: s.peers}
 }
 
 // prepare sets the common properties of a command and its sub-commands.

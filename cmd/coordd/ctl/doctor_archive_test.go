@@ -4,6 +4,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
@@ -39,7 +40,7 @@ func TestDoctorLateDisk(t *testing.T) {
 	})
 }
 
-// An old member boots after a restore at another address. That may have been a drill, so the member only warns.
+// A member without a quorum sees a restore at another address. That may have been a drill, so the member only warns.
 func TestDoctorLaterClusterElsewhere(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.Archive.URL = l.path("archive") }
@@ -47,15 +48,18 @@ func TestDoctorLaterClusterElsewhere(t *testing.T) {
 		l.found("m1", "m2")
 		l.want("put k old", 0)
 		l.settle()
-		l.stop("m1", "m2")
+		l.stop("m2")
+		l.settle()
 		l.want("backup restore "+l.path("archive")+" --name m4 --initial-advertise-peer-urls http://m4:2380 --data-dir "+
 			l.path("m4"), 0, "a cluster of one member")
 		l.found("m4")
 		l.settle()
 		l.stop("m4")
 
-		l.start("m1")
-		l.settle()
+		// A member that does not lead lists its archive once a minute.
+		for begin := time.Now(); time.Since(begin) < time.Minute; {
+			l.settle()
+		}
 		l.want("status", 1, "shows that a later cluster")
 		l.want("doctor", 1, "Start no further old member", "coordd rejoin --data-dir "+l.path("m1"))
 		l.start("m2")

@@ -68,7 +68,7 @@ func TestDoctorLostMembers(t *testing.T) {
 			l.t.Error(lost.Seen)
 		}
 		l.stop("m1")
-		l.want(lost.Next[3].Command+" --yes --on m1 --force", 0) // otherwise it looks for the others in the real network
+		l.want(lost.Next[3].Command+" --yes --on m1", 0)
 		l.start("m1")
 		l.settle()
 		l.findings("", "rebuild-unfinished")
@@ -79,8 +79,11 @@ func TestDoctorLostMembers(t *testing.T) {
 		l.findings("--endpoints m2:2379", "stands-aside")
 		l.findings("--endpoints m1:2379,m2:2379", "stands-aside", "rebuild-unfinished")
 		l.stop("m2")
-		l.findings("--data-dir "+filepath.Join(l.dir, "m2"), "held-back")
-		l.rejoin("m2", "m1")
+		held := l.findings("--data-dir "+l.path("m2"), "held-back")[0]
+		l.want(held.Next[1].Command+" --yes", 0)
+		l.want("doctor --data-dir "+l.path("m2"), 0, "joins only that cluster")
+		l.start("m2")
+		l.settle()
 		l.rejoin("m3", "m1", "m2")
 		l.findings(allEndpoints)
 
@@ -496,7 +499,7 @@ func TestDoctorRecoversFromAll(t *testing.T) {
 		l.stop(all[:2]...)
 		_, command, _ := strings.Cut(out, "coordd rebuild")
 		command, _, _ = strings.Cut(command, "--dry-run")
-		l.want("rebuild --force --yes --on m1"+command, 0)
+		l.want("rebuild --yes --on m1"+command, 0)
 		l.start("m1")
 		l.settle()
 		l.want("status", 2, "1 of 5 voters")

@@ -14,7 +14,7 @@ import (
 
 // disasterSteps is the advice of doctor if no member describes the cluster.
 const disasterSteps = `if a member does not start, examine its files: coordd doctor --data-dir DIR
-  only if most members have lost their data, or have damaged files, rebuild the cluster (docs/recovery.md#lost-quorum):
+  only if most members have lost their data, or have damaged files, rebuild the cluster (docs/recovery.md#rebuild-the-cluster):
     1. coordd rebuild --dry-run   on each machine: compares its data with the archive and the backups
     2. coordd rebuild             on ONE machine, with all members stopped; then start that member
     3. coordd rejoin              on each other machine; then start its member

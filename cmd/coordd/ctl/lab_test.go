@@ -23,6 +23,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
@@ -192,7 +193,10 @@ func (l *lab) runTo(out, errOut io.Writer, line string) int {
 	root.SetOut(out)
 	root.SetErr(errOut)
 	root.SetIn(strings.NewReader(""))
+	peers := new(ask.Port)
+	peers.Dialing.Dialer = l.network.Dial
 	root.AddCommand(commands(&settings{
+		peers:      peers,
 		lookup:     func(name string) (string, bool) { v, ok := l.env[name]; return v, ok },
 		connection: connection{extra: []client.Option{client.WithDialer(l.dialClient)}},
 	})...)

@@ -75,7 +75,7 @@ var Checks = []Check{
 		Name:       "rebuild-unfinished",
 		Severities: of(Urgent),
 		Degrades:   Urgent,
-		Section:    "recovery.md#lost-quorum",
+		Section:    "recovery.md#rebuild-the-cluster",
 		Meaning: "`coordd rebuild` has created the cluster, and some of the expected voters have not joined it yet. " +
 			"To stay smaller on purpose, lower `--expect` and shorten `--join`.",
 	},
@@ -763,7 +763,8 @@ var Checks = []Check{
 		Name:       "restored",
 		Severities: of(Advice),
 		Section:    "restore.md#the-settings-of-the-member",
-		Meaning:    "A stopped member has restored data, and has not bootstrapped its cluster yet.",
+		Meaning: "A stopped member has restored data, and has not bootstrapped its cluster yet. " +
+			"Or `coordd rejoin` has prepared it, and the member has not joined yet.",
 	},
 	{
 		Name:       "etcd-directory",

@@ -148,7 +148,7 @@ func (o *machineFlags) load(cmd *cobra.Command, args []string) (*embed.Config, e
 }
 
 // machineOf translates the settings of a member.
-func machineOf(ctx context.Context, c *embed.Config) (m rebuild.Machine, err error) {
+func (s *Settings) machineOf(ctx context.Context, c *embed.Config) (m rebuild.Machine, err error) {
 	m = rebuild.Machine{
 		Dir:             datadir.Dir{Root: c.Dir, WAL: c.WALDir},
 		Name:            c.Name,
@@ -186,6 +186,11 @@ func machineOf(ctx context.Context, c *embed.Config) (m rebuild.Machine, err err
 	})
 	for _, name := range slices.Sorted(maps.Keys(joined)) {
 		m.Addresses = append(m.Addresses, ask.Address(joined[name]))
+	}
+	if s.PeerNetwork != nil {
+		m.Network = s.PeerNetwork
+		m.Listens = nil
+		return m, nil
 	}
 	m.Network, err = peerPort(c)
 	return m, err

@@ -26,6 +26,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/snapshot"
@@ -36,6 +37,9 @@ type Settings struct {
 	*output.Flags
 	Lookup      func(name string) (string, bool) // returns an environment variable
 	lockTimeout time.Duration
+
+	// PeerNetwork replaces the network through which rebuild and rejoin ask other members. It is nil outside of tests.
+	PeerNetwork ask.Network
 }
 
 // RegisterLockTimeout adds the flag --timeout of etcdutl.

@@ -134,7 +134,7 @@ func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error
 	if err := cmp.Or(o.checkAsking(cmd, s, "--yes --on NAME"), o.resolve(cmd, c)); err != nil {
 		return err
 	}
-	m, err := machineOf(cmd.Context(), c)
+	m, err := s.machineOf(cmd.Context(), c)
 	if err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ func NewRejoin(s *Settings, cluster Cluster) *cobra.Command {
 		if err := cmp.Or(err, o.checkAsking(cmd, s, "--yes")); err != nil {
 			return err
 		}
-		m, err := machineOf(cmd.Context(), config)
+		m, err := s.machineOf(cmd.Context(), config)
 		if err != nil {
 			return err
 		}
