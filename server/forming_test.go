@@ -171,7 +171,7 @@ func TestAdmission(t *testing.T) {
 		for _, n := range c.nodes {
 			if _, err := (peerService{n}).Join(t.Context(), &peerpb.JoinRequest{Id: id, PeerUrls: []string{"http://127.0.0.1:1"}}); err == nil {
 				t.Error("admitted a member that cannot be reached")
-			} else if n == c.nodes[other] && !strings.Contains(err.Error(), "coordd rejoin") {
+			} else if n == c.nodes[other] && !strings.Contains(err.Error(), "coordd member add") {
 				t.Errorf("started without --join: %v", err)
 			}
 		}
