@@ -127,7 +127,7 @@ type prompt struct {
 }
 
 func startPrompt(t *testing.T, c *osexec.Cmd) *prompt {
-	keyboard, inside := terminal(t)
+	keyboard, inside := openTerminal(t)
 	defer inside.Close()
 	if err := unix.IoctlSetWinsize(int(inside.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 50, Col: 500}); err != nil {
 		t.Fatal(err)

@@ -96,7 +96,7 @@ type person struct {
 
 // sitDown starts an interactive shell, whose prompt is the last exit code. $L is the lock, or empty.
 func sitDown(t *testing.T, programs, lock string) *person {
-	keyboard, inside := terminal(t)
+	keyboard, inside := openTerminal(t)
 	p := &person{t: t, dir: t.TempDir(), keyboard: keyboard}
 	p.screen = bufio.NewReader(io.TeeReader(keyboard, &p.seen))
 	c := osexec.Command("bash", "--norc", "--noprofile", "--noediting", "-i")

@@ -230,8 +230,8 @@ func (s *server) wait(t *testing.T) int {
 	return s.cmd.ProcessState.ExitCode()
 }
 
-// terminal gives both ends of a new terminal.
-func terminal(t *testing.T) (keyboard, inside *os.File) {
+// openTerminal returns both ends of a new terminal.
+func openTerminal(t *testing.T) (keyboard, inside *os.File) {
 	t.Helper()
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
 	if err != nil {
@@ -283,7 +283,7 @@ func TestLockOnTerminal(t *testing.T) {
 			return err
 		}, 1},
 	} {
-		keyboard, inside := terminal(t)
+		keyboard, inside := openTerminal(t)
 		c := osexec.Command(os.Args[0], "lock", "m", "--endpoints", url, "sh", "-c", x.script)
 		c.Env = append(os.Environ(), asProgram+"=1")
 		c.Stdin, c.Stdout, c.Stderr = inside, inside, inside

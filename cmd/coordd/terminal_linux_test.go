@@ -17,7 +17,7 @@ import (
 // interrupts the program when that text appears.
 func onTerminal(t *testing.T, until string, env []string, args ...string) string {
 	t.Helper()
-	keyboard, inside := terminal(t)
+	keyboard, inside := openTerminal(t)
 	out, done := newOutput(), make(chan int, 1)
 	shown := make(chan struct{})
 	go func() {
