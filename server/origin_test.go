@@ -108,7 +108,7 @@ func testFoundedTwice(t *testing.T, c *cluster, create func(i int)) {
 		for _, e := range logs.All() {
 			fmt.Fprintln(&text, e.Message, e.ContextMap())
 		}
-		if s := text.String(); strings.Contains(s, "coordd member remove") &&
+		if s := text.String(); strings.Contains(s, "coordd rejoin") &&
 			strings.Contains(s, fmt.Sprintf("%x", c.nodes[0].data.Members().Origin())) &&
 			strings.Contains(s, fmt.Sprintf("%x", late.data.Members().Origin())) {
 			return nil
