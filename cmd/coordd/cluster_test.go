@@ -289,7 +289,7 @@ func TestClusterRestoreWithoutQuorum(t *testing.T) {
 // succeedsSoon repeats a command line until it succeeds.
 func succeedsSoon(t *testing.T, line string) {
 	t.Helper()
-	for limit := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+	for limit := time.Now().Add(time.Minute); ; {
 		code, _, text := exec(t, nil, strings.Fields(line)...)
 		if code == 0 {
 			return
