@@ -13,11 +13,12 @@ import (
 	"time"
 	_ "time/tzdata" // the image has no files of zones
 
+	"golang.org/x/term"
+
 	"github.com/coordd/coordd/cmd/coordd/ctl"
 	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/cmd/coordd/internal/job"
 	"github.com/coordd/coordd/cmd/coordd/internal/manual"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/disk/diskfull"
@@ -81,7 +82,7 @@ func main() {
 
 // withNotices makes commands say what they wait for. Scripts for etcd's programs get no lines that these lack.
 func withNotices(ctx context.Context) context.Context {
-	onTerminal := terminal.Of(os.Stderr) != nil
+	onTerminal := term.IsTerminal(int(os.Stderr.Fd()))
 	if name, _ := splitProgram(os.Args); !onTerminal && (name == "etcdctl" || name == "etcdutl") {
 		return ctx
 	}
