@@ -112,12 +112,19 @@ func (d disaster) goBackAndUndo() {
 		"2026-12-26T14:05:00Z", time.Now().Format(time.RFC3339Nano),
 		"URL", d.archive,
 		"/safe/", "safe/",
+		"--rev N", "--rev 3",
+		"app/", "/shop/",
+		"DIRECTORY", "data/member.before-*",
 	).Replace
 	m.do(closeShop)
 	d.awaitUpload()
 	m.do(own(page.code("coordd backup verify")))
 	d.kill()
+	search := readPassage(d.t, "docs/undo.md", "Find the time of a mistake in the archive")
+	m.await(own(search.code("coordd backup open")), `/shop/open\b.*\bno\b`)
 	d.follow(own(page.code("coordd rebuild --at")), "yes")
+	kept := readPassage(d.t, "docs/split.md", "A member stands aside")
+	m.await(own(kept.code("coordd backup open")), "/shop/open\nno")
 
 	d.kill()
 	for _, each := range d.machines[:2] {
