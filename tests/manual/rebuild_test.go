@@ -121,7 +121,7 @@ func (d disaster) goBackAndUndo() {
 	m.do(own(page.code("coordd backup verify")))
 	d.kill()
 	search := readPassage(d.t, "docs/undo.md", "Find the time of a mistake in the archive")
-	m.await(own(search.code("coordd backup open")), `/shop/open\b.*\bno\b`)
+	m.await(own(search.code("coordd backup open")), `revision 3 +updated +/shop/open`)
 	d.follow(own(page.code("coordd rebuild --at")), "yes")
 	kept := readPassage(d.t, "docs/split.md", "A member stands aside")
 	m.await(own(kept.code("coordd backup open")), "/shop/open\nno")

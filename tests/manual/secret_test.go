@@ -173,6 +173,8 @@ func restoreWithSecret(t *testing.T, ms machines) {
 		ms.checkSecure()
 		m.do(revoke)
 		m.awaitError(readOld, "revoked")
+		// The backup does not know the new credentials.
+		m.do("cp old/* shop/")
 	}
 }
 
