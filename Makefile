@@ -15,7 +15,7 @@
 #                    root, for about two minutes. FOR is the duration of a longer run. SEED repeats a run.
 #                    ONLY is a pattern for the names of the deployments.
 #   make soak        test that a cluster under load and faults stays correct and leaks nothing, as root.
-#                    FOR is the duration, as in 2h; the default is about a minute. SEED repeats a run.
+#                    FOR is the duration, as in 2h; the default is two minutes. SEED repeats a run.
 #   make power       cut the power of members on real ext4 and XFS, as root, for less than a minute.
 #                    CUTS is the number of cuts of a longer run.
 #   make damage      damage the files of real processes, for less than a minute. FAULTS is the number of

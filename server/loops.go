@@ -87,8 +87,8 @@ func (n *Node) listenerLoops() (loops []loop) {
 	return loops
 }
 
-// admissionLoops prepares the first election, and returns the loops of package admission, such as "split-brain" and
-// "raft".
+// admissionLoops returns the loops of package admission, such as "split-brain" and "raft". It also advances the
+// election timer of a restarted member, so that a cluster without a leader elects one sooner.
 func (n *Node) admissionLoops() (loops []loop) {
 	for _, l := range n.admitter.Loops() {
 		loops = append(loops, loop{l.Name, l.Run})
