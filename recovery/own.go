@@ -1,18 +1,16 @@
 package recovery
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/datafile"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/recovery/etcdwal"
-	"github.com/coordd/coordd/snap"
 	"github.com/coordd/coordd/wal"
 )
 
@@ -38,7 +36,7 @@ func openOwn(d datadir.Dir, lock func(datadir.Dir) (io.Closer, error)) (_ *sourc
 		return nil, fmt.Errorf("%w; to give up the writes that are only in this WAL, "+
 			"run coordd snapshot restore %s --skip-hash-check", err, d.Data())
 	}
-	path, err := newestData(d, snap.Position(log.Start))
+	path, err := datafile.Find(d.Data(), log.Start)
 	if err != nil {
 		return nil, err
 	}
@@ -63,28 +61,4 @@ func errNoWAL(d datadir.Dir) error {
 	return fmt.Errorf("there is no member in %s: it has no WAL in %s; "+
 		"if the WAL is elsewhere, name it with --wal-dir, or with --from-wal-dir for a directory of --from",
 		d.Root, d.WALDir())
-}
-
-// newestData returns the name of the data file that belongs to a WAL that begins at pos. That is a snapshot
-// of the leader if the member has stopped before it installed the snapshot.
-func newestData(d datadir.Dir, pos snap.Position) (string, error) {
-	at, err := backend.PositionOf(d.Data())
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return "", err
-	}
-	if err == nil && at.Index >= pos.Index {
-		return d.Data(), nil
-	}
-	snaps, err := snap.Open(vfs.OS(), d.Snap(), snap.Options{})
-	if err != nil {
-		return "", err
-	}
-	path, err := snaps.Find(pos)
-	if errors.Is(err, snap.ErrNotFound) {
-		return d.Data(), nil // setEntries reports what is missing
-	}
-	if err != nil {
-		return "", err
-	}
-	return path, snaps.Verify(context.Background(), pos)
 }

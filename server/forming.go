@@ -66,6 +66,10 @@ func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.J
 		if r.Replica {
 			add += " --replica"
 		}
+		if s.n.admitter.Detector.Info().GetPredecessor().GetRebuild() != nil && !r.Replica {
+			return nil, status.Error(codes.FailedPrecondition, "this rebuilt cluster runs without --join, and does not wait for "+
+				"this address; stop the new member, and run `coordd rejoin` on its machine, with settings that have no --join")
+		}
 		return nil, status.Errorf(codes.FailedPrecondition,
 			"the members of this cluster were started without --join; add the new member with %q, or restart them with --join",
 			add)

@@ -49,6 +49,7 @@ var layers = []layer{
 	{"wal", 2, "the WAL, which stores uninterpreted bytes"},
 	{"snap", 2, "snapshot files, which are uninterpreted bytes, too"},
 	{"mvcc/backend", 2, "the bbolt file and its tail, which store uninterpreted rows"},
+	{"internal/disk/datafile", 3, "the data file or snapshot that the WAL of a stopped member continues"},
 	{"mvcc", 3, "revisions over the backend"},
 	{"lease", 3, "the lease table, which stores ids and keys and leaves deletions to apply"},
 	{"internal/tables/entrykind", 2, "the traits of each kind of log entry"},

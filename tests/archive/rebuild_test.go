@@ -100,7 +100,7 @@ func TestRebuildAfterLostQuorum(t *testing.T) {
 	refused(t, "has writes that the cluster", rejoinOn(newest)...)
 
 	stale.Stop()
-	prints(t, "Rebuilt", rebuildOn(newest, "--use", newest.Dir, "--force")...)
+	prints(t, "Rebuilt", rebuildOn(newest, "--use", newest.Dir)...)
 	newest.Restart(t)
 	if r := reportedRebuild(t, newest); !r.GetUnfinished() || len(r.Missing) != 2 || r.Source != newest.Dir {
 		t.Errorf("the member reports %v", r)
@@ -323,6 +323,7 @@ func TestRejoinAfterSplitBrain(t *testing.T) {
 	loser.Stop()
 	winners.Start(t)
 	refused(t, "--force", rejoinOn(loser)...)
+	prints(t, "Take the place of its member", rejoinOn(loser, "--force", "--dry-run")...)
 	prints(t, "LACKS", rejoinOn(loser, "--force")...)
 	loser.Restart(t)
 	wantEverywhere(t, c, "kept")

@@ -32,11 +32,21 @@ func admit(own *Source, peers []peer, force bool) (a admission, err error) {
 	if a.member || own.Empty {
 		return a, nil
 	}
-	a.loss, err = compare(own, a.cluster)
+	var objections []objection
+	a.loss, objections = compare(own, a.cluster)
+	if own.noWAL {
+		objections = slices.Insert(objections, 0, objection{
+			guard:  guardUnusable,
+			reason: own.Path + " has a data file, but no WAL of coordd",
+			advice: "add the member's --wal-dir, or mount its volume",
+			unless: "the WAL is lost",
+		})
+		a.loss = "any writes that only " + own.Path + " has"
+	}
 	if force {
 		return a, nil
 	}
-	return a, err
+	return a, refuseAll(objections)
 }
 
 // findCluster returns a member of the only cluster that serves. An address in old data may have been reused, so an
@@ -71,28 +81,39 @@ func findCluster(own *Source, peers []peer) (peer, error) {
 		"If it runs at another address, name its client address with --endpoints", answers)
 }
 
-// compare describes the writes of own that a cluster may lack. It refuses unless an operator has given them up.
-func compare(own *Source, cluster peer) (loss string, err error) {
-	const giveUp = "To give them up, add --force. The files are kept, and `coordd backup open` shows their keys"
+// compare describes the writes of own that a cluster may lack. It objects unless an operator has given them up.
+func compare(own *Source, cluster peer) (loss string, _ []objection) {
+	object := func(g Guard, reason, advice string) []objection {
+		return []objection{{
+			guard:  g,
+			reason: reason,
+			advice: advice,
+			unless: "you give up these writes (the files are kept, and `coordd backup open` shows their keys)",
+		}}
+	}
+	const check = "check that it is the cluster that you want to keep"
 	rebuilt := cluster.peerInfo.GetPredecessor().GetRebuild()
 	committed, _ := cluster.committed()
 	loss = "any writes that only " + own.Path + " has"
 	switch {
-	case own.noWAL:
-		return loss, refuse(guardUnusable, "%s has a data file, but no WAL of coordd: add the member's --wal-dir, "+
-			"or mount its volume. If the WAL is lost, add --force", own.Path)
 	case cluster.belongsTo(own) && !own.record.ContradictsCard(cluster.peerInfo) && own.committed <= committed:
 		return "", nil
 	case slices.Contains(rebuilt.GetGivenUp(), own.Origin):
 		return loss + ", which the rebuild has given up", nil
+	case cluster.peerInfo.Unused:
+		reason := fmt.Sprintf("the cluster of %v is EMPTY, so it lacks all writes in %s", cluster, own.Path)
+		return loss, object(guardUnrelated, reason, "stop its members, run `coordd rebuild` here, and `coordd rejoin` there")
 	case !cluster.replaces(own) && !cluster.belongsTo(own):
-		return loss, refuse(guardUnrelated, "the cluster of %v was not made from the data in %s, so it may lack their writes. "+
-			"Check that it is the cluster that you want to keep.\n%s", cluster, own.Path, giveUp)
+		reason := fmt.Sprintf("the cluster of %v was not made from the data in %s, so it may lack their writes", cluster, own.Path)
+		return loss, object(guardUnrelated, reason, check)
 	case rebuilt == nil || cluster.belongsTo(own):
-		return loss, refuse(guardLostWrites, "%s may have writes that the cluster of %v lacks.\n%s", own.Path, cluster, giveUp)
+		reason := fmt.Sprintf("%s may have writes that the cluster of %v lacks", own.Path, cluster)
+		return loss, object(guardLostWrites, reason, check)
 	}
+	// A leader of a later term may have committed the entries of own without telling this member.
+	counts := rebuilt.Index <= own.committed || own.Term > rebuilt.Term
 	last := own.entry(rebuilt.Index)
-	diverged := last != nil && rebuilt.Index <= own.committed && last.GetTerm() != rebuilt.Term ||
+	diverged := last != nil && counts && last.GetTerm() != rebuilt.Term ||
 		own.Term > rebuilt.Term && own.Index <= rebuilt.Index
 	switch {
 	case !diverged && !own.writesAfter(rebuilt.Index, rebuilt.Term) && own.openEnded:
@@ -102,9 +123,9 @@ func compare(own *Source, cluster peer) (loss string, err error) {
 	case rebuilt.Earlier:
 		return "the writes after the state that was chosen for the rebuild", nil
 	}
-	return loss, refuse(guardLostWrites, "%s has writes that the cluster of %v lacks: it ends at entry %d, "+
-		"and that cluster was rebuilt from entry %d.\n"+
-		"To keep them, and give up the writes since the rebuild instead, stop that cluster, run "+
-		"`coordd rebuild --use %[1]s --force` here, and `coordd rejoin --force` there.\n%[5]s",
-		own.Path, cluster, own.Index, rebuilt.Index, giveUp)
+	reason := fmt.Sprintf("%s has writes that the cluster of %v lacks (it ends at entry %d of term %d, "+
+		"and that cluster was rebuilt from entry %d of term %d)",
+		own.Path, cluster, own.Index, own.Term, rebuilt.Index, rebuilt.Term)
+	return loss, object(guardLostWrites, reason, "to keep them, and give up the writes since the rebuild instead, "+
+		"stop that cluster, run `coordd rebuild --use "+own.Path+"` here, and `coordd rejoin` there")
 }

@@ -35,7 +35,6 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	if err != nil {
 		return err
 	}
-	r.describe(chosen, state)
 	if chosen.Kind == Archive {
 		chosen.members = state.members
 	}
@@ -43,8 +42,8 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	if r.peers, err = r.askAll(ctx, r.sources); err != nil {
 		return err
 	}
-	chosen.corrupt = state.corrupt
-	chosen.wrong = state.wrong
+	chosen.alarms = state.alarms
+	r.describe(chosen, state)
 	if _, err := r.decide(); err != nil {
 		return err
 	}
@@ -90,6 +89,20 @@ func replacedFiles(before string, kept []string) string {
 	return kept[0]
 }
 
+// earlierFiles returns the directory with the files that an earlier command has set aside, or "". recorded is its path
+// in the record of that command, when the data directory may have had another one. An interrupted `coordd recover`
+// leaves no record.
+func earlierFiles(d datadir.Dir, recorded string) string {
+	path := filepath.Join(d.Root, filepath.Base(recorded))
+	switch {
+	case recorded != "" && exists(path):
+		return path
+	case !exists(d.Member()) && exists(d.Old()):
+		return d.Old()
+	}
+	return ""
+}
+
 // writeData writes the chosen state to a data file, and describes that.
 func (r *rebuilding) writeData(ctx context.Context, chosen *Source, path string) (_ *Source, err error) {
 	changed := chosen.Time
@@ -107,7 +120,8 @@ func (r *rebuilding) writeData(ctx context.Context, chosen *Source, path string)
 		err = r.applyEntries(ctx, chosen.after(chosen.applied), path)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot rebuild from %v: %w", chosen, err)
+		return nil, fmt.Errorf("cannot rebuild from %v: %w.\nNothing was changed. If you cannot fix the cause, "+
+			"choose another source with --use, or an earlier state of an archive with --at", chosen, err)
 	}
 	state := &Source{
 		Kind: chosen.Kind,
@@ -223,7 +237,7 @@ func (r *rebuilding) report(chosen, state *Source) *coorddpb.Rebuild {
 		ExpectedVoters: uint32(r.plan.Voters),
 	}
 	for _, s := range r.sources {
-		if r.explicit != nil && s.Origin != 0 && s.Origin != state.Origin && !slices.Contains(report.GivenUp, s.Origin) {
+		if r.givesUp(chosen, s) && !slices.Contains(report.GivenUp, s.Origin) {
 			report.GivenUp = append(report.GivenUp, s.Origin)
 		}
 	}

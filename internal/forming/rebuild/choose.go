@@ -16,7 +16,7 @@ import (
 
 // choose returns the first usable source that covers all others, or else says why the operator must choose.
 func choose(all []*Source) (*Source, error) {
-	sources := slices.DeleteFunc(slices.Clone(all), func(s *Source) bool { return s.Empty })
+	sources := slices.DeleteFunc(slices.Clone(all), func(s *Source) bool { return s.Empty || inherited(s, all) })
 	if len(sources) == 0 {
 		return nil, refuse(guardNoData, "this machine has no data to rebuild from: run the command on a machine that has "+
 			"data, or name a directory or a snapshot with --from, or an archive with --backup-url")
@@ -34,10 +34,15 @@ func choose(all []*Source) (*Source, error) {
 				s, s.Problem, waysAround(s, newest))
 		}
 	}
-	if i := slices.IndexFunc(sources, func(s *Source) bool { return s.corrupt }); i >= 0 {
+	if i := slices.IndexFunc(sources, (*Source).corrupt); i >= 0 {
+		right := slices.DeleteFunc(slices.Clone(usable), sources[i].accuses)
+		if len(right) == 0 {
+			return nil, refuse(guardCorrupt, "the alarm CORRUPT says that %v differs from the data of the other members: "+
+				"run the command on another machine. The last resort is %s", usable[0], options(usable))
+		}
 		return nil, refuse(guardCorrupt, "%v has the alarm CORRUPT, so the newest data may be wrong.\n"+
 			"Look at each source with `coordd backup open`, and choose the right one: %s. "+
-			"With an archive, --at chooses a time before the alarm", sources[i], options(usable))
+			"With an archive, --at chooses a time before the alarm", sources[i], options(right))
 	}
 	if len(newest) > 1 {
 		why := "neither provably has all writes of the other"
@@ -49,6 +54,16 @@ func choose(all []*Source) (*Source, error) {
 			newest[0], newest[1], why, options(newest))
 	}
 	return newest[0], nil
+}
+
+// inherited reports whether s is a snapshot from before a rebuild, and an intact source has begun with all its writes.
+// The newest scheduled snapshot is such a one until the rebuilt cluster writes its first.
+func inherited(s *Source, all []*Source) bool {
+	return s.Kind == Snapshot && !s.openEnded && slices.ContainsFunc(all, func(heir *Source) bool {
+		began := heir.record.Predecessor.GetRebuild()
+		intact := heir.Problem == "" && !heir.Empty && !heir.corrupt()
+		return intact && heir.succeeds(s) && s.Index <= began.GetIndex() && s.Term <= began.GetTerm()
+	})
 }
 
 // waysAround returns the next steps for a source with a problem.
@@ -63,7 +78,7 @@ func waysAround(s *Source, newest []*Source) string {
 	switch {
 	case s.Kind == Archive || s.members == nil || s.unopened:
 	case s.damage != nil:
-		text += " As a last resort, " + s.option() + " --force takes the damaged values for correct."
+		text += " As a last resort, " + s.option() + " takes the damaged values for correct."
 	default:
 		text += " To take its data file without the WAL, add " + s.option() + "."
 	}
@@ -124,13 +139,14 @@ func (s *Source) contradicts(other *Source) bool {
 
 // writesAfter reports whether s may have acknowledged writes of clients after the entry with an index and a term.
 //
-// A follower learns of a commit later than the client, so uncommitted entries count. Those of an earlier term do not,
-// since a later leader has replaced them.
+// A follower learns of a commit later than the client, so uncommitted entries count. They do not if s ends in an
+// earlier term, since a later leader has replaced them. The term of each entry says nothing: a leader also commits
+// those of its predecessors.
 func (s *Source) writesAfter(index, term uint64) bool {
 	if s.Index > index && s.entry(index+1) == nil {
 		return true
 	}
 	return slices.ContainsFunc(s.after(index), func(e *raftpb.Entry) bool {
-		return apply.IsClientWrite(e) && (e.GetTerm() >= term || e.GetIndex() <= s.committed)
+		return apply.IsClientWrite(e) && (s.Term >= term || e.GetIndex() <= s.committed)
 	})
 }

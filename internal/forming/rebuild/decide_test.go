@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -46,6 +47,7 @@ func backup(kind Kind, terms string, changes ...func(*Source)) *Source {
 	return s
 }
 
+func alarmed(s *Source)     { s.alarms = map[member.ID]uint64{0: 1} }
 func damaged(s *Source)     { s.Problem = "damaged" }
 func unreadable(s *Source)  { s.Problem, s.openEnded = "unreadable", true }
 func foreign(s *Source)     { s.Origin, s.cluster = newOrigin, newOrigin }
@@ -103,7 +105,7 @@ func TestChoose(t *testing.T) {
 		"newer snapshot":            {all{dir(1, "1"), backup(Snapshot, "11")}, "snapshot", ""},
 		"older snapshot":            {all{backup(Archive, "11"), backup(Snapshot, "1")}, "archive", ""},
 		"foreign snapshot":          {all{dir(1, "11"), backup(Snapshot, "1", foreign)}, "", guardUndecided},
-		"alarm":                     {all{dir(1, "11", func(s *Source) { s.corrupt = true })}, "", guardCorrupt},
+		"alarm":                     {all{dir(1, "11", alarmed)}, "", guardCorrupt},
 	} {
 		for range 2 {
 			got, err := choose(c.sources)
@@ -116,7 +118,19 @@ func TestChoose(t *testing.T) {
 }
 
 func TestGuards(t *testing.T) {
-	runs := func(p peer) func(*facts) { return func(f *facts) { f.peers = []peer{p} } }
+	runs := func(p ...peer) func(*facts) { return func(f *facts) { f.peers = p } }
+	both := func(a, b func(*facts)) func(*facts) { return func(f *facts) { a(f); b(f) } }
+	stranger := peer{serves: true, listed: true, peerInfo: &peerpb.InfoResponse{ClusterId: 5, Origin: 5}}
+	lonely := peer{peerInfo: successor(oldOrigin, nil).peerInfo}
+	lonely.peerInfo.AppliedIndex = 5
+	aside := survivor(2, 1, false)
+	aside.peerInfo.Aside = true
+	wiped := func(f *facts) { *f.own = Source{Empty: true} }
+	inherits := func(f *facts) {
+		f.own.record.Predecessor = &peerpb.Predecessor{Origin: newOrigin}
+		f.explicit = f.own
+	}
+	changing := func(f *facts) { f.own.electors = []*member.Member{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4}} }
 	has := func(s *Source) func(*facts) { return func(f *facts) { f.sources = append(f.sources, s) } }
 	uses := func(s ...*Source) func(*facts) {
 		return func(f *facts) { f.sources, f.explicit = append(f.sources, s...), s[0] }
@@ -125,28 +139,39 @@ func TestGuards(t *testing.T) {
 		change        func(*facts)
 		guard, forced Guard
 	}{
-		"serves":              {runs(survivor(2, 2, true)), guardServes, guardServes},
-		"successor runs":      {runs(successor(oldOrigin, nil)), guardRebuilt, guardRebuilt},
-		"reused address":      {runs(successor(newOrigin, nil)), "", ""},
-		"archived successor":  {func(f *facts) { f.successor = newOrigin }, guardRebuilt, ""},
-		"prepared to rejoin":  {func(f *facts) { f.awaited = []string{"url"} }, guardRebuilt, ""},
-		"repeated":            {func(f *facts) { f.repeated = true }, guardRebuilt, ""},
-		"hangs":               {runs(peer{unclear: "timeout"}), guardUnclear, ""},
-		"voter runs":          {runs(survivor(2, 1, false)), guardQuorum, ""},
-		"majority of disks":   {has(dir(2, "1")), guardQuorum, ""},
-		"copy of this member": {has(dir(1, "1")), "", ""},
-		"damaged voter":       {has(dir(2, "1", damaged)), "", ""},
-		"quarantined voter":   {has(dir(2, "1", func(s *Source) { s.heldBack = true })), "", ""},
-		"newer read replica":  {runs(survivor(4, 3, false)), guardNewer, ""},
-		"removed":             {has(dir(4, "111")), guardRemoved, ""},
-		"earlier on purpose":  {uses(backup(Snapshot, "1"), dir(2, "11")), "", ""},
-		"newest on purpose":   {uses(dir(2, "111")), guardQuorum, ""},
-		"stalled archive":     {uses(dir(2, "111", released), backup(Archive, "1")), guardQuorum, ""},
-		"named by the alarm":  {uses(dir(2, "11", func(s *Source) { s.corrupt, s.wrong = true, true })), guardCorrupt, ""},
-		"empty on purpose":    {uses(dir(2, "")), guardNoData, guardNoData},
-		"undo by a minority":  {uses(dir(1, "1", foreign)), guardMinority, ""},
-		"undo by a majority":  {uses(dir(1, "1", foreign), dir(2, "1", foreign)), "", ""},
-		"force is no choice":  {has(dir(2, "1", unreadable)), guardUnusable, guardUnusable},
+		"serves":                 {runs(survivor(2, 2, true)), guardServes, guardServes},
+		"successor runs":         {runs(successor(oldOrigin, nil)), guardRebuilt, guardRebuilt},
+		"reused address":         {runs(successor(newOrigin, nil)), "", ""},
+		"archived successor":     {func(f *facts) { f.successor = newOrigin }, guardRebuilt, ""},
+		"prepared to rejoin":     {func(f *facts) { f.awaited = []string{"url"} }, guardRebuilt, ""},
+		"repeated":               {func(f *facts) { f.repeated = true }, guardRebuilt, ""},
+		"hangs":                  {runs(peer{unclear: "timeout"}), guardUnclear, ""},
+		"voter runs":             {runs(survivor(2, 1, false)), guardQuorum, ""},
+		"majority of disks":      {has(dir(2, "1")), guardQuorum, ""},
+		"copy of this member":    {has(dir(1, "1")), "", ""},
+		"damaged voter":          {has(dir(2, "1", damaged)), "", ""},
+		"quarantined voter":      {has(dir(2, "1", func(s *Source) { s.heldBack = true })), "", ""},
+		"newer read replica":     {runs(survivor(4, 3, false)), guardNewer, guardNewer},
+		"stranger in --join":     {runs(stranger), guardServes, guardServes},
+		"election":               {both(uses(backup(Snapshot, "1")), runs(survivor(2, 2, false), survivor(3, 2, false))), guardServes, guardServes},
+		"old copy of survivor":   {both(both(wiped, has(dir(2, "1"))), runs(survivor(2, 5, false))), guardNewer, guardNewer},
+		"successor survives":     {both(both(wiped, has(backup(Snapshot, "1"))), runs(lonely)), guardNewer, guardNewer},
+		"has met a successor":    {func(f *facts) { f.own.record.QuarantineReason = "it stands aside" }, guardRebuilt, ""},
+		"other has met one":      {runs(aside), guardRebuilt, ""},
+		"alarm":                  {uses(dir(2, "11", alarmed)), "", ""},
+		"alarm and removed":      {uses(dir(4, "11", alarmed)), guardRemoved, ""},
+		"change is unfinished":   {both(changing, has(dir(2, "1"))), "", ""},
+		"other knows its end":    {both(changing, has(dir(2, "11"))), guardQuorum, ""},
+		"removed":                {has(dir(4, "111")), guardRemoved, ""},
+		"earlier on purpose":     {uses(backup(Snapshot, "1"), dir(2, "11")), "", ""},
+		"newest on purpose":      {uses(dir(2, "111")), guardQuorum, ""},
+		"stalled archive":        {uses(dir(2, "111", released), backup(Archive, "1")), guardQuorum, ""},
+		"named by the alarm":     {uses(dir(2, "11", func(s *Source) { s.alarms = map[member.ID]uint64{2: 1} })), guardCorrupt, ""},
+		"empty on purpose":       {uses(dir(2, "")), guardNoData, guardNoData},
+		"undo by a minority":     {uses(dir(1, "1", foreign)), guardMinority, ""},
+		"undo by a majority":     {uses(dir(1, "1", foreign), dir(2, "1", foreign)), "", ""},
+		"archive of predecessor": {both(inherits, has(backup(Archive, "1", foreign))), "", ""},
+		"force is no choice":     {has(dir(2, "1", unreadable)), guardUnusable, guardUnusable},
 	} {
 		for force, want := range map[bool]Guard{false: c.guard, true: c.forced} {
 			own := dir(1, "11")
@@ -156,6 +181,35 @@ func TestGuards(t *testing.T) {
 				t.Errorf("%s, force %t: got %v, want %q", name, force, err, want)
 			}
 		}
+	}
+}
+
+// Whoever adds --force has read about all that it overrides.
+func TestRefusalNamesAllThatForceOverrides(t *testing.T) {
+	own := dir(1, "11")
+	f := &facts{own: own, sources: []*Source{own, dir(2, "1")}, peers: []peer{{unclear: "timeout"}}, successor: newOrigin}
+	_, err := f.decide()
+	for _, want := range []string{"the archive shows", "does not answer", "can have a quorum"} {
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("the refusal lacks %q: %v", want, err)
+		}
+	}
+	damaged(own)
+	own.damage = errors.New("damaged")
+	if _, err := f.decide(); err == nil || strings.Contains(err.Error(), "--force") {
+		t.Errorf("before the choice of a source, which has guards of its own: %v", err)
+	}
+	own.noWAL = true
+	_, err = admit(own, []peer{successor(newOrigin, nil)}, false)
+	if text := fmt.Sprint(err); !strings.Contains(text, "no WAL") || !strings.Contains(text, "was not made from") {
+		t.Errorf("rejoin: %v", err)
+	}
+}
+
+func TestRejoinNamesAnEmptyCluster(t *testing.T) {
+	empty := peer{serves: true, peerInfo: &peerpb.InfoResponse{ClusterId: oldOrigin, Origin: newOrigin, Unused: true}}
+	if _, err := admit(dir(1, "1"), []peer{empty}, false); !strings.Contains(fmt.Sprint(err), "is EMPTY") {
+		t.Errorf("got %v", err)
 	}
 }
 
@@ -179,25 +233,27 @@ func TestAdmit(t *testing.T) {
 		guard Guard
 		loses bool
 	}{
-		"nobody serves":       {dir(1, "1"), []peer{survivor(2, 1, false)}, guardNoCluster, false},
-		"both sides serve":    {dir(1, "1"), []peer{survivor(2, 1, true), rebuilt[0]}, guardSeveral, false},
-		"empty machine":       {dir(1, "", foreign), rebuilt, "", false},
-		"equal":               {dir(1, "12"), rebuilt, "", false},
-		"behind":              {dir(1, "1"), rebuilt, "", false},
-		"ahead":               {dir(1, "122"), rebuilt, guardLostWrites, true},
-		"maybe acknowledged":  {dir(1, "122", uncommitted), rebuilt, guardLostWrites, true},
-		"replaced entries":    {dir(1, "111", uncommitted), rebuilt, "", false},
-		"ahead without write": {dir(1, "123", func(s *Source) { s.log[2].Data = nil }), rebuilt, "", false},
-		"ahead in data file":  {dir(1, "1222", released), rebuilt, guardLostWrites, true},
-		"diverged":            {dir(1, "11"), rebuilt, guardLostWrites, true},
-		"later term":          {dir(1, "3"), rebuilt, guardLostWrites, true},
-		"damaged WAL":         {dir(1, "1", unreadable), rebuilt, "", true},
-		"WAL not named":       {dir(1, "1", func(s *Source) { s.noWAL = true }), rebuilt, guardUnusable, true},
-		"unrelated":           {dir(1, "1", foreign), rebuilt, guardUnrelated, true},
-		"source not reported": {dir(1, "1"), []peer{successor(oldOrigin, nil)}, guardLostWrites, true},
-		"earlier on purpose":  {dir(1, "122"), chosen, "", true},
-		"undone":              {dir(1, "1", foreign), chosen, "", true},
-		"removed":             {dir(4, "1"), []peer{survivor(2, 5, true)}, "", false},
+		"nobody serves":        {dir(1, "1"), []peer{survivor(2, 1, false)}, guardNoCluster, false},
+		"both sides serve":     {dir(1, "1"), []peer{survivor(2, 1, true), rebuilt[0]}, guardSeveral, false},
+		"empty machine":        {dir(1, "", foreign), rebuilt, "", false},
+		"equal":                {dir(1, "12"), rebuilt, "", false},
+		"behind":               {dir(1, "1"), rebuilt, "", false},
+		"ahead":                {dir(1, "122"), rebuilt, guardLostWrites, true},
+		"maybe acknowledged":   {dir(1, "122", uncommitted), rebuilt, guardLostWrites, true},
+		"replaced entries":     {dir(1, "111", uncommitted), rebuilt, "", false},
+		"ahead without write":  {dir(1, "123", func(s *Source) { s.log[2].Data = nil }), rebuilt, "", false},
+		"ahead in data file":   {dir(1, "1222", released), rebuilt, guardLostWrites, true},
+		"diverged":             {dir(1, "11"), rebuilt, guardLostWrites, true},
+		"later leader's write": {dir(1, "134", uncommitted, func(s *Source) { s.log[2].Data = nil }), rebuilt, guardLostWrites, true},
+		"committed by a later": {dir(1, "1113", uncommitted, func(s *Source) { s.log[3].Data = nil }), rebuilt, guardLostWrites, true},
+		"later term":           {dir(1, "3"), rebuilt, guardLostWrites, true},
+		"damaged WAL":          {dir(1, "1", unreadable), rebuilt, "", true},
+		"WAL not named":        {dir(1, "1", func(s *Source) { s.noWAL = true }), rebuilt, guardUnusable, true},
+		"unrelated":            {dir(1, "1", foreign), rebuilt, guardUnrelated, true},
+		"source not reported":  {dir(1, "1"), []peer{successor(oldOrigin, nil)}, guardLostWrites, true},
+		"earlier on purpose":   {dir(1, "122"), chosen, "", true},
+		"undone":               {dir(1, "1", foreign), chosen, "", true},
+		"removed":              {dir(4, "1"), []peer{survivor(2, 5, true)}, "", false},
 	} {
 		a, err := admit(c.own, c.peers, false)
 		if guardOf(err) != c.guard || (a.loss != "") != c.loses || a.member {

@@ -10,13 +10,15 @@
 //   - Covers: one source covers another if it provably has all of its acknowledged writes. Only positions in the Raft
 //     log of one origin prove that. Times and revisions order nothing.
 //   - Explicit choice: the operator has named a source or a state. Only that gives up writes of a visible source.
-//   - Card: what a running member answers about itself.
+//   - Peer info: what a running member answers about itself.
 //   - Guard: one reason to refuse, see [Guard].
+//   - Objection: the refusal of a guard that lacks proof, which --force overrides.
 //   - Kept files: the old files of the member, under a dated name in their own directory. Nothing here deletes them.
 //
 // # Invariants
 //
 //   - A source that cannot be read is never treated as missing, and an address that answers unclearly never as down.
+//   - A refusal that names --force lists all that the flag overrides.
 //   - Sources are only read. The new files are complete and durable before an old one moves.
 //   - At every moment, a start finds the old member or the new one, or it refuses. It never finds an empty directory.
 //   - A directory that Rejoin has prepared joins only the recorded cluster, and never bootstraps or restores.

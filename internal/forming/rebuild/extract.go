@@ -57,7 +57,7 @@ func Extract(ctx context.Context, e Extraction, path string) error {
 		return fmt.Errorf("cannot open %s: %s; to see what is still readable, add --force", s.Path, s.Problem)
 	case s.Problem != "":
 		e.Warn(s.Problem + ". Keys and values may be wrong or missing.")
-	case s.wrong:
+	case s.accuses(s):
 		e.Warn("the alarm CORRUPT names this member, so its keys may be wrong.")
 	}
 	if err := r.copyData(ctx, s, path); err != nil {

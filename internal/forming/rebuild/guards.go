@@ -37,21 +37,42 @@ func (f *facts) decide() (*Source, error) {
 	if chosen == nil {
 		chosen, err = choose(f.sources)
 	}
-	if chosen == nil {
-		return nil, cmp.Or(f.checkAlone(), f.withSurvivors(err))
+	if chosen != nil {
+		return chosen, f.check(chosen)
 	}
-	return chosen, f.check(chosen)
+	err = f.withSurvivors(err)
+	if signs := f.signsOfOthers(); len(signs) > 0 && !f.force {
+		// This refusal does not name --force, because the objections to the source are not known yet.
+		o := signs[0]
+		err = refuse(o.guard, "%s: %s.\nIf %s, this remains: %v", o.reason, o.advice, o.unless, err)
+	}
+	return nil, cmp.Or(f.checkAlone(), err)
 }
 
-// check returns the first refusal of a rebuild from a source.
+// check returns the refusal of a rebuild from a source. What a running member proves cannot be overridden: the
+// operator can stop that member.
 func (f *facts) check(chosen *Source) error {
-	if err := cmp.Or(f.checkAlone(), f.checkUsable(chosen)); err != nil || f.force {
+	if err := cmp.Or(f.checkAlone(), checkUsable(chosen)); err != nil {
 		return err
+	}
+	if !f.force {
+		if err := refuseAll(f.objections(chosen)); err != nil {
+			return err
+		}
 	}
 	if f.earlier(chosen) {
 		return nil
 	}
-	return cmp.Or(f.checkMembership(chosen), f.checkQuorum(chosen), f.checkNewest(chosen))
+	return f.checkNewest(chosen)
+}
+
+// objections returns all that --force overrides in a rebuild from a source.
+func (f *facts) objections(chosen *Source) []objection {
+	all := slices.Concat(f.signsOfOthers(), f.objectToData(chosen))
+	if f.earlier(chosen) {
+		return all
+	}
+	return slices.Concat(all, f.objectToMembership(chosen), f.objectToQuorum(chosen))
 }
 
 // earlier reports whether the operator gives up later writes of the chosen cluster on purpose. A choice that only
@@ -61,51 +82,107 @@ func (f *facts) earlier(chosen *Source) bool {
 		return false
 	}
 	return f.pointInTime || chosen.Kind == Snapshot || slices.ContainsFunc(f.sources, func(s *Source) bool {
-		return sameCluster(chosen, s) && (s.corrupt || s.Problem == "" && s.writesAfter(chosen.Index, chosen.Term))
+		return sameCluster(chosen, s) && s.Problem == "" && s.writesAfter(chosen.Index, chosen.Term)
 	})
 }
 
 // undoes reports whether the rebuild returns from the member's cluster to another one.
 func (f *facts) undoes(chosen *Source) bool {
-	return f.explicit != nil && slices.ContainsFunc(f.sources, func(s *Source) bool {
-		return !s.Empty && s.Kind != Snapshot && s.Origin != 0 && s.Origin != chosen.Origin
+	return slices.ContainsFunc(f.sources, func(s *Source) bool {
+		return !s.Empty && s.Kind != Snapshot && f.givesUp(chosen, s)
 	})
 }
 
-// checkAlone refuses if the new cluster would be a second one.
+// givesUp reports whether the operator prefers the chosen cluster to another one, to which s belongs. A leftover of
+// the predecessor does not count: that choice was made before, and says nothing about machines that have not rejoined.
+func (f *facts) givesUp(chosen, s *Source) bool {
+	leftover := slices.ContainsFunc(f.sources, func(heir *Source) bool {
+		return sameCluster(heir, chosen) && heir.succeeds(s)
+	})
+	return f.explicit != nil && s.Origin != 0 && s.Origin != chosen.Origin && !leftover
+}
+
+// adviseRejoin is the next step on a machine whose cluster runs elsewhere.
+const adviseRejoin = "run `coordd rejoin` on this machine"
+
+// checkAlone refuses if running members prove that the new cluster would be a second one.
 func (f *facts) checkAlone() error {
-	const rejoin = "run `coordd rejoin` on this machine"
 	for _, p := range f.peers {
 		related := slices.ContainsFunc(f.sources, p.belongsTo) || slices.ContainsFunc(f.sources, p.replaces)
+		var otherwise string
+		if !related {
+			otherwise = ". If that cluster has nothing to do with this one, remove its address from the member's settings"
+		}
 		switch {
-		case p.peerInfo == nil || p.peerInfo.Aside || !related && (!p.listed || f.force):
+		case p.peerInfo == nil || p.peerInfo.Aside || !related && !p.listed:
 		case p.peerInfo.Predecessor != nil && !p.belongsTo(f.own) && (p.serves || p.replaces(f.own)):
 			return refuse(guardRebuilt, "%v belongs to a cluster that was rebuilt or restored already: %s.\n"+
-				"To replace that cluster instead, stop all its members first", p, rejoin)
+				"To replace that cluster instead, stop all its members first%s", p, adviseRejoin, otherwise)
 		case p.serves:
 			return refuse(guardServes, "the cluster of %v serves, so a rebuild would create a second one.\n"+
 				"To replace its data, stop all its members, and repeat the command. To return to it with a lost or "+
-				"damaged member, %s", p, rejoin)
+				"damaged member, %s%s", p, adviseRejoin, otherwise)
+		case f.mayElect(p):
+			return refuse(guardServes, "most voters in the cluster of %v run, so it serves as soon as they elect a leader, "+
+				"and a rebuild would create a second one.\nIf they elect none, `coordd doctor` says why. "+
+				"To replace its data, stop all its members, and repeat the command%s", p, otherwise)
 		}
 	}
-	const otherwise = "Only if that cluster is lost or unwanted, and all its members are stopped, add --force"
-	switch unclear := slices.IndexFunc(f.peers, func(p peer) bool { return p.peerInfo == nil }); {
-	case f.force:
-	case f.successor != 0:
-		return refuse(guardRebuilt, "the archive shows that this cluster was rebuilt or restored already, as origin %016x: "+
-			"start the member on which that was done, and %s.\n%s", f.successor, rejoin, otherwise)
-	case len(f.awaited) > 0:
-		return refuse(guardRebuilt, "`coordd rejoin` has prepared this member for the cluster at %s: "+
-			"start that cluster, and then this member.\n%s", strings.Join(f.awaited, ", "), otherwise)
-	case f.repeated:
-		return refuse(guardRebuilt, "the same command has created this member, which has run since: just start it.\n"+
-			"To rebuild again, and give up the writes since then, add --force")
-	case unclear >= 0:
-		return refuse(guardUnclear, "%v may run, but does not answer: %s.\n"+
-			"Stop it, or give this command the member's settings with the secret or the certificates. "+
-			"If you know that no member runs there, add --force", f.peers[unclear], f.peers[unclear].unclear)
-	}
 	return nil
+}
+
+// mayElect reports whether a majority of the voters in the cluster of p run.
+func (f *facts) mayElect(p peer) bool {
+	running := map[member.ID]string{}
+	for _, other := range f.peers {
+		if c := other.peerInfo; c != nil && c.ClusterId == p.peerInfo.ClusterId && c.Origin == p.peerInfo.Origin && !c.Aside && !c.Blank {
+			running[member.ID(c.MemberId)] = other.String()
+		}
+	}
+	return majority(running, votersOf(p.members()))
+}
+
+// signsOfOthers returns the signs of another cluster that does not answer now.
+func (f *facts) signsOfOthers() (signs []objection) {
+	rebuilt := objection{
+		guard:  guardRebuilt,
+		advice: "start the member on which that was done, and " + adviseRejoin,
+		unless: "that cluster is lost or unwanted, and all its members are stopped",
+	}
+	quarantined := func(p peer) bool { return p.belongsTo(f.own) && p.peerInfo.Aside }
+	switch {
+	case f.successor != 0:
+		rebuilt.reason = fmt.Sprintf("the archive shows that this cluster was rebuilt or restored already, "+
+			"as origin %016x", f.successor)
+	case len(f.awaited) > 0:
+		rebuilt.reason = "`coordd rejoin` has prepared this member for the cluster at " + strings.Join(f.awaited, ", ")
+		rebuilt.advice = "start that cluster, and then this member"
+	case f.own.record.QuarantineReason != "" || slices.ContainsFunc(f.peers, quarantined):
+		rebuilt.reason = "a member of this cluster stands aside, because it has met another cluster in its place"
+		rebuilt.advice = "start that cluster, which the member's log names, and " + adviseRejoin
+	}
+	if rebuilt.reason != "" {
+		signs = append(signs, rebuilt)
+	}
+	if f.repeated {
+		signs = append(signs, objection{
+			guard:  guardRebuilt,
+			reason: "the same command has created this member, which has run since",
+			advice: "just start it",
+			unless: "you want to rebuild again, and to give up the writes since then",
+		})
+	}
+	for _, p := range f.peers {
+		if p.peerInfo == nil {
+			signs = append(signs, objection{
+				guard:  guardUnclear,
+				reason: fmt.Sprintf("%v may run, but does not answer (%s)", p, p.unclear),
+				advice: "stop it, or give this command the member's settings with the secret or the certificates",
+				unless: "you know that no member runs at " + p.url,
+			})
+		}
+	}
+	return signs
 }
 
 // withSurvivors adds the running member with the most entries to a refusal.
@@ -131,37 +208,63 @@ func (f *facts) newestPeer(matches func(peer) bool) (best peer, found bool) {
 	return best, most > 0
 }
 
-// checkUsable refuses an explicit choice that cannot be carried out, or whose data are damaged.
-func (f *facts) checkUsable(s *Source) error {
+// checkUsable refuses an explicit choice that cannot be carried out.
+func checkUsable(s *Source) error {
 	switch {
-	case s.Empty && (s.Index == 0 || !f.force):
+	case s.Empty && s.Index == 0:
 		return refuse(guardNoData, "%v has no data, so the new cluster would be empty: choose another source", s)
-	case s.wrong && !f.force:
-		return refuse(guardCorrupt, "the alarm CORRUPT says that %v differs from the data of the other members: "+
-			"choose another source. If you have checked that its values are right, add --force", s)
 	case s.Problem == "":
 	case s.Kind == Archive, s.members == nil, s.unopened:
 		return refuse(guardUnusable, "cannot use %v: %s", s, s.Problem)
-	case s.damage != nil && !f.force:
-		return refuse(guardUnusable, "%v is damaged: %s.\nChoose another source. If there is none, add --force, "+
-			"and check the values yourself: the new cluster takes them for correct", s, s.Problem)
 	}
 	return nil
 }
 
-// checkMembership refuses the directory of a removed member, and an undo from a minority.
-func (f *facts) checkMembership(chosen *Source) error {
+// objectToData objects to a source whose data are empty, wrong or damaged.
+func (f *facts) objectToData(s *Source) (all []objection) {
+	add := func(g Guard, reason, unless string) {
+		all = append(all, objection{
+			guard:  g,
+			reason: reason,
+			advice: "choose another source, or run the command on another machine",
+			unless: unless,
+		})
+	}
+	if s.Empty {
+		add(guardNoData, fmt.Sprintf("%v has no data", s), "you want an empty cluster")
+	}
+	if slices.ContainsFunc(f.sources, func(witness *Source) bool { return witness.accuses(s) }) {
+		add(guardCorrupt, fmt.Sprintf("the alarm CORRUPT says that %v differs from the data of the other members", s),
+			"you have checked that its values are right")
+	}
+	if s.damage != nil {
+		add(guardUnusable, fmt.Sprintf("%v is damaged (%s)", s, s.Problem),
+			"there is no intact copy, and you will check the values, which the new cluster takes for correct")
+	}
+	return all
+}
+
+// objectToMembership objects to the directory of a removed member, and to an undo from a minority.
+func (f *facts) objectToMembership(chosen *Source) []objection {
 	if chosen.Kind != Directory || chosen.id == 0 || chosen.members == nil {
 		return nil
 	}
 	if chosen.self() == nil {
-		return refuse(guardRemoved, "the member in %s was removed from its cluster, so its data are old: "+
-			"run the command on another machine. If none has data, add --force", chosen.Path)
+		return []objection{{
+			guard:  guardRemoved,
+			reason: fmt.Sprintf("the member in %s was removed from its cluster, so its data are old", chosen.Path),
+			advice: "run the command on another machine",
+			unless: "no other machine has data",
+		}}
 	}
 	if voters := votersOf(chosen.members); f.undoes(chosen) && !majority(f.seen(chosen), voters) {
-		return refuse(guardMinority, "other members of the chosen cluster may have newer writes than %s: copy their kept "+
-			"directories to this machine, and name those of at least %d of its %d voters with --from. "+
-			"If they are lost, add --force", chosen.Path, len(voters)/2+1, len(voters))
+		return []objection{{
+			guard:  guardMinority,
+			reason: "other members of the chosen cluster may have newer writes than " + chosen.Path,
+			advice: fmt.Sprintf("copy their kept directories to this machine, "+
+				"and name those of at least %d of its %d voters with --from", len(voters)/2+1, len(voters)),
+			unless: "those directories are lost",
+		}}
 	}
 	return nil
 }
@@ -177,10 +280,14 @@ func (f *facts) seen(chosen *Source) map[member.ID]string {
 	return places
 }
 
-// checkQuorum refuses if starting the old members would bring the cluster back with the chosen data.
+// objectToQuorum objects if starting the old members would bring the cluster back with the chosen data.
 //
 // Until a change of the members is known to be committed, that takes a majority of the voters before and after it.
-func (f *facts) checkQuorum(chosen *Source) error {
+func (f *facts) objectToQuorum(chosen *Source) []objection {
+	if slices.ContainsFunc(f.sources, func(s *Source) bool { return sameCluster(s, chosen) && s.corrupt() }) {
+		return nil
+	}
+	settled := chosen.electors == nil
 	available := map[member.ID]string{}
 	var runs, complete bool
 	for _, p := range f.peers {
@@ -194,17 +301,26 @@ func (f *facts) checkQuorum(chosen *Source) error {
 		if s.id != 0 && s.Problem == "" && !s.heldBack && sameCluster(s, chosen) {
 			available[s.id] = "the member in " + s.Path
 			complete = complete || s.covers(chosen)
+			settled = settled || s.covers(chosen) && s.electors == nil && s.self() != nil && s.self().Voter()
 		}
 	}
 	names := strings.Join(slices.Sorted(maps.Values(available)), ", ")
 	switch {
 	case !complete || f.undoes(chosen) || !majority(available, votersOf(f.membersOf(chosen))):
-	case chosen.electors == nil || majority(available, votersOf(chosen.electors)):
-		return refuse(guardQuorum, "the cluster can have a quorum again without a rebuild, and then loses nothing: start %s.\n"+
-			"To go back to an earlier state, choose it with --at, --rev or --use. If these members cannot start, add --force", names)
+	case settled || majority(available, votersOf(chosen.electors)):
+		return []objection{{
+			guard:  guardQuorum,
+			reason: "the cluster can have a quorum again without a rebuild, and then loses nothing",
+			advice: "start " + names + ". To go back to an earlier state, choose it with --at, --rev or --use",
+			unless: "these members cannot start",
+		}}
 	case runs:
-		return refuse(guardQuorum, "the last change of the members may be unfinished, and only a running member can know: "+
-			"of %s, stop those that run, and name their data directories with --from", names)
+		return []objection{{
+			guard:  guardQuorum,
+			reason: "the last change of the members may be unfinished, and only a running member can know",
+			advice: "of " + names + ", stop those that run, and name their data directories with --from",
+			unless: "you give up the writes that only they have",
+		}}
 	}
 	return nil
 }
@@ -224,7 +340,9 @@ func (f *facts) checkNewest(chosen *Source) error {
 	best, found := f.newestPeer(func(p peer) bool {
 		index, term := p.committed()
 		ahead := index > chosen.Index || chosen.Term != 0 && term > chosen.Term
-		return ahead && p.belongsTo(chosen) && p.peerInfo.MemberId != uint64(chosen.id)
+		// A running member gets ahead of its own WAL as the survey has read it.
+		itself := chosen.Running && p.peerInfo.MemberId == uint64(chosen.id)
+		return ahead && p.belongsTo(chosen) && !itself || p.replaces(chosen) && !p.peerInfo.Aside
 	})
 	if !found {
 		return nil

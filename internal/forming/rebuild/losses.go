@@ -51,7 +51,7 @@ func (f *facts) losses(chosen, state *Source) (l Losses) {
 // lostWrites describes the writes of s that the new cluster lacks, or returns "".
 func (f *facts) lostWrites(s, chosen, state *Source) string {
 	switch {
-	case s.Empty:
+	case s.Empty, !sameCluster(s, chosen) && inherited(s, f.sources):
 		return ""
 	case s.openEnded:
 		return fmt.Sprintf("any writes in the unreadable part of %v", s)

@@ -55,6 +55,9 @@ func (m *Machine) prepare() error {
 	m.Dir.Root = absolute(m.Dir.Root)
 	m.Dir.WAL = absolute(m.Dir.WAL)
 	switch within, err := filepath.Rel(m.Dir.Member(), m.Dir.WAL); {
+	case m.Dir.WAL == m.Dir.Root:
+		return fmt.Errorf("--wal-dir %s is the data directory itself, so this command cannot tell the WAL from other files: "+
+			"move the WAL and the file pair to a directory of their own, and set --wal-dir to that", m.Dir.WAL)
 	case within == "wal":
 		m.Dir.WAL = ""
 	case err == nil && filepath.IsLocal(within):

@@ -141,17 +141,22 @@ func (s *Source) describeRunning(peers []peer) {
 		s.Origin = p.peerInfo.Origin
 		s.Revision = p.peerInfo.Revision
 		s.Empty = p.peerInfo.Unused
-		s.members = nil
-		for _, m := range p.peerInfo.Members {
-			s.members = append(s.members, &member.Member{
-				ID:        member.ID(m.ID),
-				Name:      m.Name,
-				PeerURLs:  m.PeerURLs,
-				IsLearner: m.IsLearner,
-				IsReplica: m.IsReplica,
-			})
-		}
+		s.members = p.members()
 	}
+}
+
+// members returns the members in the peer info.
+func (p peer) members() (members []*member.Member) {
+	for _, m := range p.peerInfo.GetMembers() {
+		members = append(members, &member.Member{
+			ID:        member.ID(m.ID),
+			Name:      m.Name,
+			PeerURLs:  m.PeerURLs,
+			IsLearner: m.IsLearner,
+			IsReplica: m.IsReplica,
+		})
+	}
+	return members
 }
 
 // checkStopped refuses if the member of this machine runs, with its own directory or with another one.

@@ -3,7 +3,6 @@ package rebuild
 // This file reads directories and data files. It reads the WAL and the small tables, but no keys until verify.
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,15 +12,14 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/datafile"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
-	"github.com/coordd/coordd/snap"
 	"github.com/coordd/coordd/snapshot"
 	"github.com/coordd/coordd/wal"
 )
@@ -86,27 +84,16 @@ func (s *Source) readWAL(d datadir.Dir) error {
 		s.Index = s.log[n-1].GetIndex()
 		s.Term = s.log[n-1].GetTerm()
 	}
-	if !s.Running {
-		s.data = cmp.Or(pendingSnapshot(d, snap.Position(log.Start)), s.data)
+	if s.Running {
+		return nil
+	}
+	if path, err := datafile.Find(d.Data(), log.Start); err != nil {
+		// The end of the WAL is known, so another source may cover this one.
+		s.fail(err)
+	} else {
+		s.data = path
 	}
 	return nil
-}
-
-// pendingSnapshot returns the snapshot that a member has received but not installed, or "". Its WAL begins at start.
-func pendingSnapshot(d datadir.Dir, start snap.Position) string {
-	if at, err := backend.PositionOf(d.Data()); err == nil && at.Index >= start.Index {
-		return ""
-	}
-	if _, err := os.Stat(d.Snap()); err != nil {
-		return ""
-	}
-	snaps, err := snap.Open(vfs.OS(), d.Snap(), snap.Options{})
-	if err != nil {
-		return ""
-	}
-	// Without the snapshot, readTables reports the missing entries.
-	path, _ := snaps.Find(start)
-	return path
 }
 
 // readFile describes a snapshot or a data file.
@@ -154,15 +141,11 @@ func (s *Source) readTables() error {
 	}
 	s.Empty = s.Problem == "" && s.Revision <= 1 && len(s.generations) == 0 &&
 		!slices.ContainsFunc(s.log, apply.IsClientWrite) && hasIntactRows(s.data)
-	return b.ForEach(backend.BucketAlarm, func(key, _ []byte) error {
-		var alarm rpcpb.AlarmMember
-		err := alarm.UnmarshalVT(key)
-		if alarm.Alarm == rpcpb.AlarmType_CORRUPT {
-			s.corrupt = true
-			s.wrong = s.wrong || s.id != 0 && alarm.MemberID == uint64(s.id)
-		}
-		return err
-	})
+	err = s.readAlarms(b)
+	for _, e := range pending {
+		s.anticipate(e)
+	}
+	return err
 }
 
 // hasIntactRows reports whether the rows of a data file can be read. A file with damaged ones may seem to have none.

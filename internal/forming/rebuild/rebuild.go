@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 
@@ -51,6 +52,10 @@ type Plan struct {
 	// Chosen is the state with which the cluster begins, or nil. Its revision is exact after the rebuild.
 	Chosen *Source `json:"chosen,omitempty"`
 	Losses
+	// Overridden has the reasons to refuse that Options.Force overrides.
+	Overridden []string `json:"overridden,omitempty"`
+	// Alarmed is set if the new cluster keeps an alarm CORRUPT, because a client has raised it.
+	Alarmed bool `json:"alarmed,omitempty"`
 	// Kept has the directories with the old files, and KeptBefore those of earlier commands that are no sources.
 	Kept       []string `json:"kept,omitempty"`
 	KeptBefore []string `json:"kept_before,omitempty"`
@@ -96,6 +101,10 @@ func readReceipt(d datadir.Dir, own *Source) (_ *receipt, unused bool) {
 	own.cluster = 0
 	own.log = nil
 	own.members = nil
+	for _, m := range own.record.Predecessor.GetMembers() {
+		own.record.Others = append(own.record.Others, m.GetPeerURLs()...)
+	}
+	own.record.Predecessor = nil
 	return &r, true
 }
 
@@ -124,7 +133,7 @@ func Rebuild(ctx context.Context, m Machine, o Options) (*Plan, error) {
 			s.close()
 		}
 	}()
-	if err := r.begin(); err != nil || r.plan.Outcome != Planned {
+	if err := r.begin(ctx); err != nil || r.plan.Outcome != Planned {
 		return &r.plan, err
 	}
 	return &r.plan, r.run(ctx)
@@ -160,7 +169,7 @@ func (r *rebuilding) skips() bool {
 }
 
 // begin reads the member's own directory. It sets the outcome if nothing else is to be done.
-func (r *rebuilding) begin() (err error) {
+func (r *rebuilding) begin(ctx context.Context) (err error) {
 	if r.skips() {
 		return nil
 	}
@@ -190,6 +199,13 @@ func (r *rebuilding) begin() (err error) {
 		return checkStopped(r.own, nil, nil)
 	case r.skips():
 	case unused && before.Request == r.request():
+		// The result tells the operator to start the member, which is wrong if another cluster has started meanwhile.
+		if r.peers, err = r.askAll(ctx, r.sources); err != nil {
+			return err
+		}
+		if err := r.checkAlone(); err != nil {
+			return err
+		}
 		r.plan = before.Plan
 		if !resumed {
 			r.plan.Outcome = AlreadyDone
@@ -255,10 +271,13 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 func (r *rebuilding) decideVerified(ctx context.Context) (*Source, error) {
 	for {
 		chosen, err := r.decide()
-		refusal, _ := errors.AsType[*Refusal](err)
+		if chosen == nil || r.checkAlone() != nil || checkUsable(chosen) != nil {
+			return chosen, err
+		}
+		// Damage must be known before a refusal names --force, which would accept it.
+		quorum := slices.ContainsFunc(r.objections(chosen), func(o objection) bool { return o.guard == guardQuorum })
 		i := slices.IndexFunc(r.sources, func(s *Source) bool {
-			votes := refusal != nil && refusal.Guard == guardQuorum && s.id != 0
-			return (votes || s == chosen && err == nil) && !s.verified && !s.Running && s.Kind != Archive
+			return (s == chosen || quorum && s.id != 0) && !s.verified && !s.Running && s.Kind != Archive
 		})
 		if i < 0 {
 			return chosen, err
@@ -292,6 +311,13 @@ func (r *rebuilding) describe(chosen, state *Source) {
 	r.plan.Chosen = state
 	r.plan.Losses = r.losses(chosen, state)
 	r.plan.Voters = cmp.Or(r.Voters, len(votersOf(r.membersOf(state))))
+	r.plan.Alarmed = slices.Contains(slices.Collect(maps.Values(state.alarms)), 0)
+	r.plan.Overridden = nil
+	if r.force {
+		for _, o := range r.objections(chosen) {
+			r.plan.Overridden = append(r.plan.Overridden, o.reason)
+		}
+	}
 	r.plan.Others = nil
 	for _, m := range r.membersOf(state) {
 		if !overlap(m.PeerURLs, r.PeerURLs) && m.ID != r.own.id {

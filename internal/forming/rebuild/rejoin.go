@@ -49,6 +49,8 @@ type RejoinPlan struct {
 	// Member is set if the directory has a member of the cluster already.
 	Member  bool `json:"member,omitempty"`
 	Replica bool `json:"replica,omitempty"`
+	// Replaces names the member at the same address, which leaves the cluster, or is empty.
+	Replaces string `json:"replaces,omitempty"`
 	// Loss describes the writes that only the old files have.
 	Loss string   `json:"lost_writes,omitempty"`
 	Kept []string `json:"kept,omitempty"`
@@ -107,6 +109,7 @@ func (r *rejoining) begin() (err error) {
 		r.rebuilt = true
 		r.before.Replaced = receipt.Replaced
 	}
+	r.before.Replaced = earlierFiles(r.Dir, r.before.Replaced)
 	return nil
 }
 
@@ -117,7 +120,7 @@ func (r *rejoining) run(ctx context.Context) error {
 		return err
 	}
 	r.own.describeRunning(peers)
-	a, err := admit(r.own, peers, r.Force)
+	a, err := r.decide(peers)
 	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.Guard == guardNoCluster && r.rebuilt {
 		return refuse(guardNoCluster, "%s has the rebuilt member: start it, and run `coordd rejoin` on the other machines",
 			r.Dir.Root)
@@ -170,6 +173,27 @@ func (r *rejoining) run(ctx context.Context) error {
 	return err
 }
 
+// decide calls admit. If the member's data are set aside already, it compares those with the cluster, unless an earlier
+// rejoin has done that for this cluster or its predecessor.
+func (r *rejoining) decide(peers []peer) (admission, error) {
+	a, err := admit(r.own, peers, r.Force)
+	if err != nil || a.member || !r.own.Empty || r.before.Replaced == "" {
+		return a, err
+	}
+	recorded := &Source{Origin: r.before.Origin, cluster: member.ID(r.before.Cluster)}
+	if a.cluster.belongsTo(recorded) || a.cluster.peerInfo.GetPredecessor().GetOrigin() == recorded.Origin && recorded.Origin != 0 {
+		return a, nil
+	}
+	kept, err := r.readOther(datadir.Dir{Root: r.before.Replaced})
+	if err != nil {
+		return a, err
+	}
+	defer kept.close()
+	compared, err := admit(kept, []peer{a.cluster}, r.Force)
+	a.loss = compared.loss
+	return a, err
+}
+
 // describe adds the decision to the plan, and returns the record for the member's start.
 func (r *rejoining) describe(a admission) *restored.Rejoin {
 	peerInfo := a.cluster.peerInfo
@@ -190,6 +214,7 @@ func (r *rejoining) describe(a admission) *restored.Rejoin {
 	for _, m := range peerInfo.Members {
 		if overlap(m.PeerURLs, r.PeerURLs) {
 			r.plan.Replica = r.plan.Replica || m.IsReplica
+			r.plan.Replaces = m.Name
 		} else {
 			record.PeerURLs = append(record.PeerURLs, m.PeerURLs...)
 		}

@@ -48,8 +48,9 @@ type Source struct {
 	openEnded bool
 	// noWAL is set for a directory with a data file whose WAL is missing.
 	noWAL bool
-	// corrupt is set while the alarm CORRUPT is active, and wrong if it names the member of this directory.
-	corrupt, wrong bool
+	// alarms has the members for which the alarm CORRUPT is active, where 0 stands for an unknown one. Each value is
+	// the field Until of apply.Alarm, which is 0 if a client has raised the alarm.
+	alarms map[member.ID]uint64
 	// heldBack is set for a member that would not vote.
 	heldBack    bool
 	id, cluster member.ID
@@ -92,6 +93,21 @@ func (s *Source) close() {
 // fail records the first problem of a source, without the advice that follows it in errors for running members.
 func (s *Source) fail(err error) {
 	s.Problem = cmp.Or(s.Problem, errtext.WithoutAdvice(err))
+}
+
+// corrupt reports whether the source has the alarm CORRUPT.
+func (s *Source) corrupt() bool { return len(s.alarms) > 0 }
+
+// accuses reports whether the alarm CORRUPT in s names the member of a directory, which may be s itself.
+// The alarm in an earlier state does not count, because the member may have been repaired since.
+func (s *Source) accuses(other *Source) bool {
+	_, named := s.alarms[other.id]
+	return named && other.id != 0 && sameCluster(s, other) && s.Index >= other.Index
+}
+
+// succeeds reports whether the cluster of a directory has begun with data of the cluster of another source.
+func (s *Source) succeeds(other *Source) bool {
+	return other.Origin != 0 && s.record.Predecessor.GetOrigin() == other.Origin
 }
 
 // self returns the member to which a directory belongs, or nil.

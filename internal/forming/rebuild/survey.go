@@ -25,7 +25,7 @@ func (r *rebuilding) listSources(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if _, missing := os.Stat(r.replaced); missing == nil {
+	if r.replaced = earlierFiles(r.Dir, r.replaced); r.replaced != "" {
 		if r.own, err = r.addPath(datadir.Dir{Root: r.replaced}); err != nil {
 			return err
 		}
@@ -58,7 +58,6 @@ func (r *rebuilding) listSources(ctx context.Context) (err error) {
 // addPath adds a directory or a file, unless it is a source already.
 func (r *rebuilding) addPath(d datadir.Dir) (*Source, error) {
 	d.Root = absolute(d.Root)
-	d.FS = r.Dir.FS
 	info, err := os.Stat(d.Root)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read a source: %w", err)
@@ -73,12 +72,7 @@ func (r *rebuilding) addPath(d datadir.Dir) (*Source, error) {
 		r.sources = append(r.sources, s)
 		return s, nil
 	}
-	// The separate WAL of this member's kept files has the same dated name.
-	keptWAL := filepath.Join(r.Dir.WALDir(), filepath.Base(d.Root))
-	if d.WAL == "" && filepath.Dir(d.Root) == r.Dir.Root && exists(keptWAL) {
-		d.WAL = keptWAL
-	}
-	s, err := readDirectory(d.Source())
+	s, err := r.readOther(d)
 	if err != nil {
 		return nil, err
 	}
@@ -87,6 +81,17 @@ func (r *rebuilding) addPath(d datadir.Dir) (*Source, error) {
 		return nil, fmt.Errorf("%s has no files of a member: correct the path, or mount its volume", d.Root)
 	}
 	return s, nil
+}
+
+// readOther reads a directory that is not the member's present one.
+func (m *Machine) readOther(d datadir.Dir) (*Source, error) {
+	d.FS = m.Dir.FS
+	// The separate WAL of this member's kept files has the same dated name.
+	keptWAL := filepath.Join(m.Dir.WALDir(), filepath.Base(d.Root))
+	if d.WAL == "" && filepath.Dir(d.Root) == m.Dir.Root && exists(keptWAL) {
+		d.WAL = keptWAL
+	}
+	return readDirectory(d.Source())
 }
 
 // snapshotName matches the end of the name of a scheduled snapshot, and captures its time.

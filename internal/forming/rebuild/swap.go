@@ -100,6 +100,29 @@ func listKept(d datadir.Dir) (paths []string) {
 	return paths
 }
 
+// checkLinks returns an error if a directory in which the swap creates or deletes files has a symbolic link, or is one.
+// The member's user can create links there, and root would follow them.
+func (s *swap) checkLinks() error {
+	check := func(path string, e fs.DirEntry, err error) error {
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			return nil
+		case err == nil && e.Type()&fs.ModeSymlink != 0:
+			return fmt.Errorf("%s is a symbolic link, through which this command would change other files: "+
+				"remove the link, and repeat the command", path)
+		}
+		return err
+	}
+	err := filepath.WalkDir(s.staged.Root, check)
+	if err != nil || s.WAL == "" {
+		return err
+	}
+	return errors.Join(
+		filepath.WalkDir(filepath.Join(s.WAL, stagingName), check),
+		filepath.WalkDir(filepath.Join(s.WAL, s.Kept), check),
+	)
+}
+
 // lock keeps other commands out of the staged directory.
 func (s *swap) lock() (io.Closer, error) {
 	lock, err := s.dir.FS.Lock(filepath.Join(s.staged.Root, lockName))
@@ -111,6 +134,9 @@ func (s *swap) lock() (io.Closer, error) {
 
 // run calls build for the new files, and puts them in the place of the old ones.
 func (s *swap) run(build func(staged datadir.Dir) error) error {
+	if err := s.checkLinks(); err != nil {
+		return err
+	}
 	owner := ownerOf(s.dir)
 	if err := owner.makeDir(s.dir.FS, s.staged.Root); err != nil {
 		return fmt.Errorf("cannot write to data directory %s: %w", s.dir.Root, err)
@@ -207,6 +233,10 @@ func resume(d datadir.Dir, dryRun bool) (bool, error) {
 	case dryRun:
 		return false, fmt.Errorf("a command was interrupted while it moved the files in %s: repeat it without --dry-run", d.Root)
 	}
+	s.journal = j
+	if err := s.checkLinks(); err != nil {
+		return false, err
+	}
 	lock, err := s.lock()
 	if err != nil {
 		return false, err
@@ -215,7 +245,6 @@ func resume(d datadir.Dir, dryRun bool) (bool, error) {
 	if !exists(path) {
 		return false, refuse(guardRunning, "another process has changed %s meanwhile: repeat the command", d.Root)
 	}
-	s.journal = j
 	return true, s.finish(walKept)
 }
 

@@ -36,10 +36,17 @@ func JoinedVoters(peerInfo *peerpb.InfoResponse) uint32 {
 	return n
 }
 
-// Awaits reports whether the cluster in a peer info has an unfinished rebuild, and its predecessor had a voter with
-// these peer URLs. Such a cluster admits that voter even without --join. An operator could add only one member at a
-// time, and would have to start it before the next.
+// Awaits reports whether the cluster in a peer info has an unfinished rebuild, and its predecessor had a voter with these
+// peer URLs. Such a cluster admits that voter even without --join. An operator could add only one member at a time,
+// and would have to start it before the next.
+//
+// An address is not awaited while a member that has started has it, so nobody takes the place of that member.
 func Awaits(peerInfo *peerpb.InfoResponse, urls []string) bool {
+	for _, m := range peerInfo.Members {
+		if m.Name != "" && slices.ContainsFunc(m.PeerURLs, func(url string) bool { return slices.Contains(urls, url) }) {
+			return false
+		}
+	}
 	rebuild := peerInfo.GetPredecessor().GetRebuild()
 	return JoinedVoters(peerInfo) < rebuild.GetExpectedVoters() &&
 		slices.ContainsFunc(rebuild.Voters, func(v *coorddpb.FormerVoter) bool { return slices.Equal(v.GetPeerUrls(), urls) })

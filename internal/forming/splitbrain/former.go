@@ -36,13 +36,15 @@ func identityOf(c *peerInfo) Identity {
 type Former struct {
 	Identity
 	QuarantineReason string // why the member is quarantined, or ""
-	spans            []span
+	// Predecessor is the cluster whose place that of the member has taken, or nil.
+	Predecessor *peerpb.Predecessor
+	spans       []span
 }
 
 // Recall reads the record in a member's directory. The error for a damaged record wraps a statefile.Damage.
 func Recall(files vfs.FS, dir string) (Former, error) {
 	r, err := load(files, dir)
-	f := Former{Identity: r.Self, spans: r.Spans}
+	f := Former{Identity: r.Self, Predecessor: r.Predecessor, spans: r.Spans}
 	if r.quarantined() {
 		f.QuarantineReason = "it stands aside: " + r.Reason
 	}

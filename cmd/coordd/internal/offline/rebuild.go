@@ -73,7 +73,7 @@ func NewRebuild(s *Settings) *cobra.Command {
 	f.StringVar(&o.options.Use, "use", "", "take this source, even if others are newer: archive, snapshot, or a path")
 	f.StringVar(&o.options.On, "on", "", "name of the only member that acts, so that all machines can run the same command")
 	f.IntVar(&o.options.Voters, "voters", 0, "number of voters with which the rebuild is finished (default as before)")
-	f.BoolVar(&o.options.Force, "force", false, "override a refusal that names this flag")
+	f.BoolVar(&o.options.Force, "force", false, "override all reasons of a refusal that names this flag; run without it first")
 	f.StringVar(&o.url, "backup-url", "", "URL or directory of the archive (default that in the member's settings)")
 	f.StringVar(&o.digits, "revision-digits", "", "16 if clients have seen revisions of 16 digits that no source shows; "+
 		"14 for data of etcd whose clients round larger numbers")
@@ -118,6 +118,7 @@ func (o *rebuildFlags) resolve(cmd *cobra.Command, c *embed.Config) (err error) 
 		access := archive.Access{
 			URL:          spelling.Home(url),
 			IdentityFile: spelling.Home(cmp.Or(o.archive.identity, c.Archive.IdentityFile)),
+			Command:      true,
 		}
 		if r.Archive, err = access.Open(remote.Driver{}); err != nil {
 			return exit.With(exit.Arguments, err)
@@ -167,8 +168,8 @@ func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error
 // rebuildView prints a plan before the question, and what is new afterwards.
 type rebuildView struct {
 	flags *rebuildFlags
-	// shown has the losses of the printed plan, or is nil.
-	shown *rebuild.Losses
+	// shown is a copy of the printed plan, or nil.
+	shown *rebuild.Plan
 }
 
 func (v *rebuildView) of(p *rebuild.Plan, err error) output.View {
@@ -244,12 +245,15 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 	}
 	w.Line("Plan:")
 	w.Line("  Take %v, %s.", p.Chosen, why)
+	if p.Chosen.Kind == rebuild.Archive {
+		w.Line("  The archive is not verified yet. The rebuild does that, and changes nothing if it finds damage.")
+	}
 	w.Line("  Make %s at %s the only member of a new cluster.", p.Name, strings.Join(p.PeerURLs, ","))
 	if len(p.Kept) > 0 {
 		w.Line("  Keep the old files in %s.", strings.Join(p.Kept, " and "))
 	}
 	w.Line("")
-	v.losses(w, p.Losses)
+	v.warnings(w, p)
 	w.Line("Writes that no source shows may be lost, too. If a lost write has revoked credentials, they are valid again.")
 	w.Line("If it has granted a lock, that lock can get a second holder.")
 	w.Line("Stop lock holders that do not use fencing tokens before you start the member.")
@@ -259,10 +263,10 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 	}
 }
 
-// losses prints the kinds of losses that differ from those printed before.
-func (v *rebuildView) losses(w *output.Lines, l rebuild.Losses) {
-	before := cmp.Or(v.shown, new(rebuild.Losses))
-	v.shown = &l
+// warnings prints the lists of losses and overridden refusals that differ from those printed before.
+func (v *rebuildView) warnings(w *output.Lines, p *rebuild.Plan) {
+	before := cmp.Or(v.shown, new(rebuild.Plan))
+	v.shown = new(*p)
 	list := func(title string, items, shown []string) {
 		if len(items) == 0 || slices.Equal(items, shown) {
 			return
@@ -272,13 +276,14 @@ func (v *rebuildView) losses(w *output.Lines, l rebuild.Losses) {
 			w.Line("  %s", keytext.Printable(item))
 		}
 	}
-	list("The new cluster LACKS:", l.Writes, before.Writes)
-	list("Revoked credentials are valid again. Repeat `coordd credentials NAME --revoke` for:", l.Revocations, before.Revocations)
-	list("The data of these members were not seen, and may be newer:", l.Unseen, before.Unseen)
+	list("--force overrides these reasons to refuse:", p.Overridden, before.Overridden)
+	list("The new cluster LACKS:", p.Writes, before.Writes)
+	list("Revoked credentials are valid again. Repeat `coordd credentials NAME --revoke` for:", p.Revocations, before.Revocations)
+	list("The data of these members were not seen, and may be newer:", p.Unseen, before.Unseen)
 }
 
 func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
-	v.losses(w, p.Losses)
+	v.warnings(w, p)
 	if p.Outcome == rebuild.AlreadyDone {
 		w.Line("Nothing was changed, because an earlier run has finished.")
 	}
@@ -287,6 +292,9 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 		w.Line("The old files are in %s. You need them only to undo this.", strings.Join(p.Kept, " and "))
 	}
 	w.Line("Next: start this member with its usual settings (with the packages: systemctl start coordd).")
+	if p.Alarmed {
+		w.Line("It refuses requests, because a client has raised the alarm CORRUPT. Run `coordd alarm disarm` after its start.")
+	}
 	if len(p.Others) > 0 || p.Voters > 1 {
 		w.Line("Then, on each other machine or its replacement: stop the member, run `coordd rejoin`, and start the member.")
 	}

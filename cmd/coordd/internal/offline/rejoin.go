@@ -128,6 +128,9 @@ func printRejoinPlan(w *output.Lines, p *rebuild.RejoinPlan) {
 	if p.Source != "" {
 		w.Line("  That cluster was rebuilt from %s.", p.Source)
 	}
+	if p.Replaces != "" {
+		w.Line("  Take the place of its member %q, which has the same address.", p.Replaces)
+	}
 	if len(p.Kept) > 0 {
 		w.Line("  Keep the old files in %s.", strings.Join(p.Kept, " and "))
 	}

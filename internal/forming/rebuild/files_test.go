@@ -1,0 +1,100 @@
+//go:build unix
+
+package rebuild
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// stoppedMember returns the directory of a member with one write, and its description.
+func stoppedMember(t *testing.T) (datadir.Dir, *Source) {
+	d := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
+	putEmbedded(t, d)
+	s := must.Get(readDirectory(d))(t)
+	s.close()
+	return d, s
+}
+
+// rebuiltFrom returns the peer info of a serving cluster that has begun with the entries of s up to an index.
+func rebuiltFrom(s *Source, index uint64) *peerpb.InfoResponse {
+	return &peerpb.InfoResponse{ClusterId: index, Origin: index, Leader: 1, Predecessor: &peerpb.Predecessor{
+		Origin:  s.Origin,
+		Rebuild: &coorddpb.Rebuild{Index: index, Term: s.Term},
+	}}
+}
+
+func TestLinksInStagingAreNotFollowed(t *testing.T) {
+	other, _ := stoppedMember(t)
+	before := filesBelow(t, other.Root)
+	for link, target := range map[string]string{"member.new": "", "member.new/LOCK": "created"} {
+		d, _ := stoppedMember(t)
+		path := filepath.Join(d.Root, link)
+		must.OK(t, os.MkdirAll(filepath.Dir(path), 0o700), os.Symlink(filepath.Join(other.Root, target), path))
+		_, err := Rebuild(t.Context(), machineAt(d, nil), Options{Force: true})
+		if after := filesBelow(t, other.Root); err == nil || !slices.Equal(before, after) {
+			t.Errorf("%s: got %v, and the other directory has %q", link, err, after)
+		}
+	}
+}
+
+// The first rebuilt cluster is lost before this member has joined it, and the second one has older data.
+func TestSecondRejoinComparesTheKeptFiles(t *testing.T) {
+	d, s := stoppedMember(t)
+	first := rebuiltFrom(s, s.Index)
+	must.Get(Rejoin(t.Context(), machineAt(d, first), RejoinOptions{}))(t)
+
+	// A container may mount the volume at another path.
+	moved := datadir.Dir{Root: filepath.Join(t.TempDir(), "moved")}
+	must.OK(t, os.Rename(d.Root, moved.Root))
+	if _, err := Rejoin(t.Context(), machineAt(moved, rebuiltFrom(s, 2)), RejoinOptions{}); guardOf(err) != guardLostWrites {
+		t.Errorf("with older data: got %v", err)
+	}
+	next := rebuiltFrom(&Source{Origin: first.Origin}, 100)
+	must.Get(Rejoin(t.Context(), machineAt(moved, next), RejoinOptions{}))(t)
+}
+
+func TestFilesOfAnInterruptedRecoverCount(t *testing.T) {
+	d, s := stoppedMember(t)
+	must.OK(t, os.Rename(d.Member(), d.Old()), os.Mkdir(filepath.Join(d.Root, stagingName), 0o700))
+	m := machineAt(d, rebuiltFrom(s, 2))
+	m.PeerURLs = s.self().PeerURLs
+	if _, err := Rejoin(t.Context(), m, RejoinOptions{DryRun: true}); guardOf(err) != guardLostWrites {
+		t.Errorf("rejoin: got %v", err)
+	}
+	m.Addresses = nil
+	must.Get(Rebuild(t.Context(), m, Options{Force: true}))(t)
+	if putEmbedded(t, d) != 2 {
+		t.Error("the rebuilt member lacks the key")
+	}
+}
+
+// Two machines have rebuilt at once, and the other one has started its member.
+func TestRepeatedRebuildSeesAnotherCluster(t *testing.T) {
+	d, s := stoppedMember(t)
+	must.Get(Rebuild(t.Context(), machineAt(d, nil), Options{Force: true}))(t)
+	m := machineAt(d, rebuiltFrom(s, s.Index))
+	if plan, err := Rebuild(t.Context(), m, Options{}); guardOf(err) != guardRebuilt || plan.Outcome != Planned {
+		t.Errorf("got %v, %v", plan.Outcome, err)
+	}
+	must.Get(Rejoin(t.Context(), m, RejoinOptions{}))(t)
+}
+
+func TestWALInTheDataDirectory(t *testing.T) {
+	root := t.TempDir()
+	d := datadir.Dir{Root: root, WAL: root}
+	putEmbedded(t, d)
+	_, err := Rebuild(t.Context(), machineAt(d, nil), Options{Force: true})
+	if err == nil || !strings.Contains(err.Error(), "--wal-dir") || putEmbedded(t, d) != 2 {
+		t.Errorf("got %v", err)
+	}
+}
