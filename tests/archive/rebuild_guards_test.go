@@ -1,6 +1,8 @@
 package archive
 
 import (
+	"bytes"
+	"compress/gzip"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -62,7 +64,7 @@ func TestRebuildWithAlarmCorrupt(t *testing.T) {
 	onlyInWAL(t, right, func() {
 		wrong.Stop()
 		maintenance := etcdserverpb.NewMaintenanceClient(c.Etcd(t, 0).ActiveConnection())
-		cluster.Eventually(t, patience, func() error {
+		cluster.Eventually(t, waitTimeout, func() error {
 			_, err := maintenance.Alarm(limited(t), &etcdserverpb.AlarmRequest{
 				Action: etcdserverpb.AlarmRequest_ACTIVATE, Alarm: etcdserverpb.AlarmType_CORRUPT, MemberID: id,
 			})
@@ -80,6 +82,28 @@ func TestRebuildWithAlarmCorrupt(t *testing.T) {
 	put(t, c.Native(t, 0), "k", "after")
 	rejoinAll(t, c.Members[1:]...)
 	wantEverywhere(t, c, "after")
+}
+
+func TestRebuildFromCompressedSnapshotOfOtherMachines(t *testing.T) {
+	t.Parallel()
+	source := cluster.New(t, 1)
+	file := snapshotOf(t, source, "saved")
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	must.Get(w.Write(must.Get(os.ReadFile(file))(t)))(t)
+	must.OK(t, w.Close(), os.WriteFile(file, packed.Bytes(), 0o600))
+	refused(t, "Take the snapshot "+file, rebuildOn(source.Members[0], "--use", file, "--dry-run")...)
+	source.Kill()
+
+	m := joined(t).Members[0]
+	run(t, nil, withSettings(m, "snapshot", "restore", file)...)
+	refused(t, "wait for their first start", rebuildOn(m)...)
+	_, next, _ := strings.Cut(run(t, nil, rebuildOn(m, "--use", file)...), "Next:")
+	if !strings.Contains(next, "--endpoints") || strings.Contains(next, source.Members[0].PeerURL) {
+		t.Errorf("the next steps are:%s", next)
+	}
+	m.Restart(t)
+	wantEverywhere(t, &cluster.Cluster{Members: []*cluster.Member{m}}, "saved")
 }
 
 // Neither rebuild needs --force or a choice, although the newest snapshot is one of the first cluster.

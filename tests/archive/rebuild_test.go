@@ -296,6 +296,7 @@ func TestRebuildSecureClusterFromSnapshot(t *testing.T) {
 			first.Stop()
 			refused(t, "does not answer", "rebuild", "--dry-run", "--data-dir", first.Dir)
 			refused(t, "can have a quorum", rebuildOn(first, "--from", file)...)
+			prints(t, "still run", rebuildOn(first, "--use", file, "--dry-run")...)
 			second.Stop()
 			prints(t, "LACKS", rebuildOn(first, "--use", file)...)
 			first.Restart(t)

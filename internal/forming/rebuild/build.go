@@ -120,8 +120,7 @@ func (r *rebuilding) writeData(ctx context.Context, chosen *Source, path string)
 		err = r.applyEntries(ctx, chosen.after(chosen.applied), path)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot rebuild from %v: %w.\nNothing was changed. If you cannot fix the cause, "+
-			"choose another source with --use, or an earlier state of an archive with --at", chosen, err)
+		return nil, fmt.Errorf("cannot rebuild from %v: %w", chosen, err)
 	}
 	state := &Source{
 		Kind: chosen.Kind,
@@ -241,7 +240,7 @@ func (r *rebuilding) report(chosen, state *Source) *coorddpb.Rebuild {
 			report.GivenUp = append(report.GivenUp, s.Origin)
 		}
 	}
-	for _, m := range votersOf(state.members) {
+	for _, m := range votersOf(r.formerMembers(state)) {
 		report.Voters = append(report.Voters, &coorddpb.FormerVoter{Name: m.Name, PeerUrls: m.PeerURLs})
 	}
 	return report

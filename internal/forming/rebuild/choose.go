@@ -69,6 +69,9 @@ func inherited(s *Source, all []*Source) bool {
 // waysAround returns the next steps for a source with a problem.
 func waysAround(s *Source, newest []*Source) string {
 	text := "Fix that, and repeat the command."
+	if s.Kind == Archive {
+		text = "Fix that, or choose a state of the archive with --position or --at, and repeat the command."
+	}
 	if s.Kind == Directory {
 		text = "If another machine has intact data, run the command there, or name a copy of them with --from."
 	}

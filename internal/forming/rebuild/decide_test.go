@@ -217,7 +217,7 @@ func TestLosses(t *testing.T) {
 	own, old := dir(1, "111"), backup(Snapshot, "1")
 	own.generations = map[string]string{"same": "a", "revoked": "b"}
 	old.generations = map[string]string{"same": "a", "revoked": "a", "deleted": "a", "password": ""}
-	got := (&facts{sources: []*Source{own, old}}).losses(old, old)
+	got := (&facts{sources: []*Source{own, old}}).losses(old, old, nil)
 	if !slices.Equal(got.Writes, []string{"the last 2 of the writes in the directory m1"}) ||
 		!slices.Equal(got.Revocations, []string{"deleted", "revoked"}) || len(got.Unseen) != 2 {
 		t.Errorf("got %+v", got)

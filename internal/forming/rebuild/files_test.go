@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
@@ -87,6 +88,17 @@ func TestRepeatedRebuildSeesAnotherCluster(t *testing.T) {
 		t.Errorf("got %v, %v", plan.Outcome, err)
 	}
 	must.Get(Rejoin(t.Context(), m, RejoinOptions{}))(t)
+}
+
+func TestCopyDoesNotLookNewer(t *testing.T) {
+	d, s := stoppedMember(t)
+	copied := time.Now().Add(time.Hour)
+	must.OK(t, os.Chtimes(d.Data(), copied, copied))
+	got := must.Get(readDirectory(d))(t)
+	defer got.close()
+	if !got.Time.Equal(s.Time) {
+		t.Errorf("the time has changed from %v to %v", s.Time, got.Time)
+	}
 }
 
 func TestWALInTheDataDirectory(t *testing.T) {

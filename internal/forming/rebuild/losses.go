@@ -19,8 +19,9 @@ type Losses struct {
 	Unseen []string `json:"unseen_members,omitempty"`
 }
 
-// losses compares the sources with state, which is the chosen source or what was built from it.
-func (f *facts) losses(chosen, state *Source) (l Losses) {
+// losses compares the sources with state, which is the chosen source or what was built from it. here has the peer
+// URLs of this machine, whose data are a source if it has any.
+func (f *facts) losses(chosen, state *Source, here []string) (l Losses) {
 	for _, s := range f.sources {
 		text := f.lostWrites(s, chosen, state)
 		if text == "" {
@@ -38,7 +39,7 @@ func (f *facts) losses(chosen, state *Source) (l Losses) {
 	seen := f.seen(chosen)
 	for _, m := range f.membersOf(state) {
 		switch {
-		case seen[m.ID] != "" || m.ID == chosen.id:
+		case seen[m.ID] != "" || m.ID == chosen.id || overlap(m.PeerURLs, here):
 		case m.IsReplica:
 			l.Unseen = append(l.Unseen, "read replica "+labelOf(m))
 		case m.Voter() || m.Started():
@@ -53,6 +54,8 @@ func (f *facts) lostWrites(s, chosen, state *Source) string {
 	switch {
 	case s.Empty, !sameCluster(s, chosen) && inherited(s, f.sources):
 		return ""
+	case s.openEnded && s.Kind == Archive:
+		return fmt.Sprintf("any writes that only %v has", s)
 	case s.openEnded:
 		return fmt.Sprintf("any writes in the unreadable part of %v", s)
 	case s != chosen && !sameCluster(s, chosen):

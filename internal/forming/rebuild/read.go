@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/datafile"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -63,6 +65,10 @@ func readDirectory(d datadir.Dir) (*Source, error) {
 
 // readWAL reads the entries, and finds the data file to which they belong.
 func (s *Source) readWAL(d datadir.Dir) error {
+	if seed, _ := restored.ReadSeed(d.FS, d.Member()); s.noWAL && seed.Name != "" {
+		s.noWAL = false
+		return errors.New("it has restored data that wait for their first start with --join")
+	}
 	if s.noWAL {
 		return fmt.Errorf("there is no WAL of coordd in %s (name it with --wal-dir or --from-wal-dir, "+
 			"or read a directory of etcd with coordd import)", d.WALDir())
@@ -80,6 +86,12 @@ func (s *Source) readWAL(d datadir.Dir) error {
 	s.committed = log.HardState.GetCommit()
 	s.Index = log.Start.Index
 	s.Term = log.Start.Term
+	// The time of a file may be that of a copy.
+	for _, e := range s.log {
+		if unixMs, ok := apply.StampOf(e); ok {
+			s.Time = time.UnixMilli(unixMs)
+		}
+	}
 	if n := len(s.log); n > 0 {
 		s.Index = s.log[n-1].GetIndex()
 		s.Term = s.log[n-1].GetTerm()
@@ -96,9 +108,12 @@ func (s *Source) readWAL(d datadir.Dir) error {
 	return nil
 }
 
-// readFile describes a snapshot or a data file.
-func readFile(path string) *Source {
-	s := &Source{Kind: Snapshot, Path: path, data: path}
+// readFile describes a snapshot or a data file. plain is the path of its unpacked form.
+func readFile(path, plain string) *Source {
+	s := &Source{Kind: Snapshot, Path: path, data: plain}
+	if info, err := os.Stat(path); err == nil {
+		s.Time = info.ModTime()
+	}
 	if err := s.readTables(); err != nil {
 		s.fail(err)
 		s.openEnded = true
@@ -108,9 +123,6 @@ func readFile(path string) *Source {
 
 // readTables adds what the data file shows.
 func (s *Source) readTables() error {
-	if info, err := os.Stat(s.data); err == nil {
-		s.Time = info.ModTime()
-	}
 	b, err := backend.Open(s.data, backend.Options{ReadOnly: true, TablesOnly: true})
 	if err != nil {
 		return err

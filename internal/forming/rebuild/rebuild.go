@@ -38,6 +38,8 @@ type Options struct {
 	Confirm func(*Plan) error
 	// Retrying, if it is set, makes a replay outlast faults of the archive, and is called with each.
 	Retrying func(error)
+	// Unpack, if it is set, returns the path of the snapshot in a file that may be compressed.
+	Unpack func(path string) (string, error)
 }
 
 // Plan describes a rebuild, before or after it has happened.
@@ -52,6 +54,10 @@ type Plan struct {
 	// Chosen is the state with which the cluster begins, or nil. Its revision is exact after the rebuild.
 	Chosen *Source `json:"chosen,omitempty"`
 	Losses
+	// Preview is set for a dry run with an earlier state that is refused because the cluster still serves.
+	Preview bool `json:"preview,omitempty"`
+	// Running names the other members of the old cluster that still run.
+	Running []string `json:"running_members,omitempty"`
 	// Overridden has the reasons to refuse that Options.Force overrides.
 	Overridden []string `json:"overridden,omitempty"`
 	// Alarmed is set if the new cluster keeps an alarm CORRUPT, because a client has raised it.
@@ -246,6 +252,8 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 	chosen, err := r.decideVerified(ctx)
 	if chosen != nil {
 		r.describe(chosen, r.expectedState(chosen))
+		refusal, refused := errors.AsType[*Refusal](err)
+		r.plan.Preview = r.DryRun && refused && refusal.Guard == guardServes && r.earlier(chosen) && chosen.Problem == ""
 	}
 	if err != nil {
 		return err
@@ -306,12 +314,37 @@ func (r *rebuilding) expectedState(chosen *Source) *Source {
 	return &state
 }
 
+// formerMembers returns the members that are to rejoin. A backup may come from a cluster on other machines, which
+// must stay where they are.
+func (r *rebuilding) formerMembers(state *Source) []*member.Member {
+	known := slices.Clone(r.PeerURLs)
+	for _, to := range r.Addresses {
+		known = append(known, to.URL)
+	}
+	members := r.membersOf(state)
+	here := slices.ContainsFunc(members, func(m *member.Member) bool { return overlap(m.PeerURLs, known) })
+	if here || state.Kind == Directory {
+		return members
+	}
+	if r.own.id == 0 {
+		// Restored data that have never started still list the members of their backup.
+		return nil
+	}
+	return r.own.members
+}
+
 // describe adds the chosen state to the plan.
 func (r *rebuilding) describe(chosen, state *Source) {
 	r.plan.Chosen = state
-	r.plan.Losses = r.losses(chosen, state)
-	r.plan.Voters = cmp.Or(r.Voters, len(votersOf(r.membersOf(state))))
+	r.plan.Losses = r.losses(chosen, state, r.PeerURLs)
+	r.plan.Voters = cmp.Or(r.Voters, len(votersOf(r.formerMembers(state))), len(votersOf(r.membersOf(state))))
 	r.plan.Alarmed = slices.Contains(slices.Collect(maps.Values(state.alarms)), 0)
+	r.plan.Running = nil
+	for _, p := range r.peers {
+		if index, _ := p.committed(); p.belongsTo(chosen) && !slices.Contains(r.PeerURLs, p.url) {
+			r.plan.Running = append(r.plan.Running, fmt.Sprintf("%v, at entry %d", p, index))
+		}
+	}
 	r.plan.Overridden = nil
 	if r.force {
 		for _, o := range r.objections(chosen) {
@@ -319,7 +352,7 @@ func (r *rebuilding) describe(chosen, state *Source) {
 		}
 	}
 	r.plan.Others = nil
-	for _, m := range r.membersOf(state) {
+	for _, m := range r.formerMembers(state) {
 		if !overlap(m.PeerURLs, r.PeerURLs) && m.ID != r.own.id {
 			r.plan.Others = append(r.plan.Others, labelOf(m))
 		}

@@ -68,7 +68,13 @@ func (r *rebuilding) addPath(d datadir.Dir) (*Source, error) {
 		}
 	}
 	if !info.IsDir() {
-		s := readFile(d.Root)
+		plain := d.Root
+		if r.Unpack != nil {
+			if plain, err = r.Unpack(d.Root); err != nil {
+				return nil, err
+			}
+		}
+		s := readFile(d.Root, plain)
 		r.sources = append(r.sources, s)
 		return s, nil
 	}

@@ -145,6 +145,19 @@ func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error
 	o.options.Retrying = func(err error) {
 		warnings.Do(func() { terminal.Note(cmd, "Warning: %v. Trying again.", err) })
 	}
+	var removals []func()
+	defer func() {
+		for _, remove := range removals {
+			remove()
+		}
+	}()
+	o.options.Unpack = func(path string) (string, error) {
+		plain, remove, err := unpackSnapshot(cmd, path)
+		if err == nil {
+			removals = append(removals, remove)
+		}
+		return plain, err
+	}
 	view := rebuildView{flags: o}
 	o.options.Confirm = func(p *rebuild.Plan) error {
 		pause()
@@ -186,8 +199,8 @@ func (v *rebuildView) of(p *rebuild.Plan, err error) output.View {
 			case p.Outcome != rebuild.Planned:
 				v.result(w, p)
 			case v.shown == nil && len(p.Sources) > 0:
-				v.sources(w, p)
-				if err == nil {
+				v.sources(w, p, err)
+				if err == nil || p.Preview {
 					v.plan(w, p)
 				}
 			}
@@ -195,11 +208,11 @@ func (v *rebuildView) of(p *rebuild.Plan, err error) output.View {
 	}
 }
 
-func (v *rebuildView) sources(w *output.Lines, p *rebuild.Plan) {
+func (v *rebuildView) sources(w *output.Lines, p *rebuild.Plan, refusal error) {
 	w.Line("Sources on %s:", p.Name)
 	for _, s := range p.Sources {
 		w.Line("  %-9s  %s", s.Kind, s.Path)
-		w.Line("             %s", describeSource(s))
+		w.Line("             %s", describeSource(s, refusal))
 	}
 	if v.flags.options.Archive == nil {
 		w.Line("  No archive is known. If the cluster has one, it may be newer: add --backup-url.")
@@ -210,8 +223,8 @@ func (v *rebuildView) sources(w *output.Lines, p *rebuild.Plan) {
 	w.Line("")
 }
 
-// describeSource returns what is known of a source.
-func describeSource(s *rebuild.Source) string {
+// describeSource returns what is known of a source. It does not repeat the text of a refusal, which may be nil.
+func describeSource(s *rebuild.Source, refusal error) string {
 	if s.Empty {
 		return "no data"
 	}
@@ -227,7 +240,11 @@ func describeSource(s *rebuild.Source) string {
 	add(s.Revision > 1, "revision %d or later", s.Revision)
 	add(!s.Time.IsZero(), "changed %s", s.Time.Local().Format(spelling.TimeLayout))
 	add(s.Running, "in use and not verified")
-	add(s.Problem != "", "PROBLEM: %s", s.Problem)
+	problem := s.Problem
+	if refusal != nil && strings.Contains(refusal.Error(), problem) {
+		problem = "see the error"
+	}
+	add(s.Problem != "", "PROBLEM: %s", problem)
 	return strings.Join(parts, ", ")
 }
 
@@ -257,6 +274,9 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 	w.Line("Writes that no source shows may be lost, too. If a lost write has revoked credentials, they are valid again.")
 	w.Line("If it has granted a lock, that lock can get a second holder.")
 	w.Line("Stop lock holders that do not use fencing tokens before you start the member.")
+	if p.Preview {
+		w.Line("To bring back only some keys, and keep all later writes, see `coordd revert --help` instead.")
+	}
 	if v.flags.dryRun {
 		w.Line("\nNothing was changed. To go on, stop all members, and repeat the command here without --dry-run "+
 			"(in a script: --yes --on %s).", p.Name)
@@ -277,6 +297,7 @@ func (v *rebuildView) warnings(w *output.Lines, p *rebuild.Plan) {
 		}
 	}
 	list("--force overrides these reasons to refuse:", p.Overridden, before.Overridden)
+	list("These members still run. Stop them before you start the new one:", p.Running, before.Running)
 	list("The new cluster LACKS:", p.Writes, before.Writes)
 	list("Revoked credentials are valid again. Repeat `coordd credentials NAME --revoke` for:", p.Revocations, before.Revocations)
 	list("The data of these members were not seen, and may be newer:", p.Unseen, before.Unseen)
@@ -289,7 +310,7 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 	}
 	w.Line("\nRebuilt %s from %v, with the keys of revision %d.", p.DataDir, p.Chosen, p.Chosen.Revision)
 	if len(p.Kept) > 0 {
-		w.Line("The old files are in %s. You need them only to undo this.", strings.Join(p.Kept, " and "))
+		w.Line("The old files are in %s. Keep them to undo this, or to copy keys back.", strings.Join(p.Kept, " and "))
 	}
 	w.Line("Next: start this member with its usual settings (with the packages: systemctl start coordd).")
 	if p.Alarmed {
@@ -297,6 +318,7 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 	}
 	if len(p.Others) > 0 || p.Voters > 1 {
 		w.Line("Then, on each other machine or its replacement: stop the member, run `coordd rejoin`, and start the member.")
+		w.Line("An empty machine whose settings lack this member also needs --endpoints, with this member's client address.")
 	}
 	for _, other := range p.Others {
 		w.Line("  %s", keytext.Printable(other))

@@ -15,20 +15,29 @@ import (
 // Unpacked calls read with the path of the snapshot in a file, which may be compressed or an archive. Errors name the
 // file.
 func Unpacked(cmd *cobra.Command, file string, read func(plain string) error) error {
-	p := terminal.NewProgress(cmd)
-	plain, remove, err := unpack.Snapshot(cmd.Context(), file, unpack.Options{Free: vfs.OS().Free, Progress: p.Update})
-	p.End()
-	if errors.As(err, new(*unpack.SpaceError)) {
-		return exit.Advise(exit.OfFile(err), "set TMPDIR to a directory that has room for it")
-	}
+	plain, remove, err := unpackSnapshot(cmd, file)
 	if err != nil {
-		return exit.OrInterrupted(cmd.Context(), exit.OfFile(err))
+		return err
 	}
 	defer remove()
 	if err = read(plain); err != nil && plain != file {
 		return &renamed{err, plain, file}
 	}
 	return err
+}
+
+// unpackSnapshot returns the path of the snapshot in a file, and a function that removes any temporary file.
+func unpackSnapshot(cmd *cobra.Command, file string) (plain string, remove func(), err error) {
+	p := terminal.NewProgress(cmd)
+	plain, remove, err = unpack.Snapshot(cmd.Context(), file, unpack.Options{Free: vfs.OS().Free, Progress: p.Update})
+	p.End()
+	if errors.As(err, new(*unpack.SpaceError)) {
+		return "", nil, exit.Advise(exit.OfFile(err), "set TMPDIR to a directory that has room for it")
+	}
+	if err != nil {
+		return "", nil, exit.OrInterrupted(cmd.Context(), exit.OfFile(err))
+	}
+	return plain, remove, nil
 }
 
 // onSnapshot returns the RunE of a command whose first argument is a snapshot. run also gets its [Unpacked] path.
