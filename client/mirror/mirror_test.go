@@ -451,6 +451,10 @@ func TestCompactedWhileComparing(t *testing.T) {
 func TestLargeRequests(t *testing.T) {
 	testlong.Skip(t)
 	p := newPair(t)
+	// On a busy machine, the race detector needs more than the usual minute for these requests.
+	var stop context.CancelFunc
+	p.ctx, stop = context.WithTimeout(t.Context(), 10*time.Minute)
+	defer stop()
 	// largest returns the largest size of a revision that the source accepts.
 	largest := func(ops func(size int) []client.Op) int {
 		t.Helper()
