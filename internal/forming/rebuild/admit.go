@@ -126,6 +126,10 @@ func compare(own *Source, cluster peer) (loss string, _ []objection) {
 	reason := fmt.Sprintf("%s has writes that the cluster of %v lacks (it ends at entry %d of term %d, "+
 		"and that cluster was rebuilt from entry %d of term %d)",
 		own.Path, cluster, own.Index, own.Term, rebuilt.Index, rebuilt.Term)
+	if own.Problem != "" && own.members == nil {
+		return loss, object(guardLostWrites, reason, "no rebuild can use them, because the data file is unreadable, "+
+			"so leave that cluster running, unless another machine has an intact copy of them")
+	}
 	return loss, object(guardLostWrites, reason, "to keep them, and give up the writes since the rebuild instead, "+
 		"stop that cluster, run `coordd rebuild --use "+own.Path+"` here, and `coordd rejoin` there")
 }

@@ -5,6 +5,7 @@ package rebuild
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -30,8 +31,9 @@ func choose(all []*Source) (*Source, error) {
 	}
 	for _, s := range sources {
 		if s.Problem != "" && !coveredBy(s, usable) {
-			return nil, refuse(guardUnusable, "%v may have the newest writes, but cannot be used: %s.\n%s",
+			text := fmt.Sprintf("%v may have the newest writes, but cannot be used: %s.\n%s",
 				s, s.Problem, waysAround(s, newest))
+			return nil, &Refusal{Guard: guardUnusable, Text: text, Source: s}
 		}
 	}
 	if i := slices.IndexFunc(sources, (*Source).corrupt); i >= 0 {

@@ -147,6 +147,8 @@ const (
 type Refusal struct {
 	Guard Guard
 	Text  string
+	// Source is the source whose Problem is part of Text, or nil.
+	Source *Source
 }
 
 // Error returns the reason and the next step.

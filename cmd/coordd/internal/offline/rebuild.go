@@ -2,6 +2,7 @@ package offline
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -241,7 +242,7 @@ func describeSource(s *rebuild.Source, refusal error) string {
 	add(!s.Time.IsZero(), "changed %s", s.Time.Local().Format(spelling.TimeLayout))
 	add(s.Running, "in use and not verified")
 	problem := s.Problem
-	if refusal != nil && strings.Contains(refusal.Error(), problem) {
+	if r, ok := errors.AsType[*rebuild.Refusal](refusal); ok && r.Source == s {
 		problem = "see the error"
 	}
 	add(s.Problem != "", "PROBLEM: %s", problem)
