@@ -21,11 +21,15 @@ import (
 // minSamples is the smallest number of samples from which growth is judged.
 const minSamples = 16
 
-type metrics = map[string]*dto.MetricFamily
+// reading is what the survivor reports of itself.
+type reading struct {
+	heap    int64
+	metrics map[string]*dto.MetricFamily
+}
 
 type gauge struct {
 	name      string
-	read      func(metrics) int64
+	read      func(reading) int64
 	tolerance int64 // the permitted growth from one quarter to the next
 }
 
@@ -37,19 +41,19 @@ func gaugesFor(length time.Duration) []gauge {
 		heapTolerance = 8 << 20
 	}
 	return []gauge{
-		{"heap", valueOf("go_memstats_heap_alloc_bytes"), heapTolerance},
+		{"heap", func(r reading) int64 { return r.heap }, heapTolerance},
 		{"goroutines", valueOf("go_goroutines"), 20},
 		{"files", valueOf("os_fd_used"), 5},
 		{"series", countSeries, 20},
 	}
 }
 
-func valueOf(name string) func(metrics) int64 {
-	return func(m metrics) int64 { return int64(m[name].GetMetric()[0].GetGauge().GetValue()) }
+func valueOf(name string) func(reading) int64 {
+	return func(r reading) int64 { return int64(r.metrics[name].GetMetric()[0].GetGauge().GetValue()) }
 }
 
-func countSeries(m metrics) (count int64) {
-	for _, family := range m {
+func countSeries(r reading) (count int64) {
+	for _, family := range r.metrics {
 		count += int64(len(family.GetMetric()))
 	}
 	return count
@@ -74,7 +78,7 @@ func (m *monitor) takeSample(ctx context.Context) error {
 	s := sample{files: map[string][]byte{}}
 	for _, page := range []struct{ file, path string }{
 		{"goroutines.pprof", "/debug/pprof/goroutine"},
-		{"heap.pprof", "/debug/pprof/heap?gc=1"}, // collects the garbage, just before the heap is measured
+		{"heap.pprof", "/debug/pprof/heap?gc=1"},
 		{"metrics.txt", "/metrics"},
 	} {
 		body, err := m.get(ctx, page.path)
@@ -88,11 +92,27 @@ func (m *monitor) takeSample(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	heap, err := m.liveHeap(ctx)
+	if err != nil {
+		return err
+	}
 	for _, g := range m.gauges {
-		s.values = append(s.values, g.read(families))
+		s.values = append(s.values, g.read(reading{heap, families}))
 	}
 	m.samples = append(m.samples, s)
 	return nil
+}
+
+// liveHeap returns the size of the heap right after a garbage collection, which only the text of the profile
+// has. A metric would include the garbage of writing a profile, and that grows with the age of the process.
+func (m *monitor) liveHeap(ctx context.Context) (size int64, err error) {
+	text, err := m.get(ctx, "/debug/pprof/heap?gc=1&debug=1")
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := bytes.Cut(text, []byte("\n# HeapAlloc = "))
+	_, err = fmt.Fscan(bytes.NewReader(rest), &size)
+	return size, err
 }
 
 func (m *monitor) get(ctx context.Context, path string) ([]byte, error) {
