@@ -35,7 +35,7 @@ func command(ctx context.Context, name string, args []string, stdout, stderr io.
 		}
 	} else if cmd, _, err := root.Find(args); err != nil || cmd == root {
 		if args[0] == "restore" {
-			return finish(stderr, exit.Advise(errors.New(`"restore" is not a valid flag or command`), waysToRestore))
+			return fail(stderr, fmt.Errorf("%q is not a valid flag or command; %s", args[0], waysToRestore))
 		}
 		return fail(stderr, fmt.Errorf("%q is not a valid flag or command%s; run coordd help for the commands, or coordd --help for the flags of the server", args[0], ctl.Similar(root, args[0])))
 	}

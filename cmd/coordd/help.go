@@ -88,13 +88,8 @@ coordd --help-all                 list all flags of a member
 `
 
 // waysToRestore is the advice for coordd restore.
-const waysToRestore = `did you mean one of these?
-  coordd rebuild           restore a cluster on one machine: after a disaster, or to a point in time
-  coordd rejoin            then let each other machine join it
-  coordd revert            undo writes while the cluster runs
-  coordd backup open       look at the keys in a backup, or test it
-  coordd cluster restore   restore a local cluster
-  the lower-level commands are backup restore, snapshot restore and recover`
+const waysToRestore = "to restore a cluster, run coordd rebuild on one machine and coordd rejoin on the others, " +
+	"or coordd cluster restore for a local one; coordd revert undoes writes, and coordd backup open shows a backup"
 
 // helpOnScreen prints the short help, and returns the exit code.
 func helpOnScreen(stdout, stderr io.Writer) int {
