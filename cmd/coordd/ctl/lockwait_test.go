@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -85,6 +86,9 @@ func TestTopCountsWaiters(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		ctx := l.t.Context()
+		// A failed Lock deletes its key, so it must return before the members stop.
+		var locking sync.WaitGroup
+		defer locking.Wait()
 		for _, n := range l.nodes {
 			s, err := concurrency.NewSession(ctx, n.Client())
 			must.OK(l.t, err)
@@ -93,7 +97,7 @@ func TestTopCountsWaiters(t *testing.T) {
 				concurrency.NewMutex(s, "plain"), concurrency.NewRWMutex(s, "readers").Reader(),
 				concurrency.NewSemaphore(s, "two", 2, concurrency.WithLockDelay(time.Second)),
 			} {
-				go m.Lock(ctx) // error ignored: ends with the session
+				locking.Go(func() { _ = m.Lock(ctx) }) // ends with the session
 			}
 		}
 		l.wait(time.Second)
