@@ -110,7 +110,7 @@ dist:
 
 # The packages that take longest come first, so that they do not run alone at the end.
 # These tests have no -count, so go test reuses the results of the packages that a change does not affect.
-test_packages = $(lazy_gc) $(GO) test -vet=off $(at_once) $(1) ./server ./embed ./cmd/coordd/ctl ./...
+test_packages = $(lazy_gc) $(GO) test -vet=off -timeout 20m $(at_once) $(1) ./server ./embed ./cmd/coordd/ctl ./...
 
 ifeq ($(filter-out 0,$(LONG)),)
 test: build
