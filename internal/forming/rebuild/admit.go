@@ -88,7 +88,7 @@ func compare(own *Source, cluster peer) (loss string, _ []objection) {
 			guard:  g,
 			reason: reason,
 			advice: advice,
-			unless: "you give up these writes (the files are kept, and `coordd backup open` shows their keys)",
+			unless: "you give up these writes (the files are kept, and `coordd revert` can copy keys back from intact ones)",
 		}}
 	}
 	const check = "check that it is the cluster that you want to keep"
@@ -126,10 +126,15 @@ func compare(own *Source, cluster peer) (loss string, _ []objection) {
 	reason := fmt.Sprintf("%s has writes that the cluster of %v lacks (it ends at entry %d of term %d, "+
 		"and that cluster was rebuilt from entry %d of term %d)",
 		own.Path, cluster, own.Index, own.Term, rebuilt.Index, rebuilt.Term)
-	if own.Problem != "" && own.members == nil {
-		return loss, object(guardLostWrites, reason, "no rebuild can use them, because the data file is unreadable, "+
-			"so leave that cluster running, unless another machine has an intact copy of them")
+	advice := "to keep them, stop that cluster, run `coordd rebuild " + own.option() + "` here, and `coordd rejoin` there. " +
+		"That gives up the writes since the first rebuild, which `coordd revert` can copy back"
+	switch {
+	case own.needsBase():
+		advice += ". The data file here is damaged, so that rebuild also needs the archive, or --from with a copy of " +
+			"the data from which the first one began"
+	case own.Problem != "" && own.members == nil:
+		advice = "no rebuild can use them, because the files are unreadable, " +
+			"so leave that cluster running, unless another machine has an intact copy of them"
 	}
-	return loss, object(guardLostWrites, reason, "to keep them, and give up the writes since the rebuild instead, "+
-		"stop that cluster, run `coordd rebuild --use "+own.Path+"` here, and `coordd rejoin` there")
+	return loss, object(guardLostWrites, reason, advice)
 }

@@ -35,7 +35,7 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	if err != nil {
 		return err
 	}
-	if chosen.Kind == Archive {
+	if chosen.stored().Kind == Archive {
 		chosen.members = state.members
 	}
 	// Time has passed, and only now are the members and the alarms of an archive known.
@@ -106,17 +106,22 @@ func earlierFiles(d datadir.Dir, recorded string) string {
 // writeData writes the chosen state to a data file, and describes that.
 func (r *rebuilding) writeData(ctx context.Context, chosen *Source, path string) (_ *Source, err error) {
 	changed := chosen.Time
-	if chosen.Kind == Archive {
+	if stored := chosen.stored(); stored.Kind == Archive {
 		if r.Retrying != nil {
 			ctx = archive.WithRetries(ctx, archive.RestoreRetries, r.Retrying)
 		}
 		var replayed replay.State
-		replayed, err = replay.Build(ctx, r.Archive, r.replay, path, replay.Options{
+		replayed, err = replay.Build(ctx, r.Archive, stored.replay, path, replay.Options{
 			Progress: func(s replay.Stage, done, size int64) { r.Progress(string(s), done, size) },
 			Skipped:  func(err error) { r.stage(fmt.Sprintf("trying an earlier snapshot, because %v", err)) },
 		})
-		changed = replayed.Time
-	} else if err = r.copyData(ctx, chosen, path); err == nil {
+		if stored == chosen {
+			changed = replayed.Time
+		}
+	} else {
+		err = r.copyData(ctx, stored, path)
+	}
+	if err == nil {
 		err = r.applyEntries(ctx, chosen.after(chosen.applied), path)
 	}
 	if err != nil {
@@ -125,6 +130,7 @@ func (r *rebuilding) writeData(ctx context.Context, chosen *Source, path string)
 	state := &Source{
 		Kind: chosen.Kind,
 		Path: chosen.Path,
+		Base: chosen.Base,
 		data: path,
 		id:   chosen.id,
 	}
@@ -206,8 +212,8 @@ func (r *rebuilding) applyEntries(ctx context.Context, entries []*raftpb.Entry, 
 // raise makes the new cluster begin above the revisions of all sources. Usually the revision clock does that at the
 // start of the member. A revision ahead of the clock must be in the data.
 func (r *rebuilding) raise(path string, revision int64) error {
-	floor := r.floor
-	for _, s := range r.sources {
+	var floor int64
+	for _, s := range slices.Concat(r.sources, r.timelines) {
 		floor = max(floor, s.Revision)
 	}
 	if floor <= revision || floor < apply.ShortClock.At(r.Now()) {

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -32,7 +31,7 @@ func choose(all []*Source) (*Source, error) {
 	for _, s := range sources {
 		if s.Problem != "" && !coveredBy(s, usable) {
 			text := fmt.Sprintf("%v may have the newest writes, but cannot be used: %s.\n%s",
-				s, s.Problem, waysAround(s, newest))
+				s, s.Problem, waysAround(s, newest, all))
 			return nil, &Refusal{Guard: guardUnusable, Text: text, Source: s}
 		}
 	}
@@ -40,11 +39,11 @@ func choose(all []*Source) (*Source, error) {
 		right := slices.DeleteFunc(slices.Clone(usable), sources[i].accuses)
 		if len(right) == 0 {
 			return nil, refuse(guardCorrupt, "the alarm CORRUPT says that %v differs from the data of the other members: "+
-				"run the command on another machine. The last resort is %s", usable[0], options(usable))
+				"run the command on another machine. The last resort is:%s", usable[0], listChoices(usable, all))
 		}
 		return nil, refuse(guardCorrupt, "%v has the alarm CORRUPT, so the newest data may be wrong.\n"+
-			"Look at each source with `coordd backup open`, and choose the right one: %s. "+
-			"With an archive, --at chooses a time before the alarm", sources[i], options(right))
+			"Look at each source with `coordd backup open`, and choose the right one:%s.\n"+
+			"With an archive, --at chooses a time before the alarm", sources[i], listChoices(right, all))
 	}
 	if len(newest) > 1 {
 		why := "neither provably has all writes of the other"
@@ -52,8 +51,8 @@ func choose(all []*Source) (*Source, error) {
 			why = "they belong to different clusters"
 		}
 		return nil, refuse(guardUndecided, "cannot tell whether %v or %v is right, because %s.\n"+
-			"Choose one, and give up the writes that only the others have: %s. `coordd backup open PATH` shows the keys of each",
-			newest[0], newest[1], why, options(newest))
+			"Choose one, and give up the writes that only the others have:%s.\n"+
+			"`coordd backup open PATH` shows the keys of each", newest[0], newest[1], why, listChoices(newest, all))
 	}
 	return newest[0], nil
 }
@@ -66,36 +65,6 @@ func inherited(s *Source, all []*Source) bool {
 		intact := heir.Problem == "" && !heir.Empty && !heir.corrupt()
 		return intact && heir.succeeds(s) && s.Index <= began.GetIndex() && s.Term <= began.GetTerm()
 	})
-}
-
-// waysAround returns the next steps for a source with a problem.
-func waysAround(s *Source, newest []*Source) string {
-	text := "Fix that, and repeat the command."
-	if s.Kind == Archive {
-		text = "Fix that, or choose a state of the archive with --position or --at, and repeat the command."
-	}
-	if s.Kind == Directory {
-		text = "If another machine has intact data, run the command there, or name a copy of them with --from."
-	}
-	if len(newest) > 0 {
-		text += " To give up its writes, choose another source: " + options(newest) + "."
-	}
-	switch {
-	case s.Kind == Archive || s.members == nil || s.unopened:
-	case s.damage != nil:
-		text += " As a last resort, " + s.option() + " takes the damaged values for correct."
-	default:
-		text += " To take its data file without the WAL, add " + s.option() + "."
-	}
-	return strings.TrimSuffix(text, ".")
-}
-
-func options(sources []*Source) string {
-	var flags []string
-	for _, s := range sources {
-		flags = append(flags, s.option())
-	}
-	return strings.Join(flags, ", or ")
 }
 
 func coveredBy(s *Source, others []*Source) bool {
@@ -122,7 +91,7 @@ func (s *Source) covers(other *Source) bool {
 		e := s.entry(other.Index)
 		return e != nil && archive.PositionOf(s.Origin, e) == other.end
 	case s.Kind == Archive:
-		return !other.writesAfter(s.Index, 0) && !slices.Contains(s.contradicted, other)
+		return !other.writesAfter(s.Index, 0) && !slices.Contains(s.contradicted, cmp.Or(other.original, other))
 	}
 	advanced := cmp.Or(cmp.Compare(s.Term, other.Term), cmp.Compare(s.Index, other.Index)) >= 0
 	return advanced && other.committed <= s.Index && !s.contradicts(other)

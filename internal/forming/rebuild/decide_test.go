@@ -62,6 +62,14 @@ func survivor(id, index uint64, serves bool) peer {
 	}}
 }
 
+// waitsWithDamage returns a voter that reports the end of its WAL.
+func waitsWithDamage(index, term uint64) peer {
+	p := survivor(2, 0, false)
+	p.damaged, p.peerInfo.Blank = true, true
+	p.peerInfo.Spans = []*peerpb.Span{{Term: term, Last: index}}
+	return p
+}
+
 // successor returns a serving member of a cluster that was made from the data of an origin.
 func successor(of uint64, r *coorddpb.Rebuild) peer {
 	return peer{serves: true, peerInfo: &peerpb.InfoResponse{
@@ -152,6 +160,9 @@ func TestGuards(t *testing.T) {
 		"damaged voter":          {has(dir(2, "1", damaged)), "", ""},
 		"quarantined voter":      {has(dir(2, "1", func(s *Source) { s.heldBack = true })), "", ""},
 		"newer read replica":     {runs(survivor(4, 3, false)), guardNewer, guardNewer},
+		"newer WAL elsewhere":    {runs(waitsWithDamage(3, 1)), guardNewer, guardNewer},
+		"equal WAL elsewhere":    {runs(waitsWithDamage(2, 1)), "", ""},
+		"replaced WAL elsewhere": {both(has(dir(1, "112")), runs(waitsWithDamage(5, 1))), "", ""},
 		"stranger in --join":     {runs(stranger), guardServes, guardServes},
 		"election":               {both(uses(backup(Snapshot, "1")), runs(survivor(2, 2, false), survivor(3, 2, false))), guardServes, guardServes},
 		"old copy of survivor":   {both(both(wiped, has(dir(2, "1"))), runs(survivor(2, 5, false))), guardNewer, guardNewer},
@@ -217,7 +228,7 @@ func TestLosses(t *testing.T) {
 	own, old := dir(1, "111"), backup(Snapshot, "1")
 	own.generations = map[string]string{"same": "a", "revoked": "b"}
 	old.generations = map[string]string{"same": "a", "revoked": "a", "deleted": "a", "password": ""}
-	got := (&facts{sources: []*Source{own, old}}).losses(old, old, nil)
+	got := (&facts{sources: []*Source{own, old, dir(1, "11")}}).losses(old, old, nil)
 	if !slices.Equal(got.Writes, []string{"the last 2 of the writes in the directory m1"}) ||
 		!slices.Equal(got.Revocations, []string{"deleted", "revoked"}) || len(got.Unseen) != 2 {
 		t.Errorf("got %+v", got)

@@ -9,6 +9,8 @@
 //   - Source: data from which a cluster can begin: a member's directory, a data file or snapshot, or the archive.
 //   - Covers: one source covers another if it provably has all of its acknowledged writes. Only positions in the Raft
 //     log of one origin prove that. Times and revisions order nothing.
+//   - Salvaged source: the intact WAL of a directory whose data file is damaged, together with a base. That is an
+//     intact earlier state, from another source or any timeline of the archive, which this WAL provably continues.
 //   - Explicit choice: the operator has named a source or a state. Only that gives up writes of a visible source.
 //   - Peer info: what a running member answers about itself.
 //   - Guard: one reason to refuse, see [Guard].

@@ -200,7 +200,7 @@ func (f *facts) withSurvivors(refusal error) error {
 func (f *facts) newestPeer(matches func(peer) bool) (best peer, found bool) {
 	var most uint64
 	for _, p := range f.peers {
-		if index, _ := p.committed(); index > most && !p.peerInfo.Blank && matches(p) {
+		if index, _ := p.committed(); index > most && (p.damaged || !p.peerInfo.Blank) && matches(p) {
 			best = p
 			most = index
 		}
@@ -215,7 +215,7 @@ func checkUsable(s *Source) error {
 		return refuse(guardNoData, "%v has no data, so the new cluster would be empty: choose another source", s)
 	case s.Problem == "":
 	case s.Kind == Archive, s.members == nil, s.unopened:
-		return refuse(guardUnusable, "cannot use %v: %s", s, s.Problem)
+		return refuse(guardUnusable, "cannot use %v: %s.\n%s", s, s.Problem, waysAround(s, nil, []*Source{s}))
 	}
 	return nil
 }
@@ -340,12 +340,20 @@ func (f *facts) checkNewest(chosen *Source) error {
 	best, found := f.newestPeer(func(p peer) bool {
 		index, term := p.committed()
 		ahead := index > chosen.Index || chosen.Term != 0 && term > chosen.Term
+		if p.damaged && term < chosen.Term {
+			// Its last entries were never committed, and a later leader has replaced them.
+			return false
+		}
 		// A running member gets ahead of its own WAL as the survey has read it.
 		itself := chosen.Running && p.peerInfo.MemberId == uint64(chosen.id)
 		return ahead && p.belongsTo(chosen) && !itself || p.replaces(chosen) && !p.peerInfo.Aside
 	})
 	if !found {
 		return nil
+	}
+	if best.damaged {
+		return refuse(guardNewer, "%v has damaged files, but its WAL is intact, and newer than %v: stop that member, and "+
+			"run `coordd rebuild` on its machine, or copy its directory to this one and add --from", best, chosen)
 	}
 	return refuse(guardNewer, "%v has newer data than %v: stop that member, and run `coordd rebuild` on its machine",
 		best, chosen)

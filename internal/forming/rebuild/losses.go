@@ -24,10 +24,16 @@ type Losses struct {
 func (f *facts) losses(chosen, state *Source, here []string) (l Losses) {
 	for _, s := range f.sources {
 		text := f.lostWrites(s, chosen, state)
-		if text == "" {
+		if text == "" || s.Base != nil {
 			continue
 		}
-		l.Writes = append(l.Writes, text)
+		// The count of a source that is behind would be mistaken for the total.
+		behind := slices.ContainsFunc(f.sources, func(other *Source) bool {
+			return other.covers(s) && other.writesAfter(s.Index, 0) && f.lostWrites(other, chosen, state) != ""
+		})
+		if !behind {
+			l.Writes = append(l.Writes, text)
+		}
 		for user, generation := range state.generations {
 			if generation != "" && s.generations != nil && s.generations[user] != generation {
 				l.Revocations = append(l.Revocations, user)

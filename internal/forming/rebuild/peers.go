@@ -32,6 +32,8 @@ type peer struct {
 	serves bool
 	// listed is set if the settings have the address, and not only old data.
 	listed bool
+	// damaged is set for a member that waits with damaged files. Its peer info has only the end of its WAL.
+	damaged bool
 }
 
 // String returns the name and the address.
@@ -108,7 +110,11 @@ func (m *Machine) askOne(ctx context.Context, to ask.Address) (peer, error) {
 	}
 	peerInfo, err := info(false)
 	if err != nil {
-		if m.Listens == nil || m.lacksData(ctx, to) {
+		lacks, wal := m.lacksData(ctx, to)
+		if wal != nil {
+			return peer{url: to.URL, peerInfo: wal, damaged: true}, nil
+		}
+		if m.Listens == nil || lacks {
 			return peer{}, err
 		}
 		return peer{url: to.URL, unclear: status.Convert(err).Message()}, nil
@@ -121,12 +127,18 @@ func (m *Machine) askOne(ctx context.Context, to ask.Address) (peer, error) {
 	return peer{url: to.URL, peerInfo: peerInfo}, nil
 }
 
-// lacksData reports whether the process at an address waits without data, or with damaged ones.
-func (m *Machine) lacksData(ctx context.Context, to ask.Address) bool {
+// lacksData reports whether the process at an address waits without data, or with damaged ones. If its WAL is
+// intact, wal describes the end of that.
+func (m *Machine) lacksData(ctx context.Context, to ask.Address) (lacks bool, wal *peerpb.InfoResponse) {
 	ctx, cancel := nettimeout.WithTimeout(ctx, answerTime)
 	defer cancel()
 	answer, err := m.Network.Found(ctx, to, &peerpb.FoundRequest{})
-	return err == nil && answer.ClusterId == 0 || errtext.WaitsForArchive(err) || errtext.WaitsWithDamage(err)
+	for _, detail := range status.Convert(err).Details() {
+		if wal, ok := detail.(*peerpb.InfoResponse); ok {
+			return true, wal
+		}
+	}
+	return err == nil && answer.ClusterId == 0 || errtext.WaitsForArchive(err) || errtext.WaitsWithDamage(err), nil
 }
 
 // describeRunning completes the source of a running member from its peer info, because its data file is locked.

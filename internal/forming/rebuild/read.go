@@ -82,6 +82,7 @@ func (s *Source) readWAL(d datadir.Dir) error {
 	}
 	s.id = member.ID(log.Meta.MemberID)
 	s.cluster = member.ID(log.Meta.ClusterID)
+	s.wal = log.Entries
 	s.log = log.Entries
 	s.committed = log.HardState.GetCommit()
 	s.Index = log.Start.Index
@@ -169,6 +170,7 @@ func hasIntactRows(path string) bool {
 // join combines the WAL with the position of the data file.
 func (s *Source) join(at backend.Position) {
 	s.applied = at.Index
+	s.appliedTerm = at.Term
 	s.committed = max(s.committed, at.Index)
 	switch next := s.entry(at.Index + 1); {
 	case next == nil && s.Index > at.Index:

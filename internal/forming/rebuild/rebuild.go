@@ -105,6 +105,7 @@ func readReceipt(d datadir.Dir, own *Source) (_ *receipt, unused bool) {
 	own.Index = r.Plan.Chosen.Index
 	own.Term = r.Plan.Chosen.Term
 	own.cluster = 0
+	own.wal = nil
 	own.log = nil
 	own.members = nil
 	for _, m := range own.record.Predecessor.GetMembers() {
@@ -122,9 +123,8 @@ type rebuilding struct {
 	plan Plan
 	// replaced names the kept files of an earlier command whose result was never used.
 	replaced string
-	replay   archive.Plan
-	// floor is the highest known revision of all clusters in the archive.
-	floor int64
+	// timelines has the last state of each period of each cluster in the archive.
+	timelines []*Source
 }
 
 // Rebuild replaces the member of a machine by the only member of a new cluster, which has the best available data.
@@ -278,6 +278,7 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 // quorum. The archive is verified by its replay.
 func (r *rebuilding) decideVerified(ctx context.Context) (*Source, error) {
 	for {
+		r.salvage()
 		chosen, err := r.decide()
 		if chosen == nil || r.checkAlone() != nil || checkUsable(chosen) != nil {
 			return chosen, err
@@ -285,7 +286,7 @@ func (r *rebuilding) decideVerified(ctx context.Context) (*Source, error) {
 		// Damage must be known before a refusal names --force, which would accept it.
 		quorum := slices.ContainsFunc(r.objections(chosen), func(o objection) bool { return o.guard == guardQuorum })
 		i := slices.IndexFunc(r.sources, func(s *Source) bool {
-			return (s == chosen || quorum && s.id != 0) && !s.verified && !s.Running && s.Kind != Archive
+			return (s == chosen.stored() || quorum && s.id != 0) && !s.verified && !s.Running && s.Kind != Archive
 		})
 		if i < 0 {
 			return chosen, err
@@ -302,7 +303,7 @@ func (r *rebuilding) expectedState(chosen *Source) *Source {
 	state := *chosen
 	switch {
 	case r.pointInTime:
-		state.Index = r.replay.Until
+		state.Index = chosen.replay.Until
 		state.Revision = r.Target.Revision
 		state.Time = r.Target.At
 		if r.Target.Revision != 0 {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -43,7 +44,11 @@ type Source struct {
 	Running bool `json:"running,omitempty"`
 	// Empty is set if no client has written to the source.
 	Empty bool `json:"empty,omitempty"`
+	// Base is set for a salvaged source, and has the state onto which its WAL is replayed.
+	Base *Source `json:"base,omitempty"`
 
+	// original is the damaged directory from which a source was salvaged.
+	original *Source
 	// openEnded is set if the source may have entries after Index. It then has a Problem.
 	openEnded bool
 	// noWAL is set for a directory with a data file whose WAL is missing.
@@ -55,11 +60,12 @@ type Source struct {
 	heldBack    bool
 	id, cluster member.ID
 	committed   uint64
-	// log has the entries of the WAL, and applied is the index of the data file.
-	log     []*raftpb.Entry
-	applied uint64
-	record  splitbrain.Former
-	members []*member.Member
+	// wal has the entries of the WAL. log has the same ones, unless they do not fit the data file.
+	wal, log []*raftpb.Entry
+	// applied and appliedTerm are the position of the data file.
+	applied, appliedTerm uint64
+	record               splitbrain.Former
+	members              []*member.Member
 	// electors are the members before a last change that may be uncommitted, or nil.
 	electors []*member.Member
 	// generations has the generation of the credentials of each user.
@@ -68,6 +74,12 @@ type Source struct {
 	// end is the last position of an archive. contradicted has the sources whose last entries differ from its own.
 	end          archive.Position
 	contradicted []*Source
+	// replay is the plan for the state of an archive.
+	replay archive.Plan
+	// timelines has the choices of an archive that has no single newest state.
+	timelines []*Source
+	// isTimeline is set for such a choice, and beganEmpty if its cluster follows another one without inheriting data.
+	isTimeline, beganEmpty bool
 
 	// data is the path of the data file.
 	data string
@@ -101,9 +113,13 @@ func (s *Source) corrupt() bool { return len(s.alarms) > 0 }
 // accuses reports whether the alarm CORRUPT in s names the member of a directory, which may be s itself.
 // The alarm in an earlier state does not count, because the member may have been repaired since.
 func (s *Source) accuses(other *Source) bool {
-	_, named := s.alarms[other.id]
-	return named && other.id != 0 && sameCluster(s, other) && s.Index >= other.Index
+	id := other.stored().id
+	_, named := s.alarms[id]
+	return named && id != 0 && sameCluster(s, other) && s.Index >= other.Index
 }
+
+// stored returns the source that has the keys of s, apart from the entries of its WAL.
+func (s *Source) stored() *Source { return cmp.Or(s.Base, s) }
 
 // succeeds reports whether the cluster of a directory has begun with data of the cluster of another source.
 func (s *Source) succeeds(other *Source) bool {
@@ -139,10 +155,13 @@ func (s *Source) after(index uint64) []*raftpb.Entry {
 
 // option returns the flag that chooses the source.
 func (s *Source) option() string {
-	if s.Kind == Archive {
+	switch {
+	case s.isTimeline:
+		return fmt.Sprint("--position ", s.end)
+	case s.Kind == Archive:
 		return "--use archive"
 	}
-	return "--use " + s.Path
+	return "--use " + keytext.Quote(s.Path)
 }
 
 // String returns the kind and the path.

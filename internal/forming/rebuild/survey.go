@@ -146,11 +146,12 @@ func (r *rebuilding) addArchive(ctx context.Context) (*Source, error) {
 		return nil, err
 	case errors.Is(err, archive.ErrEmpty):
 		s.Empty = true
+	case err != nil && len(s.timelines) > 0:
+		s.fail(err)
+		s.openEnded = true
 	case err != nil:
 		s.Problem = err.Error()
 		s.openEnded = true
-	case r.replay.Base.Recipients != 0 && r.Archive.Decrypt == nil:
-		s.Problem = "it is encrypted, and needs --identity-file"
 	}
 	r.sources = append(r.sources, s)
 	return s, nil
@@ -169,34 +170,59 @@ func (r *rebuilding) readArchive(ctx context.Context, s *Source) error {
 	if err != nil {
 		return err
 	}
-	for _, c := range catalog.Clusters {
-		for _, p := range c.Periods {
-			for _, b := range p.Bases {
-				r.floor = max(r.floor, b.Revision)
-			}
-		}
-	}
+	r.listTimelines(catalog, s.Path)
 	if r.own.Origin != 0 {
 		if later := succession.Successors(r.own.Origin, nil); len(later) > 0 {
 			r.successor = later[0].Origin
 		}
 	}
-	if r.replay, err = catalog.Choose(ctx, r.Target); err != nil {
+	plan, err := catalog.Choose(ctx, r.Target)
+	if err != nil {
+		s.timelines = r.timelines
 		return err
 	}
-	period := r.replay.Period
+	r.describeArchive(s, plan)
+	return r.compareArchive(ctx, s)
+}
+
+// listTimelines notes the last state of each restorable period of the archive.
+func (r *rebuilding) listTimelines(catalog *archive.Catalog, path string) {
+	for i, c := range catalog.Clusters {
+		for _, p := range c.Periods {
+			if len(p.Bases) == 0 {
+				continue
+			}
+			s := &Source{
+				Kind:       Archive,
+				Path:       path,
+				isTimeline: true,
+				beganEmpty: i > 0 && c.Parent == 0,
+			}
+			r.describeArchive(s, archive.Plan{Period: p, Base: p.Bases[len(p.Bases)-1], Until: p.End().Index})
+			r.timelines = append(r.timelines, s)
+		}
+	}
+}
+
+// describeArchive gives a source the end of the period to which a plan refers.
+func (r *rebuilding) describeArchive(s *Source, plan archive.Plan) {
+	period := plan.Period
+	s.replay = plan
 	s.end = period.End()
 	s.Origin = s.end.Origin
 	s.Index = s.end.Index
 	s.committed = s.end.Index
+	s.applied = s.end.Index
 	s.Revision = period.Bases[len(period.Bases)-1].Revision
 	s.Time = period.LastChange()
-	return r.compareArchive(ctx, s)
+	if plan.Base.Recipients != 0 && r.Archive.Decrypt == nil {
+		s.Problem = "it is encrypted, and needs --identity-file"
+	}
 }
 
 // compareArchive finds the sources that the archive does not continue, although it may reach further.
 func (r *rebuilding) compareArchive(ctx context.Context, s *Source) error {
-	period := r.replay.Period
+	period := s.replay.Period
 	for _, other := range r.sources {
 		// Without an entry to compare, only an archive with one timeline shows where the source belongs.
 		continues := !period.Fork

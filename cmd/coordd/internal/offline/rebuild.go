@@ -32,10 +32,11 @@ members, or for a point-in-time recovery. It shows a plan, and asks before it ac
 
 The sources are this member's directory, those of --from, the archive of --backup-url, and the newest snapshot in
 --backup-dir. The command takes the newest if it can prove which that is. Otherwise it lists your choices.
+If a data file is damaged, it keeps the writes in the WAL, by replaying them onto another source.
 To go back to an earlier state, choose it with --at, --rev, --position or --use. The revision always rises.
 
 To undo a rebuild, stop all members, copy the kept directories (member.before-*) of a majority to one machine, and
-name them with --from. The command then tells you which to choose with --use.
+name them with --from. The command then lists the choices: take the one from before the rebuild.
 
 ` + machineHelp
 
@@ -263,7 +264,10 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 	}
 	w.Line("Plan:")
 	w.Line("  Take %v, %s.", p.Chosen, why)
-	if p.Chosen.Kind == rebuild.Archive {
+	if p.Chosen.Base != nil {
+		w.Line("  Its data file is damaged, so replay its intact WAL onto %v.", p.Chosen.Base)
+	}
+	if cmp.Or(p.Chosen.Base, p.Chosen).Kind == rebuild.Archive {
 		w.Line("  The archive is not verified yet. The rebuild does that, and changes nothing if it finds damage.")
 	}
 	w.Line("  Make %s at %s the only member of a new cluster.", p.Name, strings.Join(p.PeerURLs, ","))
@@ -272,6 +276,9 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 	}
 	w.Line("")
 	v.warnings(w, p)
+	if o := v.flags.options; len(p.Unseen) > 0 && o.Use == "" && o.Target == (archive.Target{}) {
+		w.Line("If a stopped one still has its files, even damaged ones, first copy its directory here, and add --from.")
+	}
 	w.Line("Writes that no source shows may be lost, too. If a lost write has revoked credentials, they are valid again.")
 	w.Line("If it has granted a lock, that lock can get a second holder.")
 	w.Line("Stop lock holders that do not use fencing tokens before you start the member.")
@@ -311,7 +318,10 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 	}
 	w.Line("\nRebuilt %s from %v, with the keys of revision %d.", p.DataDir, p.Chosen, p.Chosen.Revision)
 	if len(p.Kept) > 0 {
-		w.Line("The old files are in %s. Keep them to undo this, or to copy keys back.", strings.Join(p.Kept, " and "))
+		w.Line("The old files are in %s. Keep them to undo this.", strings.Join(p.Kept, " and "))
+	}
+	if len(p.Kept) > 0 && len(p.Writes) > 0 {
+		printCopyBack(w, p.Kept[0])
 	}
 	w.Line("Next: start this member with its usual settings (with the packages: systemctl start coordd).")
 	if p.Alarmed {
@@ -324,4 +334,10 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 	for _, other := range p.Others {
 		w.Line("  %s", keytext.Printable(other))
 	}
+}
+
+// printCopyBack names the command that brings back keys that only the kept files have.
+func printCopyBack(w *output.Lines, kept string) {
+	w.Line("When the cluster serves, this lists the keys that only the old files have, and offers to copy them back:")
+	w.Line("  coordd revert '' --prefix --only-missing --from-snapshot %s", keytext.Quote(kept))
 }

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +26,7 @@ import (
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/server/founding"
+	"github.com/coordd/coordd/wal"
 )
 
 // applicant is a member with damaged files that asks its cluster to replace it.
@@ -35,6 +37,8 @@ type applicant struct {
 	state  comeback
 	own    []string      // its peer URLs
 	asking atomic.Uint64 // the new id while the leader is asked to admit it, and otherwise 0
+	// refusal returns the answer to those who look for a cluster.
+	refusal func() error
 }
 
 var errAlone = errors.New(`it knows no other member; keep its files, and see "A member does not start" in docs/recovery.md ` +
@@ -61,6 +65,7 @@ func newApplicant(cfg Config, former splitbrain.Former, stored comeback, damage 
 		damage: damage,
 		state:  stored,
 	}
+	a.refusal = sync.OnceValue(a.describeWAL)
 	a.own, _ = member.ParsePeerURLs(cfg.PeerURLs) // a member with data runs without valid ones
 	if old := member.ID(former.Member); stored.Old != old {
 		a.state = comeback{Old: old, Cluster: member.ID(former.Cluster)}
@@ -113,12 +118,34 @@ func (a *applicant) run(ctx context.Context) (_ comeback, err error) {
 func (a *applicant) answer(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 	id := a.asking.Load()
 	if id == 0 {
-		return nil, status.Error(codes.Unavailable, errtext.DamagedWaits)
+		return nil, a.refusal()
 	}
 	return &peerpb.FoundResponse{
 		Member: &peerpb.FoundingMember{Id: id, PeerUrls: a.own},
 		Busy:   true,
 	}, nil
+}
+
+// describeWAL returns the error that says that the files are damaged. If the WAL is intact, a detail has its last
+// entry, from which `coordd rebuild` on another machine learns whether it would lose writes.
+func (a *applicant) describeWAL() error {
+	refusal := status.New(codes.Unavailable, errtext.DamagedWaits)
+	log, err := wal.Read(a.Dir.FS, a.Dir.WALDir())
+	if err != nil || len(log.Entries) == 0 {
+		return refusal.Err()
+	}
+	last := log.Entries[len(log.Entries)-1]
+	detailed, err := refusal.WithDetails(&peerpb.InfoResponse{
+		ClusterId: log.Meta.ClusterID,
+		MemberId:  log.Meta.MemberID,
+		Origin:    a.former.Origin,
+		Blank:     true,
+		Spans:     []*peerpb.Span{{Term: last.GetTerm(), Last: last.GetIndex()}},
+	})
+	if err != nil {
+		return refusal.Err()
+	}
+	return detailed.Err()
 }
 
 // addresses returns where other members may be. The settings of a member that was alone may list members of the past.

@@ -1,0 +1,105 @@
+package archive
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// The last write is only in the WALs of two members with damaged data files.
+func TestRebuildKeepsWALOfDamagedMembers(t *testing.T) {
+	t.Parallel()
+	const value = "a value that only the WAL has"
+	for _, base := range []string{"directory", "snapshot", "archive", "archive with a successor"} {
+		t.Run(base, func(t *testing.T) {
+			t.Parallel()
+			url := filepath.Join(t.TempDir(), "archive")
+			snapshot := filepath.Join(t.TempDir(), "backup.db")
+			var flags []string
+			if strings.HasPrefix(base, "archive") {
+				flags = []string{"--backup-url", url}
+			}
+			c := joined(t, flags...)
+			c.Start(t)
+			stale, cut, changed := c.Members[0], c.Members[1], c.Members[2]
+			put(t, c.Native(t), "k", "old")
+			wantEverywhere(t, c, "old")
+			run(t, nil, "snapshot", "save", snapshot, "--endpoints", stale.ClientURL)
+			if flags != nil {
+				awaitArchived(t, c)
+			}
+			c.Kill()
+			if flags != nil {
+				must.OK(t, os.CopyFS(url+".old", os.DirFS(url)))
+			}
+			majority := &cluster.Cluster{Members: c.Members[1:]}
+			majority.Start(t)
+			put(t, majority.Native(t), "k", value)
+			wantEverywhere(t, majority, value)
+			cut.Stop()
+			changed.Stop()
+			if flags != nil {
+				must.OK(t, os.RemoveAll(url), os.Rename(url+".old", url))
+			}
+			path := filepath.Join(changed.Dir, "member/snap/db")
+			wrong := bytes.ReplaceAll(must.Get(os.ReadFile(path))(t), []byte(value), []byte(strings.ToUpper(value)))
+			must.OK(t, os.WriteFile(path, wrong, 0o600), os.Truncate(filepath.Join(cut.Dir, "member/snap/db"), 5000))
+
+			switch base {
+			case "directory":
+				startAll(t, cut)
+				awaitLog(t, "it waits until the other members can replace it", cut)
+				refused(t, "its WAL is intact, and newer", rebuildOn(stale, "--force")...)
+				cut.Kill()
+				refused(t, "all its writes can be kept", rebuildOn(cut)...)
+				// The damage of the first base shows only when it is verified.
+				prints(t, "WAL onto the directory "+stale.Dir, rebuildOn(cut, "--from", changed.Dir+","+stale.Dir)...)
+			case "snapshot":
+				prints(t, "WAL onto the snapshot", rebuildOn(cut, "--from", snapshot)...)
+			case "archive":
+				prints(t, "WAL onto the archive", rebuildOn(changed, "--dry-run")...)
+				prints(t, "WAL onto the archive", rebuildOn(cut)...)
+			default:
+				prints(t, "even damaged ones", rebuildOn(stale)...)
+				stale.Restart(t)
+				put(t, c.Native(t, 0), "other", "write")
+				awaitArchived(t, c)
+				refused(t, "rebuild --use '"+cut.Dir, rejoinOn(cut)...)
+				stale.Stop()
+				prints(t, "WAL onto the archive", rebuildOn(cut, "--use", cut.Dir, "--force")...)
+			}
+			cut.Restart(t)
+			rejoinAll(t, stale, changed)
+			wantEverywhere(t, c, value)
+		})
+	}
+}
+
+// Wiped members have started as usual, and a client has written to the empty cluster.
+func TestRebuildAfterEmptyStart(t *testing.T) {
+	t.Parallel()
+	c := cluster.New(t, 1, "--backup-url", t.TempDir())
+	m := c.Members[0]
+	for _, value := range []string{"precious", "accident"} {
+		wipe(t, m)
+		c.Start(t)
+		put(t, c.Native(t), "k", value)
+		awaitArchived(t, c)
+	}
+	m.Stop()
+	refused(t, "the current cluster of this member, has BEGUN WITHOUT the data", rebuildOn(m)...)
+	refusal := cluster.Run(t, waitTimeout, rebuildOn(m)...).Stderr
+	choices := regexp.MustCompile(`(?m)^  --position (\S+)$`).FindAllStringSubmatch(refusal, -1)
+	if len(choices) < 2 {
+		t.Fatalf("the refusal lacks choices:\n%s", refusal)
+	}
+	prints(t, "--only-missing", rebuildOn(m, "--position", choices[len(choices)-2][1])...)
+	m.Restart(t)
+	wantEverywhere(t, c, "precious")
+}
