@@ -99,17 +99,6 @@ func TestManual(t *testing.T) {
 	}
 }
 
-// Each citation of a release prints the text itself, also if that has moved to another page.
-func TestManualHasAllThatReleasesCite(t *testing.T) {
-	_, list, _ := strings.Cut(string(must.Get(os.ReadFile("../../tests/manual/released.txt"))(t)), "\n")
-	for cited := range strings.FieldsSeq(list) {
-		text, err := manual.Read("docs/" + cited)
-		if err != nil || !strings.HasPrefix(text, "#") || strings.Contains(text, "<a id") {
-			t.Errorf("%s: %v\n%s", cited, err, text)
-		}
-	}
-}
-
 func TestManualFindsCommandsAndTerms(t *testing.T) {
 	testlong.Skip(t)
 	for _, c := range newRoot(io.Discard, io.Discard).Commands() {

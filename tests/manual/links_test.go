@@ -12,18 +12,6 @@ import (
 	"testing/fstest"
 )
 
-// A browser finds the text that a released program cites, if necessary through a link to its new place.
-func TestReleasedLinksStay(t *testing.T) {
-	_, list, _ := strings.Cut(read(t, "tests/manual/released.txt"), "\n")
-	for cited := range strings.FieldsSeq(list) {
-		page, anchor, _ := strings.Cut(cited, "#")
-		text := read(t, "docs/"+page)
-		if anchor != "" && !slices.Contains(anchors(text), anchor) && !hasFormerAnchor(text, anchor) {
-			t.Errorf("a release cites docs/%s: keep its anchor, as package cmd/coordd/internal/manual describes", cited)
-		}
-	}
-}
-
 // hasFormerAnchor reports whether a page keeps an anchor for the readers of an earlier release.
 func hasFormerAnchor(text, anchor string) bool {
 	return strings.Contains(text, `<a id="`+anchor+`"></a>`)

@@ -3,9 +3,9 @@
 // A citation is the path of a page in the repository, with an optional anchor: docs/recovery.md#lost-quorum. An anchor
 // is a heading in lower case, without punctuation, and with hyphens for spaces.
 //
-// Released programs keep citing the anchors of their time. So a page keeps a former anchor as an HTML element, which a
-// browser follows too. The element stands on a line of its own above a renamed heading. If the section has moved to
-// another page, the element begins a list item that links to the new place.
+// Released programs keep citing the pages and anchors of their time, and people keep typing them. The table in
+// docs/redirects.txt leads from each former name to the present one. A browser does not know that table, so a renamed
+// heading that a release cites keeps its former anchor as an HTML element, on a line of its own above the heading.
 package manual
 
 import (
@@ -46,6 +46,9 @@ func Read(cited string) (string, error) {
 	if _, below, found := strings.Cut(name, "docs/"); found { // a browser makes a URL of the citation in an alert
 		name = below
 	}
+	if target, found := redirects().follow(strings.TrimSuffix(name, ".md"), anchor); found {
+		return Read(target)
+	}
 	text, err := file(name)
 	if err != nil {
 		return "", fmt.Errorf("the manual has no page %q: `coordd manual` lists the pages", name)
@@ -56,9 +59,6 @@ func Read(cited string) (string, error) {
 	p := parse(text)
 	if s, found := p.find(anchor); found {
 		return s, nil
-	}
-	if target, found := p.moved[anchor]; found {
-		return Read(target)
 	}
 	return "", fmt.Errorf("the page %s has no section %q: omit it, or use one of these:\n  %s",
 		name, anchor, strings.Join(p.anchors(), "\n  "))

@@ -16,7 +16,6 @@ var (
 // page is a parsed page of the manual.
 type page struct {
 	sections []section
-	moved    map[string]string // the new citation of each anchor that has left the page
 }
 
 // section is a heading with the text up to the next heading of any level.
@@ -30,7 +29,7 @@ type section struct {
 
 // parse splits a page at its headings.
 func parse(text string) page {
-	p := page{moved: map[string]string{}}
+	var p page
 	var former []string
 	inCode := false
 	for line := range strings.Lines(text) {
@@ -48,11 +47,7 @@ func parse(text string) page {
 			former = nil
 		}
 		for _, m := range formerAnchor.FindAllStringSubmatch(line, -1) {
-			if target := link.FindStringSubmatch(line); target != nil {
-				p.moved[m[1]] = target[1]
-			} else {
-				former = append(former, m[1])
-			}
+			former = append(former, m[1])
 		}
 		if len(p.sections) > 0 {
 			p.sections[len(p.sections)-1].text += line

@@ -4,7 +4,7 @@ import "testing"
 
 func TestFormerAnchors(t *testing.T) {
 	p := parse("# Page\n\n<a id=\"old\"></a>\n<a id=\"older\"></a>\n\n## New name\n\n```sh\n# a comment\n```\n\n" +
-		"### Part\n\n<a id=\"next\"></a>\n\n## Other\n\n- <a id=\"gone\"></a>[Gone](there.md#here)\n")
+		"### Part\n\n<a id=\"next\"></a>\n\n## Other\n")
 	const want = "## New name\n\n```sh\n# a comment\n```\n\n### Part\n\n"
 	for _, anchor := range []string{"new-name", "old", "older"} {
 		if got, _ := p.find(anchor); got != want {
@@ -15,8 +15,5 @@ func TestFormerAnchors(t *testing.T) {
 		if got, found := p.find(anchor); found {
 			t.Errorf("%s: got %q", anchor, got)
 		}
-	}
-	if got := p.moved["gone"]; got != "there.md#here" {
-		t.Errorf("the moved section is at %q", got)
 	}
 }

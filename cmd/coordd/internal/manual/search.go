@@ -117,7 +117,7 @@ func (q query) in(text string) (n int) {
 // one or the title of a page. Then come uses of the words as a command, and as a phrase. These count more on a page
 // about the subject, and in the list of errors.
 func (q query) score(p Entry, s section) int {
-	if len(q.words) == 0 || q.in(s.text) < len(q.words) || p.Name == "changelog" || s.anchor == "moved-sections" {
+	if len(q.words) == 0 || q.in(s.text) < len(q.words) || p.Name == "changelog" {
 		return 0
 	}
 	if q.in(s.title) == len(q.words) {
