@@ -339,8 +339,16 @@ func TestLockExamplesAreThoseOfTheManual(t *testing.T) {
 	}
 	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
 	page := read("../../docs/locks.md")
+
+	// The package tests/manual runs these files.
+	var guides string
+	for _, path := range []string{
+		"examples/lock/main.go", "examples/election/main.go", "tests/manual/example_test.go", "tests/manual/go_test.go",
+	} {
+		guides += read("../../" + path)
+	}
 	for language, source := range map[string]string{
-		"go":   read("holders_test.go") + read("../../examples/lock/main.go"), // tests/manual runs the latter
+		"go":   read("holders_test.go") + guides,
 		"bash": fencedWrite, "java": read(javaSource),
 		"js": read("../../examples/node/main.js"), "python": read("../../examples/python/lock.py"),
 	} {

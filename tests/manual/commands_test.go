@@ -72,7 +72,7 @@ func TestRetries(t *testing.T) {
 	c := cluster.New(t, 1, "--unsafe-no-fsync")
 	c.AwaitLevel(t)
 	address := strings.TrimPrefix(c.Members[0].ClientURL, "http://")
-	for _, s := range sections(t, "docs/retries.md", "sh", "console") {
+	for _, s := range subsections(t, "docs/clients.md", "Retry a write safely", "sh", "console") {
 		newTerminal(t, address, "localhost:2379", address).follow(s.blocks...)
 	}
 }

@@ -1,6 +1,6 @@
 package manual
 
-// This file has Go code of docs/embedding.md, docs/service-discovery.md and docs/jobs.md.
+// This file has Go code of docs/embedding.md, docs/recipes.md and docs/locks.md.
 
 import (
 	"context"

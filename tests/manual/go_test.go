@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"log"
 	"maps"
+	"testing"
+	"testing/synctest"
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
@@ -18,6 +20,7 @@ import (
 	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/client/typed"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/embed/coorddtest"
 )
 
 // withEndpoints calls f with a new member that listens for clients, and prints its error.
@@ -34,6 +37,24 @@ func withEndpoints(f func(ctx context.Context, endpoints []string, c *client.Cli
 			return err
 		}
 		return f(ctx, node.ClientURLs(), node.Client())
+	})
+}
+
+func TestLostLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := coorddtest.Start(t, 1)
+		runs := 0
+		err := concurrency.WithLock(t.Context(), cluster.Node(0).Client(), "report", func(ctx context.Context) error {
+			runs++
+			if runs == 1 {
+				cluster.Expire("report")
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		})
+		if err != nil || runs != 2 {
+			t.Errorf("got %d runs and the error %v, want a second run that succeeds", runs, err)
+		}
 	})
 }
 

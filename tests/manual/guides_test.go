@@ -21,15 +21,31 @@ var guides = []struct {
 	page, program string
 	members       int
 
+	// heading names the section with the program's commands. If it is empty, they are in all remaining sections.
+	heading string
+
 	// check continues after the last command of the page. It gets the commands that still run, in the page's order.
 	check func(x *terminal, c *cluster.Cluster, running []*process)
 }{
-	{"docs/go.md", "hello", 1, checkHello},
-	{"docs/embedding.md", "store", 1, checkStore},
-	{"docs/dynamic-configuration.md", "config", 1, checkConfig},
-	{"docs/service-discovery.md", "discovery", 1, checkDiscovery},
-	{"docs/locks.md", "lock", 3, checkLock},
-	{"docs/leader-election.md", "election", 1, checkElection},
+	{"docs/go.md", "hello", 1, "", checkHello},
+	{"docs/embedding.md", "store", 1, "", checkStore},
+	{"docs/recipes.md", "config", 1, "", checkConfig},
+	{"docs/recipes.md", "discovery", 1, "Service discovery", checkDiscovery},
+	{"docs/locks.md", "lock", 3, "", checkLock},
+	{"docs/locks.md", "election", 1, "Leader election", checkElection},
+}
+
+// programOf returns the program whose test runs the commands of a section.
+func programOf(page, heading string) (program string) {
+	for _, g := range guides {
+		if g.page == page && g.heading == heading {
+			return g.program
+		}
+		if g.page == page && g.heading == "" {
+			program = g.program
+		}
+	}
+	return program
 }
 
 func TestGuidesPrintWholePrograms(t *testing.T) {
@@ -59,12 +75,13 @@ func TestGuides(t *testing.T) {
 			x := newTerminal(t, strings.Join(c.Endpoints(), ","),
 				"go run ./examples/", programs,
 				"localhost:2379", strings.TrimPrefix(c.Members[0].ClientURL, "http://"),
-				"lease=", "echo >lease ", "$lease", "$(cat lease)", // each command has a shell of its own
-				"rev=", "echo >rev ", "$rev", "$(cat rev)",
+				"rev=", "echo >rev ", "$rev", "$(cat rev)", // each command has a shell of its own
 			)
 			var running []*process
 			for _, s := range sections(t, g.page, "sh", "console") {
-				running = append(running, x.followAndKeep(s.blocks...)...)
+				if programOf(g.page, s.heading) == g.program {
+					running = append(running, x.followAndKeep(s.blocks...)...)
+				}
 			}
 			g.check(x, c, running)
 		})

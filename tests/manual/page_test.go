@@ -119,15 +119,12 @@ func TestCodeIsPartOfExamples(t *testing.T) {
 	files := []string{
 		"tests/manual/coorddtest_test.go",
 		"tests/manual/example_test.go", "tests/manual/go_test.go", "console/example_test.go",
-		"examples/cluster/main.go",
+		"examples/cluster/main.go", "examples/node/main.js", "tests/clients/holders_test.go",
 	}
 	for _, g := range guides {
 		files = append(files, "examples/"+g.program+"/main.go")
 	}
-	pages := []string{ // tests/clients has locks.md
-		"README.md", "docs/go.md", "docs/embedding.md", "docs/dynamic-configuration.md", "docs/service-discovery.md",
-		"docs/leader-election.md", "docs/jobs.md",
-	}
+	pages := []string{"README.md", "docs/go.md", "docs/embedding.md", "docs/recipes.md", "docs/locks.md"}
 	for _, page := range pages {
 		for _, s := range sections(t, page, "go", "js") {
 			for _, b := range s.blocks {

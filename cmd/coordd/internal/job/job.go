@@ -46,6 +46,15 @@
 // Without a terminal, the command starts in a new group. The anchor leads that group, and kills it when the holder and
 // the guard are gone. That covers most jobs if both are killed at once.
 //
+// # Limits
+//
+//   - With a terminal, a command that stops for any reason, such as a prompt in the background, stops the renewals.
+//   - In "coordd lock NAME timeout 1h ./job | less", the job has the terminal until less first reads the keyboard. The
+//     job then runs on in the background, where a prompt suspends it.
+//   - Without /bin/sh there is no anchor, so SIGTERM can reach the command twice.
+//   - A wrapper such as su also repeats SIGTERM, and may kill its child sooner than the guard would.
+//   - The first process under script is not suspended with the holder, but is still killed before the lease expires.
+//
 // # Without a guard
 //
 // Other programs that include the command lock do not call [Guard], and without /proc a program cannot find itself.
