@@ -17,7 +17,7 @@ func newManual() *cobra.Command {
 		SuggestFor: []string{"doc", "docs"},
 		Short:      "Print or search the manual, which messages cite as docs/…",
 		Long: "Prints a page or a section of this release's manual as Markdown. Without an argument, it lists the pages\n" +
-			"by task. If the arguments name no page, it lists the sections that have these words.",
+			"by task. If the arguments name no page, it lists the sections that have these words or their synonyms.",
 		Example: "  coordd manual quickstart | less\n  coordd manual docs/recovery.md#lost-quorum\n  coordd manual split brain\n" +
 			"  coordd manual snapshot restore\n  coordd manual docs/monitoring/rules.yml > coordd-rules.yml",
 		ValidArgsFunction: func(*cobra.Command, []string, string) (pages []cobra.Completion, _ cobra.ShellCompDirective) {

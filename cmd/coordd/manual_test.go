@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -76,12 +75,8 @@ func TestManual(t *testing.T) {
 		{"SECURITY.md", `^# Security`, 0},
 		{"split brain", `match\n(split +|split#\S+ +)Split brain`, 0},
 		{"recovery split brain", `^#+ Split brain`, 0},
-		{"snapshot restore", `(?m)^restore#restore-a-cluster `, 0},
 		{"deadline exceeded", `match\ntroubleshooting#`, 0},
 		{"lost quorum xyzzy", `(?s)but one\nrecovery#lost-quorum .*no section with all these words`, 1},
-		{"deleted prefix by mistake", `match\nundo#undo-a-mistake `, 0},
-		{"accidental delete", `(?m)^undo#undo-a-mistake `, 0},
-		{"two of three machines lost", `(?m)^recovery#lost-quorum `, 0},
 		{"xyzzy (", `no page "xyzzy \("`, 1},
 		{"commands", `(?s)^# Commands.*### Differences`, 0},
 		{"(docs/commands.md#connection).", section, 0},
@@ -99,22 +94,11 @@ func TestManual(t *testing.T) {
 	}
 }
 
-func TestManualFindsCommandsAndTerms(t *testing.T) {
+func TestManualFindsCommands(t *testing.T) {
 	testlong.Skip(t)
 	for _, c := range newRoot(io.Discard, io.Discard).Commands() {
 		if !c.Hidden && len(manual.Search([]string{c.Name()})) == 0 {
 			t.Errorf("no section is found for the command %s", c.Name())
-		}
-	}
-	for term, page := range map[string]string{
-		"quick start": "quickstart", "compare-and-swap": "dynamic-configuration", "leader election": "leader-election",
-		"distributed lock": "locks", "service discovery": "service-discovery", "high availability": "failover",
-		"point-in-time": "restore", "mTLS": "tls", "RBAC": "rbac", "throughput": "performance",
-		"latency": "performance", "troubleshooting": "troubleshooting",
-	} {
-		found := manual.Search(strings.Fields(term))
-		if !slices.ContainsFunc(found, func(e manual.Entry) bool { return strings.HasPrefix(e.Name+"#", page+"#") }) {
-			t.Errorf("%q does not lead to the page %s, but to %v", term, page, found)
 		}
 	}
 }

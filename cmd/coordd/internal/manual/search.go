@@ -2,9 +2,9 @@ package manual
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // mostResults limits the list that Search returns, so that it fits on a screen.
@@ -49,84 +49,84 @@ func Contents() []Group {
 	return groups
 }
 
-// Search returns the pages and sections that match some words, the best first.
-func Search(words []string) []Entry { return search(newQuery(words)) }
+// Search returns the pages and sections that match some words or their synonyms, the best first.
+func Search(words []string) []Entry {
+	return search(newQuery(strings.Join(words, " ")).variants())
+}
 
 // Closest returns the pages and sections that match all words but one, the best first.
 func Closest(words []string) []Entry {
-	all := newQuery(words).words
+	all := word.FindAllString(strings.Join(words, " "), -1)
 	if len(all) > mostWords {
 		return nil
 	}
 	var queries []query
 	for i := range all {
-		queries = append(queries, newQuery(slices.Concat(all[:i], all[i+1:])))
+		others := slices.Concat(all[:i], all[i+1:])
+		queries = append(queries, newQuery(strings.Join(others, " ")).variants()...)
 	}
-	return search(queries...)
+	return search(queries)
 }
 
 // search returns the pages and sections that match any of the queries, the best first.
-func search(queries ...query) (found []Entry) {
+func search(queries []query) (found []Entry) {
 	scores := map[Entry]int{}
-	for _, g := range Contents() {
-		for _, p := range g.Pages {
-			text, _ := file(p.Name)
-			for i, s := range parse(text).sections {
-				e := p
-				if i > 0 {
-					e = Entry{p.Name + "#" + s.anchor, s.title}
-				}
-				for _, q := range queries {
-					scores[e] = max(scores[e], q.score(p, s))
-				}
-				if scores[e] > 0 {
-					found = append(found, e)
-				}
-			}
+	for _, c := range candidates() {
+		for _, q := range queries {
+			scores[c.entry] = max(scores[c.entry], c.score(q))
+		}
+		if scores[c.entry] > 0 {
+			found = append(found, c.entry)
 		}
 	}
 	slices.SortStableFunc(found, func(a, b Entry) int { return cmp.Compare(scores[b], scores[a]) })
 	return found[:min(len(found), mostResults)]
 }
 
-var word = regexp.MustCompile(`\w+`)
-
-// query is what a user searches for, in lower case.
-type query struct {
-	words  []string
-	phrase string
+// candidate is a section that a search can find.
+type candidate struct {
+	section
+	entry Entry
+	page  Entry
+	words []string // the stems of the heading and the text
 }
 
-func newQuery(args []string) query {
-	phrase := strings.ToLower(strings.Join(args, " "))
-	return query{word.FindAllString(phrase, -1), phrase}
-}
-
-// in returns how many words of the query begin a word of a text.
-func (q query) in(text string) (n int) {
-	have := word.FindAllString(strings.ToLower(text), -1)
-	for _, w := range q.words {
-		if slices.ContainsFunc(have, func(h string) bool { return strings.HasPrefix(h, w) }) {
-			n++
+// candidates returns the sections of all pages but the changelog, which does not describe the present.
+var candidates = sync.OnceValue(func() (all []candidate) {
+	for _, g := range Contents() {
+		for _, p := range g.Pages {
+			if p.Name == "changelog" {
+				continue
+			}
+			text, _ := file(p.Name)
+			for i, s := range parse(text).sections {
+				entry := p
+				if i > 0 {
+					entry = Entry{p.Name + "#" + s.anchor, s.title}
+				}
+				all = append(all, candidate{s, entry, p, stems(s.text)})
+			}
 		}
 	}
-	return n
-}
+	return all
+})
 
-// score rates a section of a page, with 0 if it lacks a word. A heading with all words counts most, above all a short
-// one or the title of a page. Then come uses of the words as a command, and as a phrase. These count more on a page
-// about the subject, and in the list of errors.
-func (q query) score(p Entry, s section) int {
-	if len(q.words) == 0 || q.in(s.text) < len(q.words) || p.Name == "changelog" {
+// score rates a section, with 0 if it lacks a word. A heading with all words counts most, above all a short one or the
+// title of a page. Then come uses of the words as a command, and as a phrase. These count more on a page about the
+// subject, and in the list of errors.
+func (c candidate) score(q query) int {
+	if len(q.words) == 0 || q.in(c.words) < len(q.words) {
 		return 0
 	}
-	if q.in(s.title) == len(q.words) {
-		return 10000 - 1000*min(s.level, 2) - len(s.title)
+	inTitle := q.in(stems(c.title))
+	if inTitle == len(q.words) {
+		return 10000 - 1000*min(c.level, 2) - len(c.title)
 	}
-	text := strings.ToLower(strings.Join(strings.Fields(s.text), " "))
-	phrases, commands := strings.Count(text, q.phrase), strings.Count(text, "coordd "+q.phrase)
-	score := 1 + 3*q.in(s.title) + 5*min(phrases, 2) + 10*min(commands, 3)
-	if q.in(p.Title) > 0 || p.Name == "troubleshooting" && phrases > 0 {
+	text := strings.ToLower(strings.Join(strings.Fields(c.text), " "))
+	phrases := strings.Count(text, q.phrase)
+	commands := strings.Count(text, "coordd "+q.phrase)
+	score := 1 + 3*inTitle + 5*min(phrases, 2) + 10*min(commands, 3)
+	if q.in(stems(c.page.Title)) > 0 || c.page.Name == "troubleshooting" && phrases > 0 {
 		score *= 3
 	}
 	return score
