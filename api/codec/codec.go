@@ -2,6 +2,7 @@ package codec
 
 import (
 	"fmt"
+	"reflect"
 
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
@@ -29,6 +30,23 @@ type fastMessage interface {
 	UnmarshalVTUnsafe(data []byte) error
 }
 
+// gogoMessage is implemented by messages for which gogo has generated an encoder. The protobuf library panics at some
+// of their field types, and would encode the others twice.
+type gogoMessage interface {
+	protoadapt.MessageV1
+	Marshal() ([]byte, error)
+	Unmarshal(data []byte) error
+}
+
+// asGogo returns v if it is a gogoMessage, and neither nil nor a message of the protobuf library.
+func asGogo(v any) (gogoMessage, bool) {
+	if _, standard := v.(proto.Message); standard {
+		return nil, false
+	}
+	m, ok := v.(gogoMessage)
+	return m, ok && !reflect.ValueOf(m).IsZero()
+}
+
 // Codec is the codec that the package comment describes. Its zero value is ready to use.
 type Codec struct{}
 
@@ -48,6 +66,13 @@ func (Codec) Marshal(v any) (mem.BufferSlice, error) {
 		return m.EncodedBuffers(), nil
 	case fastMessage:
 		return fill(m.SizeVT(), m.MarshalToSizedBufferVT)
+	}
+	if m, ok := asGogo(v); ok {
+		data, err := m.Marshal()
+		if err != nil {
+			return nil, fmt.Errorf("codec: encode: %w", err)
+		}
+		return mem.BufferSlice{mem.SliceBuffer(data)}, nil
 	}
 	m, err := reflected(v)
 	if err != nil {
@@ -100,6 +125,10 @@ func (Codec) Unmarshal(data mem.BufferSlice, v any) error {
 		}
 		m.Reset()
 		return m.UnmarshalVTUnsafe(own)
+	}
+	if m, ok := asGogo(v); ok {
+		m.Reset()
+		return m.Unmarshal(data.Materialize())
 	}
 	m, err := reflected(v)
 	if err != nil {

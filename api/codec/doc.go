@@ -8,8 +8,8 @@
 //   - A received message is copied once. Its bytes and string fields share the memory of the copy,
 //     so they need no allocations of their own.
 //
-// The protobuf library encodes and decodes all other messages, for example those of the health
-// service.
+// Messages for which gogo has generated an encoder use that. The protobuf library encodes and decodes all
+// other messages, for example those of the health service.
 //
 // # Use
 //
