@@ -36,7 +36,7 @@ func (s *ClusterService) MemberList(
 	if err != nil {
 		return nil, err
 	}
-	return &rpcpb.MemberListResponse{Header: headerAt(s.node, 0), Members: members}, nil
+	return &rpcpb.MemberListResponse{Header: headerAt(s.node, 0), Members: withEndpoints(ctx, members)}, nil
 }
 
 // MemberAdd adds a member.

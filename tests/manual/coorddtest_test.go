@@ -3,6 +3,7 @@ package manual
 // This file has the test of docs/embedding.md, and uses its package with etcd's client.
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -60,4 +61,32 @@ func TestEtcdClientInTestCluster(t *testing.T) {
 	}
 	t.Run("real", test)
 	t.Run("virtual", func(t *testing.T) { synctest.Test(t, test) })
+}
+
+// AutoSyncInterval calls Sync, which must leave endpoints that work in memory.
+func TestEtcdClientSyncsInMemory(t *testing.T) {
+	cluster := coorddtest.Start(t, 3)
+	for endpoint, dialer := range map[string]grpc.DialOption{
+		"node":                 grpc.WithContextDialer(cluster.Node(0).Dialer()),
+		cluster.Endpoints()[0]: grpc.WithContextDialer(cluster.Dial),
+	} {
+		etcd, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, DialOptions: []grpc.DialOption{dialer}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer etcd.Close()
+		if err := etcd.Sync(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if got := slices.Sorted(slices.Values(etcd.Endpoints())); !slices.Equal(got, cluster.Endpoints()) {
+			t.Fatalf("the endpoints are %q", got)
+		}
+		if _, err := etcd.Put(t.Context(), "k", "v"); err != nil {
+			t.Error(err)
+		}
+	}
+	list, err := cluster.Node(0).Client().MemberList(t.Context())
+	if err != nil || len(list.Members[0].ClientURLs) > 0 {
+		t.Errorf("other clients get %v, %v", list, err)
+	}
 }
