@@ -2,9 +2,13 @@ package embed
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"sync"
 
+	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/member"
 )
 
 // leaders records the current leader of the cluster.
@@ -57,4 +61,27 @@ func (n *Node) LeaderChanges(ctx context.Context) <-chan uint64 {
 		}
 	}()
 	return changes
+}
+
+// MoveLeader transfers the leadership of the cluster to the voter with the given id, and returns when this member knows
+// that the voter leads. This member need not be the leader. For an id that is not a voter's, the error matches
+// errs.ErrBadLeaderTransferee.
+//
+// Writes wait during a transfer, so MoveLeader gives up after the timeout of requests, which is 7 s by default. The
+// transfer may still complete after an error. A healthy voter with a higher Config.LeaderPriority takes the leadership
+// back. If this member is not the leader, the transfer can extend leases, as an election does.
+func (n *Node) MoveLeader(ctx context.Context, id uint64) error {
+	if err := n.WaitReady(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, protocol.RequestTimeout(n.cfg.ElectionTimeout))
+	defer cancel()
+	err := n.member.RequestLeader(ctx, id)
+	if err == nil {
+		return nil
+	}
+	if ended := ctx.Err(); ended != nil && !errors.Is(err, ended) {
+		err = fmt.Errorf("%w (%w)", err, ended)
+	}
+	return fmt.Errorf("embed: member %s cannot transfer the leadership to member %v: %w", n.cfg.Name, member.ID(id), err)
 }

@@ -2,9 +2,14 @@ package embed_test
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
@@ -44,4 +49,46 @@ func TestLeaderChanges(t *testing.T) {
 		for range changes {
 		}
 	}
+}
+
+func TestMoveLeaderFromAnyNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := testnode.Cluster(t, 3, func(_ string, dial testnode.Dial) testnode.Dial { return dial })
+		for i, caller := range nodes {
+			for j, target := range nodes {
+				must.OK(t, caller.MoveLeader(t.Context(), nodes[0].ID()))
+				must.OK(t, caller.MoveLeader(t.Context(), target.ID()))
+				if caller.Leader() != target.ID() {
+					t.Errorf("member %d has not made member %d the leader", i, j)
+				}
+			}
+			if err := caller.MoveLeader(t.Context(), 0); !errors.Is(err, errs.ErrBadLeaderTransferee) {
+				t.Errorf("a transfer to no member: %v", err)
+			}
+		}
+	})
+}
+
+func TestMoveLeaderToStoppedMemberDelaysNoWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := testnode.Cluster(t, 3, func(_ string, dial testnode.Dial) testnode.Dial { return dial })
+		must.OK(t, nodes[2].Close())
+		if err := nodes[2].MoveLeader(t.Context(), nodes[0].ID()); err == nil {
+			t.Error("a closed node has transferred the leadership")
+		}
+		time.Sleep(time.Second)
+		for _, caller := range nodes[:2] {
+			result := make(chan error)
+			go func() { result <- caller.MoveLeader(t.Context(), nodes[2].ID()) }()
+			time.Sleep(100 * time.Millisecond)
+			begin := time.Now()
+			must.Get(caller.Client().Put(t.Context(), "k", "v"))(t)
+			if took := time.Since(begin); took > 100*time.Millisecond {
+				t.Errorf("a write took %v", took)
+			}
+			if err := <-result; !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "no connection") {
+				t.Errorf("got %v", err)
+			}
+		}
+	})
 }

@@ -166,6 +166,11 @@ func (n *Node) MoveLeader(ctx context.Context, target uint64) error {
 	return n.handover.MoveLeader(ctx, target)
 }
 
+// RequestLeader is MoveLeader for a member that need not be the leader.
+func (n *Node) RequestLeader(ctx context.Context, target uint64) error {
+	return n.handover.Request(ctx, target)
+}
+
 // Term returns the current Raft term.
 func (n *Node) Term() uint64 { return n.raft.Status().Term }
 

@@ -54,7 +54,7 @@ var frozenExports = map[string]int{
 	"raftnode":               118,
 	"recovery":               41,
 	"recovery/etcdwal":       23,
-	"server":                 199,
+	"server":                 200,
 	"server/access":          24,
 	"server/audit":           11,
 	"server/backup":          26,
