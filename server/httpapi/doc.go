@@ -15,7 +15,7 @@
 //	/metrics          the metrics of Config.Gatherer
 //	/debug/vars       memory and Raft status, as JSON (vars.go)
 //	/debug/pprof/     profiles, if Config.Pprof is set
-//	/<name>/          Config.Handlers, such as the JSON gateway (package gateway)
+//	other paths       Config.Gateway and Config.Handlers
 //
 // /livez and /readyz consist of several checks. Each check also has a path of its own, such as
 // /readyz/linearizable_read.

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"regexp"
 	"strings"
 	"time"
 
@@ -60,17 +59,13 @@ type Config struct {
 	Pprof         bool     // whether to serve profiles
 	// Gateway serves the API over HTTP. Nil disables it.
 	Gateway *gateway.Gateway
-	// Handlers serve additional paths. Each key is a name between slashes, such as "/console/". Its
-	// handler gets all requests whose path begins with the key.
+	// Handlers serve additional paths. A key that ends with a slash, such as "/console/", also stands for
+	// the paths below it, except those of the member.
 	Handlers       map[string]http.Handler
 	RequestTimeout time.Duration // timeout of the reads in health checks; 0 stands for 7 s
 
 	Logger *zap.Logger // nil disables logging
 }
-
-// handlerPath matches valid keys of Config.Handlers. They do not conflict with the paths of this
-// package, which have more than one name or no slash at the end.
-var handlerPath = regexp.MustCompile(`^/[a-zA-Z0-9_-]+/$`)
 
 // API provides the HTTP handlers of a member.
 type API struct {
@@ -90,12 +85,13 @@ func New(cfg Config) (*API, error) {
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, zap.NewNop())
 	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, protocol.RequestTimeout(time.Second))
+	own := web.MemberPaths{Profiles: cfg.Pprof}
+	if cfg.Gateway != nil {
+		own.API = gateway.Serves
+	}
 	for path := range cfg.Handlers {
-		if !handlerPath.MatchString(path) {
-			return nil, fmt.Errorf("httpapi: cannot serve a handler at %q: use one name between slashes, such as /console/", path)
-		}
-		if cfg.Gateway != nil && gateway.Serves(path) {
-			return nil, fmt.Errorf("httpapi: cannot serve a handler at %q, where the API is: use another path, or disable the API over HTTP", path)
+		if err := own.CheckHandler(path); err != nil {
+			return nil, fmt.Errorf("httpapi: %w", err)
 		}
 	}
 	results, err := newCheckMetrics(cfg.Registerer)
@@ -118,14 +114,15 @@ func (a *API) Handler() http.Handler {
 	if a.cfg.Gateway != nil {
 		mux.HandleFunc("/openapi.json", openAPI)
 	}
-	if a.cfg.Handlers["/v2/"] == nil {
+	hasRoot := a.cfg.Handlers["/"] != nil
+	if !hasRoot && a.cfg.Handlers["/v2/"] == nil && a.cfg.Handlers["/v2"] == nil {
 		mux.HandleFunc("/v2/", refuseV2)
 		mux.HandleFunc("/v2", refuseV2) // instead of a redirect
 	}
 	for path, h := range a.cfg.Handlers {
 		mux.Handle(path, h)
 	}
-	if a.cfg.Handlers["/console/"] != nil {
+	if !hasRoot && a.cfg.Handlers["/console/"] != nil {
 		mux.HandleFunc("/{$}", toConsole)
 	}
 	if a.cfg.Pprof {

@@ -348,7 +348,8 @@ func TestNew(t *testing.T) {
 		t.Error("no error when the metrics are registered twice")
 	}
 	cfg.Registerer = nil
-	for _, path := range []string{"", "/", "//", "v3/", "/v3", "/debug/pprof/", "GET /v3/", "/{name}/", "/v3/{$}"} {
+	cfg.Pprof = true
+	for _, path := range []string{"", "/health", "//", "v3/", "/a/../b", "/debug/pprof/", "GET /v3/", "/{name}/", "/v3/{$}"} {
 		cfg.Handlers = map[string]http.Handler{path: http.NotFoundHandler()}
 		if _, err := New(cfg); err == nil || !strings.Contains(err.Error(), strconv.Quote(path)) {
 			t.Errorf("handler at %q: error %v", path, err)
