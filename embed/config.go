@@ -33,6 +33,7 @@ import (
 // With a secret and Config.Join, Name defaults to the host name, and the member listens for peers on all addresses.
 //
 // Some settings of etcd have no effect, because coordd does not need them. The node warns if they are set.
+// It also warns of a field that needs another one, such as Backup.Keep without Backup.Dir.
 //
 // [Start] resolves relative paths once, so the program may change its working directory while the node runs.
 //
@@ -133,7 +134,7 @@ type Config struct {
 	BcryptCost   uint // cost of hashing a password, from 4 to 31
 
 	Audit   AuditOptions // audit log
-	Log     LogOptions   // log of the command coordd; programs set Logger instead
+	Log     LogOptions   // level, format and outputs of the log, unless Logger is set
 	Pprof   bool         // whether to serve profiles under /debug/pprof/
 	Metrics string       // "basic", or "extensive" for latency histograms of each method
 
@@ -165,8 +166,8 @@ type Config struct {
 
 	TakeoverWithout []string // names, ids or peer URLs of lost voters of etcd, for which a takeover does not wait
 
-	// Logger is the logger of the node. If it is nil, the node writes warnings and errors to the
-	// standard error. Use zap.NewNop() to disable the log, and [FromSlog] for a logger of log/slog.
+	// Logger is the logger of the node. If it is nil, the node opens the log that Log describes: by default, warnings and
+	// errors on the standard error. Use zap.NewNop() to disable the log, and [FromSlog] for a logger of log/slog.
 	Logger *zap.Logger
 	// Secret is the content of a secret file, instead of SecretFile. Only nil stands for no secret.
 	Secret []byte
@@ -187,16 +188,27 @@ type Config struct {
 	// calls begin during Start, and continue during AwaitSpace. OnState must return at once.
 	OnState func(State)
 	// PeerListeners are listeners for other members, in addition to ListenPeerURLs. The node closes
-	// them when it ends, so each Start needs new ones. With a secret, the node adds TLS to them.
+	// them when it ends or Start fails, so each Start needs new ones. Only with a secret, the node adds TLS to them.
 	PeerListeners []net.Listener
 	// PeerDialer connects to other members. If it is nil, the node uses the network. address is the
 	// host:port of a peer URL, or the path of its socket. Any goroutine may call PeerDialer. See
 	// also [Network].
 	PeerDialer func(ctx context.Context, address string) (net.Conn, error)
-	// Handlers serve additional paths on the client listeners. Each key is a name between slashes,
-	// such as "/jobs/". Start calls the function once with the connection of [Node.Conn]. The
-	// handler that the function returns gets all requests whose path begins with the key.
+	// Handlers serve additional paths on the client listeners. A key is one path, such as "/status". If it ends with a
+	// slash, such as "/api/v1/" or "/", it also stands for the paths below it. The longest key wins, and the member keeps
+	// its own paths. Validate reports a key that clashes with them.
+	//
+	// Start calls each function once with the connection of [Node.Conn]. Calls on conn wait until the node is ready, so
+	// make them only in the handler. Requests need no login, and conn may do everything.
 	Handlers map[string]func(conn grpc.ClientConnInterface) http.Handler
+	// Services registers the program's own gRPC services, which the node serves on the client listeners and on
+	// [Node.Dialer]. Start calls it once, with conn as for Handlers. It must not call Serve or Stop of the server. Start
+	// fails for a service that the member has itself, such as gRPC's health service.
+	//
+	// The member's TLS, its limits of connections and MaxRequestBytes apply to these services. Its logins, roles, limits
+	// of clients, audit log and traces do not, so a service must check its callers itself. docs/embedding.md has the
+	// whole list.
+	Services func(server *grpc.Server, conn grpc.ClientConnInterface)
 	// ConsoleHandler returns the handler of /console/. Set it to Handler of package console. If it is
 	// nil, the node has no console, and the program does not link one. Calls on conn have only the
 	// permissions of the HTTP client in their context. Start does not call the function if Console is
@@ -275,6 +287,9 @@ type TLSOptions struct {
 	AllowedHostnames []string // host names allowed for incoming connections; empty allows all
 	Auto             bool     // whether to use a generated, self-signed certificate
 	SkipClientSAN    bool     // whether members may use certificates for other addresses
+	// ServerName is the name that the certificate of another member must have when this member connects to it. ""
+	// stands for the host in its peer URL. It has an effect only in Config.PeerTLS.
+	ServerName string
 }
 
 // used reports whether any setting asks for TLS.
@@ -301,7 +316,10 @@ type BackupOptions struct {
 	Keep     uint          // number of files of this member to keep
 }
 
-// LogOptions describe a logger for [NewLogger].
+// LogOptions describe the log of a node without a Config.Logger, or a logger for [NewLogger].
+//
+// [NewConfig] leaves Level and Format empty. A node then uses "warn" and "console", and NewLogger uses "info" and "json".
+// As in etcd, the level "debug" also turns on Config.Pprof.
 type LogOptions struct {
 	Logger   string   // logging library: "zap"
 	Outputs  []string // "stderr", "stdout" or file paths; "default" stands for "stderr"
@@ -372,8 +390,6 @@ func NewConfig() *Config {
 		Log: LogOptions{
 			Logger:  "zap",
 			Outputs: []string{"default"},
-			Level:   "info",
-			Format:  "json",
 			Rotate:  `{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}`,
 		},
 		Metrics:            "basic",
@@ -412,6 +428,8 @@ func NewTestConfig(dir string) *Config {
 // newServerConfig returns the default configuration of the command coordd, which has listeners.
 func newServerConfig() *Config {
 	c := NewConfig()
+	c.Log.Level = "info"
+	c.Log.Format = "json"
 	c.ListenPeerURLs = []string{DefaultPeerURL}
 	c.AdvertisePeerURLs = []string{DefaultPeerURL}
 	c.ListenClientURLs = []string{DefaultClientURL}

@@ -19,8 +19,14 @@ var consoleModes = []string{consoleReadWrite, consoleReadOnly, consoleDisabled}
 // because the console also shows why a member is not ready.
 func (n *Node) newConsole() http.Handler {
 	c := n.cfg
-	if _, taken := c.Handlers[consolePath]; taken || c.ConsoleHandler == nil || c.Console == consoleDisabled {
+	if !c.servesConsole() {
 		return nil
 	}
 	return c.ConsoleHandler(n.web, c.Console == consoleReadOnly)
+}
+
+// servesConsole reports whether the node serves Config.ConsoleHandler.
+func (c *Config) servesConsole() bool {
+	_, taken := c.Handlers[consolePath]
+	return !taken && c.EnableGateway && c.ConsoleHandler != nil && c.Console != consoleDisabled
 }

@@ -22,8 +22,8 @@
 // other gRPC clients, such as etcd's, connect in memory with [Node.Dialer]. The nodes of one program can form a cluster
 // over an in-memory [Network], or over loopback.
 //
-// A node logs warnings and errors to the standard error. To change that, set Config.Logger: [FromSlog] adapts a logger
-// of log/slog, and zap.NewNop() disables the log.
+// A node logs warnings and errors to the standard error. To change that, set Config.Log or Config.Logger: [FromSlog]
+// adapts a logger of log/slog, and zap.NewNop() disables the log.
 //
 // Importing this package and starting a node change no process-wide state, such as http.DefaultServeMux, flags,
 // signals, loggers, or the registries of gRPC and Prometheus. docs/embedding.md has the exceptions.

@@ -16,6 +16,14 @@ func (c *Config) withFields(err error) error {
 	if err == nil {
 		return nil
 	}
+	if fields := c.inGo(err.Error()); fields != "" {
+		return fmt.Errorf("embed: %w%s", err, fields)
+	}
+	return err
+}
+
+// inGo returns a suffix for a message, with the fields of the flags that it names. It is empty if there are none.
+func (c *Config) inGo(message string) string {
 	names := map[any]string{}
 	nameFields(reflect.ValueOf(c).Elem(), "Config", names)
 	byFlag := map[string]string{}
@@ -23,15 +31,15 @@ func (c *Config) withFields(err error) error {
 		byFlag["--"+s.flag] = names[s.value.field]
 	}
 	var fields []string
-	for _, flag := range flagInText.FindAllString(err.Error(), -1) {
+	for _, flag := range flagInText.FindAllString(message, -1) {
 		if name := byFlag[flag]; name != "" && !slices.Contains(fields, name) {
 			fields = append(fields, name)
 		}
 	}
 	if len(fields) == 0 {
-		return err
+		return ""
 	}
-	return fmt.Errorf("embed: %w (in Go: %s)", err, strings.Join(fields, ", "))
+	return " (in Go: " + strings.Join(fields, ", ") + ")"
 }
 
 // nameFields adds the names of all fields of a struct, by their pointers.

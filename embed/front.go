@@ -40,6 +40,8 @@ type front struct {
 	failed   chan error     // receives the first error of a listener
 	serving  errgroup.Group // the goroutines of serve, report and warnOfLongStart
 	split    []net.Listener // listeners made by package transport
+	// host has the calls of the program's own handlers and services.
+	host *hostCalls
 	// callers are the listeners in split that the gRPC server of the member serves.
 	callers []net.Listener
 	// reason holds the func() string that waitFor has set.
@@ -81,6 +83,7 @@ func newFront(c *Config, ls *listeners, lg *zap.Logger) (*front, error) {
 	f := &front{
 		lg:        lg,
 		listeners: ls,
+		host:      newHostCalls(),
 		failed:    make(chan error, 1),
 		started:   make(chan struct{}),
 	}
@@ -170,10 +173,10 @@ func (f *front) attach(n *Node) error {
 	pages.Node = n.member
 	pages.Registerer = c.Registerer
 	pages.Handlers = map[string]http.Handler{}
-	pages.Pprof = c.Pprof || c.Log.Level == "debug"
+	pages.Pprof = c.servesProfiles()
 	pages.RequestTimeout = protocol.RequestTimeout(c.ElectionTimeout)
 	for path, newHandler := range c.Handlers {
-		pages.Handlers[path] = f.afterStart(newHandler(n.conn))
+		pages.Handlers[path] = f.hostHandler(newHandler(n.conn))
 	}
 	var err error
 	if c.EnableGateway {
@@ -188,10 +191,9 @@ func (f *front) attach(n *Node) error {
 	if s.pages, err = httpapi.New(pages); err != nil {
 		return err
 	}
-	s.conns = n.services.TrackConnections(transport.Credentials())
-	s.grpc = sync.OnceValue(func() *grpc.Server {
-		return n.services.NewServer(grpc.ChainStreamInterceptor(n.drain.intercept), grpc.Creds(s.conns))
-	})
+	if err := f.prepareGRPC(n, s); err != nil {
+		return err
+	}
 	f.service = s
 	f.pages.set(s.pages.Handler())
 	f.checks.set(s.pages.MetricsHandler())
@@ -199,6 +201,28 @@ func (f *front) attach(n *Node) error {
 		f.serve("gRPC", s.grpc().Serve, ln)
 	}
 	f.member.Store(n.member)
+	return nil
+}
+
+// prepareGRPC sets s.conns and s.grpc. With Config.Services, it creates the server at once, so that Start reports a
+// clash of services.
+func (f *front) prepareGRPC(n *Node, s *service) error {
+	s.conns = n.services.TrackConnections(transport.Credentials())
+	options := []grpc.ServerOption{grpc.ChainStreamInterceptor(n.drain.intercept), grpc.Creds(s.conns)}
+	if n.cfg.Services == nil {
+		s.grpc = sync.OnceValue(func() *grpc.Server { return n.services.NewServer(options...) })
+		return nil
+	}
+	host := &hostServices{
+		front:    f,
+		register: func(server *grpc.Server) { n.cfg.Services(server, n.Conn()) },
+	}
+	server := n.services.NewServer(append(options, host.options()...)...)
+	if host.clash != nil {
+		server.Stop()
+		return host.clash
+	}
+	s.grpc = func() *grpc.Server { return server }
 	return nil
 }
 
@@ -263,6 +287,7 @@ func (f *front) drain(timeout time.Duration) {
 // already, so that no call waits for it.
 func (f *front) stop() {
 	f.end()
+	f.host.stop()
 	f.refusing.Stop()
 	if s := f.service; s != nil {
 		s.conns.Cut() // because Stop waits for connections without a finished handshake

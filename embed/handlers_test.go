@@ -1,9 +1,16 @@
 package embed
 
 import (
+	"fmt"
 	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
 	"testing"
 
+	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/client"
@@ -41,17 +48,91 @@ func TestHandlers(t *testing.T) {
 	}
 }
 
-// Start must return an error for an invalid path, and close the member.
-func TestHandlerPaths(t *testing.T) {
+// namedHandlers returns handlers that answer with their key.
+func namedHandlers(paths ...string) map[string]func(grpc.ClientConnInterface) http.Handler {
+	all := map[string]func(grpc.ClientConnInterface) http.Handler{}
+	for _, path := range paths {
+		all[path] = func(grpc.ClientConnInterface) http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "host "+path) })
+		}
+	}
+	return all
+}
+
+func TestHandlersAtFreePaths(t *testing.T) {
+	paths := strings.Fields("/ /status /api/v1/ /.well-known/ /v1/ /v2 /debug/ /debug/pprof/ /livez/ /metrics/ /console/")
 	cfg := NewTestConfig(t.TempDir())
-	cfg.Handlers = map[string]func(grpc.ClientConnInterface) http.Handler{
-		"GET /": func(grpc.ClientConnInterface) http.Handler { return http.NotFoundHandler() },
+	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
+	cfg.Logger = zap.NewNop()
+	cfg.Log.Level = "debug"
+	cfg.Handlers = namedHandlers(paths...)
+	url := ready(t, start(t, cfg)).ClientURLs()[0]
+	keys := map[string]string{"/status/a": "/", "/api/v1/a": "/api/v1/", "/v2/a": "/"}
+	for _, path := range paths {
+		keys[path] = path
 	}
-	n, err := Start(testContext(t), cfg)
-	if err == nil {
-		_ = n.Close()
-		t.Fatal("started")
+	for path, key := range keys {
+		if _, body := get(t, url+path); body != "host "+key {
+			t.Errorf("%s: got %q, want the handler of %s", path, body, key)
+		}
 	}
-	cfg.Handlers = nil
-	ready(t, start(t, cfg))
+	for _, path := range strings.Fields("/health /metrics /version /livez/serializable_read /debug/vars /v1/kv/a") {
+		if code, body := get(t, url+path); code == 0 || strings.HasPrefix(body, "host ") {
+			t.Errorf("%s: got %q, want the page of the member", path, body)
+		}
+	}
+}
+
+func TestHandlerPathsThatClash(t *testing.T) {
+	invalid := []string{"", "a/", "GET /", "/{a}", "/a//b", "/a/../b", "/%68ealth"}
+	needed := strings.Fields("/health /metrics /version /livez /readyz /readyz/non_learner /debug/vars")
+	optional := strings.Fields("/v3/ /v3/a /v1/kv/a /openapi.json /debug/pprof/heap /console /console/a")
+	for _, path := range slices.Concat(invalid, needed, optional) {
+		cfg := NewTestConfig(t.TempDir())
+		cfg.Handlers = namedHandlers(path)
+		cfg.Pprof = true
+		cfg.ConsoleHandler = func(grpc.ClientConnInterface, bool) http.Handler { return http.NotFoundHandler() }
+		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), strconv.Quote(path)) {
+			t.Errorf("%q: got %v", path, err)
+		}
+		cfg.Pprof = false
+		cfg.EnableGateway = false
+		if err := cfg.Validate(); (err == nil) != slices.Contains(optional, path) {
+			t.Errorf("%q without the optional pages: got %v", path, err)
+		}
+	}
+}
+
+// The HTTP server forgets a hijacked connection, so only the node can end its handler.
+func TestHandlersEndWithTheNode(t *testing.T) {
+	cfg := NewTestConfig(t.TempDir())
+	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
+	cfg.Handlers = namedHandlers("/late")
+	var returned atomic.Bool
+	cfg.Handlers["/socket"] = func(grpc.ClientConnInterface) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			conn, _, err := http.NewResponseController(w).Hijack()
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			defer conn.Close()
+			fmt.Fprint(conn, "HTTP/1.1 204 No Content\r\n\r\n")
+			<-r.Context().Done()
+			returned.Store(true)
+		})
+	}
+	n := ready(t, start(t, cfg))
+	get(t, n.ClientURLs()[0]+"/socket")
+	wantNoError(t, n.Close(), "close")
+	if !returned.Load() {
+		t.Error("a handler runs after Close")
+	}
+
+	// The server may have read a request just before its connection was closed.
+	late := httptest.NewRecorder()
+	n.front.pages.ServeHTTP(late, httptest.NewRequest(http.MethodGet, "/late", nil))
+	if late.Code != http.StatusServiceUnavailable {
+		t.Errorf("a request after Close got %d %q", late.Code, late.Body)
+	}
 }

@@ -23,7 +23,7 @@ func (o LogOptions) check() error {
 	if o.Logger != "zap" {
 		return fmt.Errorf("unknown logger option %q: set --logger to zap", o.Logger)
 	}
-	if o.Format != "json" && o.Format != "console" {
+	if o.Format != "" && o.Format != "json" && o.Format != "console" {
 		return fmt.Errorf("unknown log format: %s: set --log-format to json or console", o.Format)
 	}
 	if _, err := zapcore.ParseLevel(o.Level); err != nil {
@@ -81,7 +81,7 @@ func NewLogger(o LogOptions, stdout, stderr io.Writer) (*zap.Logger, func() erro
 		return nil, nil, err
 	}
 	core := zapcore.NewSamplerWithOptions(zapcore.NewCore(encoder, out, level), time.Second, 100, 100)
-	return zap.New(core,
+	return zap.New(optionsCore{core},
 		zap.AddCaller(),
 		zap.AddStacktrace(zapcore.PanicLevel),
 		zap.ErrorOutput(out)), closeOutputs, nil

@@ -38,10 +38,12 @@ import (
 //  4. The listeners close, and calls in progress have 2 s to finish.
 //  5. The member transfers leadership and closes.
 //  6. The remaining connections are closed.
+//  7. The remaining calls of Config.Handlers and Config.Services are canceled, and have 2 s to return.
 //
 // Without a quorum, no lock can be released, and the node gives up on that after a second.
 //
-// When the channel of [Node.Done] is closed, no goroutine, file or port of the node is in use.
+// When the channel of [Node.Done] is closed, no goroutine, file or port of the node is in use, and no handler of the
+// program begins. The node does not wait longer for a handler that ignores its context, and logs a warning.
 //
 // # Goroutines
 //
@@ -96,7 +98,7 @@ func (n *Node) Ready() <-chan struct{} { return n.ready }
 func (n *Node) Done() <-chan struct{} { return n.done }
 
 // Err returns the error that has ended the node. It is nil while the node runs, and after Close
-// without an error.
+// without an error. See also [ErrRemoved] and [IsDiskFull].
 func (n *Node) Err() error {
 	select {
 	case <-n.done:
@@ -176,7 +178,10 @@ func (n *Node) Conn() grpc.ClientConnInterface { return ownConn{n.conn, n} }
 //	}
 //
 // Connections wait until the node is ready. Like clients from the network, these clients need
-// credentials if authentication is enabled.
+// credentials if authentication is enabled. They can also call Config.Services.
+//
+// etcd's client may use Sync and AutoSyncInterval. If no voter has a client URL, the member list of that client shows
+// NAME:2379 for each, so that the client keeps an endpoint.
 func (n *Node) Dialer() func(ctx context.Context, address string) (net.Conn, error) {
 	return func(ctx context.Context, _ string) (net.Conn, error) {
 		select {
@@ -200,10 +205,20 @@ func (n *Node) Leader() uint64 { return n.member.Leader() }
 
 // ClientURLs returns the URLs of the client listeners. A configured port 0 is replaced by the
 // actual port.
-func (n *Node) ClientURLs() []string {
+func (n *Node) ClientURLs() []string { return boundURLs(n.listeners.clients) }
+
+// PeerURLs returns the URLs of the listeners of Config.ListenPeerURLs. A configured port 0 is replaced by the actual
+// port. The member does not advertise that port, so members that must reach each other need fixed ports, or
+// Config.PeerListeners. The result omits those listeners, whose addresses the program has.
+func (n *Node) PeerURLs() []string { return boundURLs(n.listeners.peer) }
+
+// boundURLs returns the URLs of the listeners that the node has opened.
+func boundURLs(listeners []listener) []string {
 	var all []string
-	for _, l := range n.listeners.clients {
-		all = append(all, l.url)
+	for _, l := range listeners {
+		if l.url != "" {
+			all = append(all, l.url)
+		}
 	}
 	return all
 }

@@ -27,7 +27,7 @@ import (
 func TestEachPathSettingIsAnchored(t *testing.T) {
 	noPaths := strings.Fields(`Name Console FreelistType ClusterState ClusterToken Join TakeoverWithout
 		Discovery.Token Discovery.User Discovery.Password DiscoverySRV DiscoverySRVName DiscoveryFallback
-		TLSSANs CipherSuites TLSMinVersion TLSMaxVersion CORS HostWhitelist
+		TLSSANs CipherSuites TLSMinVersion TLSMaxVersion CORS HostWhitelist ClientTLS.ServerName PeerTLS.ServerName
 		ClientTLS.AllowedCNs ClientTLS.AllowedHostnames PeerTLS.AllowedCNs PeerTLS.AllowedHostnames
 		Log.Logger Log.Level Log.Format Log.Rotate Metrics GRPCMetricsPrefix TracingAddress TracingServiceName TracingInstanceID
 		Archive.Recipients AutoCompactionMode AutoCompactionRetention FeatureGates`)

@@ -40,7 +40,7 @@ func (n *Node) run() {
 	if err != nil {
 		n.lg.Error("a listener has failed; stopping the member", zap.Error(err))
 	}
-	n.err = withWorkDir(errors.Join(err, n.shutdown()), n.cfg.workDir)
+	n.err = withWorkDir(markRemoved(errors.Join(err, n.shutdown())), n.cfg.workDir)
 }
 
 // nameLoop names the calling goroutine, and those that it starts, in profiles. The label is that of package server.
@@ -115,6 +115,12 @@ func (n *Node) shutdown() error {
 	n.front.stop()
 	n.services.Close()
 	n.release()
+
+	// 7. Wait for the program's handlers, so that it can close what they use.
+	if !n.front.host.wait(drainTimeout) {
+		n.lg.Warn("stopping while calls of Config.Handlers or Config.Services still run",
+			zap.String("next-step", "let handlers return when their context ends, and call Close outside of them"))
+	}
 	return errors.Join(err, n.conn.Close(), n.web.Close())
 }
 
@@ -128,10 +134,6 @@ func (n *Node) release() {
 	}
 	if n.listeners != nil {
 		n.listeners.close()
-	} else {
-		for _, ln := range n.cfg.PeerListeners { // bind was not called or has failed
-			_ = ln.Close()
-		}
 	}
 	_ = n.memory.Close() // returns nil
 	n.metrics.remove()

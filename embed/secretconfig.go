@@ -164,7 +164,7 @@ func (c *Config) checkSecret() error {
 // certifiedHosts returns the hosts in the certificate of a member with a secret.
 func (c *Config) certifiedHosts() []string {
 	machine, _ := os.Hostname() // "" is removed below
-	all := append([]string{"localhost", "127.0.0.1", "::1", machine}, c.TLSSANs...)
+	all := append([]string{"localhost", "127.0.0.1", "::1", machine, c.PeerTLS.ServerName}, c.TLSSANs...)
 	for _, address := range slices.Concat(c.AdvertiseClientURLs, c.AdvertisePeerURLs, c.Join) {
 		host, _ := hostPort(address)
 		all = append(all, host)

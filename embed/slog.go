@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"os"
 	"slices"
 
 	"go.uber.org/zap"
@@ -74,17 +73,4 @@ func attributes(fields []zapcore.Field) []slog.Attr {
 		}
 	}
 	return all
-}
-
-// defaultLogger returns a logger that writes warnings and errors to the standard error, and the
-// function that closes it.
-func defaultLogger() (*zap.Logger, func() error, error) {
-	o := NewConfig().Log
-	o.Level = "warn"
-	o.Format = "console"
-	lg, closeLog, err := NewLogger(o, os.Stdout, os.Stderr)
-	if err != nil {
-		return nil, nil, err
-	}
-	return lg.Named("coordd"), closeLog, nil
 }

@@ -1,7 +1,6 @@
 package embed
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +56,8 @@ func awaitSpace(ctx context.Context, cfg *Config, cause error, free func(dir str
 		cfg.workDir = full.workDir
 	}
 	c := cfg.resolved().anchored(cfg.workDir)
-	lg := cmp.Or(c.Logger, zap.NewNop())
+	lg, closeLog := c.openLog(c.workDir)
+	defer func() { _ = closeLog() }()               // the log would be the place to report it
 	first, _, _ := strings.Cut(cause.Error(), "\n") // the others repeat it
 	lg.Error("the disk of this member is full; waiting for space", zap.String("data-dir", c.Dir),
 		zap.String("next-step", c.shortage(cause)), zap.String("error", first))

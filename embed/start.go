@@ -51,7 +51,7 @@ func Open(ctx context.Context, dir string) (*Node, error) {
 // Start starts a member. It returns before the member has joined its cluster. Calls through
 // [Node.Client] wait until it has. Call [Node.Close] at the end. Start does not change cfg. If ctx
 // ends during the start, Start returns an error. Later, ctx has no effect on the node. After an
-// error, nothing of the node is left.
+// error, nothing of the node is left, and Config.PeerListeners are closed.
 //
 // With Config.Join, Start returns when the member knows its cluster. The first start may have to wait
 // for the other members. So a program that starts several of them must do that concurrently. The same holds
@@ -65,13 +65,26 @@ func Open(ctx context.Context, dir string) (*Node, error) {
 //	StartEtcd                       Start
 //	Server.ReadyNotify, StopNotify  Node.WaitReady, Done
 //	Server.MemberID, Leader         Node.ID, Leader
+//	Server.Cluster().ID             Node.ClusterID
+//	Server.LeaderChangedNotify      Node.LeaderChanges
+//	Server.MoveLeader               Node.MoveLeader
+//	Server.Term, AppliedIndex       Status of Node.Client
+//	Clients, Peers                  Node.ClientURLs, PeerURLs
+//	ErrMemberRemoved                ErrRemoved
 //	v3client.New                    Node.Client or Node.Dialer
 //	UserHandlers                    Config.Handlers
-//	ServiceRegister                 none: use another port
+//	ServiceRegister                 Config.Services
+//	GRPCAdditionalServerOptions     none
+//	LogLevel, LogOutputs            Config.Log
+//	ZapLoggerBuilder                Config.Logger
+//	ClientTLSInfo, PeerTLSInfo      Config.ClientTLS, PeerTLS
 func Start(ctx context.Context, cfg *Config) (*Node, error) {
 	n, err := prepare(ctx, cfg)
 	if err != nil {
-		return nil, err
+		for _, ln := range cfg.PeerListeners {
+			_ = ln.Close() // may be closed already
+		}
+		return nil, markRemoved(err)
 	}
 	go n.run() // ends with the node; Close waits for it
 	return n, nil
@@ -89,10 +102,7 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 	}
 
 	// 1. Open the log, in which the later stages say what they wait for.
-	n, err := newNode(cfg.Logger)
-	if err != nil {
-		return nil, err
-	}
+	n := newNode(cfg.openLog(dir))
 	defer func() {
 		if err != nil {
 			_ = n.closeLog() // the caller gets err
@@ -118,6 +128,9 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 		}
 	}()
 	Log(n.lg, n.cfg.warnings())
+	for _, text := range cfg.ignoredFields() {
+		n.lg.Warn(text)
+	}
 	n.warnOfOpenDir()
 	n.warnOfRoot()
 
@@ -159,11 +172,11 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 	return n, nil
 }
 
-// newNode returns a node that has only its log. If lg is nil, the node opens the default log.
-func newNode(lg *zap.Logger) (n *Node, err error) {
-	n = &Node{
+// newNode returns a node that has only its log.
+func newNode(lg *zap.Logger, closeLog func() error) *Node {
+	return &Node{
 		lg:       lg,
-		closeLog: func() error { return nil },
+		closeLog: closeLog,
 		drain:    &drain{},
 		memory:   bufconn.Listen(pipeBytes),
 		dialed:   make(chan struct{}, 1),
@@ -171,10 +184,6 @@ func newNode(lg *zap.Logger) (n *Node, err error) {
 		ready:    make(chan struct{}),
 		done:     make(chan struct{}),
 	}
-	if lg == nil {
-		n.lg, n.closeLog, err = defaultLogger()
-	}
-	return n, err
 }
 
 // resolveConfig sets n.typed and n.cfg, whose relative paths begin in dir. It may wait until the machine has an
@@ -189,9 +198,6 @@ func (n *Node) resolveConfig(ctx context.Context, cfg *Config, dir workdir.Dir) 
 	n.typed = given.resolved()
 	n.cfg = n.typed.anchored(dir)
 	if err := n.cfg.checkPaths(n.lg); err != nil {
-		for _, ln := range n.cfg.PeerListeners {
-			_ = ln.Close() // may be closed already
-		}
 		return nil, err
 	}
 	return guesser, nil

@@ -243,6 +243,9 @@ func securitySettings(t *table, c *Config) {
 		"host names of which the certificate of a connecting member must have one")
 	t.nested("peer-skip-client-san-verification", peer+"skip-client-san-verification", boolean(&pt.SkipClientSAN),
 		"whether to accept the certificate of a connecting member without comparing its names with the address")
+	t.nested("peer-server-name", peer+"server-name", text(&pt.ServerName),
+		"name that the certificate of another member must have when this member connects to it; "+
+			"empty means the host in its peer URL")
 	t.add("http-cert-auth", boolean(&c.HTTPCertAuth),
 		"whether the name in a client certificate is the user under /v3/, too; needs client-cert-auth; "+
 			"behind an HTTP proxy, all callers would act as the proxy's user")

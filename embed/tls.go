@@ -33,6 +33,7 @@ func (c *Config) tlsFiles(kind string, o TLSOptions, urls []string, lg *zap.Logg
 		CRLFile:          o.CRLFile,
 		AllowedCNs:       o.AllowedCNs,
 		AllowedHostnames: o.AllowedHostnames,
+		ServerName:       o.ServerName,
 		OnReload: func(files []string, err error) {
 			if err != nil {
 				lg.Error("cannot use changed TLS files; their last valid content remains in use",

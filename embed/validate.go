@@ -36,6 +36,9 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("embed: Config.GRPCMetricsPrefix is %q, which is not a valid start of a metric name: "+
 			`use letters, digits and underscores, as in "coordd_"`, c.GRPCMetricsPrefix)
 	}
+	if err := c.checkHandlers(); err != nil {
+		return err
+	}
 	return c.withFields(c.validate())
 }
 
@@ -265,7 +268,7 @@ func (c *Config) warnings() []Note {
 	if c.Tracing && c.TracingSamplingRate == 0 {
 		warn("--distributed-tracing-sampling-rate is 0: only calls that belong to a sampled trace of the client are exported")
 	}
-	if c.Log.Level == "debug" && !c.Pprof && len(c.ListenClientURLs) > 0 {
+	if c.servesProfiles() && !c.Pprof && len(c.ListenClientURLs)+len(c.ListenClientHTTPURLs) > 0 {
 		warn("--log-level debug also serves profiles under /debug/pprof/ on the client port, without a login: " +
 			"choose another level if strangers reach that port, or set --enable-pprof if you want the profiles")
 	}

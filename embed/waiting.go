@@ -109,18 +109,6 @@ func (f *front) awaitStart(done <-chan struct{}) bool {
 	}
 }
 
-// afterStart returns a handler that refuses requests until the start of the member has a result.
-func (f *front) afterStart(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		select {
-		case <-f.started:
-			next.ServeHTTP(w, r)
-		default:
-			http.Error(w, f.notReady(), http.StatusServiceUnavailable)
-		}
-	})
-}
-
 // patient returns a handler that lets calls of the API wait as long as gRPC clients.
 func (f *front) patient(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

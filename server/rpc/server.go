@@ -309,6 +309,12 @@ const (
 	callWorkers = 128
 )
 
+// hostOption is the option of NewServer with which package embed adds the services of a program.
+type hostOption interface {
+	// RegisterFirst gets the empty server, and returns the registrar for the services of the member.
+	RegisterFirst(server *grpc.Server) grpc.ServiceRegistrar
+}
+
 // NewServer returns a gRPC server with all services registered, and gRPC's reflection service. opts are
 // added to the default options, and replace those of the same kind. Credentials in opts should be
 // wrapped with [Services.TrackConnections].
@@ -317,8 +323,14 @@ const (
 // Serve. Stop and GracefulStop return when all calls have ended.
 func (s *Services) NewServer(opts ...grpc.ServerOption) *grpc.Server {
 	server := grpc.NewServer(append(s.transport(), opts...)...)
-	s.Register(server)
-	reflectionpb.RegisterServerReflectionServer(s.wrap(server), reflection.NewServerV1(reflection.ServerOptions{
+	var r grpc.ServiceRegistrar = server
+	for _, o := range opts {
+		if host, ok := o.(hostOption); ok {
+			r = host.RegisterFirst(server)
+		}
+	}
+	s.Register(r)
+	reflectionpb.RegisterServerReflectionServer(s.wrap(r), reflection.NewServerV1(reflection.ServerOptions{
 		Services:           server,
 		DescriptorResolver: lazyResolver(sync.OnceValues(services.Descriptors)),
 	}))

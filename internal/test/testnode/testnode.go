@@ -12,9 +12,9 @@ package testnode
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"testing"
 
 	"github.com/coordd/coordd/embed"
@@ -106,7 +106,7 @@ func start(t testing.TB, cfg *embed.Config) *embed.Node {
 func stop(t testing.TB, n *embed.Node) {
 	t.Helper()
 	// A member that the test has removed from its cluster ends with an error.
-	if err := n.Close(); err != nil && !strings.Contains(err.Error(), "permanently removed") {
+	if err := n.Close(); err != nil && !errors.Is(err, embed.ErrRemoved) {
 		t.Errorf("cannot close a node: %v", err)
 	}
 }

@@ -206,6 +206,7 @@ func peerPort(c *embed.Config) (_ *ask.Port, err error) {
 		ClientKeyFile:      c.PeerTLS.ClientKeyFile,
 		TrustedCAFile:      c.PeerTLS.TrustedCAFile,
 		CRLFile:            c.PeerTLS.CRLFile,
+		ServerName:         c.PeerTLS.ServerName,
 		InsecureSkipVerify: c.PeerTLS.Auto && c.PeerTLS.CertFile == "",
 	}
 	if c.SecretFile != "" {

@@ -1,0 +1,68 @@
+package embed
+
+// This file checks and serves Config.Handlers.
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/coordd/coordd/internal/base/web"
+	"github.com/coordd/coordd/server/httpapi/gateway"
+)
+
+// checkHandlers returns an error if the path of a handler is invalid, or if the member needs it.
+func (c *Config) checkHandlers() error {
+	own := web.MemberPaths{Profiles: c.servesProfiles()}
+	if c.EnableGateway {
+		own.API = gateway.Serves
+	}
+	for _, path := range slices.Sorted(maps.Keys(c.Handlers)) {
+		if err := own.CheckHandler(path); err != nil {
+			return fmt.Errorf("embed: Config.Handlers: %w", err)
+		}
+		if c.servesConsole() && strings.HasPrefix(path+"/", consolePath) {
+			return fmt.Errorf("embed: Config.Handlers: cannot serve a handler at %q, where the console is: "+
+				"use another path, or remove Config.ConsoleHandler", path)
+		}
+		if c.Handlers[path] == nil {
+			return fmt.Errorf("embed: Config.Handlers has no function for %q: set one, or remove the key", path)
+		}
+	}
+	return nil
+}
+
+// servesProfiles reports whether the member serves profiles. As in etcd, the log level debug turns them on. It does not
+// if the program uses their path, because a change of the level must not prevent a start.
+func (c *Config) servesProfiles() bool {
+	for path := range c.Handlers {
+		if strings.HasPrefix(path, web.ProfilesPath) {
+			return c.Pprof
+		}
+	}
+	return c.Pprof || c.Log.Level == "debug"
+}
+
+// hostHandler returns a handler that calls next only between the start and the end of the node.
+func (f *front) hostHandler(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := f.enterHost(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		defer f.host.leave()
+
+		// The HTTP server does not cancel a request with an unread body or a hijacked connection.
+		ctx, cancel := context.WithCancel(r.Context())
+		defer cancel()
+		defer context.AfterFunc(f.host.stopped, cancel)()
+		inner := r.WithContext(ctx)
+
+		// The HTTP server removes the temporary files of the form in its own request.
+		defer func() { r.MultipartForm = inner.MultipartForm }()
+		next.ServeHTTP(w, inner)
+	})
+}

@@ -1,0 +1,40 @@
+package embed
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
+)
+
+func TestNodeLogFollowsOptions(t *testing.T) {
+	for _, c := range []struct{ level, format, want, unwanted string }{
+		{"", "", "\twarn\t", "\tinfo\t"},
+		{"info", "", "\tinfo\t", "\tdebug\t"},
+		{"", "json", `"level":"warn"`, `"level":"info"`},
+		{"error", "", "", "\twarn\t"},
+	} {
+		file := filepath.Join(t.TempDir(), "log")
+		cfg := NewTestConfig(t.TempDir())
+		cfg.MaxWALs = 1 // causes a warning
+		cfg.Log.Level = c.level
+		cfg.Log.Format = c.format
+		cfg.Log.Outputs = []string{file}
+		must.OK(t, ready(t, start(t, cfg)).Close())
+		got := string(must.Get(os.ReadFile(file))(t))
+		if !strings.Contains(got, c.want) || strings.Contains(got, c.unwanted) {
+			t.Errorf("level %q, format %q: the log is %q", c.level, c.format, got)
+		}
+	}
+}
+
+func TestNodeLogWithWrongPath(t *testing.T) {
+	cfg := NewTestConfig(t.TempDir())
+	cfg.Log.Outputs = []string{filepath.Join(t.TempDir(), "missing", "log")}
+	got := stderrOf(t, func() { must.OK(t, ready(t, start(t, cfg)).Close()) })
+	if !strings.Contains(got, "cannot open the log of Config.Log") {
+		t.Errorf("the standard error has %q", got)
+	}
+}

@@ -1,0 +1,26 @@
+package embed
+
+import (
+	"errors"
+
+	"github.com/coordd/coordd/internal/base/errtext"
+)
+
+// ErrRemoved means that the cluster has removed the member, which cannot run on its data directory again. Use errors.Is
+// with the errors of [Node.Err], [Node.Close], [Node.WaitReady] and [Start]. A member that was removed while it was down
+// usually starts, and ends when it reaches another member. The end after [Node.Leave] is no error.
+var ErrRemoved = errors.New("embed: the member was removed from its cluster")
+
+// markRemoved makes err match ErrRemoved if it reports the removal of the member.
+func markRemoved(err error) error {
+	if errtext.WasRemoved(err) {
+		return removedError{err}
+	}
+	return err
+}
+
+// removedError keeps the text of its error, which older programs search.
+type removedError struct{ error }
+
+// Unwrap returns the original error and ErrRemoved.
+func (e removedError) Unwrap() []error { return []error{e.error, ErrRemoved} }
