@@ -158,6 +158,63 @@ func (CatchUp_Phase) EnumDescriptor() ([]byte, []int) {
 	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14, 0}
 }
 
+// Kinship is how its cluster is related to that of the member.
+type ArchiveTimeline_Kinship int32
+
+const (
+	// UNORDERED means that the archive does not suggest which timeline to keep.
+	ArchiveTimeline_UNORDERED ArchiveTimeline_Kinship = 0
+	// REPLACEMENT means that it was restored in the place of the member's cluster.
+	ArchiveTimeline_REPLACEMENT ArchiveTimeline_Kinship = 1
+	// REPLACED means that the member's cluster was restored in its place.
+	ArchiveTimeline_REPLACED ArchiveTimeline_Kinship = 2
+	// IGNORED means that the member's cluster has begun later, and with the data of no cluster.
+	ArchiveTimeline_IGNORED ArchiveTimeline_Kinship = 3
+)
+
+// Enum value maps for ArchiveTimeline_Kinship.
+var (
+	ArchiveTimeline_Kinship_name = map[int32]string{
+		0: "UNORDERED",
+		1: "REPLACEMENT",
+		2: "REPLACED",
+		3: "IGNORED",
+	}
+	ArchiveTimeline_Kinship_value = map[string]int32{
+		"UNORDERED":   0,
+		"REPLACEMENT": 1,
+		"REPLACED":    2,
+		"IGNORED":     3,
+	}
+)
+
+func (x ArchiveTimeline_Kinship) Enum() *ArchiveTimeline_Kinship {
+	p := new(ArchiveTimeline_Kinship)
+	*p = x
+	return p
+}
+
+func (x ArchiveTimeline_Kinship) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ArchiveTimeline_Kinship) Descriptor() protoreflect.EnumDescriptor {
+	return file_coordd_native_diagnostics_proto_enumTypes[2].Descriptor()
+}
+
+func (ArchiveTimeline_Kinship) Type() protoreflect.EnumType {
+	return &file_coordd_native_diagnostics_proto_enumTypes[2]
+}
+
+func (x ArchiveTimeline_Kinship) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ArchiveTimeline_Kinship.Descriptor instead.
+func (ArchiveTimeline_Kinship) EnumDescriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23, 0}
+}
+
 // DescribeRequest asks for the state of all members.
 type DescribeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2553,7 +2610,10 @@ type ArchiveVerdict struct {
 	// encrypted is true if the newest snapshot is encrypted.
 	Encrypted bool `protobuf:"varint,5,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
 	// plain_parts is true if any snapshot in the archive is not encrypted.
-	PlainParts    bool `protobuf:"varint,6,opt,name=plain_parts,json=plainParts,proto3" json:"plain_parts,omitempty"`
+	PlainParts bool `protobuf:"varint,6,opt,name=plain_parts,json=plainParts,proto3" json:"plain_parts,omitempty"`
+	// others contains up to 8 other timelines with a newest state, the oldest first. Releases before
+	// 0.8 do not report them.
+	Others        []*ArchiveTimeline `protobuf:"bytes,7,rep,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2630,6 +2690,77 @@ func (x *ArchiveVerdict) GetPlainParts() bool {
 	return false
 }
 
+func (x *ArchiveVerdict) GetOthers() []*ArchiveTimeline {
+	if x != nil {
+		return x.Others
+	}
+	return nil
+}
+
+// ArchiveTimeline is a timeline in the archive that has diverged from that of a member's cluster.
+type ArchiveTimeline struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// position is its last restore point at the time of the check.
+	Position string `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
+	// changed_unix_ms is the time of its last change.
+	ChangedUnixMs int64 `protobuf:"varint,2,opt,name=changed_unix_ms,json=changedUnixMs,proto3" json:"changed_unix_ms,omitempty"`
+	// kinship is how the two clusters are related.
+	Kinship       ArchiveTimeline_Kinship `protobuf:"varint,3,opt,name=kinship,proto3,enum=coordd.native.ArchiveTimeline_Kinship" json:"kinship,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ArchiveTimeline) Reset() {
+	*x = ArchiveTimeline{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ArchiveTimeline) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ArchiveTimeline) ProtoMessage() {}
+
+func (x *ArchiveTimeline) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ArchiveTimeline.ProtoReflect.Descriptor instead.
+func (*ArchiveTimeline) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ArchiveTimeline) GetPosition() string {
+	if x != nil {
+		return x.Position
+	}
+	return ""
+}
+
+func (x *ArchiveTimeline) GetChangedUnixMs() int64 {
+	if x != nil {
+		return x.ChangedUnixMs
+	}
+	return 0
+}
+
+func (x *ArchiveTimeline) GetKinship() ArchiveTimeline_Kinship {
+	if x != nil {
+		return x.Kinship
+	}
+	return ArchiveTimeline_UNORDERED
+}
+
 // Refusal is a client that has reached a limit.
 type Refusal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2643,7 +2774,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2655,7 +2786,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2668,7 +2799,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Refusal) GetClient() string {
@@ -2739,7 +2870,7 @@ type Setup struct {
 
 func (x *Setup) Reset() {
 	*x = Setup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2751,7 +2882,7 @@ func (x *Setup) String() string {
 func (*Setup) ProtoMessage() {}
 
 func (x *Setup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2764,7 +2895,7 @@ func (x *Setup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setup.ProtoReflect.Descriptor instead.
 func (*Setup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Setup) GetDataDir() string {
@@ -2908,7 +3039,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2920,7 +3051,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2933,7 +3064,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Setting) GetFlag() string {
@@ -2985,7 +3116,7 @@ type UsedCredentials struct {
 
 func (x *UsedCredentials) Reset() {
 	*x = UsedCredentials{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2997,7 +3128,7 @@ func (x *UsedCredentials) String() string {
 func (*UsedCredentials) ProtoMessage() {}
 
 func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3010,7 +3141,7 @@ func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsedCredentials.ProtoReflect.Descriptor instead.
 func (*UsedCredentials) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *UsedCredentials) GetUser() string {
@@ -3100,7 +3231,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3243,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3256,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{27}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Certificate) GetFile() string {
@@ -3191,7 +3322,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3203,7 +3334,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3216,7 +3347,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{28}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ActivityRequest) GetDurationMs() int64 {
@@ -3263,7 +3394,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3275,7 +3406,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3288,7 +3419,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{29}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ActivityResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -3373,7 +3504,7 @@ type MethodActivity struct {
 
 func (x *MethodActivity) Reset() {
 	*x = MethodActivity{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3385,7 +3516,7 @@ func (x *MethodActivity) String() string {
 func (*MethodActivity) ProtoMessage() {}
 
 func (x *MethodActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3398,7 +3529,7 @@ func (x *MethodActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodActivity.ProtoReflect.Descriptor instead.
 func (*MethodActivity) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{30}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *MethodActivity) GetMethod() string {
@@ -3449,7 +3580,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3461,7 +3592,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3474,7 +3605,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{31}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Tally) GetName() []byte {
@@ -3506,7 +3637,7 @@ type SlowLookup struct {
 
 func (x *SlowLookup) Reset() {
 	*x = SlowLookup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3518,7 +3649,7 @@ func (x *SlowLookup) String() string {
 func (*SlowLookup) ProtoMessage() {}
 
 func (x *SlowLookup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3531,7 +3662,7 @@ func (x *SlowLookup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowLookup.ProtoReflect.Descriptor instead.
 func (*SlowLookup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{32}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SlowLookup) GetName() string {
@@ -3797,7 +3928,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x0fmay_begin_empty\x18\x0f \x01(\bR\rmayBeginEmpty\x12\x1a\n" +
 	"\brestores\x18\x10 \x01(\bR\brestores\x12!\n" +
 	"\fretention_ms\x18\x1e \x01(\x03R\vretentionMs\x12\x10\n" +
-	"\x03url\x18\x1f \x01(\tR\x03url\"\xbe\x01\n" +
+	"\x03url\x18\x1f \x01(\tR\x03url\"\xf6\x01\n" +
 	"\x0eArchiveVerdict\x12\x18\n" +
 	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\x18\n" +
 	"\achecked\x18\x02 \x01(\bR\achecked\x12\x15\n" +
@@ -3805,7 +3936,17 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\rsince_unix_ms\x18\x04 \x01(\x03R\vsinceUnixMs\x12\x1c\n" +
 	"\tencrypted\x18\x05 \x01(\bR\tencrypted\x12\x1f\n" +
 	"\vplain_parts\x18\x06 \x01(\bR\n" +
-	"plainParts\"5\n" +
+	"plainParts\x126\n" +
+	"\x06others\x18\a \x03(\v2\x1e.coordd.native.ArchiveTimelineR\x06others\"\xdd\x01\n" +
+	"\x0fArchiveTimeline\x12\x1a\n" +
+	"\bposition\x18\x01 \x01(\tR\bposition\x12&\n" +
+	"\x0fchanged_unix_ms\x18\x02 \x01(\x03R\rchangedUnixMs\x12@\n" +
+	"\akinship\x18\x03 \x01(\x0e2&.coordd.native.ArchiveTimeline.KinshipR\akinship\"D\n" +
+	"\aKinship\x12\r\n" +
+	"\tUNORDERED\x10\x00\x12\x0f\n" +
+	"\vREPLACEMENT\x10\x01\x12\f\n" +
+	"\bREPLACED\x10\x02\x12\v\n" +
+	"\aIGNORED\x10\x03\"5\n" +
 	"\aRefusal\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04flag\x18\x02 \x01(\tR\x04flag\"\xf9\x05\n" +
@@ -3897,99 +4038,103 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 	return file_coordd_native_diagnostics_proto_rawDescData
 }
 
-var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(Symptom_Kind)(0),            // 0: coordd.native.Symptom.Kind
 	(CatchUp_Phase)(0),           // 1: coordd.native.CatchUp.Phase
-	(*DescribeRequest)(nil),      // 2: coordd.native.DescribeRequest
-	(*DescribeResponse)(nil),     // 3: coordd.native.DescribeResponse
-	(*MemberDescription)(nil),    // 4: coordd.native.MemberDescription
-	(*Waiting)(nil),              // 5: coordd.native.Waiting
-	(*StoredAlarm)(nil),          // 6: coordd.native.StoredAlarm
-	(*MemberReport)(nil),         // 7: coordd.native.MemberReport
-	(*Crowding)(nil),             // 8: coordd.native.Crowding
-	(*Rebuild)(nil),              // 9: coordd.native.Rebuild
-	(*FormerVoter)(nil),          // 10: coordd.native.FormerVoter
-	(*FormerReplica)(nil),        // 11: coordd.native.FormerReplica
-	(*Fitness)(nil),              // 12: coordd.native.Fitness
-	(*Symptom)(nil),              // 13: coordd.native.Symptom
-	(*LeaderMove)(nil),           // 14: coordd.native.LeaderMove
-	(*Hold)(nil),                 // 15: coordd.native.Hold
-	(*CatchUp)(nil),              // 16: coordd.native.CatchUp
-	(*ClientsAhead)(nil),         // 17: coordd.native.ClientsAhead
-	(*Link)(nil),                 // 18: coordd.native.Link
-	(*MemberCopy)(nil),           // 19: coordd.native.MemberCopy
-	(*Sample)(nil),               // 20: coordd.native.Sample
-	(*Space)(nil),                // 21: coordd.native.Space
-	(*Backups)(nil),              // 22: coordd.native.Backups
-	(*Archive)(nil),              // 23: coordd.native.Archive
-	(*ArchiveVerdict)(nil),       // 24: coordd.native.ArchiveVerdict
-	(*Refusal)(nil),              // 25: coordd.native.Refusal
-	(*Setup)(nil),                // 26: coordd.native.Setup
-	(*Setting)(nil),              // 27: coordd.native.Setting
-	(*UsedCredentials)(nil),      // 28: coordd.native.UsedCredentials
-	(*Certificate)(nil),          // 29: coordd.native.Certificate
-	(*ActivityRequest)(nil),      // 30: coordd.native.ActivityRequest
-	(*ActivityResponse)(nil),     // 31: coordd.native.ActivityResponse
-	(*MethodActivity)(nil),       // 32: coordd.native.MethodActivity
-	(*Tally)(nil),                // 33: coordd.native.Tally
-	(*SlowLookup)(nil),           // 34: coordd.native.SlowLookup
-	(*rpcpb.ResponseHeader)(nil), // 35: coordd.rpc.ResponseHeader
-	(*Quota)(nil),                // 36: coordd.native.Quota
-	(*rpcpb.Member)(nil),         // 37: coordd.rpc.Member
+	(ArchiveTimeline_Kinship)(0), // 2: coordd.native.ArchiveTimeline.Kinship
+	(*DescribeRequest)(nil),      // 3: coordd.native.DescribeRequest
+	(*DescribeResponse)(nil),     // 4: coordd.native.DescribeResponse
+	(*MemberDescription)(nil),    // 5: coordd.native.MemberDescription
+	(*Waiting)(nil),              // 6: coordd.native.Waiting
+	(*StoredAlarm)(nil),          // 7: coordd.native.StoredAlarm
+	(*MemberReport)(nil),         // 8: coordd.native.MemberReport
+	(*Crowding)(nil),             // 9: coordd.native.Crowding
+	(*Rebuild)(nil),              // 10: coordd.native.Rebuild
+	(*FormerVoter)(nil),          // 11: coordd.native.FormerVoter
+	(*FormerReplica)(nil),        // 12: coordd.native.FormerReplica
+	(*Fitness)(nil),              // 13: coordd.native.Fitness
+	(*Symptom)(nil),              // 14: coordd.native.Symptom
+	(*LeaderMove)(nil),           // 15: coordd.native.LeaderMove
+	(*Hold)(nil),                 // 16: coordd.native.Hold
+	(*CatchUp)(nil),              // 17: coordd.native.CatchUp
+	(*ClientsAhead)(nil),         // 18: coordd.native.ClientsAhead
+	(*Link)(nil),                 // 19: coordd.native.Link
+	(*MemberCopy)(nil),           // 20: coordd.native.MemberCopy
+	(*Sample)(nil),               // 21: coordd.native.Sample
+	(*Space)(nil),                // 22: coordd.native.Space
+	(*Backups)(nil),              // 23: coordd.native.Backups
+	(*Archive)(nil),              // 24: coordd.native.Archive
+	(*ArchiveVerdict)(nil),       // 25: coordd.native.ArchiveVerdict
+	(*ArchiveTimeline)(nil),      // 26: coordd.native.ArchiveTimeline
+	(*Refusal)(nil),              // 27: coordd.native.Refusal
+	(*Setup)(nil),                // 28: coordd.native.Setup
+	(*Setting)(nil),              // 29: coordd.native.Setting
+	(*UsedCredentials)(nil),      // 30: coordd.native.UsedCredentials
+	(*Certificate)(nil),          // 31: coordd.native.Certificate
+	(*ActivityRequest)(nil),      // 32: coordd.native.ActivityRequest
+	(*ActivityResponse)(nil),     // 33: coordd.native.ActivityResponse
+	(*MethodActivity)(nil),       // 34: coordd.native.MethodActivity
+	(*Tally)(nil),                // 35: coordd.native.Tally
+	(*SlowLookup)(nil),           // 36: coordd.native.SlowLookup
+	(*rpcpb.ResponseHeader)(nil), // 37: coordd.rpc.ResponseHeader
+	(*Quota)(nil),                // 38: coordd.native.Quota
+	(*rpcpb.Member)(nil),         // 39: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	35, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
-	4,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
-	6,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	36, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
-	37, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
-	7,  // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
-	5,  // 6: coordd.native.MemberDescription.waiting:type_name -> coordd.native.Waiting
-	19, // 7: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
-	18, // 8: coordd.native.MemberReport.links:type_name -> coordd.native.Link
-	20, // 9: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
-	21, // 10: coordd.native.MemberReport.space:type_name -> coordd.native.Space
-	22, // 11: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
-	25, // 12: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
-	26, // 13: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	33, // 14: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
-	17, // 15: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
-	16, // 16: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
-	15, // 17: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
-	12, // 18: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
-	11, // 19: coordd.native.MemberReport.left_behind:type_name -> coordd.native.FormerReplica
-	9,  // 20: coordd.native.MemberReport.rebuild:type_name -> coordd.native.Rebuild
-	8,  // 21: coordd.native.MemberReport.crowding:type_name -> coordd.native.Crowding
-	34, // 22: coordd.native.MemberReport.slow_lookup:type_name -> coordd.native.SlowLookup
-	10, // 23: coordd.native.Rebuild.voters:type_name -> coordd.native.FormerVoter
-	10, // 24: coordd.native.Rebuild.missing:type_name -> coordd.native.FormerVoter
-	13, // 25: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
-	14, // 26: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
+	37, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	5,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
+	7,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
+	38, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
+	39, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	8,  // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
+	6,  // 6: coordd.native.MemberDescription.waiting:type_name -> coordd.native.Waiting
+	20, // 7: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
+	19, // 8: coordd.native.MemberReport.links:type_name -> coordd.native.Link
+	21, // 9: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
+	22, // 10: coordd.native.MemberReport.space:type_name -> coordd.native.Space
+	23, // 11: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
+	27, // 12: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
+	28, // 13: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
+	35, // 14: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	18, // 15: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
+	17, // 16: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
+	16, // 17: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
+	13, // 18: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
+	12, // 19: coordd.native.MemberReport.left_behind:type_name -> coordd.native.FormerReplica
+	10, // 20: coordd.native.MemberReport.rebuild:type_name -> coordd.native.Rebuild
+	9,  // 21: coordd.native.MemberReport.crowding:type_name -> coordd.native.Crowding
+	36, // 22: coordd.native.MemberReport.slow_lookup:type_name -> coordd.native.SlowLookup
+	11, // 23: coordd.native.Rebuild.voters:type_name -> coordd.native.FormerVoter
+	11, // 24: coordd.native.Rebuild.missing:type_name -> coordd.native.FormerVoter
+	14, // 25: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
+	15, // 26: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
 	0,  // 27: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
-	13, // 28: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
+	14, // 28: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
 	1,  // 29: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
-	23, // 30: coordd.native.Backups.archive:type_name -> coordd.native.Archive
-	24, // 31: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
-	29, // 32: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	28, // 33: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
-	28, // 34: coordd.native.Setup.refused_credentials:type_name -> coordd.native.UsedCredentials
-	29, // 35: coordd.native.Setup.caller_certificates:type_name -> coordd.native.Certificate
-	27, // 36: coordd.native.Setup.shared:type_name -> coordd.native.Setting
-	35, // 37: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	32, // 38: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	33, // 39: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	33, // 40: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	33, // 41: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	33, // 42: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	33, // 43: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	33, // 44: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
-	45, // [45:45] is the sub-list for method output_type
-	45, // [45:45] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	24, // 30: coordd.native.Backups.archive:type_name -> coordd.native.Archive
+	25, // 31: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
+	26, // 32: coordd.native.ArchiveVerdict.others:type_name -> coordd.native.ArchiveTimeline
+	2,  // 33: coordd.native.ArchiveTimeline.kinship:type_name -> coordd.native.ArchiveTimeline.Kinship
+	31, // 34: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	30, // 35: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
+	30, // 36: coordd.native.Setup.refused_credentials:type_name -> coordd.native.UsedCredentials
+	31, // 37: coordd.native.Setup.caller_certificates:type_name -> coordd.native.Certificate
+	29, // 38: coordd.native.Setup.shared:type_name -> coordd.native.Setting
+	37, // 39: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	34, // 40: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	35, // 41: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	35, // 42: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	35, // 43: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	35, // 44: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	35, // 45: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	35, // 46: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	47, // [47:47] is the sub-list for method output_type
+	47, // [47:47] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -4003,8 +4148,8 @@ func file_coordd_native_diagnostics_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   33,
+			NumEnums:      3,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

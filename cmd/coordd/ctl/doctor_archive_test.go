@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -65,5 +66,86 @@ func TestDoctorLaterClusterElsewhere(t *testing.T) {
 		l.start("m2")
 		l.settle()
 		l.want("get k", 0, "old")
+	})
+}
+
+// keptFiles returns the directory that rebuild or rejoin has kept for a member.
+func (l *lab) keptFiles(name string) string {
+	l.t.Helper()
+	kept, err := filepath.Glob(filepath.Join(l.path(name), "member.before-*"))
+	if err != nil || len(kept) != 1 {
+		l.t.Fatalf("the kept files are %q: %v", kept, err)
+	}
+	return kept[0]
+}
+
+// awaitArchiveCheck waits until each voter has checked the archive again.
+func (l *lab) awaitArchiveCheck() {
+	for begin := time.Now(); time.Since(begin) < 70*time.Second; {
+		l.settle()
+	}
+}
+
+// A wiped member has begun empty beside its archive. The steps keep the writes of both clusters.
+func TestDoctorEmptyStart(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) { c.Archive.URL = l.path("archive") }
+		must.OK(l.t, os.Mkdir(l.path("archive"), 0o700))
+		l.found("m1")
+		l.want("put a before", 0)
+		l.settle()
+		l.stop("m1")
+		must.OK(l.t, os.RemoveAll(l.path("m1")))
+		l.found("m1")
+		l.want("put b after", 0)
+		l.settle()
+
+		l.want("status", 2, "WITHOUT the data")
+		shared := l.findings("", "archive-shared", "archive-on-data-disk")[0]
+		l.want("revert b --dry-run --from-snapshot "+l.path("m1"), 1, "a member runs in")
+		l.stop("m1")
+		l.follow(shared, "--position", "coordd rebuild", "coordd rebuild --yes --on m1")
+		l.start("m1")
+		l.settle()
+		l.follow(shared, "--only-missing", "KEPT_DIR", l.keptFiles("m1"), "--dry-run", "--yes")
+		l.want("get a c", 0, "before", "after")
+		l.findings("", "archive-on-data-disk")
+	})
+}
+
+// Two clusters serve, and know of each other only through the archive. On both, the first choice is the later one.
+func TestDoctorSplitBrainInArchive(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) { c.Archive.URL = l.path("archive") }
+		must.OK(l.t, os.Mkdir(l.path("archive"), 0o700))
+		l.found("m1", "m2", "m3")
+		l.settle()
+		l.stop("m3")
+		l.settle()
+		l.want("backup restore "+l.path("archive")+" --name m4 --initial-advertise-peer-urls http://m4:2380 --data-dir "+
+			l.path("m4"), 0)
+		l.found("m4")
+		l.settle()
+		const old, later = " --endpoints m1:2379", " --endpoints m4:2379"
+		l.want("put a loser"+old, 0)
+		l.want("put b winner"+later, 0)
+		l.awaitArchiveCheck()
+
+		l.want("status"+old, 2, "OLD side of a split brain", "May restart:  unknown")
+		onOld := l.findings(old, "member-down", "archive-shared", "archive-on-data-disk")
+		l.advised(onOld[0], "(only if you keep this cluster)")
+		l.advised(onOld[1], "(coordd rejoin --data-dir)")
+		onLater := l.findings(later, "archive-shared", "archive-on-data-disk")[0]
+		const choice = `backup choose \S+ --position (\w+)-`
+		if a, b := l.advised(onOld[1], choice), l.advised(onLater, choice); a != b {
+			l.t.Errorf("the two sides choose the origins %s and %s", a, b)
+		}
+		l.stop("m1")
+		l.stop("m2")
+		l.follow(onLater, "--only-missing", "--dry-run", "--yes")
+		l.want("get a c"+later, 0, "loser", "winner")
+		l.follow(onOld[1], "backup choose")
+		l.awaitArchiveCheck()
+		l.findings(later, "archive-on-data-disk")
 	})
 }

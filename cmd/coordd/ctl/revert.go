@@ -33,6 +33,7 @@ type reverting struct {
 	request     revert.Request
 	at          cliargs.TimeFlag
 	snapshot    string
+	walDir      string
 	backup      string // URL of an archive
 	archive     offline.ArchiveFlags
 	yes, dryRun bool
@@ -56,9 +57,13 @@ and so are the keys of locks and elections. Before it writes, the command prints
 To undo a deletion, add --only-missing. The command then only creates the keys that are missing now. It keeps every
 key that exists or appears meanwhile, and such keys do not change the exit code.
 
+--from-snapshot also takes the directory of a stopped member, or the files that rebuild or rejoin has kept, with the
+writes in their WAL. With --only-missing, that copies back the keys that only the losing side of a split brain has.
+
 --command-timeout limits each response of the cluster, not the whole command.`,
 		Example: "  coordd revert config/ --prefix --rev 4711 --only-missing\n" +
 			"  coordd revert config/ --prefix --rev 4711\n  coordd revert config/ --prefix --at 14:05\n  coordd revert config/ --prefix --from-snapshot backup.db --dry-run\n" +
+			"  coordd revert \"\" --prefix --only-missing --from-snapshot /var/lib/coordd/member.before-rejoin-20270102T073000Z\n" +
 			"  coordd revert config/ --prefix --from-backup s3://backups/prod --at \"2h ago\"",
 		Args: cliargs.Arguments(1, 1, "a key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -66,6 +71,9 @@ key that exists or appears meanwhile, and such keys do not change the exit code.
 			r.request.Keys.Key = args[0]
 			if err := cmp.Or(s.TextOrJSON(), r.checkBase(), r.check()); err != nil {
 				return err
+			}
+			if offline.IsMemberDirectory(r.snapshot) {
+				return offline.CopyDirectory(cmd, r.snapshot, r.walDir, r.fromCopy)
 			}
 			if r.snapshot != "" {
 				return offline.Unpacked(cmd, r.snapshot, r.fromSnapshot)
@@ -81,7 +89,9 @@ key that exists or appears meanwhile, and such keys do not change the exit code.
 	f.Int64Var(&r.request.Revision, "rev", 0, "revision of the old state: the last one before the mistake")
 	r.at.Register(f, "at", "time of the old state, before the mistake")
 	cliargs.RefuseSplitTimes(r.cmd, &r.at)
-	f.StringVar(&r.snapshot, "from-snapshot", "", "snapshot file with the old state, at its last revision unless --rev or --at is set")
+	f.StringVar(&r.snapshot, "from-snapshot", "", "snapshot file, or directory of a stopped member, with the old state, "+
+		"at its last revision unless --rev or --at is set")
+	f.StringVar(&r.walDir, "wal-dir", "", "the --wal-dir of the stopped member in --from-snapshot, if it has one")
 	f.StringVar(&r.backup, "from-backup", "", "URL or directory of an archive with the old state at --at, --rev or --position")
 	r.archive.Register(f)
 	f.BoolVar(&r.request.OnlyMissing, "only-missing", false,
@@ -111,6 +121,8 @@ func (r *reverting) check() error {
 		return exit.Errorf(exit.Arguments, "--from-backup needs the URL of an archive, and excludes --from-snapshot")
 	case r.backup == "" && (given("position") || given("identity-file")):
 		return exit.Errorf(exit.Arguments, "--position and --identity-file need --from-backup")
+	case r.walDir != "" && !offline.IsMemberDirectory(r.snapshot):
+		return exit.Errorf(exit.Arguments, "--wal-dir needs the data directory of a stopped member in --from-snapshot")
 	case r.at.Given && given("rev"):
 		return exit.Errorf(exit.Arguments, "--at and --rev exclude each other")
 	case r.backup != "" && !given("rev") && !r.at.Given && !given("position"):
@@ -150,6 +162,15 @@ func (r *reverting) fromSnapshot(path string) error {
 	progress.End()
 	if err != nil {
 		return exit.OrInterrupted(r.cmd.Context(), exit.OfFile(err))
+	}
+	return r.from(file)
+}
+
+// fromCopy runs the command with the old state from the checked copy of a member's data.
+func (r *reverting) fromCopy(path string) error {
+	file, err := revert.OpenChecked(path)
+	if err != nil {
+		return err
 	}
 	return r.from(file)
 }

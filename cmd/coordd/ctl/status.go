@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/internal/operator/doctor"
 )
 
@@ -42,6 +43,9 @@ func newStatus(s *settings) *cobra.Command {
 			if err := s.Printer(cmd).Show(v); err != nil {
 				return err
 			}
+			if s.Format != "json" {
+				noteRecovery(cmd, sum)
+			}
 			switch sum.Condition {
 			case doctor.Unavailable:
 				return &exit.Error{Code: exit.Failed}
@@ -50,6 +54,20 @@ func newStatus(s *settings) *cobra.Command {
 			}
 			return nil
 		},
+	}
+}
+
+// noteRecovery prints what remains to be done after a disaster. Scripts search the standard output for the names of
+// members, so the names of missing ones must not appear there.
+func noteRecovery(cmd *cobra.Command, s doctor.Summary) {
+	if s.Rebuild != nil {
+		terminal.Note(cmd, "\n%s\nOn each missing machine, stop the member, run `coordd rejoin`, and start it.", s.Rebuild.Seen())
+	}
+	if s.LaterCluster != "" {
+		terminal.Note(cmd, "\n%s\nRun `coordd doctor` before you start another member.", s.LaterCluster)
+	}
+	if s.EmptyStart != "" {
+		terminal.Note(cmd, "\n%s\nRun `coordd doctor` to get those data back.", s.EmptyStart)
 	}
 }
 
@@ -64,14 +82,6 @@ func writeStatus(w *output.Lines, s doctor.Summary) {
 	writeRoundTrips(w, s.Members)
 	writeCatchUps(w, s.Members)
 	writeFaults(w, s.Faults)
-	if s.Rebuild != nil {
-		w.Line("")
-		w.Wrapped("", s.Rebuild.Seen()+" On each missing machine, stop the member, run `coordd rejoin`, and start it.")
-	}
-	if s.LaterCluster != "" {
-		w.Line("")
-		w.Wrapped("", s.LaterCluster+" Run `coordd doctor` before you start another member.")
-	}
 	for _, r := range s.LeftBehind {
 		w.Line("")
 		w.Wrapped("", r.Seen()+" "+r.Next())
@@ -86,6 +96,8 @@ func writeStatus(w *output.Lines, s doctor.Summary) {
 	switch {
 	case s.Condition == doctor.Unavailable:
 		restart = "unknown without a leader"
+	case s.LaterCluster != "":
+		restart = "unknown until you have chosen one of the two clusters"
 	case len(restartable) == 0 && slices.ContainsFunc(s.Faults, func(f doctor.Fault) bool { return strings.HasPrefix(f.Check, "tls-") }):
 		restart = "no member, until TLS works"
 	case len(restartable) > 1:

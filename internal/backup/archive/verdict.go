@@ -28,6 +28,8 @@ type Verdict struct {
 	Fork     bool // the cluster of the position has another side that has not yielded
 	Shared   bool // another cluster has a newest state
 	Plain    bool // a base of any cluster is not encrypted
+	// Rivals is empty unless Period can be restored.
+	Rivals []Rival
 	// Successors are the clusters that seem to take the place of that of the position, and lack [Archive.NoteAlive].
 	// Unopposed are those that lack [Archive.NoteRival].
 	Successors, Unopposed []uint64
@@ -106,6 +108,9 @@ func (s *Survey) judge(ctx context.Context, c *Catalog, want Position) (v Verdic
 		if unusable = s.sampler.read(ctx, c.Archive, v.Period); errors.Is(unusable, ErrDamaged) {
 			v.Lost = unusable
 		}
+	}
+	if v.Lost == nil {
+		v.Rivals = c.rivalsOf(v.Period)
 	}
 	plan, err := c.Choose(ctx, Target{})
 	if err == nil && plan.Period != v.Period {

@@ -54,7 +54,7 @@ func Extract(ctx context.Context, e Extraction, path string) error {
 	case s.unopened:
 		return fmt.Errorf("cannot open %s: %s", s.Path, s.Problem)
 	case s.Problem != "" && !e.Force:
-		return fmt.Errorf("cannot open %s: %s; to see what is still readable, add --force", s.Path, s.Problem)
+		return fmt.Errorf("cannot open %s: %s; to see what is still readable, add --force to `coordd backup open`", s.Path, s.Problem)
 	case s.Problem != "":
 		e.Warn(s.Problem + ". Keys and values may be wrong or missing.")
 	case s.accuses(s):

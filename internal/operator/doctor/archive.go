@@ -40,9 +40,12 @@ func (e *exam) archive() {
 				"A restore may need a choice or take the other timeline, and old objects are not deleted.", e.chooseLine(m)...)
 		}
 		if a.Shared {
-			e.add("archive-shared", Urgent, "The archive also has the newest state of another cluster.",
-				"This cluster may have started empty or from old disks, or one of the two is a copy with the flags of the other. "+
-					"A restore may need a choice or take the other cluster.", e.chooseLine(m)...)
+			means := "A restore may need a choice or take the other cluster."
+			if m.divergence() == "" {
+				means = "This cluster may have started empty or from old disks, or one of the two is a copy with the flags of the other. " + means
+			}
+			seen := paragraph(m.divergence(), "The archive also has the newest state of another cluster.")
+			e.add("archive-shared", Urgent, seen, means, e.timelineSteps(m)...)
 		}
 		if a.GapUnixMs != 0 && m.since(a.GapUnixMs) < day {
 			e.add("archive-gap", Advice, fmt.Sprintf("%s has found a gap in the archive, %s ago.", m.name, Span(m.since(a.GapUnixMs))),
@@ -57,8 +60,19 @@ func (e *exam) archive() {
 
 // archiveVerdict reports the bad verdicts whose reasons have no finding of their own.
 func (e *exam) archiveVerdict(save Step) {
+	diverged := false
 	for _, m := range e.doubters() {
 		if a := m.archive(); a.Error != "" || late(a) || a.Fork || a.Shared {
+			continue
+		}
+		// A follower may find another timeline up to a minute before the leader does.
+		if len(m.archive().Verdict.Others) > 0 {
+			if !diverged {
+				seen := paragraph(m.divergence(), m.name+" has found diverged timelines in the archive.")
+				e.add("archive-not-restorable", Urgent, seen, "A restore may need a choice or take the other timeline.",
+					e.timelineSteps(m)...)
+			}
+			diverged = true
 			continue
 		}
 		cure := "The leader replaces missing and damaged objects with a new snapshot. Correct any other cause."

@@ -67,26 +67,5 @@ func (e *exam) chooseOwnLine(m *member, text string) Step {
 		text += fmt.Sprintf(". Take the last restore point that begins with %016x from the column POSITION of "+
 			"coordd backup list", e.GetOrigin())
 	}
-	step := m.archiveStep(text, "backup", "choose")
-	step.Command += " " + keytext.Command("--position", position)
-	return step
-}
-
-// chooseLine returns the steps for an archive with several lines. Only the operator knows which one has the right data.
-func (e *exam) chooseLine(m *member) []Step {
-	lines := fmt.Sprintf("Compare the timelines. The restore points of this cluster begin with %016x.", e.GetOrigin())
-	if problem, _, _ := strings.Cut(m.problem(), "; `"); problem != "" {
-		lines += fmt.Sprintf(" %s reports: %s", m.name, sentence(problem))
-	}
-	url, _ := m.archiveURL()
-	compare := append([]string{"revert", "", "--prefix", "--dry-run", "--from-backup", url, "--position", "OTHER_POSITION"}, m.identityFlags()...)
-	return []Step{m.listArchive(), {Text: lines},
-		{m.withURLHint("See how the keys of the other timeline differ, with its restore point from the list. " +
-			"This changes nothing"), e.command(compare...)},
-		{Text: "Stop the cluster that should not write here, which may be this one, or give it another --backup-url."},
-		{Text: "If this cluster should have the data of the other timeline, stop all members, and run " +
-			"`coordd rebuild --position OTHER_POSITION` on one machine " +
-			"(docs/backup.md#choose-a-timeline)."},
-		e.chooseOwnLine(m, "Otherwise record that restores take this cluster. "+
-			"That deletes nothing, and you can choose again with a restore point of another timeline")}
+	return m.chooseTimeline(text, position)
 }

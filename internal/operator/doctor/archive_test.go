@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -73,5 +74,25 @@ func TestArchive(t *testing.T) {
 			(s.Archive.Trouble != "" && !young) && !slices.Contains(s.DegradedBy, c.check) || young && s.Archive.Restorable != nil {
 			t.Errorf("want %q and %q, got %q and %q in a cluster that is %s", c.check, c.line, checks, s.Archive, s.Condition)
 		}
+	}
+}
+
+// Followers that see another timeline before the leader does get one finding, with the choice as its fix.
+func TestFollowersFindAnotherTimeline(t *testing.T) {
+	d := healthy(3)
+	for i, m := range d.Members {
+		a := &coorddpb.Archive{Location: "/archive", Verdict: &coorddpb.ArchiveVerdict{Checked: true}}
+		if i == 0 {
+			a.Position = "own"
+		} else {
+			a.Verdict.Problem = "several clusters"
+			a.Verdict.Others = []*coorddpb.ArchiveTimeline{{Position: "old", Kinship: coorddpb.ArchiveTimeline_REPLACED}}
+		}
+		m.Report.Backups = &coorddpb.Backups{Archive: a}
+	}
+	found := Examine([]Answer{{Description: d}}, nil)
+	text := fmt.Sprint(found)
+	if len(found) != 1 || strings.Contains(text, "volume") || !strings.Contains(text, "choose /archive --position own") {
+		t.Errorf("the findings are %s", text)
 	}
 }

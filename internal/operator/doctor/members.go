@@ -165,6 +165,12 @@ func (e *exam) silentMembers() {
 				Step{Text: "A member of another cluster runs at the address of " + m.name + ", and clients may depend on it. Follow the steps of the finding split."})
 			continue
 		}
+		if e.laterCluster() != "" {
+			e.add("member-down", severity, seen+e.held(m), paragraph(e.laterCluster(), means),
+				Step{Text: "The machine of " + m.name + " may belong to that cluster now, so first follow the finding about " +
+					"the archive. Start or remove " + m.name + " only if you keep this cluster."})
+			continue
+		}
 		e.add("member-down", severity, seen+e.held(m), paragraph(e.moved(m), means), append(e.startSteps(m),
 			Step{"If its machine or disk is permanently lost, remove it, and then add a new member " +
 				"(docs/members.md):", remove})...)

@@ -35,6 +35,7 @@ func (e *exam) quarantineSteps(m *member) []Step {
 			"it has the later writes, so keep it (docs/split.md#keep-the-other-cluster):", m)}
 		keep = "Only if you want the old data of " + m.name + " back, and none of the other cluster's writes: save"
 	}
+	next = append(next, Step{Text: copyBack})
 	if !errtext.NamesPredecessor(why) {
 		next = append(next, e.undoStep("Only if you want the old data of "+m.name+" back, although the other "+
 			"cluster was restored from this one and clients have used it, do this instead of the next steps", m))
@@ -73,6 +74,7 @@ func (e *exam) laterDataSteps(m *member) []Step {
 			"A volume that was mounted late at "+dir+" hides the later files, so unmount it to reach them. "+
 			"When that cluster serves, and unless this machine has its files,", m),
 		restore,
+		{Text: copyBack},
 		e.undoStep("To return to the old data although clients have used the later cluster", m),
 	}
 }

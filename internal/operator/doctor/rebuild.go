@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 )
@@ -39,26 +40,32 @@ func (e *exam) rebuildSteps(condition string, m *member) []Step {
 		return []Step{{Text: condition + ", follow docs/helm-operations.md#recover-from-the-loss-of-a-majority, " +
 			"or restore the archive if that is newer. Without the Helm chart, see `coordd rebuild --help`."}}
 	}
-	compares := "It changes nothing, and says if another machine has newer data"
-	if m.archive() != nil {
-		compares = "It changes nothing, and says if the archive or another machine has newer data"
+	next := []Step{{
+		fmt.Sprintf("%s, rebuild the cluster. First see the plan on the machine of %s, while the members run. "+
+			"That changes nothing. %s:", condition, m.name, AddSettings),
+		e.onMachine(m, "rebuild", "--dry-run"),
+	}}
+	if others := without(e.members, m); len(others) > 0 {
+		next = append(next, Step{
+			"That plan cannot see the files of stopped or damaged members, whose WAL may have the only copy of the last " +
+				"writes. So see the plan on EACH other machine that still has its disk (" + names(others) + "), " +
+				"with its member's settings:",
+			"coordd rebuild --dry-run",
+		})
 	}
-	return []Step{
-		{
-			fmt.Sprintf("%s, rebuild the cluster. First see the plan on the machine of %s, while the members run. %s. %s:",
-				condition, m.name, compares, AddSettings),
-			e.onMachine(m, "rebuild", "--dry-run"),
-		},
-		{
-			"Stop all members, including read replicas. Repeat that command without --dry-run on ONE machine, " +
-				"and start its member. Writes that none of the listed sources has are lost:",
-			e.onMachine(m, "rebuild"),
-		},
-		{
-			"On each other machine, also a new or empty one, run this with its member's settings, and start the member:",
-			"coordd rejoin",
-		},
-	}
+	return append(next, Step{
+		"Stop all members, including read replicas. Repeat the command without --dry-run on ONE machine, whose plan " +
+			"reaches the latest entry, and start its member. If in doubt, copy the other data directories there, and add " +
+			"--from COPY1,COPY2, which compares them. Writes that none of the listed sources has are lost. " +
+			"If that machine is the one of " + m.name + ":",
+		e.onMachine(m, "rebuild"),
+	}, rejoinOthers)
+}
+
+// rejoinOthers is the step after a rebuild.
+var rejoinOthers = Step{
+	"On each other machine, also a new or empty one, run this with its member's settings, and start the member:",
+	"coordd rejoin",
 }
 
 // inKubernetes reports whether m has the address of a pod.
@@ -93,7 +100,7 @@ func (e *exam) rejoinStep(text string, m *member) Step {
 // rejoinLosers is the advice for a split brain, after the operator has chosen one cluster.
 const rejoinLosers = "Stop all members of the other. On each of their machines, run `coordd rejoin` with the member's " +
 	"settings, and start the member. That command keeps the old files, and needs --force to give up their writes " +
-	"(docs/split.md#split-brain)."
+	"(docs/split.md#split-brain). " + copyBack
 
 // undoStep returns the step that goes back to the data of m, after clients have used a later cluster.
 func (e *exam) undoStep(condition string, m *member) Step {
@@ -110,6 +117,11 @@ func (m *member) seesLaterCluster() bool { return errtext.NamesLaterCluster(m.Re
 
 // laterCluster returns a sentence about such a cluster, or "".
 func (c *cluster) laterCluster() string {
+	for _, m := range c.doubters() {
+		if len(m.timelines(coorddpb.ArchiveTimeline_REPLACEMENT)) > 0 {
+			return m.divergence()
+		}
+	}
 	witnesses := c.those((*member).seesLaterCluster)
 	if len(witnesses) == 0 || c.serves() {
 		return ""

@@ -94,7 +94,7 @@ func TestSteps(t *testing.T) {
 		"rebuild with an archive": {3, "", "quorum-lost", func(d *described, _ *report) {
 			archive(d, "/archive")
 			loseQuorum(d)
-		}, []string{"coordd rebuild --data-dir /data --backup-url /archive --dry-run", "ONE", "coordd rejoin"}, "--force"},
+		}, []string{"coordd rebuild --data-dir /data --backup-url /archive --dry-run", "EACH other machine", "ONE", "coordd rejoin"}, "--force"},
 		"rebuild with a damaged survivor": {3, "", "quorum-lost", func(d *described, _ *report) {
 			loseQuorum(d)
 			d.Members[0].Report.Damage = "a checksum is wrong"

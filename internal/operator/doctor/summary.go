@@ -51,8 +51,10 @@ type Summary struct {
 	LeftBehind []FormerReplica `json:"left_behind,omitempty"`
 	// Rebuild is set until the expected voters have joined a rebuilt cluster.
 	Rebuild *UnfinishedRebuild `json:"unfinished_rebuild,omitempty"`
-	// LaterCluster describes a cluster in the archive that may have replaced this one, which is unavailable.
+	// LaterCluster describes a cluster in the archive that may have replaced this one.
 	LaterCluster string `json:"later_cluster,omitempty"`
+	// EmptyStart describes an earlier cluster in the archive, without whose data this one has begun.
+	EmptyStart string `json:"empty_start,omitempty"`
 }
 
 // Member is the state of one member. Its figures are 0 if it has not answered.
@@ -127,6 +129,7 @@ func figures(d *coorddpb.DescribeResponse, answers []Answer) Summary {
 		LeftBehind:   c.formerReplicas(),
 		Rebuild:      c.unfinishedRebuild(),
 		LaterCluster: keytext.Printable(c.laterCluster()),
+		EmptyStart:   keytext.Printable(c.emptyStart()),
 	}
 	for _, m := range c.moves() {
 		s.Moves = append(s.Moves, m.Move)

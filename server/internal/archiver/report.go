@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/backup/archive"
 )
 
 // Report describes the archive as this member sees it.
@@ -42,6 +43,7 @@ func (a *Archiver) Report() *coorddpb.Archive {
 			SinceUnixMs: unixMs(v.since),
 			Encrypted:   v.encrypted,
 			PlainParts:  v.plain,
+			Others:      describeRivals(v.rivals),
 		}
 		if !v.began.IsZero() {
 			r.Verdict.Checked = true
@@ -49,6 +51,24 @@ func (a *Archiver) Report() *coorddpb.Archive {
 		}
 	}
 	return r
+}
+
+var kinships = map[archive.Kinship]coorddpb.ArchiveTimeline_Kinship{
+	archive.Unordered:   coorddpb.ArchiveTimeline_UNORDERED,
+	archive.Replacement: coorddpb.ArchiveTimeline_REPLACEMENT,
+	archive.Replaced:    coorddpb.ArchiveTimeline_REPLACED,
+	archive.Ignored:     coorddpb.ArchiveTimeline_IGNORED,
+}
+
+func describeRivals(rivals []archive.Rival) (all []*coorddpb.ArchiveTimeline) {
+	for _, r := range rivals {
+		all = append(all, &coorddpb.ArchiveTimeline{
+			Position:      r.End.String(),
+			ChangedUnixMs: unixMs(r.LastChange),
+			Kinship:       kinships[r.Kinship],
+		})
+	}
+	return all
 }
 
 // problem adds to the last check what has happened since. The caller has the lock.

@@ -22,6 +22,7 @@ type verdict struct {
 	// due is the time of the next check.
 	due     time.Time
 	problem error
+	rivals  []archive.Rival
 
 	since                                      time.Time
 	encrypted, plain, fork, shared, onDataDisk bool
@@ -175,6 +176,7 @@ func (a *Archiver) conclude(ctx context.Context, began time.Time, v archive.Verd
 		began:      began,
 		due:        began.Add(a.Policy.Review),
 		problem:    v.Problem,
+		rivals:     v.Rivals,
 		plain:      v.Plain,
 		fork:       v.Fork,
 		shared:     v.Shared,

@@ -1,6 +1,6 @@
 package offline
 
-// This file reads the source of backup open.
+// This file reads the source of backup open, and the directories that revert accepts.
 
 import (
 	"context"
@@ -58,6 +58,21 @@ func (o *SourceFlags) Copy(cmd *cobra.Command, source string, use func(path stri
 	})
 }
 
+// IsMemberDirectory reports whether a path is the data directory of a member, or has the kept files of one.
+func IsMemberDirectory(path string) bool {
+	if info, err := os.Stat(path); err != nil || !info.IsDir() {
+		return false
+	}
+	_, err := os.Stat(datadir.Dir{Root: path}.Source().Member())
+	return !os.IsNotExist(err)
+}
+
+// CopyDirectory is like [SourceFlags.Copy] for a member's directory. It accepts no damage.
+func CopyDirectory(cmd *cobra.Command, dir, walDir string, use func(path string) error) error {
+	o := SourceFlags{walDir: walDir}
+	return o.Copy(cmd, dir, use)
+}
+
 // write finds out the kind of a source, and writes its state to path.
 func (o *SourceFlags) write(cmd *cobra.Command, source, path string) error {
 	if !archive.IsPath(source) {
@@ -68,7 +83,7 @@ func (o *SourceFlags) write(cmd *cobra.Command, source, path string) error {
 	if err != nil {
 		return exit.OfFile(fmt.Errorf("cannot read the source: %w", err))
 	}
-	if _, err := os.Stat(datadir.Dir{Root: source}.Source().Member()); info.IsDir() && os.IsNotExist(err) {
+	if info.IsDir() && !IsMemberDirectory(source) {
 		return o.replay(cmd, source, path)
 	}
 	for _, flag := range []string{"at", "rev", "position"} {

@@ -1,0 +1,53 @@
+package archive
+
+import (
+	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
+)
+
+func rivalsOfLine(t *testing.T, l *line) []Rival {
+	c, err := l.a.Load(t.Context())
+	must.OK(t, err)
+	return c.rivalsOf(c.cluster(l.origin).last())
+}
+
+func TestKinshipOfRivals(t *testing.T) {
+	for name, x := range map[string]struct {
+		ofLater, ofFirst Kinship
+		begin            func(s side) *line
+	}{
+		"a restore":      {Replacement, Replaced, func(s side) *line { return s.begin(2, 1, 0) }},
+		"an empty start": {Unordered, Ignored, func(s side) *line { return s.withoutParent(2, 1).add(true) }},
+		"a foreign copy": {Unordered, Unordered, func(s side) *line { return s.begin(2, 7, 0) }},
+		"two restores": {Replacement, Replaced, func(s side) *line {
+			s.begin(2, 1, 0)
+			return s.begin(3, 2, 0)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, _, _ := surveyed(t)
+			first := s.begin(1, 0, 0).add(true)
+			later := x.begin(s)
+			first.add(true)
+			want := func(own, other *line, kinship Kinship) {
+				if got := rivalsOfLine(t, own); len(got) != 1 || got[0].End != other.position() || got[0].Kinship != kinship {
+					t.Errorf("the rivals of %d are %v, want %v with kinship %d", own.origin, got, other.position(), kinship)
+				}
+			}
+			want(first, later, x.ofLater)
+			want(later, first, x.ofFirst)
+		})
+	}
+}
+
+func TestRivalsAreBounded(t *testing.T) {
+	s, _, _ := surveyed(t)
+	var last *line
+	for i := range uint64(namedChoices + 3) {
+		last = s.withoutParent(i+1, 1)
+	}
+	if got := rivalsOfLine(t, last); len(got) != namedChoices || got[0].End.Origin != 1 {
+		t.Errorf("the rivals are %v", got)
+	}
+}
