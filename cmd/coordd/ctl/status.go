@@ -44,7 +44,7 @@ func newStatus(s *settings) *cobra.Command {
 				return err
 			}
 			if s.Format != "json" {
-				noteRecovery(cmd, sum)
+				noteUrgent(cmd, sum)
 			}
 			switch sum.Condition {
 			case doctor.Unavailable:
@@ -57,9 +57,12 @@ func newStatus(s *settings) *cobra.Command {
 	}
 }
 
-// noteRecovery prints what remains to be done after a disaster. Scripts search the standard output for the names of
-// members, so the names of missing ones must not appear there.
-func noteRecovery(cmd *cobra.Command, s doctor.Summary) {
+// noteUrgent prints what needs an operator besides the state of the members. It uses the standard error, because scripts
+// search the standard output for words such as the names of members.
+func noteUrgent(cmd *cobra.Command, s doctor.Summary) {
+	if len(s.Urgent) > 0 {
+		terminal.Note(cmd, "Urgent:       %s (see coordd doctor)", strings.Join(s.Urgent, ", "))
+	}
 	if s.Rebuild != nil {
 		terminal.Note(cmd, "\n%s\nOn each missing machine, stop the member, run `coordd rejoin`, and start it.", s.Rebuild.Seen())
 	}
@@ -132,9 +135,6 @@ func writeStatus(w *output.Lines, s doctor.Summary) {
 	}
 	if len(s.WrongSettings) > 0 {
 		w.Line("Settings:     wrong on %s (see coordd doctor)", strings.Join(s.WrongSettings, ", "))
-	}
-	if len(s.Urgent) > 0 {
-		w.Wrapped("Urgent:       ", strings.Join(s.Urgent, ", ")+" (see coordd doctor)")
 	}
 	if s.Condition != doctor.Healthy {
 		w.Wrapped("Findings:     ", strings.Join(s.DegradedBy, ", "))

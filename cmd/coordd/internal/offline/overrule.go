@@ -81,6 +81,10 @@ func NewOverrule(s *Settings) *cobra.Command {
 		if successor != 0 {
 			choice = awaitChoice(cmd.Context(), dir, earlier, successor)
 		}
+		if !isCopy {
+			defer s.noteNext(cmd, "Note: prefer `coordd rebuild` to recover, and `coordd rejoin` to moving files. "+
+				"Both compare the data first, and keep the old files.")
+		}
 		return s.Printer(cmd).Show(output.View{
 			Simple: func(w *output.Lines) {
 				w.Line("Overruled: %s", reason)
@@ -91,7 +95,7 @@ func NewOverrule(s *Settings) *cobra.Command {
 				}
 				w.Line("The member follows within seconds, or at its next start. It serves when its cluster has a quorum")
 				if choice == nil || !choice.serves {
-					w.Line("If too few members are left for that, stop it and use coordd rebuild")
+					w.Line("If too few members are left for that, stop it and use coordd recover")
 				}
 				if choice != nil {
 					choice.write(w)

@@ -88,7 +88,7 @@ func (c *archivedChoice) write(w *output.Lines) {
 		w.Line("To undo the choice, stop this cluster, and run: %s", c.undo())
 	case c.serves:
 		w.Line("The choice is not recorded in the archive: %s", c.Reason)
-		w.Line("To keep the other cluster, stop this member now, and run coordd rejoin when that cluster serves. Start no other member of this cluster")
+		w.Line("To keep the other cluster, stop this member now, and move its data directory and its WAL to a safe place. Start no other member of this cluster")
 		w.Line("To keep this cluster, save a snapshot of the other one, and stop all its members. Then see coordd backup list, and decide with coordd backup choose")
 	case c.State == choiceDeclined:
 		w.Line("The choice is not recorded in the archive: %s", c.Reason)

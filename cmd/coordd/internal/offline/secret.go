@@ -56,6 +56,13 @@ func (s *Settings) onSecrets(c *cobra.Command, action secretAction) *cobra.Comma
 	return c
 }
 
+// noteNext prints advice for a person to the standard error, because scripts read the standard output.
+func (s *Settings) noteNext(cmd *cobra.Command, format string, args ...any) {
+	if s.Format != "json" {
+		cmd.PrintErrf(format+"\n", args...)
+	}
+}
+
 // NewestID returns the id of the secret that issues credentials.
 func NewestID(set *secret.Set) string { return set.IDs()[len(set.IDs())-1] }
 
@@ -81,6 +88,9 @@ func newSecretAdd(s *Settings) *cobra.Command {
 		Use:     "add <file>",
 		Short:   "Add a secret that will replace the current one",
 		Example: "  coordd secret add cluster.secret",
+		PostRun: func(cmd *cobra.Command, args []string) {
+			s.noteNext(cmd, "After each step, check the cluster with `%s`.", statusCommand(args[0]))
+		},
 	}, func(args []string) (*secret.Set, string, error) {
 		set, err := credfiles.AddSecret(args[0])
 		if err != nil {
@@ -88,8 +98,7 @@ func newSecretAdd(s *Settings) *cobra.Command {
 		}
 		return set, fmt.Sprintf("Added the secret %s to %s.\n"+
 			"Next: copy the file to all members, and renew all credentials with `coordd credentials`.\n"+
-			"When all programs use them, remove %s with `coordd secret remove`.\n"+
-			"After each step, check the cluster with `%s`.", NewestID(set), args[0], set.IDs()[0], statusCommand(args[0])), nil
+			"When all programs use them, remove %s with `coordd secret remove`.", NewestID(set), args[0], set.IDs()[0]), nil
 	})
 }
 
@@ -119,6 +128,11 @@ func newSecretRemove(s *Settings) *cobra.Command {
 		Short:   "Remove a secret, which invalidates the credentials that it has issued",
 		Example: "  coordd secret remove cluster.secret 5d0c81f2",
 		Args:    cliargs.Arguments(2, 2, "a file and an id from `secret list`"),
+		PostRun: func(cmd *cobra.Command, args []string) {
+			s.noteNext(cmd, "Members accept the file only if they already have one of its secrets. "+
+				"Otherwise %s stays root until they restart.\n"+
+				"This command has not asked them, so run `%s` before and after you copy the file.", args[1], statusCommand(args[0]))
+		},
 	}, func(args []string) (*secret.Set, string, error) {
 		id := strings.ToLower(strings.TrimSpace(args[1]))
 		set, err := credfiles.RemoveSecret(args[0], id)
@@ -127,9 +141,6 @@ func newSecretRemove(s *Settings) *cobra.Command {
 		}
 		return set, fmt.Sprintf("Removed the secret %s from %s, which now has %v.\n"+
 			"Next: copy the file to all members. They then refuse the credentials of %[1]s.\n"+
-			"That works only if they already have %[4]s. Otherwise they ignore the file, and %[1]s stays root until they restart.\n"+
-			"This command has not asked them, so run `%[5]s` before and after you copy the file.\n"+
-			"Each ca.pem trusts %[1]s until its next renewal. Renew the folders of proxies first.",
-			id, args[0], set, strings.Join(set.IDs(), " or "), statusCommand(args[0])), nil
+			"Each ca.pem trusts %[1]s until its next renewal. Renew the folders of proxies first.", id, args[0], set), nil
 	})
 }
