@@ -505,3 +505,29 @@ func TestDoctorRecoversFromAll(t *testing.T) {
 		l.want("status", 2, "1 of 5 voters")
 	})
 }
+
+// A rebuilt cluster without --join can stay smaller, also after an interrupted attempt and a restart.
+func TestRebuiltClusterStaysSmaller(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1", "m2", "m3")
+		l.want("put k v", 0)
+		l.settle()
+		for _, name := range []string{"m3", "m2", "m1"} {
+			l.stop(name)
+		}
+		l.want("rebuild --yes --on m1 --force --data-dir "+l.path("m1"), 0)
+		l.start("m1")
+		l.settle()
+		const at = " --endpoints m1:2379"
+		unfinished := l.findings(at, "rebuild-unfinished")[0]
+		l.want("member add left --learner --peer-urls "+missingURL+at, 0)
+		for range 2 {
+			l.follow(unfinished, "--missing")
+			l.want("status"+at, 0, "1 of 1")
+			l.stop("m1")
+			l.start("m1")
+			l.settle()
+			l.want("status"+at, 0)
+		}
+	})
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
@@ -102,26 +103,42 @@ func memberAddView(r *rpcpb.MemberAddResponse, name string, learner, hex bool) o
 }
 
 func newMemberRemove(s *settings) *cobra.Command {
-	var ifExists bool
-	remove := changeMember(s, "removed from", func(ctx context.Context, c *client.Client, id uint64) (changedMembers, error) {
-		return c.MemberRemove(ctx, id)
-	})
+	var ifExists, missing bool
+	var keep string
 	c := &cobra.Command{
-		Use:     "remove <name or id>",
-		Short:   "Remove a member from the cluster",
-		Long:    "Removes a member, which then stops. It cannot rejoin with its old data directory.",
+		Use:   "remove <name or id>",
+		Short: "Remove a member from the cluster",
+		Long: "Removes a member, which then stops. It cannot rejoin with its old data directory.\n\n" +
+			"While the voters have different data, a removal can give some of them a majority, which overwrites the data of\n" +
+			"the others. Such a removal needs --keep. `coordd doctor` prints a safe order.",
 		Example: "  coordd member remove m3",
-		Args:    cliargs.Arguments(1, 1, "the name or id of a member"),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if missing {
+				return cliargs.Arguments(0, 0, "no arguments with --missing")(cmd, args)
+			}
+			return cliargs.Arguments(1, 1, "the name or id of a member")(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if missing {
+				return s.run(cmd, removeMissing)
+			}
 			if ifExists {
 				if absent, err := s.showIfAbsent(cmd, args[0]); absent || err != nil {
 					return err
 				}
 			}
-			return remove(cmd, args)
+			remove := func(ctx context.Context, c *client.Client, t target) (changedMembers, error) {
+				if err := s.checkRemoval(ctx, cmd, c, t, keep); err != nil {
+					return nil, err
+				}
+				return c.MemberRemove(ctx, t.id)
+			}
+			return changeMember(s, "removed from", remove)(cmd, args)
 		},
 	}
 	c.Flags().BoolVar(&ifExists, "if-exists", false, "succeed if the cluster has no such member")
+	c.Flags().StringVar(&keep, "keep", "", "name or id of a voter whose data are right, if the voters have different data")
+	c.Flags().BoolVar(&missing, "missing", false, "finish a rebuild without the voters that have not rejoined")
 	return c
 }
 
@@ -156,11 +173,11 @@ func newMemberUpdate(s *settings) *cobra.Command {
 		Short:   "Replace the peer URLs of a member",
 		Example: "  coordd member update 8e9e05c52164694d --peer-urls http://10.0.0.5:2380",
 		Args:    cliargs.Arguments(1, 1, "the name or id of a member"),
-		RunE: changeMember(s, "updated in", func(ctx context.Context, c *client.Client, id uint64) (changedMembers, error) {
+		RunE: changeMember(s, "updated in", func(ctx context.Context, c *client.Client, t target) (changedMembers, error) {
 			if len(urls) == 0 {
 				return nil, exit.Errorf(exit.Arguments, "member peer urls not provided; set --peer-urls")
 			}
-			return c.MemberUpdate(ctx, id, urls...)
+			return c.MemberUpdate(ctx, t.id, urls...)
 		}),
 	}
 	c.Flags().StringSliceVar(&urls, "peer-urls", nil, "URLs at which the other members reach the member")
@@ -174,8 +191,8 @@ func newMemberPromote(s *settings) *cobra.Command {
 		Long:    "Makes a learner a voter. The learner must have caught up with the leader.",
 		Example: "  coordd member promote 8e9e05c52164694d",
 		Args:    cliargs.Arguments(1, 1, "the name or id of a learner"),
-		RunE: changeMember(s, "promoted in", func(ctx context.Context, c *client.Client, id uint64) (changedMembers, error) {
-			return c.MemberPromote(ctx, id)
+		RunE: changeMember(s, "promoted in", func(ctx context.Context, c *client.Client, t target) (changedMembers, error) {
+			return c.MemberPromote(ctx, t.id)
 		}),
 	}
 }
@@ -191,6 +208,13 @@ func onMember(s *settings, do func(ctx context.Context, c *client.Client, id uin
 	})
 }
 
+// target is the member that a command changes.
+type target struct {
+	id uint64
+	// cluster describes the cluster before the change, or is nil.
+	cluster *coorddpb.DescribeResponse
+}
+
 // changedMembers is the response to a change of one member.
 type changedMembers interface {
 	output.Response
@@ -198,14 +222,14 @@ type changedMembers interface {
 }
 
 // changeMember is like onMember for a command that changes the member. For what, see memberView.
-func changeMember(s *settings, what string, change func(context.Context, *client.Client, uint64) (changedMembers, error)) runE {
+func changeMember(s *settings, what string, change func(context.Context, *client.Client, target) (changedMembers, error)) runE {
 	return s.running(func(ctx context.Context, c *client.Client, p *output.Printer, args []string) error {
 		id, err := memberID(ctx, c, args[0])
 		if err != nil {
 			return err
 		}
 		before := s.beforeChange(ctx, c)
-		r, err := change(ctx, c, id)
+		r, err := change(ctx, c, target{id, before})
 		if err != nil {
 			return err
 		}

@@ -77,7 +77,7 @@ var Checks = []Check{
 		Degrades:   Urgent,
 		Section:    "recovery.md#rebuild-the-cluster",
 		Meaning: "`coordd rebuild` has created the cluster, and some of the expected voters have not joined it yet. " +
-			"To stay smaller on purpose, lower `--expect` and shorten `--join`.",
+			"To stay smaller on purpose, run `coordd member remove --missing`.",
 	},
 	{
 		Name:       "no-leader",

@@ -2,12 +2,14 @@ package doctor
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // This file has the steps for voters that differ without a majority. Any majority overwrites the data of the others,
@@ -71,7 +73,8 @@ func (e *exam) removalSteps() (steps []Step) {
 	for i, right := range groups {
 		var commands []string
 		for _, m := range removalOrder(slices.Concat(groups[:i], groups[i+1:])) {
-			commands = append(commands, e.at(right[0].endpoint(), "member", "remove", m.argument(), "--if-exists"))
+			words := []string{"member", "remove", m.argument(), "--if-exists", "--keep", right[0].argument()}
+			commands = append(commands, e.at(right[0].endpoint(), words...))
 		}
 		steps = append(steps, Step{
 			fmt.Sprintf("Only if the data of %s are right, remove the others in this order while they run. "+
@@ -120,4 +123,40 @@ func removalOrder(wrong [][]*member) (order []*member) {
 		}
 	}
 	return order
+}
+
+// CheckRemoval returns an error if the removal of a voter would let a group overwrite data that the operator has not
+// given up. right is a member whose data the operator has chosen, or 0. Without that choice, only the data of the
+// removed voter count as given up. If the voters differ and the hashes prove nothing, it returns a warning.
+func CheckRemoval(a Answer, id, right uint64) (warning string, _ error) {
+	if !NeedsHashes(a.Description) {
+		return "", nil
+	}
+	e := &exam{cluster: newCluster(a.Description), answers: []Answer{a}}
+	removed := e.byID(id)
+	if removed == nil || !removed.votes() {
+		return "", nil
+	}
+	groups := e.agreeingVoters()
+	if groups == nil {
+		return "the voters have had different data. If this removal gives some of them a majority, they overwrite " +
+			"the data of the others. Keep all data directories, and run `coordd doctor`.", nil
+	}
+	var winners, losers []*member
+	for _, group := range groups {
+		rest := without(group, removed)
+		switch {
+		case 2*len(rest) > len(e.voters())-1:
+			winners = rest
+		case right != 0 || len(rest) == len(group):
+			losers = append(losers, rest...)
+		}
+	}
+	if len(winners) == 0 || len(losers) == 0 || slices.Contains(winners, e.byID(right)) {
+		return "", nil
+	}
+	return "", errors.New(keytext.Printable(fmt.Sprintf("%s was not removed: the voters have different data, and %s "+
+		"would become a majority and overwrite the data of %s. Run `coordd doctor` for a safe order. "+
+		"Only if the data of %[2]s are right, set --keep %[4]s",
+		removed.name, names(winners), names(losers), winners[0].argument())))
 }

@@ -24,7 +24,7 @@ func differing(data string) Answer {
 
 // Whichever group is right, doctor's removals leave exactly that group, and never give another one a majority.
 func TestRemovalsKeepTheRightData(t *testing.T) {
-	removal := regexp.MustCompile(`member remove m(\d) --if-exists --endpoints m(\d)`)
+	removal := regexp.MustCompile(`member remove m(\d) --if-exists --keep m\d --endpoints m(\d)`)
 	for _, data := range []string{"ab", "abc", "abbc", "abcc", "aabb", "abbcc", "abcbcbc", "abccddd"} {
 		steps := Examine([]Answer{differing(data)}, nil)[0].Next
 		for i := range data {
@@ -75,5 +75,32 @@ func TestNoRemovalsWithoutComparableHashes(t *testing.T) {
 		if !strings.Contains(steps[i].Command, "WRONG_MEMBER") || !strings.Contains(steps[i].Text, "largest") {
 			t.Errorf("%s: %q", name, steps[i])
 		}
+	}
+}
+
+func TestCheckRemoval(t *testing.T) {
+	for _, c := range []struct {
+		data         string
+		remove, keep uint64
+		refused      bool
+	}{
+		{"abbc", 4, 0, true},
+		{"abbc", 4, 1, true},
+		{"abbc", 4, 3, false},
+		{"abbc", 2, 0, false},
+		{"aabb", 4, 0, false},
+		{"aabb", 4, 3, true},
+		{"abc", 3, 0, false},
+		{"ab", 2, 0, false},
+	} {
+		warning, err := CheckRemoval(differing(c.data), c.remove, c.keep)
+		if warning != "" || (err != nil) != c.refused {
+			t.Errorf("%+v: got %q and %v", c, warning, err)
+		}
+	}
+	unproven := differing("abbc")
+	delete(unproven.Hashes, 1)
+	if warning, err := CheckRemoval(unproven, 4, 0); warning == "" || err != nil {
+		t.Errorf("without a hash: got %q and %v", warning, err)
 	}
 }

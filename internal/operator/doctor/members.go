@@ -237,7 +237,7 @@ func (e *exam) voterCount() {
 	}
 	next := []Step{{Text: "To keep all voters, add another member (docs/members.md). " +
 		"If a voter was meant to be a read replica, remove it, " +
-		"move its data directory to a safe place, and let it join again with --replica (docs/sites.md)."}}
+		"add --replica to its settings, run `coordd rejoin` on its machine, and start it (docs/sites.md)."}}
 	if ready := e.those(func(m *member) bool { return !m.votes() && !m.Member.GetIsReplica() && e.trouble(m) == "" }); len(ready) > 0 {
 		next = []Step{{"Give the learner " + ready[0].name + " a vote:", e.command("member", "promote", ready[0].argument())}}
 	} else {

@@ -192,5 +192,9 @@ func (e *exam) rebuilds() {
 				AddSettings + ":",
 			"coordd rejoin",
 		},
-		Step{"A member gets its vote when it has caught up. Then check the result:", e.command("doctor")})
+		Step{"A member gets its vote when it has caught up. Then check the result:", e.command("doctor")},
+		Step{
+			"Only if the cluster is to stay smaller, give up the missing voters, and keep their old members from starting:",
+			e.command("member", "remove", "--missing"),
+		})
 }
