@@ -7,13 +7,16 @@ import (
 	"github.com/coordd/coordd/internal/forming/restored"
 )
 
-// startOver is the advice that undoes a restore.
-const startOver = "stop this member, and move the directory named member and the files of any --wal-dir away"
+// startOver is the advice that gives up the restored data of a member.
+const startOver = "stop this member, and run `coordd rejoin` with its settings"
+
+// rebuildInstead is the advice for a restore that the initial members cannot finish.
+const rebuildInstead = "Stop all members, run `coordd rebuild` with --use or --position on one machine, start its member, " +
+	"and run `coordd rejoin` on the others"
 
 // notRestored returns the reason why restored members wait for one that is not.
 func notRestored(who string) string {
-	return who + " was not restored, but other initial members were: stop it, move its directory named member and the files of any --wal-dir away, " +
-		"and run the same restore there, with the --data-dir that it uses"
+	return who + " was not restored, but other initial members were. " + rebuildInstead
 }
 
 // seed is the result of Config.Seed.
@@ -53,8 +56,7 @@ func (f *founder) disagreement() string {
 		case other.doubt != "" && !f.seed.restored():
 			text = s.url + " " + other.doubt
 		case other.restored() && f.seed.restored():
-			text = fmt.Sprintf("this member has %s, but %s has %s. Choose one. On each machine that has restored another state, stop the member, move its directory "+
-				"named member and the files of any --wal-dir away, and restore again from the chosen snapshot or --position", f.seed.name, s.url, other.name)
+			text = fmt.Sprintf("this member has %s, but %s has %s. Choose one. %s", f.seed.name, s.url, other.name, rebuildInstead)
 		case other.restored():
 			text = notRestored("this member")
 		case f.seed.restored():

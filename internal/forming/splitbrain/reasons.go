@@ -141,8 +141,8 @@ func (f facts) bootstrapped(why string) string {
 func (f facts) foreign(a answer) string {
 	if c := a.Info; f.self.Predecessor != nil && c.Predecessor != nil && len(c.Members) == len(f.self.Members) && claims(c, f.self) {
 		return fmt.Sprintf("member %s and the member at %s were restored from different snapshots, or with different flags: this one has %s, and the other one %s; "+
-			"choose one snapshot, move the data directories that were made of another one to a safe place, and restore these members from the chosen file, "+
-			"with the same --initial-cluster, --initial-cluster-token, --revision-digits and --for-release", f.name, a.URL, describe(f.self), describe(c))
+			"choose one snapshot, stop all members, run `coordd rebuild --use FILE` on one machine, start its member, "+
+			"and run `coordd rejoin` on the others", f.name, a.URL, describe(f.self), describe(c))
 	}
 	return fmt.Sprintf("member %s is new in %s, but the member at %s belongs to %s; start all members of a cluster with the same "+
 		"Config.InitialCluster (--initial-cluster) and Config.ClusterToken (--initial-cluster-token), and each new member with an empty data directory; "+

@@ -23,12 +23,12 @@ func readSeed(cfg Config) (restored.Seed, error) {
 	seed, err := restored.ReadSeed(d.FS, d.Member())
 	switch {
 	case err != nil:
-		return seed, fmt.Errorf("cannot use the restored data in %s: %w; move that directory away, and restore again", d.Member(), err)
+		return seed, fmt.Errorf("cannot use the restored data in %s: %w; run `coordd rejoin` if the cluster serves, and otherwise `coordd rebuild`", d.Member(), err)
 	case seed.Name == "":
 		return seed, nil
 	case len(cfg.Join) == 0 || cfg.Expect == 0:
 		return seed, fmt.Errorf("the data in %s were restored for an initial member with --join and --expect: start it with these settings, "+
-			"or move that directory away, and restore again with the settings of this member", d.Member())
+			"or restore again with `coordd rebuild --use SOURCE` and the settings of this member", d.Member())
 	}
 	return seed, nil
 }

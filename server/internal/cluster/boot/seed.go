@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/backup/replay"
-	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -149,29 +147,16 @@ func (c *seeder) newest(ctx context.Context) (archive.Plan, error) {
 	plan, err := catalog.Choose(ctx, archive.Target{})
 	switch {
 	case err != nil:
-		return plan, fmt.Errorf("%w; %s", err, c.byHand())
+		return plan, fmt.Errorf("%w; %s", err, byHand)
 	case plan.Base.Recipients != 0 && c.Restore.Decrypt == nil:
 		return plan, fmt.Errorf("%s is encrypted: set --backup-identity-file", c.Restore.Location)
 	}
 	return plan, nil
 }
 
-// byHand returns the advice to restore one of several positions with the command.
-func (c *seeder) byHand() string {
-	command := "coordd backup restore " + keytext.Quote(c.Restore.URL) + " --position POSITION"
-	for _, flag := range [][2]string{
-		{"data-dir", c.Dir.Root}, {"wal-dir", c.Dir.WAL}, {"identity-file", c.Restore.IdentityFile},
-		{"name", c.Name}, {"initial-advertise-peer-urls", strings.Join(c.PeerURLs, ",")},
-	} {
-		if flag[1] != "" {
-			command += " --" + flag[0] + " " + keytext.Quote(flag[1])
-		}
-	}
-	if c.Expect > 1 {
-		command += " --initial-cluster NAME=URL,NAME=URL,..."
-	}
-	return fmt.Sprintf("to restore by hand, stop each waiting member, move %s away, and run `%s`", c.Dir.Member(), command)
-}
+// byHand is the advice to restore one of several positions.
+const byHand = "to restore by hand, stop all members, run `coordd rebuild --position POSITION` with the member's settings " +
+	"on one machine, start its member, and run `coordd rejoin` on the others"
 
 // replayAgreed replays the position on which the founders have agreed, unless seed has done so since the start.
 func (c *seeder) replayAgreed(ctx context.Context, position archive.Position) error {
