@@ -107,7 +107,7 @@ func TestDoctorEmptyStart(t *testing.T) {
 		l.follow(shared, "--position", "coordd rebuild", "coordd rebuild --yes --on m1")
 		l.start("m1")
 		l.settle()
-		l.follow(shared, "--only-missing", "KEPT_DIR", l.keptFiles("m1"), "--dry-run", "--yes")
+		l.follow(shared, "--only-missing", "''", "b", "KEPT_DIR", l.keptFiles("m1"), "--dry-run", "--yes")
 		l.want("get a c", 0, "before", "after")
 		l.findings("", "archive-on-data-disk")
 	})
@@ -131,7 +131,7 @@ func TestDoctorSplitBrainInArchive(t *testing.T) {
 		l.want("put b winner"+later, 0)
 		l.awaitArchiveCheck()
 
-		l.want("status"+old, 2, "OLD side of a split brain", "May restart:  unknown")
+		l.want("status"+old, 2, "OLD side of a split brain", "May restart: unknown")
 		onOld := l.findings(old, "member-down", "archive-shared", "archive-on-data-disk")
 		l.advised(onOld[0], "(only if you keep this cluster)")
 		l.advised(onOld[1], "(coordd rejoin --data-dir)")
@@ -142,7 +142,7 @@ func TestDoctorSplitBrainInArchive(t *testing.T) {
 		}
 		l.stop("m1")
 		l.stop("m2")
-		l.follow(onLater, "--only-missing", "--dry-run", "--yes")
+		l.follow(onLater, "--only-missing", "''", "a", "--dry-run", "--yes")
 		l.want("get a c"+later, 0, "loser", "winner")
 		l.follow(onOld[1], "backup choose")
 		l.awaitArchiveCheck()

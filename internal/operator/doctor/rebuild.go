@@ -55,7 +55,7 @@ func (e *exam) rebuildSteps(condition string, m *member) []Step {
 	}
 	return append(next, Step{
 		"Stop all members, including read replicas. Repeat the command without --dry-run on ONE machine, whose plan " +
-			"reaches the latest entry, and start its member. If in doubt, copy the other data directories there, and add " +
+			"reaches the latest term and entry, and start its member. If in doubt, copy the other data directories there, and add " +
 			"--from COPY1,COPY2, which compares them. Writes that none of the listed sources has are lost. " +
 			"If that machine is the one of " + m.name + ":",
 		e.onMachine(m, "rebuild"),
