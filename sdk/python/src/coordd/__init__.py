@@ -1,0 +1,61 @@
+"""Distributed locks, leader election and live configuration with coordd.
+
+    with coordd.Client(["10.0.0.1:2379", "10.0.0.2:2379"]) as c, c.lock("jobs/report") as held:
+        held.put("jobs/report.result", f"token {held.token}")
+
+Client is for threads, and AsyncClient is for asyncio. "coordd manual python" prints the guide.
+"""
+
+from ._async import AsyncClient, AsyncHeld, AsyncLock, AsyncRegistration, AsyncView, AsyncWatch
+from ._errors import (
+    AuthenticationFailed,
+    Closed,
+    Compacted,
+    CompareFailed,
+    Error,
+    FutureRevision,
+    LimitExceeded,
+    LockBusy,
+    LockConflict,
+    LockLost,
+    NoSpace,
+    PermissionDenied,
+    Refused,
+    Unavailable,
+    UnknownOutcome,
+)
+from ._keys import Entry
+from ._sync import Client, Held, Lock, Registration, View, Watch
+from ._watch import Event
+
+__all__ = [
+    "AsyncClient",
+    "AsyncHeld",
+    "AsyncLock",
+    "AsyncRegistration",
+    "AsyncView",
+    "AsyncWatch",
+    "AuthenticationFailed",
+    "Client",
+    "Closed",
+    "Compacted",
+    "CompareFailed",
+    "Entry",
+    "Error",
+    "Event",
+    "FutureRevision",
+    "Held",
+    "LimitExceeded",
+    "Lock",
+    "LockBusy",
+    "LockConflict",
+    "LockLost",
+    "NoSpace",
+    "PermissionDenied",
+    "Refused",
+    "Registration",
+    "Unavailable",
+    "UnknownOutcome",
+    "View",
+    "Watch",
+]

@@ -1,0 +1,233 @@
+"""Calls of the cluster: failover, logins and safe retries.
+
+A call consists of attempts. All calls of a client use one endpoint until an attempt fails there.
+
+All attempts of a write have the same idempotency key. Once an attempt may have reached a member, only a result settles
+the outcome. A later refusal does not, because the earlier attempt may still be applied.
+"""
+
+import itertools
+import json
+import os
+import random
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+from . import _clock
+from ._errors import (
+    AUTH_IS_OFF,
+    NEEDS_LOGIN,
+    AuthenticationFailed,
+    Closed,
+    Distrusted,
+    Error,
+    Failure,
+    NotSent,
+    Refused,
+    Silence,
+    Unavailable,
+    UnknownOutcome,
+)
+from ._http import Message, Pool
+from ._runtime import Runtime, log
+from ._settings import Settings
+
+T = TypeVar("T")
+
+# An attempt gets the URL of an endpoint, the headers and a timeout.
+Attempt = Callable[[str, dict[str, str], float], Awaitable[T]]
+
+ATTEMPT_TIMEOUT = 2.0
+
+# All members may reject new credentials for this time, because they may not know them yet.
+_TLS_PATIENCE = 2.0
+
+# With this header, a member that is cut off fails at once, and ends its watches.
+_HEADERS = {"Grpc-Metadata-Hasleader": "true"}
+
+
+class Caller:
+    """The access of one process to a cluster."""
+
+    def __init__(self, settings: Settings, runtime: Runtime) -> None:
+        self.settings = settings
+        self.runtime = runtime
+        self.closed = False
+        self._closing = runtime.signal()
+        self._pid = os.getpid()
+        self._pool = Pool(runtime, settings.certificates)
+        self._urls = list(dict.fromkeys(settings.urls))
+        self._current = self._urls[0]
+        self._tokens: dict[str, str] = {}
+        self._cluster = ""
+        # This is the last failure of each endpoint, until the endpoint works again.
+        self._failures: dict[str, str] = {}
+
+    @property
+    def inherited(self) -> bool:
+        """Reports whether this is a copy in a forked child, which must not touch connections or mutexes."""
+        return os.getpid() != self._pid
+
+    def check_open(self) -> None:
+        """Raises Closed if the caller must not be used."""
+        if self.inherited:
+            raise Closed("this object belongs to the parent process: create it again after the fork")
+        if self.closed:
+            raise Closed("the client is closed")
+
+    def close(self) -> None:
+        """Ends all calls before their next attempt, except for those that clean up."""
+        self.closed = True
+        self._closing.set()
+        self._pool.close()
+
+    async def pause(self, seconds: float) -> None:
+        """Waits for about that time, and raises Closed if the client is closed."""
+        await self._closing.sleep(seconds * random.uniform(0.5, 1))
+        self.check_open()
+
+    def explain(self, problem: str) -> str:
+        """Adds the last failures to a message."""
+        return problem + "".join(f"\n  {url}: {text}" for url, text in self._failures.copy().items())
+
+    def avoid(self, url: str, why: str) -> None:
+        """Moves on to the next endpoint, unless another call has done so."""
+        log.debug("%s has failed: %s", url, why)
+        self._failures[url] = why
+        self._pool.drop(url)
+        self._advance(url)
+
+    def post(self, path: str, *requests: Message) -> Attempt[list[Message]]:
+        """Returns an attempt that sends requests in one body. Only a stream takes more than one."""
+        body = "\n".join(map(json.dumps, requests)).encode()
+
+        async def attempt(url: str, headers: dict[str, str], timeout: float) -> list[Message]:
+            responses = await self._pool.post(url, path, headers, body, timeout)
+            if len(responses) != len(requests):
+                raise Failure("the response is incomplete")
+            self._note_cluster(url, responses[0]["header"].get("cluster_id", self._cluster))
+            return responses
+
+        return attempt
+
+    async def call(self, path: str, request: Message, patience: float | None = None) -> Message:
+        """Makes a call that is harmless if it runs twice."""
+        return (await self.retry(self.post(path, request), patience))[0]
+
+    async def write(self, path: str, request: Message, patience: float | None = None) -> Message:
+        """Makes a call that runs at most once."""
+        post = self.post(path, request)
+        once = {"Idempotency-Key": os.urandom(16).hex()}
+        doubtful = False
+
+        async def attempt(url: str, headers: dict[str, str], timeout: float) -> Message:
+            nonlocal doubtful
+            try:
+                return (await post(url, headers | once, timeout))[0]
+            except Failure as failure:
+                doubtful = doubtful or not isinstance(failure, NotSent)
+                raise
+
+        try:
+            return await self.retry(attempt, patience)
+        except Error as error:
+            if doubtful:
+                raise UnknownOutcome(f"the write may or may not have been applied: {error}") from error
+            raise
+
+    async def poll(self, path: str, request: Message, timeout: float) -> Message | None:
+        """Makes one attempt of a call that waits at the member. It returns None if the call must be repeated."""
+        self.check_open()
+        url = self._current
+        try:
+            return (await self._as_user(self.post(path, request), url, timeout))[0]
+        except Silence:
+            return None
+        except Failure as failure:
+            self.avoid(url, str(failure))
+        await self.pause(0.2)
+        return None
+
+    async def retry(
+        self,
+        attempt: Attempt[T],
+        patience: float | None = None,
+        timeout: float = ATTEMPT_TIMEOUT,
+        cleanup: bool = False,
+    ) -> T:
+        """Makes attempts for patience seconds, the first ones with that timeout. A cleanup also runs after close."""
+        patience = patience or self.settings.timeout
+        start = _clock.now()
+        distrusted: dict[str, str] = {}
+        slow = 0
+        for count in itertools.count(1):
+            if not cleanup or self.inherited:
+                self.check_open()
+            began = _clock.now()
+            left = start + patience - began
+            if left <= 0:
+                break
+            url = self._current
+            try:
+                # After two slow attempts, the request itself may need more time.
+                return await self._as_user(attempt, url, min(timeout * 2 ** (slow // 2), left))
+            except Failure as failure:
+                if isinstance(failure, Distrusted):
+                    distrusted[url] = str(failure)
+                # A rejected certificate sometimes looks like a broken connection, which says less.
+                self.avoid(url, distrusted.get(url, str(failure)))
+            except Error:
+                raise
+            except BaseException:
+                # A user who always cancels before the timeout must not stay with a frozen member.
+                self._advance(url)
+                raise
+            if _clock.now() - began >= timeout:
+                slow += 1
+            if len(distrusted) == len(self._urls) and _clock.now() >= start + _TLS_PATIENCE:
+                raise AuthenticationFailed(self.explain("TLS fails with all members: check or renew the certificates"))
+            if count % len(self._urls) == 0:
+                await self.runtime.signal().sleep(min(0.02 * count, 0.4) * random.uniform(0.5, 1))
+        raise Unavailable(self.explain(f"no member has served the call within {patience:.3g} s"))
+
+    def _advance(self, url: str) -> None:
+        if self._current == url:
+            self._current = self._urls[(self._urls.index(url) + 1) % len(self._urls)]
+
+    async def _as_user(self, attempt: Attempt[T], url: str, timeout: float) -> T:
+        """Makes an attempt with the token for an endpoint, and logs in there if necessary."""
+        token = self._tokens.get(url) if self.settings.user else self.settings.token
+        fresh = token is None
+        if token is None:
+            token = self._tokens[url] = await self._login(url, timeout)
+        try:
+            result = await attempt(url, _HEADERS | {"Authorization": token} if token else _HEADERS, timeout)
+        except AuthenticationFailed as error:
+            if not self.settings.user or not str(error).endswith(NEEDS_LOGIN):
+                advice = "check COORDD_CREDENTIALS, or COORDD_USER and COORDD_PASSWORD"
+                raise AuthenticationFailed(f"{error}: {advice}") from None
+            self._tokens.pop(url, None)
+            if fresh:
+                raise NotSent(str(error)) from error
+            return await self._as_user(attempt, url, timeout)
+        self._failures.pop(url, None)
+        return result
+
+    async def _login(self, url: str, timeout: float) -> str:
+        """Returns a new token, which is empty if authentication is off."""
+        post = self.post("auth/authenticate", {"name": self.settings.user, "password": self.settings.password})
+        try:
+            return str((await post(url, _HEADERS, timeout))[0]["token"])
+        except Refused as error:
+            if str(error).endswith(AUTH_IS_OFF):
+                return ""
+            raise type(error)(f"cannot log in as {self.settings.user}: {error}", error.reason) from None
+
+    def _note_cluster(self, url: str, cluster: str) -> None:
+        if self._cluster and cluster != self._cluster:
+            log.warning(
+                "%s belongs to another cluster than the last response: unless the cluster was restored, "
+                "correct the endpoints, because a lock can have a holder in each cluster",
+                url,
+            )
+        self._cluster = cluster
