@@ -14,6 +14,9 @@
 #   make hosts       test secure clusters in network namespaces, with DNS and behind proxies, under faults, as
 #                    root, for about two minutes. FOR is the duration of a longer run. SEED repeats a run.
 #                    ONLY is a pattern for the names of the deployments.
+#   make python      test the Python package with pytest and real members. PYTHON is the interpreter.
+#   make python-faults test the Python package beside Go processes under faults, as root. SHORT=1 plays each
+#                    fault once, and leaves out the deliberate bugs.
 #   make soak        test that a cluster under load and faults stays correct and leaks nothing, as root.
 #                    FOR is the duration, as in 2h; the default is two minutes. SEED repeats a run.
 #   make power       cut the power of members on real ext4 and XFS, as root, for less than a minute.
@@ -44,11 +47,13 @@
 #                    docs/performance.md. This takes about 35 minutes. BENCH has other flags, such as -help.
 #   make bench-sick  measure what clients of coordd and etcd lose beside a sick member, as root. This takes
 #                    about 24 minutes. SICK has other flags, such as -help.
+#   make bench-python compare the latency of the Python package with that of etcd3gw
 #   make gen         generate the code in api/ (tools/), and the pages of checks and metrics
 
 SHELL       := bash
 .SHELLFLAGS := -o pipefail -c
 GO          ?= go
+PYTHON      ?= /usr/bin/python3
 FUZZTIME    ?= 10s
 SEED        ?= 1
 N           ?= 20
@@ -74,7 +79,7 @@ core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode pe
 # The packages of the module tests/ that have a target of their own. make test LONG=1 runs all others.
 interop := recovery archive commands front inputs interchange monitoring takeover
 long    := integration scenarios load
-apart   := $(interop) $(long) helm install arm conformance power damage releases robustness hosts
+apart   := $(interop) $(long) helm install arm conformance power damage releases robustness hosts python
 
 # Most tests wait more than they compute. So at least four packages run at once, and four tests of each.
 jobs    := $(shell n=$$(getconf _NPROCESSORS_ONLN); echo $$((n > 4 ? n : 4)))
@@ -97,6 +102,7 @@ beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 
 .PHONY: help build dist test test-long test-install test-guest test-arm cross interop conformance kubestorage faults
 .PHONY: hosts soak power damage releases check vuln cover race race-build fuzz sim whole mutations bench bench-sick gen
+.PHONY: python python-faults bench-python
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
@@ -146,6 +152,12 @@ timed_run = $(if $(filter 0,$(FOR)),,-timeout 0) -duration $(FOR) $(if $(filter 
 
 hosts: build
 	cd tests && $(test_program) -parallel $(jobs) -v -run '/$(ONLY)' ./hosts $(timed_run)
+
+python: build
+	cd sdk/python && $(PYTHON) -m pytest -q -n $(jobs)
+
+python-faults: build
+	cd tests && $(test_program) $(short) -parallel $(jobs) -v ./python -python $(PYTHON)
 
 # Without the flag -soak, as in make test, the package runs only its unit tests.
 soak: build
@@ -242,6 +254,9 @@ bench:
 
 bench-sick:
 	cd tests && $(GO) run ./bench/sick $(SICK)
+
+bench-python: build
+	cd sdk/python && PYTHONPATH=src $(PYTHON) tests/benchmark.py
 
 gen:
 	cd tools && $(GO) run ./pbgen
