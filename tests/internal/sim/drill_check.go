@@ -2,17 +2,13 @@ package sim
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"time"
 
-	bolt "go.etcd.io/bbolt"
-
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server"
 	"github.com/coordd/coordd/wal"
 )
@@ -193,29 +189,21 @@ func (d *drill) checkCopies() {
 }
 
 // storedKeys returns the keys of a drill in the WAL and the data file of a member that is down.
-func (m *member) storedKeys() (map[string]bool, error) {
-	keys := map[string]bool{}
-	note := func(_, data []byte) error {
-		keys[string(drillKey.Find(data))] = true
-		return nil
-	}
-	if wal.Exists(m.mem, m.walDir()) {
-		log, err := wal.Read(m.mem, m.walDir())
+func (m *member) storedKeys() (keySet, error) {
+	return readKeys(m.mem, m.walDir(), m.dataFile(m.lives))
+}
+
+// readKeys returns the keys of a drill in a WAL and a data file. Either may be missing.
+func readKeys(files vfs.FS, walDir, dataFile string) (keySet, error) {
+	keys := keySet{}
+	if wal.Exists(files, walDir) {
+		log, err := wal.Read(files, walDir)
 		if err != nil {
 			return nil, err
 		}
 		for _, e := range log.Entries {
-			keys[string(drillKey.Find(e.GetData()))] = true
+			keys.note(e.GetData())
 		}
 	}
-	db, err := bolt.Open(filepath.Join(m.memberDir(), "snap", "db"), 0o600, &bolt.Options{ReadOnly: true})
-	if errors.Is(err, os.ErrNotExist) {
-		return keys, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	return keys, errors.Join(db.View(func(tx *bolt.Tx) error {
-		return tx.ForEach(func(_ []byte, b *bolt.Bucket) error { return b.ForEach(note) })
-	}), db.Close())
+	return keys, keys.noteFile(dataFile)
 }

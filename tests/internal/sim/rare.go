@@ -62,6 +62,10 @@ const (
 	damagedWhileRunning
 	twoDamaged
 	damageReplaced
+	rebuiltEverywhere
+	rebuiltOnWrongMachine
+	rejoinedWithoutRebuilt
+	walOntoOtherCopy
 	combinations // their number
 )
 
@@ -123,6 +127,11 @@ var combinationNames = [combinations]string{
 	namesakeServes:           "unrelated cluster has the name and address of a member",
 	automaticRestore:         "automatic restore beside other clusters",
 	recoveredFromReplica:     "recovery from a read replica",
+
+	rebuiltEverywhere:      "rebuild on all machines without --on",
+	rebuiltOnWrongMachine:  "second rebuild on a machine with newer data",
+	rejoinedWithoutRebuilt: "prepared members start while the rebuilt one is down",
+	walOntoOtherCopy:       "rebuild on a machine with a damaged data file",
 }
 
 // Rare counts how often each rare combination was reached.
