@@ -223,7 +223,16 @@ func (r *rebuilding) describeArchive(s *Source, plan archive.Plan) {
 // compareArchive finds the sources that the archive does not continue, although it may reach further.
 func (r *rebuilding) compareArchive(ctx context.Context, s *Source) error {
 	period := s.replay.Period
+	archived := func(at archive.Position) bool {
+		// After an error, the entries stay, and the comparison below decides.
+		has, err := r.Archive.Has(ctx, period, at)
+		return has && err == nil
+	}
 	for _, other := range r.sources {
+		// After a split brain, each side may have committed its own entries.
+		if !period.Fork && other != r.explicit {
+			other.dropReplaced(archived)
+		}
 		// Without an entry to compare, only an archive with one timeline shows where the source belongs.
 		continues := !period.Fork
 		for _, e := range slices.Backward(other.log) {
