@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -88,6 +89,28 @@ func TestRepeatedRebuildSeesAnotherCluster(t *testing.T) {
 		t.Errorf("got %v, %v", plan.Outcome, err)
 	}
 	must.Get(Rejoin(t.Context(), m, RejoinOptions{}))(t)
+}
+
+func TestReadReplicaWithoutItsFilesStaysOne(t *testing.T) {
+	urls := []string{"http://replica:1"}
+	for name, c := range map[string]struct {
+		members     []*rpcpb.Member
+		joins, want bool
+	}{
+		"no role since":            {want: true},
+		"has become a voter":       {members: []*rpcpb.Member{{PeerURLs: urls}}},
+		"--join without --replica": {joins: true},
+	} {
+		cluster := rebuiltFrom(dir(1, "1"), 1)
+		cluster.Members = c.members
+		cluster.Predecessor.Members = []*rpcpb.Member{{PeerURLs: urls, IsLearner: true, IsReplica: true}}
+		m := machineAt(datadir.Dir{Root: t.TempDir()}, cluster)
+		m.PeerURLs = urls
+		m.Joins = c.joins
+		if plan := must.Get(Rejoin(t.Context(), m, RejoinOptions{DryRun: true}))(t); plan.Replica != c.want {
+			t.Errorf("%s: it becomes a read replica: %t", name, plan.Replica)
+		}
+	}
 }
 
 func TestCopyDoesNotLookNewer(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/ask"
@@ -204,7 +205,7 @@ func (r *rejoining) describe(a admission) *restored.Rejoin {
 	r.plan.Source = peerInfo.GetPredecessor().GetRebuild().GetSource()
 	r.plan.Member = a.member
 	r.plan.Loss = a.loss
-	r.plan.Replica = r.Replica || r.before.Replica || self != nil && self.IsReplica
+	r.plan.Replica = r.Replica || r.before.Replica || self != nil && self.IsReplica || r.wasReplica(a.cluster)
 	record := &restored.Rejoin{
 		Cluster: peerInfo.ClusterId,
 		Origin:  peerInfo.Origin,
@@ -221,6 +222,18 @@ func (r *rejoining) describe(a admission) *restored.Rejoin {
 	}
 	record.Replica = r.plan.Replica
 	return record
+}
+
+// wasReplica reports whether the data with which a cluster has begun had a read replica at this member's address, and
+// the member has had no role in it since. Its own files do not show that if they are lost, or come from a rebuild.
+func (r *rejoining) wasReplica(cluster peer) bool {
+	here := func(m *rpcpb.Member) bool { return overlap(m.PeerURLs, r.PeerURLs) }
+	// With --join, the settings have the role.
+	if r.Joins || cluster.belongsTo(r.own) || slices.ContainsFunc(cluster.peerInfo.Members, here) {
+		return false
+	}
+	former := cluster.peerInfo.GetPredecessor().GetMembers()
+	return slices.ContainsFunc(former, func(m *rpcpb.Member) bool { return here(m) && m.IsReplica })
 }
 
 // enrollment describes how to add the member. listed reports whether an earlier command has done that.

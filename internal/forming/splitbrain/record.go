@@ -92,7 +92,7 @@ func Begin(files vfs.FS, dir string, origin uint64, old []*member.Member, urls [
 	inPlace := slices.ContainsFunc(old, func(m *member.Member) bool { return overlap(m.PeerURLs, urls) })
 	p := &peerpb.Predecessor{Origin: origin, Recovered: recovered}
 	for _, m := range old {
-		was := &rpcpb.Member{ID: uint64(m.ID), IsLearner: m.IsLearner}
+		was := &rpcpb.Member{ID: uint64(m.ID), IsLearner: m.IsLearner, IsReplica: m.IsReplica}
 		if inPlace { // a copy at other addresses never calls the original
 			was.PeerURLs = m.PeerURLs
 		}
