@@ -184,6 +184,17 @@
 //   - At most one running cluster has begun at an address of the cluster whose data it has. A second one would look
 //     like a restore that was run twice.
 //
+// In a ninth drill, [Rebuilding], the operator gets through one of the disasters with the commands rebuild and rejoin,
+// and also runs them too early, twice, on the wrong machine, on all at once, and while the rebuilt member is down. The
+// commands work on a copy of the simulated disk (station). The checks compare keys, and no positions.
+//
+//   - Without an explicit choice, a rebuild has each acknowledged write of its sources and of the members that it can
+//     ask (checkRebuilt), and a rejoin sets none aside that the cluster lacks.
+//   - Each slip gets the refusal that is meant for it, and no command changes or deletes the old data file.
+//   - No member serves a cluster that has begun empty, and no revision is used again.
+//   - In the end, all machines form one cluster in their old roles, and its archive needs no choice. A write is
+//     missing only if the disaster has left no copy, or if the operator has given it up (checkEnd).
+//
 // TestWrongGuesses holds faults against which a move hardly helps, for 15 minutes each. The leader
 // may change twice, and never without a fault.
 //

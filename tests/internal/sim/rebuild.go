@@ -22,6 +22,8 @@ type rebuilder struct {
 	first acked
 	// snapshot is the path of the scheduled snapshot, or is empty.
 	snapshot string
+// intact is a voter whose files have survived damage on most members, or nil.
+intact *station
 	// holds has the keys of each directory and snapshot by its path. Damage to a data file does not change them.
 	holds map[string]keySet
 	// excused has the writes that may be missing: the disaster has left no copy, or the operator has given them up.

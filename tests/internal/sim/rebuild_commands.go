@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/coordd/coordd/api/peerpb"
@@ -33,16 +32,6 @@ type reply struct {
 	code string
 	err  error
 	kept []string
-}
-
-// advised returns the first of the directories that a refusal offers for --use, or "".
-func (r reply) advised(dirs []datadir.Dir) string {
-	for _, d := range dirs {
-		if strings.Contains(fmt.Sprint(r.err), "--use "+d.Root) {
-			return d.Root
-		}
-	}
-	return ""
 }
 
 // expect reports whether a command has ended with one of the codes, and records a violation otherwise.
@@ -184,12 +173,12 @@ func (u *rebuilder) rejoin(winner *station, force bool, group ...*station) []rep
 			m.Addresses = append(m.Addresses, asking.Address{URL: winner.url})
 		}
 		plan, err := rebuild.Rejoin(u.stop, m, rebuild.RejoinOptions{
-Force: force,
-Enroll: func(_ context.Context, e rebuild.Enrollment) error {
-u.enroll(s, e)
-return nil
-},
-})
+			Force: force,
+			Enroll: func(_ context.Context, e rebuild.Enrollment) error {
+				u.enroll(s, e)
+				return nil
+			},
+		})
 		return reply{code: string(plan.Outcome), err: err, kept: plan.Kept}
 	})
 	for _, r := range replies {

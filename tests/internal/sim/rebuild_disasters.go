@@ -106,6 +106,9 @@ func (u *rebuilder) loseDisks() {
 	for _, s := range voters {
 		u.wipe(s)
 	}
+	if last := u.stations[len(u.stations)-1]; last.reads && u.bucket != nil && u.oneIn(2) {
+		u.wipe(last)
+	}
 	u.excuseDestroyed()
 	forgetful := rebuildFlags{noBackups: true}
 	forgetful.Force = u.oneIn(2)
@@ -164,15 +167,19 @@ func (u *rebuilder) undo() {
 	majority, _ := u.divide()
 	s := majority[0]
 	var f rebuildFlags
-	f.Use = s.kept[0].Root
+	f.Use = s.firstFiles().Root
 	u.expect(u.rebuild(f, s), "minority")
 	f.Use = ""
 	for _, other := range majority {
-		f.From = append(f.From, other.kept[0])
+		f.From = append(f.From, other.firstFiles())
 	}
-	r := u.rebuild(f, s)
-	u.expect(r, "undecided")
-	f.Use = r.advised(f.From)
+	u.expect(u.rebuild(f, s), "undecided")
+	// The operator looks at the keys of each choice.
+	for _, d := range f.From {
+		if len(givenUp.without(u.holds[d.Root])) == 0 {
+			f.Use = d.Root
+		}
+	}
 	u.recoverAt(s, f)
 	u.excused = u.excused.without(givenUp)
 }
@@ -181,12 +188,11 @@ func (u *rebuilder) undo() {
 func (u *rebuilder) damageMost() {
 	majority, minority := u.divide()
 	s := majority[0]
-	intact := minority[0]
-	u.strike(u.stations, intact)
+	u.intact = minority[0]
+	u.strike(u.stations, u.intact)
 	inWAL := u.oneIn(4)
 	for _, other := range majority {
 		u.export(other)
-		other.set(func() { other.harmed = true })
 		if inWAL {
 			u.damageWAL(other)
 		} else {
@@ -199,11 +205,11 @@ func (u *rebuilder) damageMost() {
 	u.expect(u.rebuild(alone, s), "unusable-source")
 	var f rebuildFlags
 	if u.bucket == nil || u.oneIn(2) {
-		f.From = append(f.From, intact.disk)
+		f.From = append(f.From, u.intact.disk)
 	}
 	switch {
 	case u.oneIn(4):
-		u.recoverAt(intact, rebuildFlags{})
+		u.recoverAt(u.intact, rebuildFlags{})
 	case inWAL:
 		u.expect(u.rebuild(f, s), "unusable-source")
 		f.Use = s.disk.Root
@@ -216,6 +222,7 @@ func (u *rebuilder) damageMost() {
 
 // damageData inverts a bit of a value in the data file, or destroys the beginning of that file.
 func (u *rebuilder) damageData(s *station) {
+s.damagedData = true
 	data, err := os.ReadFile(s.disk.Data())
 	if u.must(err); err != nil {
 		return
@@ -230,7 +237,8 @@ func (u *rebuilder) damageData(s *station) {
 
 // damageWAL makes the WAL unreadable, so that only the writes in the data file remain.
 func (u *rebuilder) damageWAL(s *station) {
-	segments, err := filepath.Glob(filepath.Join(s.disk.WALDir(), "0*"))
+s.unreadableWAL = true
+	segments, err := filepath.Glob(filepath.Join(s.disk.WALDir(), "*.wal"))
 	u.must(err)
 	for _, path := range segments {
 		h := harm{at: 16, data: []byte("damaged")}

@@ -114,8 +114,7 @@ func (u *rebuilder) rejoinAll(winner *station) {
 			if !u.prepare(winner, s) {
 				return
 			}
-			u.boot(s.member)
-			u.awaitServing(s.member)
+			u.admit(winner, s)
 		}
 		return
 	}
@@ -129,14 +128,25 @@ func (u *rebuilder) rejoinAll(winner *station) {
 	}
 	if u.oneIn(2) {
 		u.startWithout(winner, others)
-		return
+	} else if u.oneIn(2) {
+		u.boot(membersAt(others)...)
 	}
-	patient := u.oneIn(2)
 	for _, s := range others {
-		if u.boot(s.member); patient {
-			u.awaitServing(s.member)
-		}
+		u.admit(winner, s)
 	}
+}
+
+// admit starts a prepared member unless it runs, and waits until it serves.
+func (u *rebuilder) admit(winner, s *station) {
+	if !s.runs() {
+		u.boot(s.member)
+	}
+	// A rebuilt read replica takes the place of one voter. Without --join, the last one is told to repeat the rejoin.
+	surplus := winner.reads && !u.production.join && !u.await(comeback, func() bool { return s.running() != nil })
+	if surplus && u.prepare(winner, s) {
+		u.boot(s.member)
+	}
+	u.awaitServing(s.member)
 }
 
 // prepare runs rejoin on machines, and deals with its refusals. It reports whether their members are to be started.
@@ -153,7 +163,7 @@ func (u *rebuilder) prepare(winner *station, group ...*station) bool {
 		case !u.expect(r, "lost-writes", "unrelated"):
 		case !u.split && len(u.holds[r.at.disk.Root].without(u.awaitKeys(winner))) == 0:
 			u.violate("rejoin refuses on %s, although the cluster has all its writes: %v", r.at.name, r.err)
-		case !u.split && !r.at.harmed && !u.oneIn(3):
+		case !u.split && !r.at.unreadableWAL && !u.oneIn(4):
 			u.beginAgain(r.at)
 			return false
 		default:
@@ -171,6 +181,10 @@ func (u *rebuilder) beginAgain(s *station) {
 	u.shutDown(u.stations...)
 	var f rebuildFlags
 	f.Use = s.disk.Root
+	if s.damagedData {
+		// Its WAL needs intact data to continue.
+		f.From = append(f.From, u.intact.firstFiles())
+	}
 	r := u.rebuild(f, s)
 	if r.code == "already-rebuilt" {
 		// The refusal asks whether the other cluster is unwanted and stopped.
@@ -200,9 +214,4 @@ func (u *rebuilder) startWithout(winner *station, others []*station) {
 		s.set(func() { s.mayStop = false })
 	}
 	u.boot(winner.member)
-	for _, s := range others {
-		if !s.runs() {
-			u.boot(s.member)
-		}
-	}
 }

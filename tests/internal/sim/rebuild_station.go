@@ -28,8 +28,10 @@ type station struct {
 	kept []datadir.Dir
 	// rebuilt is set if the command rebuild has created the member.
 	rebuilt bool
-// enrolled is set once the command rejoin has added the member through the client API.
-enrolled bool
+// These describe what the disaster has done to the files.
+damagedData, unreadableWAL bool
+	// enrolled is set once the command rejoin has added the member through the client API.
+	enrolled bool
 }
 
 func newStation(h *host, separateWAL bool) *station {
@@ -54,6 +56,14 @@ func membersAt(group []*station) (all []*member) {
 		all = append(all, s.member)
 	}
 	return all
+}
+
+// firstFiles returns the directory with the files that the member had before any command.
+func (s *station) firstFiles() datadir.Dir {
+if len(s.kept) > 0 {
+return s.kept[0]
+}
+return s.disk
 }
 
 // runs reports whether the member's process exists, even if it still waits for a cluster.
@@ -170,7 +180,7 @@ func (n commandNetwork) Found(ctx context.Context, to asking.Address, r *peerpb.
 
 // enroll adds a member as the CLI does through the client API.
 func (u *rebuilder) enroll(s *station, e rebuild.Enrollment) {
-s.enrolled = true
+	s.enrolled = true
 	u.insist("add the member that rejoins", func(ctx context.Context, n *server.Node) (err error) {
 		if n.ClusterID() != uint64(e.Cluster) {
 			return errors.New("the leader belongs to another cluster")
