@@ -113,6 +113,35 @@ func TestReadReplicaWithoutItsFilesStaysOne(t *testing.T) {
 	}
 }
 
+func TestClusterStartsWhileTheOperatorReadsThePlan(t *testing.T) {
+	d, s := stoppedMember(t)
+	neighbour := &peerpb.InfoResponse{ClusterId: uint64(s.cluster), Origin: s.Origin}
+	elect := func(*Plan) error {
+		neighbour.Leader = 1
+		return nil
+	}
+	_, err := Rebuild(t.Context(), machineAt(d, neighbour), Options{Force: true, Confirm: elect})
+	if guardOf(err) != guardServes || neighbour.Leader == 0 {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestMemberRunsWithAnotherDirectory(t *testing.T) {
+	m := machineAt(datadir.Dir{Root: t.TempDir()}, rebuiltFrom(dir(1, "1"), 1))
+	m.PeerURLs = []string{m.Addresses[0].URL}
+	if _, err := Rejoin(t.Context(), m, RejoinOptions{Force: true}); guardOf(err) != guardRunning {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestUnmountedSourceIsNotSkipped(t *testing.T) {
+	d, _ := stoppedMember(t)
+	o := Options{Force: true, From: []datadir.Dir{{Root: t.TempDir()}}}
+	if _, err := Rebuild(t.Context(), machineAt(d, nil), o); err == nil || !strings.Contains(err.Error(), "mount") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestCopyDoesNotLookNewer(t *testing.T) {
 	d, s := stoppedMember(t)
 	copied := time.Now().Add(time.Hour)

@@ -4,6 +4,7 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -20,10 +21,12 @@ type rebuilder struct {
 	stations []*station
 	// first is a write that every source has. A cluster without it has begun empty.
 	first acked
+	// unused is a copy of the archive from before the first write, or nil.
+	unused *bucket
 	// snapshot is the path of the scheduled snapshot, or is empty.
 	snapshot string
-// intact is a voter whose files have survived damage on most members, or nil.
-intact *station
+	// intact is a voter whose files have survived damage on most members, or nil.
+	intact *station
 	// holds has the keys of each directory and snapshot by its path. Damage to a data file does not change them.
 	holds map[string]keySet
 	// excused has the writes that may be missing: the disaster has left no copy, or the operator has given them up.
@@ -87,6 +90,10 @@ func (u *rebuilder) install(join, archived bool) bool {
 		voters = 5
 	}
 	u.bootstrap(x, voters)
+	if archived && u.awaitArchived() {
+		u.unused = u.newBucket()
+		u.bucket.set(func() { u.unused.objects = maps.Clone(u.bucket.objects) })
+	}
 	if !u.awaitServing(x.members()...) {
 		return false
 	}

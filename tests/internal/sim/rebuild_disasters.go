@@ -115,6 +115,8 @@ func (u *rebuilder) loseDisks() {
 	u.expect(u.rebuild(forgetful, voters...), "no-data")
 	if u.bucket != nil {
 		u.expect(u.rebuild(rebuildFlags{noIdentity: true}, voters[0]), "unusable-source")
+		forgetful.Archive = sealed(bucketLink{bucket: u.unused}, anyKey)
+		u.expect(u.rebuild(forgetful, voters[0]), "no-data")
 	}
 	u.recoverAt(u.shuffled()[0], rebuildFlags{})
 }
@@ -222,7 +224,7 @@ func (u *rebuilder) damageMost() {
 
 // damageData inverts a bit of a value in the data file, or destroys the beginning of that file.
 func (u *rebuilder) damageData(s *station) {
-s.damagedData = true
+	s.damagedData = true
 	data, err := os.ReadFile(s.disk.Data())
 	if u.must(err); err != nil {
 		return
@@ -237,7 +239,7 @@ s.damagedData = true
 
 // damageWAL makes the WAL unreadable, so that only the writes in the data file remain.
 func (u *rebuilder) damageWAL(s *station) {
-s.unreadableWAL = true
+	s.unreadableWAL = true
 	segments, err := filepath.Glob(filepath.Join(s.disk.WALDir(), "*.wal"))
 	u.must(err)
 	for _, path := range segments {

@@ -28,8 +28,8 @@ type station struct {
 	kept []datadir.Dir
 	// rebuilt is set if the command rebuild has created the member.
 	rebuilt bool
-// These describe what the disaster has done to the files.
-damagedData, unreadableWAL bool
+	// These describe what the disaster has done to the files.
+	damagedData, unreadableWAL bool
 	// enrolled is set once the command rejoin has added the member through the client API.
 	enrolled bool
 }
@@ -60,10 +60,10 @@ func membersAt(group []*station) (all []*member) {
 
 // firstFiles returns the directory with the files that the member had before any command.
 func (s *station) firstFiles() datadir.Dir {
-if len(s.kept) > 0 {
-return s.kept[0]
-}
-return s.disk
+	if len(s.kept) > 0 {
+		return s.kept[0]
+	}
+	return s.disk
 }
 
 // runs reports whether the member's process exists, even if it still waits for a cluster.

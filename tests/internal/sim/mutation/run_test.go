@@ -35,7 +35,7 @@ func TestCaught(t *testing.T) {
 	must.OK(t, copyModule(switched), copyModule(plain))
 	withoutSwitch := addSwitches(t, switched, Mutations()) // all, so that runs with other patterns share the build
 	selected := slices.DeleteFunc(Mutations(), func(m Mutation) bool { return !pattern.MatchString(m.Name) })
-	for _, s := range []suite{simulation, drills, whole} {
+	for _, s := range []suite{simulation, drills, rebuilds, whole} {
 		if slices.ContainsFunc(selected, func(m Mutation) bool { return m.suite() == s }) {
 			s.build(t, switched)
 			if failed, r := s.run(switched, 1, checkedSeeds); failed {
@@ -84,7 +84,11 @@ func (m Mutation) catch(t *testing.T, dir string, simulated bool, undo func()) r
 		caught, r = s.run(dir, 1, min(*seeds, quickSeeds(pkg)))
 		first += quickSeeds(pkg)
 	}
-	if !caught && s == simulation {
+	rare := slices.Contains(rareGuardMutations(), m)
+	if rare {
+		r.saw = "does not depend on this guard"
+	}
+	if rare || !caught && s == simulation {
 		if test, took := runTests(t, dir, pkg, "."); test != "" {
 			undo()
 			if also, _ := runTests(t, dir, pkg, "^"+test+"$"); also != "" {
@@ -148,13 +152,20 @@ func (m Mutation) apply(t *testing.T, dir string) (undo func()) {
 // suite is a test with seeds.
 type suite string
 
-const simulation, drills, whole suite = "simulation", "drills", "whole members"
+const (
+	simulation suite = "simulation"
+	drills     suite = "drills"
+	rebuilds   suite = "drill of rebuild"
+	whole      suite = "whole members"
+)
 
 // suite returns the test that looks for the bug.
 func (m Mutation) suite() suite {
 	switch {
 	case slices.Contains(drillMutations(), m):
 		return drills
+	case slices.Contains(rebuildMutations(), m), slices.Contains(rareGuardMutations(), m):
+		return rebuilds
 	case slices.Contains(wholeMutations(), m):
 		return whole
 	}
@@ -174,6 +185,9 @@ func (s suite) flags(first, n int) []string {
 	prefix, flags := "-", []string{"-test.run", "^TestSeeds$", "-test.v", "-test.timeout", "0"}
 	if s != whole {
 		prefix, flags = "-sim.", append(flags, "-sim.shrink", "0", fmt.Sprintf("-sim.drill=%t", s == drills))
+	}
+	if s == rebuilds {
+		flags = append(flags, "-sim.only", "rebuild")
 	}
 	return append(flags, prefix+"seed", fmt.Sprint(first), prefix+"n", fmt.Sprint(n),
 		prefix+"limit", limit.String(), prefix+"budget", fmt.Sprintf("%ds", *seconds))
@@ -279,6 +293,7 @@ func table(rows []row) string {
 		fmt.Fprintln(&b, r)
 		caught[r.by]++
 	}
+	caught[string(drills)] += caught[string(rebuilds)]
 	bySeeds := caught[string(simulation)] + caught[string(drills)] + caught[string(whole)]
 	fmt.Fprintf(&b, "\n%d bugs: %d caught by the simulation, %d by its drills, %d by whole members, "+
 		"%d by tests of their packages, and %d not caught\n", len(rows), caught[string(simulation)],
