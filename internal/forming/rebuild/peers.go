@@ -110,11 +110,14 @@ func (m *Machine) askOne(ctx context.Context, to ask.Address) (peer, error) {
 	}
 	peerInfo, err := info(false)
 	if err != nil {
+		if m.Listens == nil {
+			return peer{}, err
+		}
 		lacks, wal := m.lacksData(ctx, to)
 		if wal != nil {
 			return peer{url: to.URL, peerInfo: wal, damaged: true}, nil
 		}
-		if m.Listens == nil || lacks {
+		if lacks {
 			return peer{}, err
 		}
 		return peer{url: to.URL, unclear: status.Convert(err).Message()}, nil
