@@ -68,7 +68,7 @@ func TestDoctorLostMembers(t *testing.T) {
 			l.t.Error(lost.Seen)
 		}
 		l.stop("m1")
-		l.want(lost.Next[3].Command+" --yes --on m1", 0)
+		l.want(lost.Next[4].Command+" --yes --on m1", 0)
 		l.start("m1")
 		l.settle()
 		l.findings("", "rebuild-unfinished")
@@ -478,7 +478,7 @@ func TestDoctorDataDir(t *testing.T) {
 		l.damage(segments[0])
 		rescue := l.findings(flags, "wal-damaged")[0]
 		delete(l.env, "COORDD_USER")
-		l.want(rescue.Next[1].Command, 1, "--use "+d.Root)
+		l.want(rescue.Next[1].Command, 1, "--use '"+d.Root)
 		l.want(rescue.Next[1].Command+" --force --use "+d.Root, 0)
 		l.damage(d.Data())
 		l.findings(flags, "data-damaged", "wal-damaged")
