@@ -10,9 +10,12 @@ import (
 // shutDown ends the processes of members, in an orderly way or not.
 func (u *rebuilder) shutDown(group ...*station) {
 	for _, s := range group {
-		u.halt(s.host)
-		// An orderly stop does not end a member that still waits for its cluster.
-		u.crash(s.member)
+		if s.running() == nil {
+			// An orderly stop would wait until the member has found its cluster.
+			u.crash(s.member)
+		} else {
+			u.halt(s.host)
+		}
 	}
 }
 
