@@ -42,12 +42,12 @@ func (r *run) tenures(c *contender) (all []tenure) {
 	return all
 }
 
-// latest returns the last tenure of a contender, or the zero value.
-func (r *run) latest(c *contender) tenure {
-	if all := r.tenures(c); len(all) > 0 {
-		return all[len(all)-1]
+// latest returns the token and the time of a contender's last work, or the zero value.
+func (r *run) latest(c *contender) (last tenure) {
+	if lines := r.lines(c, "work"); len(lines) > 0 {
+		must.Get(fmt.Sscan(lines[len(lines)-1], &last.token, &last.to))(r.t)
 	}
-	return tenure{}
+	return last
 }
 
 // check returns the first violation of each check so far.

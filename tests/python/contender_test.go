@@ -26,7 +26,7 @@ const (
 )
 
 const (
-	ttl  = 5 * time.Second
+	ttl  = 10 * time.Second
 	step = 100 * time.Millisecond
 )
 

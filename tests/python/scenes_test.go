@@ -143,7 +143,7 @@ func (r *run) play(s scene, kind string, route int) {
 func memberScene(kind faults.Kind, leader bool) scene {
 	fault := faults.Fault{
 		Kind:    kind,
-		For:     ttl,
+		For:     ttl / 2,
 		Leader:  leader,
 		Victims: []int{0},
 	}

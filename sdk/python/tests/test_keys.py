@@ -64,6 +64,10 @@ def test_refusals(c, shared, name):
     assert raised.value.reason == "compacted"
     with pytest.raises(coordd.FutureRevision):
         c.get(name, revision=1 << 60)
+    shared.cli("quota", "set", name + "/", "--bytes=1KiB")
+    with pytest.raises(coordd.NoSpace) as raised:
+        c.put(name + "/large", bytes(2000))
+    assert raised.value.reason == "prefix_quota"
 
 
 def test_mistakes(c):

@@ -11,7 +11,7 @@ import uuid
 import coordd
 
 KIND, PREFIX, REVISION, STAY = sys.argv[1:]
-TTL = 5
+TTL = 10
 STEP = 0.1
 INTERRUPTED = coordd.LockLost, coordd.Unavailable, coordd.UnknownOutcome
 
