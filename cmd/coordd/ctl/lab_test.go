@@ -273,8 +273,11 @@ func (l *lab) rejoin(name string, others ...string) {
 // write puts a value of a size n times, with a pause after each.
 func (l *lab) write(n, size int, pause time.Duration) {
 	l.t.Helper()
+	l.mu.Lock() // another member may be starting
+	m1 := l.nodes["m1"]
+	l.mu.Unlock()
 	for range n {
-		_, err := l.nodes["m1"].Client().Put(l.t.Context(), "app/config/key", strings.Repeat("v", size))
+		_, err := m1.Client().Put(l.t.Context(), "app/config/key", strings.Repeat("v", size))
 		must.OK(l.t, err)
 		time.Sleep(pause)
 	}
