@@ -18,8 +18,8 @@ func TestArchive(t *testing.T) {
 	check.Dir = filepath.Dir(archive)
 	files, err := os.ReadDir(check.Dir)
 	must.OK(t, err)
-	if checked := output(t, check); strings.Count(checked, ": OK\n") != 6 || len(files) != 7 {
-		t.Errorf("want an archive, two packages, two images, a list of dependencies, and their checksums; got %v and\n%s", files, checked)
+	if checked := output(t, check); strings.Count(checked, ": OK\n") != 7 || len(files) != 8 {
+		t.Errorf("want an archive, two packages, two images, a wheel, a list of dependencies, and their checksums; got %v and\n%s", files, checked)
 	}
 	for _, part := range []string{`"bomFormat": "CycloneDX"`, "coordd@v" + embed.Version, "pkg:golang/go.etcd.io/raft/v3@v", "pkg:golang/stdlib@1.", "pkg:npm/preact@"} {
 		if !strings.Contains(read(t, result(t, ".cdx.json")), part) {

@@ -1,5 +1,5 @@
-// Command dist builds what users install: archives, packages, images, lists of dependencies and checksums. It
-// needs only Go, and git in a clone. docs/install.md lists the results.
+// Command dist builds what users install: archives, packages, images, Python's wheel, lists of dependencies and
+// checksums. It needs only Go, and git in a clone. docs/install.md lists the results.
 //
 //	dist [-root DIR] [-out DIR] [-platforms linux/amd64,…]
 //
@@ -83,6 +83,9 @@ func run(root, out, list string) error {
 		if err := d.write("coordd_"+s.version+"_linux.image.tar", func(w io.Writer) error { return s.writeIndex(w, d.images) }); err != nil {
 			return err
 		}
+	}
+	if err := d.write("coordd-"+s.version+"-"+wheelTag+".whl", s.writeWheel); err != nil {
+		return err
 	}
 	var sums strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(d.sums)) {
