@@ -35,7 +35,7 @@ async def compare(url):
     with coordd.Client(url) as threads:
         async with coordd.AsyncClient(url) as tasks:
             clients = {
-                "etcd3gw": etcd3gw.client(HOST, httpx.URL(url).port, api_path="/v3/"),
+                "etcd3gw": etcd3gw.Etcd3Client(HOST, httpx.URL(url).port, api_path="/v3/"),
                 "Client": threads,
                 "AsyncClient": tasks,
             }
