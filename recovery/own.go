@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -15,7 +16,7 @@ import (
 )
 
 // openOwn opens the data directory of a stopped member of coordd, with the given lock. It changes nothing.
-func openOwn(d datadir.Dir, lock func(datadir.Dir) (io.Closer, error)) (_ *source, err error) {
+func openOwn(ctx context.Context, d datadir.Dir, lock func(datadir.Dir) (io.Closer, error)) (_ *source, err error) {
 	if !wal.Exists(vfs.OS(), d.WALDir()) {
 		return nil, errNoWAL(d)
 	}
@@ -36,7 +37,7 @@ func openOwn(d datadir.Dir, lock func(datadir.Dir) (io.Closer, error)) (_ *sourc
 		return nil, fmt.Errorf("%w; to give up the writes that are only in this WAL, "+
 			"run coordd snapshot restore %s --skip-hash-check", err, d.Data())
 	}
-	path, err := datafile.Find(d.Data(), log.Start)
+	path, err := datafile.Find(ctx, d.Data(), log.Start)
 	if err != nil {
 		return nil, err
 	}

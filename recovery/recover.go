@@ -135,9 +135,9 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 				d.Root)
 		}
 		if d.Root == c.To.Root { // its files will be moved
-			return openOwn(d, datadir.Dir.Lock)
+			return openOwn(ctx, d, datadir.Dir.Lock)
 		}
-		return openOwn(d, datadir.Dir.LockToRead)
+		return openOwn(ctx, d, datadir.Dir.LockToRead)
 	}
 	err = with(dirs, open, func(members []*source) error {
 		return create(func(dir string) (n datadir.New, err error) {

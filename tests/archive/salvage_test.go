@@ -103,3 +103,32 @@ func TestRebuildAfterEmptyStart(t *testing.T) {
 	m.Restart(t)
 	wantEverywhere(t, c, "precious")
 }
+
+// The operator starts the members of the unwanted cluster without rejoin, and then follows the advice.
+func TestRejoinWasForgotten(t *testing.T) {
+	t.Parallel()
+	c := joined(t)
+	snapshot := filepath.Join(t.TempDir(), "backup.db")
+	rebuilt, others := c.Members[0], &cluster.Cluster{Members: c.Members[1:]}
+	c.Start(t)
+	put(t, c.Native(t, 0), "k", "precious")
+	run(t, nil, "snapshot", "save", snapshot, "--endpoints", rebuilt.ClientURL)
+	wipe(t, c.Members...)
+	c.Start(t)
+	put(t, c.Native(t), "k", "accident")
+	wantEverywhere(t, c, "accident")
+	c.Kill()
+	prints(t, "Rebuilt", rebuildOn(rebuilt, "--use", snapshot)...)
+	others.Start(t)
+	put(t, others.Native(t), "k", "later")
+	wantEverywhere(t, others, "later")
+	startAll(t, rebuilt)
+	awaitOutput(t, "To finish the rebuild", "doctor", "--endpoints", rebuilt.ClientURL)
+	others.Kill()
+	refused(t, "coordd overrule", rejoinOn(others.Members[0])...)
+	run(t, nil, "overrule", "--data-dir", rebuilt.Dir)
+	awaitOutput(t, "precious", "get", "k", "--endpoints", rebuilt.ClientURL)
+	prints(t, "AFTER the rebuild", rejoinOn(others.Members[0], "--dry-run")...)
+	rejoinAll(t, others.Members...)
+	wantEverywhere(t, c, "precious")
+}

@@ -248,6 +248,11 @@ func (r *reverting) run(ctx context.Context, c *client.Client, p *output.Printer
 	if r.report.OtherCluster {
 		r.cmd.PrintErrln("Warning: the snapshot is from another cluster, or from before a restore of this one. Check the file and --endpoints.")
 	}
+	if r.report.OtherCluster && r.report.differing > 0 {
+		r.cmd.PrintErrf("Warning: the snapshot has other values for %s, which may be newer, and are not copied: %s. "+
+			"To compare and copy one, revert that key without --prefix and --only-missing.\n",
+			keyCount(r.report.differing), strings.Join(r.report.examples, ", "))
+	}
 	switch {
 	case plan.Changes() == 0:
 		if r.report.file == nil {

@@ -50,6 +50,9 @@ func TestRevertFromSnapshot(t *testing.T) {
 		t.Fatal(out)
 	}
 	other.expect(from+" --dry-run", 0, "Warning: the snapshot is from another cluster") // it has the same ids
+	other.expect("put k/a 3", 0)
+	other.expect("put k/new 1", 0)
+	other.expect(from+" --only-missing --dry-run", 0, "other values for 1 key, which may be newer, and are not copied: k/a. ")
 	if now, err := os.ReadFile(path); err != nil || !bytes.Equal(now, saved) {
 		t.Fatalf("the snapshot has changed: %v", err)
 	}

@@ -28,6 +28,7 @@ const (
 	LaterCluster     = "was rebuilt or restored from this one, and has served at other addresses"
 	RunningSuccessor = "which was recovered or restored to take its place"
 	Predecessor      = "from which the first was recovered or restored"
+	GivenUp          = "which a rebuild has given up for the first"
 	Namesake         = "each has a member with the same name and address"
 	Removed          = "permanently removed from the cluster"
 )
@@ -81,6 +82,9 @@ func NamesRunningSuccessor(reason string) bool { return strings.Contains(reason,
 
 // NamesPredecessor reports whether a member stands aside for the cluster from which its own was restored.
 func NamesPredecessor(reason string) bool { return strings.Contains(reason, Predecessor) }
+
+// NamesGivenUp reports whether a member stands aside for a cluster that the rebuild of its own was meant to replace.
+func NamesGivenUp(reason string) bool { return strings.Contains(reason, GivenUp) }
 
 // NamesNamesake reports whether a member has the alarm SPLIT because of an unrelated cluster, which may be a separate
 // service on a reused machine.

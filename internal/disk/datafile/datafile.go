@@ -17,7 +17,7 @@ import (
 // Find returns the data file for a WAL that begins at start. That is the verified snapshot beside installed if the
 // member has received one, and has stopped before it installed it. Otherwise it is installed, and the caller must
 // check that no entries are missing between that file and the WAL.
-func Find(installed string, start wal.Position) (string, error) {
+func Find(ctx context.Context, installed string, start wal.Position) (string, error) {
 	at, err := backend.PositionOf(installed)
 	if err == nil && at.Index >= start.Index {
 		return installed, nil
@@ -38,5 +38,5 @@ func Find(installed string, start wal.Position) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return path, snaps.Verify(context.Background(), snap.Position(start))
+	return path, snaps.Verify(ctx, snap.Position(start))
 }

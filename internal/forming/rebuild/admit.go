@@ -34,6 +34,10 @@ func admit(own *Source, peers []peer, force bool) (a admission, err error) {
 	}
 	var objections []objection
 	a.loss, objections = compare(own, a.cluster)
+	// Clocks may differ, so this only warns.
+	if made := peerInfo.GetPredecessor().GetRebuild(); a.loss != "" && made != nil && own.Time.UnixMilli() > made.UnixMs {
+		a.loss += ". These files seem to have writes from AFTER the rebuild, until " + timeText(own.Time)
+	}
 	if own.noWAL {
 		objections = slices.Insert(objections, 0, objection{
 			guard:  guardUnusable,
@@ -70,6 +74,10 @@ func findCluster(own *Source, peers []peer) (peer, error) {
 	}
 	answers := ""
 	for _, p := range peers {
+		if p.peerInfo.GetAside() && p.replaces(own) {
+			return peer{}, refuse(guardNoCluster, "%v has the rebuilt cluster, but stands aside, because it has met the old one.\n"+
+				"Stop all members of the old cluster, run `coordd overrule` on the machine of that member, and repeat this command", p)
+		}
 		if p.peerInfo == nil {
 			answers += fmt.Sprintf("; %v does not answer: %s", p, p.unclear)
 		} else {
@@ -88,7 +96,7 @@ func compare(own *Source, cluster peer) (loss string, _ []objection) {
 			guard:  g,
 			reason: reason,
 			advice: advice,
-			unless: "you give up these writes (the files are kept, and `coordd revert` can copy keys back from intact ones)",
+			unless: "you keep that cluster (the old files stay, and `coordd revert` can copy keys back from intact ones)",
 		}}
 	}
 	const check = "check that it is the cluster that you want to keep"
@@ -127,6 +135,7 @@ func compare(own *Source, cluster peer) (loss string, _ []objection) {
 		"and that cluster was rebuilt from entry %d of term %d)",
 		own.Path, cluster, own.Index, own.Term, rebuilt.Index, rebuilt.Term)
 	advice := "to keep them, stop that cluster, run `coordd rebuild " + own.option() + "` here, and `coordd rejoin` there. " +
+		"If that rebuild objects that the cluster was rebuilt already, add --force to it. " +
 		"That gives up the writes since the first rebuild, which `coordd revert` can copy back"
 	switch {
 	case own.needsBase():

@@ -36,7 +36,7 @@ func Extract(ctx context.Context, e Extraction, path string) error {
 			s.close()
 		}
 	}()
-	s, err := r.addPath(e.From)
+	s, err := r.addPath(ctx, e.From)
 	if err != nil {
 		return err
 	}

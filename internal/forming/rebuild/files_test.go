@@ -22,7 +22,7 @@ import (
 func stoppedMember(t *testing.T) (datadir.Dir, *Source) {
 	d := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
 	putEmbedded(t, d)
-	s := must.Get(readDirectory(d))(t)
+	s := must.Get(readDirectory(t.Context(), d))(t)
 	s.close()
 	return d, s
 }
@@ -146,7 +146,7 @@ func TestCopyDoesNotLookNewer(t *testing.T) {
 	d, s := stoppedMember(t)
 	copied := time.Now().Add(time.Hour)
 	must.OK(t, os.Chtimes(d.Data(), copied, copied))
-	got := must.Get(readDirectory(d))(t)
+	got := must.Get(readDirectory(t.Context(), d))(t)
 	defer got.close()
 	if !got.Time.Equal(s.Time) {
 		t.Errorf("the time has changed from %v to %v", s.Time, got.Time)

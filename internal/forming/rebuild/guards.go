@@ -246,6 +246,15 @@ func (f *facts) objectToData(s *Source) (all []objection) {
 
 // objectToMembership objects to the directory of a removed member, and to an undo from a minority.
 func (f *facts) objectToMembership(chosen *Source) []objection {
+	if chosen.Base != nil && chosen.members == nil && f.undoes(chosen) {
+		// The members are known only after the replay, but the operator must read all objections before it.
+		return []objection{{
+			guard:  guardMinority,
+			reason: "other members of the chosen cluster may have newer writes than " + chosen.Path,
+			advice: "copy their directories to this machine, and name them with --from",
+			unless: "you have named all that are not lost",
+		}}
+	}
 	if chosen.Kind != Directory || chosen.id == 0 || chosen.members == nil {
 		return nil
 	}

@@ -42,6 +42,9 @@ func (f *facts) losses(chosen, state *Source, here []string) (l Losses) {
 	}
 	slices.Sort(l.Revocations)
 	l.Revocations = slices.Compact(l.Revocations)
+	if f.membersOf(state) == nil && chosen.stored().Kind == Archive {
+		l.Unseen = []string{"all other members, which the archive names only after its replay"}
+	}
 	seen := f.seen(chosen)
 	for _, m := range f.membersOf(state) {
 		switch {

@@ -28,7 +28,7 @@ import (
 
 // readDirectory locks and describes the directory of a member, which may be missing or empty.
 // Damage is no error, but the Problem of the source.
-func readDirectory(d datadir.Dir) (*Source, error) {
+func readDirectory(ctx context.Context, d datadir.Dir) (*Source, error) {
 	hasWAL, err := d.HasWAL()
 	if err != nil {
 		return nil, err
@@ -50,9 +50,14 @@ func readDirectory(d datadir.Dir) (*Source, error) {
 	s.id = member.ID(s.record.Member)
 	s.cluster = member.ID(s.record.Cluster)
 	s.noWAL = !hasWAL
-	if err := s.readWAL(d); err != nil {
+	if err := s.readWAL(ctx, d); err != nil {
 		s.fail(err)
 		s.openEnded = true
+	}
+	if ctx.Err() != nil {
+		// An interrupted check must not count as damage.
+		s.close()
+		return nil, context.Cause(ctx)
 	}
 	if s.Running {
 		return s, nil
@@ -64,7 +69,7 @@ func readDirectory(d datadir.Dir) (*Source, error) {
 }
 
 // readWAL reads the entries, and finds the data file to which they belong.
-func (s *Source) readWAL(d datadir.Dir) error {
+func (s *Source) readWAL(ctx context.Context, d datadir.Dir) error {
 	if seed, _ := restored.ReadSeed(d.FS, d.Member()); s.noWAL && seed.Name != "" {
 		s.noWAL = false
 		return errors.New("it has restored data that wait for their first start with --join")
@@ -100,7 +105,7 @@ func (s *Source) readWAL(d datadir.Dir) error {
 	if s.Running {
 		return nil
 	}
-	if path, err := datafile.Find(d.Data(), log.Start); err != nil {
+	if path, err := datafile.Find(ctx, d.Data(), log.Start); err != nil {
 		// The end of the WAL is known, so another source may cover this one.
 		s.fail(err)
 	} else {

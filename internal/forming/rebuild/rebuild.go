@@ -187,7 +187,7 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if r.own, err = readDirectory(r.Dir); err != nil {
+	if r.own, err = readDirectory(ctx, r.Dir); err != nil {
 		return err
 	}
 	r.sources = []*Source{r.own}

@@ -55,6 +55,8 @@ type RejoinPlan struct {
 	// Loss describes the writes that only the old files have.
 	Loss string   `json:"lost_writes,omitempty"`
 	Kept []string `json:"kept,omitempty"`
+	// Damaged is set if the old files are known to be unusable.
+	Damaged bool `json:"damaged,omitempty"`
 }
 
 // rejoining is one call of Rejoin.
@@ -76,14 +78,14 @@ func Rejoin(ctx context.Context, m Machine, o RejoinOptions) (*RejoinPlan, error
 	r := &rejoining{Machine: m, RejoinOptions: o}
 	r.plan.Outcome = Planned
 	defer func() { r.own.close() }()
-	if err := r.begin(); err != nil {
+	if err := r.begin(ctx); err != nil {
 		return &r.plan, err
 	}
 	return &r.plan, r.run(ctx)
 }
 
 // begin reads the member's directory.
-func (r *rejoining) begin() (err error) {
+func (r *rejoining) begin(ctx context.Context) (err error) {
 	if err := r.prepare(); err != nil {
 		return err
 	}
@@ -91,7 +93,7 @@ func (r *rejoining) begin() (err error) {
 	if r.resumed, err = resume(r.Dir, r.DryRun); err != nil {
 		return err
 	}
-	if r.own, err = readDirectory(r.Dir); err != nil {
+	if r.own, err = readDirectory(ctx, r.Dir); err != nil {
 		return err
 	}
 	// A damaged record is replaced like any other file.
@@ -121,7 +123,7 @@ func (r *rejoining) run(ctx context.Context) error {
 		return err
 	}
 	r.own.describeRunning(peers)
-	a, err := r.decide(peers)
+	a, err := r.decide(ctx, peers)
 	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.Guard == guardNoCluster && r.rebuilt {
 		return refuse(guardNoCluster, "%s has the rebuilt member: start it, and run `coordd rejoin` on the other machines",
 			r.Dir.Root)
@@ -176,7 +178,7 @@ func (r *rejoining) run(ctx context.Context) error {
 
 // decide calls admit. If the member's data are set aside already, it compares those with the cluster, unless an earlier
 // rejoin has done that for this cluster or its predecessor.
-func (r *rejoining) decide(peers []peer) (admission, error) {
+func (r *rejoining) decide(ctx context.Context, peers []peer) (admission, error) {
 	a, err := admit(r.own, peers, r.Force)
 	if err != nil || a.member || !r.own.Empty || r.before.Replaced == "" {
 		return a, err
@@ -185,7 +187,7 @@ func (r *rejoining) decide(peers []peer) (admission, error) {
 	if a.cluster.belongsTo(recorded) || a.cluster.peerInfo.GetPredecessor().GetOrigin() == recorded.Origin && recorded.Origin != 0 {
 		return a, nil
 	}
-	kept, err := r.readOther(datadir.Dir{Root: r.before.Replaced})
+	kept, err := r.readOther(ctx, datadir.Dir{Root: r.before.Replaced})
 	if err != nil {
 		return a, err
 	}
@@ -205,6 +207,7 @@ func (r *rejoining) describe(a admission) *restored.Rejoin {
 	r.plan.Source = peerInfo.GetPredecessor().GetRebuild().GetSource()
 	r.plan.Member = a.member
 	r.plan.Loss = a.loss
+	r.plan.Damaged = r.own.Problem != ""
 	r.plan.Replica = r.Replica || r.before.Replica || self != nil && self.IsReplica || r.wasReplica(a.cluster)
 	record := &restored.Rejoin{
 		Cluster: peerInfo.ClusterId,

@@ -21,17 +21,17 @@ import (
 // listSources adds all sources but the member's own, and finds the one that the operator has chosen.
 func (r *rebuilding) listSources(ctx context.Context) (err error) {
 	for _, d := range r.From {
-		if _, err := r.addPath(d); err != nil {
+		if _, err := r.addPath(ctx, d); err != nil {
 			return err
 		}
 	}
 	if r.replaced = earlierFiles(r.Dir, r.replaced); r.replaced != "" {
-		if r.own, err = r.addPath(datadir.Dir{Root: r.replaced}); err != nil {
+		if r.own, err = r.addPath(ctx, datadir.Dir{Root: r.replaced}); err != nil {
 			return err
 		}
 	}
 	if r.Use != "" && r.Use != string(Archive) && r.Use != string(Snapshot) {
-		if r.explicit, err = r.addPath(datadir.Dir{Root: r.Use}); err != nil {
+		if r.explicit, err = r.addPath(ctx, datadir.Dir{Root: r.Use}); err != nil {
 			return err
 		}
 	}
@@ -39,7 +39,7 @@ func (r *rebuilding) listSources(ctx context.Context) (err error) {
 		// The operator means the member's data, which an earlier command may have moved.
 		r.explicit = r.own
 	}
-	if s := r.addSnapshot(); r.Use == string(Snapshot) {
+	if s := r.addSnapshot(ctx); r.Use == string(Snapshot) {
 		if s == nil {
 			return errors.New("the member has no snapshot in a --backup-dir: give the path of a snapshot to --use")
 		}
@@ -56,7 +56,7 @@ func (r *rebuilding) listSources(ctx context.Context) (err error) {
 }
 
 // addPath adds a directory or a file, unless it is a source already.
-func (r *rebuilding) addPath(d datadir.Dir) (*Source, error) {
+func (r *rebuilding) addPath(ctx context.Context, d datadir.Dir) (*Source, error) {
 	d.Root = absolute(d.Root)
 	info, err := os.Stat(d.Root)
 	if err != nil {
@@ -78,7 +78,7 @@ func (r *rebuilding) addPath(d datadir.Dir) (*Source, error) {
 		r.sources = append(r.sources, s)
 		return s, nil
 	}
-	s, err := r.readOther(d)
+	s, err := r.readOther(ctx, d)
 	if err != nil {
 		return nil, err
 	}
@@ -90,21 +90,21 @@ func (r *rebuilding) addPath(d datadir.Dir) (*Source, error) {
 }
 
 // readOther reads a directory that is not the member's present one.
-func (m *Machine) readOther(d datadir.Dir) (*Source, error) {
+func (m *Machine) readOther(ctx context.Context, d datadir.Dir) (*Source, error) {
 	d.FS = m.Dir.FS
 	// The separate WAL of this member's kept files has the same dated name.
 	keptWAL := filepath.Join(m.Dir.WALDir(), filepath.Base(d.Root))
 	if d.WAL == "" && filepath.Dir(d.Root) == m.Dir.Root && exists(keptWAL) {
 		d.WAL = keptWAL
 	}
-	return readDirectory(d.Source())
+	return readDirectory(ctx, d.Source())
 }
 
 // snapshotName matches the end of the name of a scheduled snapshot, and captures its time.
 var snapshotName = regexp.MustCompile(`-(\d{8}T\d{6}Z)-\d+\.db(\.unconfirmed)?$`)
 
 // addSnapshot adds the newest scheduled snapshot. It returns nil if there is none.
-func (r *rebuilding) addSnapshot() *Source {
+func (r *rebuilding) addSnapshot(ctx context.Context) *Source {
 	if r.BackupDir == "" {
 		return nil
 	}
@@ -122,7 +122,7 @@ func (r *rebuilding) addSnapshot() *Source {
 	}
 	var s *Source
 	if err == nil && newest != "" {
-		s, err = r.addPath(datadir.Dir{Root: filepath.Join(r.BackupDir, newest)})
+		s, err = r.addPath(ctx, datadir.Dir{Root: filepath.Join(r.BackupDir, newest)})
 	}
 	if err != nil {
 		s = &Source{Kind: Snapshot, Path: r.BackupDir, openEnded: true}

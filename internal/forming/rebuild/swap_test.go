@@ -128,7 +128,7 @@ func stateOf(t *testing.T, d datadir.Dir) string {
 		return "refusal"
 	}
 	d.FS = vfs.OS()
-	s := must.Get(readDirectory(d))(t)
+	s := must.Get(readDirectory(t.Context(), d))(t)
 	defer s.close()
 	switch seed := must.Get(restored.ReadSeed(d.FS, d.Member()))(t); {
 	case s.Empty && seed.Rejoin != nil:

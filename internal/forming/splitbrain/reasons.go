@@ -36,6 +36,8 @@ func (f facts) describeBoth(a answer, id sideID) string {
 	switch {
 	case id.Fork != 0:
 		relation = fmt.Sprintf("which has committed other entries since term %d, as happens when a member returns from an old copy of its disk", id.Fork)
+	case slices.Contains(f.self.GetPredecessor().GetRebuild().GetGivenUp(), a.Info.Origin):
+		relation = errtext.GivenUp
 	case succeeds(a.Info, f.self):
 		relation = errtext.RunningSuccessor
 	case succeeds(f.self, a.Info):

@@ -23,6 +23,11 @@ func (e *exam) quarantineSteps(m *member) []Step {
 		return append(e.laterDataSteps(m), overruleSteps(m.dataDir(), "Only if the later cluster was a drill, and you want none of its writes: stop it, and run this on the machine of "+
 			m.name+". One member is enough: the rest of this cluster follows, and the archive records the choice.")...)
 	}
+	if errtext.NamesGivenUp(why) {
+		finish := overruleSteps(m.dataDir(), m.name+" was rebuilt to replace the other cluster, whose members were then "+
+			"started without `coordd rejoin`. To finish the rebuild, stop all of those, and run this on the machine of "+m.name+".")
+		return append(finish, rejoinOthers, Step{Text: copyBack}, e.rejoinStep("Only if the rebuild was a mistake,", m))
+	}
 	next := []Step{
 		{Text: "Either cluster can be the right one. Compare their members and their keys. " +
 			"When " + m.name + " is stopped, `" + keytext.Command("coordd", "backup", "open", m.dataDir()) +

@@ -47,8 +47,8 @@ func (e *exam) rebuildSteps(condition string, m *member) []Step {
 	}}
 	if others := without(e.members, m); len(others) > 0 {
 		next = append(next, Step{
-			"That plan cannot see the files of stopped or damaged members, whose WAL may have the only copy of the last " +
-				"writes. So see the plan on EACH other machine that still has its disk (" + names(others) + "), " +
+			"That plan cannot see the files of stopped members, and even damaged files may have the only copy of the last " +
+				"writes. So see the plan on EACH other machine (" + names(others) + "), unless its disk is lost or empty, " +
 				"with its member's settings:",
 			"coordd rebuild --dry-run",
 		})
@@ -186,7 +186,8 @@ func (e *exam) rebuilds() {
 		return
 	}
 	e.add("rebuild-unfinished", Urgent, r.Seen(),
-		"The cluster serves, but its data have fewer copies than before. Do not rebuild it on another machine.",
+		"The cluster serves, but its data have fewer copies than before. Old members that still run on the missing "+
+			"machines may serve as a second cluster. Do not rebuild on another machine, unless rejoin advises that.",
 		Step{
 			"On each missing machine, or on its replacement, stop the member, run this, and start the member. " +
 				AddSettings + ":",

@@ -48,6 +48,8 @@ func TestSteps(t *testing.T) {
 		}, []string{"so keep it", "Only if you want the old data of m2 back, although", "#undo-a-restore"}, "its data,"},
 		"restored from the other": {3, "", "stands-aside", func(_ *described, m2 *report) { m2.Aside = errtext.Predecessor },
 			[]string{"One member is enough", "overrule --dry-run", "overrule --data-dir"}, "restored from this one"},
+		"rejoin was forgotten": {3, "", "stands-aside", func(_ *described, m2 *report) { m2.Aside = errtext.GivenUp },
+			[]string{"To finish the rebuild", "overrule --data-dir", "coordd rejoin", "was a mistake"}, "Either cluster"},
 		"other cluster at the address": {3, "", "member-down", func(d *described, _ *report) {
 			d.Members[2].Report, d.Members[2].Member.ClientURLs = nil, []string{"m3"}
 			for _, m := range d.Members[:2] {

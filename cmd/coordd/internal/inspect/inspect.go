@@ -194,7 +194,7 @@ func (in *inspection) judge(walErr, dataErr error) {
 	if (walErr == nil || Damaged(walErr)) && (dataErr == nil || Damaged(dataErr)) {
 		replace = Rejoin(in.dir)
 	}
-	rescue := in.step("If most members are lost or damaged, rebuild the cluster, preferably on a machine with intact files. "+
+	rescue := in.step("If most members are lost or damaged, rebuild the cluster. Even damaged files may have the newest writes. "+
 		"This compares these files with the archive and the backups, and lists the choices", "rebuild", "--dry-run")
 	if dataErr != nil {
 		in.add("data-damaged", doctor.Broken, "The data file is damaged or incomplete: "+errtext.WithoutReplacement(dataErr).Error(), "The member may not start, or may fail the damaged keys.", replace, rescue)

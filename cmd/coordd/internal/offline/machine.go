@@ -21,6 +21,7 @@ import (
 
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/datadir"
@@ -51,6 +52,8 @@ type machineFlags struct {
 	settings          memberSettings
 	name, dir, walDir string
 	yes, dryRun       bool
+	// lacksSettings is set if load has found only the flags of the command.
+	lacksSettings bool
 }
 
 func (o *machineFlags) register(f *pflag.FlagSet) {
@@ -132,6 +135,7 @@ func (o *machineFlags) load(cmd *cobra.Command, args []string) (*embed.Config, e
 	}
 	if c == nil {
 		c = new(embed.Config)
+		o.lacksSettings = true
 	}
 	c.Name = cmp.Or(o.name, c.Name)
 	c.Dir = cmp.Or(o.dir, c.Dir)
@@ -145,6 +149,14 @@ func (o *machineFlags) load(cmd *cobra.Command, args []string) (*embed.Config, e
 			"--config-file, --from-env or after --, and add --data-dir if they name none")
 	}
 	return c, nil
+}
+
+// warnOfDefaults warns if the member gets the default address because its settings were not given.
+func (o *machineFlags) warnOfDefaults(w *output.Lines, peerURLs []string) {
+	if o.lacksSettings && slices.Equal(peerURLs, []string{embed.DefaultPeerURL}) {
+		w.Line("Warning: the member's settings are missing, so it has the default address %s.", embed.DefaultPeerURL)
+		w.Line("Unless that is right, add --env-file, --config-file, or -- and the member's flags.\n")
+	}
 }
 
 // machineOf translates the settings of a member.

@@ -201,7 +201,11 @@ func (v *rebuildView) of(p *rebuild.Plan, err error) output.View {
 			case p.Outcome != rebuild.Planned:
 				v.result(w, p)
 			case v.shown == nil && len(p.Sources) > 0:
+				v.flags.warnOfDefaults(w, p.PeerURLs)
 				v.sources(w, p, err)
+				if o := v.flags.options; err != nil && (p.Preview || !o.Target.At.IsZero() || o.Target.Revision != 0) {
+					w.Line("To bring back only some keys, without an outage or the loss of later writes, see `coordd revert --help`.\n")
+				}
 				if err == nil || p.Preview {
 					v.plan(w, p)
 				}
@@ -282,9 +286,6 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 	w.Line("Writes that no source shows may be lost, too. If a lost write has revoked credentials, they are valid again.")
 	w.Line("If it has granted a lock, that lock can get a second holder.")
 	w.Line("Stop lock holders that do not use fencing tokens before you start the member.")
-	if p.Preview {
-		w.Line("To bring back only some keys, and keep all later writes, see `coordd revert --help` instead.")
-	}
 	if v.flags.dryRun {
 		w.Line("\nNothing was changed. To go on, stop all members, and repeat the command here without --dry-run "+
 			"(in a script: --yes --on %s).", p.Name)
@@ -320,8 +321,11 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 	if len(p.Kept) > 0 {
 		w.Line("The old files are in %s. Keep them to undo this.", strings.Join(p.Kept, " and "))
 	}
-	if len(p.Kept) > 0 && len(p.Writes) > 0 {
-		printCopyBack(w, p.Kept[0])
+	if len(p.Writes) > 0 {
+		if own := p.Sources[0]; len(p.Kept) > 0 && own.Problem == "" && !own.Empty {
+			printCopyBack(w, p.Kept[0])
+		}
+		w.Line("Other machines may have writes that the new cluster lacks. There, `coordd rejoin` says how to copy them back.")
 	}
 	w.Line("Next: start this member with its usual settings (with the packages: systemctl start coordd).")
 	if p.Alarmed {
@@ -340,4 +344,5 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 func printCopyBack(w *output.Lines, kept string) {
 	w.Line("When the cluster serves, this lists the keys that only the old files have, and offers to copy them back:")
 	w.Line("  coordd revert '' --prefix --only-missing --from-snapshot %s", keytext.Quote(kept))
+	w.Line("Add your usual --endpoints and credentials. The list includes keys that were deleted on purpose.")
 }
