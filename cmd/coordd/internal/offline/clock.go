@@ -196,7 +196,7 @@ func (c *clockFlag) note(cmd *cobra.Command, d datadir.Dir) {
 		terminal.Warn(cmd, "authentication is on, and no user with the role root has a password. "+
 			"Releases before 0.5 cannot use a secret, so only certificates of your own CA could log in to them. "+
 			"Unless you have those, start the members with this release, "+createAdministrator+
-			", and restore a new snapshot (docs/old-releases.md#the-level-has-risen).")
+			", and restore a new snapshot (docs/upgrade.md#the-level-has-risen).")
 	}
 	warnOfRevocations(cmd, d)
 }
