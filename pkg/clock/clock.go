@@ -2,7 +2,7 @@
 //
 // This package is not a supported API: programs should use client or embed.
 //
-// Go's monotonic clock stands still during a suspend on Linux. A member that trusted it would take
+// Go's monotonic clock stands still during a suspend on Linux and macOS. A member that trusted it would take
 // an old confirmation for a fresh one after the machine wakes up. A [Clock] adds the time that the
 // machine was suspended, as far as the system reports it; elsewhere it equals Go's monotonic clock.
 //

@@ -3,7 +3,6 @@ package tcp_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"os"
@@ -76,10 +75,10 @@ func dial(t *testing.T, address string) (conn net.Conn, name string, err error) 
 
 // The members take turns. One that is down gets no clients until it is up again.
 func TestTurns(t *testing.T) {
-	a, b, c := listen(t, "127.0.0.1:0"), listen(t, fmt.Sprintf("127.0.0.2:%d", testport.Reserve(t, 1))), listen(t, "127.0.0.1:0")
+	a, b, c := listen(t, "127.0.0.1:0"), listen(t, testport.Address(t)), listen(t, "127.0.0.1:0")
 	go member(a, "a")
 	go member(c, "c")
-	down := b.Addr().String() // nobody else uses ports of this address
+	down := b.Addr().String()
 	must.OK(t, b.Close())
 	address, _ := start(t, tcp.Config{
 		Targets: []string{a.Addr().String(), down, c.Addr().String()}, CheckInterval: 10 * time.Millisecond,

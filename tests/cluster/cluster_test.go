@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -28,9 +29,14 @@ func TestProcesses(t *testing.T) {
 	if !leader.Running() || !leader.Paused() {
 		t.Error("a paused member is not reported as running and paused")
 	}
-	if stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", leader.Pid())); err != nil || strings.Contains(string(stat), ") R") || strings.Contains(string(stat), ") S") {
-		t.Errorf("Pause has returned before the process stopped: %s, %v", stat, err)
-	}
+	t.Run("stopped", func(t *testing.T) {
+		if runtime.GOOS != "linux" {
+			t.Skip("only Linux shows the state of a process in /proc")
+		}
+		if stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", leader.Pid())); err != nil || strings.Contains(string(stat), ") R") || strings.Contains(string(stat), ") S") {
+			t.Errorf("Pause has returned before the process stopped: %s, %v", stat, err)
+		}
+	})
 	if next := c.Leader(t); next == leader {
 		t.Error("the leader is still the leader while it is paused")
 	}

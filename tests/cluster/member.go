@@ -108,9 +108,7 @@ func (m *Member) Start() error {
 	}
 	cmd := exec.Command(m.program, m.Args()...)
 	cmd.Stdout, cmd.Stderr, cmd.Env = file, file, environment(m.selfChecks)
-	// The kernel sends this signal when the thread that started the process ends. The Go runtime
-	// only ends threads to which a goroutine is locked.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = childAttributes()
 	if err := m.launch(cmd); err != nil {
 		return err
 	}

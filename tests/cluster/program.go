@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -111,7 +110,7 @@ func RunCommand(t testing.TB, limit time.Duration, name string, args ...string) 
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Stdout, cmd.Stderr, cmd.Env = &stdout, &stderr, environment(selfChecksOf(t))
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = childAttributes()
 	err := cmd.Run()
 	if ctx.Err() != nil {
 		t.Fatalf("%s %q is still running after %v\n%s%s", name, args, limit, &stdout, &stderr)
