@@ -9,6 +9,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/coordd/coordd/internal/disk/osfile"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -165,15 +166,30 @@ func missing(fs vfs.FS, dir string) []string {
 }
 
 // Lock acquires the lock of the data directory, which must exist. A process holds it while it uses
-// the files of the member.
+// the files of the member. Lock finishes or undoes a replacement of the data file that was interrupted.
 func (d Dir) Lock() (io.Closer, error) {
-	return d.locked(d.fs().Lock(filepath.Join(d.Member(), lockName)))
+	lock, err := d.locked(d.fs().Lock(filepath.Join(d.Member(), lockName)))
+	if err != nil {
+		return nil, err
+	}
+	if err := osfile.Recover(d.Data()); err != nil {
+		return nil, fmt.Errorf("cannot recover from an interrupted replacement of the data file: %w; "+
+			"keep all files, close other programs that use them, and try again", errors.Join(err, lock.Close()))
+	}
+	return lock, nil
 }
 
 // LockToRead keeps other processes from using the data directory while the caller reads it. It changes
 // nothing, so the directory may be on a read-only file system.
 func (d Dir) LockToRead() (io.Closer, error) {
-	return d.locked(vfs.LockToRead(filepath.Join(d.Member(), lockName)))
+	lock, err := d.locked(vfs.LockToRead(filepath.Join(d.Member(), lockName)))
+	if err != nil || !osfile.Interrupted(d.Data()) {
+		return lock, err
+	}
+	// The caller would conclude that the data file is lost.
+	err = fmt.Errorf("the member in %s was interrupted while it replaced its data file: "+
+		"to put the file back, start the member, or run `coordd defrag` with this --data-dir", d.Root)
+	return nil, errors.Join(err, lock.Close())
 }
 
 // inUse is the error for the data directory at a path whose lock another process has.
@@ -203,7 +219,7 @@ func (d Dir) locked(lock io.Closer, err error) (io.Closer, error) {
 
 // Install replaces the data file by another file in the directory Snap, and makes that durable.
 func (d Dir) Install(path string) error {
-	if err := os.Rename(path, d.Data()); err != nil {
+	if err := osfile.Replace(path, d.Data()); err != nil {
 		return fmt.Errorf("cannot install data file %s: %w", path, err)
 	}
 	return vfs.OS().SyncDir(d.Snap())

@@ -16,6 +16,7 @@
 //	member/former-replicas the replicas of the cluster that this one has replaced (likewise)
 //	member/rebuilt  the plan of the rebuild that has created the member (internal/forming/rebuild)
 //	member/snap/    the data file db, its saved index db.index, and received snapshots
+//	member/snap/db.replaced the old data file, while Windows replaces it (internal/disk/osfile)
 //	member/wal/     the WAL, unless it has a directory of its own
 //	member.new/     a member that is being created with the data of another cluster
 //	member.old/     the files of a member that another one has replaced, for the operator

@@ -14,7 +14,8 @@ import (
 // the member in it. Those are in a private directory, unless somebody has opened it. warnOfOpenDir
 // ignores directories without fsync, which are those of tests.
 func (n *Node) warnOfOpenDir() {
-	if n.cfg.UnsafeNoFsync {
+	// On Windows, the mode of a file does not show who has access.
+	if n.cfg.UnsafeNoFsync || thisPlatform.system == "windows" {
 		return
 	}
 	open := fs.FileMode(0o022)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"runtime"
 	"strconv"
+
+	"go.uber.org/zap"
 )
 
 // platform is an operating system with an architecture.
@@ -17,16 +19,18 @@ var thisPlatform = platform{runtime.GOOS, runtime.GOARCH, strconv.IntSize}
 
 // check returns an error if a member cannot work on p.
 func (p platform) check() error {
-	var reason, remedy string
-	switch {
-	case p.system == "windows":
-		reason = "it renames files that are open, which Windows refuses"
-		remedy = "on Linux, for example in WSL 2 or in a container"
-	case p.bits < 64:
-		reason, remedy = "it maps its data file into memory, for which 32-bit addresses are too small", "as a 64-bit program on a 64-bit system"
-	default:
+	if p.bits >= 64 {
 		return nil
 	}
-	return fmt.Errorf("a member cannot run on %s/%s, because %s: run it %s; clients can connect to it from here",
-		p.system, p.arch, reason, remedy)
+	return fmt.Errorf("a member cannot run on %s/%s, because it maps its data file into memory, for which 32-bit addresses "+
+		"are too small: run it as a 64-bit program on a 64-bit system; clients can connect to it from here", p.system, p.arch)
+}
+
+// warn logs a warning on Windows, where a member cannot flush the names of its files.
+func (p platform) warn(lg *zap.Logger) {
+	if p.system != "windows" {
+		return
+	}
+	lg.Warn("durability is not tested on Windows, so a power cut may lose or damage data",
+		zap.String("next-step", "use this member only for development, and run production on Linux"))
 }

@@ -131,6 +131,9 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 	for _, text := range cfg.ignoredFields() {
 		n.lg.Warn(text)
 	}
+	if !n.cfg.UnsafeNoFsync {
+		thisPlatform.warn(n.lg)
+	}
 	n.warnOfOpenDir()
 	n.warnOfRoot()
 

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/coordd/coordd/internal/base/syserr"
 	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
@@ -58,7 +59,7 @@ func (r *remote) refuses() bool {
 // removes its Unix socket when it is closed.
 func isRefusal(err error) bool {
 	var op *net.OpError
-	return errors.As(err, &op) && op.Op == "dial" && (errors.Is(op, syscall.ECONNREFUSED) || errors.Is(op, syscall.ENOENT))
+	return errors.As(err, &op) && op.Op == "dial" && (syserr.Is(op, syscall.ECONNREFUSED) || errors.Is(op, syscall.ENOENT))
 }
 
 // receiving records that a stream from a member is open. The caller calls ended after it has passed

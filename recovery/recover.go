@@ -173,7 +173,11 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 			n.Successor = true
 			n.Clock = c.Clock
 			n.Lowering = c.Lowering
-			return n, nil
+			// Windows does not rename a directory with open files.
+			for _, m := range members {
+				err = errors.Join(err, m.file.Close())
+			}
+			return n, err
 		}, datadir.Options{})
 	})
 	return r, self, err

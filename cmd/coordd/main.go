@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/manual"
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/base/syserr"
 	"github.com/coordd/coordd/internal/disk/diskfull"
 )
 
@@ -183,7 +184,7 @@ func oneLine(err error) string {
 			text += "; " + line
 		}
 	}
-	if errors.Is(err, syscall.ENOSPC) && !diskfull.HasAdvice(err) {
+	if syserr.Is(err, syscall.ENOSPC) && !diskfull.HasAdvice(err) {
 		text += "; make room on the disk, then start again"
 	}
 	return text

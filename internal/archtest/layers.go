@@ -29,6 +29,8 @@ var layers = []layer{
 	{"internal/base/slowness", 0, "when one member is slower than another"},
 	{"internal/base/nettimeout", 0, "look-ups, dials and time limits that tell slow from dead"},
 	{"internal/base/errtext", 1, "recognizes errors of which only the text crosses the wire"},
+	{"internal/base/syserr", 0, "recognizes errors of the system by their Unix names"},
+	{"internal/disk/osfile", 0, "opens, renames and replaces files that are in use, also on Windows"},
 	{"internal/disk/diskfull", 0, "recognizes the errors of a full disk"},
 	{"internal/disk/watchdog", 0, "abandons an operation on a disk or store that hangs"},
 	{"internal/disk/pace", 1, "the limits of bulk work, which yields to the WAL"},
@@ -120,6 +122,18 @@ type edge struct {
 
 // alsoAllowed are the permitted imports within a layer.
 var alsoAllowed = []edge{
+	{
+		from:  []string{"pkg/transport", "internal/base/hangup", "internal/disk/diskfull"},
+		to:    []string{"internal/base/syserr"},
+		exact: true,
+		why:   "Windows has other numbers for the errors that they recognize",
+	},
+	{
+		from:  []string{"pkg/vfs"},
+		to:    []string{"internal/disk/osfile"},
+		exact: true,
+		why:   "its files are renamed and deleted while they are open",
+	},
 	{
 		from:  []string{"pkg/transport", "pkg/usertext"},
 		to:    []string{"internal/base/workdir"},
@@ -319,8 +333,8 @@ var never = []edge{
 var only = []edge{
 	{
 		from: []string{"pkg"},
-		to:   []string{"pkg", "internal/base/nettimeout", "internal/base/workdir"},
-		why:  "pkg does not depend on coordd, so other programs can use it; nettimeout and workdir need only the standard library",
+		to:   []string{"pkg", "internal/base/nettimeout", "internal/base/workdir", "internal/base/syserr", "internal/disk/osfile"},
+		why:  "pkg does not depend on coordd, so other programs can use it; these internal packages need only the standard library and x/sys",
 	},
 	{
 		from: []string{"client"},

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/coordd/coordd/internal/base/syserr"
 )
 
 // Dialer is the transport.Issuer with which a holder of the secret connects to a port of a member. On
@@ -53,7 +55,7 @@ func (d *Dialer) Explain(serverName string, err error) error {
 	_, plain := errors.AsType[tls.RecordHeaderError](err)
 	_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
 	// Without a route for a name, a load balancer ends the handshake, or presents a certificate of its own.
-	ended := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || isAlert(err)
+	ended := errors.Is(err, io.EOF) || syserr.Is(err, syscall.ECONNRESET) || isAlert(err)
 	if d.Port == ClientPort && strings.HasSuffix(serverName, memberDomain) && (ended || unverified && p == "") {
 		err = fmt.Errorf("%w (if a load balancer routes by server name, add --cacert with the %s of any credentials: "+
 			"--secret-file alone does not send the host's name)", err, CAFile)

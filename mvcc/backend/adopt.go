@@ -6,6 +6,8 @@ import (
 	"os"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/coordd/coordd/internal/disk/osfile"
 )
 
 // Adopt prepares a copy of another data file for the first member of a new cluster. It removes the
@@ -32,7 +34,7 @@ func dropChecksums(meta *bbolt.Bucket) error {
 func edit(path string, o Options, change func(tx *bbolt.Tx) error) error {
 	o = o.withDefaults()
 	o.Adopt = true // the checksums do not count here
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	f, err := osfile.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return fmt.Errorf("cannot open data file: %w", err)
 	}

@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
+	"github.com/coordd/coordd/internal/disk/osfile"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
@@ -95,7 +96,7 @@ func Open(path string, o Options) (_ *Backend, err error) {
 	} else if o.Adopt {
 		flags = os.O_RDWR
 	}
-	f, err := os.OpenFile(path, flags, 0o600)
+	f, err := osfile.OpenFile(path, flags, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("cannot open data file: %w", err)
 	}
@@ -123,7 +124,7 @@ func Open(path string, o Options) (_ *Backend, err error) {
 		_ = f.Close() // the first error is the one to report
 		return nil, err
 	}
-	b.mapped = mapSize(max(int64(o.InitialMmap), 4*size))
+	b.mapped = firstMapSize(o, size)
 	db, err := openBolt(f, o, int(b.mapped))
 	if err != nil {
 		return nil, describe(path, err)

@@ -22,8 +22,6 @@ const (
 	// remapZone is the distance from the end of the memory map, in bytes, within which a commit may need a
 	// larger map. One commit writes far less.
 	remapZone = 1 << 30
-	// remapTimeout is how long such a commit may take before the shared read transaction is retired.
-	remapTimeout = 20 * time.Millisecond
 )
 
 // commitLoop is the committer's goroutine. It ends when jobs is closed.

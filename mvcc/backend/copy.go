@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/coordd/coordd/internal/disk/osfile"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
@@ -96,7 +97,7 @@ func (d *defragmenter) newCopy() (c *fileCopy, err error) {
 		log:    new(changeLog),
 		done:   make(chan error, 1),
 		room:   d.checkSpace,
-		mapped: mapSize(max(int64(d.b.o.InitialMmap), 4*used)),
+		mapped: firstMapSize(d.b.o, used),
 	}
 	db, tx, err := d.b.beginRead()
 	if err != nil {
@@ -115,7 +116,7 @@ func (d *defragmenter) newCopy() (c *fileCopy, err error) {
 		return nil, err
 	}
 	c.buckets = append(c.buckets, []byte(BucketKey.String())) // new rows are found at the end
-	f, err := os.OpenFile(d.b.path+copySuffix, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := osfile.OpenFile(d.b.path+copySuffix, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/disk/osfile"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -243,12 +244,15 @@ func (d *defragmenter) replaceFile(c *fileCopy) error {
 		if last, err = d.finishCopy(c); err != nil {
 			return err
 		}
-		if err := os.Rename(d.b.path+copySuffix, d.b.path); err != nil {
+		if err := osfile.Replace(d.b.path+copySuffix, d.b.path); err != nil {
 			return err
 		}
 		renamed = true
 		return vfs.OS().SyncDir(filepath.Dir(d.b.path))
 	})
+	if errors.Is(err, osfile.ErrIncomplete) {
+		d.b.poison(err)
+	}
 	if !renamed {
 		space.Drop()
 		return err
@@ -269,6 +273,7 @@ func (d *defragmenter) replaceFile(c *fileCopy) error {
 		if err := old.close(); err != nil {
 			d.b.o.Logger.Warn("failed to close the data file that a defragmentation has replaced", zap.Error(err))
 		}
+		osfile.DeleteDiscarded(d.b.path)
 		if err != nil || d.b.o.NoSync { // after an error, a power failure may bring the old file back
 			space.Drop()
 		} else {

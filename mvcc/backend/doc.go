@@ -46,6 +46,7 @@
 // transactions. Therefore a slow commit near the end of the map retires the shared read transaction, and new
 // readers wait for that commit. This is very rare, since the map has at least 10 GiB and four times the size
 // of the file. It has one consequence for readers: a goroutine that holds a View must not take another one.
+// On Windows, the map is only as large as the file, and new readers wait for each commit.
 //
 // # Sweeps
 //

@@ -37,7 +37,7 @@ type Options struct {
 	// the sealed batch. A single larger transaction may exceed the bound. Default 64 MiB.
 	MaxTailBytes int
 	// InitialMmap is the minimum size of the memory map, in bytes. It uses address space, not memory. Default
-	// 10 GiB, or 256 MiB on 32-bit systems.
+	// 10 GiB, or 256 MiB on 32-bit systems. It has no effect on Windows, where the map takes disk space.
 	InitialMmap int
 	// LockTimeout is how long Open waits while another process has the file open. Default 1 s.
 	LockTimeout time.Duration

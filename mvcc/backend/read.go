@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/coordd/coordd/internal/disk/osfile"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
@@ -45,7 +46,7 @@ func read(path string, f func(tx *bbolt.Tx) error) (err error) {
 	if info.Size() == 0 {
 		return nil // made, and never written to
 	}
-	file, err := os.Open(path)
+	file, err := osfile.Open(path)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/coordd/coordd/internal/base/syserr"
 )
 
 // Address parses a listen URL. It returns the network and address to listen on, and whether the URL
@@ -77,7 +79,7 @@ func Listen(ctx context.Context, rawURL string, opts ...Option) (net.Listener, e
 		}
 	}
 	ln, err := lc.Listen(ctx, network, address)
-	if network == "unix" && errors.Is(err, syscall.EADDRINUSE) && abandoned(ctx, address) {
+	if network == "unix" && syserr.Is(err, syscall.EADDRINUSE) && abandoned(ctx, address) {
 		if err = os.Remove(address); err == nil {
 			ln, err = lc.Listen(ctx, network, address)
 		}
@@ -134,19 +136,19 @@ func abandoned(ctx context.Context, file string) bool {
 	if err == nil {
 		conn.Close()
 	}
-	return errors.Is(err, syscall.ECONNREFUSED)
+	return syserr.Is(err, syscall.ECONNREFUSED)
 }
 
 // explain adds to an error of listening what to do about it.
 func explain(rawURL, network, address string, err error) error {
 	hint := ""
 	switch {
-	case errors.Is(err, syscall.EADDRINUSE) && network == "unix":
+	case syserr.Is(err, syscall.EADDRINUSE) && network == "unix":
 		hint = "another process serves this socket; stop it, or choose another listen URL"
-	case errors.Is(err, syscall.EADDRINUSE):
+	case syserr.Is(err, syscall.EADDRINUSE):
 		_, port, _ := net.SplitHostPort(address)
 		hint = fmt.Sprintf("%s is taken; find the process with `ss -atnp 'sport = :%s'` and stop it, or choose another listen URL", address, port)
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
+	case syserr.Is(err, syscall.EADDRNOTAVAIL):
 		hint = fmt.Sprintf("no interface of this machine has the address %s; use one of its own, or 0.0.0.0 for all", address)
 	case errors.Is(err, syscall.EACCES) && network == "unix":
 		hint = "this user may not create the socket file; change the permissions of its folder or choose another"

@@ -4,10 +4,24 @@ package vfs
 
 import (
 	"errors"
+	"fmt"
+	"io"
 	"os"
 
 	"golang.org/x/sys/unix"
 )
+
+// osLock is a held lock. Close releases it, and leaves the file. If it removed the file, a third
+// process could lock a new file of that name while a second one waits for the lock on the old file.
+type osLock struct{ *os.File }
+
+// lockFile returns f with a lock, or closes it.
+func lockFile(f *os.File, shared bool) (io.Closer, error) {
+	if err := lockHandle(f, shared); err != nil {
+		return nil, errors.Join(fmt.Errorf("lock %s: %w", f.Name(), err), f.Close())
+	}
+	return osLock{f}, nil
+}
 
 // lockHandle acquires a lock on f. Several processes can have a shared one.
 func lockHandle(f *os.File, shared bool) error {

@@ -2,12 +2,14 @@ package vfs
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"sync/atomic"
+
+	"github.com/coordd/coordd/internal/disk/osfile"
 )
 
 const (
@@ -36,7 +38,7 @@ var (
 )
 
 func (osFS) Open(name string) (File, error) {
-	f, err := os.Open(name)
+	f, err := osfile.Open(name)
 	if err != nil {
 		return nil, err
 	}
@@ -44,11 +46,11 @@ func (osFS) Open(name string) (File, error) {
 }
 
 func (osFS) Create(name string) (File, error) {
-	return wrapOS(os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, filePerm))
+	return wrapOS(osfile.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, filePerm))
 }
 
 func (osFS) OpenReadWrite(name string) (File, error) {
-	return wrapOS(os.OpenFile(name, os.O_RDWR, 0))
+	return wrapOS(osfile.OpenFile(name, os.O_RDWR, 0))
 }
 
 func wrapOS(f *os.File, err error) (File, error) {
@@ -87,7 +89,7 @@ func writeThenSync(f File, p []byte, off int64) (int, error) {
 	return n, f.Sync()
 }
 
-func (osFS) Rename(from, to string) error { return os.Rename(from, to) }
+func (osFS) Rename(from, to string) error { return osfile.Rename(from, to) }
 
 func (osFS) Remove(name string) error { return os.Remove(name) }
 
@@ -116,6 +118,15 @@ func (osFS) Stat(name string) (Info, error) {
 	return Info{Size: st.Size()}, nil
 }
 
+// Free implements FS.
+func (osFS) Free(dir string) (int64, error) {
+	free, capacity, err := DiskSize(dir)
+	if err == nil && capacity == 0 {
+		return math.MaxInt64, nil
+	}
+	return free, err
+}
+
 func (osFS) SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -125,12 +136,8 @@ func (osFS) SyncDir(dir string) error {
 	return errors.Join(err, d.Close())
 }
 
-// osLock is a held lock. Close releases it, and leaves the file. If it removed the file, a third
-// process could lock a new file of that name while a second one waits for the lock on the old file.
-type osLock struct{ *os.File }
-
 func (osFS) Lock(name string) (io.Closer, error) {
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, filePerm)
+	f, err := osfile.OpenFile(name, os.O_RDWR|os.O_CREATE, filePerm)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +148,7 @@ func (osFS) Lock(name string) (io.Closer, error) {
 // caller reads what the lock protects. Unlike [FS.Lock], it changes nothing, so the file may be on a
 // read-only file system. If the file is missing, no process has the lock, and LockToRead acquires nothing.
 func LockToRead(name string) (io.Closer, error) {
-	f, err := os.Open(name)
+	f, err := osfile.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return io.NopCloser(nil), nil
 	}
@@ -149,14 +156,6 @@ func LockToRead(name string) (io.Closer, error) {
 		return nil, err
 	}
 	return lockFile(f, true)
-}
-
-// lockFile returns f with a lock, or closes it.
-func lockFile(f *os.File, shared bool) (io.Closer, error) {
-	if err := lockHandle(f, shared); err != nil {
-		return nil, errors.Join(fmt.Errorf("lock %s: %w", f.Name(), err), f.Close())
-	}
-	return osLock{f}, nil
 }
 
 func (f *osFile) Size() (int64, error) {

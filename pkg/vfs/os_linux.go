@@ -3,7 +3,6 @@ package vfs
 import (
 	"cmp"
 	"errors"
-	"math"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -47,15 +46,6 @@ func (f *osFile) control(op string, call func(fd int) error) error {
 		return pathErr(op, f.Name(), err)
 	}
 	return nil
-}
-
-// Free implements FS.
-func (osFS) Free(dir string) (int64, error) {
-	free, capacity, err := DiskSize(dir)
-	if err == nil && capacity == 0 {
-		return math.MaxInt64, nil
-	}
-	return free, err
 }
 
 // DiskSize returns the free and the whole space of the disk with dir, in bytes. A capacity of 0 is unknown.

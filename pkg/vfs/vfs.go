@@ -50,7 +50,7 @@ type FS interface {
 	// OpenReadWrite opens an existing file for reading and writing.
 	OpenReadWrite(name string) (File, error)
 	// Rename renames a file within its directory, and replaces an existing file. It is atomic, and
-	// durable after SyncDir.
+	// durable after SyncDir. On Windows, it fails if the existing file stays open.
 	Rename(from, to string) error
 	// Remove removes a file, but no directory. Open handles can still be used.
 	Remove(name string) error

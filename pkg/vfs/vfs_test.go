@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -99,13 +100,20 @@ func testContract(t *testing.T, fsys FS, dir string) {
 	}
 	must.OK(t, fsys.Rename(p("one"), p("two")))
 	must.OK(t, file(t, fsys, p("three"), "3", true).Close())
+	// Windows replaces a file only after it was closed.
+	staysOpen := runtime.GOOS != "windows"
+	if !staysOpen {
+		must.OK(t, f.Close())
+	}
 	must.OK(t, fsys.Rename(p("three"), p("two"))) // replaces the file
 	must.OK(t, fsys.SyncDir(dir))
 	if got, err := fsys.List(dir); err != nil || strings.Join(got, " ") != "two" {
 		t.Fatalf("list: %v, %v", got, err)
 	}
-	write(t, f, 0, "still usable")
-	must.OK(t, f.Close())
+	if staysOpen {
+		write(t, f, 0, "still usable")
+		must.OK(t, f.Close())
+	}
 	if info, err := fsys.Stat(p("two")); err != nil || info != (Info{Size: 1}) {
 		t.Fatalf("stat: %+v, %v", info, err)
 	}

@@ -31,7 +31,7 @@ func withoutLeader(endpoints []string) string {
 }
 
 // memberDown matches the errors of connections to a member whose process or machine is down.
-var memberDown = regexp.MustCompile(`connection refused|no route to host|dial tcp .*: i/o timeout`)
+var memberDown = regexp.MustCompile(`[Cc]onnection refused|actively refused|no route to host|dial tcp .*: i/o timeout`)
 
 // suspectQuorum adds advice to the error of a call that had several endpoints, and whose last attempt has met a member
 // that is down. The error names only that attempt, although the cause may be that the other members have no leader.

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+
+	"github.com/coordd/coordd/internal/base/syserr"
 )
 
 // Conn is a server's HTTP/2 connection that records who ends it. Any goroutine may use it.
@@ -103,14 +105,11 @@ func (c *Conn) Close() error {
 	return err
 }
 
-// windowsReset is WSAECONNRESET, which package syscall has only on Windows.
-const windowsReset = syscall.Errno(10054)
-
 // closedByPeer reports whether err means that the other end has closed the connection. A process that ends with unread
 // data resets its connections.
 func closedByPeer(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
-		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, windowsReset)
+		syserr.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
 // typeGoAway is the type of the frame GOAWAY (RFC 9113, section 6.8).

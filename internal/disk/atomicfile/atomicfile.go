@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/coordd/coordd/internal/disk/osfile"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -22,7 +23,7 @@ func Replace(path string, temp *os.File, fill func() error, check func(temp stri
 		err = check(temp.Name())
 	}
 	if err == nil {
-		if err = os.Rename(temp.Name(), path); err != nil {
+		if err = osfile.Rename(temp.Name(), path); err != nil {
 			err = fmt.Errorf("cannot rename the file: %w", err)
 		}
 	}

@@ -4,10 +4,12 @@ package diskfull
 import (
 	"errors"
 	"syscall"
+
+	"github.com/coordd/coordd/internal/base/syserr"
 )
 
 // Is reports whether err means that a disk or a quota of the system is full.
-func Is(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
+func Is(err error) bool { return syserr.Is(err, syscall.ENOSPC) || syserr.Is(err, syscall.EDQUOT) }
 
 // Advised marks the error of a full disk, if the text around it says what to do.
 func Advised(err error) error { return advised{err} }

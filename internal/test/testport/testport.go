@@ -7,8 +7,10 @@ package testport
 
 import (
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"testing"
 )
 
@@ -38,7 +40,7 @@ func address(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
 // reserveFrom reports whether it has reserved n ports from first on.
 func reserveFrom(t testing.TB, first, n int) bool {
 	for port := first; port < first+n; port++ {
-		mark, err := net.ListenPacket("udp", address(port))
+		mark, err := markPort(port)
 		if err != nil {
 			return false
 		}
@@ -48,6 +50,15 @@ func reserveFrom(t testing.TB, first, n int) bool {
 		}
 	}
 	return true
+}
+
+// markPort opens the socket that shows other tests that a port is reserved.
+func markPort(port int) (io.Closer, error) {
+	if runtime.GOOS == "windows" {
+		// Go cannot open UDP sockets under Wine 8.
+		return net.Listen("tcp", fmt.Sprintf("127.0.0.2:%d", port))
+	}
+	return net.ListenPacket("udp", address(port))
 }
 
 // unused reports whether no other program listens on a port.

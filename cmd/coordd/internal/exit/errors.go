@@ -171,12 +171,17 @@ func advice(err error, call *client.CallError) string {
 // UnknownOutcomeStep is the advice after a write whose outcome is unknown.
 const UnknownOutcomeStep = "the write may or may not have taken effect: read the key before you retry"
 
+const noServerStep = "no server listens at this address: check --endpoints, and that the member runs"
+
 // connectionHints has advice for connections that failed with an error that contains the text. The
 // texts are those of gRPC and of crypto/tls.
 var connectionHints = []struct{ text, step string }{
 	{"unknown service ", "the endpoint does not serve clients, so it may be the peer URL of a member: set --endpoints to its client URL, whose port is 2379 by default"},
 	{"looked like an HTTP/1.1 header", "the endpoint serves only HTTP/1.1, so it may be for metrics: set --endpoints to the client URL of a member, whose port is 2379 by default"},
-	{"connection refused", "no server listens at this address: check --endpoints, and that the member runs"},
+	{"connection refused", noServerStep},
+	// These are the texts of Windows and of Wine for the same error.
+	{"actively refused", noServerStep},
+	{"Connection refused", noServerStep},
 	{"no such host", "check the host name in --endpoints"},
 	{"received message larger than max", tooLargeStep + ". If it is the response that is too large, raise --max-recv-bytes, or read fewer keys at a time"},
 	{"first record does not look like a TLS handshake", "the server does not use TLS: set --endpoints to http:// addresses, and omit --cacert, --cert and --key"},

@@ -2,13 +2,13 @@ package local
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"syscall"
 	"time"
 
+	"github.com/coordd/coordd/internal/base/syserr"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -35,7 +35,7 @@ func takeTurn(address string) (release func()) {
 		conn, err := net.ListenPacket("udp", address)
 		if err == nil {
 			return func() { _ = conn.Close() } // It is never read or written.
-		} else if !errors.Is(err, syscall.EADDRINUSE) || time.Since(begin) >= lockLimit {
+		} else if !syserr.Is(err, syscall.EADDRINUSE) || time.Since(begin) >= lockLimit {
 			return func() {}
 		}
 	}

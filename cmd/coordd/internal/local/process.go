@@ -34,7 +34,7 @@ func startProcess(args []string, logFile string) (*process, error) {
 	// program even then, but lists the process under the name exe.
 	path, pathErr := os.Executable()
 	file, _ := os.Stat(path) // A missing file is not the same as any other.
-	if self, err := os.Stat("/proc/self/exe"); err == nil && !os.SameFile(self, file) {
+	if self, err := os.Stat("/proc/self/exe"); runtime.GOOS == "linux" && err == nil && !os.SameFile(self, file) {
 		path = "/proc/self/exe"
 	}
 	log, logErr := os.OpenFile(logFile, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)

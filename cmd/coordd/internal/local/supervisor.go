@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -66,6 +67,9 @@ func Run(ctx context.Context, c Cluster, out io.Writer) (err error) {
 	for i := range c.Size {
 		client, peer := c.urls(i)
 		s.say("  %s  clients %s  peers %s  log %s\n", name(i), client, peer, c.log(i))
+	}
+	if runtime.GOOS == "windows" {
+		s.say("Warning: durability is not tested on Windows, so use this cluster only for development.\n")
 	}
 	release, err := c.claimPorts()
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -63,9 +62,6 @@ func TestOutputCountsDroppedLines(t *testing.T) {
 }
 
 func TestStartsOnOnePortTakeTurns(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("Windows has another error for a port that is in use")
-	}
 	synctest.Test(t, func(t *testing.T) {
 		first := must.Get(net.ListenPacket("udp", "127.0.0.1:0"))(t)
 		defer first.Close() // error ignored: never written

@@ -20,6 +20,7 @@ import (
 	"github.com/coordd/coordd/internal/backup/archive/remote"
 	"github.com/coordd/coordd/internal/backup/replay"
 	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/base/syserr"
 )
 
 // positionFlag is the value of --position.
@@ -145,7 +146,7 @@ func inScratch(parent string, f func(path string) error) error {
 		return exit.OfFile(fmt.Errorf("cannot create a temporary directory: %w", err))
 	}
 	defer os.RemoveAll(dir) // error ignored: the result does not depend on it
-	if err = f(filepath.Join(dir, "db")); errors.Is(err, syscall.ENOSPC) && parent == "" {
+	if err = f(filepath.Join(dir, "db")); syserr.Is(err, syscall.ENOSPC) && parent == "" {
 		return exit.Advise(err, "set TMPDIR to a directory that has room for the data")
 	}
 	return err

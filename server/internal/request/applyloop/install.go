@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/disk/osfile"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/snap"
@@ -71,6 +72,7 @@ func (l *Loop) replaceData(pos snap.Position) error {
 		if err := old.Close(); err != nil {
 			lg.Warn("failed to close the data file that a snapshot has replaced", zap.Error(err))
 		}
+		osfile.DeleteDiscarded(old.Backend.Path())
 		space.Free(l.ended, vfs.OS().Free)
 	})
 	lg.Info("applied snapshot", zap.Uint64("index", pos.Index), zap.Duration("took", time.Since(begin)))

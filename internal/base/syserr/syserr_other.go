@@ -1,0 +1,7 @@
+//go:build !windows
+
+package syserr
+
+import "syscall"
+
+func unixName(code syscall.Errno) syscall.Errno { return code }
