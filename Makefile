@@ -30,6 +30,8 @@
 #   make test-guest  run the commands of the manual under systemd, Docker and a kubelet, in a virtual machine
 #   make cross       compile and link the program and the client for other platforms
 #   make test-arm    test linux/arm64 with qemu-user: storage, a mixed cluster and conformance
+#   make vet-macos   vet the product and the tests of make test for darwin/arm64
+#   make test-windows test windows/amd64 under Wine: coorddtest, real members and the offline commands
 #   make check       check the format and each go.mod, and run vet, staticcheck and the rules of internal/archtest
 #   make vuln        look for known vulnerabilities with govulncheck. It needs the internet, so .ci/run omits it.
 #   make cover       measure the coverage of the quick tests, and write bin/cover.html. LONG=1 adds the long
@@ -50,8 +52,8 @@
 #   make bench-python compare the latency of the Python package with that of etcd3gw
 #   make gen         generate the code in api/ (tools/), and the pages of checks and metrics
 
-SHELL       := bash
-.SHELLFLAGS := -o pipefail -c
+# The option is part of SHELL, because make 3.81 of macOS ignores .SHELLFLAGS.
+SHELL       := bash -o pipefail
 GO          ?= go
 PYTHON      ?= /usr/bin/python3
 FUZZTIME    ?= 10s
@@ -72,6 +74,11 @@ SICK        ?= -parallel 2
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 
+# The temporary directory of macOS is behind a symbolic link, and its path leaves too little room for those of sockets.
+ifeq ($(shell uname),Darwin)
+export TMPDIR := /private/tmp
+endif
+
 # The modules beside the root module, and the packages of make race SHORT=1.
 modules := tests tests/clients tests/kubestorage tools tools/dist
 core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode peer apply) ./client
@@ -80,6 +87,9 @@ core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode pe
 interop := recovery archive commands front inputs interchange monitoring takeover
 long    := integration scenarios load
 apart   := $(interop) $(long) helm install arm conformance power damage releases robustness hosts python
+
+# The packages of the module tests/ that make test runs.
+quick := ./cluster ./soak
 
 # Most tests wait more than they compute. So at least four packages run at once, and four tests of each.
 jobs    := $(shell n=$$(getconf _NPROCESSORS_ONLN); echo $$((n > 4 ? n : 4)))
@@ -103,6 +113,7 @@ beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 .PHONY: help build dist test test-long test-install test-guest test-arm cross interop conformance kubestorage faults
 .PHONY: hosts soak power damage releases check vuln cover race race-build fuzz sim whole mutations bench bench-sick gen
 .PHONY: python python-faults bench-python
+.PHONY: vet-macos test-windows
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
@@ -120,7 +131,7 @@ test_packages = $(lazy_gc) $(GO) test -vet=off -timeout 20m $(at_once) $(1) ./se
 
 ifeq ($(filter-out 0,$(LONG)),)
 test: build
-	$(call beside,$(call test_packages,-short),cd tests && $(test_program) ./cluster ./soak)
+	$(call beside,$(call test_packages,-short),cd tests && $(test_program) $(quick))
 	@echo
 	@echo 'The quick tests have passed. They leave out:'
 	@echo '  the long tests of each package, the manual, and whole members    make test LONG=1'
@@ -186,6 +197,18 @@ cross:
 		CGO_ENABLED=0 GOOS=$${p%/*} GOARCH=$${p#*/} $(GO) build -gcflags='all=-l -dwarf=false' -ldflags=-s \
 			-o /dev/null ./cmd/coordd ./client/... || exit 1; \
 	done
+
+vet-macos:
+	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 $(GO) vet ./...
+	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 $(GO) -C tests vet $(quick) ./portable
+
+# .github/workflows/check.yml has the same packages for real Windows. Wine shows the root directory as drive Z.
+windows_packages := ./embed/coorddtest ./internal/base/syserr ./internal/disk/osfile ./pkg/vfs
+test-windows:
+	tests/portable/wine bash -ec '\
+		$(GO) build -o bin/coordd.exe ./cmd/coordd; \
+		$(GO) test -vet=off -timeout 20m -exec wine $(windows_packages); \
+		COORDD_BINARY="Z:$$PWD/bin/coordd.exe" $(GO) -C tests test -vet=off -count 1 -timeout 20m -exec wine ./portable'
 
 check:
 	@bad=$$(gofmt -l .) && test -z "$$bad" || { echo "not formatted; run gofmt -w on: $$bad"; exit 1; }
