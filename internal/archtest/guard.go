@@ -20,7 +20,7 @@ const (
 // the memory map. Any other one counts as an access.
 var stubs = map[string]string{
 	bboltPath: `package bbolt
-		type DB struct{ AllocSize int; NoSync bool }
+		type DB struct{ AllocSize int; NoSync, NoGrowSync bool }
 		func (*DB) Close(); func (*DB) Logger(); func (*DB) Path(); func (*DB) Stats(); func (*DB) Sync()
 		type Tx struct{}
 		func (*Tx) DB() *DB; func (*Tx) ID(); func (*Tx) Rollback(); func (*Tx) Size(); func (*Tx) Stats()

@@ -36,6 +36,7 @@ var layers = []layer{
 	{"internal/disk/pace", 1, "the limits of bulk work, which yields to the WAL"},
 	{"internal/secret", 1, "the certificates that follow from the secret of a cluster"},
 	{"internal/disk/statefile", 1, "small files with a checksum, which are replaced as a whole"},
+	{"internal/disk/nosync", 1, "a file system without fsync"},
 	{"internal/disk/atomicfile", 1, "replaces a file atomically and durably"},
 	{"internal/disk/oldfiles", 1, "the files that a member keeps when it returns after damage"},
 	{"internal/disk/fstab", 1, "whether the volume of a directory is mounted"},

@@ -120,6 +120,12 @@ func Open(path string, o Options) (_ *Backend, err error) {
 	if err == nil && !o.ReadOnly && size > 0 {
 		err = syncFile(f, o.NoSync)
 	}
+	// bbolt would flush a file that it initializes, even with NoSync.
+	if err == nil && o.NoSync && size == 0 {
+		if _, err = f.WriteAt(pages.EmptyFile(newPageSize), 0); err != nil {
+			err = describe(path, err)
+		}
+	}
 	if err != nil {
 		_ = f.Close() // the first error is the one to report
 		return nil, err
@@ -131,6 +137,7 @@ func Open(path string, o Options) (_ *Backend, err error) {
 	}
 	b.db.Store(db)
 	db.AllocSize = growth(size)
+	db.NoGrowSync = o.growsByWrites()
 	if err := b.load(); err != nil {
 		_ = db.Close() // the first error is the one to report
 		return nil, describe(path, err)
@@ -139,6 +146,7 @@ func Open(path string, o Options) (_ *Backend, err error) {
 	if b.opened.mismatch != nil {
 		_ = b.Halt(b.opened.mismatch)
 	}
+	warnOfUntestedBolt(o.Logger)
 	go b.commitLoop()
 	return b, nil
 }

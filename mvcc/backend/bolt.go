@@ -1,10 +1,9 @@
 package backend
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
-	"reflect"
-	"sync"
 
 	"go.etcd.io/bbolt"
 
@@ -32,6 +31,7 @@ func openBolt(f *os.File, o Options, mapped int) (*dataFile, error) {
 			NoSync:          o.NoSync,
 			ReadOnly:        o.ReadOnly,
 			Mlock:           o.Mlock,
+			Logger:          stopper,
 			OpenFile:        func(string, int, fs.FileMode) (*os.File, error) { return f, nil },
 		})
 		if err == nil {
@@ -40,6 +40,10 @@ func openBolt(f *os.File, o Options, mapped int) (*dataFile, error) {
 		return err
 	})
 	if err == nil {
+		// Another version may have the same locks, but release them itself.
+		if untestedBolt() == "" {
+			db.gate.locks = findLocks(db.DB)
+		}
 		return db, nil
 	}
 	if db.DB != nil {
@@ -51,37 +55,53 @@ func openBolt(f *os.File, o Options, mapped int) (*dataFile, error) {
 	return nil, err
 }
 
-// beginTx is bbolt's Begin under a guard.
-//
-// Begin reads the meta pages in the memory map while it holds locks, and keeps them if it faults or finds no valid
-// page. Then no other transaction could end, and the file could not be closed. No check beforehand prevents that, since
-// the file can be cut at any moment. So beginTx releases these locks.
+// beginTx is bbolt's Begin under a guard. boltlocks.go explains what happens after a fault.
 func (f *dataFile) beginTx(writable bool) (tx *bbolt.Tx, err error) {
-	if !writable { // Begin reads the logger, which the writer may be replacing
-		f.loggerMu.Lock()
-		defer f.loggerMu.Unlock()
+	if err := f.gate.enter(&f.gate.commits); err != nil {
+		return nil, err
 	}
-	db, returned := f.DB, false
-	err = pages.Guard(func() (err error) {
-		tx, err = db.Begin(writable)
-		returned = true
-		return err
+	defer f.gate.leave(&f.gate.commits)
+	if err := f.gate.enter(&f.gate.rollbacks); err != nil {
+		return nil, err
+	}
+	defer f.gate.leave(&f.gate.rollbacks)
+	fault := pages.Guard(func() error {
+		tx, err = f.Begin(writable)
+		return nil
 	})
-	switch {
-	case returned:
-	case writable:
-		privateField[sync.Mutex](db, "rwlock").Unlock()
-	default:
-		privateField[sync.RWMutex](db, "mmaplock").RUnlock()
-		privateField[sync.Mutex](db, "metalock").Unlock()
+	if fault != nil {
+		f.gate.beginFaulted(writable)
+		return nil, fault
 	}
 	return tx, err
 }
 
-// privateField returns an unexported field of db. It panics if db has no field with that name and type.
-func privateField[T any](db *bbolt.DB, name string) *T {
-	field := reflect.ValueOf(db).Elem().FieldByName(name)
-	return reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Interface().(*T)
+// rollback is bbolt's Rollback. It fails only if the transaction has already ended, or the file is abandoned.
+func (f *dataFile) rollback(tx *bbolt.Tx) error {
+	if err := f.gate.enter(&f.gate.rollbacks); err != nil {
+		return err
+	}
+	defer f.gate.leave(&f.gate.rollbacks)
+	return tx.Rollback()
+}
+
+// Close closes the file. No transaction may be open. An abandoned file keeps its memory map.
+func (f *dataFile) Close() error {
+	if !f.gate.abandoned.Load() {
+		return f.DB.Close()
+	}
+	unlock(f.file)
+	return f.file.Close()
+}
+
+// bucketToAppend returns a bucket whose pages are filled for keys in ascending order. It needs a guard.
+func bucketToAppend(tx *bbolt.Tx, name []byte) (*bbolt.Bucket, error) {
+	bucket := tx.Bucket(name)
+	if bucket == nil {
+		return nil, fmt.Errorf("%w: it has no bucket %s", errDamaged, name)
+	}
+	bucket.FillPercent = rowFill
+	return bucket, nil
 }
 
 // update calls change under a guard in a write transaction, and commits it. After an error, the caller must write
@@ -106,7 +126,7 @@ func (f *dataFile) finish(tx *bbolt.Tx, change func() error) error {
 	if err == nil {
 		return nil
 	}
-	_ = pages.Guard(tx.Rollback) // the first cause is reported
+	_ = pages.Guard(func() error { return f.rollback(tx) }) // the first cause is reported
 	// If the file was cut during the commit, bbolt's error looks like one of the system.
 	if info, failed := f.file.Stat(); failed == nil && info.Size() < size && !isDamage(err) {
 		return errCut

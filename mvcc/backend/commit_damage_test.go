@@ -9,7 +9,6 @@ import (
 	"sync"
 	"testing"
 
-	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/coordd/coordd/internal/test/must"
@@ -54,26 +53,6 @@ func TestFailedCommitBesideDamage(t *testing.T) {
 		if err := advance(b); err == nil || !strings.Contains(err.Error(), cause.Error()) || b.Damage() != nil {
 			t.Errorf("the commit ends with %v, want %v", err, cause)
 		}
-	}
-}
-
-// The logger that stops the rollback must be gone after a commit, or each Put would allocate its arguments.
-func TestPutAllocatesNothingForTheLogger(t *testing.T) {
-	allocations := func(update func(func(*bbolt.Tx) error) error) (n float64) {
-		must.OK(t, update(func(tx *bbolt.Tx) error {
-			bucket, err := tx.CreateBucket([]byte("test"))
-			if err == nil {
-				key := []byte("key")
-				n = testing.AllocsPerRun(100, func() { err = bucket.Put(key, key) })
-			}
-			return err
-		}))
-		return n
-	}
-	plain := must.Get(bbolt.Open(newPath(t), 0o600, &bbolt.Options{NoSync: true}))(t)
-	defer plain.Close()
-	if got, want := allocations(memberWithRows(t, Options{}).db.Load().update), allocations(plain.Update); got > want {
-		t.Errorf("a Put makes %v allocations, and %v without a logger", got, want)
 	}
 }
 

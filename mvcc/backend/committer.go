@@ -147,8 +147,10 @@ func checkPaths(file pages.File, t *batch) (err error) {
 
 // fill writes the contents of t to tx, and updates the checksums of the contents of the file.
 func fill(tx *bbolt.Tx, t *batch, sum *sums) error {
-	rows := tx.Bucket([]byte(BucketKey.String()))
-	rows.FillPercent = rowFill
+	rows, err := bucketToAppend(tx, []byte(BucketKey.String()))
+	if err != nil {
+		return err
+	}
 	key := EncodeRowKey(RowID{}) // allocated once; bbolt copies keys
 	for i := range t.rows {
 		r := &t.rows[i]

@@ -126,6 +126,7 @@ func (d *defragmenter) newCopy() (c *fileCopy, err error) {
 		return nil, errors.Join(err, removeCopy(d.b.path))
 	}
 	c.to.AllocSize = growth(used)
+	c.to.NoGrowSync = d.b.o.growsByWrites()
 	err = c.to.update(func(tx *bbolt.Tx) error {
 		for _, name := range c.buckets {
 			if _, err := tx.CreateBucket(name); err != nil {
@@ -225,8 +226,10 @@ func (c *fileCopy) checkStep(to *bbolt.Tx, added int, removed []CheckedRow, chan
 // fill copies up to limit bytes, and returns their number. complete reports whether that was the rest of from.
 func (c *fileCopy) fill(from, to *bbolt.Tx, limit int) (added int, complete bool, err error) {
 	for {
-		bucket := to.Bucket(c.buckets[0])
-		bucket.FillPercent = rowFill
+		bucket, err := bucketToAppend(to, c.buckets[0])
+		if err != nil {
+			return added, false, err
+		}
 		source, err := pages.OfTx(from, nil).Bucket(string(c.buckets[0]))
 		if err != nil {
 			return added, false, err

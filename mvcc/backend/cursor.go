@@ -52,7 +52,9 @@ func (c *fileCursor) seek(rev Revision) (found bool, err error) {
 
 // copy returns copies of the current key and row, which are valid until its next call, and their checksum.
 func (c *fileCursor) copy(v *View) (key, row []byte, checksum uint32) {
-	pair, n := c.Pair(), len(c.Key())
+	pair := c.Pair()
+	// The page may change between the two reads.
+	n := min(len(c.Key()), len(pair))
 	if len(pair) >= largeRow && v.Cold() {
 		Prefetch(pair)
 	}

@@ -28,7 +28,7 @@ type dataFile struct {
 	size atomic.Int64
 	last atomic.Pointer[lastCommit] // nil in a file that is only read, and during Open
 
-	loggerMu sync.Mutex // guards bbolt's logger, see setLogger
+	gate boltGate
 
 	mu      sync.Mutex // guards the fields below
 	reads   int        // open read transactions
@@ -97,7 +97,7 @@ func (f *dataFile) beginChecked(writable bool) (tx *bbolt.Tx, err error) {
 			return err
 		}
 		if err = pages.Guard(func() error { return last.check(tx) }); err != nil {
-			_ = tx.Rollback() // fails only if the transaction has already ended
+			_ = f.rollback(tx) // no error leaves anything to do
 		}
 		return err
 	})
@@ -115,7 +115,7 @@ func (c *lastCommit) check(tx *bbolt.Tx) error {
 
 // end ends a read transaction.
 func (f *dataFile) end(tx *bbolt.Tx) {
-	_ = tx.Rollback() // fails only if the transaction has already ended
+	_ = f.rollback(tx) // no error leaves anything to do
 	f.leave()
 }
 
@@ -147,7 +147,7 @@ func (f *dataFile) close() error {
 	return f.Close()
 }
 
-// Sync flushes the file. Unlike bbolt's method, which reads the logger, it may run during a commit.
+// Sync flushes the file. It may run during a commit.
 func (f *dataFile) Sync() error { return f.file.Sync() }
 
 // errSync marks a failed fsync. Nothing may continue after it: Linux reports a failed write only once, so

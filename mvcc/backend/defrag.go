@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/disk/nosync"
 	"github.com/coordd/coordd/internal/disk/osfile"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -248,7 +249,7 @@ func (d *defragmenter) replaceFile(c *fileCopy) error {
 			return err
 		}
 		renamed = true
-		return vfs.OS().SyncDir(filepath.Dir(d.b.path))
+		return nosync.If(d.b.o.NoSync, vfs.OS()).SyncDir(filepath.Dir(d.b.path))
 	})
 	if errors.Is(err, osfile.ErrIncomplete) {
 		d.b.poison(err)

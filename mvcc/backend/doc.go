@@ -144,8 +144,9 @@
 // damage.
 //
 // If the file is cut or the disk cannot read it, each read of the memory map can fault, also within bbolt. So all reads
-// run under pages.Guard, which turns a fault or a panic into an error. Bytes of the map leave a guard only as copies.
-// Callbacks that receive such bytes run under the guard. The rule guard of internal/archtest checks this package for
+// run under pages.Guard, which turns a fault, or a panic of code that follows offsets in the file, into an error. Bytes
+// of the map leave a guard only as copies. Callbacks that receive such bytes run under the guard, and must accept any
+// bytes, because their own panics count as bugs. The rule guard of internal/archtest checks this package for
 // other accesses, and bolt.go has the calls of bbolt that need more than a guard.
 //
 // One read has no guard. If Open has written no freelist, because the file is small or the disk is nearly full, bbolt
@@ -163,8 +164,8 @@
 // Backend.mu guards the replacement of the state by the writer and the committer. It is held for a few
 // instructions and never during a system call. Readers do not take it. Until Check has ended, they hold
 // unchecked.mu for reading while they check leaves. It guards a second memory map of the file. Nobody waits for
-// faultRate.mu: a reader that cannot get it uses the last guess. dataFile.loggerMu is held while a read transaction
-// begins, and while the logger of bbolt is replaced before and after a commit.
+// faultRate.mu: a reader that cannot get it uses the last guess. The mutexes of boltGate are used only with an
+// unknown version of bbolt.
 //
 // # File
 //

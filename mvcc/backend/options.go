@@ -138,5 +138,9 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
+// growsByWrites reports whether bbolt omits the step that extends the file before a commit. That step has an fsync even
+// with NoSync, but it also locks the new pages in memory.
+func (o Options) growsByWrites() bool { return o.NoSync && !o.Mlock }
+
 // Limits returns the thresholds of bulk work on this file.
 func (b *Backend) Limits() pace.Limits { return b.o.Limits }

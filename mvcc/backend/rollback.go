@@ -34,19 +34,22 @@ type stopped struct{ error }
 // Errorf ends a commit that has failed.
 func (*rollbackStopper) Errorf(format string, args ...any) {
 	if slices.ContainsFunc(failedSteps, func(step string) bool { return strings.HasPrefix(format, step) }) {
-		err, ok := args[len(args)-1].(error)
-		if !ok {
-			err = errors.New(format)
+		err := errors.New(format)
+		for _, arg := range args {
+			if cause, ok := arg.(error); ok {
+				err = cause
+			}
 		}
 		panic(stopped{err})
 	}
 }
 
-// commit is tx.Commit. After an error, the caller must call tx.Rollback, and must write nothing more to the file.
-//
-// The file has a logger only during a commit, because any logger costs four allocations in each Put.
+// commit is tx.Commit. After an error, the caller must call rollback, and must write nothing more to the file.
 func (f *dataFile) commit(tx *bbolt.Tx) (err error) {
-	f.setLogger(stopper)
+	if err := f.gate.enter(&f.gate.commits); err != nil {
+		return err
+	}
+	defer f.gate.leave(&f.gate.commits)
 	defer func() {
 		switch p := recover().(type) {
 		case nil:
@@ -56,17 +59,5 @@ func (f *dataFile) commit(tx *bbolt.Tx) (err error) {
 			panic(p)
 		}
 	}()
-	if err := tx.Commit(); err != nil {
-		return err
-	}
-	f.setLogger(nil) // not after a fault: bbolt may then keep a lock for which a reader waits with loggerMu
-	return nil
-}
-
-// setLogger replaces bbolt's logger. Only the goroutine that writes the file may call it. Of the methods that other
-// goroutines use, Begin and Sync read the logger; see beginTx and Sync.
-func (f *dataFile) setLogger(l bbolt.Logger) {
-	f.loggerMu.Lock()
-	defer f.loggerMu.Unlock()
-	*privateField[bbolt.Logger](f.DB, "logger") = l
+	return tx.Commit()
 }

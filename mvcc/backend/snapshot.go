@@ -23,6 +23,7 @@ type Snapshot struct {
 	pos    Position
 	begin  time.Time
 	closed func(took time.Duration)
+	ended  bool
 	// opened is the result of opening a file that cannot change. For other files it is zero.
 	opened opening
 
@@ -150,9 +151,10 @@ func (w *headWriter) Write(p []byte) (int, error) {
 
 // Close ends the snapshot. Further calls have no effect.
 func (s *Snapshot) Close() error {
-	if s.tx.DB() == nil {
+	if s.ended {
 		return nil
 	}
+	s.ended = true
 	s.closed(time.Since(s.begin))
 	s.db.end(s.tx)
 	return nil

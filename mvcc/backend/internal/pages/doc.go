@@ -24,7 +24,7 @@
 // # Assumptions about bbolt
 //
 // bbolt promises none of these. TestVersionOfBbolt fails for another version, until someone has compared this list
-// with the source. The names in parentheses are those of bbolt.
+// with the source, and has updated testedBolt in package backend. The names in parentheses are those of bbolt.
 //
 // The safety of the data depends on these:
 //
@@ -39,9 +39,8 @@
 //   - bbolt trusts a freelist in the file, also with NoFreelistSync. Without one, it reads all leaves when it opens the
 //     file and after a failed commit (DB.loadFreelist, Tx.rollback).
 //   - Before it rolls back a failed commit, bbolt logs the messages in rollback.go of package backend (Tx.Commit).
-//   - DB.logger may be nil, and each call reads it anew. Outside a write transaction, only DB.Begin, DB.Sync, a failing
-//     DB.Close and Tx.WriteTo with a WriteFlag read it. Package backend replaces it around each commit.
-//   - If DB.Begin panics, it holds the locks that beginTx of package backend releases (DB.beginTx, DB.beginRWTx).
+//   - If DB.Begin panics, it holds the locks that boltlocks.go of package backend releases (DB.beginTx,
+//     DB.beginRWTx). That file does not rely on this with another minor version, or with other fields.
 //   - The methods that the rule guard of internal/archtest lists as safe do not read the memory map.
 //   - A freelist of any length may have its count in the first entry (Page.FreelistPageCount).
 //   - DB.Info returns the address of a map of the whole file, which does not move during a read transaction. A write

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime/debug"
 	"unsafe"
 
 	"go.etcd.io/bbolt"
@@ -17,20 +16,6 @@ var ErrDamaged = errors.New("damaged, or not a data file")
 
 func damaged(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, args...))
-}
-
-// Guard calls f, which reads a mapped file, and returns a fault or a panic as ErrDamaged. It does not cover goroutines
-// that f starts.
-func Guard(f func() error) (err error) {
-	before, returned := debug.SetPanicOnFault(true), false // the file may have become shorter meanwhile
-	defer func() {
-		if debug.SetPanicOnFault(before); !returned { // it runs for each row, and recover costs time
-			err = damaged("cannot be read: %v", recover())
-		}
-	}()
-	err = f()
-	returned = true
-	return err
 }
 
 // maxRead is the largest page, with its overflow, that is read without a memory map.

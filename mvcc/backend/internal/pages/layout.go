@@ -3,6 +3,7 @@ package pages
 import (
 	"encoding/binary"
 	"hash/fnv"
+	"slices"
 )
 
 // This file contains bbolt's layout. Sizes are in bytes, and numbers are in the byte order of the machine.
@@ -160,4 +161,23 @@ func (m meta) next(freelist, end uint64) page {
 	native.PutUint64(next[48:], txid)
 	native.PutUint64(next[56:], next.checksum())
 	return p
+}
+
+// EmptyFile returns the contents with which bbolt initializes a file.
+func EmptyFile(pageSize uint64) []byte {
+	const freelist, root, end = First, First + 1, First + 2
+	before := make(meta, metaSize)
+	native.PutUint32(before, metaMagic)
+	native.PutUint32(before[4:], metaVersion)
+	native.PutUint32(before[8:], uint32(pageSize))
+	native.PutUint64(before[16:], root)
+	// The transaction after this one is 0.
+	native.PutUint64(before[48:], ^uint64(0))
+	first := before.next(freelist, end)
+	return slices.Concat(
+		first,
+		first.meta().next(freelist, end),
+		newPage(freelist, kindFreelist, 1, pageSize),
+		newPage(root, kindLeaf, 1, pageSize),
+	)
 }

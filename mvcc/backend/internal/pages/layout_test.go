@@ -2,6 +2,7 @@ package pages
 
 import (
 	"bytes"
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -59,4 +60,12 @@ func TestLongFreelist(t *testing.T) {
 	}
 	must.OK(t, s.WriteFreelist(d, d.sync))
 	checkWithBolt(t, d.data)
+}
+
+func TestEmptyFileIsThatOfBbolt(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	must.OK(t, must.Value(bbolt.Open(path, 0o600, &bbolt.Options{PageSize: 4 << 10})).Close())
+	if !bytes.HasPrefix(must.Value(os.ReadFile(path)), EmptyFile(4<<10)) {
+		t.Error("bbolt initializes a file with other bytes")
+	}
 }

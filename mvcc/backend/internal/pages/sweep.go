@@ -216,6 +216,9 @@ func (s *Sweep) locate(n *node) error {
 	n.low = found.low
 	n.high = found.high
 	s.Ordinal = s.ordinals[parent.id] + i
+	if s.Ordinal >= s.Count {
+		return damaged("page %d has changed since its check", parent.id)
+	}
 	return nil
 }
 

@@ -49,7 +49,7 @@ func (t *Tree) find(key []byte) (n node, i int) {
 	for height := t.height; ; height-- {
 		var err error
 		if n.page, err = t.file.page(n.id, nil); err != nil {
-			panic(err)
+			panic(damaged("branch %d has changed since its check: %v", n.id, err))
 		}
 		if i = n.search(key); height == 1 {
 			t.near = n
