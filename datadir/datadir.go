@@ -9,6 +9,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/coordd/coordd/internal/disk/nosync"
 	"github.com/coordd/coordd/internal/disk/osfile"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -77,7 +78,7 @@ func (d Dir) Make() error {
 		if _, err := os.Stat(dir); err != nil && !absent(err) && !errors.Is(err, os.ErrPermission) {
 			return fmt.Errorf("cannot read the data directory: %w; check that path and its disk", err)
 		}
-		if err := makeDir(vfs.OS(), dir); errors.Is(err, os.ErrPermission) && exists(d.Member()) {
+		if err := makeDir(nosync.OS(d.FS), dir); errors.Is(err, os.ErrPermission) && exists(d.Member()) {
 			return d.notOwner(err)
 		} else if err != nil {
 			return fmt.Errorf("cannot create the data directory: %w; choose another one with --data-dir, or allow this user to write there", err)
@@ -87,7 +88,7 @@ func (d Dir) Make() error {
 		}
 	}
 	// An interrupted start may have created the directories without making them durable.
-	return errors.Join(vfs.OS().SyncDir(d.Root), d.fs().SyncDir(d.Root))
+	return errors.Join(nosync.OS(d.FS).SyncDir(d.Root), d.fs().SyncDir(d.Root))
 }
 
 // notOwner returns the error for existing files that this user may not use.
@@ -222,5 +223,5 @@ func (d Dir) Install(path string) error {
 	if err := osfile.Replace(path, d.Data()); err != nil {
 		return fmt.Errorf("cannot install data file %s: %w", path, err)
 	}
-	return vfs.OS().SyncDir(d.Snap())
+	return nosync.OS(d.FS).SyncDir(d.Snap())
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/disk/nosync"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -41,8 +42,9 @@ func (n *Node) keepRecord() {
 	if s.gate == nil {
 		return
 	}
+	files := nosync.If(n.cfg.UnsafeNoFsync, vfs.OS())
 	save := func() {
-		err := s.gate.Save(func(v secret.Saved) error { return statefile.Write(vfs.OS(), n.cfg.recordPath(), v) })
+		err := s.gate.Save(func(v secret.Saved) error { return statefile.Write(files, n.cfg.recordPath(), v) })
 		if err != nil && err.Error() != failed {
 			n.lg.Warn("cannot save which credentials were used; a restart would forget them", zap.Error(err))
 		}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/internal/disk/nosync"
 	"github.com/coordd/coordd/internal/forming/memberconfig"
 	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/server/internal/observe/report"
@@ -35,6 +36,7 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	}
 	cfg = cfg.anchored().withDefaults()
 	cfg, disks := cfg.watchDisks()
+	cfg.FS = nosync.If(cfg.UnsafeNoFsync, cfg.FS) // the outermost wrapper, so that nosync.OS recognizes it
 	cfg = cfg.withNetwork()
 	ctx = ownaddr.NewContext(ctx, cfg.internal.Guesser) // for package founding
 

@@ -19,9 +19,9 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/disk/nosync"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/backoff"
-	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
 )
 
@@ -120,7 +120,7 @@ func endRestore(d datadir.Dir, hasWAL bool) error {
 	if !hasWAL {
 		pos, err := backend.PositionOf(d.Data())
 		if err == nil && pos.Index <= raftnode.FoundingIndex { // release 0.4 may have run here without removing the mark
-			err = errors.Join(os.Remove(d.Data()), vfs.OS().SyncDir(d.Snap()))
+			err = errors.Join(os.Remove(d.Data()), nosync.OS(d.FS).SyncDir(d.Snap()))
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

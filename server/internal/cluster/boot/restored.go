@@ -10,8 +10,8 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/nosync"
 	"github.com/coordd/coordd/internal/forming/restored"
-	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // seedData returns the name that restored data have from the founding until the member has a WAL.
@@ -58,7 +58,7 @@ func plant(d datadir.Dir, seed restored.Seed, n *datadir.New) error {
 	} else if err == nil {
 		err = os.RemoveAll(d.Data()) // the copy of an interrupted start
 	}
-	return errors.Join(err, vfs.OS().SyncDir(d.Snap()))
+	return errors.Join(err, nosync.OS(d.FS).SyncDir(d.Snap()))
 }
 
 // dropSeed removes the seed of a member that has a WAL, if there is one.
