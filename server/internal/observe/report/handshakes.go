@@ -27,6 +27,8 @@ type Handshakes struct {
 	try     func(ctx context.Context, id uint64) (known bool, err error)
 	lg      *zap.Logger
 	wake    chan struct{}
+	// ended is closed when Run has returned.
+	ended chan struct{}
 
 	mu       sync.Mutex // guards the fields below
 	failures map[uint64]string
@@ -41,6 +43,7 @@ func NewHandshakes(members func() []uint64, try func(context.Context, uint64) (b
 		try:      try,
 		lg:       lg,
 		wake:     make(chan struct{}, 1),
+		ended:    make(chan struct{}),
 		failures: map[uint64]string{},
 		next:     make(chan struct{}),
 	}
@@ -75,12 +78,14 @@ func (h *Handshakes) awaitTry() {
 	h.mu.Unlock()
 	select {
 	case <-next:
+	case <-h.ended:
 	case <-time.After(handshakeWait):
 	}
 }
 
 // Run makes the tries until ctx ends. It returns nil.
 func (h *Handshakes) Run(ctx context.Context) error {
+	defer close(h.ended)
 	for {
 		select {
 		case <-h.wake:

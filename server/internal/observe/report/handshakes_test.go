@@ -39,3 +39,20 @@ func TestHandshakes(t *testing.T) {
 		}
 	})
 }
+
+// A member that stops waits for its reports, so these must not wait for a try that never comes.
+func TestReportDoesNotWaitForEndedHandshakes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := NewHandshakes(func() []uint64 { return nil }, nil, zap.NewNop())
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := h.Run(ctx); err != nil {
+			t.Fatal(err)
+		}
+		begin := time.Now()
+		h.Failures(false)
+		if waited := time.Since(begin); waited > 0 {
+			t.Errorf("the report has waited for %v", waited)
+		}
+	})
+}
