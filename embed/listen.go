@@ -159,6 +159,13 @@ func (ls *listeners) advertise(c *Config) {
 	}
 }
 
+// newPeerPorts reports whether bind has let the kernel choose the ports of all peer listeners. That is unknown for
+// Config.PeerListeners.
+func (ls *listeners) newPeerPorts() bool {
+	fixed := func(l listener) bool { return l.configured == "" || l.url == l.configured }
+	return len(ls.peer) > 0 && !slices.ContainsFunc(ls.peer, fixed)
+}
+
 // closed reports whether ln is known to be closed. Only Accept shows it for some kinds of listeners.
 func closed(ln net.Listener) bool {
 	l, ok := ln.(interface{ SetDeadline(t time.Time) error })

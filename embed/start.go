@@ -266,6 +266,7 @@ func (n *Node) openMember(ctx context.Context, tls security, guesser *ownaddr.Gu
 		return nil, err
 	}
 	internal := memberconfig.FromContext(ctx)
+	internal.NewPeerPorts = n.listeners.newPeerPorts()
 	internal.Guesser = n.cfg.completeGuesser(guesser, tls)
 	if internal.Flags, err = copyFields[memberconfig.Flags](n.cfg); err != nil {
 		return nil, err

@@ -38,7 +38,7 @@ func (n *Node) newAdmission() (*admission.Controller, error) {
 		Network:            c.network.infos,
 		LookupHost:         c.LookupHost,
 		Listeners:          c.network.relays,
-		Listens:            c.network.listens,
+		Listens:            c.network.listens && !c.internal.NewPeerPorts,
 		Guesser:            c.internal.Guesser,
 		Leader:             n.Leader,
 		Logger:             n.lg,

@@ -24,6 +24,9 @@ type Config struct {
 	// Frozen makes the only member of a cluster keep its data as they are: it refuses changes, and the time of its leases
 	// stands still. The caller of embed.Start sets it, in the context of that call.
 	Frozen bool
+	// NewPeerPorts means that the kernel has just chosen the ports of all peer listeners. No running cluster knows them,
+	// so the member does not wait for such a cluster to contact it before it serves.
+	NewPeerPorts bool
 }
 
 type contextKey struct{}

@@ -46,7 +46,7 @@ type Options struct {
 
 	Fresh     bool            // the log has no entries
 	OwnID     bool            // the id was made together with the directory
-	Listens   bool            // other members can call this one
+	Listens   bool            // other members may know an address at which this one listens
 	Committed []*raftpb.Entry // the position at which the log begins, and its committed entries
 
 	// Self returns the peer info of this member, without the fields that Detector.Info sets.

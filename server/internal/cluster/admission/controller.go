@@ -46,7 +46,7 @@ type Options struct {
 	Network    ask.Network
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	Listeners  []*transport.Relay
-	Listens    bool             // other members can call this one
+	Listens    bool             // other members may know an address at which this one listens
 	Guesser    *ownaddr.Guesser // nil if no URL is a guess
 
 	Leader func() uint64 // returns the leader, or 0 if there is none or this member is withdrawn
