@@ -19,7 +19,14 @@ import (
 
 // newClock returns the clock that dates writes and the archive.
 func (n *Node) newClock() *wallclock.Clock {
-	return &wallclock.Clock{Own: n.cfg.WallClock, Describe: n.Describe, Logger: n.lg}
+	describe := func(ctx context.Context) *coorddpb.DescribeResponse {
+		// The only member has no clock to compare, and its own report would cost memory.
+		if len(n.data.Members().Members()) == 1 {
+			return &coorddpb.DescribeResponse{}
+		}
+		return n.Describe(ctx)
+	}
+	return &wallclock.Clock{Own: n.cfg.WallClock, Describe: describe, Logger: n.lg}
 }
 
 // stamps returns the function for raftnode.Config.Stamp. It screens entries about leases, and adds the time.

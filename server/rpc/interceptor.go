@@ -131,6 +131,7 @@ func (h *handlers) span(ctx context.Context, m *method) trace.Span {
 // unary wraps the handler of a unary method.
 func (h *handlers) unary(m *method, next grpc.MethodHandler) grpc.MethodHandler {
 	return func(srv any, ctx context.Context, dec func(any) error, interceptor grpc.UnaryServerInterceptor) (any, error) {
+		growStack(false)
 		c, ok := h.calls.Get().(*call)
 		if !ok {
 			c = &call{h: h}

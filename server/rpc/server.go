@@ -303,10 +303,9 @@ const (
 	connectionWindow = 4 << 20
 	// handshakeTimeout is the time in which a client must complete the HTTP/2 handshake.
 	handshakeTimeout = 10 * time.Second
-	// callWorkers is the number of goroutines that are reused for calls. A new goroutine would have
-	// to grow its stack first, which takes a sixth of the time of a small call. More simultaneous
-	// calls get new goroutines.
-	callWorkers = 128
+	// callWorkers is the number of goroutines that are reused for calls, and so keep their grown stacks. They also
+	// exist at rest. More simultaneous calls get new goroutines, see growStack.
+	callWorkers = 4
 )
 
 // hostOption is the option of NewServer with which package embed adds the services of a program.

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -46,8 +47,10 @@ type Config struct {
 
 // Gateway is the handler that the package comment describes.
 type Gateway struct {
-	cfg     Config
-	mux     *runtime.ServeMux
+	cfg Config
+	mux *runtime.ServeMux
+	// routes calls addRoutes at the first request, because most members never need that memory.
+	routes  func() error
 	bodies  *budget.Budget // memory for requests
 	sockets sockets
 
@@ -86,6 +89,12 @@ func New(cfg Config) (*Gateway, error) {
 			Refuse(w, err)
 		}),
 	)
+	g.routes = sync.OnceValue(g.addRoutes)
+	return g, nil
+}
+
+// addRoutes adds the paths of all methods to g.mux.
+func (g *Gateway) addRoutes() error {
 	// The mux tries the paths in reverse order, and the first ones are the most frequent.
 	for _, p := range slices.Backward(services.HTTPPaths()) {
 		err := g.mux.HandlePath(http.MethodPost, p.Path, func(w http.ResponseWriter, r *http.Request, _ map[string]string) {
@@ -99,10 +108,10 @@ func New(cfg Config) (*Gateway, error) {
 			}
 		})
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return g, nil
+	return nil
 }
 
 // passedHeaders become metadata with the same names. With the first two, a client continues its trace (W3C Trace Context).
@@ -147,6 +156,10 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		// etcd has the same text before the colon.
 		Refuse(w, status.Error(codes.InvalidArgument, "CommonName of client sending a request against gateway will be ignored and not used as expected: "+
 			"send a token in the header Authorization, use /v1/kv/ or gRPC, or start the members with --http-cert-auth"))
+		return
+	}
+	if err := g.routes(); err != nil {
+		Refuse(w, err)
 		return
 	}
 	g.mux.ServeHTTP(w, r)
