@@ -25,6 +25,8 @@
 #                    faults of a longer run. DAMAGE has other flags, such as -help.
 #   make releases    test against earlier releases. Two are built from the git history, and with
 #                    RELEASES=-all the others, too.
+#   make newest      test an embedding program with the newest releases of bbolt, Raft and gRPC, or with the
+#                    versions in NEWEST. Its result depends on the day, so .ci/run omits it.
 #   make test-install test the results of make dist, go install, and the source for other platforms.
 #                    ONLY is a pattern for the names of the tests.
 #   make test-guest  run the commands of the manual under systemd, Docker and a kubelet, in a virtual machine
@@ -50,6 +52,7 @@
 #   make bench-sick  measure what clients of coordd and etcd lose beside a sick member, as root. This takes
 #                    about 24 minutes. SICK has other flags, such as -help.
 #   make bench-python compare the latency of the Python package with that of etcd3gw
+#   make bench-embed measure one embedded member beside etcd's package embed. EMBED has flags, such as -help.
 #   make gen         generate the code in api/ (tools/), and the pages of checks and metrics
 
 # The option is part of SHELL, because make 3.81 of macOS ignores .SHELLFLAGS.
@@ -71,6 +74,8 @@ FAULTS      ?= 0
 DAMAGE      ?=
 BENCH       ?= -rounds 3 -time 20s -page ../docs/performance.md
 SICK        ?= -parallel 2
+EMBED       ?=
+NEWEST      ?= go.etcd.io/bbolt@latest go.etcd.io/raft/v3@latest google.golang.org/grpc@latest
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 
@@ -114,6 +119,7 @@ beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 .PHONY: hosts soak power damage releases check vuln cover race race-build fuzz sim whole mutations bench bench-sick gen
 .PHONY: python python-faults bench-python
 .PHONY: vet-macos test-windows
+.PHONY: newest bench-embed
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
@@ -183,6 +189,24 @@ damage: build
 
 releases: build
 	cd tests && $(test_program) -parallel $(jobs) -v ./releases $(RELEASES)
+
+# A program that embeds a member selects these versions in its own go.mod, for which a copy of ours stands. The second
+# run of the program opens the files of the first. The tests cover the risky techniques of docs/architecture.md.
+newest_mod   := -modfile bin/newest/newest.mod
+newest_tests := GRPC|WhoHasEnded|PingsBetweenFrames|SlowMemberSendsClientsAway|ReusedFields|^Example
+newest:
+	rm -rf bin/newest
+	mkdir -p bin/newest
+	cp go.mod bin/newest/newest.mod
+	cp go.sum bin/newest/newest.sum
+	$(GO) get $(newest_mod) $(NEWEST)
+	$(GO) build $(newest_mod) -mod=mod -o bin/newest/store ./examples/store
+	$(GO) list $(newest_mod) -m go.etcd.io/bbolt go.etcd.io/raft/v3 google.golang.org/grpc
+	bin/newest/store bin/newest/data
+	bin/newest/store bin/newest/data
+	$(GO) test $(newest_mod) -mod=mod -vet=off -short ./mvcc/backend/... ./api/codec
+	$(GO) test $(newest_mod) -mod=mod -vet=off -run '$(newest_tests)' \
+		./embed ./client ./raftnode ./server/rpc ./internal/base/hangup
 
 test-install:
 	cd tests && $(GO) test -vet=off -count 1 -timeout 30m -run '$(ONLY)' ./install
@@ -280,6 +304,9 @@ bench-sick:
 
 bench-python: build
 	cd sdk/python && PYTHONPATH=src $(PYTHON) tests/benchmark.py
+
+bench-embed:
+	cd tests && $(GO) run ./bench/embedded $(EMBED)
 
 gen:
 	cd tools && $(GO) run ./pbgen
