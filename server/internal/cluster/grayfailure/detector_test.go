@@ -328,6 +328,24 @@ func TestMovesAreBounded(t *testing.T) {
 	}
 }
 
+func TestOnlyVoterRestsUntilAnotherJoins(t *testing.T) {
+	l := newLoop(New(Options{
+		ID:              1,
+		ElectionTimeout: time.Second,
+		Peers:           &machine{r: new(rig)},
+		Heard:           func(uint64) time.Time { return time.Time{} },
+		Logger:          zap.NewNop(),
+	}))
+	alone := State{Voters: []uint64{1}, Leader: 1}
+	if n := testing.AllocsPerRun(100, func() { l.evaluate(alone, time.Now()) }); n > 0 || l.Report() == nil {
+		t.Errorf("an evaluation makes %v allocations, and the report is %v", n, l.Report())
+	}
+	l.evaluate(State{Voters: []uint64{1, 2}, Leader: 1}, time.Now())
+	if links := l.exchange.own.GetLinks(); len(links) != 1 {
+		t.Errorf("the pulse has the links %v", links)
+	}
+}
+
 func FuzzPulse(f *testing.F) {
 	for _, n := range []int64{1, math.MinInt64, math.MaxInt64} {
 		data, _ := (&peerpb.Pulse{

@@ -29,6 +29,8 @@ type loop struct {
 	reason  reason // the reason that the last evaluation found
 	// since is the time since which each evaluation has had that reason.
 	since time.Time
+	// alone means that the last evaluation began with this member as the only voter, and without symptoms.
+	alone bool
 }
 
 func newLoop(det *Detector) *loop {
@@ -69,6 +71,12 @@ func (l *loop) run(ctx context.Context) {
 
 // evaluate compares the voters, acts on the result, and sends the pulses that are due.
 func (l *loop) evaluate(s State, now time.Time) {
+	// The only voter has nobody to compare itself with. Repeating that result would cause much of an idle member's garbage.
+	wasAlone := l.alone
+	l.alone = len(s.Voters) == 1 && s.Voters[0] == l.o.ID && len(l.tracker.all) == 0
+	if l.alone && wasAlone {
+		return
+	}
 	if !slices.Contains(s.Voters, l.o.ID) {
 		l.exchange.update(nil, now)
 		l.setReport(nil)
