@@ -52,6 +52,7 @@ func (n *Node) newApplier(
 		Behind:          n.reporting.catchUps.Behind,
 		Snaps:           n.store.Snaps,
 		Pacer:           n.cfg.pacer,
+		NoSync:          n.cfg.UnsafeNoFsync,
 		Install:         n.install,
 		Jobs:            n.jobs,
 		Version:         n.cfg.Version,

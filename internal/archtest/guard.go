@@ -53,6 +53,7 @@ var copiers = []string{"Clone", "append", "copy", "fetchFrom", "freelistCommit"}
 // unmapped are the functions that use mappedTypes or File.data but need no guard, with the reason.
 var unmapped = map[string]string{
 	"DeclaredSize":       "its caller has read the bytes with a system call",
+	"EmptyFile":          "it builds new pages in memory",
 	"LastCommit":         "it opens the file without a memory map",
 	"Sweep.readPiece":    "a piece is read with a system call",
 	"Sweep.usePiece":     "a piece is read with a system call",

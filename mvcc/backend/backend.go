@@ -120,9 +120,8 @@ func Open(path string, o Options) (_ *Backend, err error) {
 	if err == nil && !o.ReadOnly && size > 0 {
 		err = syncFile(f, o.NoSync)
 	}
-	// bbolt would flush a file that it initializes, even with NoSync.
-	if err == nil && o.NoSync && size == 0 {
-		if _, err = f.WriteAt(pages.EmptyFile(newPageSize), 0); err != nil {
+	if err == nil && size == 0 {
+		if err = initialize(f, o); err != nil {
 			err = describe(path, err)
 		}
 	}

@@ -17,6 +17,15 @@ import (
 // could copy far more than the reserve of the disk expects.
 const newPageSize = 4 << 10
 
+// initialize writes the first pages of the empty file f if o has NoSync, because bbolt would flush them even then.
+func initialize(f *os.File, o Options) error {
+	if !o.NoSync {
+		return nil
+	}
+	_, err := f.WriteAt(pages.EmptyFile(newPageSize), 0)
+	return err
+}
+
 // openBolt opens f, which is checked, with bbolt. It returns a panic of bbolt as an error, in case the checks have
 // missed damage. After an error, f is unlocked and closed.
 func openBolt(f *os.File, o Options, mapped int) (*dataFile, error) {

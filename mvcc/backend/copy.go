@@ -120,6 +120,9 @@ func (d *defragmenter) newCopy() (c *fileCopy, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := initialize(f, d.b.o); err != nil {
+		return nil, errors.Join(err, f.Close(), removeCopy(d.b.path))
+	}
 	o := d.b.o
 	o.NoSync = true // the copy is synced before it replaces the file
 	if c.to, err = openBolt(f, o, int(c.mapped)); err != nil {

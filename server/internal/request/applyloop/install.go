@@ -45,7 +45,10 @@ func (l *Loop) replaceData(pos snap.Position) error {
 	}
 	old := l.state.machine.Load()
 	old.Backend.StopDefragment() // or it might replace the new file by the old data
-	space := pace.Pin(old.Backend.Path())
+	var space pace.Pinned
+	if !l.o.NoSync {
+		space = pace.Pin(old.Backend.Path())
+	}
 	m, err := l.o.Install(path)
 	if err != nil {
 		space.Drop()

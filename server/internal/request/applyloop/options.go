@@ -36,6 +36,8 @@ type Options struct {
 	Snaps *snap.Store // received data files
 	// Pacer paces bulk work.
 	Pacer *pace.Pacer
+	// NoSync frees a replaced data file at once, because each step of a gentle release needs an fsync.
+	NoSync bool
 	// Install makes the file at path the data file of the member, and opens it.
 	Install func(path string) (*apply.Machine, error)
 	Jobs    *schedule.Queue // background jobs that wait for the disk
