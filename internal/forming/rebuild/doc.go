@@ -36,8 +36,12 @@
 //  4. The new WAL moves into place, and then the new directory member.
 //  5. What is left of member.new is deleted.
 //
+// On Linux, root does this with the rights of the member's user, so that no link of that user leads it to other files.
+// The path to the data directory itself must be trustworthy.
+//
 // # Goroutines and locks
 //
+// For root, the swap and the callbacks during it run on a thread of their own, while the caller waits.
 // Questions to members run concurrently, and have ended when a call returns. A shared lock on each directory that is
 // read keeps its member from starting. An exclusive lock in member.new keeps two commands from swapping at once.
 package rebuild

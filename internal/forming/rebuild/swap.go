@@ -3,9 +3,9 @@ package rebuild
 // This file replaces the files of a member. The package comment has the steps.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/diskfull"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -48,6 +49,7 @@ func (j journal) Check() error {
 type swap struct {
 	journal
 	dir, staged datadir.Dir
+	owner       owner
 	// old is the directory member as the survey has seen it, or nil.
 	old fs.FileInfo
 }
@@ -57,6 +59,7 @@ func newSwap(d datadir.Dir, command string, now time.Time) *swap {
 	s := &swap{
 		dir:    d,
 		staged: datadir.Dir{Root: filepath.Join(d.Root, stagingName), FS: d.FS},
+		owner:  ownerOf(d),
 	}
 	s.WAL = d.WAL
 	if d.WAL != "" {
@@ -101,7 +104,7 @@ func listKept(d datadir.Dir) (paths []string) {
 }
 
 // checkLinks returns an error if a directory in which the swap creates or deletes files has a symbolic link, or is one.
-// The member's user can create links there, and root would follow them.
+// It cannot see later links, against which owner.act protects.
 func (s *swap) checkLinks() error {
 	check := func(path string, e fs.DirEntry, err error) error {
 		switch {
@@ -123,13 +126,26 @@ func (s *swap) checkLinks() error {
 	)
 }
 
-// lock keeps other commands out of the staged directory.
-func (s *swap) lock() (io.Closer, error) {
-	lock, err := s.dir.FS.Lock(filepath.Join(s.staged.Root, lockName))
-	if errors.Is(err, vfs.ErrLocked) {
-		return nil, refuse(guardRunning, "another command is replacing the files in %s: wait until it has ended", s.dir.Root)
-	}
-	return lock, err
+// locked calls f as the owner, and keeps other commands out of the staged directory meanwhile.
+func (s *swap) locked(f func() error) error {
+	return s.owner.act(func() error {
+		lock, err := s.dir.FS.Lock(filepath.Join(s.staged.Root, lockName))
+		if errors.Is(err, vfs.ErrLocked) {
+			return refuse(guardRunning, "another command is replacing the files in %s: wait until it has ended", s.dir.Root)
+		}
+		if err != nil {
+			return s.advise(err)
+		}
+		defer lock.Close() // error ignored: The end of the process releases it, too.
+		if now, _ := os.Stat(s.dir.Member()); (now != nil || s.old != nil) && !os.SameFile(now, s.old) {
+			return s.changedMeanwhile()
+		}
+		return f()
+	})
+}
+
+func (s *swap) changedMeanwhile() error {
+	return refuse(guardRunning, "another process has changed %s meanwhile: repeat the command", s.dir.Root)
 }
 
 // run calls build for the new files, and puts them in the place of the old ones.
@@ -137,36 +153,45 @@ func (s *swap) run(build func(staged datadir.Dir) error) error {
 	if err := s.checkLinks(); err != nil {
 		return err
 	}
-	owner := ownerOf(s.dir)
-	if err := owner.makeDir(s.dir.FS, s.staged.Root); err != nil {
-		return fmt.Errorf("cannot write to data directory %s: %w", s.dir.Root, err)
+	if err := s.owner.makeDir(s.dir.FS, s.staged.Root); err != nil {
+		return s.advise(fmt.Errorf("cannot write to data directory %s: %w", s.dir.Root, err))
 	}
-	lock, err := s.lock()
-	if err != nil {
-		return err
+	// An interrupted restore may have left files of root.
+	if err := errors.Join(s.owner.give(s.dir.Root, s.staged.Root), s.owner.giveWAL(s.WAL)); err != nil {
+		return s.advise(err)
 	}
-	defer lock.Close() // error ignored: The end of the process releases it, too.
-	if now, _ := os.Stat(s.dir.Member()); (now != nil || s.old != nil) && !os.SameFile(now, s.old) {
-		return refuse(guardRunning, "another process has changed %s meanwhile: repeat the command", s.dir.Root)
+	return s.locked(func() error {
+		if err := s.stage(build); err != nil {
+			return errors.Join(s.advise(err), s.remove())
+		}
+		return s.finish(false)
+	})
+}
+
+// advise adds the next step to an error of the disk that has occurred before the first move.
+func (s *swap) advise(err error) error {
+	switch {
+	case diskfull.Is(err):
+		return fmt.Errorf("%w; the member's files are unchanged: repeat the command when the disk has room", err)
+	case errors.Is(err, fs.ErrPermission) && s.owner != (owner{}):
+		return fmt.Errorf("%w; the command writes as user %d, who owns the member's files: "+
+			"give the data directory and any --wal-dir to that user, and repeat the command", err, s.owner.uid)
 	}
-	if err := s.stage(owner, build); err != nil {
-		return errors.Join(err, s.discard(), os.RemoveAll(s.staged.Root))
-	}
-	return s.finish(false)
+	return err
 }
 
 // stage creates the new files and the journal.
-func (s *swap) stage(owner owner, build func(staged datadir.Dir) error) error {
+func (s *swap) stage(build func(staged datadir.Dir) error) error {
 	if err := s.discard(); err != nil {
 		return err
 	}
-	// If root is interrupted, the member must be able to delete these directories at its start.
 	for _, dir := range []string{s.staged.Snap(), s.staged.WALDir()} {
-		if err := owner.makeDir(s.dir.FS, dir); err != nil {
+		if err := s.owner.makeDir(s.dir.FS, dir); err != nil {
 			return err
 		}
 	}
-	if err := owner.give(s.staged.Root); err != nil {
+	// If root is interrupted, the member must be able to open the lock, and to delete the files at its start.
+	if err := s.giveStaged(); err != nil {
 		return err
 	}
 	if exists(filepath.Join(s.dir.Member(), secretMark)) {
@@ -182,14 +207,33 @@ func (s *swap) stage(owner owner, build func(staged datadir.Dir) error) error {
 		return err
 	}
 	if names, _ := filesIn(s.WAL); len(names) > 0 {
-		if err := owner.makeDir(s.dir.FS, filepath.Join(s.WAL, s.Kept)); err != nil {
+		if err := s.owner.makeDir(s.dir.FS, filepath.Join(s.WAL, s.Kept)); err != nil {
 			return err
 		}
 	}
-	if err := errors.Join(owner.give(s.staged.Root), owner.give(s.staged.WALDir())); err != nil {
+	if err := s.giveStaged(); err != nil {
 		return err
 	}
 	return statefile.Write(s.dir.FS, filepath.Join(s.staged.Root, journalName), s.journal)
+}
+
+// giveStaged gives the new files to the owner, for systems on which owner.act creates them as root.
+func (s *swap) giveStaged() error {
+	if err := s.owner.give(s.dir.Root, s.staged.Root); err != nil || s.WAL == "" {
+		return err
+	}
+	return s.owner.give(s.WAL, filepath.Dir(s.staged.WAL))
+}
+
+// remove durably deletes the staged directories. The member cannot start if they are in a mount point of root.
+func (s *swap) remove() error {
+	if err := s.discard(); err != nil {
+		return err
+	}
+	if err := s.owner.actIn(s.dir.Root, func() error { return os.RemoveAll(s.staged.Root) }); err != nil {
+		return err
+	}
+	return vfs.OS().SyncDir(s.dir.Root)
 }
 
 // discard deletes the staged files except for the lock. The journal goes first, because it calls them complete.
@@ -202,17 +246,33 @@ func (s *swap) discard() error {
 	if err := vfs.OS().SyncDir(s.staged.Root); err != nil {
 		return err
 	}
-	if s.WAL != "" {
-		if err := os.RemoveAll(filepath.Dir(s.staged.WAL)); err != nil {
+	if exists(s.WAL) {
+		if err := s.discardWAL(); err != nil {
 			return err
 		}
 	}
 	return os.RemoveAll(s.staged.Member())
 }
 
+// discardWAL deletes the staged WAL, and the folders for kept files that an interrupted command has left empty.
+func (s *swap) discardWAL() error {
+	entries, err := os.ReadDir(s.WAL)
+	for _, e := range entries {
+		if e.IsDir() && strings.HasPrefix(e.Name(), keptPrefix) {
+			// This fails for a folder that has files.
+			_ = os.Remove(filepath.Join(s.WAL, e.Name()))
+		}
+	}
+	return errors.Join(err, os.RemoveAll(filepath.Dir(s.staged.WAL)), vfs.OS().SyncDir(s.WAL))
+}
+
 // resume finishes a swap that was interrupted after its first move, and reports whether there was one.
 func resume(d datadir.Dir, dryRun bool) (bool, error) {
 	s := newSwap(d, "", time.Time{})
+	if s.old != nil && !dryRun && exists(s.staged.Root) && !exists(s.staged.Member()) && s.checkLinks() == nil {
+		// The interruption came after the last move. What is left has no data, so a failure does not matter.
+		_ = s.locked(s.remove)
+	}
 	if s.old != nil || !exists(s.staged.Member()) {
 		return false, nil
 	}
@@ -230,6 +290,11 @@ func resume(d datadir.Dir, dryRun bool) (bool, error) {
 		return false, nil
 	case j.WAL != d.WAL:
 		return false, fmt.Errorf("an interrupted command has used --wal-dir %q: repeat it with the same settings", j.WAL)
+	case d.WAL != "" && !exists(s.staged.WAL):
+		// To go on would record that the old WAL has moved, and the new one would overwrite it later.
+		return false, fmt.Errorf("%s, which an interrupted command has created, is missing: mount the disk of the WAL, "+
+			"and repeat the command; if that disk is lost, rename %s to %s first",
+			s.staged.WAL, filepath.Join(d.Root, j.Kept), d.Member())
 	case dryRun:
 		return false, fmt.Errorf("a command was interrupted while it moved the files in %s: repeat it without --dry-run", d.Root)
 	}
@@ -237,15 +302,14 @@ func resume(d datadir.Dir, dryRun bool) (bool, error) {
 	if err := s.checkLinks(); err != nil {
 		return false, err
 	}
-	lock, err := s.lock()
-	if err != nil {
-		return false, err
-	}
-	defer lock.Close() // error ignored: The end of the process releases it, too.
-	if !exists(path) {
-		return false, refuse(guardRunning, "another process has changed %s meanwhile: repeat the command", d.Root)
-	}
-	return true, s.finish(walKept)
+	// The directory member is missing, and the data directory may be a mount point of root.
+	s.owner = cmp.Or(ownerOf(datadir.Dir{Root: s.staged.Root}), s.owner)
+	return true, s.locked(func() error {
+		if !exists(path) {
+			return s.changedMeanwhile()
+		}
+		return s.finish(walKept)
+	})
 }
 
 // finish moves the files. walKept reports whether those of the old WAL have moved already.
@@ -255,16 +319,14 @@ func (s *swap) finish(walKept bool) error {
 			s.dir.Root, err)
 	}
 	// The start of the member deletes what is left.
-	if s.discard() == nil {
-		_ = os.RemoveAll(s.staged.Root)
-	}
+	_ = s.remove()
 	return nil
 }
 
 func (s *swap) move(walKept bool) error {
 	files := s.dir.FS
 	if s.old != nil {
-		if err := files.Rename(s.dir.Member(), filepath.Join(s.dir.Root, s.Kept)); err != nil {
+		if err := s.renameMember(s.dir.Member(), filepath.Join(s.dir.Root, s.Kept)); err != nil {
 			return err
 		}
 	}
@@ -286,10 +348,15 @@ func (s *swap) move(walKept bool) error {
 			return err
 		}
 	}
-	if err := files.Rename(s.staged.Member(), s.dir.Member()); err != nil {
+	if err := s.renameMember(s.staged.Member(), s.dir.Member()); err != nil {
 		return err
 	}
 	return files.SyncDir(s.dir.Root)
+}
+
+// renameMember gives a member's directory a name in the data directory.
+func (s *swap) renameMember(from, to string) error {
+	return s.owner.actIn(s.dir.Root, func() error { return s.dir.FS.Rename(from, to) })
 }
 
 // moveFiles durably moves the files of one directory to another, which must exist if there are any.

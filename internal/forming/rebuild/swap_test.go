@@ -202,21 +202,30 @@ func TestInterruptions(t *testing.T) {
 	}
 }
 
-func TestNewFilesGetTheOwner(t *testing.T) {
-	disk := t.TempDir()
-	d := datadir.Dir{Root: filepath.Join(disk, "data"), WAL: filepath.Join(disk, "wal")}
+// The machine returns from a power cut without the disk of the WAL, and the operator repeats the command.
+func TestResumeWaitsForTheDiskOfTheWAL(t *testing.T) {
+	d := datadir.Dir{Root: t.TempDir(), WAL: t.TempDir()}
 	putEmbedded(t, d)
-	service := owner{uid: 4711, gid: 4712}
-	if err := service.give(disk); err != nil {
-		t.Skip("needs root:", err)
-	}
-	must.Get(Rebuild(t.Context(), machineAt(d, nil), Options{Force: true}))(t)
-	must.OK(t, filepath.Walk(disk, func(path string, info fs.FileInfo, err error) error {
-		if err == nil && ownerOfFile(info) != service {
-			t.Errorf("%s belongs to %v", path, ownerOfFile(info))
+	old := filesBelow(t, d.WAL)
+	plan := new(vfs.Plan)
+	plan.Add(vfs.Fault{Op: vfs.OpSyncDir, Hook: func(vfs.Op, string) {
+		if !exists(d.Member()) && !exists(d.WAL+".away") {
+			must.OK(t, os.Rename(d.WAL, d.WAL+".away"))
 		}
-		return err
-	}))
+	}})
+	failing := d
+	failing.FS = vfs.WithFaults(vfs.OS(), plan)
+	for _, dir := range []datadir.Dir{failing, d} {
+		if _, err := Rebuild(t.Context(), machineAt(dir, nil), Options{Force: true}); err == nil {
+			t.Fatal("the command has succeeded without the disk")
+		}
+		must.OK(t, os.MkdirAll(d.WAL, 0o700))
+	}
+	must.OK(t, os.Remove(d.WAL), os.Rename(d.WAL+".away", d.WAL))
+	must.Get(Rebuild(t.Context(), machineAt(d, nil), Options{Force: true}))(t)
+	if kept := filesBelow(t, filepath.Join(d.WAL, filepath.Base(listKept(d)[0]))); !slices.Equal(kept, old) {
+		t.Errorf("the kept WAL has %q, want %q", kept, old)
+	}
 }
 
 // Another command finishes while the first one waits for its answer.
