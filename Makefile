@@ -19,8 +19,9 @@
 #                    fault once, and leaves out the deliberate bugs.
 #   make soak        test that a cluster under load and faults stays correct and leaks nothing, as root.
 #                    FOR is the duration, as in 2h; the default is two minutes. SEED repeats a run.
-#   make power       cut the power of members on real ext4 and XFS, as root, for less than a minute.
-#                    CUTS is the number of cuts of a longer run.
+#   make power       cut the power of members on real ext4 and XFS, as root, for about a minute.
+#                    CUTS is the number of cuts of a longer run. ROUNDS is the number of faults at each
+#                    step of rebuild and rejoin.
 #   make damage      damage the files of real processes, for less than a minute. FAULTS is the number of
 #                    faults of a longer run. DAMAGE has other flags, such as -help.
 #   make releases    test against earlier releases. Two are built from the git history, and with
@@ -70,6 +71,7 @@ SHORT       ?=
 ETCD        ?=
 RELEASES    ?=
 CUTS        ?= 0
+ROUNDS      ?= 0
 FAULTS      ?= 0
 DAMAGE      ?=
 BENCH       ?= -rounds 3 -time 20s -page ../docs/performance.md
@@ -180,9 +182,10 @@ python-faults: build
 soak: build
 	cd tests && $(test_program) -parallel $(jobs) -v ./soak $(timed_run) -soak
 
-# Each step has its own time limit, so a run with CUTS has none.
+# Each step has its own time limit, so a run with CUTS or ROUNDS has none.
 power: build
-	cd tests && $(test_program) $(if $(filter 0,$(CUTS)),,-timeout 0) -parallel $(jobs) -v ./power -cuts $(CUTS)
+	cd tests && $(test_program) $(if $(filter 00,$(CUTS)$(ROUNDS)),,-timeout 0) -parallel $(jobs) -v ./power \
+		-cuts $(CUTS) -rounds $(ROUNDS)
 
 damage: build
 	cd tests && $(test_program) $(if $(filter 0,$(FAULTS)),,-timeout 0) -v ./damage -args -faults $(FAULTS) $(DAMAGE)

@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -19,7 +20,7 @@ import (
 )
 
 // becomeVariable is the environment variable that makes the test binary execute the program in its
-// arguments.
+// arguments. Its value is the JSON list of the system calls to filter.
 const becomeVariable = "FAULTS_BECOME"
 
 // Disk delays the fsyncs of processes that are started through it, or makes them fail. Here fsync
@@ -87,6 +88,17 @@ func (d *Disk) Wait() { d.busy.Wait() }
 
 // Launch changes a command so that the Disk handles its fsyncs. Use it for cluster.Member.Launch.
 func (d *Disk) Launch(cmd *exec.Cmd) (started func(), err error) {
+	calls := []uint32{unix.SYS_FSYNC, unix.SYS_FDATASYNC, unix.SYS_PWRITE64, unix.SYS_IO_SUBMIT}
+	return intercept(cmd, calls, &d.busy, d.serve)
+}
+
+// intercept changes a command so that some of its system calls wait for an answer. started calls serve in a goroutine
+// of busy, with the file descriptor of the filter.
+func intercept(cmd *exec.Cmd, calls []uint32, busy *sync.WaitGroup, serve func(fd int)) (started func(), err error) {
+	list, err := json.Marshal(calls)
+	if err != nil {
+		return nil, err
+	}
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -97,15 +109,15 @@ func (d *Disk) Launch(cmd *exec.Cmd) (started func(), err error) {
 	}
 	child := os.NewFile(uintptr(pair[1]), "filter")
 	cmd.Path = self // Args[0] remains the program
-	cmd.Env = append(cmd.Env, becomeVariable+"=1")
+	cmd.Env = append(cmd.Env, becomeVariable+"="+string(list))
 	cmd.ExtraFiles = []*os.File{child}
 	return func() {
 		_ = child.Close()
-		d.busy.Go(func() {
+		busy.Go(func() {
 			defer unix.Close(pair[0])
 			if fd, err := receive(pair[0]); err == nil {
 				defer unix.Close(fd)
-				d.serve(fd)
+				serve(fd)
 			}
 		})
 	}, nil
@@ -151,6 +163,17 @@ type answer struct {
 func (d *Disk) serve(fd int) {
 	var flushes sync.WaitGroup
 	defer flushes.Wait()
+	eachCall(fd, func(n notification) {
+		if n.Nr == unix.SYS_PWRITE64 && !durable(n) {
+			_ = respond(fd, n.ID, 0)
+			return
+		}
+		flushes.Go(func() { d.fsync(fd, n) })
+	})
+}
+
+// eachCall calls handle for each request of the filter, until the process has ended.
+func eachCall(fd int, handle func(notification)) {
 	for {
 		poll := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
 		if _, err := unix.Poll(poll, -1); err != nil && err != unix.EINTR {
@@ -166,11 +189,7 @@ func (d *Disk) serve(fd int) {
 		if _, _, e := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.SECCOMP_IOCTL_NOTIF_RECV, uintptr(unsafe.Pointer(&n))); e != 0 {
 			continue // the caller was killed or interrupted meanwhile
 		}
-		if n.Nr == unix.SYS_PWRITE64 && !durable(n) {
-			_ = respond(fd, n.ID, 0)
-			continue
-		}
-		flushes.Go(func() { d.fsync(fd, n) })
+		handle(n)
 	}
 }
 
@@ -253,15 +272,19 @@ func Become() {
 func install(socket int) error {
 	unix.CloseOnExec(socket)
 	const load, jumpIfEqual, give = 0x20, 0x15, 0x06 // BPF_LD|BPF_W|BPF_ABS, BPF_JMP|BPF_JEQ|BPF_K, BPF_RET|BPF_K
-	filter := []unix.SockFilter{
-		{Code: load, K: 0}, // number of the system call
-		{Code: jumpIfEqual, Jt: 3, K: unix.SYS_FSYNC},
-		{Code: jumpIfEqual, Jt: 2, K: unix.SYS_FDATASYNC},
-		{Code: jumpIfEqual, Jt: 1, K: unix.SYS_PWRITE64},
-		{Code: jumpIfEqual, Jf: 1, K: unix.SYS_IO_SUBMIT},
-		{Code: give, K: unix.SECCOMP_RET_USER_NOTIF},
-		{Code: give, K: unix.SECCOMP_RET_ALLOW},
+	var calls []uint32
+	if err := json.Unmarshal([]byte(os.Getenv(becomeVariable)), &calls); err != nil {
+		return err
 	}
+	// The number of the system call is at offset 0.
+	filter := []unix.SockFilter{{Code: load, K: 0}}
+	for _, call := range calls {
+		filter = append(filter,
+			unix.SockFilter{Code: jumpIfEqual, Jf: 1, K: call},
+			unix.SockFilter{Code: give, K: unix.SECCOMP_RET_USER_NOTIF},
+		)
+	}
+	filter = append(filter, unix.SockFilter{Code: give, K: unix.SECCOMP_RET_ALLOW})
 	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return err

@@ -16,7 +16,7 @@
 // filter with user notification (seccomp_unotify(2)). It can delay calls, or make one fail with
 // EIO. It needs neither root nor a kernel module. The program is started through the test binary,
 // which installs the filter and then executes the program. For this, TestMain must call [Become]
-// first.
+// first. [RunInSteps] uses such a filter to hold a command before each change of a file.
 //
 // A [SmallDisk] is a file system in memory that becomes full when its size is reduced. It requires
 // root.

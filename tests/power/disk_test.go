@@ -17,6 +17,7 @@ import (
 
 const (
 	imageBytes = 2 << 30 // of a sparse file
+	fillerName = "filler"
 
 	// ext4 and XFS share this ioctl and its flag, see ioctl_xfs_goingdown(2).
 	ioctlShutdown = 0x8004587d
@@ -81,6 +82,34 @@ func (d disk) shutDown() error {
 
 // flush makes all files durable.
 func (d disk) flush() error { return d.control(unix.Syncfs) }
+
+// fill takes all free blocks, including those that only root may use. free returns them.
+func (d disk) fill() error {
+	return d.control(func(dir int) error {
+		fd, err := unix.Openat(dir, fillerName, unix.O_CREAT|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
+		if err != nil {
+			return err
+		}
+		defer unix.Close(fd)
+		for end, size := int64(0), int64(imageBytes); size >= 1024; {
+			switch err := unix.Fallocate(fd, 0, end, size); err {
+			case nil:
+				end += size
+			case unix.ENOSPC:
+				size /= 2
+			case unix.EINTR:
+			default:
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// free undoes fill. XFS would free the blocks of a deleted file only later.
+func (d disk) free() error {
+	return errors.Join(os.Truncate(filepath.Join(d.dir, fillerName), 0), d.flush())
+}
 
 // commitJournal acts as another program that calls fsync. That makes the names and sizes of all files
 // durable, but not their data.

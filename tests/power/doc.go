@@ -8,6 +8,9 @@
 // A cut drops what the kernel has not written. It does not model a disk that tears or reorders its writes,
 // as package tests/internal/sim does.
 //
+// The commands rebuild and rejoin are held before a system call that changes a file. Then they are killed, lose power,
+// or find their disks full. No old file may be lost, and a second run must finish the work.
+//
 // The tests need root, loop devices, e2fsprogs and xfsprogs, and are skipped without them. They run in a
 // mount namespace of their own, so no mount outlives them.
 package power

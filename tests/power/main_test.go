@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/tests/cluster"
+	"github.com/coordd/coordd/tests/faults"
 )
 
 const (
@@ -23,6 +24,7 @@ var errNoNamespace error
 // TestMain runs the tests in a new mount namespace. Otherwise, a namespace that another program creates
 // would copy the mounts, and keep a file system alive after its cut.
 func TestMain(m *testing.M) {
+	faults.Become()
 	if os.Getenv(inNamespace) == "" {
 		cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 		cmd.Stdout, cmd.Stderr, cmd.Env = os.Stdout, os.Stderr, append(os.Environ(), inNamespace+"=1")

@@ -1,7 +1,11 @@
 // Package large has a benchmark that maintains a cluster with much data under load. It needs Linux.
 // tests/README.md describes the method.
 //
-//	go test ./bench/large -bench . -benchtime 1x -mb 8000
+//	go test ./bench/large -bench Maintenance -benchtime 1x -mb 8000
+//
+// A second benchmark compares the command rebuild with backup restore, without a load.
+//
+//	go test ./bench/large -bench Rebuild -benchtime 1x -mb 2000 -value 10000
 //
 // The data is in the system's temporary directory, which TMPDIR sets. An interrupted run leaves it
 // there.
