@@ -125,6 +125,7 @@ func (s sharedSecret) describe(to *coorddpb.Setup) {
 		to.TlsError = err.Error()
 	}
 	used, refused := s.gate.Uses(set)
+	refused = append(refused, s.gate.LockedOut(set)...)
 	for _, u := range used[:min(len(used), secret.MaxReported)] {
 		to.Credentials = append(to.Credentials, u.Report())
 	}

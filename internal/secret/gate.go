@@ -100,3 +100,18 @@ func (g *Gate) Uses(of *Set) (used, refused []Use) {
 	slices.SortStableFunc(refused, newestFirst)
 	return used, refused
 }
+
+// LockedOut returns the certificates that would still be in use if their secret had not left the set. Their programs
+// cause no refusal, because they do not trust the member, and end the handshake before they show a certificate.
+func (g *Gate) LockedOut(of *Set) (locked []Use) {
+	if g.users.Load() == nil {
+		return nil
+	}
+	for _, u := range judge(g.content().Used, time.Now().UnixMilli()) {
+		if of.find(u.Secret) == nil && !g.revoked(u) && !u.Replaced && u.Left > 0 {
+			u.Refusal = secretRemoved
+			locked = append(locked, u)
+		}
+	}
+	return locked
+}

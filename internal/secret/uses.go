@@ -103,12 +103,33 @@ func (u Use) Report() *coorddpb.UsedCredentials {
 // Reported combines the reports of members. It returns each certificate once, by user and expiry. Times are those
 // of the clock that is most ahead.
 func Reported(members []*coorddpb.MemberDescription) (used, refused []Use) {
+	used, refused = combineReports(members)
+	return used, slices.DeleteFunc(refused, func(u Use) bool { return u.Refusal == secretRemoved })
+}
+
+// secretRemoved marks the results of [Gate.LockedOut] among the refusals in a report.
+const secretRemoved = "their secret was removed"
+
+// ReportedLockedOut returns the certificates of removed secrets whose users have connected with no other one.
+func ReportedLockedOut(members []*coorddpb.MemberDescription) []Use {
+	used, refused := combineReports(members)
+	return slices.DeleteFunc(refused, func(old Use) bool {
+		return old.Refusal != secretRemoved || slices.ContainsFunc(used, func(u Use) bool { return u.User == old.User })
+	})
+}
+
+func combineReports(members []*coorddpb.MemberDescription) (used, refused []Use) {
 	var now int64
 	for _, m := range members {
 		now = max(now, m.Report.GetUnixMs())
 	}
+	// A real refusal of a certificate stays apart from the note that its secret was removed.
+	type key struct {
+		ID
+		lockedOut bool
+	}
 	combine := func(list func(*coorddpb.Setup) []*coorddpb.UsedCredentials) (all []Use) {
-		index := map[ID]int{}
+		index := map[key]int{}
 		for _, m := range members {
 			for _, r := range list(m.Report.GetSetup()) {
 				last := now - r.IdleMs
@@ -121,9 +142,10 @@ func Reported(members []*coorddpb.MemberDescription) (used, refused []Use) {
 					Pause:   r.PauseMs,
 					Refusal: r.Refusal,
 				}
-				i, known := index[u.ID]
+				k := key{u.ID, u.Refusal == secretRemoved}
+				i, known := index[k]
 				if !known {
-					index[u.ID], all = len(all), append(all, u)
+					index[k], all = len(all), append(all, u)
 					continue
 				}
 				if u.Last > all[i].Last {

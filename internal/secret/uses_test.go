@@ -237,3 +237,31 @@ func (w withSuites) Configure(cfg *tls.Config) {
 	cfg.CipherSuites = w.suites
 	w.Server.Configure(cfg)
 }
+
+func TestForgottenProgramStaysVisibleAfterARotation(t *testing.T) {
+	next := parse(t, New())
+	inCluster(t, func(t *testing.T, c *gates) {
+		check := func(want int) {
+			t.Helper()
+			setup := new(coorddpb.Setup)
+			for _, u := range c.all[0].LockedOut(c.set) {
+				setup.RefusedCredentials = append(setup.RefusedCredentials, u.Report())
+			}
+			used, _ := c.all[1].Uses(c.set)
+			for _, u := range used {
+				setup.Credentials = append(setup.Credentials, u.Report())
+			}
+			members := []*coorddpb.MemberDescription{{Report: &coorddpb.MemberReport{Setup: setup}}}
+			_, refused := Reported(members)
+			if got := ReportedLockedOut(members); len(got) != want || len(refused) > 0 {
+				t.Errorf("got %v and the refusals %v, want %d and none", got, refused, want)
+			}
+		}
+		c.connect(0, c.issue(365*days))
+		check(0)
+		c.set = next
+		check(1)
+		c.connect(1, c.issue(365*days))
+		check(0)
+	})
+}

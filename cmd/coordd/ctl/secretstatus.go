@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
@@ -23,7 +24,7 @@ func newSecretStatus(s *settings) *cobra.Command {
 			"compares them with the file, which defaults to --secret-file, and prints the next step. It changes nothing, and\n" +
 			"prints only the public ids of secrets.\n\n" +
 			"The exit code is 0 only if the file has one secret, every member confirms that it accepts no other, and no program\n" +
-			"has tried another one in the last ten minutes.",
+			"was refused for another one in the last ten minutes.",
 		Example: "  coordd secret status cluster.secret --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379",
 		Args:    cliargs.Arguments(0, 1, "at most one file"),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return s.showRotation(cmd) },
@@ -53,7 +54,8 @@ func (s *settings) showRotation(cmd *cobra.Command) error {
 	if s.secret == nil {
 		return exit.Errorf(exit.Arguments, "name the secret file, such as cluster.secret")
 	}
-	answers, err := s.describeForDoctor(cmd.Context())
+	deadline := time.Now().Add(max(doctorTimeout, s.dialTimeout))
+	answers, err := s.describeAll(cmd.Context(), 0, func(*coorddpb.DescribeResponse) time.Duration { return time.Until(deadline) })
 	// A member that refuses the file still shows the id of its own secret in the handshake.
 	if err != nil && !slices.ContainsFunc(answers, func(a doctor.Answer) bool { return secret.OtherEnd(a.Err) != "" }) {
 		return err
@@ -85,6 +87,8 @@ func writeRotation(w *output.Lines, r doctor.Rotation) {
 			last := doctor.Span(time.Duration(p.IdleMs)*time.Millisecond) + " ago"
 			if p.Refused {
 				last += ", refused"
+			} else if p.LockedOut {
+				last += ", locked out since"
 			}
 			programs = append(programs, []string{p.User, p.Secret, last})
 		}

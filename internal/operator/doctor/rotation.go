@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -57,6 +58,8 @@ type SecretUser struct {
 	Secret  string `json:"secret"`
 	IdleMs  int64  `json:"idle_ms"`
 	Refused bool   `json:"refused"`
+	// LockedOut is set if the secret was removed after the last use. The program may have been renewed or shut down.
+	LockedOut bool `json:"locked_out"`
 }
 
 // ExamineRotation compares the cluster with the ids of the secrets in the operator's file, of which there is at least
@@ -79,7 +82,10 @@ func ExamineRotation(answers []Answer, ids, flags []string) Rotation {
 		r.lacks("No endpoint has listed the members and the programs.")
 	}
 	for _, a := range answers {
-		if id := secret.OtherEnd(a.Err); id != "" && !errtext.QuotesRefusal(a.Err) {
+		id := secretInHandshake(a.Err)
+		if id != "" && r.listsAt(e.cluster, a.Endpoint, id) {
+			r.lacks("The endpoint %s has refused the file.", a.Endpoint)
+		} else if id != "" {
 			r.Members = append(r.Members, SecretHolder{
 				Name:    keytext.Printable(a.Endpoint),
 				Role:    "endpoint",
@@ -94,6 +100,25 @@ func ExamineRotation(answers []Answer, ids, flags []string) Rotation {
 		r.judgeProgress(e)
 	}
 	return r
+}
+
+// secretInHandshake returns the id of the secret that a server has shown in a failed handshake, or "".
+func secretInHandshake(err error) string {
+	if id := secret.OtherEnd(err); id != "" && !errtext.QuotesRefusal(err) {
+		return id
+	}
+	return ""
+}
+
+// listsAt reports whether the member at an endpoint is listed with a secret.
+func (r *Rotation) listsAt(c *cluster, endpoint, id string) bool {
+	for i, m := range c.members {
+		there := slices.ContainsFunc(m.Member.GetClientURLs(), func(u string) bool { return hostPort(u) == hostPort(endpoint) })
+		if there && slices.Contains(r.Members[i].Secrets, id) {
+			return true
+		}
+	}
+	return false
 }
 
 func (r *Rotation) lacks(format string, args ...any) {
@@ -127,8 +152,15 @@ func (r *Rotation) addMembers(c *cluster) {
 		if secret.IsFileError(setup.GetTlsError()) {
 			h.Problem = keytext.Printable(setup.TlsError)
 		}
+		shown := secretInHandshake(errors.New(m.Silence))
+		if shown != "" {
+			h.Known = true
+			h.Secrets = []string{shown}
+		}
 		r.Members = append(r.Members, h)
 		switch {
+		case shown != "":
+			r.lacks("%s shares no secret with the member that has asked it, and has shown only its oldest one.", m.name)
 		case m.Report == nil:
 			r.lacks("The secrets and the programs of %s are unknown: %s", m.name,
 				sentence(cmp.Or(m.Silence, "it does not answer")))
@@ -141,7 +173,7 @@ func (r *Rotation) addMembers(c *cluster) {
 	}
 }
 
-// addPrograms adds the credentials that may be in use, and those that a member has refused for their secret.
+// addPrograms adds the credentials that may be in use, and those that no longer work because of their secret.
 func (r *Rotation) addPrograms(c *cluster) {
 	used, refused := c.seenCredentials()
 	refused = slices.DeleteFunc(refused, func(old secret.Use) bool {
@@ -156,6 +188,16 @@ func (r *Rotation) addPrograms(c *cluster) {
 			IdleMs:  u.Idle.Milliseconds(),
 			Refused: u.Refusal != "",
 		})
+	}
+	for _, u := range secret.ReportedLockedOut(c.descriptions()) {
+		if !slices.ContainsFunc(refused, func(tried secret.Use) bool { return tried.User == u.User }) {
+			r.Programs = append(r.Programs, SecretUser{
+				User:      keytext.Printable(u.User),
+				Secret:    keytext.Printable(u.Secret),
+				IdleMs:    u.Idle.Milliseconds(),
+				LockedOut: true,
+			})
+		}
 	}
 	slices.SortFunc(r.Programs, func(a, b SecretUser) int {
 		return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Secret, b.Secret), cmp.Compare(a.IdleMs, b.IdleMs))
@@ -187,6 +229,20 @@ func (r *Rotation) users(match func(SecretUser) bool) string {
 
 func (r *Rotation) inFile(id string) bool { return slices.Contains(r.Secrets, id) }
 
+// otherRoots returns a sentence for each secret that members accept although the file lacks it. Each follows a space.
+func (r *Rotation) otherRoots() (text string) {
+	var ids []string
+	for _, h := range r.Members {
+		ids = append(ids, h.Secrets...)
+	}
+	slices.Sort(ids)
+	for _, id := range slices.DeleteFunc(slices.Compact(ids), r.inFile) {
+		accepting := r.holders(func(h SecretHolder) bool { return slices.Contains(h.Secrets, id) })
+		text += fmt.Sprintf(" Whoever has %s is still root through %s.", id, accepting)
+	}
+	return text
+}
+
 // isAhead reports whether a member has added a secret that the file lacks, or has removed one that the file has.
 func (r *Rotation) isAhead(h SecretHolder) bool {
 	if !slices.Contains(h.Secrets, r.Secrets[0]) {
@@ -209,8 +265,8 @@ func (r *Rotation) judgeFiles(file string) bool {
 			Step{Text: "Finish the steps in docs/secret.md#move-a-cluster-to-a-secret."})
 	case apart != "":
 		r.conclude(StageOtherSecret,
-			fmt.Sprintf("No secret of %s is in use on %s. Whoever has the secret listed above is still root there. "+
-				"A running member ignores a file that has none of its secrets.", file, apart),
+			fmt.Sprintf("No secret of %s is in use on %s.%s "+
+				"A running member ignores a file that has none of its secrets.", file, apart, r.otherRoots()),
 			Step{Text: "If " + file + " is outdated, or belongs to another cluster, repeat this command with the right file."},
 			Step{Text: "If it has the new secret, copy it to all members. Restart together those that have only the " +
 				"old one, including read replicas, and repeat this command. " +
@@ -226,12 +282,13 @@ func (r *Rotation) judgeFiles(file string) bool {
 				"and the new secret."})
 	case behind != "":
 		var next []Step
-		if users := r.users(func(u SecretUser) bool { return !u.Refused && !r.inFile(u.Secret) }); users != "" {
-			next = append(next, Step{Text: "The next step locks out " + users + ". To avoid that, first renew their " +
-				"credentials, with the file of a member that still has both secrets."})
+		if users := r.users(func(u SecretUser) bool { return !u.Refused && !u.LockedOut && !r.inFile(u.Secret) }); users != "" {
+			next = append(next, Step{Text: "The next step locks out " + users + ". After a leak, take it at once. " +
+				"Otherwise first renew their credentials, with the file of a member that still has both secrets, " +
+				"so that they trust all members."})
 		}
 		next = append(next, Step{Text: fmt.Sprintf("Copy %s to %s, and repeat this command. No restart is needed.", file, behind)})
-		r.conclude(StageCopy, fmt.Sprintf("The secrets on %s are not yet those of %s.", behind, file), next...)
+		r.conclude(StageCopy, fmt.Sprintf("The secrets on %s are not yet those of %s.%s", behind, file, r.otherRoots()), next...)
 	}
 	return r.Stage != ""
 }
@@ -239,13 +296,14 @@ func (r *Rotation) judgeFiles(file string) bool {
 // judgeProgress sets the stage if all members that have answered have the operator's file.
 func (r *Rotation) judgeProgress(e *exam) {
 	outdated := r.users(func(u SecretUser) bool {
-		return u.Secret != r.newest() && (!u.Refused || millis(u.IdleMs) < retryTime)
+		return u.Secret != r.newest() && !u.LockedOut && (!u.Refused || millis(u.IdleMs) < retryTime)
 	})
 	switch {
 	case len(r.Unchecked) > 0:
 		r.conclude(StageUnchecked, "The stage is unknown. What was not checked may still accept or need another secret.",
-			Step{"Give each missing member the current secret file and restart it, or remove it if it is lost for good. " +
-				"Then repeat this command. To find the cause:", e.command("doctor")})
+			Step{"If a member was only slow, repeat this command with a longer --dial-timeout and --command-timeout. " +
+				"If one is down, start it with the current secret file, or remove it if it is lost for good. " +
+				"To find the cause:", e.command("doctor")})
 	case outdated != "":
 		r.conclude(StageRenew,
 			fmt.Sprintf("All members have the secret %s. Credentials of another secret are still used by %s.", r.newest(), outdated),
@@ -267,5 +325,9 @@ func (r *Rotation) judgeProgress(e *exam) {
 			Step{Text: "If you have just removed a secret, renew all credentials once more, those of proxies first. " +
 				"Until then, their ca.pem trusts servers with the old secret, which this command cannot check."},
 			Step{"To begin a rotation:", keytext.Command("coordd", "secret", "add", e.secretFile())})
+	}
+	if users := r.users(func(u SecretUser) bool { return u.LockedOut }); users != "" {
+		r.Next = slices.Insert(r.Next, 0, Step{Text: "These users have last connected with a removed secret, and are " +
+			"locked out unless you have renewed their credentials: " + users + ". Renew or revoke them."})
 	}
 }

@@ -44,6 +44,10 @@ func TestStagesOfARotation(t *testing.T) {
 		{"ab", "ab ab ab ab", nil, StageRemove, "coordd secret remove s a"},
 		{"b", "b b b ab", usesOld, StageCopy, "locks out shop"},
 		{"b", "b b b b", func(r *report) { r.Setup.RefusedCredentials = shop("a", "unknown secret") }, StageRenew, "shop"},
+		{"b", "b b b ab", nil, StageCopy, "Whoever has a is still root through m4."},
+		{"b", "b b b b", func(r *report) {
+			r.Setup.RefusedCredentials = shop("a", "their secret was removed")
+		}, StageOneSecret, "renewed their credentials: shop."},
 		{"b", "b b ? b", nil, StageUnchecked, "of m3 are unknown"},
 		{"ab", "ab ab ab ?", nil, StageUnchecked, "of m4 are unknown"},
 		{"b", "b b b b", func(r *report) { r.Setup = nil }, StageUnchecked, "m4 does not report"},
@@ -77,5 +81,16 @@ func TestRotationNeedsAllEndpointsOfOneCluster(t *testing.T) {
 		if got.Stage != StageUnchecked {
 			t.Errorf("%+v", got)
 		}
+	}
+}
+
+func TestRotationListsAMemberWithAnotherSecretOnce(t *testing.T) {
+	d := holding("b b ? b")
+	m := d.Members[2]
+	m.Silence = "the secrets differ: the other end has a, and this one has b"
+	refusal := Answer{Endpoint: m.Member.ClientURLs[0], Err: errors.New(m.Silence)}
+	got := ExamineRotation([]Answer{{Description: d}, refusal}, []string{"b"}, nil)
+	if got.Stage != StageOtherSecret || len(got.Members) != 4 || !strings.Contains(got.Seen, "has a is still root through m3.") {
+		t.Errorf("%+v", got)
 	}
 }

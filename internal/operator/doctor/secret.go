@@ -64,7 +64,7 @@ func (c *cluster) secretFaults() []Fault {
 		each = append(each, m.name+" has "+cmp.Or(strings.Join(m.secrets(), " and "), "none"))
 	}
 	return []Fault{newFault("secrets-differ", known, "The members have different secrets: "+strings.Join(each, ", ")+".",
-		"A program may be able to connect to some members only.")}
+		"A program may be able to connect to some members only. A secret gives the rights of root while any member has it.")}
 }
 
 // oldSecrets reports the secrets that a change has not removed yet.
@@ -94,11 +94,14 @@ func mayBeInUse(u secret.Use) bool { return !u.Replaced && (u.Left > 0 || u.Due(
 
 // seenCredentials returns the certificates that members have seen and refused, by user and expiry.
 func (c *cluster) seenCredentials() (used, refused []secret.Use) {
-	var all []*coorddpb.MemberDescription
+	return secret.Reported(c.descriptions())
+}
+
+func (c *cluster) descriptions() (all []*coorddpb.MemberDescription) {
 	for _, m := range c.members {
 		all = append(all, m.MemberDescription)
 	}
-	return secret.Reported(all)
+	return all
 }
 
 // lastUse returns a remark about credentials that were not used in the last minute.
@@ -152,7 +155,7 @@ func (c *cluster) credentialFaults() (all []Fault) {
 func (e *exam) credentials() {
 	expiring := e.expiringCredentials()
 	for _, u := range expiring {
-		ends := "This finding ends when they have connected with it, or when you revoke the credentials."
+		ends := "This finding ends about 20 s after they have connected with it, or when you revoke the credentials."
 		if u.Renewed {
 			ends = "The user has newer credentials, but a client has still connected with the old ones. " +
 				"The finding ends when they are no longer used, usually after a day."
