@@ -61,6 +61,10 @@ func (o *ArchiveFlags) Register(f *pflag.FlagSet) {
 
 // load lists the archive at a URL. Once the store has answered, the command outlasts its faults.
 func (o *ArchiveFlags) load(cmd *cobra.Command, url string) (*archive.Catalog, error) {
+	if url == "" {
+		return nil, exit.Errorf(exit.Arguments, "the URL of the archive is empty: name a directory or a bucket, "+
+			"or set the variable that should have it, such as COORDD_BACKUP_URL")
+	}
 	defer waiting.Begin(cmd.Context(), "listing the archive")()
 	access := archive.Access{URL: spelling.Home(url), IdentityFile: spelling.Home(o.identity), Command: true}
 	a, err := access.Open(remote.Driver{})
