@@ -205,3 +205,38 @@ func TestOpenCopyIsFrozenAndPrivate(t *testing.T) {
 		}
 	}
 }
+
+func TestOpenNamesMistakes(t *testing.T) {
+	testlong.Skip(t)
+	t.Parallel()
+	m := cluster.New(t, 1).Members[0]
+	file := filepath.Join(t.TempDir(), "snapshot.db")
+	askMember(t, m, "put k old")
+	askMember(t, m, "snapshot save "+file)
+	open := func(line string) string {
+		line = strings.ReplaceAll(line, " coordd ", " "+cluster.Program(t)+" ")
+		out, _ := openCommand(t, strings.Fields(line)...).CombinedOutput()
+		return string(out)
+	}
+	for line, want := range map[string]string{
+		file + " -- coordd put k new --endpoints " + m.ClientURL: "omit --endpoints",
+		file + " -- coordd get k --secret-file other":            "its own address and secret",
+		file + " -- true":                "no request to the copy",
+		file + " coordd get k --prefix":  "write -- between",
+		filepath.Dir(m.Dir) + " -- true": "such as " + m.Dir,
+	} {
+		if out := open(line); !strings.Contains(out, want) {
+			t.Errorf("%s: got %q, want %q", line, out, want)
+		}
+	}
+	if got := askMember(t, m, "get k"); got != "k\nold\n" {
+		t.Errorf("the real cluster has %q", got)
+	}
+	if out := open(file + " -- coordd get k"); strings.Contains(out, "Warning") || !strings.HasSuffix(out, "k\nold\n") {
+		t.Errorf("a correct drill prints %q", out)
+	}
+	m.Stop()
+	if out := open(m.Dir + "/member/snap/db -- true"); !strings.Contains(out, "To include them, open "+m.Dir+"\n") {
+		t.Errorf("a data file: got %q", out)
+	}
+}

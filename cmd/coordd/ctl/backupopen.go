@@ -34,7 +34,8 @@ func newBackupOpen(s *settings) *cobra.Command {
 			"the directory of a stopped member, or the files that rebuild or rejoin has kept. It is never changed, and the copy\n" +
 			"cannot contact any cluster. TMPDIR needs room for the data, which are removed at the end.\n\n" +
 			"The copy listens on loopback, and requires a temporary secret. The command gets both in the variables of coordd and\n" +
-			"etcdctl, in place of inherited addresses and logins. Its exit code is passed on.",
+			"etcdctl, in place of inherited addresses and logins. Its exit code is passed on. Under it, coordd refuses the\n" +
+			"--endpoints of another cluster.",
 		Example: "  coordd backup open s3://backups/prod -- coordd get app/ --prefix\n" +
 			"  coordd backup open /backup --at 14:05 -- coordd history app/ --prefix\n" +
 			"  coordd backup open /var/lib/coordd -- coordd ls\n" +
@@ -132,7 +133,29 @@ func runOnCopy(cmd *cobra.Command, served *frozen.Copy, command []string) error 
 	if r.Cut && !r.Asked {
 		terminal.Note(cmd, "Warning: processes that %q left behind were ended: wait for them in the command", command[0])
 	}
+	if !r.Asked && !served.Used() {
+		terminal.Note(cmd, "Warning: %q has sent no request to the copy, so its result says nothing about the backup. "+
+			"It must take the address and the login from its variables.", command[0])
+	}
 	return exitStatus(command[0], r)
+}
+
+// copyVariable tells the commands below backup open the endpoint of the copy.
+const copyVariable = "COORDD_COPY_ENDPOINT"
+
+// stayOnCopy returns an error if this command runs below backup open, but has the address or the secret of another
+// cluster. A pasted command would otherwise read or change production, and look like a successful drill.
+func (s *settings) stayOnCopy() error {
+	endpoint, _ := s.lookup(copyVariable)
+	secretFile, _ := s.lookup("COORDD_SECRET_FILE")
+	elsewhere := s.srv != "" || !slices.Equal(s.endpoints, []string{endpoint})
+	otherLogin := s.credentials != "" || s.secretFile != "" && s.secretFile != secretFile
+	if endpoint == "" || !elsewhere && !otherLogin {
+		return nil
+	}
+	return exit.Errorf(exit.Arguments, "this command runs under `coordd backup open`, whose copy has its own address and "+
+		"secret: omit --endpoints, --discovery-srv, --secret-file and --credentials. "+
+		"To use a real cluster, run the command outside, for example after a pipe")
 }
 
 // tuningFlag matches the flags of a connection that select neither a cluster nor a login.
@@ -145,9 +168,11 @@ func copyEnvironment(environ []string, to frozen.Access) []string {
 	environ = slices.DeleteFunc(environ, func(variable string) bool {
 		name, _, _ := strings.Cut(strings.ToLower(variable), "=")
 		program, flag, _ := strings.Cut(strings.ReplaceAll(name, "_", "-"), "-")
-		return (program == "coordd" || program == "etcdctl") && flags.Lookup(flag) != nil && !tuningFlag.MatchString(flag)
+		return slices.Contains([]string{"coordd", "etcdctl", "etcd"}, program) && flags.Lookup(flag) != nil && !tuningFlag.MatchString(flag)
 	})
 	return append(environ,
+		copyVariable+"="+to.Endpoint,
+		"ETCD_ENDPOINTS="+to.Endpoint,
 		"COORDD_ENDPOINTS="+to.Endpoint,
 		"COORDD_SECRET_FILE="+to.SecretFile,
 		"ETCDCTL_ENDPOINTS="+to.Endpoint,

@@ -76,7 +76,7 @@ func commands(s *settings) []*cobra.Command {
 func (s *settings) online(list ...*cobra.Command) []*cobra.Command {
 	for _, c := range list {
 		c.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
-			if err := cmp.Or(s.fromEnvironment(cmd.Flags()), s.checkTimes(), s.readIdentity("--")); err != nil {
+			if err := cmp.Or(s.fromEnvironment(cmd.Flags()), s.checkTimes(), s.stayOnCopy(), s.readIdentity("--")); err != nil {
 				return err
 			}
 			if s.debug {
@@ -120,6 +120,9 @@ func prepare(c *cobra.Command) {
 		c.SetUsageTemplate(usageOffline)
 	}
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		if c.Name() == "open" && c.Flags().NArg() > 1 {
+			return &ExitError{exit.Arguments, exit.Advise(err, "write -- between the source and the command")}
+		}
 		return &ExitError{exit.Arguments, cliargs.AdviseFlag(c.Flags(), c.CommandPath(), err)}
 	})
 	for _, sub := range c.Commands() {

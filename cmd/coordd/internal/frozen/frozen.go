@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/datadir"
@@ -39,6 +40,26 @@ type Copy struct {
 	Access
 	Revision int64       `json:"revision"`
 	Node     *embed.Node `json:"-"`
+
+	metrics prometheus.Gatherer
+	// ownCalls is the number of calls that Serve has made.
+	ownCalls float64
+}
+
+// Used reports whether a client has made a call.
+func (c *Copy) Used() bool { return c.calls() > c.ownCalls }
+
+func (c *Copy) calls() (n float64) {
+	// After an error, the result still has the other metrics.
+	families, _ := c.metrics.Gather()
+	for _, family := range families {
+		if family.GetName() == "grpc_server_started_total" {
+			for _, m := range family.Metric {
+				n += m.GetCounter().GetValue()
+			}
+		}
+	}
+	return n
 }
 
 // Serve takes over the data file at path, and returns when it is served. It creates its other files in the same
@@ -50,6 +71,9 @@ func Serve(ctx context.Context, path string) (*Copy, error) {
 		return nil, err
 	}
 	cfg := config(filepath.Join(dir, "data"), access.SecretFile)
+	metrics := prometheus.NewRegistry()
+	cfg.Registerer = metrics
+	cfg.Gatherer = metrics
 	self := member.Member{ID: member.BootstrapID(cfg.AdvertisePeerURLs, rand.Text()), PeerURLs: cfg.AdvertisePeerURLs}
 	founder := datadir.Founder(self.ID, []member.Member{self})
 	founder.Fill = func(to string) error { return os.Rename(path, to) }
@@ -65,7 +89,14 @@ func Serve(ctx context.Context, path string) (*Copy, error) {
 		return nil, errors.Join(err, node.Close())
 	}
 	access.Endpoint = node.ClientURLs()[0]
-	return &Copy{Access: access, Revision: revision, Node: node}, nil
+	c := &Copy{
+		Access:   access,
+		Revision: revision,
+		Node:     node,
+		metrics:  metrics,
+	}
+	c.ownCalls = c.calls()
+	return c, nil
 }
 
 // config returns the settings of the copy's member.

@@ -4,9 +4,12 @@ package offline
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -98,6 +101,12 @@ func (o *SourceFlags) write(cmd *cobra.Command, source, path string) error {
 	if err := o.refuseWAL(); err != nil {
 		return err
 	}
+	if dir, found := strings.CutSuffix(source, filepath.FromSlash("/snap/db")); found {
+		if filepath.Base(dir) == "member" {
+			dir = filepath.Dir(dir)
+		}
+		terminal.Warn(cmd, "a member's data file lacks the writes that are only in its WAL. To include them, open "+dir)
+	}
 	return Unpacked(cmd, source, func(plain string) error { return o.extract(cmd, plain, path) })
 }
 
@@ -116,6 +125,11 @@ func (o *SourceFlags) replay(cmd *cobra.Command, url, path string) error {
 		return err
 	}
 	a, plan, err := o.archive.Choose(cmd, url, o.at, o.revision)
+	if errors.Is(err, archive.ErrEmpty) && archive.IsPath(url) {
+		if members, _ := filepath.Glob(filepath.Join(url, "*", "member")); len(members) > 0 {
+			return fmt.Errorf("%s is no archive: name the directory of one member, such as %s", url, filepath.Dir(members[0]))
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -124,6 +138,9 @@ func (o *SourceFlags) replay(cmd *cobra.Command, url, path string) error {
 	end()
 	if err == nil && !state.Time.IsZero() {
 		terminal.Note(cmd, "Replayed the archive up to %s.", state.Time.Local().Format(spelling.TimeLayout))
+	} else if err == nil {
+		terminal.Note(cmd, "The state is that of the archive's snapshot of %s.",
+			time.UnixMilli(plan.Base.UnixMs).Format(spelling.TimeLayout))
 	}
 	return archiveError(cmd, err)
 }
