@@ -40,6 +40,9 @@ func newDefrag(s *settings) *cobra.Command {
 		results, err := each(s, cmd, *cluster, func(ctx context.Context, c *client.Client, endpoint string) defragResult {
 			begin := time.Now()
 			_, err := c.Defragment(ctx, c.Endpoints()[0])
+			if step := s.suggestLocalMembers(err); step != "" {
+				err = exit.Advise(err, step)
+			}
 			return defragResult{endpoint, time.Since(begin), err}
 		})
 		if err != nil {

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -161,7 +162,7 @@ func (s *settings) health(ctx context.Context, c *client.Client, endpoint string
 	_, err := c.Get(ctx, "health")
 	r := healthResult{Endpoint: endpoint, Took: time.Since(start).String()}
 	if err != nil && !errors.Is(err, errs.ErrPermissionDenied) {
-		if step := s.blameDNS(err); step != "" {
+		if step := cmp.Or(s.blameDNS(err), s.suggestLocalMembers(err)); step != "" {
 			err = exit.Advise(err, step)
 		}
 		text, steps := exit.Explain(err)

@@ -22,6 +22,9 @@ import (
 // until it is interrupted.
 const connectionCheckInterval = 30 * time.Second
 
+// terminalCheckInterval replaces connectionCheckInterval if a person waits. Scripts can be many, so they check seldom.
+const terminalCheckInterval = 3 * time.Second
+
 // stream is like follow, for commands that wait for something without a time limit. It returns an error if no
 // member responds at first. If none responds later, the command waits until one does, and stream reports it.
 func (s *settings) stream(cmd *cobra.Command, do func(ctx context.Context, c *client.Client, p *output.Printer) error) error {
@@ -77,7 +80,11 @@ func (cn *connection) openSnapshot(ctx context.Context, c *client.Client, endpoi
 // reportConnection writes to the standard error when no member responds, and when one responds
 // again, until ctx ends.
 func (cn *connection) reportConnection(ctx context.Context, c *client.Client, p *output.Printer) {
-	for lost := false; backoff.Sleep(ctx, connectionCheckInterval) == nil; {
+	interval := connectionCheckInterval
+	if waiting.OnTerminal(ctx) {
+		interval = terminalCheckInterval
+	}
+	for lost := false; backoff.Sleep(ctx, interval) == nil; {
 		err := cn.reach(waiting.Silent(ctx), c)
 		if ctx.Err() != nil {
 			return

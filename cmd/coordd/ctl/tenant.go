@@ -25,7 +25,10 @@ import (
 )
 
 func newTenant(s *settings) *cobra.Command {
-	return cliargs.Group("tenant", "Share the cluster among tenants", newTenantAdd(s))
+	c := cliargs.Group("tenant", "Share the cluster among tenants", newTenantAdd(s))
+	c.Long = "A tenant is a user with a role, a prefix, a quota and isolated leases. `quota list` shows the tenants' prefixes.\n" +
+		"To remove one, see docs/tenants.md#remove-a-tenant."
+	return c
 }
 
 // tenant has the arguments of "tenant add". The cluster stores only its parts.
@@ -104,6 +107,9 @@ func (t *tenant) add(ctx context.Context, c *client.Client, p *output.Printer) e
 	if err != nil {
 		fmt.Fprintln(p.ErrOut, "Note: the tenant may be incomplete. It is safe to repeat the command.")
 		return asRoot(err, "tenants")
+	}
+	if n := findOwner(owners, t.name).GetLeases(); n > 0 && !t.exists {
+		fmt.Fprintf(p.ErrOut, "Note: the tenant can use and revoke the leases that a user of its name has granted before (%d).\n", n)
 	}
 	noteIsolation(ctx, c, p, findOwner(owners, t.name).GetLeases(), limit)
 	for _, note := range storeNotes(ctx, c) {

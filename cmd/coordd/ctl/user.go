@@ -181,6 +181,9 @@ func (f *newUserFlags) read(cmd *cobra.Command, arg string) (name, password stri
 	}
 	if !found && !f.without {
 		password, err = terminal.AskNewPassword(cmd, name, f.interactive)
+		if err != nil && terminal.Stdin(cmd) == nil && cmd.Parent().Name() == "tenant" {
+			err = exit.Advise(err, "a tenant that logs in with the files of `coordd credentials` needs --no-password")
+		}
 	}
 	return name, password, err
 }

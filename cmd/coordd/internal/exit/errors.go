@@ -147,6 +147,10 @@ func advice(err error, call *client.CallError) string {
 		if known, _ := errtext.Classify(failed); known == errs.ErrNoLeader || known == errs.ErrUnreachable {
 			err = known // it explains a timeout, too
 		}
+		if Reason(cmp.Or(call.Last, call.Err)) == silentServer {
+			return "the server may be frozen or overloaded, or still wait for other members, as its log would say: " +
+				"check its process and its machine, or increase --dial-timeout"
+		}
 		for _, h := range connectionHints {
 			if strings.Contains(failed, h.text) {
 				return h.step
@@ -197,6 +201,8 @@ var connectionHints = []struct{ text, step string }{
 	{"x509: certificate is ", "use one of the names of the certificate in --endpoints, or issue a certificate for this address"},
 }
 
+const silentServer = "the server accepted the connection, but did not answer within --dial-timeout"
+
 // Reason returns the message of an error without the texts that gRPC adds around the cause.
 func Reason(err error) string {
 	text := errtext.Message(err)
@@ -211,7 +217,7 @@ func Reason(err error) string {
 	if rest, found := strings.CutPrefix(text, "error reading server preface: "); found {
 		for _, timeout := range []string{"use of closed network connection", "i/o timeout", "deadline exceeded"} {
 			if strings.HasSuffix(rest, timeout) {
-				return "it accepted the connection, but did not answer within --dial-timeout"
+				return silentServer
 			}
 		}
 	}

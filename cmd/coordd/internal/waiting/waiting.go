@@ -65,10 +65,16 @@ func Begin(ctx context.Context, activity string) (end func()) {
 // BeginUsual is like [Begin] for a wait that is no sign of trouble, such as that for a lock. Only a terminal gets its
 // notice, because cron mails all output of a job.
 func BeginUsual(ctx context.Context, activity string) (end func()) {
-	if n, ok := ctx.Value(contextKey{}).(*notices); !ok || !n.terminal {
+	if !OnTerminal(ctx) {
 		return func() {}
 	}
 	return Begin(ctx, activity)
+}
+
+// OnTerminal reports whether the notices go to a terminal.
+func OnTerminal(ctx context.Context) bool {
+	n, ok := ctx.Value(contextKey{}).(*notices)
+	return ok && n.terminal
 }
 
 func (n *notices) write(activity string) {
