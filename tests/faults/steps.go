@@ -30,6 +30,8 @@ var stepNames = map[uint32]string{
 // A step is a system call that changes a file, a series of writes or of changes of owners, or the exit. Only writes
 // with an offset count.
 func RunInSteps(cmd *exec.Cmd, before func(step string)) error {
+	// Without this process, each filtered call would fail, even the exit.
+	cmd.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL}
 	var busy sync.WaitGroup
 	defer busy.Wait()
 	started, err := intercept(cmd, slices.Collect(maps.Keys(stepNames)), &busy, func(fd int) {

@@ -49,7 +49,7 @@ type procedure struct {
 }
 
 // BenchmarkRebuild compares rebuild with backup restore, on the same data. It fails if the median of a rebuild's time or
-// memory exceeds maxRebuildCost.
+// anonymous memory exceeds maxRebuildCost. Mapped files are only shown, because the kernel can reclaim their pages.
 func BenchmarkRebuild(b *testing.B) {
 	d := newDisaster(b)
 	rebuild := []string{"rebuild", "--yes", "--on", d.member.Name, "--backup-url", d.archive}
@@ -70,9 +70,8 @@ func BenchmarkRebuild(b *testing.B) {
 		fmt.Printf("| %s | %.1f | %.1f | %.0f | %.0f |\n",
 			p.name, median(p.took), median(p.served), median(p.anonymous), median(p.resident))
 		for what, ratio := range map[string]float64{
-			"time":                     median(p.took) / median(restore.took),
-			"memory":                   median(p.anonymous) / median(restore.anonymous),
-			"memory with mapped files": median(p.resident) / median(restore.resident),
+			"time":   median(p.took) / median(restore.took),
+			"memory": median(p.anonymous) / median(restore.anonymous),
 		} {
 			if ratio > maxRebuildCost {
 				b.Errorf("%s needs %.2f times the %s of backup restore", p.name, ratio, what)
