@@ -87,6 +87,7 @@ func TestRotationNeedsAllEndpointsOfOneCluster(t *testing.T) {
 func TestRotationListsAMemberWithAnotherSecretOnce(t *testing.T) {
 	d := holding("b b ? b")
 	m := d.Members[2]
+	m.Member.ClientURLs = []string{"https://m3:2379"}
 	m.Silence = "the secrets differ: the other end has a, and this one has b"
 	refusal := Answer{Endpoint: m.Member.ClientURLs[0], Err: errors.New(m.Silence)}
 	got := ExamineRotation([]Answer{{Description: d}, refusal}, []string{"b"}, nil)
