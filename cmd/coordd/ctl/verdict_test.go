@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"encoding/json"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,6 +26,9 @@ func TestStatusWithOtherEndpoints(t *testing.T) {
 				l.t.Errorf("%s took %v", endpoints, time.Since(begin))
 			}
 			l.findings("--endpoints "+endpoints, "endpoint-fails")
+			if out := l.want("status --endpoints "+endpoints, 0); strings.Contains(out, "endpoint-fails") {
+				l.t.Error(out)
+			}
 		}
 	})
 }

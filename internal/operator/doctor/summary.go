@@ -93,6 +93,10 @@ func SummarizeAll(answers []Answer) (s Summary, endpoint string) {
 		}
 	}
 	for _, f := range Examine(answers, nil) {
+		// A summary waits only briefly for further endpoints, so their silence proves nothing.
+		if f.Check == "endpoint-fails" {
+			continue
+		}
 		if f.degrades() && !slices.Contains(s.DegradedBy, f.Check) {
 			s.DegradedBy = append(s.DegradedBy, f.Check)
 		}
