@@ -1,8 +1,9 @@
 import shutil
+import subprocess
 import time
 
 import pytest
-from members import LIMIT, eventually
+from members import HOST, LIMIT, address, eventually
 
 import coordd
 
@@ -104,3 +105,21 @@ def test_wrong_settings(monkeypatch, variables, message):
         monkeypatch.setenv("COORDD_" + name, value)
     with pytest.raises(ValueError, match=message):
         coordd.Client()
+
+
+def test_ca_without_key_usage(start, connect, tmp_path):
+    """Members and the CLI accept what openssl writes by default. From Python 3.13 on, ssl's defaults do not."""
+    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+    for options in (
+        "-subj /CN=ca -keyout ca.key -out ca.pem",
+        f"-subj /CN=member -keyout key.pem -out cert.pem -CA ca.pem -CAkey ca.key -addext subjectAltName=IP:{HOST}",
+    ):
+        subprocess.run(f"{new} {options}".split(), cwd=tmp_path, check=True)
+    (member,) = start().members
+    member.kill()
+    url = "https://" + address()
+    member.flags += [f"--listen-client-urls={url}", f"--advertise-client-urls={url}"]
+    member.flags += [f"--cert-file={tmp_path}/cert.pem", f"--key-file={tmp_path}/key.pem"]
+    member.start()
+    for trusted in "ca.pem", "cert.pem":
+        assert connect(url, cacert=tmp_path / trusted).get("ready")

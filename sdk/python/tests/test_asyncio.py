@@ -1,4 +1,5 @@
 import asyncio
+import contextlib
 import inspect
 
 import pytest
@@ -129,3 +130,39 @@ def test_other_event_loop(run):
             await asyncio.to_thread(asyncio.run, c.get("ready"))
 
     run(test)
+
+
+def test_second_reader_of_a_watch_is_refused(run, name):
+    async def test(c):
+        events = await c.watch(name)
+        first, second, revision = await asyncio.gather(
+            anext(events), anext(events), c.put(name, ""), return_exceptions=True
+        )
+        assert first.revision == revision
+        assert isinstance(second, RuntimeError)
+
+    run(test)
+
+
+def test_burst_of_calls_has_few_connections(run):
+    async def test(c):
+        calls = asyncio.gather(*(c.get("ready") for _ in range(3 * _http.MAX_IDLE)))
+        most = 0
+        while not calls.done():
+            await asyncio.sleep(0)
+            most = max(most, len(c._core().caller.runtime.connections))
+        assert all(await calls)
+        assert most == _http.MAX_IDLE
+
+    run(test)
+
+
+def test_write_that_gets_no_turn_is_not_sent(shared, name):
+    async def main():
+        async with coordd.AsyncClient(shared.urls, timeout=0.1) as c, contextlib.AsyncExitStack() as turns:
+            for _ in range(_http.MAX_IDLE):
+                await turns.enter_async_context(c._core().caller.runtime.turn(LIMIT))
+            with pytest.raises(coordd.Unavailable, match="earlier calls"):
+                await c.put(name, "")
+
+    asyncio.run(main())

@@ -129,3 +129,13 @@ def test_two_clusters_are_reported(connect, start, shared, caplog):
     other.close()
     c.get("ready")
     assert "another cluster" in caplog.text
+
+
+def test_value_that_is_too_large(c, connect, relay, name, caplog):
+    with pytest.raises(coordd.Refused, match="too large"):
+        c.put(name, bytes(1_600_000))
+    caplog.set_level("DEBUG", "coordd")
+    relay.up = lambda _: relay.heal()
+    with pytest.raises(coordd.UnknownOutcome):
+        connect(relay.url).put(name, bytes(1_600_000))
+    assert "may be too large" in caplog.text

@@ -2,11 +2,12 @@ import queue
 import threading
 import time
 
+import httpx
 import pytest
 from members import LIMIT, address, eventually
 
 import coordd
-from coordd import _clock
+from coordd import _clock, _keys
 
 
 def queued(c, name):
@@ -176,3 +177,24 @@ def test_callback_that_blocks_delays_no_other_loss(shared, name):
         for suffix in "ab":
             c.delete(c.lock(name + suffix, on_lost=lambda _: both.wait()).acquire().key)
         both.wait()
+
+
+def test_holder_cannot_delete_its_own_key(c, name):
+    with c.lock(name + "/lock") as held:
+        for key, prefix in (name + "/", True), (held.key, False):
+            with pytest.raises(ValueError, match="would release"):
+                held.delete(key, prefix=prefix)
+        assert held.delete(name + "/lock") == 0
+
+
+def test_late_campaign_does_not_undo_a_proclamation(c, shared, name):
+    with c.election(name, "starting") as leader:
+        leader.proclaim("ready")
+        late = {"name": _keys.encode(name), "lease": leader.lease, "value": _keys.encode("starting")}
+        httpx.post(shared.urls[0] + "/v3/election/campaign", json=late, timeout=LIMIT).raise_for_status()
+        eventually(lambda: c.leader(name).text == "ready")
+
+
+def test_try_of_an_election_keeps_its_value(c, name):
+    with c.lock(name + "/nested"), c.election(name, "mine", timeout=0):
+        assert c.leader(name).text == "mine"

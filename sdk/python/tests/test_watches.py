@@ -153,3 +153,11 @@ def test_registration(c, connect, shared, name):
     assert c.get(name).text == "there"
     successor.close()
     assert c.get(name) is None
+
+
+def test_put_does_not_make_a_registration_permanent(c, name):
+    with c.register(name, "here"):
+        c.put(name, "without a lease")
+        eventually(lambda: c.get(name).lease)
+        assert c.get(name).text == "without a lease"
+    assert c.get(name) is None

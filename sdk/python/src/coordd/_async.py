@@ -70,7 +70,7 @@ class AsyncHeld(BaseHeld):
 
     async def delete(self, key: Data, *, prefix: bool = False, if_revision: int | None = None) -> int:
         """Deletes keys while the lock is held; see Held.delete."""
-        return await _keys.delete(self._tenure, key, prefix, if_revision)
+        return await self._tenure.delete(key, prefix, if_revision)
 
     async def proclaim(self, value: Data) -> None:
         """Changes the leader's value without a new election."""

@@ -112,7 +112,7 @@ class Caller:
 
     async def call(self, path: str, request: Message, patience: float | None = None) -> Message:
         """Makes a call that is harmless if it runs twice."""
-        return (await self.retry(self.post(path, request), patience))[0]
+        return (await self.retry_in_turn(self.post(path, request), patience))[0]
 
     async def write(self, path: str, request: Message, patience: float | None = None) -> Message:
         """Makes a call that runs at most once."""
@@ -129,7 +129,7 @@ class Caller:
                 raise
 
         try:
-            return await self.retry(attempt, patience)
+            return await self.retry_in_turn(attempt, patience)
         except Error as error:
             if doubtful:
                 raise UnknownOutcome(f"the write may or may not have been applied: {error}") from error
@@ -147,6 +147,15 @@ class Caller:
             self.avoid(url, str(failure))
         await self.pause(0.2)
         return None
+
+    async def retry_in_turn(self, attempt: Attempt[T], patience: float | None) -> T:
+        """Works like retry, but waits while many other calls run. Renewals and releases must not wait for those."""
+        self.check_open()
+        patience = patience or self.settings.timeout
+        deadline = _clock.after(patience)
+        async with self.runtime.turn(patience):
+            # A late write gets one whole attempt, or its outcome would be unknown in a healthy cluster.
+            return await self.retry(attempt, max(deadline - _clock.now(), min(patience, ATTEMPT_TIMEOUT)))
 
     async def retry(
         self,

@@ -22,7 +22,10 @@ from ._settings import Certificates
 
 Message = dict[str, Any]
 
-MAX_IDLE = 16
+MAX_IDLE = 32
+
+# This is the default of --max-request-bytes in base64.
+_LARGE = 2 << 20
 
 _parse_url = functools.lru_cache(maxsize=256)(httpx.URL)
 
@@ -98,8 +101,11 @@ class Pool:
         try:
             with failures():
                 response = await connection.send(request("POST", f"{url}/v3/{path}", headers, body, timeout))
-        except BaseException:
+        except BaseException as error:
             connection.close()
+            # A member refuses such a request before it has read all of it, so httpx may miss the response.
+            if type(error) is Failure and len(body) > _LARGE:
+                raise Failure(f"{error}: the request may be too large for --max-request-bytes") from error
             raise
         self._give_back(url, connection)
         if response.status_code != 200 or not response.content:

@@ -8,6 +8,7 @@ A client has two background jobs for all its leases. One renews them in batches.
 the clock, so that no member, name server or callback can delay the news of a loss.
 """
 
+import contextlib
 import os
 import socket
 import sys
@@ -17,7 +18,8 @@ from collections.abc import Callable
 from . import _clock
 from ._calls import ATTEMPT_TIMEOUT, Caller
 from ._errors import Error, Refused
-from ._keys import creation, read_creation
+from ._http import Message
+from ._keys import creation, span
 from ._runtime import log
 
 DEFAULT_TTL = 10
@@ -43,6 +45,8 @@ class Lease:
         self.key = b""
         # This is the create revision of the key, or 0 until the owner relies on the key.
         self.created = 0
+        # These are the revision and the encoded value of a leader's last proclamation.
+        self.proclaimed: tuple[int, str] | None = None
         # This says why the lease is no longer valid.
         self.ended = ""
         self.refusal = ""
@@ -75,11 +79,30 @@ class Lease:
         """Ends the renewals, and calls the listeners. It revokes nothing, because the owner may still work."""
         if self._end(why):
             for listener in self._listeners:
-                self._caller.runtime.call(listener)
+                try:
+                    self._caller.runtime.call(listener)
+                except Exception:
+                    # The caller may be a job on which all other leases depend.
+                    log.exception("cannot handle the loss of the key %r", self.key)
+
+    def repair(self, kv: Message) -> Message | None:
+        """Returns the fields of a put that repairs the key, or None if the key is intact."""
+        # After a put without a lease, the key would outlive its process.
+        if not kv.get("lease"):
+            return {"lease": self.id, "ignore_value": True}
+        # A request to campaign that a frozen member runs late writes the candidate's first value again.
+        if proclaimed := self.proclaimed:
+            revision, value = proclaimed
+            if int(kv["mod_revision"]) > revision and kv.get("value", "") != value:
+                return {"lease": self.id, "value": value}
+        return None
 
     async def revoke(self) -> None:
         """Ends the lease without a loss. If no member answers, the lease expires."""
         self._end("it was released")
+        await self._caller.runtime.shield(self._revoke)
+
+    async def _revoke(self) -> None:
         attempt = self._caller.post("lease/revoke", {"ID": self.id})
         try:
             await self._caller.retry(attempt, self.patience(), cleanup=True)
@@ -119,14 +142,20 @@ class Keeper:
             (granted,) = await post(url, headers, timeout)
             return Lease(self.caller, int(granted["ID"]), int(granted["TTL"]), sent)
 
-        lease = await self.caller.retry(attempt, patience)
+        lease = await self.caller.retry_in_turn(attempt, patience)
         with self._mutex:
             self.caller.check_open()
             self._leases.append(lease)
             for job, run in ("deadlines", self._watch_deadlines), ("renewals", self._renew_all):
                 if job not in self._running:
-                    self.caller.runtime.spawn(job, run)
+                    # An eager task can end before spawn returns.
                     self._running.add(job)
+                    try:
+                        self.caller.runtime.spawn(job, run)
+                    except BaseException:
+                        self._running.discard(job)
+                        lease.lose("its renewals could not start")
+                        raise
         return lease
 
     def close(self) -> None:
@@ -197,11 +226,21 @@ class Keeper:
                 lease.extend(sent)
 
     async def verify(self, leases: list[Lease], patience: float, timeout: float = ATTEMPT_TIMEOUT) -> None:
-        """Reads the keys of leases, and ends those whose key is gone."""
+        """Reads the keys of leases, ends the leases whose key is gone, and repairs the other keys."""
         if not leases:
             return
-        read = self.caller.post("kv/txn", {"success": [read_creation(lease.key) for lease in leases]})
+        read = self.caller.post("kv/txn", {"success": [{"request_range": span(lease.key)} for lease in leases]})
         (response,) = await self.caller.retry(read, patience, timeout)
+        repairs = []
         for lease, result in zip(leases, response["responses"], strict=True):
             if creation(result) != lease.created:
                 lease.lose(KEY_GONE)
+                continue
+            (kv,) = result["response_range"]["kvs"]
+            if put := lease.repair(kv):
+                unchanged = span(lease.key) | {"target": "MOD", "mod_revision": kv["mod_revision"]}
+                repairs.append({"compare": [unchanged], "success": [{"request_put": span(lease.key) | put}]})
+        # After a failure, the next renewal tries again.
+        with contextlib.suppress(Error):
+            for repair in repairs:
+                await self.caller.retry(self.caller.post("kv/txn", repair), timeout, timeout)

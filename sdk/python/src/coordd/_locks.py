@@ -102,12 +102,23 @@ class Tenure:
             raise ValueError(f"the key {key!r} would block the lock {name} forever: use a name such as {name}.result")
         return await _keys.put(self, key, value, ttl, if_revision)
 
+    async def delete(self, key: Data, prefix: bool, if_revision: int | None) -> int:
+        """Implements Held.delete."""
+        own = self.lease.key
+        if own == raw(key) or (prefix and own.startswith(raw(key))):
+            raise ValueError(f"deleting {key!r} would release the lock {self.claim.name}: keep data at another prefix")
+        return await _keys.delete(self, key, prefix, if_revision)
+
     async def proclaim(self, value: Data) -> None:
         """Implements Held.proclaim."""
         _check_value(value)
         if self.claim.limit > 1:
             raise ValueError("the holder of a semaphore has no value")
-        await self.transact([], {"request_put": span(self.lease.key) | {"value": encode(value), "ignore_lease": True}})
+        put = span(self.lease.key) | {"value": encode(value), "ignore_lease": True}
+        self.lease.proclaimed = None
+        proclaimed = _keys.revision_of(await self.transact([], {"request_put": put})), encode(value)
+        # The responses to concurrent calls can arrive in any order.
+        self.lease.proclaimed = max(proclaimed, self.lease.proclaimed or proclaimed)
 
     async def release(self) -> LockLost | None:
         """Releases the lock, and returns the exception for a loss before this call."""

@@ -11,6 +11,7 @@ import inspect
 import logging
 import ssl
 from collections.abc import Callable, Coroutine
+from contextlib import AbstractAsyncContextManager
 from typing import Any, Protocol
 
 import httpx
@@ -71,6 +72,12 @@ class Runtime(Protocol):
 
     def detach(self, name: str, job: Job) -> None:
         """Runs a callback of the user in the background, even if the client is closed meanwhile."""
+
+    async def shield(self, job: Job) -> None:
+        """Runs a job, which continues if the caller is cancelled. close waits for the job."""
+
+    def turn(self, timeout: float) -> AbstractAsyncContextManager[None]:
+        """Waits until a further call may run, and raises Unavailable after the timeout."""
 
     async def close(self) -> None:
         """Closes the remaining streams."""

@@ -61,6 +61,9 @@ class Certificates:
         if contents == self._contents:
             return
         context = ssl.create_default_context(cafile=self._cacert or None)
+        # Python's defaults have changed in 3.13. With these flags, all versions accept the same CAs as the CLI.
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         if self._cert:
             # Without a password, OpenSSL would ask the terminal for that of an encrypted key.
             context.load_cert_chain(self._cert, self._key, password="")

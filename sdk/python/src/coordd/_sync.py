@@ -50,7 +50,7 @@ class Held(BaseHeld):
 
     def delete(self, key: Data, *, prefix: bool = False, if_revision: int | None = None) -> int:
         """Works like Client.delete. If the lock is lost, it deletes nothing, and raises LockLost."""
-        return run(_keys.delete(self._tenure, key, prefix, if_revision))
+        return run(self._tenure.delete(key, prefix, if_revision))
 
     def proclaim(self, value: Data) -> None:
         """Changes the leader's value without a new election."""

@@ -11,7 +11,7 @@ from typing import Any, TypeVar, cast
 import httpcore
 import httpx
 
-from ._runtime import LIMITS, Job
+from ._runtime import LIMITS, Job, log
 
 T = TypeVar("T")
 
@@ -23,6 +23,13 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
     except StopIteration as end:
         return cast(T, end.value)
     raise TypeError("a callback of Client must not await anything: use AsyncClient")
+
+
+def _run_job(name: str, job: Job) -> None:
+    try:
+        run(job())
+    except SystemExit:
+        log.error("sys.exit in a callback (%s) ends only its thread, and the program continues: use os._exit", name)
 
 
 class Connection:
@@ -102,10 +109,21 @@ class Threads:
         function()
 
     def spawn(self, name: str, job: Job) -> None:
-        threading.Thread(target=lambda: run(job()), name=f"coordd {name}", daemon=True).start()
+        threading.Thread(target=_run_job, args=(name, job), name=f"coordd {name}", daemon=True).start()
 
     def detach(self, name: str, job: Job) -> None:
-        threading.Thread(target=lambda: run(job()), name=f"coordd {name}", daemon=False).start()
+        try:
+            threading.Thread(target=_run_job, args=(name, job), name=f"coordd {name}", daemon=False).start()
+        except RuntimeError:
+            # The process has too many threads, or is exiting. The callback must still stop the work.
+            _run_job(name, job)
+
+    async def shield(self, job: Job) -> None:
+        await job()
+
+    def turn(self, timeout: float) -> contextlib.nullcontext[None]:
+        # The number of threads already bounds that of the calls.
+        return contextlib.nullcontext()
 
     async def close(self) -> None:
         with self._mutex:

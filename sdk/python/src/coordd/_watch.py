@@ -9,6 +9,8 @@ sends a ping. If nothing arrives, the member counts as frozen. Server-sent event
 takes 30 s, and continues at a member that is cut off.
 """
 
+import asyncio
+import threading
 from collections import deque
 from dataclasses import dataclass
 
@@ -96,6 +98,7 @@ class Watcher:
         self._span = span(key, prefix)
         self._stream: Stream | None = None
         self._events: deque[Event] = deque()
+        self._reader = threading.Lock()
         self._closed = False
         self._warned = False
         # These identify the history that the watcher has seen so far.
@@ -124,12 +127,17 @@ class Watcher:
         """Returns the next event, or None after the timeout."""
         self._check_open()
         deadline = _clock.after(timeout)
-        while not self._events:
-            events = await self.batch(deadline)
-            if events is None:
-                return None
-            self._events.extend(events)
-        return self._events.popleft()
+        if not self._reader.acquire(blocking=False):
+            raise RuntimeError(f"another thread or task reads the watch of {self._key!r}: start one for each reader")
+        try:
+            while not self._events:
+                events = await self.batch(deadline)
+                if events is None:
+                    return None
+                self._events.extend(events)
+            return self._events.popleft()
+        finally:
+            self._reader.release()
 
     async def batch(self, deadline: float) -> list[Event] | None:
         """Returns the events of the next message, which are none for a progress notification.
@@ -150,6 +158,12 @@ class Watcher:
                     self._disconnect()
                     self._check_open()
                     self._caller.avoid(stream.url, str(error))
+                except asyncio.CancelledError:
+                    raise
+                except BaseException:
+                    # Unlike a cancellation, a signal's exception can drop a message. The next stream repeats it.
+                    self._disconnect()
+                    raise
                 await self._caller.pause(0.1)
             if _clock.now() >= deadline:
                 return None
