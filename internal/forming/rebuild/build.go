@@ -35,6 +35,10 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	if err != nil {
 		return err
 	}
+	// Windows does not rename a directory with an open file.
+	for _, s := range r.sources {
+		s.closeFile()
+	}
 	if chosen.stored().Kind == Archive {
 		chosen.members = state.members
 	}

@@ -94,11 +94,17 @@ type Source struct {
 
 // close releases the files of a source, which may be nil. They were only read, so errors do not matter.
 func (s *Source) close() {
-	if s != nil && s.file != nil {
-		_ = s.file.Close()
-	}
+	s.closeFile()
 	if s != nil && s.lock != nil {
 		_ = s.lock.Close()
+	}
+}
+
+// closeFile is like close, but keeps the lock of the directory.
+func (s *Source) closeFile() {
+	if s != nil && s.file != nil {
+		_ = s.file.Close()
+		s.file = nil
 	}
 }
 
