@@ -20,9 +20,6 @@ func rebuildMutations() []Mutation {
 		{"drill-rebuild-under-a-running-member", rebuildDir + "rebuild.go",
 			"err != nil && !r.DryRun {",
 			"err != nil && false {"},
-		{"drill-rebuild-without-data", rebuildDir + "choose.go",
-			"return s.Empty || inherited(s, all)",
-			"return inherited(s, all)"},
 		{"drill-rebuild-from-an-archive-without-keys", rebuildDir + "build.go",
 			"if state.Empty && r.explicit == nil {",
 			"if false && state.Empty && r.explicit == nil {"},
@@ -102,6 +99,9 @@ func rebuildMutations() []Mutation {
 // another guard stands in there. The tests of their packages find them.
 func rareGuardMutations() []Mutation {
 	return []Mutation{
+		{"rebuild-without-data", rebuildDir + "choose.go",
+			"return s.Empty || inherited(s, all)",
+			"return inherited(s, all)"},
 		{"rebuild-beside-a-serving-cluster", rebuildDir + "guards.go",
 			"case p.serves:",
 			"case false && p.serves:"},
