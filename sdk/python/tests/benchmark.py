@@ -30,10 +30,16 @@ async def measure(call, *args):
     return time.perf_counter() - began
 
 
+async def bare_get(transport, url):
+    """Reads the key with httpx alone, which is the lower bound for AsyncClient."""
+    request = httpx.Request("POST", url + "/v3/kv/range", content=b'{"key": "a2V5"}')
+    await (await transport.handle_async_request(request)).aread()
+
+
 async def compare(url):
     times = defaultdict(list)
     with coordd.Client(url) as threads:
-        async with coordd.AsyncClient(url) as tasks:
+        async with coordd.AsyncClient(url) as tasks, httpx.AsyncHTTPTransport() as transport:
             clients = {
                 "etcd3gw": etcd3gw.Etcd3Client(HOST, httpx.URL(url).port, api_path="/v3/"),
                 "Client": threads,
@@ -44,6 +50,8 @@ async def compare(url):
                     for _ in range(CALLS):
                         times[name, "put"].append(await measure(client.put, "key", "v" * 100))
                         times[name, "get"].append(await measure(client.get, "key"))
+                for _ in range(CALLS):
+                    times["async httpx", "get"].append(await measure(bare_get, transport, url))
     print(f"medians of {ROUNDS * CALLS} calls, with httpx {httpx.__version__}")
     for (name, call), samples in times.items():
         median = statistics.median(samples)

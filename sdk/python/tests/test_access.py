@@ -14,7 +14,7 @@ def use_everything(c):
         with pytest.raises(coordd.LockBusy):
             c.lock("app/lock", timeout=0.1).acquire()
     for denied in c.get, c.delete, c.watch, c.follow, lambda name: c.lock(name).acquire():
-        with pytest.raises(coordd.PermissionDenied):
+        with pytest.raises(coordd.PermissionDenied, match="cannot .* 'other"):
             denied("other")
 
 

@@ -1,6 +1,7 @@
 """The public classes for asyncio. Those in _sync describe the calls in full."""
 
 import asyncio
+import warnings
 from collections.abc import AsyncIterator, Awaitable, Callable, Generator
 from typing import Any, Generic, Self, TypeVar
 
@@ -35,8 +36,14 @@ class Opening(Generic[C]):
 
     def __init__(self, start: Callable[[], Awaitable[C]]) -> None:
         self._start = start
+        self._used = False
+
+    def __del__(self) -> None:
+        if not self._used:
+            warnings.warn("watch, follow and register do nothing without await", RuntimeWarning, stacklevel=2)
 
     def __await__(self) -> Generator[Any, None, C]:
+        self._used = True
         return self._start().__await__()
 
     async def __aenter__(self) -> C:
@@ -117,6 +124,7 @@ class AsyncLock(BaseLock):
 
     async def release(self) -> None:
         """Releases the lock, and raises LockLost if it was lost before."""
+        self._check_acquired()
         if loss := await self._release():
             raise loss
 

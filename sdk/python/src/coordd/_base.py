@@ -1,7 +1,9 @@
 """What the public classes for threads and for asyncio have in common."""
 
 import os
+import sys
 import threading
+import warnings
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from typing import Generic, TypeVar
@@ -134,8 +136,20 @@ class BaseLock:
         self._claim = claim
         self._in_use = threading.Lock()
         self._held: tuple[Tenure, Callable[[], None]] | None = None
+        self._used = False
+
+    def __del__(self) -> None:
+        # A global lock that this run has not needed is no mistake.
+        if not self._used and not sys.is_finalizing():
+            problem = f"the lock {self._claim.name} was never acquired: use it in a with statement"
+            warnings.warn(problem, RuntimeWarning, stacklevel=2)
+
+    def _check_acquired(self) -> None:
+        if not self._held:
+            raise RuntimeError(f"this object does not hold the lock {self._claim.name}, so it cannot release it")
 
     async def _acquire(self, set_lost: Callable[[], None]) -> Tenure:
+        self._used = True
         if not self._in_use.acquire(blocking=False):
             raise RuntimeError(f"this object for the lock {self._claim.name} is in use: get another from the client")
         try:

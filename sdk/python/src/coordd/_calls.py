@@ -22,6 +22,7 @@ from ._errors import (
     Distrusted,
     Error,
     Failure,
+    Misfit,
     NotSent,
     Refused,
     Silence,
@@ -167,7 +168,7 @@ class Caller:
         """Makes attempts for patience seconds, the first ones with that timeout. A cleanup also runs after close."""
         patience = patience or self.settings.timeout
         start = _clock.now()
-        distrusted: dict[str, str] = {}
+        misfits: dict[str, Failure] = {}
         slow = 0
         for count in itertools.count(1):
             if not cleanup or self.inherited:
@@ -181,10 +182,10 @@ class Caller:
                 # After two slow attempts, the request itself may need more time.
                 return await self._as_user(attempt, url, min(timeout * 2 ** (slow // 2), left))
             except Failure as failure:
-                if isinstance(failure, Distrusted):
-                    distrusted[url] = str(failure)
+                if isinstance(failure, Misfit):
+                    misfits[url] = failure
                 # A rejected certificate sometimes looks like a broken connection, which says less.
-                self.avoid(url, distrusted.get(url, str(failure)))
+                self.avoid(url, str(misfits.get(url, failure)))
             except Error:
                 raise
             except BaseException:
@@ -193,11 +194,17 @@ class Caller:
                 raise
             if _clock.now() - began >= timeout:
                 slow += 1
-            if len(distrusted) == len(self._urls) and _clock.now() >= start + _TLS_PATIENCE:
-                raise AuthenticationFailed(self.explain("TLS fails with all members: check or renew the certificates"))
+            distrusted = any(isinstance(misfit, Distrusted) for misfit in misfits.values())
+            if len(misfits) == len(self._urls) and (not distrusted or _clock.now() >= start + _TLS_PATIENCE):
+                break
             if count % len(self._urls) == 0:
                 await self.runtime.signal().sleep(min(0.02 * count, 0.4) * random.uniform(0.5, 1))
-        raise Unavailable(self.explain(f"no member has served the call within {patience:.3g} s"))
+        if len(misfits) < len(self._urls):
+            raise Unavailable(self.explain(f"no member has served the call within {patience:.3g} s"))
+        if distrusted:
+            advice = "pass credentials=, or cacert=, cert= and key=, and check that the files are current"
+            raise AuthenticationFailed(self.explain(f"TLS fails with all members: {advice}"))
+        raise Refused(self.explain("no endpoint accepts the call"))
 
     def _advance(self, url: str) -> None:
         if self._current == url:

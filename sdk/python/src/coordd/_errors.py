@@ -1,5 +1,8 @@
 """The exceptions, and their relation to the errors of the HTTP API."""
 
+import contextlib
+from collections.abc import Iterator
+
 
 class Error(Exception):
     """The base of this package's exceptions. Invalid arguments raise ValueError or TypeError instead."""
@@ -98,12 +101,25 @@ class NotSent(Failure):
     """The attempt has certainly had no effect."""
 
 
-class Distrusted(NotSent):
+class Misfit(NotSent):
+    """The endpoint does not fit the client's settings. If that is true of all endpoints, retries are useless."""
+
+
+class Distrusted(Misfit):
     """One side has rejected the TLS handshake."""
 
 
 class Silence(Failure):
     """The request was sent, but no response has arrived in time."""
+
+
+@contextlib.contextmanager
+def naming(verb: str, key: str | bytes) -> Iterator[None]:
+    """Adds the operation and its key to PermissionDenied, because the member's message has neither."""
+    try:
+        yield
+    except PermissionDenied as error:
+        raise PermissionDenied(f"cannot {verb} {key!r}: {error}: check the prefixes of the user's roles") from None
 
 
 def from_api(message: str, code: int, reason: str = "") -> Exception:

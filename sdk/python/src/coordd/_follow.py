@@ -7,8 +7,8 @@ from collections.abc import Callable, ItemsView, Iterator, Mapping, ValuesView
 from . import _clock
 from ._calls import Caller
 from ._errors import Closed, Compacted, Error, Refused
-from ._keys import Data, Entry, Pages
-from ._runtime import log, notify
+from ._keys import Data, Entry, Pages, raw
+from ._runtime import check_callback, log, notify
 from ._watch import Event, Watcher
 
 OnChange = Callable[[dict[str, Entry]], object]
@@ -18,10 +18,11 @@ class Follower:
     """Reads a prefix, and then applies its changes in a background job, one whole revision at a time."""
 
     def __init__(self, caller: Caller, prefix: Data, on_change: OnChange | None) -> None:
+        check_callback("on_change", on_change)
         self.revision = 0
         self.confirmed = 0.0
         self._caller = caller
-        self._prefix = prefix
+        self.prefix = prefix
         self._on_change = on_change
         self._mutex = threading.RLock()
         self._entries: dict[str, Entry] = {}
@@ -48,7 +49,7 @@ class Follower:
         """Lends the entries. It raises an exception if nothing keeps them current."""
         self._check_open()
         if refusal := self._refusal:
-            raise type(refusal)(f"cannot follow {self._prefix!r}: {refusal}", refusal.reason)
+            raise type(refusal)(f"cannot follow {self.prefix!r}: {refusal}", refusal.reason)
         with self._mutex:
             yield self._entries
 
@@ -67,7 +68,7 @@ class Follower:
     def _check_open(self) -> None:
         self._caller.check_open()
         if self._closed:
-            raise Closed(f"the view of {self._prefix!r} is closed")
+            raise Closed(f"the view of {self.prefix!r} is closed")
 
     async def _run(self) -> None:
         try:
@@ -96,7 +97,7 @@ class Follower:
             self._watcher = None
         except Error as error:
             if str(error) != str(self._refusal):
-                log.warning("cannot follow %r, and keeps trying: %s", self._prefix, error)
+                log.warning("cannot follow %r, and keeps trying: %s", self.prefix, error)
             if isinstance(error, Refused):
                 self._refusal = error
                 self._wake()
@@ -105,11 +106,11 @@ class Follower:
 
     async def _load(self) -> bool:
         """Replaces all entries, and reports whether they have changed."""
-        pages = Pages(self._caller, self._prefix)
+        pages = Pages(self._caller, self.prefix)
         entries: dict[str, Entry] = {}
         while pages.more:
             entries.update((entry.key, entry) for entry in await pages.next())
-        watcher = Watcher(self._caller, self._prefix, True, pages.revision + 1)
+        watcher = Watcher(self._caller, self.prefix, True, pages.revision + 1)
         await watcher.open()
         self._watcher = watcher
         changed = entries != self._entries
@@ -152,8 +153,10 @@ class BaseView(Mapping[str, Entry]):
         """The seconds since a member has last updated or confirmed the view. This is normally below 2."""
         return _clock.now() - self._follower.confirmed
 
-    def text(self, key: str, default: str = "") -> str:
-        """Returns the value of a key as text, or the default if the key does not exist."""
+    def text(self, key: str, default: str | None = None) -> str:
+        """Returns the value of a key as text. For a missing key, it returns the default, or raises KeyError."""
+        if default is None:
+            return self[key].text
         entry = self.get(key)
         return entry.text if entry else default
 
@@ -170,7 +173,14 @@ class BaseView(Mapping[str, Entry]):
         """Returns the entries of a snapshot."""
         return self.snapshot().values()
 
+    def __contains__(self, key: object) -> bool:
+        with self._follower.reading() as entries:
+            return key in entries
+
     def __getitem__(self, key: str) -> Entry:
+        prefix = self._follower.prefix
+        if not isinstance(key, str) or not raw(key).startswith(raw(prefix)):
+            raise ValueError(f"the view can never have the key {key!r}: pass a str that begins with {prefix!r}")
         with self._follower.reading() as entries:
             return entries[key]
 

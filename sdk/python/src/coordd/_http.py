@@ -16,7 +16,7 @@ from typing import Any
 import httpcore
 import httpx
 
-from ._errors import UNKNOWN, Distrusted, Failure, NotSent, Refused, Silence, from_api
+from ._errors import UNKNOWN, Distrusted, Failure, Misfit, NotSent, Silence, from_api
 from ._runtime import Connection, Runtime
 from ._settings import Certificates
 
@@ -26,6 +26,8 @@ MAX_IDLE = 32
 
 # This is the default of --max-request-bytes in base64.
 _LARGE = 2 << 20
+
+_ADVICE = {400: " (a secure cluster needs credentials= or cacert=)", 404: " (is that the peer port?)"}
 
 _parse_url = functools.lru_cache(maxsize=256)(httpx.URL)
 
@@ -53,6 +55,8 @@ def _classify(error: Exception) -> Failure:
             reason = getattr(cause, "reason", None) or ""
             if "CERTIFICATE" in reason or "UNKNOWN_CA" in reason:
                 return Distrusted(str(cause))
+            if reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE") and isinstance(error, httpx.ConnectError):
+                return Misfit(f"{cause}: this endpoint seems to have no TLS, so use http:// without certificates")
             break
         cause = cause.__cause__ or next((arg for arg in cause.args if isinstance(arg, Exception)), None)
     text = str(error) or type(error).__name__
@@ -81,7 +85,7 @@ def decode(data: bytes, status: int = 200) -> Message:
     excerpt = " ".join(data[:200].decode(errors="replace").split())
     text = f"status {status}, but no response of coordd's API: {excerpt}"
     if 300 <= status < 500 and status not in (408, 429):
-        raise Refused(text)
+        raise Misfit(text + _ADVICE.get(status, ""))
     raise Failure(text)
 
 

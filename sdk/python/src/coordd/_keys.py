@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from ._calls import Caller
-from ._errors import CompareFailed, LimitExceeded
+from ._errors import CompareFailed, LimitExceeded, naming
 from ._http import Message
 
 Data = str | bytes
@@ -79,7 +79,7 @@ def span(key: Data, prefix: bool = False) -> Message:
 
 def seconds(ttl: int) -> int:
     """Returns a checked TTL."""
-    if ttl < 1 or ttl % 1:
+    if not isinstance(ttl, int | float) or ttl < 1 or ttl % 1:
         raise ValueError(f"ttl must be a whole number of seconds, and at least 1, not {ttl!r}")
     return int(ttl)
 
@@ -102,7 +102,8 @@ def creation(result: Message) -> int:
 
 async def get(caller: Caller, key: Data, revision: int = 0) -> Entry | None:
     """Implements Client.get."""
-    kvs = (await caller.call("kv/range", span(key) | {"revision": revision})).get("kvs")
+    with naming("read", key):
+        kvs = (await caller.call("kv/range", span(key) | {"revision": revision})).get("kvs")
     return Entry(**fields(kvs[0])) if kvs else None
 
 
@@ -115,13 +116,16 @@ class Pages:
         self.revision = revision
         self.more = True
         self._caller = caller
+        self._prefix = prefix
         self._rest = span(prefix, True)
         self._size = size
 
     async def next(self) -> list[Entry]:
         """Returns the next page. If that is too large for a response, it returns a smaller one."""
+        request = self._rest | {"revision": self.revision, "limit": self._size}
         try:
-            page = await self._caller.call("kv/range", self._rest | {"revision": self.revision, "limit": self._size})
+            with naming("read the prefix", self._prefix):
+                page = await self._caller.call("kv/range", request)
         except LimitExceeded:
             if self._size == 1:
                 raise
@@ -162,8 +166,11 @@ async def delete(writer: Writer, key: Data, prefix: bool, if_revision: int | Non
 
 
 async def _change(writer: Writer, key: Data, if_revision: int | None, operation: Message) -> Message:
+    if if_revision is not None and not (isinstance(if_revision, int) and if_revision >= 0):
+        raise ValueError("if_revision must be entry.revision, 0 for a key that must not exist, or None for any")
     conditions = [] if if_revision is None else [span(key) | {"target": "MOD", "mod_revision": if_revision}]
-    response = await writer.transact(conditions, operation)
+    with naming("write", key):
+        response = await writer.transact(conditions, operation)
     if response.get("succeeded"):
         return response
     if if_revision == 0:

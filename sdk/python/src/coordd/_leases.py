@@ -43,6 +43,7 @@ class Lease:
         self.id = number
         self.ttl = ttl
         self.key = b""
+        self.actor = caller.runtime.actor()
         # This is the create revision of the key, or 0 until the owner relies on the key.
         self.created = 0
         # These are the revision and the encoded value of a leader's last proclamation.
@@ -157,6 +158,12 @@ class Keeper:
                         lease.lose("its renewals could not start")
                         raise
         return lease
+
+    def mine(self, number: int) -> bool:
+        """Reports whether the current thread or task holds a key with that lease."""
+        actor = self.caller.runtime.actor()
+        with self._mutex:
+            return any(lease.id == number and lease.created and lease.actor is actor for lease in self._leases)
 
     def close(self) -> None:
         """Tells the owners of all leases that nobody renews them any more."""

@@ -13,11 +13,11 @@ from dataclasses import dataclass
 
 from . import _clock, _keys
 from ._calls import ATTEMPT_TIMEOUT, Caller
-from ._errors import Error, LockBusy, LockConflict, LockLost, Refused, Unavailable, UnknownOutcome
+from ._errors import Error, LockBusy, LockConflict, LockLost, Refused, Unavailable, UnknownOutcome, naming
 from ._http import Message
 from ._keys import Data, Entry, encode, raw, span
 from ._leases import KEY_GONE, Keeper, Lease
-from ._runtime import log, notify
+from ._runtime import check_callback, log, notify
 
 OnLost = Callable[[LockLost], object]
 
@@ -39,11 +39,12 @@ class Claim:
     def __post_init__(self) -> None:
         _keys.seconds(self.ttl)
         _check_value(self.value)
+        check_callback("on_lost", self.on_lost)
         if not isinstance(self.name, str) or not self.name:
             raise ValueError("the name of a lock must be a str that is not empty")
         if not isinstance(self.limit, int) or self.limit < 1:
             raise ValueError("the limit of a semaphore must be a whole number, and at least 1")
-        if self.timeout is not None and not self.timeout >= 0:
+        if self.timeout is not None and not (isinstance(self.timeout, int | float) and self.timeout >= 0):
             raise ValueError("timeout must be 0 to try once, a number of seconds, or None to wait without a limit")
 
 
@@ -150,7 +151,8 @@ class Waiter:
         """Waits for the lock. If the lease ends meanwhile, it queues again with a new one."""
         while True:
             try:
-                return await self._queue()
+                with naming("queue for a lock below", self._claim.name + "/"):
+                    return await self._queue()
             except (Unavailable, UnknownOutcome) as error:
                 problem = str(error.__cause__ or error)
             except Refused as error:
@@ -220,23 +222,28 @@ class Waiter:
         if response.get("acquired"):
             return int(response["fencing_token"])
         await self._inspect_holder()
-        raise LockBusy(f"others hold the lock {self._claim.name}")
+        raise LockBusy(self._obstacle or f"others hold the lock {self._claim.name}")
 
     async def _inspect_holder(self) -> None:
-        """Warns if the first key of the queue is data, and raises LockConflict if it has another limit."""
+        """Warns if the first key of the queue will not go away, and raises LockConflict if it has another limit."""
         claim = self._claim
         try:
             first = await leader(self._caller, claim.name, self._patience())
         except Error:
             return
-        if not first or first.key == self._obstacle:
+        if not first:
             return
+        obstacle = ""
         if not (first.lease and first.key.endswith(f"/{first.lease:x}")):
-            self._obstacle = first.key
-            log.warning("the key %r is data, but blocks the lock: use a name that has no keys below it", first.key)
+            obstacle = f"the key {first.key!r} is data, but blocks the lock: use a name that has no keys below it"
+        elif claim.limit == 1 and self._keeper.mine(first.lease):
+            obstacle = f"this thread or task already holds the lock {claim.name}, which is not reentrant"
         # A member compares the limits for a request that waits, but not for a try whose key exists.
         elif claim.limit > 1 and b"limit=%d" % claim.limit not in first.value.split():
             raise LockConflict(f"others hold {claim.name} with another limit than {claim.limit}", "lock_mixed_limits")
+        if obstacle and obstacle != self._obstacle:
+            log.warning("%s", obstacle)
+        self._obstacle = obstacle
 
 
 async def leader(caller: Caller, name: str, patience: float | None = None) -> Entry | None:

@@ -2,7 +2,7 @@
 
 import contextlib
 
-from ._errors import Closed, Error
+from ._errors import Closed, Error, naming
 from ._keys import Data, creation, encode, raw, read_creation, seconds, span
 from ._leases import Keeper, Lease
 from ._runtime import log
@@ -23,7 +23,8 @@ class Presence:
 
     async def open(self) -> None:
         """Writes the key, and joins the group that the client closes at its end."""
-        await self._write()
+        with naming("register", self._key):
+            await self._write()
         self._group.add(self)
 
     async def close(self) -> None:

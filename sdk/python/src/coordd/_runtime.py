@@ -64,6 +64,9 @@ class Runtime(Protocol):
     def current(self) -> bool:
         """Reports whether this thread may use the other methods."""
 
+    def actor(self) -> object:
+        """Returns the current thread or task."""
+
     def call(self, function: Callable[[], None]) -> None:
         """Calls a function where the runtime is current, at once if possible. Any thread may use this method."""
 
@@ -81,6 +84,19 @@ class Runtime(Protocol):
 
     async def close(self) -> None:
         """Closes the remaining streams."""
+
+
+def check_callback(name: str, callback: Callable[[Any], object] | None) -> None:
+    """Raises TypeError if notify could not call a function, which would otherwise show only in an emergency."""
+    if callback is None:
+        return
+    try:
+        inspect.signature(callback, follow_wrapped=False).bind(None)
+    except TypeError:
+        raise TypeError(f"{name} must be a function with one argument, as in lambda _: event.set()") from None
+    except ValueError:
+        # Some built-in functions have no signature.
+        pass
 
 
 async def notify(callback: Callable[[Any], object], argument: object) -> None:

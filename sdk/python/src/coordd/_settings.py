@@ -98,7 +98,7 @@ def resolve(
     timeout: float,
 ) -> Settings:
     """Completes the arguments of a client from the variables, and checks them."""
-    if not 0 < timeout <= 300:
+    if not isinstance(timeout, int | float) or not 0 < timeout <= 300:
         raise ValueError("timeout must be above 0 and at most 300 s, because the cluster forgets idempotency keys")
     user = user or variable("USER")
     if password is None and ":" in user:
@@ -130,6 +130,9 @@ def _endpoints(endpoints: str | Sequence[str] | None) -> list[str]:
         endpoints = variable("ENDPOINTS") or "127.0.0.1:2379"
     if isinstance(endpoints, str):
         endpoints = endpoints.split(",")
+    endpoints = list(endpoints)
+    if not all(isinstance(endpoint, str) for endpoint in endpoints):
+        raise TypeError('endpoints must be strings, as in ["10.0.0.1:2379"]')
     found = [endpoint.strip().rstrip("/") for endpoint in endpoints if endpoint.strip()]
     if not found:
         raise ValueError("the list of endpoints is empty: name all members, as in 10.0.0.1:2379")

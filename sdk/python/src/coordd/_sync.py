@@ -67,6 +67,7 @@ class Lock(BaseLock):
 
     def release(self) -> None:
         """Releases the lock, and raises LockLost if it was lost before."""
+        self._check_acquired()
         if loss := run(self._release()):
             raise loss
 

@@ -175,6 +175,9 @@ class Tasks:
         except RuntimeError:
             return False
 
+    def actor(self) -> object:
+        return asyncio.current_task()
+
     def call(self, function: Callable[[], None]) -> None:
         if self.current():
             function()

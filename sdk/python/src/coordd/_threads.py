@@ -105,6 +105,9 @@ class Threads:
     def current(self) -> bool:
         return True
 
+    def actor(self) -> object:
+        return threading.current_thread()
+
     def call(self, function: Callable[[], None]) -> None:
         function()
 

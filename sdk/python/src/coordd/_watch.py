@@ -14,9 +14,11 @@ import threading
 from collections import deque
 from dataclasses import dataclass
 
+from wsproto.events import Ping
+
 from . import _clock, _http, _websocket
 from ._calls import ATTEMPT_TIMEOUT, Caller
-from ._errors import UNKNOWN, Closed, Compacted, Failure, Refused, Silence, Unavailable, from_api
+from ._errors import UNKNOWN, Closed, Compacted, Failure, Refused, Silence, Unavailable, from_api, naming
 from ._http import Message
 from ._keys import Data, Entry, fields, revision_of, span
 from ._runtime import Connection, log
@@ -43,7 +45,7 @@ class Stream:
     def __init__(self, url: str, connection: Connection) -> None:
         self.url = url
         self.connection = connection
-        self._parser = _websocket.Parser()
+        self.codec = _websocket.Codec()
         self._asked = False
         # At this time, the stream asks for a sign of life, or gives up if it has asked before.
         self._alarm = _clock.now() + _QUIET
@@ -56,13 +58,11 @@ class Stream:
     async def receive(self, deadline: float) -> Message | None:
         """Returns the next message, or None at the deadline."""
         while True:
-            match self._parser.next():
-                case (_websocket.TEXT, payload):
+            match self.codec.next():
+                case bytes(payload):
                     return _http.decode(payload)
-                case (_websocket.PING, payload):
-                    await self.send(_websocket.frame(_websocket.PONG, payload))
-                case (_websocket.CLOSE, _):
-                    raise Failure("the member has ended the watch")
+                case Ping() as ping:
+                    await self.send(self.codec.pong(ping))
                 case None:
                     if not await self._read(deadline) and _clock.now() >= deadline:
                         return None
@@ -74,7 +74,7 @@ class Stream:
         if data == b"":
             raise Failure("the connection of the watch was closed")
         if data:
-            self._parser.buffer += data
+            self.codec.feed(data)
             self._asked = False
             self._alarm = _clock.now() + _QUIET
         elif _clock.now() >= self._alarm:
@@ -82,7 +82,7 @@ class Stream:
                 raise Silence("the member does not answer on the watch")
             self._asked = True
             self._alarm = _clock.now() + _ANSWER_TIMEOUT
-            await self.send(_websocket.text({"progress_request": {}}) + _websocket.frame(_websocket.PING))
+            await self.send(self.codec.text({"progress_request": {}}) + self.codec.ping())
         return bool(data)
 
 
@@ -107,7 +107,8 @@ class Watcher:
 
     async def open(self) -> None:
         """Starts the watch."""
-        await self._caller.retry(self._connect)
+        with naming("watch", self._key):
+            await self._caller.retry(self._connect)
 
     def close(self) -> None:
         """Ends the watch, also while its reader waits."""
@@ -201,7 +202,7 @@ class Watcher:
         stream = Stream(url, self._caller.runtime.connect(self._caller.settings.certificates.context()))
         try:
             await _websocket.upgrade(stream.connection, f"{url}/v3/watch", headers, timeout)
-            await stream.send(_websocket.text({"create_request": request}))
+            await stream.send(stream.codec.text({"create_request": request}))
             created = await stream.receive(_clock.after(timeout))
             if created is None:
                 raise Silence("the member has not started the watch in time")

@@ -1,79 +1,60 @@
-"""The part of WebSocket (RFC 6455) that a watch needs: JSON messages and pings, without extensions.
-
-httpx makes the connection and the upgrade, but has no frames.
-"""
+"""WebSockets. httpx makes the connection and the upgrade, and wsproto handles the frames."""
 
 import base64
-import itertools
 import json
 import os
-import struct
+
+import wsproto
+from wsproto.events import CloseConnection, Ping, TextMessage
 
 from . import _http
 from ._errors import Failure, Refused
 from ._http import Message
 from ._runtime import Connection
 
-TEXT = 1
-CLOSE = 8
-PING = 9
-PONG = 10
-_FINAL = 0x80
-_MASKED = 0x80
-
 # No message of gRPC is larger.
 MAX_MESSAGE = 2 << 30
 
 
-def frame(opcode: int, payload: bytes = b"") -> bytes:
-    """Returns a client's frame."""
-    size = len(payload)
-    if size < 126:
-        header = struct.pack("!BB", _FINAL | opcode, _MASKED | size)
-    elif size < 1 << 16:
-        header = struct.pack("!BBH", _FINAL | opcode, _MASKED | 126, size)
-    else:
-        header = struct.pack("!BBQ", _FINAL | opcode, _MASKED | 127, size)
-    mask = os.urandom(4)
-    return header + mask + bytes(a ^ b for a, b in zip(payload, itertools.cycle(mask)))
-
-
-def text(message: Message) -> bytes:
-    """Returns a frame with a request."""
-    return frame(TEXT, json.dumps(message).encode())
-
-
-class Parser:
-    """Splits the bytes from a server into messages and control frames."""
+class Codec:
+    """The frames of one connection."""
 
     def __init__(self) -> None:
-        self.buffer = bytearray()
+        self._protocol = wsproto.Connection(wsproto.ConnectionType.CLIENT)
         self._fragments = bytearray()
 
-    def next(self) -> tuple[int, bytes] | None:
-        """Returns the next opcode with its whole payload, or None if more bytes are needed."""
-        buffer = self.buffer
-        while len(buffer) >= 2:
-            first, size = buffer[:2]
-            if size & _MASKED:
-                raise Failure("the server has sent a masked WebSocket frame")
-            start = {126: 4, 127: 10}.get(size, 2)
-            if start > 2:
-                size = int.from_bytes(buffer[2:start])
-            if len(self._fragments) + size > MAX_MESSAGE:
-                raise Failure("a WebSocket message is too large")
-            if len(buffer) < start + size:
-                break
-            payload = buffer[start : start + size]
-            del buffer[: start + size]
-            opcode = first & 0x0F
-            if opcode >= CLOSE:
-                return opcode, bytes(payload)
-            self._fragments += payload
-            if first & _FINAL:
-                message = bytes(self._fragments)
-                self._fragments.clear()
-                return TEXT, message
+    def text(self, message: Message) -> bytes:
+        """Returns a frame with a request."""
+        return self._protocol.send(TextMessage(json.dumps(message)))
+
+    def ping(self) -> bytes:
+        """Returns a frame that the member must answer."""
+        return self._protocol.send(Ping())
+
+    def pong(self, ping: Ping) -> bytes:
+        """Returns the answer to a ping."""
+        return self._protocol.send(ping.response())
+
+    def feed(self, data: bytes) -> None:
+        """Adds received bytes."""
+        self._protocol.receive_data(data)
+
+    def next(self) -> bytes | Ping | None:
+        """Returns the next whole message or ping, or None if more bytes are needed."""
+        for event in self._protocol.events():
+            match event:
+                case Ping():
+                    return event
+                case CloseConnection():
+                    raise Failure(f"the WebSocket of the watch has ended: {event.reason or event.code}")
+                case TextMessage():
+                    self._fragments += event.data.encode()
+                    if len(self._fragments) > MAX_MESSAGE:
+                        raise Failure("a WebSocket message is too large")
+                    if event.message_finished:
+                        message = bytes(self._fragments)
+                        self._fragments.clear()
+                        return message
         return None
 
 
