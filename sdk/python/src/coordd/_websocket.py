@@ -4,7 +4,7 @@ import base64
 import json
 import os
 
-import wsproto
+import wsproto.connection
 from wsproto.events import CloseConnection, Ping, TextMessage
 
 from . import _http
@@ -20,7 +20,7 @@ class Codec:
     """The frames of one connection."""
 
     def __init__(self) -> None:
-        self._protocol = wsproto.Connection(wsproto.ConnectionType.CLIENT)
+        self._protocol = wsproto.connection.Connection(wsproto.ConnectionType.CLIENT)
         self._fragments = bytearray()
 
     def text(self, message: Message) -> bytes:
