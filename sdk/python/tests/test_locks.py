@@ -198,3 +198,15 @@ def test_late_campaign_does_not_undo_a_proclamation(c, shared, name):
 def test_try_of_an_election_keeps_its_value(c, name):
     with c.lock(name + "/nested"), c.election(name, "mine", timeout=0):
         assert c.leader(name).text == "mine"
+
+
+def test_waiter_outlasts_a_full_disk(connect, relay, name, background, caplog):
+    body = b'{"message": "database space exceeded", "code": 8, "reason": "no_space"}'
+    relay.down = lambda _: b"HTTP/1.1 429 Full\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body)
+    c = connect(relay.url)
+    with pytest.raises(coordd.NoSpace):
+        c.lock(name, timeout=0).acquire()
+    waiter = background(c.lock(name).acquire)
+    eventually(lambda: "space exceeded" in caplog.text)
+    relay.heal()
+    waiter.result(LIMIT).check()

@@ -13,7 +13,7 @@ import coordd
 KIND, PREFIX, REVISION, STAY = sys.argv[1:]
 TTL = 10
 STEP = 0.1
-INTERRUPTED = coordd.LockLost, coordd.Unavailable, coordd.UnknownOutcome
+INTERRUPTED = coordd.LockLost, coordd.Unavailable, coordd.UnknownOutcome, coordd.NoSpace
 
 
 def report(*words):

@@ -149,6 +149,7 @@ class Waiter:
 
     async def acquire(self) -> Tenure:
         """Waits for the lock. If the lease ends meanwhile, it queues again with a new one."""
+        reported = ""
         while True:
             try:
                 with naming("queue for a lock below", self._claim.name + "/"):
@@ -156,13 +157,19 @@ class Waiter:
             except (Unavailable, UnknownOutcome) as error:
                 problem = str(error.__cause__ or error)
             except Refused as error:
-                if error.reason not in ("lease_not_found", "session_expired"):
+                if error.reason in ("lease_not_found", "session_expired"):
+                    problem = KEY_GONE
+                # A full disk is an outage too, and the cluster recovers as soon as there is room.
+                elif error.reason == "no_space" and _clock.now() < self._deadline:
+                    problem = str(error)
+                else:
                     raise
-                problem = KEY_GONE
             self._caller.check_open()
             if _clock.now() >= self._deadline:
                 raise Unavailable(f"cannot acquire the lock {self._claim.name}: {problem}")
-            log.warning("queuing again for the lock %s: %s", self._claim.name, problem)
+            if problem != reported:
+                log.warning("queuing again for the lock %s: %s", self._claim.name, problem)
+            reported = problem
             await self._caller.pause(0.2)
 
     def _patience(self) -> float:
