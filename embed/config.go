@@ -318,7 +318,8 @@ type BackupOptions struct {
 
 // LogOptions describe the log of a node without a Config.Logger, or a logger for [NewLogger].
 //
-// [NewConfig] leaves Level and Format empty. A node then uses "warn" and "console", and NewLogger uses "info" and "json".
+// [NewConfig] sets Level and Format to "info" and "json", the defaults of NewLogger. A node shares its output with the
+// program, so it uses "warn" until the program assigns a Level, and "console" until it assigns a Format.
 // As in etcd, the level "debug" also turns on Config.Pprof.
 type LogOptions struct {
 	Logger   string   // logging library: "zap"
@@ -390,6 +391,8 @@ func NewConfig() *Config {
 		Log: LogOptions{
 			Logger:  "zap",
 			Outputs: []string{"default"},
+			Level:   presetLevel,
+			Format:  presetFormat,
 			Rotate:  `{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}`,
 		},
 		Metrics:            "basic",
@@ -428,8 +431,6 @@ func NewTestConfig(dir string) *Config {
 // newServerConfig returns the default configuration of the command coordd, which has listeners.
 func newServerConfig() *Config {
 	c := NewConfig()
-	c.Log.Level = "info"
-	c.Log.Format = "json"
 	c.ListenPeerURLs = []string{DefaultPeerURL}
 	c.AdvertisePeerURLs = []string{DefaultPeerURL}
 	c.ListenClientURLs = []string{DefaultClientURL}

@@ -20,7 +20,7 @@ import (
 
 // check returns an error if NewLogger does not support the options. It opens nothing.
 func (o LogOptions) check() error {
-	if o.Logger != "zap" {
+	if o.Logger != "" && o.Logger != "zap" {
 		return fmt.Errorf("unknown logger option %q: set --logger to zap", o.Logger)
 	}
 	if o.Format != "" && o.Format != "json" && o.Format != "console" {
@@ -28,9 +28,6 @@ func (o LogOptions) check() error {
 	}
 	if _, err := zapcore.ParseLevel(o.Level); err != nil {
 		return fmt.Errorf("--log-level is %q: set it to debug, info, warn, error, panic or fatal", o.Level)
-	}
-	if len(o.Outputs) == 0 {
-		return errors.New("--log-outputs is empty: set it to stderr, stdout or a file path")
 	}
 	if !o.Rotation {
 		return nil
@@ -125,6 +122,9 @@ func (o LogOptions) open(
 			all = append(all, <-errs)
 		}
 		return errors.Join(all...)
+	}
+	if len(o.Outputs) == 0 {
+		o.Outputs = []string{"default"}
 	}
 	for _, name := range o.Outputs {
 		out, closeOutput := io.Writer(nil), func() error { return nil }

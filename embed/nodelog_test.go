@@ -38,3 +38,30 @@ func TestNodeLogWithWrongPath(t *testing.T) {
 		t.Errorf("the standard error has %q", got)
 	}
 }
+
+// Programs of 0.7.0 read the defaults, and rely on a quiet node.
+func TestNodeLogDefaults(t *testing.T) {
+	for _, cfg := range []*Config{NewConfig(), must.Get(load(t, nil, nil))(t).Config} {
+		if o := cfg.Log; o.Level != "info" || o.Format != "json" {
+			t.Errorf("the program reads %+v", o)
+		}
+		if o := cfg.resolved().Log.forNode(cfg.workDir); o.Level != "warn" || o.Format != "console" {
+			t.Errorf("the node uses %+v", o)
+		}
+	}
+}
+
+func TestNodeLogWithOnlyALevel(t *testing.T) {
+	cfg := NewTestConfig(t.TempDir())
+	cfg.Log = LogOptions{Level: "info"}
+	got := stderrOf(t, func() { must.OK(t, ready(t, start(t, cfg)).Close()) })
+	if !strings.Contains(got, "\tinfo\t") {
+		t.Errorf("the standard error has %q", got)
+	}
+}
+
+func TestNodeLogFromNilSlog(t *testing.T) {
+	if FromSlog(nil) != nil {
+		t.Error("the result does not select the default log")
+	}
+}

@@ -14,8 +14,12 @@ import (
 //
 //	cfg.Logger = embed.FromSlog(slog.Default())
 //
-// The handler of l selects the levels. It should return quickly, because the node waits for it.
+// The handler of l selects the levels. It should return quickly, because the node waits for it. If l is nil, the
+// result is nil, which selects the log of Config.Log.
 func FromSlog(l *slog.Logger) *zap.Logger {
+	if l == nil {
+		return nil
+	}
 	return zap.New(slogCore{l.Handler()}, zap.AddCaller())
 }
 
