@@ -42,3 +42,14 @@ func TestMistakesInGo(t *testing.T) {
 		t.Errorf("no URL to listen on: %v", err)
 	}
 }
+
+// etcd's TickMs and ElectionMs are numbers, which also compile as durations.
+func TestTimesWithoutUnit(t *testing.T) {
+	for _, name := range []string{"Heartbeat", "ElectionTimeout"} {
+		cfg := NewConfig()
+		field(cfg, name).SetInt(500)
+		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), "500ns") {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/member"
@@ -82,6 +83,12 @@ func (n *Node) MoveLeader(ctx context.Context, id uint64) error {
 	}
 	if ended := ctx.Err(); ended != nil && !errors.Is(err, ended) {
 		err = fmt.Errorf("%w (%w)", err, ended)
+	}
+	switch {
+	case errors.Is(err, errs.ErrBadLeaderTransferee):
+		err = fmt.Errorf("no voter has that id (%w)", err)
+	case n.Leader() == 0:
+		err = fmt.Errorf("there is no leader: check that a majority of the members runs (%w)", err)
 	}
 	return fmt.Errorf("embed: member %s cannot transfer the leadership to member %v: %w", n.cfg.Name, member.ID(id), err)
 }

@@ -92,3 +92,16 @@ func TestMoveLeaderToStoppedMemberDelaysNoWrite(t *testing.T) {
 		}
 	})
 }
+
+func TestMoveLeaderWithoutQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := testnode.Cluster(t, 3, func(_ string, dial testnode.Dial) testnode.Dial { return dial })
+		must.OK(t, nodes[1].Close())
+		must.OK(t, nodes[2].Close())
+		time.Sleep(5 * time.Second)
+		err := nodes[0].MoveLeader(t.Context(), nodes[0].ID())
+		if err == nil || !strings.Contains(err.Error(), "there is no leader") {
+			t.Errorf("got %v", err)
+		}
+	})
+}

@@ -113,9 +113,15 @@ func (n *Node) Err() error {
 var ErrAside = errors.New("stands aside")
 
 // WaitReady waits until the node is ready, as described at Ready. It returns an error if the node
-// or ctx ends before that. While the member stands aside, it returns at once with [ErrAside] and the reason.
+// has ended, or if ctx ends first. While the member stands aside, it returns at once with [ErrAside] and the reason.
+// A node becomes ready only once, so WaitReady does not show a later loss of the quorum.
 func (n *Node) WaitReady(ctx context.Context) error {
 	for {
+		select {
+		case <-n.done:
+			return errors.Join(errClosed, n.err)
+		default:
+		}
 		s, changed := n.member.FollowHealth()
 		if s.Aside != "" {
 			return fmt.Errorf("embed: member %s %w: %s", n.cfg.Name, ErrAside, s.Aside)
@@ -125,7 +131,6 @@ func (n *Node) WaitReady(ctx context.Context) error {
 		case <-n.ready:
 			return nil
 		case <-n.done:
-			return errors.Join(errClosed, n.err)
 		case <-ctx.Done():
 			return fmt.Errorf("embed: member %s is not ready: check that a majority of the members runs (%s): %w",
 				n.cfg.Name, cmp.Or(s.Absent(), "it is starting"), ctx.Err())

@@ -32,6 +32,11 @@ func TestErrRemoved(t *testing.T) {
 			if err := nodes[0].Err(); errors.Is(err, ErrRemoved) == isDown {
 				t.Errorf("down is %v, and the node has ended with %v", isDown, err)
 			}
+			for range 20 {
+				if err := nodes[0].WaitReady(t.Context()); err == nil || errors.Is(err, ErrRemoved) == isDown {
+					t.Fatalf("down is %v, and WaitReady of the ended node returns %v", isDown, err)
+				}
+			}
 
 			n, err := Start(t.Context(), configure(dir, 0))
 			if err == nil {

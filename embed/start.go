@@ -75,6 +75,7 @@ func Open(ctx context.Context, dir string) (*Node, error) {
 //	UserHandlers                    Config.Handlers
 //	ServiceRegister                 Config.Services
 //	GRPCAdditionalServerOptions     none
+//	TickMs, ElectionMs              Config.Heartbeat, ElectionTimeout (durations)
 //	LogLevel, LogOutputs            Config.Log
 //	ZapLoggerBuilder                Config.Logger
 //	ClientTLSInfo, PeerTLSInfo      Config.ClientTLS, PeerTLS

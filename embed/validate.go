@@ -80,6 +80,10 @@ const largestRequest = 128 << 20
 func (c *Config) checkTimes() error {
 	hb, el := c.Heartbeat.Milliseconds(), c.ElectionTimeout.Milliseconds()
 	switch {
+	case hb == 0 && c.Heartbeat > 0:
+		return fmt.Errorf("--heartbeat-interval is only %v: write a duration such as 100*time.Millisecond", c.Heartbeat)
+	case el == 0 && c.ElectionTimeout > 0:
+		return fmt.Errorf("--election-timeout is only %v: write a duration such as time.Second", c.ElectionTimeout)
 	case hb <= 0:
 		return fmt.Errorf("--heartbeat-interval must be >0, but is %d: the default is 100", hb)
 	case el <= 0:
