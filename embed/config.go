@@ -198,8 +198,8 @@ type Config struct {
 	// slash, such as "/api/v1/" or "/", it also stands for the paths below it. The longest key wins, and the member keeps
 	// its own paths. Validate reports a key that clashes with them.
 	//
-	// Start calls each function once with the connection of [Node.Conn]. Calls on conn wait until the node is ready, so
-	// make them only in the handler. Requests need no login, and conn may do everything.
+	// Start calls each function once with the connection of [Node.Conn]. If the function itself makes a call on conn,
+	// Start waits until the member is ready, which needs a quorum. Requests need no login, and conn may do everything.
 	Handlers map[string]func(conn grpc.ClientConnInterface) http.Handler
 	// Services registers the program's own gRPC services, which the node serves on the client listeners and on
 	// [Node.Dialer]. Start calls it once, with conn as for Handlers. It must not call Serve or Stop of the server. Start
@@ -209,6 +209,11 @@ type Config struct {
 	// of clients, audit log and traces do not, so a service must check its callers itself. docs/embedding.md has the
 	// whole list.
 	Services func(server *grpc.Server, conn grpc.ClientConnInterface)
+	// ServicesUnaryInterceptor surrounds each unary call of Services, for example to check its caller or to recover from
+	// a panic. It does not see the calls of the member's own services.
+	ServicesUnaryInterceptor grpc.UnaryServerInterceptor
+	// ServicesStreamInterceptor does the same for the streams of Services.
+	ServicesStreamInterceptor grpc.StreamServerInterceptor
 	// ConsoleHandler returns the handler of /console/. Set it to Handler of package console. If it is
 	// nil, the node has no console, and the program does not link one. Calls on conn have only the
 	// permissions of the HTTP client in their context. Start does not call the function if Console is

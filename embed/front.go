@@ -49,6 +49,9 @@ type front struct {
 	// member is nil until attach sets it.
 	member  atomic.Pointer[server.Node]
 	started chan struct{} // closed when the member is ready or stands aside, see endStart
+	// usable ends when the calls of the program need not wait any more: with started, or earlier in beginSetup.
+	usable     context.Context
+	makeUsable func()
 	// start lets endStart act only once.
 	start  sync.Once
 	ending context.Context // ends when the front begins to end
@@ -88,6 +91,7 @@ func newFront(c *Config, ls *listeners, lg *zap.Logger) (*front, error) {
 		started:   make(chan struct{}),
 	}
 	f.ending, f.end = context.WithCancel(context.Background())
+	f.usable, f.makeUsable = context.WithCancel(context.Background())
 	f.waitFor(func() string { return "" })
 	pages, err := httpapi.NewWaiting(c.pages(lg), f.notReady)
 	if err != nil {
@@ -166,18 +170,17 @@ func (f *front) serve(what string, serve func(net.Listener) error, ln net.Listen
 }
 
 // attach serves the member of n. From now on, its state decides what clients get.
-func (f *front) attach(n *Node) error {
+func (f *front) attach(ctx context.Context, n *Node) error {
+	endSetup := n.beginSetup(ctx)
+	defer endSetup()
 	c := n.cfg
 	s := &service{memory: n.memory, dialed: n.dialed, drained: make(chan struct{})}
 	pages := c.pages(n.lg)
 	pages.Node = n.member
 	pages.Registerer = c.Registerer
-	pages.Handlers = map[string]http.Handler{}
+	pages.Handlers = f.newHandlers(n)
 	pages.Pprof = c.servesProfiles()
 	pages.RequestTimeout = protocol.RequestTimeout(c.ElectionTimeout)
-	for path, newHandler := range c.Handlers {
-		pages.Handlers[path] = f.hostHandler(newHandler(n.conn))
-	}
 	var err error
 	if c.EnableGateway {
 		if s.gateway, err = n.newGateway(); err != nil {
@@ -194,6 +197,11 @@ func (f *front) attach(n *Node) error {
 	if err := f.prepareGRPC(n, s); err != nil {
 		return err
 	}
+	endSetup()
+	if err := ctx.Err(); err != nil {
+		s.grpc().Stop()
+		return fmt.Errorf("embed: member %s was not started: %w", c.Name, err)
+	}
 	f.service = s
 	f.pages.set(s.pages.Handler())
 	f.checks.set(s.pages.MetricsHandler())
@@ -201,6 +209,11 @@ func (f *front) attach(n *Node) error {
 		f.serve("gRPC", s.grpc().Serve, ln)
 	}
 	f.member.Store(n.member)
+
+	// A program whose calls work expects that its handlers do, too.
+	if f.usable.Err() != nil {
+		f.endStart()
+	}
 	return nil
 }
 
@@ -213,10 +226,7 @@ func (f *front) prepareGRPC(n *Node, s *service) error {
 		s.grpc = sync.OnceValue(func() *grpc.Server { return n.services.NewServer(options...) })
 		return nil
 	}
-	host := &hostServices{
-		front:    f,
-		register: func(server *grpc.Server) { n.cfg.Services(server, n.Conn()) },
-	}
+	host := &hostServices{front: f, cfg: n.cfg, conn: n.Conn()}
 	server := n.services.NewServer(append(options, host.options()...)...)
 	if host.clash != nil {
 		server.Stop()
@@ -248,6 +258,7 @@ func (f *front) endStart() {
 			return f.service.grpc().Serve(ln)
 		}, f.service.memory)
 		close(f.started)
+		f.makeUsable()
 	})
 }
 

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"go.uber.org/zap"
+
 	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/server/httpapi/gateway"
 )
@@ -46,6 +48,20 @@ func (c *Config) servesProfiles() bool {
 	return c.Pprof || c.Log.Level == "debug"
 }
 
+// newHandlers calls the functions of Config.Handlers.
+func (f *front) newHandlers(n *Node) map[string]http.Handler {
+	all := map[string]http.Handler{}
+	for path, newHandler := range n.cfg.Handlers {
+		h := newHandler(n.Conn())
+		if h == nil {
+			f.lg.Warn("a function of Config.Handlers has returned nil, so its path is not served", zap.String("path", path))
+			h = http.NotFoundHandler()
+		}
+		all[path] = f.hostHandler(h)
+	}
+	return all
+}
+
 // hostHandler returns a handler that calls next only between the start and the end of the node.
 func (f *front) hostHandler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -63,6 +79,28 @@ func (f *front) hostHandler(next http.Handler) http.Handler {
 
 		// The HTTP server removes the temporary files of the form in its own request.
 		defer func() { r.MultipartForm = inner.MultipartForm }()
+		defer f.logPanic(r)
 		next.ServeHTTP(w, inner)
+
+		// The handler may have given up, so the client must not get a response that looks complete.
+		if f.host.stopped.Err() != nil {
+			panic(http.ErrAbortHandler)
+		}
 	})
+}
+
+// logPanic logs the panic of a handler as an error, because the HTTP server's own log has the level debug. It must be
+// deferred.
+func (f *front) logPanic(r *http.Request) {
+	p := recover()
+	if p == nil {
+		return
+	}
+	if p != http.ErrAbortHandler {
+		f.lg.Error("a handler of Config.Handlers has panicked",
+			zap.String("path", r.URL.Path),
+			zap.Any("panic", p),
+			zap.Stack("stack"))
+	}
+	panic(http.ErrAbortHandler)
 }

@@ -2,6 +2,7 @@ package embed
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -11,9 +12,11 @@ import (
 	"testing"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // A handler must get the requests for its path, and must be able to call the node.
@@ -134,5 +137,46 @@ func TestHandlersEndWithTheNode(t *testing.T) {
 	n.front.pages.ServeHTTP(late, httptest.NewRequest(http.MethodGet, "/late", nil))
 	if late.Code != http.StatusServiceUnavailable {
 		t.Errorf("a request after Close got %d %q", late.Code, late.Body)
+	}
+}
+
+func TestHandlersInterruptedResponseIsNotComplete(t *testing.T) {
+	cfg := NewTestConfig(t.TempDir())
+	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
+	cfg.Handlers = namedHandlers()
+	cfg.Handlers["/export"] = func(grpc.ClientConnInterface) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.(http.Flusher).Flush()
+			<-r.Context().Done()
+		})
+	}
+	n := ready(t, start(t, cfg))
+	response := must.Get(http.Get(n.ClientURLs()[0] + "/export"))(t)
+	defer response.Body.Close()
+
+	// The later steps of Close would race with the handler.
+	n.front.host.stop()
+	if _, err := io.ReadAll(response.Body); err == nil {
+		t.Error("the response looks complete")
+	}
+}
+
+func TestHandlersWithBugsAreLogged(t *testing.T) {
+	core, logs := observer.New(zap.WarnLevel)
+	cfg := NewTestConfig(t.TempDir())
+	cfg.Logger = zap.New(core)
+	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
+	cfg.Handlers = namedHandlers()
+	cfg.Handlers["/nil"] = func(grpc.ClientConnInterface) http.Handler { return nil }
+	cfg.Handlers["/panic"] = func(grpc.ClientConnInterface) http.Handler {
+		return http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("bug") })
+	}
+	if _, err := http.Get(ready(t, start(t, cfg)).ClientURLs()[0] + "/panic"); err == nil {
+		t.Error("the client got a response")
+	}
+	for path := range cfg.Handlers {
+		if logs.FilterField(zap.String("path", path)).Len() != 1 {
+			t.Errorf("%s: the log has %v", path, logs.All())
+		}
 	}
 }

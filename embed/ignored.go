@@ -46,6 +46,7 @@ func (c *Config) listenerConditions() []condition {
 			"the console needs --enable-grpc-gateway and, in a Go program, Config.ConsoleHandler",
 		},
 		{"ConsoleHandler", c.Handlers[consolePath] != nil, "Config.Handlers has the path of the console"},
+		{"ServicesUnaryInterceptor ServicesStreamInterceptor", c.Services == nil, "it applies only to Config.Services"},
 		{"Gatherer", c.Registerer == nil, "it needs Config.Registerer"},
 		{"Metrics", c.Metrics != "extensive", "it is neither basic nor extensive"},
 		{

@@ -100,10 +100,7 @@ func (n *Node) shutdown() error {
 	// 3. End streams and waiting calls, which would not finish by themselves.
 	n.drain.run()
 	n.services.EndWaits()
-	_ = n.client.Close() // returns nil
-	_ = n.parent.Close() // returns nil
-	n.conn.Shutdown()
-	n.web.Shutdown()
+	n.disconnect()
 
 	// 4. Let the other calls finish while the member can still answer them.
 	n.front.drain(drainTimeout)
@@ -122,6 +119,14 @@ func (n *Node) shutdown() error {
 			zap.String("next-step", "let handlers return when their context ends, and call Close outside of them"))
 	}
 	return errors.Join(err, n.conn.Close(), n.web.Close())
+}
+
+// disconnect closes the clients in this process, ends their streams, and refuses their later calls.
+func (n *Node) disconnect() {
+	_ = n.client.Close() // returns nil
+	_ = n.parent.Close() // returns nil
+	n.conn.Shutdown()
+	n.web.Shutdown()
 }
 
 // drainTimeout is the time that calls in progress have to finish when the node closes.

@@ -19,8 +19,9 @@ import (
 // hostServices puts the services of the program on a gRPC server. The member's own checks wrap its handlers, and are no
 // interceptors, so they do not apply to these services.
 type hostServices struct {
-	front    *front
-	register func(*grpc.Server)
+	front *front
+	cfg   *Config
+	conn  grpc.ClientConnInterface
 
 	// The fields below do not change once the server exists.
 	server *grpc.Server
@@ -48,7 +49,7 @@ type registerFirst struct {
 // comes first, because gRPC exits the process if a service is registered twice.
 func (o registerFirst) RegisterFirst(server *grpc.Server) grpc.ServiceRegistrar {
 	h := o.host
-	h.register(server)
+	h.cfg.Services(server, h.conn)
 	h.server = server
 	h.methods = map[string]bool{}
 	for service, info := range server.GetServiceInfo() {
@@ -80,21 +81,36 @@ func (h *hostServices) owns(ctx context.Context) bool {
 }
 
 // unary implements grpc.UnaryServerInterceptor.
-func (h *hostServices) unary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+func (h *hostServices) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 	if !h.owns(ctx) {
 		return next(ctx, req)
 	}
 	const isStream = false
-	return h.call(ctx, isStream, func() (any, error) { return next(ctx, req) })
+	return h.call(ctx, isStream, func() (any, error) {
+		if intercept := h.cfg.ServicesUnaryInterceptor; intercept != nil {
+			return intercept(ctx, req, info, next)
+		}
+		return next(ctx, req)
+	})
 }
 
 // stream implements grpc.StreamServerInterceptor.
-func (h *hostServices) stream(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+func (h *hostServices) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
 	if !h.owns(ss.Context()) {
 		return next(srv, ss)
 	}
 	const isStream = true
-	_, err := h.call(ss.Context(), isStream, func() (any, error) { return nil, next(srv, ss) })
+	_, err := h.call(ss.Context(), isStream, func() (any, error) {
+		if intercept := h.cfg.ServicesStreamInterceptor; intercept != nil {
+			return nil, intercept(srv, ss, info, next)
+		}
+		return nil, next(srv, ss)
+	})
+
+	// Many handlers return nil when their context ends. The client must not take such a stream for complete.
+	if err == nil {
+		return ss.Context().Err()
+	}
 	return err
 }
 

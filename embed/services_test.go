@@ -290,3 +290,37 @@ func TestServicesAtClose(t *testing.T) {
 		})
 	}
 }
+
+func TestServicesInterceptorSeesOnlyTheProgram(t *testing.T) {
+	cfg := NewTestConfig(t.TempDir())
+	cfg.Services = hostService(func(context.Context, grpc.ClientConnInterface, string) (string, error) { panic("bug") })
+	cfg.ServicesUnaryInterceptor = func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (_ any, err error) {
+		defer func() { err = status.Errorf(codes.Internal, "%v", recover()) }()
+		return next(ctx, req)
+	}
+	cc := dial(t, ready(t, start(t, cfg)))
+	if _, err := askHost(testContext(t), cc, "hello"); status.Convert(err).Message() != "bug" {
+		t.Errorf("got %v", err)
+	}
+	must.Get(services.NewKVClient(cc).Range(testContext(t), &rpcpb.RangeRequest{Key: []byte("k")}))(t)
+}
+
+func TestServicesInterruptedStreamIsNotComplete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := NewTestConfig(t.TempDir())
+		cfg.Services = hostService(storeQuestion)
+		cfg.ServicesStreamInterceptor = func(_ any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, _ grpc.StreamHandler) error {
+			err := ss.SendMsg(&gogoMessage{[]byte("hello")})
+			<-ss.Context().Done()
+			return err
+		}
+		n := ready(t, start(t, cfg))
+		stream := openEcho(t, dial(t, n))
+
+		// The later steps of Close would race with the handler.
+		n.drain.run()
+		if err := stream.RecvMsg(new(gogoMessage)); status.Code(err) != codes.Unavailable {
+			t.Errorf("the stream ended with %v", err)
+		}
+	})
+}

@@ -74,7 +74,7 @@ func Open(ctx context.Context, dir string) (*Node, error) {
 //	v3client.New                    Node.Client or Node.Dialer
 //	UserHandlers                    Config.Handlers
 //	ServiceRegister                 Config.Services
-//	GRPCAdditionalServerOptions     none
+//	GRPCAdditionalServerOptions     none, but see Config.ServicesUnaryInterceptor
 //	TickMs, ElectionMs              Config.Heartbeat, ElectionTimeout (durations)
 //	LogLevel, LogOutputs            Config.Log
 //	ZapLoggerBuilder                Config.Logger
@@ -158,7 +158,7 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, n.member.Close())
+			err = errors.Join(err, n.closeUnstarted())
 		}
 	}()
 	n.front.waitFor(n.member.Waiting)
@@ -170,10 +170,20 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 	}
 
 	// 7. Create the services, and offer them to the program and at the listeners.
-	if err := n.serve(n.member, n.front); err != nil {
+	if err := n.serve(ctx, n.member, n.front); err != nil {
 		return nil, err
 	}
 	return n, nil
+}
+
+// closeUnstarted closes the member after a failed start, and the services that the program may have used already.
+func (n *Node) closeUnstarted() error {
+	err := n.member.Close()
+	if n.conn != nil {
+		n.services.Close()
+		err = errors.Join(err, n.conn.Close())
+	}
+	return err
 }
 
 // newNode returns a node that has only its log.
@@ -291,7 +301,7 @@ func (n *Node) secure(m *server.Node, tls security) {
 }
 
 // serve sets n.services and their users in this process, and lets f pass clients to them.
-func (n *Node) serve(m *server.Node, f *front) (err error) {
+func (n *Node) serve(ctx context.Context, m *server.Node, f *front) (err error) {
 	c := n.cfg
 	n.services, err = rpc.New(n.servicesConfig(m))
 	if err != nil {
@@ -300,9 +310,14 @@ func (n *Node) serve(m *server.Node, f *front) (err error) {
 	if err := registerGates(c.Registerer, c.FeatureGates); err != nil {
 		return err
 	}
-	if err := n.connect(n.services, f.started); err != nil {
+	if err := n.connect(n.services, f.usable.Done()); err != nil {
 		return err
 	}
+	defer func() {
+		if err != nil {
+			n.disconnect()
+		}
+	}()
 	if c.Checks != nil {
 		collector := c.Checks(n.services.Describe)
 		n.checks, _ = collector.(protocol.Attachable[*client.Client])
@@ -310,14 +325,14 @@ func (n *Node) serve(m *server.Node, f *front) (err error) {
 			return fmt.Errorf("embed: registering the metrics of Config.Checks: %w", err)
 		}
 	}
-	return f.attach(n)
+	return f.attach(ctx, n)
 }
 
-// connect sets the connections and clients in this process. The calls of the program wait until started is closed.
-func (n *Node) connect(s *rpc.Services, started <-chan struct{}) (err error) {
+// connect sets the connections and clients in this process. The calls of the program wait until usable is closed.
+func (n *Node) connect(s *rpc.Services, usable <-chan struct{}) (err error) {
 	maxBytes := int(n.cfg.MaxRequestBytes) + protocol.RequestOverhead
 	n.conn = inproc.New(inproc.Options{
-		Ready:           started,
+		Ready:           usable,
 		Stream:          n.drain.intercept,
 		MaxRequestBytes: maxBytes,
 	})
