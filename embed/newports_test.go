@@ -32,8 +32,11 @@ func TestNewPeerPorts(t *testing.T) {
 		cfg.ListenPeerURLs = c.urls
 		cfg.PeerListeners = c.listeners
 		ls := must.Get(bind(t.Context(), cfg, security{}, zap.NewNop()))(t)
-		if got := ls.newPeerPorts(); got != c.want {
+		if got := ls.newPeerPorts([]string{chosen}); got != c.want {
 			t.Errorf("%v and %d listeners: got %t", c.urls, len(c.listeners), got)
+		}
+		if ls.newPeerPorts([]string{chosen, fixed}) {
+			t.Errorf("%v: the ports count as new behind a fixed address", c.urls)
 		}
 		ls.close()
 	}

@@ -277,7 +277,7 @@ func (n *Node) openMember(ctx context.Context, tls security, guesser *ownaddr.Gu
 		return nil, err
 	}
 	internal := memberconfig.FromContext(ctx)
-	internal.NewPeerPorts = n.listeners.newPeerPorts()
+	internal.NewPeerPorts = n.listeners.newPeerPorts(n.cfg.AdvertisePeerURLs)
 	internal.Guesser = n.cfg.completeGuesser(guesser, tls)
 	if internal.Flags, err = copyFields[memberconfig.Flags](n.cfg); err != nil {
 		return nil, err
