@@ -43,7 +43,7 @@ func newCluster(stdout, stderr io.Writer) *cobra.Command {
 		Args:  noSubCommand,
 		Long: "Runs a cluster of three members on loopback, each in its own process, until it is interrupted.\n" +
 			"The next run continues with the same data, ports and TLS. All other flags apply to one run only.\n" +
-			"In another terminal, the sub-commands act on the cluster of --data-dir (docs/local-cluster.md).",
+			"In another terminal, the sub-commands act on the cluster of --data-dir (docs/commands.md#the-local-cluster).",
 		Example: "  coordd cluster --size 3 --backup-url coordd-archive\n  coordd cluster kill leader",
 	}
 	f := c.Flags()

@@ -47,15 +47,15 @@ func reboot(t *testing.T, m *machine) {
 
 func restore(t *testing.T, m *machine) {
 	steps := "coordd snapshot save backup.db; coordd put k mistake\n"
-	steps += manual(t, "restore.md", "coordd snapshot verify backup.db")
+	steps += manual(t, "recovery.md", "coordd snapshot verify backup.db")
 	stop := manual(t, "recovery.md", "systemctl stop coordd")
 	start := manual(t, "recovery.md", "systemctl start coordd")
-	rebuild := strings.TrimSpace(manual(t, "restore.md", "coordd rebuild --use backup.db")) + " --yes --on $(uname -n)\n"
+	rebuild := strings.TrimSpace(manual(t, "recovery.md", "coordd rebuild --use backup.db")) + " --yes --on $(uname -n)\n"
 	m.run(t, steps+stop+rebuild+start+serves+"coordd get k", "k\nold")
 
 	// Scripts for earlier releases use the lower-level command.
 	steps = "coordd snapshot save backup.db; coordd put k mistake\n" + stop + "rm -r /var/lib/coordd/member*\n"
-	steps += manual(t, "restore.md",
+	steps += manual(t, "recovery.md",
 		"coordd snapshot restore backup.db --env-file /etc/coordd/coordd.env --data-dir /var/lib/coordd")
 	steps += "chown -R coordd:coordd /var/lib/coordd\n" + start
 	m.run(t, steps+serves+"coordd get k", "k\nold")

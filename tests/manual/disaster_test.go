@@ -14,7 +14,7 @@ import (
 const quickly = " --heartbeat-interval 40 --election-timeout 400"
 
 const (
-	restorePage = "docs/restore.md"
+	restorePage = "docs/recovery.md"
 	lowerLevel  = "Lower-level commands"
 	// packageSettings are the flags by which the restore commands of that page find the settings of the member.
 	packageSettings = "--env-file /etc/coordd/coordd.env --data-dir /var/lib/coordd"
@@ -40,7 +40,7 @@ func (ms machines) addReplica(member string) (*machine, string) {
 	return r, command
 }
 
-// restoreToATime uses the lower-level commands of docs/restore.md. One machine first restores another state.
+// restoreToATime uses the lower-level commands of docs/recovery.md. One machine first restores another state.
 func restoreToATime(t *testing.T, ms machines) {
 	m, archive := ms[0], t.TempDir()
 	member := ms.found(quickly + " --backup-upload-interval 50ms --backup-url " + archive)

@@ -16,7 +16,7 @@ func TestLocalCluster(t *testing.T) {
 		"coordd cluster --backup-url", fmt.Sprintf("coordd cluster --base-port %d --backup-url", port),
 		"127.0.0.1:2379,127.0.0.1:22379,127.0.0.1:32379", all,
 	)
-	for _, s := range sections(t, "docs/local-cluster.md", "sh", "console") {
+	for _, s := range subsections(t, "docs/commands.md", "The local cluster", "sh", "console") {
 		x.follow(s.blocks...)
 	}
 }

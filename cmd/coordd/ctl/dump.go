@@ -32,7 +32,7 @@ func newDump(s *settings) *cobra.Command {
 		Short: "Print the keys with a prefix as text that load writes back",
 		Long: `Prints the keys of one revision as text that you can edit and keep in git. The prefix "" selects all keys. Keys with a
 lease are left out, and so are keys that the user may not read. If permissions leave the dump empty, it fails.
-docs/dump.md describes the format.`,
+docs/commands.md#the-format-of-a-dump describes the format.`,
 		Example: "  coordd dump app/ > app.dump",
 		Args:    cliargs.Arguments(1, 1, "a prefix"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -266,7 +266,7 @@ func readDump(cmd *cobra.Command, path string, o dump.Options) (*dump.File, erro
 	}
 	file, err := dump.Read(in, o, func(done int64) { bar.Update(done, size) })
 	if err != nil && !errors.As(err, new(*fs.PathError)) {
-		return nil, exit.With(exit.Input, exit.Advise(fmt.Errorf("%s: %w", name, err), "nothing was written; see docs/dump.md"))
+		return nil, exit.With(exit.Input, exit.Advise(fmt.Errorf("%s: %w", name, err), "nothing was written; see docs/commands.md#the-format-of-a-dump"))
 	}
 	return file, exit.OfFile(err)
 }

@@ -503,13 +503,13 @@ var Checks = []Check{
 	{
 		Name:       "archive-may-begin-empty",
 		Severities: of(Advice),
-		Section:    "restore.md#automatic-restore",
+		Section:    "recovery.md#automatic-restore",
 		Meaning:    "The archive has data, and a voter has `--backup-restore` without `--backup-restore-required`.",
 	},
 	{
 		Name:       "archive-few-founders",
 		Severities: of(Advice),
-		Section:    "restore.md#automatic-restore",
+		Section:    "recovery.md#automatic-restore",
 		Meaning:    "A member has `--backup-restore`, but its flags name too few voters, so it would refuse the archive.",
 	},
 
@@ -568,7 +568,7 @@ var Checks = []Check{
 	{
 		Name:       "clocks-differ",
 		Severities: of(Advice),
-		Section:    "restore.md#the-revision-clock",
+		Section:    "recovery.md#the-revision-clock",
 		Meaning:    "Two clocks differ by more than a second.",
 	},
 
@@ -667,14 +667,14 @@ var Checks = []Check{
 	{
 		Name:       "client-limited",
 		Severities: of(Advice),
-		Section:    "limits.md#limits-for-each-client",
+		Section:    "guarantees.md#limits-for-each-client",
 		Alerts:     "ClientsLimited",
 		Meaning:    "A client has reached a limit for its calls, its rate, its leases or the work of a transaction in the last minute.",
 	},
 	{
 		Name:       "connections-near-limit",
 		Severities: of(Urgent),
-		Section:    "limits.md#connections",
+		Section:    "guarantees.md#connections",
 		Alerts:     "FilesLow",
 		Meaning:    "Connections have brought a member near its limit of open files.",
 	},
@@ -762,7 +762,7 @@ var Checks = []Check{
 	{
 		Name:       "restored",
 		Severities: of(Advice),
-		Section:    "restore.md#the-settings-of-the-member",
+		Section:    "recovery.md#the-settings-of-the-member",
 		Meaning: "A stopped member has restored data, and has not bootstrapped its cluster yet. " +
 			"Or `coordd rejoin` has prepared it, and the member has not joined yet.",
 	},

@@ -46,25 +46,19 @@ func wrap(text string) string {
 func pageOfChecks() string {
 	page := pageHead
 	for _, c := range slices.SortedFunc(slices.Values(Checks), func(a, b Check) int { return strings.Compare(a.Name, b.Name) }) {
-		var severities, alerts []string
+		var severities []string
 		for _, s := range c.Severities {
 			severities = append(severities, string(s))
 		}
-		text := "**" + strings.Join(severities, " or ")
+		text := "*" + strings.Join(severities, " or ")
 		if c.Degrades == c.Severities[len(c.Severities)-1] {
 			text += ", degrades the cluster"
 		} else if c.Degrades != "" {
 			text += ", degrades the cluster if " + string(c.Degrades)
 		}
-		text += fmt.Sprintf(":** %s See [%s](%[2]s).", c.Meaning, c.Section)
+		text += fmt.Sprintf(":* %s See [%s](%[2]s).", c.Meaning, c.Section)
 		if c.Hides != "" {
 			text += fmt.Sprintf(" It hides [%s](#%[1]s).", c.Hides)
-		}
-		for name := range strings.FieldsSeq(c.Alerts) {
-			alerts = append(alerts, fmt.Sprintf("[Coordd%s](alerts.md#coordd%s)", name, strings.ToLower(name)))
-		}
-		if len(alerts) > 0 {
-			text += " Covered by " + strings.Join(alerts, ", ") + "."
 		}
 		page += fmt.Sprintf("\n## %s\n\n%s\n", c.Name, wrap(text))
 	}

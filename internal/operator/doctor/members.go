@@ -58,7 +58,7 @@ func (e *exam) leadership() {
 	}
 	if restored := e.those(func(m *member) bool { return errtext.WaitsForFounders(m.waitsFor()) }); len(restored) > 0 { // a recovery would undo that
 		e.add("quorum-lost", Broken, seen, means, Step{Text: fmt.Sprintf("A restore is unfinished: it was done for %s, but not for %s. "+
-			"Stop the members with the old data, and restore them in the same way (docs/restore.md#restore-a-cluster).", names(restored), names(answering))},
+			"Stop the members with the old data, and restore them in the same way (docs/recovery.md#restore-a-cluster).", names(restored), names(answering))},
 			Step{Text: "To give up the restore instead, stop " + names(restored) + ", and put their old files back."})
 		return
 	}

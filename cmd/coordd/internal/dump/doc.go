@@ -1,5 +1,5 @@
 // Package dump writes keys as text, and reads such text as a state that package revert can restore. It also reads
-// the JSON of "consul kv export" and "etcdctl get". docs/dump.md describes the format.
+// the JSON of "consul kv export" and "etcdctl get". docs/commands.md#the-format-of-a-dump describes the format.
 //
 // # Invariants
 //

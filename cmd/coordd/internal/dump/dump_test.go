@@ -108,7 +108,7 @@ func TestRoundTrip(t *testing.T) {
 }
 
 func TestExampleOfTheManual(t *testing.T) {
-	_, text, _ := strings.Cut(string(must.Get(os.ReadFile("../../../../docs/dump.md"))(t)), "```text")
+	_, text, _ := strings.Cut(string(must.Get(os.ReadFile("../../../../docs/commands.md"))(t)), "```text")
 	text, _, _ = strings.Cut(text, "```")
 	expect(t, text, Options{}, pairs{"app/port": "8080", "app/config.yaml": "log:\n  level: info\n",
 		"app/with space": "\x00\xff", "app/empty": "", "app/motd": "first line\nlast line, without a line break"})

@@ -81,7 +81,7 @@ func Examine(ctx context.Context, d datadir.Dir) (Directory, error) {
 	if seed.Name != "" {
 		in.add("restored", doctor.Advice, d.Root+" has "+seed.Name+", and no cluster yet.", "Its files were not checked.",
 			doctor.Step{Text: "Restore the same state for all initial members, and start them " +
-				"(docs/restore.md#restore-a-cluster)."})
+				"(docs/recovery.md#restore-a-cluster)."})
 		return in.Directory, nil
 	}
 	_, noData := os.Stat(d.Data())
