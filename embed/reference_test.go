@@ -64,7 +64,7 @@ func settingTables() string {
 			meaning += ", in " + s.value.unit
 		}
 		if s.idle != "" {
-			meaning += ". **No effect:** " + s.idle
+			meaning += ". *No effect:* " + s.idle
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s |\n", name, codeCell(s.value.String()), textCell(meaning))
 	}
