@@ -56,7 +56,6 @@ func TestConfiguration(t *testing.T) {
 
 // Each section of the page begins with an empty cluster. TestGuides runs the commands of docs/locks.md.
 func TestLockPages(t *testing.T) {
-	t.Parallel()
 	eachSection(t, "docs/lock-api.md", func(t *testing.T, s section) {
 		address := strings.TrimPrefix(cluster.New(t, 1, "--unsafe-no-fsync").Members[0].ClientURL, "http://")
 		newTerminal(t, address, "localhost:2379", address).follow(s.blocks...)

@@ -132,7 +132,7 @@ func (d disaster) goBackAndUndo() {
 	}
 	page = readPassage(d.t, "docs/undo.md", "Undo a restore")
 	choices := m.do("! " + own(page.code("coordd rebuild --dry-run")) + d.settings(m) + " 2>&1")
-	offered := regexp.MustCompile(`--use \S*safe/m\d`).FindString(choices)
+	offered := regexp.MustCompile(`--use \S*safe/m\d'?`).FindString(choices)
 	if offered == "" {
 		d.t.Fatalf("no old directory is offered:\n%s", choices)
 	}
