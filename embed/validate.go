@@ -226,7 +226,7 @@ func isSecure(u string) bool {
 	return strings.HasPrefix(u, "https:") || strings.HasPrefix(u, "unixs:")
 }
 
-// maxTestedQuota is the quota that docs/sizing.md plans for the most data that were measured under load, 20 GB.
+// maxTestedQuota is the quota that docs/install.md#sizing plans for the most data that were measured under load, 20 GB.
 const maxTestedQuota = 40 << 30
 
 // tinyQuota is about the size of an empty data file. A lower quota has probably lost its unit. It is accepted, because

@@ -16,7 +16,7 @@ func (n *Node) probeLag(ctx context.Context) error {
 	}
 	if !n.IsReplica() { // and it never becomes one
 		if n.cfg.Replica {
-			n.lg.Warn("--replica has no effect, because this member has another role: remove the flag (docs/sites.md)")
+			n.lg.Warn("--replica has no effect, because this member has another role: remove the flag (docs/members.md#read-replicas)")
 		}
 		return nil
 	}

@@ -93,11 +93,11 @@ func (c container) checkVolumes(cfg *embed.Config) error {
 	}
 	if i := slices.IndexFunc(others, mayHaveData); i >= 0 {
 		return fmt.Errorf("this member would start empty in %[1]s, beside the data in %[2]s: to use them, set --data-dir or "+
-			"ETCD_DATA_DIR to %[2]s; to start empty, move or unmount them (docs/migration-containers.md#containers)", dir, others[i])
+			"ETCD_DATA_DIR to %[2]s; to start empty, move or unmount them (docs/migration.md#containers)", dir, others[i])
 	}
 	if mounted && cfg.Dir == "" {
 		return fmt.Errorf("this member would keep its data in %s, outside of the volume %s: set --data-dir or "+
-			"ETCD_DATA_DIR to %s (docs/migration-containers.md#containers)", dir, filepath.Dir(bitnami), bitnami)
+			"ETCD_DATA_DIR to %s (docs/migration.md#containers)", dir, filepath.Dir(bitnami), bitnami)
 	}
 	others = append(append(others, empty...), bitnami) // Bitnami's volume may be a parent
 	if i := slices.IndexFunc(others, c.mounted); i >= 0 && c.loses(dir) {

@@ -10,7 +10,7 @@ import (
 	"github.com/coordd/coordd/embed/offsite"
 )
 
-// Run a member that keeps its archive in a bucket. docs/buckets.md describes where the credentials come from.
+// Run a member that keeps its archive in a bucket. docs/backup.md#buckets describes where the credentials come from.
 func ExampleDriver() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()

@@ -1,11 +1,10 @@
-// Package helm tests the chart in examples/helm/coordd, and the commands in docs/helm.md and
-// docs/helm-operations.md.
+// Package helm tests the chart in examples/helm/coordd, and the commands in docs/helm.md.
 //
 // Helm works against a real API server and real controllers. The type kubelet runs the containers of
 // their pods as processes, with their arguments, variables and probes. It maps names and paths to
 // loopback and temporary directories. The tests imitate kubectl and cert-manager.
 //
-// The steps for StatefulSets in docs/migration-containers.md run with the real kubectl and etcd. The chart in testdata
+// The steps for StatefulSets in docs/migration.md run with the real kubectl and etcd. The chart in testdata
 // imitates the commands, variables, probes and update policies of other projects' charts, but not their scripts and
 // hooks.
 // By default, only the shape of APISIX's chart runs. This adds those of Kamaji and vcluster:

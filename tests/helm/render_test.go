@@ -219,7 +219,7 @@ func TestJobsOfOtherValuesHaveOtherNames(t *testing.T) {
 
 // The name of a Job can end with a hash, so the page must select its pods by the chart's labels.
 func TestPageSelectsOfflineJob(t *testing.T) {
-	_, command, _ := strings.Cut(string(read(t, root+"/docs/helm-operations.md")), "kubectl logs -l ")
+	_, command, _ := strings.Cut(string(read(t, root+"/docs/helm.md")), "kubectl logs -l ")
 	selector, _, _ := strings.Cut(command, " ")
 	labels := at(render(t, "store", "--set=offline.args={version}")["Job/store-offline"], "spec", "template", "metadata", "labels")
 	for label := range strings.SplitSeq(selector, ",") {

@@ -78,7 +78,7 @@ func blocks(t *testing.T, heading, language string, pages ...string) (text strin
 // commands returns the commands in a section of the page.
 func (s *site) commands(heading string) []string {
 	s.t.Helper()
-	text := blocks(s.t, heading, "sh", "helm.md", "helm-operations.md")
+	text := blocks(s.t, heading, "sh", "helm.md")
 	return strings.Split(strings.TrimSpace(strings.NewReplacer("\\\n", "", "FILE", s.file).Replace(text)), "\n")
 }
 

@@ -30,7 +30,7 @@ type shape struct {
 	bitnami bool // the story imitates what the scripts of that image do to a volume
 }
 
-// takeovers returns the stories of the section "StatefulSets" in docs/migration-containers.md, by namespace.
+// takeovers returns the stories of the section "StatefulSets" in docs/migration.md, by namespace.
 func takeovers() map[string]func(*site) {
 	stories := map[string]func(*site){"apisix": shape{values: "apisix.yaml", etcd: "3.6", size: 3, probed: true, bitnami: true}.story}
 	if *allShapes {
@@ -161,7 +161,7 @@ const and = " && "
 // steps returns the commands in a section of the page. Those that the page joins are one step.
 func (r *release) steps(heading string) []string {
 	fill := strings.NewReplacer(" &&\n  ", and, "CHART", "./chart", "VERSION", "1.0.0", "REVISION", "1", "3.6", r.etcd)
-	return strings.Split(strings.TrimSpace(fill.Replace(blocks(r.t, heading, "sh", "migration-containers.md"))), "\n")
+	return strings.Split(strings.TrimSpace(fill.Replace(blocks(r.t, heading, "sh", "migration.md"))), "\n")
 }
 
 // try runs a line in the shell.

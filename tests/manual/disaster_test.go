@@ -87,7 +87,7 @@ func loseAllVoters(t *testing.T, ms machines) {
 	}
 	ms[0].awaitLog("10.0.0.4:2380 has contacted this one")
 	replica.stop(syscall.SIGTERM)
-	page := readPassage(t, "docs/sites.md", "A standby site")
+	page := readPassage(t, "docs/members.md", "A standby site")
 	replica.do(readPassage(t, restorePage, lowerLevel).code("coordd recover") + withSecret)
 	ms.kill()
 	machines{replica}.serve(replicaCommand)

@@ -7,7 +7,7 @@ import (
 )
 
 func TestDrill(t *testing.T) {
-	eachSection(t, "docs/drills.md", func(t *testing.T, s section) {
+	eachSection(t, "docs/backup.md", func(t *testing.T, s section) {
 		archive := t.TempDir()
 		c := cluster.New(t, 1, "--unsafe-no-fsync", "--backup-url", archive)
 		x := newTerminal(t, c.Members[0].ClientURL, "/backup", archive)

@@ -157,7 +157,7 @@ func (d disaster) damageWALs() {
 
 // loseSite rebuilds on a read replica, and returns to the old roles.
 func (d disaster) loseSite() {
-	m, page := d.machines[0], readPassage(d.t, "docs/sites.md", "A standby site")
+	m, page := d.machines[0], readPassage(d.t, "docs/members.md", "A standby site")
 	replica, command := d.addReplica(d.member)
 	standby := d
 	standby.member = command

@@ -79,7 +79,7 @@ func TestUsersAndRoles(t *testing.T) {
 
 func TestTenants(t *testing.T) {
 	t.Parallel()
-	const page = "docs/tenants.md"
+	const page = "docs/rbac.md"
 	a := newAdministrator(t)
 	a.login = " --user root:secret"
 	a.do("coordd auth enable --add-root")

@@ -148,7 +148,7 @@ func TestEtcdClientAtAReplica(t *testing.T) {
 	awaitReadyz(t, r, http.StatusOK)
 }
 
-// TestStandbySite follows docs/sites.md.
+// TestStandbySite follows docs/members.md#a-standby-site.
 func TestStandbySite(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

@@ -19,7 +19,7 @@ const disasterSteps = `if a member does not start, examine its files: coordd doc
     2. coordd rebuild             on ONE machine, with all members stopped; then start that member
     3. coordd rejoin              on each other machine; then start its member
   both commands need the member's settings: see coordd rebuild --help
-  a local cluster uses coordd cluster restore instead, and the Helm chart has its own procedure (docs/helm-operations.md)`
+  a local cluster uses coordd cluster restore instead, and the Helm chart has its own procedure (docs/helm.md)`
 
 // withDisasterSteps adds that advice to an error if each endpoint is down, or has a member that takes no part.
 func withDisasterSteps(err error, answers []doctor.Answer) error {

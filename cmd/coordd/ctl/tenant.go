@@ -27,7 +27,7 @@ import (
 func newTenant(s *settings) *cobra.Command {
 	c := cliargs.Group("tenant", "Share the cluster among tenants", newTenantAdd(s))
 	c.Long = "A tenant is a user with a role, a prefix, a quota and isolated leases. `quota list` shows the tenants' prefixes.\n" +
-		"To remove one, see docs/tenants.md#remove-a-tenant."
+		"To remove one, see docs/rbac.md#remove-a-tenant."
 	return c
 }
 

@@ -50,11 +50,11 @@ backups:
   size: 20Gi
   storageClass: ""
 
-# To go back to a time, follow docs/helm-operations.md#restore-a-backup with these offline.args, and all parameters of the URL:
+# To go back to a time, follow docs/helm.md#restore-a-backup with these offline.args, and all parameters of the URL:
 #   ["backup","restore","s3://BUCKET/PREFIX","--at=TIME","--data-dir=/var/lib/coordd/restored"]
 # An encrypted archive also needs identitySecret and "--identity-file=/etc/coordd/archive/identity".
 archive:
-  # s3://BUCKET/PREFIX for a continuous archive of all writes. See docs/buckets.md for its parameters.
+  # s3://BUCKET/PREFIX for a continuous archive of all writes. See docs/backup.md#buckets for its parameters.
   url: ""
   # Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Without it, the URL needs credentials=iam.
   secret: ""

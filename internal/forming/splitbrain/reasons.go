@@ -105,7 +105,7 @@ func (f facts) describeNamesake(a answer, m *rpcpb.Member, loser string) string 
 	return fmt.Sprintf("two clusters serve, and %s, %s at %s: %s. "+
 		"If one was built to replace the other, save a snapshot of each, choose one, and stop all members of the other. "+
 		"Only if they are separate services, take that machine out of the endpoints of the clients of %s, "+
-		"and remove or move member %v in %[5]s (docs/drills.md#two-clusters-list-the-same-member)",
+		"and remove or move member %v in %[5]s (docs/backup.md#two-clusters-list-the-same-member)",
 		errtext.Namesake, m.GetName(), strings.Join(m.GetPeerURLs(), "+"), f.describeBoth(a, sideID{}), loser, member.ID(m.GetID()))
 }
 

@@ -145,7 +145,7 @@ var Checks = []Check{
 		Name:       "member-starved",
 		Severities: of(Urgent),
 		Degrades:   Urgent,
-		Section:    "failover.md#gray-failures",
+		Section:    "members.md#gray-failures",
 		Alerts:     "MemberSick",
 		Meaning:    "A voter has lacked CPU time for 5 s.",
 	},
@@ -153,7 +153,7 @@ var Checks = []Check{
 		Name:       "network-slow",
 		Severities: of(Urgent),
 		Degrades:   Urgent,
-		Section:    "failover.md#gray-failures",
+		Section:    "members.md#gray-failures",
 		Alerts:     "MemberSick LinkSick SlowNetwork",
 		Meaning:    "All links of a voter have been slow for 5 s.",
 	},
@@ -161,7 +161,7 @@ var Checks = []Check{
 		Name:       "link-slow",
 		Severities: of(Urgent),
 		Degrades:   Urgent,
-		Section:    "failover.md#gray-failures",
+		Section:    "members.md#gray-failures",
 		Alerts:     "LinkSick SlowNetwork MemberSick",
 		Meaning:    "A link between two voters has been slow for 5 s.",
 	},
@@ -174,7 +174,7 @@ var Checks = []Check{
 	{
 		Name:       "leader-moved",
 		Severities: of(Advice),
-		Section:    "failover.md#gray-failures",
+		Section:    "members.md#gray-failures",
 		Alerts:     "LeaderMoved",
 		Meaning: "The cluster has replaced a slow or unresponsive leader in the last hour, and no other finding " +
 			"describes that.",
@@ -182,14 +182,14 @@ var Checks = []Check{
 	{
 		Name:       "timeouts-too-short",
 		Severities: of(Urgent, Advice),
-		Section:    "sites.md#two-sites-and-an-arbiter",
+		Section:    "members.md#two-sites-and-an-arbiter",
 		Meaning: "The election timeout of a voter is less than ten round trips to another one. " +
 			"It is urgent below four, also for a read replica.",
 	},
 	{
 		Name:       "leader-not-preferred",
 		Severities: of(Advice),
-		Section:    "sites.md#how-priorities-work",
+		Section:    "members.md#how-priorities-work",
 		Meaning: "A voter with a higher priority has worked for 12 minutes and has no gray failure, or the leader's " +
 			"release has no priorities.",
 	},
@@ -277,14 +277,14 @@ var Checks = []Check{
 		Name:       "replica-lags",
 		Severities: of(Urgent),
 		Degrades:   Urgent,
-		Section:    "sites.md#when-a-replica-has-trouble",
+		Section:    "members.md#when-a-replica-has-trouble",
 		Alerts:     "ReplicaLags MemberWithoutLeader",
 		Meaning:    "A read replica does not keep up with the leader.",
 	},
 	{
 		Name:       "replica-left-behind",
 		Severities: of(Advice),
-		Section:    "sites.md#after-a-restore-or-recovery",
+		Section:    "members.md#after-a-restore-or-recovery",
 		Meaning: "A read replica of the cluster from which this one was restored or recovered runs with its old " +
 			"data, or does not answer during the first day.",
 	},
@@ -301,7 +301,7 @@ var Checks = []Check{
 		Name:       "disk-slow",
 		Severities: of(Urgent),
 		Degrades:   Urgent,
-		Section:    "failover.md#gray-failures",
+		Section:    "members.md#gray-failures",
 		Alerts:     "MemberSick SlowDisk",
 		Meaning:    "A voter's WAL has been much slower than the others for 5 s. Or at least five fsyncs of a WAL in the last minute took 100 ms on average, and the latest ones are not fast again.",
 	},
@@ -335,20 +335,20 @@ var Checks = []Check{
 	{
 		Name:       "disk-below-quota",
 		Severities: of(Advice),
-		Section:    "sizing.md",
+		Section:    "install.md#sizing",
 		Meaning:    "The disk would be full before the quota is reached.",
 	},
 	{
 		Name:       "prefix-quota",
 		Severities: of(Urgent),
-		Section:    "tenants.md#when-a-prefix-is-full",
+		Section:    "rbac.md#when-a-prefix-is-full",
 		Alerts:     "PrefixQuotaLow",
 		Meaning:    "A prefix has used 80 % of its keys or bytes.",
 	},
 	{
 		Name:       "quotas-exceed-store",
 		Severities: of(Advice),
-		Section:    "tenants.md#what-counts",
+		Section:    "rbac.md#what-counts",
 		Meaning:    "The quotas of prefixes permit more than half of `--quota-backend-bytes`.",
 	},
 	{
@@ -361,7 +361,7 @@ var Checks = []Check{
 	{
 		Name:       "compaction-waits",
 		Severities: of(Advice),
-		Section:    "sizing.md#when-a-compaction-waits",
+		Section:    "install.md#when-a-compaction-waits",
 		Meaning:    "A compaction has waited for a minute for one reason, which the member names.",
 	},
 	{

@@ -29,7 +29,7 @@ func (r FormerReplica) Seen() string {
 // Next returns what to do about the replica.
 func (r FormerReplica) Next() string {
 	return "To use it again, stop " + r.Name + ", run `coordd rejoin` with its settings on its machine, and start it " +
-		"as a new read replica (docs/sites.md#after-a-restore-or-recovery). " +
+		"as a new read replica (docs/members.md#after-a-restore-or-recovery). " +
 		"The command keeps its files, which may have the only copy of the last writes."
 }
 

@@ -149,7 +149,7 @@ func linkAdvice(why string, from, to *member) string {
 	case has("the secrets differ", "has no secret"):
 		return fmt.Sprintf("Give %s the same --secret-file as %s, and restart it (docs/secret.md). "+
 			"But if another cluster now uses that machine, leave it alone, and follow "+
-			"docs/drills.md#two-clusters-list-the-same-member.", to.name, from.name)
+			"docs/backup.md#two-clusters-list-the-same-member.", to.name, from.name)
 	case aboutTLS(why):
 		return fmt.Sprintf("Correct the peer certificates and CAs of %s and %s (docs/tls.md). "+
 			"Members read changed files without a restart. "+

@@ -237,7 +237,7 @@ func (e *exam) voterCount() {
 	}
 	next := []Step{{Text: "To keep all voters, add another member (docs/members.md). " +
 		"If a voter was meant to be a read replica, remove it, " +
-		"add --replica to its settings, run `coordd rejoin` on its machine, and start it (docs/sites.md)."}}
+		"add --replica to its settings, run `coordd rejoin` on its machine, and start it (docs/members.md#read-replicas)."}}
 	if ready := e.those(func(m *member) bool { return !m.votes() && !m.Member.GetIsReplica() && e.trouble(m) == "" }); len(ready) > 0 {
 		next = []Step{{"Give the learner " + ready[0].name + " a vote:", e.command("member", "promote", ready[0].argument())}}
 	} else {

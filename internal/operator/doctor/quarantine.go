@@ -126,7 +126,7 @@ func (e *exam) namesake(m *member, save string) {
 	e.add("split", Broken, fmt.Sprintf("%s knows of a second cluster that serves: %s", m.name, sentence(m.Report.Split)),
 		"Clients with the endpoints of both read and write different data, and a lock can have a holder in each. Neither stops automatically.",
 		Step{Text: "Find out why that machine was set up again, before you stop or remove anything. " +
-			"A removal ends the alarm even if clients still use both clusters (docs/drills.md#two-clusters-list-the-same-member)."},
+			"A removal ends the alarm even if clients still use both clusters (docs/backup.md#two-clusters-list-the-same-member)."},
 		Step{"If one cluster was built to replace the other, save a snapshot of each, with only its own endpoints. " +
 			"Then choose one, stop all members of the other, and run `coordd rejoin` on their machines:", save},
 		Step{Text: "Only if they are separate services, keep both running. In the cluster that has lost the machine, " +

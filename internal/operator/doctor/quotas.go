@@ -42,7 +42,7 @@ func (e *exam) quota(q *coorddpb.Quota) {
 	}
 	e.add("prefix-quota", Urgent, fmt.Sprintf("The prefix %s has %s of %s, with its history.", keytext.Key(q.Prefix), size(q.Bytes), size(q.MaxBytes)),
 		"At the limit, puts below it are refused. Other prefixes are not affected.",
-		Step{Text: "Delete keys below it that are no longer needed. Their bytes, and those of old versions, are free after the next compaction (docs/tenants.md)."},
+		Step{Text: "Delete keys below it that are no longer needed. Their bytes, and those of old versions, are free after the next compaction (docs/rbac.md#when-a-prefix-is-full)."},
 		raise("--bytes", 2*max(q.Bytes, q.MaxBytes)))
 }
 

@@ -37,7 +37,7 @@ func (e *exam) onMachine(m *member, command string, flags ...string) string {
 // rebuildSteps returns the whole procedure, beginning on the machine of m. The condition has no final stop.
 func (e *exam) rebuildSteps(condition string, m *member) []Step {
 	if m.inKubernetes() {
-		return []Step{{Text: condition + ", follow docs/helm-operations.md#recover-from-the-loss-of-a-majority, " +
+		return []Step{{Text: condition + ", follow docs/helm.md#recover-from-the-loss-of-a-majority, " +
 			"or restore the archive if that is newer. Without the Helm chart, see `coordd rebuild --help`."}}
 	}
 	next := []Step{{

@@ -270,7 +270,7 @@ func (e *exam) clients() {
 			}
 			limit, step := "--"+r.Flag, Step{"Correct the client, or raise the limit (docs/guarantees.md#limits-for-each-client). To see what it does:", top}
 			if r.Flag == "leases" { // no flag of a member
-				limit, step = "its limit of leases", Step{"Correct the client, or raise the limit with coordd lease isolate (docs/tenants.md#leases). To see the limits:",
+				limit, step = "its limit of leases", Step{"Correct the client, or raise the limit with coordd lease isolate (docs/rbac.md#leases). To see the limits:",
 					e.at(m.Member.GetClientURLs(), "lease", "owners")}
 			}
 			seen := fmt.Sprintf("%s has reached %s on %s within the last minute.", who, limit, m.name)

@@ -104,7 +104,7 @@ func TestSteps(t *testing.T) {
 		"lost quorum of pods": {3, "", "quorum-lost", func(d *described, _ *report) {
 			loseQuorum(d)
 			d.Members[0].Member.PeerURLs = []string{"https://store-0.store.default.svc:2380"}
-		}, []string{"docs/helm-operations.md"}, "--data-dir"},
+		}, []string{"docs/helm.md"}, "--data-dir"},
 		"full store with a retention": {3, "", "alarm-nospace", func(d *described, m2 *report) {
 			d.Alarms = []*coorddpb.StoredAlarm{{Type: "NOSPACE", MemberId: 2}}
 			m2.Space.AutoCompaction = true

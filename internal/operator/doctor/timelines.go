@@ -130,7 +130,7 @@ func (e *exam) emptyStartSteps(m *member, ignored []*coorddpb.ArchiveTimeline) [
 	})
 	if m.inKubernetes() {
 		next = append(next[:1], Step{Text: "To get the earlier data back, restore its restore point " +
-			"(docs/helm-operations.md#restore-a-backup). Without the Helm chart, see `coordd rebuild --help`."})
+			"(docs/helm.md#restore-a-backup). Without the Helm chart, see `coordd rebuild --help`."})
 	}
 	return append(next, e.chooseOwnLine(m, "Only if you want NONE of the earlier data, skip those steps, "+
 		"and record that restores take this new cluster"))

@@ -175,7 +175,7 @@ func NewRecover(s *Settings) *cobra.Command {
 			adviseStart(w, r.To, &self, report.Elsewhere)
 			if report.FromReplica {
 				w.Line("This read replica is now a voter, and keeps its --replica and --join. Start it first. " +
-					"Members without data at the addresses in its --join then join it (docs/sites.md#all-voters-are-lost)")
+					"Members without data at the addresses in its --join then join it (docs/members.md#all-voters-are-lost)")
 			}
 		}))
 	}
