@@ -149,7 +149,7 @@ func advice(err error, call *client.CallError) string {
 		}
 		if Reason(cmp.Or(call.Last, call.Err)) == silentServer {
 			return "the server may be frozen or overloaded, or still wait for other members, as its log would say: " +
-				"check its process and its machine, or increase --dial-timeout"
+				"check --endpoints, its process and its machine, or increase --dial-timeout"
 		}
 		for _, h := range connectionHints {
 			if strings.Contains(failed, h.text) {
@@ -201,7 +201,7 @@ var connectionHints = []struct{ text, step string }{
 	{"x509: certificate is ", "use one of the names of the certificate in --endpoints, or issue a certificate for this address"},
 }
 
-const silentServer = "the server accepted the connection, but did not answer within --dial-timeout"
+const silentServer = "it accepted the connection, but did not answer within --dial-timeout"
 
 // Reason returns the message of an error without the texts that gRPC adds around the cause.
 func Reason(err error) string {
