@@ -155,6 +155,7 @@ func TestNoAnswerFromChangedBytes(t *testing.T) {
 		want := f.answers()
 		f.close()
 		sound := must.Get(os.ReadFile(f.path))(t)[:size]
+		earlier = append(earlier, make([]byte, size)...) // pages that did not exist yet
 		index, _ := os.ReadFile(backend.IndexPath(f.path))
 		harm := func(data []byte) {
 			page := 4096

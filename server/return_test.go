@@ -179,7 +179,14 @@ func TestSecondDamage(t *testing.T) {
 		c.start(2)
 		c.returned(2, old, before)
 		time.Sleep(time.Second)
-		if r := c.nodes[2].report(false); len(r.DamagedFiles) != 3 || r.DamagedBytes < 64<<10 || !r.DamagedRemovable {
+		r := c.nodes[2].report(false)
+		var size int64
+		for _, pattern := range r.DamagedFiles {
+			for _, path := range must.Get(filepath.Glob(pattern))(t) {
+				size += must.Get(os.Stat(path))(t).Size()
+			}
+		}
+		if len(r.DamagedFiles) != 3 || size == 0 || r.DamagedBytes != size || !r.DamagedRemovable {
 			t.Errorf("the member reports %v with %d bytes, removable: %t", r.DamagedFiles, r.DamagedBytes, r.DamagedRemovable)
 		}
 		old, before = c.retire(2)

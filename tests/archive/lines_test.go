@@ -64,7 +64,11 @@ func TestOldMachineReturns(t *testing.T) {
 	awaitArchived(t, old)
 	awaitOutput(t, "archive-shared", "doctor", at)
 	advice := strings.Join(strings.Fields(cluster.Run(t, waitTimeout, "doctor", at).Stdout), " ")
-	for _, want := range []string{"coordd backup choose", newest, "(this cluster, from", "restored from " + early[:16]} {
+	for _, want := range []string{
+		"a later cluster was rebuilt or restored in its place",
+		"restores take the later cluster: coordd backup choose " + dir + " --position " + newest,
+		"omit the later one's writes: coordd backup choose " + dir + " --position " + early[:16],
+	} {
 		if !strings.Contains(advice, want) || strings.Contains(advice, "backup delete") {
 			t.Errorf("doctor lacks %q, or would delete:\n%s", want, advice)
 		}
