@@ -3,6 +3,7 @@ package rebuild
 // This file decides about a rejoin. It does no I/O.
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -134,14 +135,15 @@ func compare(own *Source, cluster peer) (loss string, _ []objection) {
 	reason := fmt.Sprintf("%s has writes that the cluster of %v lacks (it ends at entry %d of term %d, "+
 		"and that cluster was rebuilt from entry %d of term %d)",
 		own.Path, cluster, own.Index, own.Term, rebuilt.Index, rebuilt.Term)
-	advice := "to keep them, stop that cluster, run `coordd rebuild " + own.option() + "` here, and `coordd rejoin` there. " +
+	advice := "to keep them, stop that cluster, run `coordd rebuild " + cmp.Or(own.builtFrom, own).option() + "` here, " +
+		"and `coordd rejoin` there. " +
 		"If that rebuild objects that the cluster was rebuilt already, add --force to it. " +
 		"That gives up the writes since the first rebuild, which `coordd revert` can copy back"
 	switch {
 	case own.needsBase():
 		advice += ". The data file here is damaged, so that rebuild also needs the archive, or --from with a copy of " +
 			"the data from which the first one began"
-	case own.Problem != "" && own.members == nil:
+	case own.Problem != "" && own.members == nil && own.builtFrom == nil:
 		advice = "no rebuild can use them, because the files are unreadable, " +
 			"so leave that cluster running, unless another machine has an intact copy of them"
 	}

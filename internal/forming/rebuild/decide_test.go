@@ -228,6 +228,16 @@ func TestRejoinNamesAnEmptyCluster(t *testing.T) {
 	}
 }
 
+// Rebuild has run on two machines, and the member with the older data was started.
+func TestRejoinNamesTheSourceOfAnUnusedRebuild(t *testing.T) {
+	own := dir(1, "111", damaged)
+	own.log, own.members, own.builtFrom = nil, nil, dir(2, "111")
+	_, err := admit(own, []peer{successor(oldOrigin, &coorddpb.Rebuild{Index: 2, Term: 1})}, false)
+	if !strings.Contains(fmt.Sprint(err), "coordd rebuild --use 'm2'") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestLosses(t *testing.T) {
 	own, old := dir(1, "111"), backup(Snapshot, "1")
 	own.generations = map[string]string{"same": "a", "revoked": "b"}

@@ -101,6 +101,7 @@ func readReceipt(d datadir.Dir, own *Source) (_ *receipt, unused bool) {
 		return &r, false
 	}
 	own.Problem = fmt.Sprintf("it is the unused result of a rebuild from %v, so name that source again", r.Plan.Chosen)
+	own.builtFrom = r.Plan.Chosen
 	own.Origin = r.Plan.Chosen.Origin
 	own.Index = r.Plan.Chosen.Index
 	own.Term = r.Plan.Chosen.Term

@@ -51,6 +51,8 @@ type Source struct {
 	original *Source
 	// openEnded is set if the source may have entries after Index. It then has a Problem.
 	openEnded bool
+	// builtFrom is the source of a rebuild whose unused result is in this directory, or nil.
+	builtFrom *Source
 	// noWAL is set for a directory with a data file whose WAL is missing.
 	noWAL bool
 	// alarms has the members for which the alarm CORRUPT is active, where 0 stands for an unknown one. Each value is
