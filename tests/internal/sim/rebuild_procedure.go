@@ -164,7 +164,8 @@ func (u *rebuilder) prepare(winner *station, group ...*station) bool {
 		switch {
 		case r.code == "done" || u.earlier:
 		case !u.expect(r, "lost-writes", "unrelated"):
-		case !u.split && len(u.holds[r.at.disk.Root].without(u.awaitKeys(winner))) == 0:
+		// Without its WAL, a data file does not show whether its last entries were writes.
+		case !u.split && !r.at.unreadableWAL && len(u.holds[r.at.disk.Root].without(u.awaitKeys(winner))) == 0:
 			u.violate("rejoin refuses on %s, although the cluster has all its writes: %v", r.at.name, r.err)
 		case !u.split && !r.at.unreadableWAL && !u.oneIn(4):
 			u.beginAgain(r.at)
