@@ -70,6 +70,10 @@ func findCluster(own *Source, peers []peer) (peer, error) {
 				"stop all members of the one that you give up, and run `coordd rejoin` on their machines", first, p)
 		}
 	}
+	// A member that has just joined does not know yet from which data its cluster was made.
+	if i := slices.IndexFunc(serving, func(p peer) bool { return p.peerInfo.Predecessor != nil }); i >= 0 {
+		return serving[i], nil
+	}
 	if len(serving) > 0 {
 		return serving[0], nil
 	}

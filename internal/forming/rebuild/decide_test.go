@@ -251,6 +251,7 @@ func TestLosses(t *testing.T) {
 
 func TestAdmit(t *testing.T) {
 	rebuilt := []peer{successor(oldOrigin, &coorddpb.Rebuild{Index: 2, Term: 2})}
+	newcomer := peer{serves: true, listed: true, peerInfo: &peerpb.InfoResponse{ClusterId: 99, Origin: 99}}
 	chosen := []peer{successor(oldOrigin, &coorddpb.Rebuild{Index: 2, Term: 2, Earlier: true, GivenUp: []uint64{newOrigin}})}
 	for name, c := range map[string]struct {
 		own   *Source
@@ -262,6 +263,7 @@ func TestAdmit(t *testing.T) {
 		"both sides serve":     {dir(1, "1"), []peer{survivor(2, 1, true), rebuilt[0]}, guardSeveral, false},
 		"empty machine":        {dir(1, "", foreign), rebuilt, "", false},
 		"equal":                {dir(1, "12"), rebuilt, "", false},
+		"another has joined":   {dir(1, "12"), []peer{newcomer, rebuilt[0]}, "", false},
 		"behind":               {dir(1, "1"), rebuilt, "", false},
 		"ahead":                {dir(1, "122"), rebuilt, guardLostWrites, true},
 		"maybe acknowledged":   {dir(1, "122", uncommitted), rebuilt, guardLostWrites, true},
