@@ -130,6 +130,7 @@ func TestRebuildFromEncryptedArchive(t *testing.T) {
 			identity, recipient := newIdentity(t)
 			c := joined(t, "--backup-url", url(t), "--backup-recipients", recipient)
 			c.Start(t)
+			c.AwaitLevel(t) // the level of the archive is not reached while a member is down
 			stale, empty, late := c.Members[0], c.Members[1], c.Members[2]
 			put(t, c.Native(t, 0), "k", "old")
 			stale.Stop()
