@@ -41,14 +41,25 @@ func newCluster(stdout, stderr io.Writer) *cobra.Command {
 		Use:   "cluster",
 		Short: "Run a local cluster to try things out, and cause faults in it",
 		Args:  noSubCommand,
-		Long: "Runs a cluster of three members on loopback, each in its own process, until it is interrupted.\n" +
-			"The next run continues with the same data, ports and TLS. All other flags apply to one run only.\n" +
-			"In another terminal, the sub-commands act on the cluster of --data-dir (docs/commands.md#the-local-cluster).",
+		Long: `Runs a cluster of three members on loopback, each in its own process, until it is interrupted.
+The next run continues with the same data, size, ports and TLS. All other flags apply to one run only.
+The members ignore variables such as COORDD_BACKUP_URL. If a member fails by itself, the command stops the others
+and exits with 1.
+
+In another terminal, the sub-commands act on the cluster of --data-dir (docs/commands.md#the-local-cluster).
+Each returns when it has taken effect. They need a file system with Unix sockets. When wipe checks the quorum,
+it does not count voters that you have added by hand.
+
+The client ports are 2379, 22379 and 32379, and each peer port is one higher. With another --base-port, the members
+are ten ports apart. Use --base-port 3000 for more than three members, because outgoing connections can occupy the
+ports from 32768 on.
+
+To move the WALs, stop the cluster, move each coordd-data/mN/member/wal to DIR/mN.wal, and add --wal-dir DIR.`,
 		Example: "  coordd cluster --size 3 --backup-url coordd-archive\n  coordd cluster kill leader",
 	}
 	f := c.Flags()
 	c.PersistentFlags().StringVar(&want.Dir, "data-dir", local.DefaultDir, "directory of the data and the logs")
-	f.IntVar(&want.Size, "size", 3, "number of members")
+	f.IntVar(&want.Size, "size", 3, "number of members, from 1 to 7")
 	f.IntVar(&want.BasePort, "base-port", local.DefaultBasePort,
 		"client port of the first member; the other ports are derived from it")
 	f.BoolVar(&want.TLS, "tls", false, "use TLS for clients and members, with a generated certificate")
@@ -175,9 +186,15 @@ func newChaos(dir *string) *cobra.Command {
 		Use:   "chaos",
 		Short: "Cause faults under a load, and check writes, a watch and a lock",
 		Args:  cliargs.Arguments(0, 0, "no arguments (set its duration with --for)"),
-		Long: "Kills, stops, pauses and wipes members, one at a time, and prints how long its writes have paused.\n" +
-			"It checks that each acknowledged write is there, that each event comes once and in order, and that a\n" +
-			"lock has one holder at a time. A violation gives the exit code 1. Afterwards, all members run.",
+		Long: `Kills, stops, pauses and wipes members, one at a time, and prints how long its writes have paused.
+After each fault, it brings the member back and waits until all members serve. The same --seed repeats the faults,
+but not the timing within the cluster.
+
+It checks that each acknowledged write is there, that each event comes once and in order, and that a lock has one
+holder at a time. It exits with 1 if a check fails or cannot be completed, so do not restore the cluster meanwhile.
+
+The command changes only keys below its own prefix. It needs at least three members, and cannot log in with a
+password. Because of the crashes, "coordd status" may call the cluster degraded for five minutes afterwards.`,
 	}
 	duration := c.Flags().Duration("for", time.Minute, "time after which no further fault begins")
 	seed := c.Flags().Uint64("seed", 0, "number that determines the sequence of faults; 0 for a random one")
@@ -193,7 +210,8 @@ func newClusterRestore(dir *string) *cobra.Command {
 		Use:   "restore",
 		Short: "Restore the cluster to a point in time, from the archive of its --backup-url",
 		Long: "Builds new data for all members from the archive, and restarts the members with them. It takes the\n" +
-			"newest state, unless --at, --rev or --position names another one. The former data are moved aside.",
+			"newest state, unless --at, --rev or --position names another one. The former data are moved aside,\n" +
+			"to before-restore-N in the data directory.",
 		Args: cliargs.Arguments(0, 0, "no arguments; put a time with spaces in quotes"),
 	}
 	from, at := offline.ArchiveFlags{}, cliargs.TimeFlag{}

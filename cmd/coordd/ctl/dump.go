@@ -153,7 +153,14 @@ checks the whole file, shows the changes and asks. Then it writes the keys that 
 
 Keys that change after the preview are left as they are, and the exit code is 1. To also keep what others have
 changed since the dump, set --unchanged-since to the revision that dump printed. After an interruption, run the command
-that load printed.`,
+that load printed.
+
+The preview checks neither write permissions nor limits, so a load can apply only a part of the file and exit with 1.
+Each value must fit into --max-request-bytes, and a quota must fit the old and the new keys at once. Data above 16 MiB
+need up to twice their size in TMPDIR.
+
+The file may have the line ends LF or CRLF, and be in UTF-8, or in UTF-16 with a byte order mark. On Windows, redirect
+an export in cmd, because older versions of PowerShell change the characters beyond ASCII.`,
 		Example: "  coordd load app.dump\n  coordd load app.dump --dest-prefix staging/app/ --delete-extra --dry-run",
 		Args:    cliargs.Arguments(1, 1, "a file, or - for the standard input"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -28,7 +28,8 @@ func newLs(s *settings) *cobra.Command {
 last slash of a folder if no other name begins like it. Names with spaces or unprintable characters are quoted as in Go.
 With -w json, each line is an object with the key in base64.
 
-A key that ends with a slash is listed in the folder of the same name. In a tree, its name is "".
+A key that ends with a slash is listed in the folder of the same name. In a tree, its name is "". With -w json, the
+field "folder" tells the two apart. Large folders are slow only with --count, --size or --tree, or against etcd.
 
 The list has only keys that the user may read. It is not of one revision: keys that are created or deleted meanwhile may
 or may not appear. --command-timeout limits each response, not the whole command.`,

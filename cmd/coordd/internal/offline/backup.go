@@ -142,7 +142,9 @@ func newBackupRestore(s *Settings) *cobra.Command {
 		Long: preferRebuild +
 			"Creates the data directory of a member from the archive, as `snapshot restore` does from a file. It takes the newest\n" +
 			"state, unless --at, --rev or --position names another one. For a cluster of several members, run the command for each of\n" +
-			"them with the same --initial-cluster and the --position that the first one prints.\n\n" + memberSettingsHelp +
+			"them with the same --initial-cluster and the --position that the first one prints. With -w json, that is the field\n" +
+			"\"position\". If \"cut\" is true, the position has several revisions, so also give \"revision\" to --rev.\n" +
+			"With --join, the output shows the id 0.\n\n" + memberSettingsHelp +
 			" The settings also replace the URL and --identity-file.",
 		Example: "  coordd backup restore --config-file /etc/coordd/coordd.yaml\n" +
 			"  coordd backup restore --at \"2026-12-26 14:05\" --config-file /etc/coordd/coordd.yaml\n" +

@@ -20,7 +20,9 @@ const overruleHelp = "A member stands aside (it quarantines itself) if another c
 	"Run the command on the machine of one member, which may be running. The other members of its cluster follow.\n\n" +
 	"If the other cluster was restored from this one into the same archive, the member also records the choice there, once its\n" +
 	"cluster has a quorum. A restore then omits the writes to the other cluster. The command waits up to 10 s for the member, and\n" +
-	"lists them. If the other cluster still answers with a leader, the choice is not recorded.\n\n" +
+	"lists them. If the other cluster still answers with a leader, the choice is not recorded.\n" +
+	"With -w json, the field \"archive\" has the \"state\" of the choice (recorded, pending or not_recorded),\n" +
+	"and the \"omitted\" restore points or the \"reason\".\n\n" +
 	"A member also stands aside if it is a copy of one that runs at another address. Stop that one, and run the command on the\n" +
 	"machine of the copy, which then takes its place.\n\n" +
 	"If a member logs that it waits for a leader with entries that it lacks, this command gives up those " +
