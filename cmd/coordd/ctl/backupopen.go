@@ -35,7 +35,9 @@ func newBackupOpen(s *settings) *cobra.Command {
 			"cannot contact any cluster. TMPDIR needs room for the data, which are removed at the end.\n\n" +
 			"The copy listens on loopback, and requires a temporary secret. The command gets both in the variables of coordd and\n" +
 			"etcdctl, in place of inherited addresses and logins. Its exit code is passed on. Under it, coordd refuses the\n" +
-			"--endpoints of another cluster.",
+			"--endpoints of another cluster. Your own program can read COORDD_ENDPOINTS or ETCD_ENDPOINTS, and\n" +
+			"COORDD_SECRET_FILE. COORDD_COPY_ENDPOINT is the variable that restricts coordd to the copy.\n\n" +
+			"The leases of the copy never expire. After a crash or kill -9, delete the copy from TMPDIR.",
 		Example: "  coordd backup open s3://backups/prod -- coordd get app/ --prefix\n" +
 			"  coordd backup open /backup --at 14:05 -- coordd history app/ --prefix\n" +
 			"  coordd backup open /var/lib/coordd -- coordd ls\n" +

@@ -33,6 +33,9 @@ func newHistory(s *settings) *cobra.Command {
 before it. A line with a time dates the versions below it. Long differences are cut; -w json has the whole values. Compaction
 removes old versions, and the output says where.
 
+-w json has the fields revision, compact_revision (or 0) and events, and sets more if --limit has cut the list. Each
+event has type, kv, prev_kv, and time or before.
+
 --command-timeout limits each response of the cluster, not the whole command.`,
 		Example: "  coordd history config/db\n  coordd history config/ --prefix --limit 100 --keys-only\n  coordd history config/ --prefix --since '1h ago'",
 		Args:    cliargs.Arguments(1, 1, "a key"),

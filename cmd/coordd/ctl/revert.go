@@ -60,6 +60,24 @@ key that exists or appears meanwhile, and such keys do not change the exit code.
 --from-snapshot also takes the directory of a stopped member, or the files that rebuild or rejoin has kept, with the
 writes in their WAL. With --only-missing, that copies back the keys that only the losing side of a split brain has.
 
+If the old values exceed 16 MiB, TMPDIR needs room for them.
+
+-w json prints these fields, also after a failure:
+  revision                  the revision of the old state
+  preview_revision          the revision for --unchanged-since
+  planned, reverted, left   the numbers of keys
+  keys                      a list with action, and with key in base64
+  more, dry_run, finished   whether the list is cut, whether this was a dry run, and whether the command has finished
+  other_cluster             set for a snapshot of another cluster
+
+A key that is left has one of these actions:
+  conflict      It has changed since the preview, or after --unchanged-since. The exit code is 1.
+  too_large     It is too large for a request. The exit code is 1.
+  kept          --only-missing is set, and the key exists, or would be a conflict.
+  lease_ended   Its old lease has ended or is hidden from you, or it had a TTL.
+  leased        --skip-leased is set, and the key has or had a lease.
+  lock          Its name ends with a slash and the id of its lease.
+
 --command-timeout limits each response of the cluster, not the whole command.`,
 		Example: "  coordd revert config/ --prefix --rev 4711 --only-missing\n" +
 			"  coordd revert config/ --prefix --rev 4711\n  coordd revert config/ --prefix --at 14:05\n  coordd revert config/ --prefix --from-snapshot backup.db --dry-run\n" +

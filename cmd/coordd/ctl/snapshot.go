@@ -41,7 +41,9 @@ func newSnapshotSave(s *settings) *cobra.Command {
 		Long: "Saves the data of one member to a file. The file only appears when the data is complete and not damaged.\n" +
 			"The file - is the standard output. Pipes and devices are written to. --command-timeout does not limit the transfer.\n" +
 			"Of several endpoints, the command takes the first to confirm that it has all acknowledged writes.\n" +
-			"If the cluster has no quorum, name one member with --endpoints.",
+			"If the cluster has no quorum, name one member with --endpoints.\n\n" +
+			"In a pipeline, use set -o pipefail, so that you notice a failure. Commands read snapshots from gzip, zstd, bzip2,\n" +
+			"zip and tar files, which they unpack into TMPDIR.",
 		Example: "  coordd snapshot save backup.db --endpoints m1:2379\n  coordd snapshot save - | zstd > backup.db.zst",
 		Args:    cliargs.Arguments(1, 1, "a file name"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -25,10 +25,23 @@ import (
 
 const archiveArgument = "the URL or directory of the archive, as in --backup-url"
 
+// bucketHelp has the details that docs/backup.md#buckets leaves to the help.
+const bucketHelp = `For a bucket, see docs/backup.md#buckets. Once its server has answered, commands retry for up to 5 minutes.
+
+An AWS profile can have keys, a credential_process, a single sign-on, or a role_arn. A role needs source_profile,
+web_identity_token_file or credential_source. With credential_source, you must set AWS_PROFILE, and coordd assumes
+the role with the keys of credentials=iam or of the environment. Roles with mfa_serial are not supported.
+AWS_ENDPOINT_URL_STS selects the server that issues the keys of a role.
+
+The other settings of a profile count only if AWS_PROFILE names the profile, or if the keys come from it.
+AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=true turns off the profile's endpoints, but not those in variables.`
+
 // NewBackup returns the command backup.
 func NewBackup(s *Settings) *cobra.Command {
-	return cliargs.Group("backup", "List, verify, open and restore the continuous archive of --backup-url",
+	c := cliargs.Group("backup", "List, verify, open and restore the continuous archive of --backup-url",
 		newBackupList(s), newBackupVerify(s), newBackupRestore(s), newBackupChoose(s), newBackupDelete(s))
+	c.Long = c.Short + ".\n\n" + bucketHelp
+	return c
 }
 
 func newBackupVerify(s *Settings) *cobra.Command {

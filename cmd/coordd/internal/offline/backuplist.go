@@ -55,7 +55,17 @@ func newBackupChoose(s *Settings) *cobra.Command {
 		Short: "Choose the timeline that restores take",
 		Long: "Records that a restore without options takes the timeline that contains --position, up to its\n" +
 			"newest state. The command deletes nothing, and you can repeat it with another restore point.\n" +
-			"First stop the clusters of the other timelines: if a client writes to one, you have to choose again.",
+			"First stop the clusters of the other timelines: if a client writes to one, you have to choose again.\n\n" +
+			"You need not choose if one timeline has replaced all others. That depends on how its cluster began:\n\n" +
+			"  - A restore, a rebuild whose source or state you choose, and recover --instead-of replace the old cluster,\n" +
+			"    and the clusters that were restored from it before.\n" +
+			"  - A snapshot of a cluster that the archive lacks replaces only earlier copies of that same cluster.\n" +
+			"  - Any other rebuild or recover, and --force-new-cluster, replace the cluster whose data they use. That includes\n" +
+			"    both sides of a split brain, and archived writes that these data lack.\n\n" +
+			"The last kind never replaces writes to another cluster, because you may not know of them. So you must choose\n" +
+			"if the old cluster was already restored, recovered or started empty, and clients may have written to the result.\n" +
+			"The archive cannot rule that out for a cluster from etcd's keys, from --force-new-cluster or from release 0.6.\n" +
+			"A recovery that release 0.6 runs, or whose member it runs before the first upload, counts as a restore.",
 		Example: "  coordd backup choose s3://backups/prod --position 5f0c93d1a27be644-4711-9b1c03e7",
 		Args:    cliargs.Arguments(1, 1, archiveArgument),
 	}
