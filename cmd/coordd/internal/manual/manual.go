@@ -6,6 +6,11 @@
 // Released programs keep citing the pages and anchors of their time, and people keep typing them. The table in
 // docs/redirects.txt leads from each former name to the present one. A browser does not know that table, so a renamed
 // heading that a release cites keeps its former anchor as an HTML element, on a line of its own above the heading.
+//
+// If a cited section has left its page, that page ends with a forwarding link, which has the former anchor. The file of
+// an absorbed page is a stub with only such links. This package hides both, and this command writes them:
+//
+//	go test ./cmd/coordd/internal/manual -run Forwarding -forward
 package manual
 
 import (
@@ -73,5 +78,8 @@ func file(name string) (string, error) {
 	if err != nil {
 		data, err = fs.ReadFile(coordd.Files(), strings.ToUpper(strings.TrimSuffix(name, ".md"))+".md")
 	}
-	return string(data), err
+	if strings.HasPrefix(string(data), forwardingMark) {
+		return "", fs.ErrNotExist
+	}
+	return withoutForwarding(string(data)), err
 }

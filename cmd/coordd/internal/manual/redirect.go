@@ -46,3 +46,14 @@ func (t redirectTable) follow(page, anchor string) (target string, found bool) {
 	newPage, _, _ := strings.Cut(target, "#")
 	return newPage + "#" + anchor, true
 }
+
+// forwardingMark is the line that begins the forwarding links of a page.
+const forwardingMark = "<!-- Generated from redirects.txt. -->\n"
+
+// withoutForwarding returns the text of a page without its forwarding links. Nothing remains of a stub.
+func withoutForwarding(text string) string {
+	if before, _, found := strings.Cut(text, forwardingMark); found {
+		return strings.TrimSuffix(before, "\n")
+	}
+	return text
+}

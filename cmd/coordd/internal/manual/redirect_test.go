@@ -68,8 +68,8 @@ func TestReleasedNames(t *testing.T) {
 	}
 }
 
-// Each citation in a released message, alert or chart prints its text. It also works in a browser, unless the text
-// has left the cited page.
+// Each citation in a released message, alert or chart prints its text. A section that is still on its page needs no
+// redirect.
 func TestReleasedCitations(t *testing.T) {
 	for _, row := range rows(readText(t, citationsFile)) {
 		name := strings.Replace(row[0], ".md", "", 1)
