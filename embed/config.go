@@ -206,7 +206,7 @@ type Config struct {
 	// fails for a service that the member has itself, such as gRPC's health service.
 	//
 	// The member's TLS, its limits of connections and MaxRequestBytes apply to these services. Its logins, roles, limits
-	// of clients, audit log and traces do not, so a service must check its callers itself. docs/embedding.md has the
+	// of clients, audit log and traces do not, so a service must check its callers itself. The package comment has the
 	// whole list.
 	Services func(server *grpc.Server, conn grpc.ClientConnInterface)
 	// ServicesUnaryInterceptor surrounds each unary call of Services, for example to check its caller or to recover from

@@ -35,4 +35,33 @@
 //   - Full disks: [IsDiskFull] and [AwaitSpace].
 //   - Tests: [NewTestConfig] and package coorddtest.
 //   - Migration from etcd: [Start] maps the names of etcd's package embed, and [APIVersion] lists minor differences.
+//
+// # Your own services and handlers
+//
+// Config.Services and Config.Handlers share the client listeners, but only some of the member's rules:
+//
+//   - The limit of connections applies to both. So do TLS, required client certificates and revoked credentials, except
+//     on [Node.Dialer]. [Node.Conn] does not reach the services.
+//   - A gRPC request may have MaxRequestBytes plus 512 KiB. An HTTP request may have 32 KiB of headers, and has one
+//     minute to send its body.
+//   - MaxConcurrentStreams and the KeepAlive settings apply only to services.
+//   - HostWhitelist and CORS apply only to handlers, and the member answers OPTIONS. Pages of other origins can use GET,
+//     POST, PUT and DELETE with the headers Accept, Content-Type and Authorization. For others, use a port of your own.
+//   - Logins, roles, MaxClientCalls, MaxClientRequestRate and the limits of memory apply to neither. Nor do the audit
+//     log, Trace, the grpc_server metrics and the log of slow requests.
+//
+// While the member starts, calls fail with the code Unavailable or the status 503. Later they are served even without a
+// quorum, or in quarantine. [Node.Close] ends the services' streams with Unavailable, and calls to the store fail from
+// then on. Other requests have 2 s to finish, and 2 s more to return after their contexts are canceled. No handler begins
+// after Close has returned.
+//
+// Services can have the interceptors in [Config], but no other server options. They may replace the member's reflection
+// service. To pass on an error of the store with its gRPC code, return ToStatus(err) of package api/errs/grpcerr. Messages
+// of gogo protobuf need generated Marshal and Unmarshal methods, as gofast writes them.
+//
+// # Relative paths
+//
+// [Start] and client.New resolve relative paths once, so the program may change its working directory. Paths in AWS_*
+// variables must then be absolute, because the S3 library opens those files itself. If a symbolic link changes,
+// certificates and secrets follow it, but the data and the WAL stay where they are.
 package embed

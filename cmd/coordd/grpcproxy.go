@@ -67,7 +67,14 @@ func newGRPCProxy(stdout, stderr io.Writer) *cobra.Command {
 	start := &cobra.Command{
 		Use:   "start",
 		Short: "Start the proxy",
-		Args:  cobra.NoArgs,
+		Long: `Starts the proxy. Set --advertise-client-url behind NAT, or if the proxy's certificate has only host names.
+
+--namespace is not a security boundary. Leases, compaction and snapshots still concern all keys, and roles have the
+full names of keys. etcd's proxy hides its namespace, so coordd revert may refuse to use a backup through that proxy.
+
+/health and /metrics include the cluster. /proxy/health and /proxy/metrics cover only the proxy.
+The commands endpoint status, defrag and snapshot save would reach an arbitrary member, so send them directly.`,
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			level := "info"
 			if o.debug {

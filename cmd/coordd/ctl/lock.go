@@ -74,13 +74,18 @@ Processes that the command leaves behind may finish under the lock for the time 
 with a warning. That is an error if --linger or --once-per is set, except with --linger 0. What still runs 10 s after it
 was asked to end is killed. Daemons, which leave both their parent and its session (setsid -f), are left alone.
 
+Do not kill lock-guard, the parent of the command. Processes can survive if lock is killed at the same time, or has
+inherited other children, as with > >(tee log). After a Linux machine wakes from sleep, the command can run without the
+lock for up to one TTL. A command that was suspended while its lease was revoked also runs until lock has heard of that.
+
 --once-per is for a job that cron starts on several machines. If a run has succeeded in this period, the command does not
 run, and the exit code is 0. Periods count from the first run, not from midnight, and a run may start an eighth of the
 period early. After a failure or a crash, the next caller runs the command. The key <name>.last-run records the last
 run: delete it to run again. A caller that has waited for a whole period prints a warning.
 
 A command that hangs keeps the lock forever, so set --run-timeout. After that time, the command is asked to end as by
-SIGTERM, the run counts as failed, and the exit code is 124.
+SIGTERM, the run counts as failed, and the exit code is 124. Avoid the program timeout, which can turn a job under su
+into a daemon, and keeps a command in a script from prompting.
 
 The exit code is that of the command, or 128 plus the number of the signal that ended it. Without a command it is 0 after
 an interrupt. It is 1 if the lock is lost, 5 after an interrupt while waiting for the lock, and 6 if the command cannot

@@ -54,7 +54,9 @@ func newQuotaSet(s *settings) *cobra.Command {
 		Use:   "set <prefix>",
 		Short: "Create the quota of a prefix, or change its limits",
 		Long: "Create the quota of a prefix, or change its limits. A limit that you omit stays as it is.\n" +
-			"Puts that do not fit are refused. Reads, deletions and compactions always work.",
+			"Puts that do not fit are refused. Reads, deletions and compactions always work.\n\n" +
+			"If prefixes with quotas are nested, a put must fit into each of them. The error names the full prefix and its usage,\n" +
+			"even to a user who may read only a part of it. A cluster can have 10,000 quotas, with prefixes of up to 1,024 bytes.",
 		Example: "  coordd quota set /tenants/a/ --keys 100000 --bytes 1GiB\n  coordd quota set /tenants/a/ --keys none",
 		Args:    cliargs.Arguments(1, 1, "a prefix"),
 		RunE: func(cmd *cobra.Command, args []string) error {

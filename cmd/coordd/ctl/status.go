@@ -31,7 +31,10 @@ func newStatus(s *settings) *cobra.Command {
 		Short: "Show the state of the whole cluster on one screen",
 		Long: "Shows all members, how many failures the cluster tolerates, and which members may be restarted. One endpoint is enough,\n" +
 			"and no quorum is needed. The exit code is 0 if the cluster is healthy, 2 if it serves but needs attention, and 1 if\n" +
-			"it has no leader or no endpoint answers.",
+			"it has no leader or no endpoint answers.\n\n" +
+			"In JSON, the findings are in degraded_by, and gray failures in faults and leader_moves. For a member that is behind,\n" +
+			"catch_up.phase is checking (the leader verifies its file), receiving or opening during a snapshot, entries afterwards,\n" +
+			"and waiting after a failed transfer. Go programs call Client.Describe.",
 		Example: "  coordd status\n  coordd status -w json | jq -r '.members[] | select(.may_restart).name'",
 		Args:    cliargs.Arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
