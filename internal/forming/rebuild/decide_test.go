@@ -54,6 +54,13 @@ func foreign(s *Source)     { s.Origin, s.cluster = newOrigin, newOrigin }
 func uncommitted(s *Source) { s.committed = 1 }
 func released(s *Source)    { s.log = s.log[len(s.log)-1:] }
 
+// onArchive puts the WAL of a directory onto an archive, which names its members only after a replay.
+func onArchive(s *Source) {
+	s.Base = backup(Archive, "1")
+	s.Base.Origin = s.Origin
+	s.members = nil
+}
+
 // survivor returns a running member of the old cluster.
 func survivor(id, index uint64, serves bool) peer {
 	return peer{serves: serves, listed: true, peerInfo: &peerpb.InfoResponse{
@@ -184,6 +191,7 @@ func TestGuards(t *testing.T) {
 		"other may know its end": {both(changing, runs(survivor(2, 1, false))), guardQuorum, ""},
 		"empty on purpose":       {uses(dir(2, "")), guardNoData, guardNoData},
 		"undo by a minority":     {uses(dir(1, "1", foreign)), guardMinority, ""},
+		"undo from a lone WAL":   {uses(dir(1, "11", foreign, onArchive)), guardMinority, ""},
 		"undo by a majority":     {uses(dir(1, "1", foreign), dir(2, "1", foreign)), "", ""},
 		"archive of predecessor": {both(inherits, has(backup(Archive, "1", foreign))), "", ""},
 		"force is no choice":     {has(dir(2, "1", unreadable)), guardUnusable, guardUnusable},
@@ -224,6 +232,17 @@ func TestRefusalNamesAllThatForceOverrides(t *testing.T) {
 func TestRejoinNamesAnEmptyCluster(t *testing.T) {
 	empty := peer{serves: true, peerInfo: &peerpb.InfoResponse{ClusterId: oldOrigin, Origin: newOrigin, Unused: true}}
 	if _, err := admit(dir(1, "1"), []peer{empty}, false); !strings.Contains(fmt.Sprint(err), "is EMPTY") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// The usual advice, to rebuild first, would lead in a circle.
+func TestRejoinNamesARebuiltMemberThatStandsAside(t *testing.T) {
+	rebuilt := successor(oldOrigin, nil)
+	rebuilt.serves = false
+	rebuilt.peerInfo.Aside = true
+	_, err := admit(dir(1, "1"), []peer{rebuilt}, true)
+	if guardOf(err) != guardNoCluster || !strings.Contains(err.Error(), "coordd overrule") {
 		t.Errorf("got %v", err)
 	}
 }
