@@ -76,9 +76,7 @@ func (f *front) hostHandler(next http.Handler) http.Handler {
 		defer cancel()
 		defer context.AfterFunc(f.host.stopped, cancel)()
 		inner := r.WithContext(ctx)
-
-		// The HTTP server removes the temporary files of the form in its own request.
-		defer func() { r.MultipartForm = inner.MultipartForm }()
+		defer removeForm(inner)
 		defer f.logPanic(r)
 		next.ServeHTTP(w, inner)
 
