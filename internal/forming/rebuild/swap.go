@@ -66,6 +66,8 @@ func newSwap(d datadir.Dir, command string, now time.Time) *swap {
 		s.staged.WAL = filepath.Join(d.WAL, stagingName, "wal")
 	}
 	s.old, _ = os.Stat(d.Member())
+	// On Windows, only the first comparison reads the identity of the directory.
+	_ = os.SameFile(s.old, s.old)
 	dated := keptPrefix + command + "-" + now.UTC().Format("20060102T150405Z")
 	s.Kept = dated
 	for n := 2; exists(filepath.Join(d.Root, s.Kept)) || exists(filepath.Join(d.WALDir(), s.Kept)); n++ {
