@@ -99,6 +99,16 @@ func TestFaults(t *testing.T) {
 	}
 }
 
+func TestSustainedCountsLateCompactions(t *testing.T) {
+	// No compaction ends within a nanosecond.
+	_, results, err := bench(t.Context(), t, "-systems", testcluster.Program(t)+":coordd", "-members", "1",
+		"-workloads", "sustained", "-time", "3ns", "-compact", "1ns")
+	must.OK(t, err)
+	if f := results[0].Figures; f[lateCompactions] != 3 || f[highestRate] <= 0 || f[lastSize] <= 0 {
+		t.Errorf("got %v", f)
+	}
+}
+
 // script returns a program that runs shell commands.
 func script(t *testing.T, commands string) string {
 	t.Helper()

@@ -49,7 +49,7 @@ const (
 // summed are the figures that tables show as the sum of all rounds. A median would hide a rare error.
 var summed = []string{
 	errorCount, ackedPuts, failedPuts, unknownPuts, surplus, deficit, leaderKills,
-	missedEvents, elections, lostLeases, slowPuts, failedSteps,
+	missedEvents, elections, lostLeases, slowPuts, failedSteps, lateCompactions,
 }
 
 // median returns the median of at least one value.

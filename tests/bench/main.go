@@ -87,7 +87,7 @@ func parse(args []string, log io.Writer) (*options, error) {
 	}
 	systems := f.String("systems", "coordd:etcd,etcd,coordd:coordd,zookeeper", "systems, separated by commas")
 	names := f.String("workloads", "table",
-		`workloads, separated by commas; "table" stands for those of the summary, "all" for all but kube*`)
+		`workloads, separated by commas; "table" stands for those of the summary, "all" for all but sustained and kube*`)
 	f.IntVar(&o.rounds, "rounds", 5, "number of rounds")
 	f.DurationVar(&o.time, "time", 2*time.Second, "measured time of a trial that measures a rate")
 	f.DurationVar(&o.warm, "warm", 30*time.Second, "duration of the load that warms up ZooKeeper")
@@ -100,7 +100,8 @@ func parse(args []string, log io.Writer) (*options, error) {
 	f.IntVar(&o.maxNodes, "max-nodes", 50_000, "number of nodes at which kube-max ends")
 	f.IntVar(&o.megabytes, "mb", 3000, "size of the pods in kube-join and kube-day, in millions of bytes")
 	f.IntVar(&o.putRate, "puts", 1000, "updates of pods of 10 kB per second in kube-join and kube-day")
-	f.DurationVar(&o.compaction, "compact", 0, "interval between compactions in kube*; 0 stands for a quarter of -time")
+	f.DurationVar(&o.compaction, "compact", 0,
+		"interval between compactions in sustained and kube*; 0 stands for a quarter of -time")
 	f.IntVar(&o.cachingServers, "caches", apiServers, "number of API servers that have watch caches in kube*")
 	f.BoolVar(&o.prevKV, "prev-kv", false, "watch with prev_kv in kube*, like Kubernetes before 1.38")
 	f.DurationVar(&o.outage, "outage", 2*time.Minute, "time for which a follower is down in kube-day")

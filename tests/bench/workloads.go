@@ -50,6 +50,7 @@ var workloads = []workload{
 	{"snapshot", "the leader streams a snapshot of many keys", plain, snapshot},
 	{"put-defrag", "8 workers put slowly while the leader defragments many keys", plain, disturbed(defragment)},
 	{"put-compact", "8 workers put slowly while one old revision of many keys is compacted", ofServer, disturbed(compact)},
+	{"sustained", "512 workers put at half of their highest rate, with a compaction every -compact", large, sustained},
 	{"restart", "time until all members serve many keys after SIGKILL", ofServer, restart(syscall.SIGKILL, false)},
 	{"restart-term", "like restart, after SIGTERM", ofServer, restart(syscall.SIGTERM, false)},
 	{"restart-cold", "like restart, without the members' files in the page cache", ofServer, restart(syscall.SIGKILL, true)},
