@@ -227,6 +227,7 @@ func (r *reverting) errBeforeFirstChange() error {
 func (r *reverting) from(file *revert.Snapshot) error {
 	defer file.Close() // it was only read, so an error loses nothing
 	r.request.Snapshot = file
+	r.report.uncopied.lastRevision, _ = file.LastChange()
 	return r.s.follow(r.cmd, r.run)
 }
 
@@ -264,12 +265,7 @@ func (r *reverting) run(ctx context.Context, c *client.Client, p *output.Printer
 		return err
 	}
 	if r.report.OtherCluster {
-		r.cmd.PrintErrln("Warning: the snapshot is from another cluster, or from before a restore of this one. Check the file and --endpoints.")
-	}
-	if r.report.OtherCluster && r.report.differing > 0 {
-		r.cmd.PrintErrf("Warning: the snapshot has other values for %s, which may be newer, and are not copied: %s. "+
-			"To compare and copy one, revert that key without --prefix and --only-missing.\n",
-			keyCount(r.report.differing), strings.Join(r.report.examples, ", "))
+		r.warnOfOtherCluster()
 	}
 	switch {
 	case plan.Changes() == 0:

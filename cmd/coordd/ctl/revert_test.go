@@ -50,9 +50,12 @@ func TestRevertFromSnapshot(t *testing.T) {
 		t.Fatal(out)
 	}
 	other.expect(from+" --dry-run", 0, "Warning: the snapshot is from another cluster") // it has the same ids
-	other.expect("put k/a 3", 0)
-	other.expect("put k/new 1", 0)
-	other.expect(from+" --only-missing --dry-run", 0, "other values for 1 key, which may be newer, and are not copied: k/a. ")
+	for _, line := range []string{"put k/old 1", "put k/a 2", "put k/a 3", "put k/new 1"} {
+		other.expect(line, 0)
+	}
+	other.expect(from+" --only-missing --dry-run", 0,
+		"other values for 1 key, which may be newer or older, and are not copied: k/a. ",
+		"Deletions are not copied: k/old.\n")
 	if now, err := os.ReadFile(path); err != nil || !bytes.Equal(now, saved) {
 		t.Fatalf("the snapshot has changed: %v", err)
 	}

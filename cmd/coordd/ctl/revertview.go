@@ -8,7 +8,6 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/dump"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/operator/revert"
 )
 
@@ -31,9 +30,8 @@ type revertReport struct {
 	since int64      // the value of --unchanged-since, or 0
 	limit int
 	shown map[revert.Action]int
-	// differing counts the keys that --only-missing leaves with another value, and examples has the first ones.
-	differing int64
-	examples  []string
+
+	uncopied uncopied
 }
 
 // either returns the text for the command that runs.
@@ -104,7 +102,7 @@ func (r *revertReport) observer(progress *terminal.Progress) revert.Observer {
 	return revert.Observer{
 		Progress: progress.Update,
 		Found: func(d revert.Difference) error {
-			r.countDiffering(d)
+			r.uncopied.note(d)
 			if r.shown[d.Action]++; r.limit > 0 && r.shown[d.Action] > r.limit {
 				r.More = true
 				return nil
@@ -127,20 +125,6 @@ func (r *revertReport) observer(progress *terminal.Progress) revert.Observer {
 				w.Difference(d.Now, d.Old)
 			})
 		},
-	}
-}
-
-// maxExamples is the number of keys that the warning about differing values names.
-const maxExamples = 10
-
-// countDiffering notes a key that both sides have, and that is left as it is.
-func (r *revertReport) countDiffering(d revert.Difference) {
-	if d.Action != revert.Kept || d.Now == nil || d.Old == nil {
-		return
-	}
-	r.differing++
-	if len(r.examples) < maxExamples {
-		r.examples = append(r.examples, keytext.Key(d.Key))
 	}
 }
 

@@ -39,6 +39,16 @@ func admit(own *Source, peers []peer, force bool) (a admission, err error) {
 	if made := peerInfo.GetPredecessor().GetRebuild(); a.loss != "" && made != nil && own.Time.UnixMilli() > made.UnixMs {
 		a.loss += ". These files seem to have writes from AFTER the rebuild, until " + timeText(own.Time)
 	}
+	if len(objections) > 0 && lowersRevision(own, a.cluster) {
+		objections = append(objections, objection{
+			guard: guardUnrelated,
+			reason: fmt.Sprintf("these files were rebuilt or restored from that cluster, "+
+				"so revisions and fencing tokens would FALL from %d to %d", own.Revision, peerInfo.Revision),
+			advice: "raise them first: stop that cluster, and rebuild it with --use and its own data, " +
+				"and with a copy of this directory in --from (`coordd manual undo#undo-a-restore`)",
+			unless: "no real client has used the cluster of these files",
+		})
+	}
 	if own.noWAL {
 		objections = slices.Insert(objections, 0, objection{
 			guard:  guardUnusable,
@@ -52,6 +62,12 @@ func admit(own *Source, peers []peer, force bool) (a admission, err error) {
 		return a, nil
 	}
 	return a, refuseAll(objections)
+}
+
+// lowersRevision reports whether own would return to the cluster from which it was made, at a lower revision.
+func lowersRevision(own *Source, cluster peer) bool {
+	origin := own.record.Predecessor.GetOrigin()
+	return origin != 0 && origin == cluster.peerInfo.Origin && own.Revision > cluster.peerInfo.Revision
 }
 
 // findCluster returns a member of the only cluster that serves. An address in old data may have been reused, so an

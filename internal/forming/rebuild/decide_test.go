@@ -236,6 +236,18 @@ func TestRejoinNamesAnEmptyCluster(t *testing.T) {
 	}
 }
 
+func TestRejoinNamesFallingFencingTokens(t *testing.T) {
+	own := dir(1, "1", foreign)
+	own.Revision = 9000
+	for predecessor, falls := range map[uint64]bool{oldOrigin: true, 5: false} {
+		own.record.Predecessor = &peerpb.Predecessor{Origin: predecessor}
+		_, err := admit(own, []peer{survivor(2, 5, true)}, false)
+		if guardOf(err) != guardUnrelated || strings.Contains(err.Error(), "FALL from 9000") != falls {
+			t.Errorf("made from the origin %d: got %v", predecessor, err)
+		}
+	}
+}
+
 // The usual advice, to rebuild first, would lead in a circle.
 func TestRejoinNamesARebuiltMemberThatStandsAside(t *testing.T) {
 	rebuilt := successor(oldOrigin, nil)

@@ -216,6 +216,7 @@ func (e *exam) differentClusters(sides [][]Answer) {
 	var seen []string
 	next := []Step{{Text: "Give each client the endpoints of only one cluster. " +
 		"If both claim to be the same cluster, save a snapshot of each, and choose one. " + rejoinLosers}}
+	next = append(next, Step{Text: raiseRevisions})
 	for _, side := range sides {
 		var endpoints []string
 		for _, a := range side {

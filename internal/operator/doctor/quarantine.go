@@ -101,8 +101,7 @@ func (e *exam) split(m *member) {
 	next := []Step{
 		{"Save a snapshot of each cluster, with only its own endpoints:", save},
 		{Text: "Choose one cluster. " + rejoinLosers},
-		{Text: "If you choose a cluster from which the other was restored, and clients have used both, its revisions and fencing tokens are too low. " +
-			"To raise them, stop both, and run `coordd rebuild --use DIR` with its data first (docs/undo.md#undo-a-restore)."},
+		{Text: raiseRevisions},
 	}
 	if m.archive() != nil {
 		next = append(next, e.chooseOwnLine(m, "If you keep this cluster, and both have written to its archive, also record your choice there (docs/backup.md#choose-a-timeline)"))
@@ -133,3 +132,9 @@ func (e *exam) namesake(m *member, save string) {
 			"take its address out of all clients, load balancers and --join. Then remove that member, or move it to another address. " +
 			"Give the command only endpoints of that cluster, because the name exists in both."})
 }
+
+// raiseRevisions is the advice for an operator who keeps the older side of a split brain.
+const raiseRevisions = "If you choose a cluster from which the other was restored, and clients have used both, " +
+	"its revisions and fencing tokens are too low. " +
+	"To raise them, stop both, and run `coordd rebuild --use DIR` with its data first (docs/undo.md#undo-a-restore). " +
+	"If it objects only that the cluster was rebuilt already, add --force."

@@ -322,7 +322,7 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 		w.Line("The old files are in %s. Keep them to undo this.", strings.Join(p.Kept, " and "))
 	}
 	if len(p.Writes) > 0 {
-		if own := p.Sources[0]; len(p.Kept) > 0 && own.Problem == "" && !own.Empty {
+		if own := p.Sources[0]; len(p.Kept) > 0 && own.Problem == "" && !own.Empty && own.Path != p.Chosen.Path {
 			printCopyBack(w, p.Kept[0])
 		}
 		w.Line("Other machines may have writes that the new cluster lacks. There, `coordd rejoin` says how to copy them back.")
@@ -345,4 +345,6 @@ func printCopyBack(w *output.Lines, kept string) {
 	w.Line("When the cluster serves, this lists the keys that only the old files have, and offers to copy them back:")
 	w.Line("  coordd revert '' --prefix --only-missing --from-snapshot %s", keytext.Quote(kept))
 	w.Line("Add your usual --endpoints and credentials. The list includes keys that were deleted on purpose.")
+	w.Line("It copies no deletions, users, roles, quotas or leases. To look at those:")
+	w.Line("  coordd backup open %s", keytext.Quote(kept))
 }
