@@ -84,6 +84,9 @@ func (m Mutation) catch(t *testing.T, dir string, simulated bool, undo func()) r
 		caught, r = s.run(dir, 1, min(*seeds, quickSeeds(pkg)))
 		first += quickSeeds(pkg)
 	}
+	if drill := m.ownDrill(); s == drills && drill != "" {
+		caught, r = s.run(dir, 1, *seeds, "-sim.only", drill)
+	}
 	rare := slices.Contains(rareGuardMutations(), m)
 	if rare {
 		r.saw = "does not depend on this guard"
@@ -105,6 +108,20 @@ func (m Mutation) catch(t *testing.T, dir string, simulated bool, undo func()) r
 		r.by = nobody
 	}
 	return r
+}
+
+// ownDrill returns the drill after which a bug is named, or "". It runs first, because alone it reaches a rare case
+// several times sooner than all drills together.
+func (m Mutation) ownDrill() string {
+	subject, _, _ := strings.Cut(strings.TrimPrefix(m.Name, "drill-"), "-")
+	return map[string]string{
+		"archive":  "archiving",
+		"careless": "careless",
+		"failover": "failover",
+		"hold":     "catchup",
+		"innocent": "innocent",
+		"late":     "latecomers",
+	}[subject]
 }
 
 // neededTests matches the paths that are copied from the module tests.
@@ -213,9 +230,9 @@ var (
 
 // run runs the suite until a seed fails, and returns the first violation. A seed that hangs
 // has failed, too.
-func (s suite) run(dir string, first, n int) (caught bool, r row) {
+func (s suite) run(dir string, first, n int, flags ...string) (caught bool, r row) {
 	begin := time.Now()
-	cmd := exec.Command(s.program(dir), s.flags(first, n)...)
+	cmd := exec.Command(s.program(dir), append(s.flags(first, n), flags...)...)
 	cmd.Dir = dir
 	text, err := cmd.CombinedOutput()
 	r.by, r.took = string(s), time.Since(begin)
