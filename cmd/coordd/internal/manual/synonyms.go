@@ -13,7 +13,7 @@ var synonyms = []struct {
 	{"add member", []string{"scale up", "scale out", "expand cluster", "grow cluster"}},
 	{"remove member", []string{"scale down", "scale in", "shrink cluster", "decommission"}},
 	{"replace member", []string{"dead member", "failed member", "failed disk"}},
-	{"start cluster", []string{"bootstrap", "create cluster"}},
+	{"start cluster", []string{"bootstrap", "create cluster", "three node cluster"}},
 	{"quorum", []string{"many members", "cluster size"}},
 	{"restart", []string{"reboot"}},
 	{"read replica", []string{"observer", "non-voter"}},
@@ -28,6 +28,11 @@ var synonyms = []struct {
 	{"quick start", []string{"getting started", "tutorial"}},
 	{"uninstall", []string{"deinstall", "remove coordd"}},
 	{"upgrade", []string{"rolling upgrade", "rolling update"}},
+	{"return to etcd", []string{"rollback to etcd", "back to etcd"}},
+	{"differences from etcd", []string{"etcd compatibility", "unsupported api"}},
+	{"election timeout", []string{"tuning"}},
+	{"maximum", []string{"max"}},
+	{"defragment", []string{"defrag", "defragmentation"}},
 	{"go back", []string{"downgrade", "rollback", "roll back"}},
 
 	// Backups and repairs.
@@ -37,7 +42,7 @@ var synonyms = []struct {
 	{"restore cluster", []string{"snapshot restore", "restore snapshot", "restore backup"}},
 	{"rebuild cluster", []string{"disaster recovery", "dr"}},
 	{"lost quorum", []string{"quorum loss", "no quorum", "majority down", "two of three machines lost"}},
-	{"out of space", []string{"disk full", "full disk", "nospace", "enospc"}},
+	{"out of space", []string{"disk full", "full disk", "nospace", "enospc", "increase quota", "raise quota"}},
 	{"undo mistake", []string{"undelete", "accidental delete", "accidentally deleted", "deleted prefix by mistake"}},
 	{"undo", []string{"recover deleted key", "restore deleted key"}},
 	{"corrupt", []string{"corruption", "bit rot"}},
@@ -45,6 +50,7 @@ var synonyms = []struct {
 
 	// Security and monitoring.
 	{"tls", []string{"ssl", "encryption in transit"}},
+	{"turn on tls", []string{"enable tls"}},
 	{"certificate", []string{"cert"}},
 	{"rotate", []string{"rotation", "renew"}},
 	{"leaked", []string{"stolen", "compromised"}},
@@ -65,7 +71,8 @@ var synonyms = []struct {
 	{"retry", []string{"retries"}},
 	{"watch", []string{"subscribe", "pubsub", "blocking query"}},
 	{"lease", []string{"ephemeral node", "ephemeral key", "ephemeral"}},
-	{"unit test", []string{"mock", "fake", "unittest"}},
+	{"lease expires", []string{"lease leader change"}},
+	{"unit test", []string{"mock", "fake", "unittest", "integration test"}},
 	{"http api", []string{"rest api"}},
 	{"go", []string{"golang"}},
 	{"node.js", []string{"nodejs", "javascript", "typescript"}},
