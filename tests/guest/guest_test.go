@@ -8,15 +8,15 @@ import (
 	"github.com/coordd/coordd/embed"
 )
 
-// TestGuest has steps that use one machine. Those up to "restore" build on each other.
+// TestGuest has steps that use one machine. Those up to "archive" build on each other.
 func TestGuest(t *testing.T) {
 	m := boot(t)
 	for _, step := range []struct {
 		name string
 		run  func(*testing.T, *machine)
 	}{
-		{"install", install}, {"upgrade", upgrade}, {"reboot", reboot}, {"restore", restore}, {"waiting", waiting},
-		{"takeover", takeover}, {"memory", memory}, {"compose", compose}, {"kubelet", kubelet},
+		{"install", install}, {"upgrade", upgrade}, {"reboot", reboot}, {"restore", restore}, {"archive", archive},
+		{"waiting", waiting}, {"takeover", takeover}, {"memory", memory}, {"compose", compose}, {"kubelet", kubelet},
 	} {
 		t.Run(step.name, func(t *testing.T) { step.run(t, m) })
 	}
@@ -61,6 +61,20 @@ func restore(t *testing.T, m *machine) {
 	m.run(t, steps+serves+"coordd get k", "k\nold")
 	m.run(t, "echo COORDD_BACKUP_DIR=/srv/backups >>/etc/coordd/coordd.env; systemctl restart coordd\n"+
 		"retry sh -c 'coordd status | grep degraded'; coordd status || coordd doctor || true", "the last attempt has failed", "backup-fails")
+}
+
+// archive verifies an archive with the unit of the timer, and rebuilds the member from it after the loss of its disk.
+func archive(t *testing.T, m *machine) {
+	m.run(t, `install -d -o coordd -g coordd /srv/archive
+		sed -i '/^COORDD_BACKUP_DIR=/d' /etc/coordd/coordd.env
+		echo COORDD_BACKUP_URL=/srv/archive >>/etc/coordd/coordd.env
+		`+writeFile("/etc/systemd/system/coordd.service.d/archive.conf", "[Service]\nReadWritePaths=/srv/archive")+
+		"systemctl daemon-reload; systemctl restart coordd; retry coordd backup verify /srv/archive; coordd put k archived")
+	m.run(t, manual(t, "install.md", "systemctl start coordd-backup-verify")+
+		manual(t, "install.md", "systemctl enable --now coordd-backup-verify.timer")+
+		"systemctl list-timers; systemctl disable --now coordd-backup-verify.timer", "coordd-backup-verify.service")
+	m.run(t, "systemctl stop coordd; rm -r /var/lib/coordd/*; coordd rebuild --yes --on $(uname -n); systemctl start coordd\n"+
+		serves+"coordd get k; sed -i '/^COORDD_BACKUP_URL=/d' /etc/coordd/coordd.env", "k\narchived")
 }
 
 // waiting boots with a member whose cluster is missing.
