@@ -14,9 +14,10 @@
 // # Growth
 //
 // The samples of a gauge are split into quarters. The first is ignored, since buffers and caches fill in
-// it. The level of a quarter is its lower quartile, which hides the peaks of faults and of the history
-// before a compaction. A gauge keeps growing if its level rises by more than its tolerance both from the
-// second quarter to the third, and from the third to the last.
+// it. The level of a quarter is its lower quartile, which hides the peaks of faults, of the history
+// before a compaction, and of the megabytes of buffers that the archive uses for a moment. A gauge keeps
+// growing if its level rises by more than its tolerance both from the second quarter to the third, and from
+// the third to the last.
 //
 // # Goroutines
 //
