@@ -11,7 +11,8 @@ if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload || true
 	if systemctl --quiet is-active coordd.service; then
 		echo "coordd: the member still runs the previous program; restart one member at a time: systemctl restart coordd"
-	elif grep -qs '^ExecStart=.*/usr/bin/coordd' /etc/systemd/system/etcd.service /etc/systemd/system/etcd.service.d/*.conf; then
+	elif grep -qs '^[[:space:]]*ExecStart[[:space:]]*=.*/usr/bin/coordd' \
+		/etc/systemd/system/etcd.service /etc/systemd/system/etcd.service.d/*.conf; then
 		echo "coordd: the member runs in the unit of etcd; restart one member at a time: systemctl restart etcd"
 	elif systemctl --quiet is-active etcd.service; then
 		echo "coordd: to take over from etcd, keep its unit and leave coordd.service disabled; see coordd manual docs/migration.md"
