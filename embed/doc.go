@@ -52,12 +52,12 @@
 //
 // While the member starts, calls fail with the code Unavailable or the status 503. Later they are served even without a
 // quorum, or in quarantine. [Node.Close] ends the services' streams with Unavailable, and calls to the store fail from
-// then on. Other requests have 2 s to finish, and 2 s more to return after their contexts are canceled. No handler begins
-// after Close has returned.
+// then on. Other requests have 2 s to finish, and 2 s more to return after their contexts are canceled. No handler
+// begins after Close has returned.
 //
 // Services can have the interceptors in [Config], but no other server options. They may replace the member's reflection
-// service. To pass on an error of the store with its gRPC code, return ToStatus(err) of package api/errs/grpcerr. Messages
-// of gogo protobuf need generated Marshal and Unmarshal methods, as gofast writes them.
+// service. To pass on an error of the store with its gRPC code, return ToStatus(err) of package api/errs/grpcerr.
+// Messages of gogo protobuf need generated Marshal and Unmarshal methods, as gofast writes them.
 //
 // # Relative paths
 //
