@@ -73,7 +73,8 @@ func TestAllLeavesOutKube(t *testing.T) {
 	must.OK(t, err)
 	for _, w := range workloads {
 		selected := slices.ContainsFunc(all, func(s workload) bool { return s.name == w.name })
-		if selected != (w.name == "kube-day" || !strings.HasPrefix(w.name, "kube")) {
+		onlyByName := strings.HasPrefix(w.name, "kube") || w.name == "sustained"
+		if selected != (w.name == "kube-day" || !onlyByName) {
 			t.Errorf("%s is selected: %v", w.name, selected)
 		}
 	}
