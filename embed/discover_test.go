@@ -56,7 +56,13 @@ func serveDNS(t *testing.T, service string, records []dnsmessage.SRVResource) {
 	system := net.DefaultResolver
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
 		// A query can outlive the test, and a net.Dialer would read the variable that the cleanup writes.
-		return net.DialUDP("udp", nil, conn.LocalAddr().(*net.UDPAddr))
+		query, err := net.DialUDP("udp", nil, conn.LocalAddr().(*net.UDPAddr))
+		if err != nil {
+			return nil, err
+		}
+		// Otherwise it would wait for the answer of a server that has ended.
+		context.AfterFunc(t.Context(), func() { query.Close() })
+		return query, nil
 	}}
 	t.Cleanup(func() {
 		net.DefaultResolver = system

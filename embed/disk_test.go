@@ -1,6 +1,7 @@
 package embed_test
 
 import (
+	"errors"
 	"io/fs"
 	"path/filepath"
 	"testing"
@@ -48,6 +49,9 @@ func diskUse(t *testing.T, dir string) int64 {
 			return err
 		}
 		info, err := d.Info()
+		if errors.Is(err, fs.ErrNotExist) { // a running member has renamed a temporary file
+			return nil
+		}
 		if err == nil {
 			sum += info.Size()
 		}
