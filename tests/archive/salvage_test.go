@@ -132,3 +132,23 @@ func TestRejoinWasForgotten(t *testing.T) {
 	rejoinAll(t, others.Members...)
 	wantEverywhere(t, c, "precious")
 }
+
+// The kept files have nothing to copy back if the rebuild has taken them, even if it has given up other writes.
+func TestRebuildAdvisesNoCopyFromItsSource(t *testing.T) {
+	t.Parallel()
+	c := cluster.New(t, 1)
+	m := c.Members[0]
+	put(t, c.Native(t), "k", "old")
+	m.Stop()
+	older, newer := m.Dir+".older", m.Dir+".newer"
+	must.OK(t, os.CopyFS(older, os.DirFS(m.Dir)))
+	c.Start(t)
+	put(t, c.Native(t), "k", "new")
+	m.Stop()
+	must.OK(t, os.Rename(m.Dir, newer), os.Rename(older, m.Dir))
+
+	got := run(t, nil, rebuildOn(m, "--from", newer, "--use", m.Dir)...)
+	if !strings.Contains(got, "The new cluster LACKS") || strings.Contains(got, "--only-missing") {
+		t.Errorf("the output must name the loss, and advise no copy from the kept files:\n%s", got)
+	}
+}
