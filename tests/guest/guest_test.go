@@ -107,8 +107,10 @@ func memory(t *testing.T, m *machine) {
 func compose(t *testing.T, m *machine) {
 	m.run(t, current+"systemctl start docker; cd /files/new\n"+manual(t, "install.md", "docker load --input coordd_*_linux_amd64.image.tar")+
 		"for m in m1 m2 m3; do docker tag localhost/coordd:"+embed.Version+" coordd-$m; done") // the guest cannot build
+	// After a failure, the containers would keep the port and the processors from the next step.
+	defer m.run(t, "cd /files; docker compose down --volumes")
 	m.run(t, "cd /files\n"+strings.TrimSpace(manual(t, "install.md", "docker compose up --detach --wait"))+" --no-build --quiet-pull\n"+
-		"retry "+manual(t, "install.md", "docker compose exec m1 coordd status")+"cat /run/retry; coordd put k v; docker compose down --volumes", "3 of 3 work")
+		"retry "+manual(t, "install.md", "docker compose exec m1 coordd status")+"cat /run/retry; coordd put k v", "3 of 3 work")
 }
 
 const (
