@@ -231,7 +231,7 @@ func (b *Backend) renew(written bool) error {
 		return err
 	}
 	if err != nil { // readers wait for a replacement
-		file, written = newEmptyView(b.db.Load(), err), false
+		file, written = newEmptyView(b.db.Load(), b.Damaged(err)), false
 	} else {
 		b.measure(file.tx)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"os"
+	"runtime"
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
@@ -43,6 +44,33 @@ func TestCommitFindsChangedMeta(t *testing.T) {
 	flip(t, path, "the voters", rand.New(rand.NewPCG(1, 1)))
 	if err := b.Commit(Position{Index: 2, Term: 1}, true); !errors.Is(err, ErrChanged) {
 		t.Errorf("the commit returns %v", err)
+	}
+}
+
+// A slow commit ends the transaction of the readers. If damage prevents a new one, their errors must be typed as damage,
+// because callers choose the repair by that type.
+func TestReadsReportDamageAfterSlowCommit(t *testing.T) {
+	path := newPath(t)
+	var b *Backend
+	slowly := func(commit func() error) error {
+		for !b.state.Load().file.retired.Load() {
+			runtime.Gosched()
+		}
+		return commit()
+	}
+	b = must.Get(Open(path, Options{Member: 1, NoSync: true, InitialMmap: 16 << 20, CommitBy: slowly}))(t)
+	defer b.Close() // error ignored: may repeat the damage
+	must.OK(t, b.Commit(Position{Index: 1, Term: 1, ConfState: []byte("the voters")}, true))
+	flip(t, path, "the voters", rand.New(rand.NewPCG(1, 1)))
+	failures := map[string]error{"the commit": b.Commit(Position{Index: 2, Term: 1}, true)}
+	failures["a read of a bucket"] = b.ForEach(BucketLease, func(_, _ []byte) error { return nil })
+	v := b.View()
+	defer v.Release()
+	failures["a sweep"] = v.SweepRows(t.Context(), func(_, _ []byte) {})
+	for call, err := range failures {
+		if !errors.As(err, new(*DamagedError)) {
+			t.Errorf("%s returns %v", call, err)
+		}
 	}
 }
 
