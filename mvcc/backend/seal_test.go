@@ -47,8 +47,8 @@ func TestCommitFindsChangedMeta(t *testing.T) {
 	}
 }
 
-// A slow commit ends the transaction of the readers. If damage prevents a new one, their errors must be typed as damage,
-// because callers choose the repair by that type.
+// A slow commit ends the transaction of the readers. If damage prevents a new one, their errors must be typed as
+// damage, because callers choose the repair by that type.
 func TestReadsReportDamageAfterSlowCommit(t *testing.T) {
 	path := newPath(t)
 	var b *Backend

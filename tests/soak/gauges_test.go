@@ -39,7 +39,7 @@ type gauge struct {
 func gaugesFor(length time.Duration) []gauge {
 	heapTolerance := int64(512 << 10)
 	if length < time.Hour {
-		// The history, the log in memory and the recorded results of writes take ten minutes to fill.
+		// The history and the log in memory take ten minutes to fill.
 		heapTolerance = 8 << 20
 	}
 	return []gauge{
