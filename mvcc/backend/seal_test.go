@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime"
 	"testing"
+	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
 )
@@ -53,7 +54,12 @@ func TestReadsReportDamageAfterSlowCommit(t *testing.T) {
 	path := newPath(t)
 	var b *Backend
 	slowly := func(commit func() error) error {
+		deadline := time.Now().Add(time.Minute)
 		for !b.state.Load().file.retired.Load() {
+			if time.Now().After(deadline) {
+				t.Error("a slow commit does not retire the view")
+				break
+			}
 			runtime.Gosched()
 		}
 		return commit()
