@@ -19,6 +19,9 @@
 // growing if its level rises by more than its tolerance both from the second quarter to the third, and from
 // the third to the last.
 //
+// A member remembers the last write of each client in a slot, until it needs the room. The tenants would take
+// a day to fill the slots, which looks like a leak. So the test fills them before its first sample.
+//
 // # Goroutines
 //
 // Beside those of package hosts, one goroutine runs the tenants, and one takes the samples. The test reads

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
+	"github.com/coordd/coordd/tests/hosts"
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
@@ -89,8 +90,7 @@ func (m *monitor) takeSample(ctx context.Context) error {
 		}
 		s.files[page.file] = body
 	}
-	parser := expfmt.NewTextParser(model.LegacyValidation)
-	families, err := parser.TextToMetricFamilies(bytes.NewReader(s.files["metrics.txt"]))
+	families, err := parseMetrics(s.files["metrics.txt"])
 	if err != nil {
 		return err
 	}
@@ -103,6 +103,21 @@ func (m *monitor) takeSample(ctx context.Context) error {
 	}
 	m.samples = append(m.samples, s)
 	return nil
+}
+
+// metric returns the current value of a metric without labels.
+func (m *monitor) metric(t *testing.T, name string) int64 {
+	var text []byte
+	cluster.Eventually(t, hosts.ResumeLimit, func() (err error) {
+		text, err = m.get(t.Context(), "/metrics")
+		return err
+	})
+	return valueOf(name)(reading{metrics: must.Get(parseMetrics(text))(t)})
+}
+
+func parseMetrics(text []byte) (map[string]*dto.MetricFamily, error) {
+	parser := expfmt.NewTextParser(model.LegacyValidation)
+	return parser.TextToMetricFamilies(bytes.NewReader(text))
 }
 
 // liveHeap returns the size of the heap right after a garbage collection, which only the text of the profile

@@ -68,11 +68,12 @@ func TestSoak(t *testing.T) {
 	d := deploy(t, backup)
 	survivor := d.Site.Cluster.Members[0]
 	pid := survivor.Pid()
+	m := newMonitor(d, length)
+	fillSlots(t, d, m)
 
 	load := hosts.StartLoad(d, rng.Uint64())
 	visitors := newTenants(t, d)
 	stopTenants := repeat(t, time.Second, visitors.comeAndGo)
-	m := newMonitor(d, length)
 	stopSamples := repeat(t, max(length/maxSamples, time.Second), func() {
 		if m.takeSample(t.Context()) == nil && len(m.samples)%10 == 0 {
 			d.Logf("%s has%s", survivor.Name, m.newest())
@@ -137,13 +138,14 @@ func newMonitor(d *hosts.Deployment, length time.Duration) *monitor {
 // injectFaults injects rounds of all faults, each round in another order.
 func injectFaults(t *testing.T, d *hosts.Deployment, rng *rand.Rand, length time.Duration) {
 	all := hosts.Faults(d.Config)
+	end := d.Site.Now() + length
 	for {
 		for _, i := range rng.Perm(len(all)) {
 			time.Sleep(calm)
 			if err := d.Endure(all[i], rng); err != nil {
 				t.Error(err)
 			}
-			if t.Failed() || d.Site.Now() >= length {
+			if t.Failed() || d.Site.Now() >= end {
 				return
 			}
 		}
