@@ -118,7 +118,12 @@ func (c *cluster) findLeader(ctx context.Context) (int, error) {
 	return found, nil
 }
 
-var errLeaderMoved = errors.New("the leader changed before the fault; the machine may be too busy")
+// Errors of trials that have not measured their scenario.
+var (
+	errTooBusy     = errors.New("the machine may be too busy")
+	errLeaderMoved = fmt.Errorf("the leader changed before the fault; %w", errTooBusy)
+	errLateFault   = fmt.Errorf("the measured time ended before the fault was in place; %w", errTooBusy)
+)
 
 // checkRoles returns an error if the first member is no longer the leader.
 func (c *cluster) checkRoles(ctx context.Context) error {

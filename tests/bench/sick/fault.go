@@ -42,10 +42,14 @@ var faultKinds = map[string]struct {
 // filter applies rules of nftables to the incoming and the outgoing packets of a member.
 func filter(in, out string) injector {
 	return func(ctx context.Context, sick, other *member) error {
-		return shell(ctx, strings.ReplaceAll(fmt.Sprintf(`nsenter --net=%s nft 'table inet fault {
+		err := shell(ctx, strings.ReplaceAll(fmt.Sprintf(`nsenter --net=%s nft 'table inet fault {
 			chain i { type filter hook input priority 0; %s; }
 			chain o { type filter hook output priority 0; %s; }
 		}'`, sick.namespace(), in, out), "OTHER", other.ip))
+		if ctx.Err() != nil {
+			return errLateFault
+		}
+		return err
 	}
 }
 
@@ -98,6 +102,9 @@ func delayFlushes(ctx context.Context, sick, _ *member) error {
 	sick.disk.Slow(flushDelay)
 	defer sick.disk.Slow(0)
 	before, errBefore := sick.metrics(ctx)
+	if ctx.Err() != nil {
+		return errLateFault
+	}
 	<-ctx.Done()
 	after, errAfter := sick.metrics(context.WithoutCancel(ctx))
 	if err := errors.Join(errBefore, errAfter); err != nil {

@@ -30,11 +30,15 @@ func TestSmoke(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "results")
 	args := []string{
 		"-servers", "coordd=" + testcluster.Program(t), "-scenarios", off + "," + flush,
-		"-rounds=1", "-parallel=2", "-warm-up=100ms", "-time=2s", "-save", file,
+		"-rounds=1", "-parallel=2", "-warm-up=100ms", "-save", file,
 	}
-	err := execute(t.Context(), args, t.Output(), io.Discard)
-	for again := 0; again < 3 && err != nil && strings.Contains(err.Error(), errLeaderMoved.Error()); again++ {
-		err = execute(t.Context(), args, t.Output(), io.Discard)
+	var err error
+	for _, span := range []string{"2s", "4s", "8s", "16s"} {
+		err = execute(t.Context(), append(args, "-time", span), t.Output(), io.Discard)
+		if err == nil || !strings.Contains(err.Error(), errTooBusy.Error()) {
+			break
+		}
+		t.Log(err)
 	}
 	if err != nil {
 		t.Fatal(err)
