@@ -3,6 +3,7 @@ package recovery
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -76,7 +77,12 @@ func TestClockAndQuotas(t *testing.T) {
 	}
 }
 
-// startWithClock starts the member that a command creates, and checks its revision. It returns the command's notes.
+// usualNotes matches what a restore or a recovery prints last, also without a clock.
+var usualNotes = regexp.MustCompile(`Note: this is a cluster of one member.*\nFor more members.*\n$` +
+	`|Note: if the cluster has an archive(.*\n){3}Recover on only one machine.*\n$`)
+
+// startWithClock starts the member that a command creates, and checks its revision. It returns the command's notes,
+// except the usual ones.
 func startWithClock(t *testing.T, command []string, clock string) (_ *cluster.Cluster, notes string) {
 	t.Helper()
 	c := cluster.Prepare(t, 1, "--downgrade-check-time=100ms")
@@ -92,7 +98,7 @@ func startWithClock(t *testing.T, command []string, clock string) (_ *cluster.Cl
 		t.Errorf("the revision is %d, but the clock went from %d to %d", got, earliest, latest)
 	}
 	c.AwaitLevel(t)
-	return c, r.Stderr
+	return c, usualNotes.ReplaceAllString(r.Stderr, "")
 }
 
 // wantQuotas checks that the quotas of commandsWithQuotas are counted and enforced.
