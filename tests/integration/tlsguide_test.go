@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -24,12 +25,10 @@ func TestTLSGuide(t *testing.T) {
 	}
 	page := string(must.Get(os.ReadFile("../../docs/tls.md"))(t)) + string(must.Get(os.ReadFile("../../docs/rbac.md"))(t))
 	dir := t.TempDir()
-	var script, flags strings.Builder
+	var script strings.Builder
 	for i, block := range strings.Split(page, "```") {
 		if text, ok := strings.CutPrefix(block, "sh\n"); ok && i%2 == 1 && strings.Contains(text, "openssl") {
 			script.WriteString(text)
-		} else if strings.HasPrefix(block, "\n--cert-file") {
-			flags.WriteString(block)
 		}
 	}
 	script.WriteString("client bob\nopenssl verify -x509_strict -CAfile ca.pem m1.pem bob.pem\n") // as Python does
@@ -39,7 +38,8 @@ func TestTLSGuide(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	args := []string{"--client-crl-file", "crl.pem", "--peer-crl-file", "crl.pem"}
-	args = append(args, strings.Fields(flags.String())...)
+	flags := regexp.MustCompile(`(?s)--cert-file .*?--peer-cert-allowed-cn \S+`).FindString(page)
+	args = append(args, strings.Fields(strings.ReplaceAll(flags, "\\\n", ""))...)
 	for i, a := range args {
 		if strings.HasSuffix(a, ".pem") {
 			args[i] = filepath.Join(dir, a)

@@ -222,7 +222,8 @@ func moveCertificates(t *testing.T, ms machines) {
 	m.env = append(m.env, "COORDD_ENDPOINTS=10.0.0.1:2379")
 	m.do(readPassage(t, "docs/tls.md", "Make certificates").scripts(1)[0] + "\nclient root")
 	m.copyTo("ca.pem m*.pem", ms[1:]...)
-	all := words(readPassage(t, "docs/tls.md", "Start members").scripts(1)[0])
+	command := readPassage(t, "docs/tls.md", "Start members").code("coordd --name")
+	all := command[strings.Index(command, "--cert-file"):strings.Index(command, " --expect")]
 	member := explicitMember("https")
 	ms.serve(member + all + list)
 	m.do("export COORDD_CACERT=ca.pem COORDD_CERT=root.pem COORDD_KEY=root-key.pem\n" +

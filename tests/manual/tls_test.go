@@ -12,6 +12,26 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
+// TestStartWithCertificates follows docs/tls.md from the certificates to a client.
+func TestStartWithCertificates(t *testing.T) {
+	t.Parallel()
+	if !isolated(t) {
+		return
+	}
+	const page = "docs/tls.md"
+	ms := newMachines(t)
+	first := ms[0]
+	first.need("openssl")
+	first.do(readPassage(t, page, "Make certificates").scripts(1)[0])
+	first.copyTo("ca.pem m*.pem", ms[1:]...)
+
+	for _, m := range ms {
+		m.serve(readPassage(t, page, "Start members").code("coordd --name"))
+	}
+	connect := readPassage(t, page, "Connect clients").scripts(1)[0]
+	first.await(connect+" 2>&1", `^(https://10\.0\.0\.\d:2379 is healthy.*\n){3}$`)
+}
+
 // TestEnableTLS follows docs/tls.md on three processes while a client writes.
 func TestEnableTLS(t *testing.T) {
 	t.Parallel()
