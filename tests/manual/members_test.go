@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -30,4 +31,34 @@ func TestGrow(t *testing.T) {
 
 	first.stop(syscall.SIGKILL)
 	ms[1].await("coordd get greeting", "hello")
+}
+
+// TestReplaceDeadMember follows docs/members.md to a new machine at another address, which then is needed for the quorum.
+func TestReplaceDeadMember(t *testing.T) {
+	t.Parallel()
+	if !isolated(t) {
+		return
+	}
+	const page = "docs/members.md"
+	const status = "coordd status || test $? = 2" // a busy machine may need attention
+	ms := newMachines(t)
+	dead, survivors, replacement := ms[0], ms[1:], newMachine(t, 4)
+	member := readPassage(t, page, "Start a cluster").code("coordd --name")
+	for _, m := range ms {
+		m.serve(member)
+	}
+	dead.await(status, "3 of 3 work")
+	dead.await("coordd put greeting hello", "OK")
+	dead.stop(syscall.SIGKILL)
+
+	survivors[0].await(readPassage(t, page, "Replace a member").code("coordd member remove"), "removed")
+	member = strings.Replace(member, dead.ip, replacement.ip, 1)
+	replacement.serve(member)
+	replacement.await(status, "3 of 3 work")
+	for _, m := range survivors {
+		m.stop(syscall.SIGTERM)
+		replacement.await("coordd get greeting", "hello")
+		m.serve(member)
+		m.await(status, "3 of 3 work")
+	}
 }
