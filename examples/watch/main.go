@@ -1,5 +1,5 @@
 // Command watch prints the configuration of a service: first all keys that begin with config/, and
-// then each change. It never misses a change, even if it was disconnected for a long time.
+// then each change. If changes that it has missed are compacted, it reads all keys again.
 //
 //	go run ./cmd/coordd cluster
 //	go run ./examples/watch
