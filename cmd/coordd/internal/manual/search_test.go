@@ -25,6 +25,8 @@ func TestSearchFindsWhatPeopleType(t *testing.T) {
 		{"increase quota", "recovery#out-of-space"},
 		{"rollback to etcd", "migration#return-to-etcd"},
 		{"etcd compatibility", "differences"},
+		{"unsupported flags", "differences"},
+		{"cluster TLS setup", "tls"},
 		{"max value size", "guarantees#limits-of-a-cluster"},
 		{"lease leader change", "lock-api#when-a-lease-expires"},
 		{"scale up", "members#add-a-member"},
