@@ -33,7 +33,7 @@ func TestGrow(t *testing.T) {
 	ms[1].await("coordd get greeting", "hello")
 }
 
-// TestReplaceDeadMember follows docs/members.md to a new machine at another address, which then is needed for the quorum.
+// TestReplaceDeadMember follows docs/members.md to a member at a new address, which the quorum then depends on.
 func TestReplaceDeadMember(t *testing.T) {
 	t.Parallel()
 	if !isolated(t) {
