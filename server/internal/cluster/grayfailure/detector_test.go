@@ -372,10 +372,14 @@ func TestLossOnQuietLinksIsFound(t *testing.T) {
 	inRig(t, 3, nil, func(r *rig) {
 		r.with(func() {
 			r.delay = func(from, to uint64) time.Duration {
-				if left := 200*ms - time.Since(r.start)%(1130*ms); (from == 1 || to == 1) && left > 0 {
-					return left // TCP holds all later data until it has sent a lost packet again
+				// Events at the same virtual time have a random order, so no pulse arrives together with a tick or
+				// with an earlier pulse.
+				const latency, stall = ms, 200 * ms
+				if stalled := time.Since(r.start) % (1130 * ms); (from == 1 || to == 1) && stalled < stall {
+					// TCP holds all later data until it has sent a lost packet again, and keeps their order.
+					return latency + stall - stalled + stalled/1000
 				}
-				return 0
+				return latency
 			}
 		})
 		r.after(5*time.Second, 0, 1)
