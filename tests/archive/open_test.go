@@ -88,6 +88,8 @@ func openEncrypted(t *testing.T, url string) {
 	awaitOutput(t, "Verified", "backup", "verify", url, "--identity-file", key, "--rev", "2")
 	var early struct{ Verified []struct{ Position string } }
 	run(t, &early, "backup", "verify", url, "--identity-file", key, "--latest")
+	// A state may lack the second before its time.
+	time.Sleep(time.Second)
 	between := time.Now().Format(time.RFC3339Nano)
 	// The times of revisions have a resolution of one second.
 	time.Sleep(time.Second)
