@@ -34,6 +34,9 @@ import (
 // the write proves nothing. A repetition is safe if the write is a Txn with a condition on the
 // ModRevision, and keeps its original condition. After any other error, the write was not applied
 // and will not be.
+//
+// That does not hold for calls that may safely run twice, such as Grant, Revoke, Lock and Unlock. After any
+// [CallError], such as a timeout, they may still take effect.
 var ErrUnknownOutcome = errors.New("client: write may or may not have been applied")
 
 var (
