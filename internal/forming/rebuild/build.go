@@ -42,18 +42,20 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	if chosen.stored().Kind == Archive {
 		chosen.members = state.members
 	}
-	// Time has passed, and only now are the members and the alarms of an archive known.
+	// Time has passed, and only now are the members, the alarms and the keys of an archive known.
 	if r.peers, err = r.askAll(ctx, r.sources); err != nil {
 		return err
 	}
 	chosen.alarms = state.alarms
+	chosen.keyless = state.Empty
 	r.describe(chosen, state)
+	if state.Empty && r.explicit == nil {
+		// --force alone is not enough, because the operator may have added it for another reason.
+		return refuse(guardNoData, "%v has no keys, so the new cluster would be empty: check --backup-url, "+
+			"or run the command on another machine.\nOnly if you want an empty cluster, add %s", chosen, chosen.option())
+	}
 	if _, err := r.decide(); err != nil {
 		return err
-	}
-	if state.Empty && r.explicit == nil {
-		return refuse(guardNoData, "%v has no keys, so the new cluster would be empty: check --backup-url, "+
-			"or accept that with %s", chosen, chosen.option())
 	}
 	r.stage("writing the new member")
 	if err := r.raise(path, state.Revision); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -139,6 +140,43 @@ func TestUnmountedSourceIsNotSkipped(t *testing.T) {
 	o := Options{Force: true, From: []datadir.Dir{{Root: t.TempDir()}}}
 	if _, err := Rebuild(t.Context(), machineAt(d, nil), o); err == nil || !strings.Contains(err.Error(), "mount") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// All writes were in a WAL that is lost.
+func TestDataFileWithoutKeys(t *testing.T) {
+	for name, harm := range map[string]func(segment string) error{
+		"damaged WAL": func(segment string) error { return os.WriteFile(segment, []byte(strings.Repeat("damaged", 1000)), 0o600) },
+		"missing WAL": os.Remove,
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
+			cfg := embed.NewConfig()
+			cfg.Dir = d.Root
+			must.OK(t, must.Get(embed.Start(t.Context(), cfg))(t).Close())
+			unused := must.Get(os.ReadFile(d.Data()))(t)
+			putEmbedded(t, d)
+			must.OK(t, os.WriteFile(d.Data(), unused, 0o600))
+			for _, segment := range must.Get(filepath.Glob(filepath.Join(d.WALDir(), "*.wal")))(t) {
+				must.OK(t, harm(segment))
+			}
+			m := machineAt(d, nil)
+			m.PeerURLs = []string{"http://here:1"}
+
+			_, err := Rebuild(t.Context(), m, Options{Force: true})
+			if guardOf(err) != guardUnusable || strings.Contains(err.Error(), "--use") {
+				t.Errorf("without a choice: got %v", err)
+			}
+			for _, dryRun := range []bool{true, false} {
+				if _, err := Rebuild(t.Context(), m, Options{Use: d.Root, DryRun: dryRun}); guardOf(err) != guardNoData {
+					t.Fatalf("with a choice, dry run %t: got %v", dryRun, err)
+				}
+			}
+			plan := must.Get(Rebuild(t.Context(), m, Options{Use: d.Root, Force: true}))(t)
+			if len(plan.Overridden) != 1 || !strings.Contains(plan.Overridden[0], "has no keys") {
+				t.Errorf("the plan overrides %q", plan.Overridden)
+			}
+		})
 	}
 }
 

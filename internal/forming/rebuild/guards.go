@@ -230,8 +230,12 @@ func (f *facts) objectToData(s *Source) (all []objection) {
 			unless: unless,
 		})
 	}
-	if s.Empty {
-		add(guardNoData, fmt.Sprintf("%v has no data", s), "you want an empty cluster")
+	if s.Empty || s.keyless {
+		part := "the chosen state"
+		if s.Problem != "" {
+			part = "the readable part"
+		}
+		add(guardNoData, fmt.Sprintf("%s of %v has no keys", part, s), "you want an empty cluster")
 	}
 	if slices.ContainsFunc(f.sources, func(witness *Source) bool { return witness.accuses(s) }) {
 		add(guardCorrupt, fmt.Sprintf("the alarm CORRUPT says that %v differs from the data of the other members", s),

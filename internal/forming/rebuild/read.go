@@ -157,8 +157,9 @@ func (s *Source) readTables() error {
 			s.electors = machine.MembersAfter(pending[:i])
 		}
 	}
-	s.Empty = s.Problem == "" && s.Revision <= 1 && len(s.generations) == 0 &&
+	s.keyless = s.Revision <= 1 && len(s.generations) == 0 &&
 		!slices.ContainsFunc(s.log, apply.IsClientWrite) && hasIntactRows(s.data)
+	s.Empty = s.keyless && s.Problem == ""
 	err = s.readAlarms(b)
 	for _, e := range pending {
 		s.anticipate(e)

@@ -51,6 +51,9 @@ type Source struct {
 	original *Source
 	// openEnded is set if the source may have entries after Index. It then has a Problem.
 	openEnded bool
+	// keyless is set if a cluster from the source would be empty. Unlike with Empty, clients may have written to a part
+	// that is unreadable, or after the chosen state. For the archive, only its replay shows this.
+	keyless bool
 	// builtFrom is the source of a rebuild whose unused result is in this directory, or nil.
 	builtFrom *Source
 	// noWAL is set for a directory with a data file whose WAL is missing.

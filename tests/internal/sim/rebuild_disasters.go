@@ -117,6 +117,9 @@ func (u *rebuilder) loseDisks() {
 		u.expect(u.rebuild(rebuildFlags{noIdentity: true}, voters[0]), "unusable-source")
 		forgetful.Archive = sealed(bucketLink{bucket: u.unused}, anyKey)
 		u.expect(u.rebuild(forgetful, voters[0]), "no-data")
+		forgetful.Use = "archive"
+		forgetful.Force = false
+		u.expect(u.rebuild(forgetful, voters[0]), "no-data")
 	}
 	u.recoverAt(u.shuffled()[0], rebuildFlags{})
 }
@@ -215,6 +218,12 @@ func (u *rebuilder) damageMost() {
 	case inWAL:
 		u.expect(u.rebuild(f, s), "unusable-source")
 		f.Use = s.disk.Root
+		if len(u.holds[f.Use]) == 0 {
+			// No write had reached the data file.
+			u.expect(u.rebuild(f, s), "no-data")
+			u.recoverAt(u.intact, rebuildFlags{})
+			return
+		}
 		u.recoverAt(s, f)
 	default:
 		u.reached(walOntoOtherCopy)
