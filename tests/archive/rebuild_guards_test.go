@@ -27,19 +27,38 @@ func onlyInWAL(t *testing.T, m *cluster.Member, change func()) {
 	must.OK(t, os.RemoveAll(snap), os.CopyFS(snap, os.DirFS(saved)))
 }
 
-func TestRebuildNamesLostRevocations(t *testing.T) {
-	t.Parallel()
-	secret, file := filepath.Join(t.TempDir(), "secret"), filepath.Join(t.TempDir(), "backup.db")
+// memberWithSecret starts a secure cluster of one member. do runs a command there.
+func memberWithSecret(t *testing.T) (m *cluster.Member, do func(args ...string)) {
+	secret := filepath.Join(t.TempDir(), "secret")
 	run(t, nil, "secret", "new", secret)
 	c := cluster.PrepareWith(t, 1, func(m *cluster.Member) {
 		m.PeerURL = strings.Replace(m.PeerURL, "http", "https", 1)
 		m.ClientURL = strings.Replace(m.ClientURL, "http", "https", 1)
 	}, "--secret-file", secret)
 	c.Start(t)
-	m := c.Members[0]
-	do := func(args ...string) {
+	m = c.Members[0]
+	return m, func(args ...string) {
 		run(t, nil, slices.Concat(args, []string{"--secret-file", secret, "--endpoints", m.ClientURL})...)
 	}
+}
+
+// The data file has the user root, but the only key was in the lost WAL.
+func TestRebuildOfSecureMemberWithoutKeys(t *testing.T) {
+	t.Parallel()
+	m, do := memberWithSecret(t)
+	do("user", "get", "root")
+	onlyInWAL(t, m, func() { do("put", "k", "v") })
+	must.OK(t, os.RemoveAll(filepath.Join(m.Dir, "member/wal")))
+	refused(t, "would give an EMPTY cluster", rebuildOn(m)...)
+	refused(t, "has no keys", rebuildOn(m, "--use", m.Dir)...)
+	prints(t, "has no keys", rebuildOn(m, "--use", m.Dir, "--force")...)
+}
+
+func TestRebuildNamesLostRevocations(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "backup.db")
+	m, do := memberWithSecret(t)
+	do("put", "k", "v")
 	for _, user := range []string{"deleted", "early", "kept", "late"} {
 		do("credentials", user, "--prefix", "/"+user+"/", "--out", filepath.Join(t.TempDir(), user))
 	}

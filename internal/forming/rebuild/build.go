@@ -39,22 +39,7 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	for _, s := range r.sources {
 		s.closeFile()
 	}
-	if chosen.stored().Kind == Archive {
-		chosen.members = state.members
-	}
-	// Time has passed, and only now are the members, the alarms and the keys of an archive known.
-	if r.peers, err = r.askAll(ctx, r.sources); err != nil {
-		return err
-	}
-	chosen.alarms = state.alarms
-	chosen.keyless = state.Empty
-	r.describe(chosen, state)
-	if state.Empty && r.explicit == nil {
-		// --force alone is not enough, because the operator may have added it for another reason.
-		return refuse(guardNoData, "%v has no keys, so the new cluster would be empty: check --backup-url, "+
-			"or run the command on another machine.\nOnly if you want an empty cluster, add %s", chosen, chosen.option())
-	}
-	if _, err := r.decide(); err != nil {
+	if err := r.reconsider(ctx, chosen, state); err != nil {
 		return err
 	}
 	r.stage("writing the new member")
@@ -84,6 +69,37 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	done := receipt{Request: r.request(), Replaced: replacedFiles(r.replaced, r.plan.Kept), Plan: r.plan}
 	done.Plan.Outcome = Done
 	return cmp.Or(context.Cause(ctx), statefile.Write(staged.FS, filepath.Join(staged.Member(), receiptFile), done))
+}
+
+// reconsider decides again with the new data, which state describes. Time has passed since the plan, and only now are
+// the members, the alarms and the keys of an archive known.
+func (r *rebuilding) reconsider(ctx context.Context, chosen, state *Source) (err error) {
+	if chosen.stored().Kind == Archive {
+		chosen.members = state.members
+	}
+	chosen.alarms = state.alarms
+	chosen.keyless = state.keyless
+	confirmed := r.plan.Overridden
+	r.describe(chosen, state)
+	if state.keyless && r.explicit == nil {
+		// --force alone is not enough, because a script may have it for another reason.
+		return refuse(guardNoData, "%v has no keys: check --backup-url, or run the command on another machine.\n"+
+			"Only if you want a cluster without keys, begin by adding %s", chosen, chosen.option())
+	}
+	unconfirmed := func(reason string) bool { return !slices.Contains(confirmed, reason) }
+	if r.Confirm != nil && slices.ContainsFunc(r.plan.Overridden, unconfirmed) {
+		if err := r.Confirm(&r.plan); err != nil {
+			return err
+		}
+	}
+	if r.peers, err = r.askAll(ctx, r.sources); err != nil {
+		return err
+	}
+	r.describe(chosen, state)
+	if _, err := r.decide(); err != nil {
+		return err
+	}
+	return nil
 }
 
 // replacedFiles returns the directory with which a member has last run on this machine, or "". before is the result

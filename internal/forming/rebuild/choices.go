@@ -42,7 +42,7 @@ func waysAround(s *Source, newest, all []*Source) string {
 	case s.damage != nil:
 		steps = append(steps, "As a last resort, "+s.option()+" takes the damaged values for correct")
 	case s.keyless:
-		steps = append(steps, fmt.Sprintf("The data file in %s is of no use without the WAL, because it has no keys", s.Path))
+		steps = append(steps, s.option()+" would give an EMPTY cluster, because that data file has no keys")
 	default:
 		steps = append(steps, "To take its data file without the WAL, add "+s.option())
 	}

@@ -3,6 +3,7 @@
 package rebuild
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -146,7 +147,9 @@ func TestUnmountedSourceIsNotSkipped(t *testing.T) {
 // All writes were in a WAL that is lost.
 func TestDataFileWithoutKeys(t *testing.T) {
 	for name, harm := range map[string]func(segment string) error{
-		"damaged WAL": func(segment string) error { return os.WriteFile(segment, []byte(strings.Repeat("damaged", 1000)), 0o600) },
+		"damaged WAL": func(segment string) error {
+			return os.WriteFile(segment, []byte(strings.Repeat("damaged", 1000)), 0o600)
+		},
 		"missing WAL": os.Remove,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -164,7 +167,7 @@ func TestDataFileWithoutKeys(t *testing.T) {
 			m.PeerURLs = []string{"http://here:1"}
 
 			_, err := Rebuild(t.Context(), m, Options{Force: true})
-			if guardOf(err) != guardUnusable || strings.Contains(err.Error(), "--use") {
+			if guardOf(err) != guardUnusable || !strings.Contains(err.Error(), "EMPTY") {
 				t.Errorf("without a choice: got %v", err)
 			}
 			for _, dryRun := range []bool{true, false} {
@@ -177,6 +180,34 @@ func TestDataFileWithoutKeys(t *testing.T) {
 				t.Errorf("the plan overrides %q", plan.Overridden)
 			}
 		})
+	}
+}
+
+// Only the replay shows that the write in this WAL has created no key.
+func TestNewReasonToRefuseNeedsConfirmation(t *testing.T) {
+	d := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
+	cfg := embed.NewConfig()
+	cfg.Dir = d.Root
+	node := must.Get(embed.Start(t.Context(), cfg))(t)
+	must.Get(node.Client().Delete(t.Context(), "missing"))(t)
+	must.OK(t, node.Close())
+	before := filesBelow(t, d.Snap())
+
+	declined := errors.New("declined")
+	questions := 0
+	confirm := func(p *Plan) error {
+		questions++
+		if strings.Contains(strings.Join(p.Overridden, "\n"), "has no keys") {
+			return declined
+		}
+		return nil
+	}
+	_, err := Rebuild(t.Context(), machineAt(d, nil), Options{Use: d.Root, Force: true, Confirm: confirm})
+	if !errors.Is(err, declined) || questions != 2 {
+		t.Errorf("got %v after %d questions", err, questions)
+	}
+	if after := filesBelow(t, d.Snap()); !slices.Equal(before, after) {
+		t.Errorf("the files have changed from %q to %q", before, after)
 	}
 }
 

@@ -222,11 +222,15 @@ func checkUsable(s *Source) error {
 
 // objectToData objects to a source whose data are empty, wrong or damaged.
 func (f *facts) objectToData(s *Source) (all []objection) {
+	advice := "choose another source, or run the command on another machine"
+	if f.pointInTime {
+		advice = "choose another time, revision or position"
+	}
 	add := func(g Guard, reason, unless string) {
 		all = append(all, objection{
 			guard:  g,
 			reason: reason,
-			advice: "choose another source, or run the command on another machine",
+			advice: advice,
 			unless: unless,
 		})
 	}
@@ -235,7 +239,7 @@ func (f *facts) objectToData(s *Source) (all []objection) {
 		if s.Problem != "" {
 			part = "the readable part"
 		}
-		add(guardNoData, fmt.Sprintf("%s of %v has no keys", part, s), "you want an empty cluster")
+		add(guardNoData, fmt.Sprintf("%s of %v has no keys", part, s), "you want a cluster without keys")
 	}
 	if slices.ContainsFunc(f.sources, func(witness *Source) bool { return witness.accuses(s) }) {
 		add(guardCorrupt, fmt.Sprintf("the alarm CORRUPT says that %v differs from the data of the other members", s),

@@ -157,9 +157,8 @@ func (s *Source) readTables() error {
 			s.electors = machine.MembersAfter(pending[:i])
 		}
 	}
-	s.keyless = s.Revision <= 1 && len(s.generations) == 0 &&
-		!slices.ContainsFunc(s.log, apply.IsClientWrite) && hasIntactRows(s.data)
-	s.Empty = s.keyless && s.Problem == ""
+	s.keyless = s.Revision <= 1 && !slices.ContainsFunc(s.log, apply.IsClientWrite) && hasIntactRows(s.data)
+	s.Empty = s.keyless && s.Problem == "" && len(s.generations) == 0
 	err = s.readAlarms(b)
 	for _, e := range pending {
 		s.anticipate(e)

@@ -51,8 +51,8 @@ type Source struct {
 	original *Source
 	// openEnded is set if the source may have entries after Index. It then has a Problem.
 	openEnded bool
-	// keyless is set if a cluster from the source would be empty. Unlike with Empty, clients may have written to a part
-	// that is unreadable, or after the chosen state. For the archive, only its replay shows this.
+	// keyless is set if the readable or chosen state is from before the first key. Unlike with Empty, users do not
+	// count, because a cluster with a secret creates one itself. For the archive, only the replay sets this.
 	keyless bool
 	// builtFrom is the source of a rebuild whose unused result is in this directory, or nil.
 	builtFrom *Source

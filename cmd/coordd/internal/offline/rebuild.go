@@ -200,6 +200,8 @@ func (v *rebuildView) of(p *rebuild.Plan, err error) output.View {
 					p.Name, v.flags.options.On)
 			case p.Outcome != rebuild.Planned:
 				v.result(w, p)
+			case v.shown != nil && err == nil:
+				v.warnings(w, p)
 			case v.shown == nil && len(p.Sources) > 0:
 				v.flags.warnOfDefaults(w, p.PeerURLs)
 				v.sources(w, p, err)
