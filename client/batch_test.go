@@ -123,6 +123,10 @@ type front struct {
 	named bool // it adds the header "server"
 	old   bool // it hides that the member keeps large responses out of streams
 
+	noBegin    bool // it answers Begin with Unavailable, after beginDelay
+	beginDelay time.Duration
+	begins     atomic.Int64
+
 	reads, writes, plainReads, cuts atomic.Int64 // the first two count calls in batches
 }
 
@@ -138,6 +142,11 @@ func (l *lossy) behind(f *front) {
 }
 
 func (f *front) Begin(ctx context.Context, r *coorddpb.BeginRequest) (*coorddpb.BeginResponse, error) {
+	f.begins.Add(1)
+	if f.noBegin {
+		time.Sleep(f.beginDelay)
+		return nil, status.Error(codes.Unavailable, "no route")
+	}
 	return services.NewCallsClient(f.to).Begin(ctx, r)
 }
 
@@ -198,6 +207,13 @@ type frontKV struct {
 func (k frontKV) Range(ctx context.Context, r *rpcpb.RangeRequest) (*rpcpb.RangeResponse, error) {
 	k.f.plainReads.Add(1)
 	return services.NewKVClient(k.f.to).Range(ctx, r)
+}
+
+func (k frontKV) Put(ctx context.Context, r *rpcpb.PutRequest) (*rpcpb.PutResponse, error) {
+	if !k.f.noBegin {
+		return nil, status.Error(codes.Unimplemented, "the write must have an id")
+	}
+	return services.NewKVClient(k.f.to).Put(ctx, r)
 }
 
 // A client that makes one attempt for each write does not notice a limit for the bytes of a stream.

@@ -18,6 +18,8 @@ import (
 //   - The context ends, [RetryPolicy].MaxAttempts is reached, or the client is closed.
 //   - The endpoint is etcd, coordd grpc-proxy or a cluster below format level 3, or the client uses [NewFromConn]
 //     with a connection of the program.
+//   - A proxy does not forward the service coordd.Calls. Until an endpoint has answered that service, a write
+//     assumes this after two failed calls, or after one if its deadline is near.
 //   - The program has set an idempotency key, and so repeats the write itself.
 //   - Between two attempts, the cluster was restored or recovered, or the response was compacted
 //     (errs.ErrResponseGone).

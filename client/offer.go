@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,10 @@ const (
 	levelAge = time.Second
 )
 
+// offerTries is the number of unclear failures of Begin after which a write goes without an id. A broken connection
+// gives the same code as a proxy that lacks the route, but only the proxy fails each time.
+const offerTries = 2
+
 // offer is the answer to Begin at an endpoint. An outdated offer does no harm. A write with an id uses
 // the service Calls, which servers without ids do not have. A member refuses the ids of other clusters.
 type offer struct {
@@ -43,7 +48,23 @@ func offerOf(l *limit, e *endpoint) (*offer, error) {
 	} else if old != nil {
 		defer old.renewing.Store(false)
 	}
-	ctx := l.context()
+	hadIDs := old != nil && old.origin != 0
+	for range offerTries {
+		began := time.Now()
+		if o, unclear, err := askOffer(l.context(), e); !unclear || hadIDs {
+			return o, err
+		}
+		// A proxy that fails slowly must leave time for the write.
+		if end, ok := l.ctx.Deadline(); ok && time.Until(end) < 2*time.Since(began) {
+			break
+		}
+	}
+	// The write finds out whether the endpoint has failed, or a proxy only lacks this route.
+	return new(offer), nil
+}
+
+// askOffer calls Begin, and stores the offer. unclear reports an error that a proxy without this route may have caused.
+func askOffer(ctx context.Context, e *endpoint) (_ *offer, unclear bool, _ error) {
 	var p peer.Peer
 	resp := new(coorddpb.BeginResponse)
 	out := metadata.AppendToOutgoingContext(ctx, protocol.APIVersion, apiVersion)
@@ -51,15 +72,12 @@ func offerOf(l *limit, e *endpoint) (*offer, error) {
 	o := &offer{origin: resp.GetOrigin(), index: resp.GetIndex(), until: time.Now().Add(offerAge)}
 	switch status.Code(err) {
 	case codes.Unavailable, codes.Canceled, codes.DeadlineExceeded:
-		if p.Addr == nil || old != nil && old.origin != 0 || ended(ctx) || errtext.IsRefusal(errtext.Message(err)) {
-			return nil, err
-		}
-		return o, nil // the write finds out whether the endpoint has failed, or a proxy only lacks this route
+		return nil, p.Addr != nil && !ended(ctx) && !errtext.IsRefusal(errtext.Message(err)), err
 	case codes.OK:
 		if o.origin == 0 {
 			o.until = time.Now().Add(levelAge)
 		}
 	}
 	e.offer.Store(o)
-	return o, nil
+	return o, false, nil
 }

@@ -16,7 +16,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
@@ -229,6 +231,43 @@ func TestRepeatedWriteHasFirstResult(t *testing.T) {
 			t.Errorf("put that has failed: %v", err)
 		}
 	})
+}
+
+// The client loses the answer to its question whether writes can be repeated, and then that to its first write.
+func TestFirstWriteRunsOnce(t *testing.T) {
+	withLossy(t, 1, func(l *lossy) {
+		var offerLost, writeLost atomic.Bool
+		loseOffer := func(ctx context.Context, method string, req, resp any, cc *grpc.ClientConn, next grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+			err := next(ctx, method, req, resp, cc, opts...)
+			if offer, ok := resp.(*coorddpb.BeginResponse); ok && !offerLost.Swap(true) {
+				offer.Reset()
+				return status.Error(codes.Unavailable, "error reading from server: EOF")
+			}
+			return err
+		}
+		loseWrite := func() bool { return l.version("k") == 1 && !writeLost.Swap(true) }
+		l.lose.Store(&loseWrite)
+		l.put(l.client(client.WithGRPC(grpc.WithChainUnaryInterceptor(loseOffer))), "k")
+		synctest.Wait()
+		l.lose.Store(nil)
+		if v := l.version("k"); v != 1 || !offerLost.Load() || !writeLost.Load() {
+			l.t.Errorf("version %d; offer lost: %t; answer to the write lost: %t", v, offerLost.Load(), writeLost.Load())
+		}
+	})
+}
+
+// A proxy without a route for the service Calls may answer as if the member were down.
+func TestWriteWithoutRouteForIDs(t *testing.T) {
+	for delay, begins := range map[time.Duration]int64{0: 2, 3 * time.Second: 1} {
+		withLossy(t, 1, func(l *lossy) {
+			f := &front{noBegin: true, beginDelay: delay}
+			l.behind(f)
+			must.Get(l.client().Put(deadline(l.t, 5*time.Second), "k", "v"))(l.t)
+			if v := l.version("k"); v != 1 || f.begins.Load() != begins {
+				l.t.Errorf("delay %v: the key has version %d after %d calls of Begin", delay, v, f.begins.Load())
+			}
+		})
+	}
 }
 
 func TestOutcomeRemainsUnknown(t *testing.T) {
