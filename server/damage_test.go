@@ -186,6 +186,35 @@ func TestRepairedLeaderKeepsLeases(t *testing.T) {
 	})
 }
 
+// A damaged member becomes the leader while it slowly receives data. It hands the leadership on, so that leases are
+// renewed before the repair has ended.
+func TestLeaderElectedDuringRepair(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		for i := range c.cfgs {
+			c.cfgs[i].SnapshotRate = 64 << 10
+		}
+		sound := c.run().leader()
+		put(t, sound, "large", strings.Repeat("x", 1<<20))
+		id := grant(t, sound, 60)
+		victim := c.withAccounts().follower()
+		damaged := c.nodes[victim]
+		c.flip(t, victim, "a")
+		_ = readAccount(t, damaged, "a")
+		time.Sleep(3 * time.Second) // the transfer begins after 1 s, and takes 16 s
+
+		must.OK(t, sound.MoveLeader(within(t, testWait), damaged.ID()))
+		time.Sleep(2 * time.Second)
+		must.Get(sound.Leases().LeaseRenew(within(t, time.Second), id))(t)
+		if damaged.data.Damage() == nil {
+			t.Error("the repair has ended too early for this test")
+		}
+		c.hasten()
+		c.awaitRepair(t, victim)
+	})
+}
+
 // A member goes on voting if its data file cannot take a commit, and is repaired without a restart.
 func TestFileThatTakesNoCommit(t *testing.T) {
 	t.Parallel()

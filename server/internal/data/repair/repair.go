@@ -21,7 +21,8 @@
 //
 // # Goroutines
 //
-// [Repairer.Run] is the only one. There are no locks.
+// [Repairer.Run] is the only one that lasts. During each attempt, a second one gives up the leadership if this member
+// wins an election. There are no locks.
 package repair
 
 import (
@@ -33,6 +34,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -76,7 +78,7 @@ type trouble struct {
 func (r *Repairer) Run(ctx context.Context) error {
 	var t trouble
 	busy := func() bool { return r.Data.File().Damage() != nil || r.Data.Trusted() != nil }
-	for next := wakeup.Ticker(ctx, cmp.Or(r.Interval, time.Second), r.Data.Changed, busy); next(); {
+	for next := wakeup.Ticker(ctx, r.interval(), r.Data.Changed, busy); next(); {
 		file := r.Data.File()
 		alarm, diverged := r.Data.Alarms().Diverged(r.Data.ID())
 		damaged := file.Damage() != nil
@@ -96,7 +98,9 @@ func (r *Repairer) Run(ctx context.Context) error {
 		case r.Leader() == r.Data.ID():
 			r.Resign()
 		case r.Leader() != 0:
+			stop := r.keepResigning(ctx)
 			err = r.replace(ctx, r.Leader(), false)
+			stop()
 		}
 		if err != nil && err.Error() != t.failure && ctx.Err() == nil {
 			t.failure = err.Error()
@@ -105,6 +109,31 @@ func (r *Repairer) Run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (r *Repairer) interval() time.Duration { return cmp.Or(r.Interval, time.Second) }
+
+// resignIfWrong transfers the leadership if this member serves no clients. Such a leader renews and expires no leases.
+func (r *Repairer) resignIfWrong() {
+	if r.Data.Trusted() != nil {
+		r.Resign()
+	}
+}
+
+// keepResigning calls resignIfWrong once in each interval, until stop is called. An attempt can wait long for a silent
+// member or a large file, and this member can win an election meanwhile.
+func (r *Repairer) keepResigning(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		for next := wakeup.Ticker(ctx, r.interval(), nil, nil); next(); {
+			r.resignIfWrong()
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
 }
 
 // propose raises or clears the alarm for this member. The alarm names no entries, since none has caused the damage.
@@ -122,12 +151,12 @@ func (r *Repairer) propose(ctx context.Context, until uint64, repaired bool) err
 
 // repairDamage reports damage to the cluster, and asks each other member for its data.
 func (r *Repairer) repairDamage(ctx context.Context, t *trouble) error {
-	if r.Data.Trusted() != nil { // also between attempts: such a leader renews and expires no leases
-		r.Resign()
-	}
+	r.resignIfWrong() // also between attempts
 	if time.Now().Before(t.next) {
 		return nil
 	}
+	stop := r.keepResigning(ctx)
+	defer stop()
 	if _, diverged := r.Data.Alarms().Diverged(r.Data.ID()); t.reported.IsZero() && !diverged {
 		if err := r.propose(ctx, max(r.Data.AppliedIndex(), 1), false); err != nil {
 			return fmt.Errorf("report the damage to the cluster: %w", err)
