@@ -49,13 +49,15 @@ func offerOf(l *limit, e *endpoint) (*offer, error) {
 		defer old.renewing.Store(false)
 	}
 	hadIDs := old != nil && old.origin != 0
+	// Only the caller's deadline limits a write without an id. l.context replaces it by that of the attempt.
+	end, limited := l.ctx.Deadline()
 	for range offerTries {
 		began := time.Now()
 		if o, unclear, err := askOffer(l.context(), e); !unclear || hadIDs {
 			return o, err
 		}
 		// A proxy that fails slowly must leave time for the write.
-		if end, ok := l.ctx.Deadline(); ok && time.Until(end) < 2*time.Since(began) {
+		if limited && time.Until(end) < 2*time.Since(began) {
 			break
 		}
 	}

@@ -256,6 +256,28 @@ func TestFirstWriteRunsOnce(t *testing.T) {
 	})
 }
 
+// With several endpoints, an attempt has a limit of its own. A connection that breaks near it is no reason to hurry.
+func TestLateBreakBeforeFirstWrite(t *testing.T) {
+	withLossy(t, 3, func(l *lossy) {
+		var begins atomic.Int64
+		loseOffer := func(ctx context.Context, method string, req, resp any, cc *grpc.ClientConn, next grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+			err := next(ctx, method, req, resp, cc, opts...)
+			if offer, ok := resp.(*coorddpb.BeginResponse); ok && begins.Add(1) == 1 {
+				offer.Reset()
+				time.Sleep(time.Second)
+				return status.Error(codes.Unavailable, "error reading from server: EOF")
+			}
+			return err
+		}
+		c := l.client(client.WithGRPC(grpc.WithChainUnaryInterceptor(loseOffer)))
+		large := strings.Repeat("v", 256<<10) // such a write does not leave a slow endpoint
+		must.Get(c.Put(deadline(l.t, time.Minute), "k", large))(l.t)
+		if n := begins.Load(); n != 2 {
+			l.t.Errorf("the write was sent after %d calls of Begin", n)
+		}
+	})
+}
+
 // A proxy without a route for the service Calls may answer as if the member were down.
 func TestWriteWithoutRouteForIDs(t *testing.T) {
 	for delay, begins := range map[time.Duration]int64{0: 2, 3 * time.Second: 1} {
