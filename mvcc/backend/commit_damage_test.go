@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/coordd/coordd/internal/test/must"
@@ -54,6 +55,33 @@ func TestFailedCommitBesideDamage(t *testing.T) {
 			t.Errorf("the commit ends with %v, want %v", err, cause)
 		}
 	}
+}
+
+// A changed key of a branch may leave all rows readable. A commit would turn it into damage of the rows.
+func TestChangedKeyOfBranchIsDamage(t *testing.T) {
+	b := memberWithRows(t, Options{})
+	var root int
+	must.OK(t, b.db.Load().View(func(tx *bbolt.Tx) error {
+		root = int(tx.Bucket([]byte(BucketKey.String())).Root())
+		return nil
+	}))
+	var first RowID
+	invert(t, b.Path(), 1, func(data []byte) int {
+		element := root*newPageSize + pageHeader + 16 // the second one
+		key := element + int(native.Uint32(data[element:]))
+		first, _ = DecodeRowKey(data[key:][:17])
+		return key + 8 // '_' becomes '^', so the keys stay in order
+	})
+	before := must.Get(os.ReadFile(b.Path()))(t)
+
+	b.DeleteRows([]RowID{first})
+	must.OK(t, named(advance(b), b.Path()))
+	_ = b.Close() // it returns the damage again
+	if !bytes.Equal(must.Get(os.ReadFile(b.Path()))(t), before) {
+		t.Error("the commit has changed the file")
+	}
+	_, err := Open(b.Path(), Options{Member: 7})
+	must.OK(t, named(err, b.Path()))
 }
 
 // A commit frees the pages that the header of the freelist names.

@@ -1,52 +1,31 @@
 package backend
 
 import (
-	"encoding/binary"
+	"bytes"
 	"errors"
 	"io"
 	"os"
 	"testing"
 
-	"go.etcd.io/bbolt"
-
 	"github.com/coordd/coordd/internal/test/must"
 )
 
-// Another version of bbolt may keep a key in a branch after the removal of its row. That is no damage.
+// Another version of bbolt may keep an empty leaf. That is no damage of the pages.
 func TestSurveyFallsBackToFullCheck(t *testing.T) {
-	path := newPath(t)
-	b := open(t, path, quick())
-	for main := int64(2); main < 2000; main += 2 {
+	b := open(t, newPath(t), quick())
+	for main := int64(2); main < 10; main++ {
 		b.AppendRow(rev(main), false, make([]byte, 1700))
 	}
+	b.AppendRow(rev(10), false, []byte("needle"))
 	must.OK(t, advance(b))
-	saveIndex(t, b, "index")
-	want, size := contents(t, b.View()), uint64(b.db.Load().pageSize)
-	var root uint64
-	must.OK(t, b.db.Load().View(func(tx *bbolt.Tx) error {
-		root = uint64(tx.Bucket([]byte(BucketKey.String())).Root())
-		return nil
-	}))
-	must.OK(t, b.Close())
+	data := must.Get(os.ReadFile(b.Path()))(t)
+	count := bytes.Index(data, []byte("needle"))&^(newPageSize-1) + 10 // in the header of the last leaf
+	invert(t, b.Path(), data[count], func([]byte) int { return count })
 
-	data, err := os.ReadFile(path)
-	must.OK(t, err)
-	e := data[root*size+pageHeader+16:] // the second element
-	key := e[native.Uint32(e):]
-	if native.Uint16(data[native.Uint64(e[8:])*size+8:]) != flagBranch {
-		t.Skip("with pages of this size, the tree has only one branch")
-	}
-	binary.BigEndian.PutUint64(key, binary.BigEndian.Uint64(key)-1)
-	must.OK(t, os.WriteFile(path, data, 0o600))
-
-	if b = open(t, path, quick()); !b.Checked() {
-		t.Error("Open has skipped leaves")
-	}
-	_, err = b.WriteIndex(t.Context(), func(io.Writer) error { return nil })
+	_, err := b.WriteIndex(t.Context(), func(io.Writer) error { return nil })
 	if err == nil || errors.Is(err, errDamaged) || b.Err() != nil {
 		t.Errorf("WriteIndex: %v; the backend: %v", err, b.Err())
 	}
-	expect(t, contents(t, b.View()), want...)
-	must.OK(t, b.Defragment(t.Context()))
+	invert(t, b.Path(), data[count], func([]byte) int { return count })
 	saveIndex(t, b, "index")
 }

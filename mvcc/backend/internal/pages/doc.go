@@ -35,7 +35,7 @@
 //   - A page is in use only if it belongs to a bucket or to the freelist of that meta page. bbolt reads no other page
 //     once the readers of earlier commits have ended.
 //   - A commit changes no page in use. It reads and frees only the pages on the paths to the changed keys, and after a
-//     removal their siblings (node.spill, node.rebalance).
+//     removal their neighbors (node.spill, node.rebalance).
 //   - bbolt trusts a freelist in the file, also with NoFreelistSync. Without one, it reads all leaves when it opens the
 //     file and after a failed commit (DB.loadFreelist, Tx.rollback).
 //   - Before it rolls back a failed commit, bbolt logs the messages in rollback.go of package backend (Tx.Commit).
@@ -47,13 +47,13 @@
 //     transaction moves it only when it commits.
 //   - The keys and values of a page follow its elements without a gap, and it has no more overflow pages than these
 //     need, or one more in old files (WriteInodeToPage, node.spill). Otherwise [Paths] reports damage.
+//   - Each key of a branch is the first key of its child. Otherwise all checks report damage, because bbolt finds a
+//     changed child by that key, and would leave the freed page in the branch (node.spill, node.rebalance).
 //   - All leaves of a bucket have the same depth. Otherwise a sweep reports damage.
 //   - No leaf below a branch is empty (node.rebalance). Otherwise [Leaves.Check] reports damage.
 //
 // Only speed and estimates depend on these:
 //
-//   - Each key of a branch is the first key of its child (node.spill). Otherwise a survey may fail, and a sweep must
-//     decide whether the file is damaged.
 //   - A leaf that keeps one row, or less than about half a page, is merged with its left sibling. The first child of a
 //     branch is merged with its right sibling (node.rebalance). The exact limit is half of Bucket.FillPercent.
 //   - The system does not read ahead in the memory map (MADV_RANDOM in mmap).

@@ -1,6 +1,7 @@
 package pages
 
 import (
+	"cmp"
 	"math"
 	"os"
 )
@@ -11,13 +12,14 @@ import (
 type Paths struct {
 	bucket  Bucket
 	checked map[uint64]bool
+	changed map[uint64]bool // the pages on the paths, except the roots
 	// leaf is the leaf of the last key.
 	leaf node
 }
 
 // Paths returns the Paths of the bucket with a name. It needs a guard.
 func (f File) Paths(name string) (*Paths, error) {
-	p := &Paths{bucket: *f.Root(), checked: map[uint64]bool{}}
+	p := &Paths{bucket: *f.Root(), checked: map[uint64]bool{}, changed: map[uint64]bool{}}
 	if err := p.Check([]byte(name)); err != nil {
 		return nil, err
 	}
@@ -25,36 +27,108 @@ func (f File) Paths(name string) (*Paths, error) {
 	if err == nil && b.inline == nil {
 		err = damaged("it has no bucket %s", name)
 	}
-	return &Paths{bucket: b, checked: p.checked}, err
+	return &Paths{bucket: b, checked: p.checked, changed: p.changed}, err
 }
 
-// Check checks the pages on the path to key, and the sibling with which a removal would merge each of them. Keys in
+// Check checks the pages on the path to key, and the neighbors with which a removal could merge each of them. Keys in
 // order are fastest.
 func (p *Paths) Check(key []byte) error {
 	if p.leaf.page != nil && p.leaf.spans(key) {
 		return nil
 	}
-	n := node{id: p.bucket.root}
-	if n.id == 0 {
-		n.page = p.bucket.inline
+	at := trio{node: node{id: p.bucket.root}}
+	if at.id == 0 {
+		at.page = p.bucket.inline
+	}
+	if err := p.read(&at.node); err != nil {
+		return err
 	}
 	for range maxHeight {
-		if err := p.read(&n); err != nil {
-			return err
-		}
-		if n.page.kind() == kindLeaf {
-			p.leaf = n
+		if at.page.kind() == kindLeaf {
+			p.leaf = at.node
 			return nil
 		}
-		i := n.search(key)
-		if sibling := max(i-1, 1-i); sibling < n.page.count() {
-			if err := p.read(new(n.child(sibling))); err != nil {
-				return err
-			}
+		var err error
+		if at, err = p.descend(&at, key); err != nil {
+			return err
 		}
-		n = n.child(i)
 	}
-	return damaged("page %d is below too many branches", n.id)
+	return damaged("page %d is below too many branches", at.id)
+}
+
+// trio is a node with its neighbors of the same depth, which may have other parents. A missing one has no page.
+type trio struct {
+	node
+	left, right node
+}
+
+// descend checks and returns the child of a branch in which key belongs, and its neighbors.
+func (p *Paths) descend(branch *trio, key []byte) (child trio, err error) {
+	i := branch.search(key)
+	if child.node, err = p.child(branch, i); err != nil {
+		return child, err
+	}
+	if child.left, err = p.child(branch, i-1); err != nil {
+		return child, err
+	}
+	known := p.changed[child.id]
+	p.changed[child.id] = true
+	if child.page.kind() == kindLeaf {
+		return child, p.checkAfterLeading(branch, i)
+	}
+	if child.right, err = p.child(branch, i+1); err != nil || known {
+		return child, err
+	}
+	return child, cmp.Or(p.checkPastSmall(branch, i, -1), p.checkPastSmall(branch, i, +1))
+}
+
+// checkAfterLeading checks the first leaf of a branch that is on no path, if that comes after leaf i. A leaf is merged
+// with the next one only if none remains before it. Other leaves are left alone, since they may be only on the disk.
+func (p *Paths) checkAfterLeading(branch *trio, i int) (err error) {
+	leading := 0
+	for leading < branch.page.count() && p.changed[branch.page.branch(leading).child()] {
+		leading++
+	}
+	if leading > i {
+		_, err = p.child(branch, leading)
+	}
+	return err
+}
+
+// checkPastSmall checks the branches on one side of child i, up to the first that fills more than half a page. bbolt
+// may merge a branch again as long as it is small.
+func (p *Paths) checkPastSmall(branch *trio, i, step int) error {
+	for i += step; ; i += step {
+		n, err := p.child(branch, i)
+		if err != nil || n.page == nil || p.changed[n.id] {
+			return err
+		}
+		if _, end := n.page.contents(); end > p.bucket.file.pageSize/2 {
+			return nil
+		}
+	}
+}
+
+// child checks and returns child i of a branch, or a node without a page if there is none. The children of its
+// neighbors continue the numbers on both sides, because bbolt may merge these branches first.
+func (p *Paths) child(branch *trio, i int) (node, error) {
+	parent := &branch.node
+	if i < 0 && branch.left.page != nil {
+		parent = &branch.left
+		i += parent.page.count()
+	} else if i >= parent.page.count() && branch.right.page != nil {
+		i -= parent.page.count()
+		parent = &branch.right
+	}
+	if parent.page.kind() != kindBranch {
+		return node{}, damaged("page %d is not a branch", parent.id)
+	}
+	if i < 0 || i >= parent.page.count() {
+		return node{}, nil
+	}
+	child := parent.child(i)
+	err := p.read(&child)
+	return child, err
 }
 
 // read sets the page of n, unless that is inline, and checks it once.

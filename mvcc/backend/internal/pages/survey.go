@@ -1,7 +1,6 @@
 package pages
 
 import (
-	"bytes"
 	"math"
 	"slices"
 )
@@ -13,9 +12,8 @@ import (
 // whose room is its known size. It checks all other leaves. So a page counts as free only after a
 // check of the page in use before it.
 //
-// A survey also relies on shapes that bbolt does not promise: each key of a branch is a row key, and
-// the first key of a branch equals that in its parent. So its failure proves no damage. Only the full
-// check does.
+// A survey also relies on a shape that bbolt does not promise: no leaf below a branch is empty. So its
+// failure proves no damage. Only the full check does.
 //
 // The survey for a saved index frees no page. It only collects sizes, and wrong ones do no harm ([Sizes]).
 // So it also skips a leaf of a known size before free pages, and reads only the headers of the others. If a
@@ -95,9 +93,6 @@ func (s *Survey) listLeaves() error {
 	var parents []node
 	var count uint64
 	err := s.rowBranches(func(n node, lowest bool) error {
-		if n.low != nil && !bytes.Equal(n.page.branch(0).key(), n.low) { // a search would not find the rows in between
-			return damaged("page %d begins with another key than its parent has", n.id)
-		}
 		if lowest {
 			parents, count = append(parents, n), count+uint64(n.page.count())
 		}
