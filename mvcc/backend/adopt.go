@@ -15,8 +15,12 @@ import (
 // may come from etcd 3.5 or later. Adopt makes the file durable, so a copy need not be synced before.
 func Adopt(path string, o Options) error { return edit(path, o, adopt) }
 
-// AcceptContents makes the checksum in a closed file match its contents, whatever has changed them.
+// AcceptContents makes the checksum in a closed file match its contents, whatever has changed them. If a
+// branch is damaged but all pages can be read, it first writes the contents to new pages.
 func AcceptContents(path string, o Options) error {
+	if err := mendBranches(path, o); err != nil {
+		return err
+	}
 	return edit(path, o, func(tx *bbolt.Tx) error {
 		if meta := tx.Bucket([]byte(BucketMeta.String())); meta != nil {
 			return dropChecksums(meta)
@@ -34,12 +38,24 @@ func dropChecksums(meta *bbolt.Bucket) error {
 func edit(path string, o Options, change func(tx *bbolt.Tx) error) error {
 	o = o.withDefaults()
 	o.Adopt = true // the checksums do not count here
+	db, _, err := openChecked(path, o)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(db.update(change), db.Close()); err != nil {
+		return describe(path, err)
+	}
+	return nil
+}
+
+// openChecked sweeps an existing file, and opens it with bbolt.
+func openChecked(path string, o Options) (db *dataFile, found opening, err error) {
 	f, err := osfile.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
-		return fmt.Errorf("cannot open data file: %w", err)
+		return nil, found, fmt.Errorf("cannot open data file: %w", err)
 	}
-	size, err := claim(f, o, func(f *os.File, size int64) error {
-		_, err := sweepFile(f, size, o)
+	size, err := claim(f, o, func(f *os.File, size int64) (err error) {
+		found, err = sweepFile(f, size, o)
 		return err
 	})
 	if err == nil && size == 0 {
@@ -47,16 +63,12 @@ func edit(path string, o Options, change func(tx *bbolt.Tx) error) error {
 	}
 	if err != nil {
 		_ = f.Close() // the first error is the one to report
-		return err
+		return nil, found, err
 	}
-	db, err := openBolt(f, o, int(mapSize(size)))
-	if err != nil {
-		return describe(path, err)
+	if db, err = openBolt(f, o, int(mapSize(size))); err != nil {
+		return nil, found, describe(path, err)
 	}
-	if err := errors.Join(db.update(change), db.Close()); err != nil {
-		return describe(path, err)
-	}
-	return nil
+	return db, found, nil
 }
 
 // adopt does the changes of Adopt.

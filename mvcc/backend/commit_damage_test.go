@@ -60,6 +60,9 @@ func TestFailedCommitBesideDamage(t *testing.T) {
 // A changed key of a branch may leave all rows readable. A commit would turn it into damage of the rows.
 func TestChangedKeyOfBranchIsDamage(t *testing.T) {
 	b := memberWithRows(t, Options{})
+	b.Put(BucketAlarm, []byte("without a value"), []byte{})
+	must.OK(t, advance(b))
+	want := contents(t, b.View())
 	var root int
 	must.OK(t, b.db.Load().View(func(tx *bbolt.Tx) error {
 		root = int(tx.Bucket([]byte(BucketKey.String())).Root())
@@ -82,6 +85,26 @@ func TestChangedKeyOfBranchIsDamage(t *testing.T) {
 	}
 	_, err := Open(b.Path(), Options{Member: 7})
 	must.OK(t, named(err, b.Path()))
+
+	// Tools report the damage, and can rescue all rows.
+	for _, values := range []bool{false, true} {
+		reader := open(t, b.Path(), Options{ReadOnly: true, ReadValues: values})
+		image := must.Get(reader.Image())(t)
+		if err := image.VerifyWith(t.Context(), Sweep{}); !errors.Is(err, ErrChanged) {
+			t.Errorf("the verification returns %v", err)
+		}
+		must.OK(t, image.Close(), reader.Close())
+	}
+	must.OK(t, AcceptContents(b.Path(), Options{NoSync: true}))
+	b = open(t, b.Path(), Options{NoSync: true})
+	expect(t, contents(t, b.View()), want...)
+	if _, ok := b.Get(BucketAlarm, []byte("without a value")); !ok {
+		t.Error("the alarm is lost")
+	}
+	b.DeleteRows([]RowID{first})
+	must.OK(t, advance(b))
+	image := must.Get(b.Image())(t)
+	must.OK(t, image.VerifyWith(t.Context(), Sweep{}), image.Close())
 }
 
 // A commit frees the pages that the header of the freelist names.

@@ -24,6 +24,8 @@ type opening struct {
 	meta   metaValues
 	// sizes are the leaf sizes for the first saved index, or nil if none will be saved.
 	sizes *pages.Sizes
+	// wrongStart is damage of a branch that does not hinder reading. With it, only a read-only file opens.
+	wrongStart error
 
 	// checkTables sets these fields.
 	seal     seal // zero unless sealed is set
@@ -125,10 +127,16 @@ func sweepFile(f *os.File, size int64, o Options) (found opening, err error) {
 		return opening{}, err
 	}
 	s := pages.NewSweep(context.Background(), file, pages.Hooks(o.Sweep))
-	if tablesOnly {
-		return opening{}, s.Check()
+	var wrongStart error
+	if o.ReadOnly {
+		s.OnWrongStart = func(damage error) { wrongStart = damage }
 	}
-	if found, err = sweepAtOpen(s, o); err != nil || o.ReadOnly || size < o.Limits.FreelistFrom || s.HasFreelist() {
+	if tablesOnly {
+		err = s.Check()
+	} else {
+		found, err = sweepAtOpen(s, o)
+	}
+	if found.wrongStart = wrongStart; err != nil || o.ReadOnly || size < o.Limits.FreelistFrom || s.HasFreelist() {
 		return found, err
 	}
 	if err = vfs.CheckFree(o.FreeSpace, filepath.Dir(f.Name()), vfs.Reserve(size)); err == nil {

@@ -45,11 +45,16 @@ func (*rollbackStopper) Errorf(format string, args ...any) {
 }
 
 // commit is tx.Commit. After an error, the caller must call rollback, and must write nothing more to the file.
-func (f *dataFile) commit(tx *bbolt.Tx) (err error) {
+func (f *dataFile) commit(tx *bbolt.Tx) error {
 	if err := f.gate.enter(&f.gate.commits); err != nil {
 		return err
 	}
 	defer f.gate.leave(&f.gate.commits)
+	return untilStopped(tx.Commit)
+}
+
+// untilStopped calls commits, which commits transactions. It returns the error of one that the stopper has ended.
+func untilStopped(commits func() error) (err error) {
 	defer func() {
 		switch p := recover().(type) {
 		case nil:
@@ -59,5 +64,5 @@ func (f *dataFile) commit(tx *bbolt.Tx) (err error) {
 			panic(p)
 		}
 	}()
-	return tx.Commit()
+	return commits()
 }

@@ -138,7 +138,7 @@ func sumOf(ctx context.Context, db *dataFile, tx *bbolt.Tx, hooks Sweep, head []
 // are not what was written, and sets [Backend.Damage]. If they are, it clears damage that was known before the image.
 // A file that was last written by another program has no checksum, and is correct.
 func (s *Snapshot) VerifyWith(ctx context.Context, hooks Sweep) error {
-	if !s.summed {
+	if !s.summed && s.opened.wrongStart == nil {
 		return nil
 	}
 	err := s.compare(ctx, hooks)
@@ -169,6 +169,9 @@ func (s *Snapshot) VerifyWith(ctx context.Context, hooks Sweep) error {
 // compare reads the image once, and compares it with its checksums.
 func (s *Snapshot) compare(ctx context.Context, hooks Sweep) (err error) {
 	found := s.opened
+	if found.wrongStart != nil {
+		return found.wrongStart
+	}
 	if !found.summed || hooks.To != nil {
 		if found, err = sumOf(ctx, s.db, s.tx, hooks, s.metaPages()); err != nil {
 			return err

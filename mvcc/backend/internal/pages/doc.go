@@ -47,10 +47,10 @@
 //     transaction moves it only when it commits.
 //   - The keys and values of a page follow its elements without a gap, and it has no more overflow pages than these
 //     need, or one more in old files (WriteInodeToPage, node.spill). Otherwise [Paths] reports damage.
-//   - Each key of a branch is the first key of its child. Otherwise all checks report damage, because bbolt finds a
-//     changed child by that key, and would leave the freed page in the branch (node.spill, node.rebalance).
-//   - All leaves of a bucket have the same depth. Otherwise a sweep reports damage.
-//   - No leaf below a branch is empty (node.rebalance). Otherwise [Leaves.Check] reports damage.
+//   - Each key of a branch is the first key of its child, so no leaf below a branch is empty. bbolt finds a changed
+//     child by that key, and with another key it would leave the freed page in the branch (node.spill, node.rebalance).
+//     So the checks report such a page as damage, although it can be read ([Walk].OnWrongStart).
+//   - All leaves of a bucket have the same depth. Otherwise a sweep or [Paths] reports damage.
 //
 // Only speed and estimates depend on these:
 //

@@ -71,7 +71,7 @@ func (l *Leaves) Check(indexes []int) error {
 }
 
 func (l *Leaves) checkRows(n node) error {
-	return n.eachRow(func(key, row []byte) error {
+	err := n.eachRow(func(key, row []byte) error {
 		if !l.isKey(key) {
 			return damaged("page %d has a malformed row key %x", n.id, key)
 		}
@@ -80,6 +80,10 @@ func (l *Leaves) checkRows(n node) error {
 		}
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	return n.checkStart()
 }
 
 // measure is like Check, but reads and checks only the headers.

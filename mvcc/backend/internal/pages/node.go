@@ -5,7 +5,7 @@ import (
 	"sort"
 )
 
-// node is a branch or a leaf whose first key must be low unless that is empty. Its keys must be < high unless that is nil.
+// node is a branch or a leaf whose keys must be ≥ low, and < high unless that is nil.
 type node struct {
 	id        uint64
 	page      page // nil if it has not been read
@@ -18,8 +18,7 @@ func (n *node) below(key []byte) bool { return n.high == nil || bytes.Compare(ke
 // spans reports whether key is within the bounds of n.
 func (n *node) spans(key []byte) bool { return bytes.Compare(key, n.low) >= 0 && n.below(key) }
 
-// check checks that the elements of n lie within its page, and that their keys begin with low and are in order. It
-// reads no value.
+// check checks that the elements of n lie within its page, and that their keys are in order. It reads no value.
 func (n *node) check() error {
 	p, before := n.page, n.low
 	branch := p.kind() == kindBranch
@@ -42,13 +41,35 @@ func (n *node) check() error {
 		}
 		if order := bytes.Compare(before, key); len(key) == 0 || order > 0 || order == 0 && i > 0 || !n.below(key) {
 			return damaged("page %d: key %d is out of order", n.id, i)
-		} else if i == 0 && order != 0 && len(n.low) > 0 {
-			return damaged("page %d begins with another key than its parent has", n.id)
 		}
 		before = key
 	}
 	return nil
 }
+
+// checkStart checks that n begins with the key that its parent has for it. If it does not, n can still be read, but
+// bbolt must not change it. n must have passed check.
+func (n *node) checkStart() error {
+	if len(n.low) == 0 {
+		return nil
+	}
+	if n.page.count() == 0 {
+		return emptyLeaf(n.id)
+	}
+	var first []byte
+	if n.page.kind() == kindBranch {
+		first = n.page.branch(0).key()
+	} else {
+		first = n.page.leaf(0).key()
+	}
+	if !bytes.Equal(first, n.low) {
+		return damaged("page %d begins with another key than its parent has", n.id)
+	}
+	return nil
+}
+
+// emptyLeaf returns the damage of a leaf below a branch that has no key to begin with.
+func emptyLeaf(id uint64) error { return damaged("page %d is an empty leaf below a branch", id) }
 
 // eachRow checks that n is a leaf with rows, and calls visit for each of them, unless visit is nil.
 func (n *node) eachRow(visit func(key, row []byte) error) error {

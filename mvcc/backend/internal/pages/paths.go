@@ -56,7 +56,8 @@ func (p *Paths) Check(key []byte) error {
 	return damaged("page %d is below too many branches", at.id)
 }
 
-// trio is a node with its neighbors of the same depth, which may have other parents. A missing one has no page.
+// trio is a node with its neighbors of the same depth, which may have other parents. A missing one has no page, and
+// neither has the right one of a leaf.
 type trio struct {
 	node
 	left, right node
@@ -74,7 +75,10 @@ func (p *Paths) descend(branch *trio, key []byte) (child trio, err error) {
 	known := p.changed[child.id]
 	p.changed[child.id] = true
 	if child.page.kind() == kindLeaf {
-		return child, p.checkAfterLeading(branch, i)
+		if !known {
+			err = p.checkAfterLeading(branch, i)
+		}
+		return child, err
 	}
 	if child.right, err = p.child(branch, i+1); err != nil || known {
 		return child, err
@@ -82,8 +86,9 @@ func (p *Paths) descend(branch *trio, key []byte) (child trio, err error) {
 	return child, cmp.Or(p.checkPastSmall(branch, i, -1), p.checkPastSmall(branch, i, +1))
 }
 
-// checkAfterLeading checks the first leaf of a branch that is on no path, if that comes after leaf i. A leaf is merged
-// with the next one only if none remains before it. Other leaves are left alone, since they may be only on the disk.
+// checkAfterLeading checks the leaf after those at the beginning of a branch that are on paths, if leaf i is among
+// them. A leaf is merged with the next one only if none remains before it. Other leaves are left alone, since reading
+// them may wait for the disk.
 func (p *Paths) checkAfterLeading(branch *trio, i int) (err error) {
 	leading := 0
 	for leading < branch.page.count() && p.changed[branch.page.branch(leading).child()] {
@@ -95,15 +100,19 @@ func (p *Paths) checkAfterLeading(branch *trio, i int) (err error) {
 	return err
 }
 
-// checkPastSmall checks the branches on one side of child i, up to the first that fills more than half a page. bbolt
-// may merge a branch again as long as it is small.
+// fewChildren is the number of children up to which a branch of any size may be merged. bbolt merges one with two, and
+// each of its neighbors may take one before.
+const fewChildren = 4
+
+// checkPastSmall checks the branches on one side of child i, up to the first that is large or on a path. bbolt may merge
+// a branch again as long as it is small.
 func (p *Paths) checkPastSmall(branch *trio, i, step int) error {
 	for i += step; ; i += step {
 		n, err := p.child(branch, i)
 		if err != nil || n.page == nil || p.changed[n.id] {
 			return err
 		}
-		if _, end := n.page.contents(); end > p.bucket.file.pageSize/2 {
+		if _, end := n.page.contents(); end > p.bucket.file.pageSize/2 && n.page.count() > fewChildren {
 			return nil
 		}
 	}
@@ -139,7 +148,7 @@ func (p *Paths) read(n *node) (err error) {
 		}
 	}
 	if p.checked[n.id] {
-		return nil
+		return n.checkStart() // a damaged branch may name the page twice
 	}
 	p.checked[n.id] = true
 	if err := n.check(); err != nil {
@@ -148,7 +157,7 @@ func (p *Paths) read(n *node) (err error) {
 	if first, end := n.page.contents(); first != pageHeader+elementSize*uint64(n.page.count()) || end < (n.page.span()-1)*p.bucket.file.pageSize {
 		return damaged("the header of page %d does not fit its contents", n.id)
 	}
-	return nil
+	return n.checkStart()
 }
 
 // LastCommit returns the number of the commit with which bbolt would begin a transaction now, and the header of its

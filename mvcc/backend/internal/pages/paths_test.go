@@ -76,22 +76,28 @@ func TestPathsCheckWhatRemovalsFree(t *testing.T) {
 func TestKeyOfBranchMustBeginItsChild(t *testing.T) {
 	db, _ := deepRows(t)
 	sound := imageOf(t, db)
-	for depth := range 2 {
+	// The key that results belongs to no row, so all keys stay in order.
+	lowerKey := func(branch page) { key := branch.branch(1).key(); key[len(key)-1]-- }
+	for name, harm := range map[string]func(root, lowest, leaf page){
+		"key of the root":        func(root, _, _ page) { lowerKey(root) },
+		"key of a lowest branch": func(_, lowest, _ page) { lowerKey(lowest) },
+		"empty leaf":             func(_, _, leaf page) { native.PutUint16(leaf[10:], 0) },
+		"leaf named twice":       func(_, lowest, _ page) { native.PutUint64(lowest.branch(1)[8:], lowest.branch(0).child()) },
+	} {
 		data := slices.Clone(sound)
 		f := must.Value(fileOf(data))
-		branch := must.Value(f.page(must.Value(f.Bucket(RowBucket)).root, nil))
-		if depth == 1 {
-			branch = must.Value(f.page(branch.branch(0).child(), nil))
-		}
-		key := slices.Clone(branch.branch(1).key())
-		branch.branch(1).key()[len(key)-1]-- // no row has this key, so all keys stay in order
+		root := must.Value(f.page(must.Value(f.Bucket(RowBucket)).root, nil))
+		lowest := must.Value(f.page(root.branch(1).child(), nil))
+		leaf := must.Value(f.page(lowest.branch(1).child(), nil))
+		first, second := slices.Clone(lowest.branch(0).key()), slices.Clone(lowest.branch(1).key())
+		harm(root, lowest, leaf)
 
-		_, errPaths := checkPaths(data, key)
+		_, errPaths := checkPaths(data, first, second)
 		_, _, errWalk := walked(data)
 		errSweep := NewSweep(t.Context(), f, Hooks{}).Run()
-		for name, err := range map[string]error{"paths": errPaths, "walk": errWalk, "sweep": errSweep} {
+		for check, err := range map[string]error{"paths": errPaths, "walk": errWalk, "sweep": errSweep} {
 			if !errors.Is(err, ErrDamaged) {
-				t.Errorf("depth %d: the check of the %s returns %v", depth, name, err)
+				t.Errorf("%s: the check of the %s returns %v", name, check, err)
 			}
 		}
 	}

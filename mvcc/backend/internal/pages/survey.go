@@ -12,8 +12,8 @@ import (
 // whose room is its known size. It checks all other leaves. So a page counts as free only after a
 // check of the page in use before it.
 //
-// A survey also relies on a shape that bbolt does not promise: no leaf below a branch is empty. So its
-// failure proves no damage. Only the full check does.
+// A survey also relies on the format of rows: each key of a branch is a row key. So its failure proves
+// no damage of the pages. Only the full check does.
 //
 // The survey for a saved index frees no page. It only collects sizes, and wrong ones do no harm ([Sizes]).
 // So it also skips a leaf of a known size before free pages, and reads only the headers of the others. If a

@@ -193,7 +193,7 @@ func (s *Sweep) checkLeaf(id uint64, data page) error {
 		if s.Sizes != nil {
 			s.Sizes.add(n, uint32(n.page.span()))
 		}
-		return n.eachRow(s.Row)
+		return s.leafOfRows(&n)
 	})
 	if err != nil {
 		return err
@@ -203,9 +203,14 @@ func (s *Sweep) checkLeaf(id uint64, data page) error {
 }
 
 // locate sets the bounds of the leaf n, and s.Ordinal. A search for its first key must end at this leaf. So the sweep
-// needs no memory for the bounds of all leaves. If there is no such key, the check of the leaf decides.
+// needs no memory for the bounds of all leaves. If that key is out of bounds, the check of the leaf decides.
 func (s *Sweep) locate(n *node) error {
-	if s.rows.height == 0 || n.page.kind() != kindLeaf || n.page.count() == 0 || !n.page.leaf(0).fits() {
+	switch {
+	case s.rows.height == 0 || n.page.kind() != kindLeaf:
+		return nil
+	case n.page.count() == 0:
+		return s.wrongStart(emptyLeaf(n.id))
+	case !n.page.leaf(0).fits():
 		return nil
 	}
 	parent, i := s.rows.find(n.page.leaf(0).key())

@@ -8,6 +8,9 @@ type Walk struct {
 	File
 	Row   func(key, row []byte) error           // called for each row; may be nil
 	Entry func(bucket, key, value []byte) error // called for each key of a table; may be nil
+	// OnWrongStart, unless it is nil, gets the damage of a page that does not begin with the key that its parent has,
+	// and the walk goes on. Such a file can be read, but must not be changed.
+	OnWrongStart func(damage error)
 
 	skipRows bool                 // set rows instead of checking their pages; rows that are inline are visited
 	skipFree bool                 // the pages on the freelist do not count as used
@@ -87,6 +90,31 @@ func (w *Walk) freelist(id uint64) error {
 	return err
 }
 
+// check checks the elements and the start of n.
+func (w *Walk) check(n *node) error {
+	if err := n.check(); err != nil {
+		return err
+	}
+	return w.wrongStart(n.checkStart())
+}
+
+// leafOfRows checks that n is a leaf with rows, and visits them.
+func (w *Walk) leafOfRows(n *node) error {
+	if err := n.eachRow(w.Row); err != nil {
+		return err
+	}
+	return w.wrongStart(n.checkStart())
+}
+
+// wrongStart returns damage, which may be nil, unless OnWrongStart takes it.
+func (w *Walk) wrongStart(damage error) error {
+	if damage != nil && w.OnWrongStart != nil {
+		w.OnWrongStart(damage)
+		return nil
+	}
+	return damage
+}
+
 // subtree checks n and all pages below it. n has a page only if that is inline.
 func (w *Walk) subtree(n node, in place) (err error) {
 	if n.page == nil {
@@ -95,9 +123,9 @@ func (w *Walk) subtree(n node, in place) (err error) {
 		}
 	}
 	if in.isRows() && n.page.kind() == kindLeaf {
-		return n.eachRow(w.Row)
+		return w.leafOfRows(&n)
 	}
-	if err = n.check(); err == nil && n.page.kind() == kindBranch {
+	if err = w.check(&n); err == nil && n.page.kind() == kindBranch {
 		w.fetchChildren(n.page)
 		return n.eachChild(func(c node) error { return w.subtree(c, in) })
 	}
@@ -148,7 +176,7 @@ func (w *Walk) descend(n node, height int, branch func(n node, lowest bool) erro
 	if n.page.kind() != kindBranch {
 		return damaged("page %d is not a branch", n.id)
 	}
-	if err := n.check(); err != nil {
+	if err := w.check(&n); err != nil {
 		return err
 	}
 	if err := branch(n, height == 1); err != nil || height == 1 {
