@@ -104,8 +104,8 @@ func (p *Paths) checkAfterLeading(branch *trio, i int) (err error) {
 // each of its neighbors may take one before.
 const fewChildren = 4
 
-// checkPastSmall checks the branches on one side of child i, up to the first that is large or on a path. bbolt may merge
-// a branch again as long as it is small.
+// checkPastSmall checks the branches on one side of child i, up to the first that is large or on a path. bbolt may
+// merge a branch again as long as it is small.
 func (p *Paths) checkPastSmall(branch *trio, i, step int) error {
 	for i += step; ; i += step {
 		n, err := p.child(branch, i)
