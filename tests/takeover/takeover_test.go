@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -335,15 +336,18 @@ func TestEmptyMajority(t *testing.T) {
 	s.want("1", s.Members...)
 }
 
-// BenchmarkFirstWrite measures the time from the start of three members with 100 MB until the first write.
+var megabytes = flag.Int("mb", 100, "size of the values of BenchmarkFirstWrite, in MB")
+
+// BenchmarkFirstWrite measures the time from the start of three members on etcd's data until the first write.
 func BenchmarkFirstWrite(b *testing.B) {
 	for range b.N {
 		b.StopTimer()
 		s := newSite(b, "3.6", 3, nil)
+		s.ctx = b.Context() // etcd needs minutes to take in a gigabyte
 		m := s.Members[0]
 		s.run(s.etcd, s.Members...)
 		c, value := s.client(m), strings.Repeat("x", 1000)
-		for i := range 1000 {
+		for i := range 10 * *megabytes {
 			var puts []clientv3.Op
 			for j := range 100 {
 				puts = append(puts, clientv3.OpPut(fmt.Sprintf("/registry/%d/%d", i, j), value))
@@ -356,8 +360,9 @@ func BenchmarkFirstWrite(b *testing.B) {
 		s.run(s.coordd, s.Members...)
 		s.put(m, "1")
 		b.StopTimer()
-		if took := time.Since(begin); took > 5*time.Second {
-			b.Errorf("the first write came after %v, want at most 5s", took)
+		allowed := 5 * time.Second * time.Duration(max(*megabytes, 100)) / 100
+		if took := time.Since(begin); took > allowed {
+			b.Errorf("the first write came after %v, want at most %v", took, allowed)
 		}
 		s.Kill()
 	}
