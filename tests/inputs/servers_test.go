@@ -211,10 +211,10 @@ func TestRefused(t *testing.T) {
 		value any
 		row   string
 	}{
-		{"bcrypt-cost", 3, "A wrong `--bcrypt-cost` is replaced"},
-		{"client-cert-auth", true, "are ignored for `http` URLs"},
-		{"cert-file", "$CERT", "Incomplete or contradictory TLS settings"},
-		{"data-dir", `"d"`, "become a part of a path"},
+		{"bcrypt-cost", 3, "replaces a wrong `--bcrypt-cost`"},
+		{"client-cert-auth", true, "ignores the rule for `http` URLs"},
+		{"cert-file", "$CERT", "incomplete or contradictory TLS settings"},
+		{"data-dir", `"d"`, "for a part of the path"},
 		{"max-txn-ops", 0, "`--max-txn-ops 0`"},
 		{"auto-compaction-retention", "-1h", "a negative `--auto-compaction-retention`"},
 	} {
