@@ -65,10 +65,7 @@ func TestMixedCluster(t *testing.T) {
 		data.check(t, c)
 
 		t.Log("a member that is behind receives a file with large pages from the other architecture")
-		third.Stop()
-		for range 3 {
-			data.change(t, two)
-		}
+		leaveBehind(t, third, two, data)
 		c.Start(t)
 		if data.check(t, c); !strings.Contains(third.Log(), "received a snapshot") {
 			t.Fatal("the member has caught up without a snapshot")
@@ -132,6 +129,27 @@ func start(t *testing.T, c *cluster.Cluster, programs ...string) {
 		m.Use(programs[i])
 	}
 	c.Start(t)
+}
+
+// leaveBehind stops a member, and changes the data of the others until it needs a snapshot. No number of writes is
+// enough for that: the leader holds its entries until the member has been silent for an election timeout.
+func leaveBehind(t *testing.T, m *cluster.Member, others *cluster.Cluster, data *model) {
+	t.Helper()
+	endedHolds := func() (n int) {
+		for _, other := range others.Members {
+			n += strings.Count(other.Log(), "stopped holding entries for a member")
+		}
+		return n
+	}
+	m.Stop()
+	before := endedHolds()
+	cluster.Eventually(t, waitTimeout, func() error {
+		data.change(t, others)
+		if endedHolds() == before {
+			return errors.New("the leader still holds the entries for " + m.Name)
+		}
+		return nil
+	})
 }
 
 func awaitArchived(t *testing.T, m *cluster.Member) {
