@@ -26,7 +26,7 @@ var (
 
 const (
 	root        = "../.."
-	lastRelease = "5f84c670"
+	lastRelease = "2c55b88b"
 	// waitTimeout is the time for one script. The processor is emulated.
 	waitTimeout = 15 * time.Minute
 	// prelude begins each script. retry repeats a command for up to five minutes.

@@ -66,6 +66,7 @@ var releases = []*release{
 	{number: "0.5.0", commit: "1e9b829f", level: "5", stored: true, users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
 	{number: "0.6.0", commit: "064a7dbe", level: "5", stored: true, users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
 	{number: "0.7.0", commit: "5f84c670", level: "5", stored: true, users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
+	{number: "0.8.0", commit: "2c55b88b", level: "5", stored: true, users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
 }
 
 // previous is the last release.

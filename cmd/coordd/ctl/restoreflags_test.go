@@ -26,6 +26,7 @@ func TestRestoreLowersTheLevelOnlyForARelease(t *testing.T) {
 	}{
 		{"--revision-digits 14", member.MaxLevel, nil},
 		{"--revision-digits 16", member.MaxLevel, nil},
+		{"--for-release 0.8.0", member.MaxLevel, nil},
 		{"--for-release 0.7.0", member.MaxLevel, nil},
 		{"--for-release 0.5.0", member.MaxLevel, nil},
 		{"--for-release v0.6 --revision-digits 16 -- --data-dir d --join a:2380 --expect 1", member.MaxLevel, nil},

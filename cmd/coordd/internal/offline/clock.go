@@ -51,6 +51,7 @@ var releaseLevels = map[string]member.Level{
 	"0.5":   5,
 	"0.6":   5,
 	"0.7":   5,
+	"0.8":   5,
 }
 
 // firstWithJoin is the first release that can bootstrap a cluster from data that were restored with --join.
