@@ -131,7 +131,7 @@ func (c *Config) checkPaths(lg *zap.Logger) error {
 		if path != "" && !filepath.IsAbs(path) {
 			lg.Warn("this user cannot reach the working directory by its path, so the program must stay in that directory",
 				zap.String("relative-path", path),
-				zap.String("next-step", "let this user search all parent directories"))
+				zap.String("next-step", "use absolute paths, or let this user search all parent directories"))
 			break
 		}
 	}

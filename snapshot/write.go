@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/disk/atomicfile"
 	"github.com/coordd/coordd/internal/disk/pace"
 )
@@ -27,9 +28,7 @@ func WriteChecked(path string, fill func(w io.Writer) error, check func(temp str
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return writeInto(path, fill)
 	}
-	if target, err := filepath.EvalSymlinks(path); err == nil {
-		path = target // replace the file, not the link
-	}
+	path = workdir.Follow(path) // replace the file, not the link
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.part")
 	if err != nil {
 		if e, ok := errors.AsType[*os.PathError](err); ok {

@@ -17,7 +17,7 @@ const toolsLayer = 8
 var layers = []layer{
 	{"pkg", 0, "building blocks that do not depend on coordd"},
 	{"internal/base/wakeup", 0, "wakes a goroutine that waits for work"},
-	{"internal/base/workdir", 0, "keeps relative paths at their files when the working directory changes"},
+	{"internal/base/workdir", 0, "keeps paths at their files when the working directory changes, and resolves links"},
 	{"internal/base/certexpiry", 0, "the certificates on which connections depend"},
 	{"internal/base/web", 0, "rules that the HTTP handlers of members and proxies share"},
 	{"internal/base/profiles", 0, "Go's profiles over HTTP, without the default mux"},

@@ -3,6 +3,9 @@
 // Whatever uses a path more than once takes [Current] when it is created, and resolves the path against that directory.
 // Symbolic links in the path stay, because certificates are often rotated by replacing a link. Only the directories of
 // a member's data must not follow a link that changes: see [Real].
+//
+// The text of a link need not say where the link leads. On Linux, /proc/PID/root leads into the mounts of another
+// process, but its text is "/". So a path replaces another one only if both lead to the same file (links.go).
 package workdir
 
 import (
@@ -27,13 +30,11 @@ type Dir struct {
 }
 
 // Current returns the working directory. It returns the zero Dir if no absolute path leads there. For example, sudo can
-// start a program below a directory that is closed to its user, and then only relative paths work.
+// start a program below a directory that is closed to its user, or a later mount can hide the directory. Then only
+// relative paths work.
 func Current() Dir {
 	physical, err := syscall.Getwd()
-	if err != nil {
-		return Dir{}
-	}
-	if _, err := os.Stat(physical); err != nil {
+	if err != nil || !same(".", physical) {
 		return Dir{}
 	}
 	logical, err := os.Getwd()
@@ -107,21 +108,4 @@ func (d Dir) Dialer(dial DialFunc) DialFunc {
 		}
 		return dial(ctx, network, socket)
 	}
-}
-
-// Real returns an absolute path with its symbolic links replaced by their targets. Missing directories and dangling
-// links stay in the result, and other paths are returned unchanged.
-func Real(path string) string {
-	if !filepath.IsAbs(path) {
-		return path
-	}
-	path = filepath.Clean(path)
-	if target, err := filepath.EvalSymlinks(path); err == nil {
-		return target
-	}
-	parent := filepath.Dir(path)
-	if parent == path {
-		return path
-	}
-	return filepath.Join(Real(parent), filepath.Base(path))
 }

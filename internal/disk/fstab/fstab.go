@@ -17,7 +17,7 @@
 //     container or a unit may not see them, and an operator may have mounted a spare disk.
 //   - The line has the option noauto, is for memory, or binds a directory onto itself.
 //   - The line is malformed, or /etc/fstab cannot be read. [Doubt] reports both.
-//   - The mounts are unknown, as on other systems than Linux.
+//   - The mounts are unknown, as on other systems than Linux, or behind /proc/PID/root of another mount namespace.
 package fstab
 
 import (

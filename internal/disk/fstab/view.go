@@ -6,6 +6,8 @@ import (
 	"os"
 	"path"
 	"strings"
+
+	"github.com/coordd/coordd/internal/base/workdir"
 )
 
 // maxLinks is the number of symbolic links that Linux follows in one path.
@@ -122,18 +124,20 @@ func (v view) locate(name string) location {
 }
 
 // resolve replaces the symbolic links in an absolute path, also those whose targets are missing. It looks for links
-// only in the mounts that mayRead accepts.
+// only in the mounts that mayRead accepts. A path into the mounts of another process stays below /proc.
 func (v view) resolve(name string, mayRead func(mount) bool) string {
 	done, rest := "/", name
 	for links := 0; rest != "" && links <= maxLinks; {
 		var part string
 		part, rest, _ = strings.Cut(rest, "/")
 		done = path.Join(done, part)
-		if !mayRead(v.mountOf(done)) {
+		m := v.mountOf(done)
+		if !mayRead(m) {
 			continue
 		}
 		target, err := v.readLink(done)
-		if err != nil {
+		// Only procfs has opaque links. Elsewhere, the question would touch a target that mayRead may refuse.
+		if err != nil || m.kind == "proc" && workdir.Opaque(done) {
 			continue
 		}
 		links++

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/disk/atomicfile"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -24,9 +25,7 @@ func read(path string) ([]byte, error) {
 func replace(path string, content []byte, mode fs.FileMode) error {
 	var old fs.FileInfo
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-		if path, err = filepath.EvalSymlinks(path); err != nil {
-			return err
-		}
+		path = workdir.Follow(path)
 		if old, err = os.Stat(path); err != nil {
 			return err
 		}

@@ -71,3 +71,27 @@ func Small(t *testing.T, size int) string {
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) }) // so that the directory can be deleted
 	return dir
 }
+
+// Container starts a process with mounts of its own, and returns its /proc/PID/root. Only that process has a volume at
+// the directory volume.
+func Container(t *testing.T, volume string) (root string) {
+	t.Helper()
+	if err := unix.Mount("coordd-tests", volume, "tmpfs", 0, ""); err != nil {
+		t.Skipf("the system does not allow mounts: %v", err)
+	}
+	cmd := exec.Command("cat")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+	input, err := cmd.StdinPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err := errors.Join(err, unix.Unmount(volume, 0)); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := errors.Join(input.Close(), cmd.Wait()); err != nil {
+			t.Error(err)
+		}
+	})
+	return "/proc/" + strconv.Itoa(cmd.Process.Pid) + "/root"
+}

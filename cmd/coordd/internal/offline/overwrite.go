@@ -6,17 +6,18 @@ import (
 
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/workdir"
 )
 
 // RefuseOverwrite returns an error if writing the file target would replace one of the inputs of a command, a file
 // in one of them, or the data of a member. The last may be the member that sends a snapshot.
 func RefuseOverwrite(target string, inputs ...string) error {
-	path, err := filepath.Abs(target)
-	if err == nil {
-		path, err = filepath.EvalSymlinks(path)
-	}
-	if err != nil || IsStream(target) {
+	if _, err := os.Stat(target); err != nil || IsStream(target) {
 		return nil // nothing is replaced, or the write reports the error
+	}
+	path := workdir.Follow(workdir.Current().Abs(target))
+	if abs, err := filepath.Abs(path); err == nil {
+		path = abs // $PWD may lead to a working directory in the mounts of another process
 	}
 	for _, input := range inputs {
 		if SameFile(path, input) || SameFile(filepath.Dir(path), input) {
