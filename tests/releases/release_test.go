@@ -39,6 +39,8 @@ type release struct {
 	users   bool   // whether it has authentication
 	archive bool   // whether it has the archive; those that it has written are in testdata
 	secret  bool   // whether it has secrets; one that it has made is in testdata, with credentials and data
+	dump    bool   // whether dumps that it has written are in testdata
+	rebuild bool   // whether it has the command rebuild; directories that it has rebuilt are in testdata
 	clock   string // the --revision-clock with which a restore creates data that it can open
 	// tooOld matches its last words after it has read data of a higher level.
 	tooOld *regexp.Regexp
@@ -66,7 +68,7 @@ var releases = []*release{
 	{number: "0.5.0", commit: "1e9b829f", level: "5", stored: true, users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
 	{number: "0.6.0", commit: "064a7dbe", level: "5", stored: true, users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
 	{number: "0.7.0", commit: "5f84c670", level: "5", stored: true, users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
-	{number: "0.8.0", commit: "2c55b88b", level: "5", stored: true, users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
+	{number: "0.8.0", commit: "2c55b88b", level: "5", stored: true, users: true, archive: true, secret: true, dump: true, rebuild: true, clock: "short", tooOld: tooOld},
 }
 
 // previous is the last release.
