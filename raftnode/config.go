@@ -111,7 +111,7 @@ type Config struct {
 }
 
 // NoCatchUp is a value of Config.CatchUpEntries. It makes Compact drop all entries up to its index, except
-// those after a snapshot that is being sent.
+// those after a snapshot, until its receiver has caught up.
 const NoCatchUp = ^uint64(0)
 
 func (c Config) withDefaults() Config {

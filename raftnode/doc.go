@@ -207,6 +207,7 @@
 //     down). A member that answers may still lack CatchUpBytes more than others, because a snapshot
 //     would not fit on a full disk either.
 //   - When the member is down, unless HoldWhileDown is set.
+//   - With NoCatchUp, at once, unless the member answers and has not caught up since a snapshot.
 //   - When its entries cannot be read.
 //
 // The archive has one more hold (reader.go). It ends at Config.ReaderBytes, or when the disk has no room for it.

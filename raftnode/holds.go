@@ -25,6 +25,7 @@ type hold struct {
 	need     uint64  // the index
 	heard    int     // tick of the member's last message
 	snapshot bool    // the member is receiving a snapshot
+	resuming bool    // it is receiving a snapshot, or has not caught up since one
 	backlog  int64   // bytes that were written during its snapshot or kept before this term; 0 when it has caught up
 	reported bool    // its catch-up from disk was logged
 	ended    HoldEnd // why the last hold ended; "" when the member has caught up
@@ -109,6 +110,7 @@ func (h *holds) observe(term, floor uint64, progress map[uint64]tracker.Progress
 		}
 		m.need = max(m.need, pr.Match, pr.PendingSnapshot)
 		m.snapshot = pr.State == tracker.StateSnapshot
+		m.resuming = m.resuming || m.snapshot
 		if pr.State == tracker.StateProbe && pr.Next <= floor && m.need >= floor { // or its snapshot has failed
 			m.need = pr.Next - 1
 			if m.ended == "" {
@@ -136,6 +138,7 @@ func (h *holds) lead(b budget) (floor uint64) {
 	ends := map[uint64]HoldEnd{}
 	for id, m := range h.members {
 		if m.need >= b.cut && !m.snapshot {
+			m.resuming = false
 			m.backlog = 0
 			m.reported = false
 			m.ended = ""
@@ -171,7 +174,7 @@ func (h *holds) judge(m *hold, b budget) HoldEnd {
 		b.disk += b.extra
 	}
 	switch {
-	case !m.snapshot && (h.cfg.CatchUpEntries == 0 || down && !h.cfg.HoldWhileDown):
+	case down && !h.cfg.HoldWhileDown, h.cfg.CatchUpEntries == 0 && (down || !m.resuming):
 		return EndSetting
 	case h.exceedsDisk(m, b) && (down || cost > int64(h.cfg.CatchUpBytes)):
 		return EndDisk

@@ -526,3 +526,28 @@ func TestFailureDoesNotWaitForTheReview(t *testing.T) {
 		}
 	})
 }
+
+// A leader that keeps no applied entries still keeps those after a snapshot, until its receiver has them. The sender
+// of a snapshot may report its end before the receiver's acknowledgment arrives.
+func TestHoldOutlastsItsSnapshot(t *testing.T) {
+	holdTest(t, func(t *testing.T, h *holding) {
+		h.tune(func(cfg *Config) { cfg.CatchUpEntries = 0 })
+		h.write(3)
+		h.awaitSnapshot(10 * testTick)
+		h.write(3)
+		h.set(func() {
+			h.observe = func(m *raftpb.Message) {
+				if m.GetFrom() == h.late.id && m.GetType() == raftpb.MsgAppResp {
+					h.cut = func(from, _ uint64) bool { return from == h.late.id }
+				}
+			}
+		})
+		h.eventually("the snapshot has arrived", func() bool { return !h.follower().Receiving })
+		h.write(1)
+		h.set(func() {
+			h.observe = nil
+			h.cut = nil
+		})
+		h.finish(1)
+	})
+}
