@@ -158,6 +158,9 @@ func (n *Node) closeParts() error {
 	if n.hub != nil {
 		n.hub.Close()
 	}
+	if n.access != nil {
+		n.access.Forget() // the timer of its tokens would keep the stopped member in memory
+	}
 	errs = append(errs, n.data.Close())
 	n.store.Machine = nil // n.data has closed it
 	errs = append(errs, n.store.Close())

@@ -52,6 +52,9 @@
 //
 // # Goroutines and locks
 //
-// The package starts no goroutine. Its mutexes are not held together, nor during calls of other packages
-// that may block. jwtTokens.reload is held while key files are read, but nobody waits for it.
+// The package has no goroutine of its own. While a member keeps tokens of either kind, a timer frees them within ten
+// seconds of their expiry (sweeper.go). A member without tokens has no such timer.
+//
+// The mutexes are not held together, nor during calls of other packages that may block. jwtTokens.reload is held while
+// key files are read, but nobody waits for it.
 package access

@@ -41,6 +41,7 @@ type verifiedKeys struct {
 	*keys
 	mu       sync.Mutex
 	verified *lru[tokenHash, *jsonToken]
+	sweeper  sweeper
 }
 
 type jsonToken struct {
@@ -181,4 +182,19 @@ func (k *verifiedKeys) keep(id tokenHash, t *jsonToken) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.verified.put(id, t)
+	k.sweeper.schedule(time.Until(t.expires), k.sweep)
+}
+
+// sweep removes the tokens that have expired, and schedules the next sweep if others remain.
+func (k *verifiedKeys) sweep() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.sweeper.cancel()
+	for id, t := range k.verified.all() {
+		if left := time.Until(t.expires); left > 0 {
+			k.sweeper.schedule(left, k.sweep)
+		} else {
+			k.verified.delete(id)
+		}
+	}
 }

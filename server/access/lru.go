@@ -1,6 +1,10 @@
 package access
 
-import "container/list"
+import (
+	"container/list"
+	"iter"
+	"maps"
+)
 
 // lru is a map with a maximum size. A new entry replaces the one that was not used for the longest
 // time. It has no lock of its own.
@@ -9,6 +13,7 @@ type lru[K comparable, V any] struct {
 	// entries has list elements whose values are of the type item[K, V].
 	entries map[K]*list.Element
 	order   list.List // the last used entry first
+	peak    int       // the most entries that the map has had
 }
 
 type item[K comparable, V any] struct {
@@ -38,12 +43,30 @@ func (l *lru[K, V]) put(key K, value V) {
 		l.delete(key)
 	}
 	l.entries[key] = l.order.PushFront(item[K, V]{key, value})
+	l.peak = max(l.peak, len(l.entries))
 }
 
 func (l *lru[K, V]) delete(key K) {
 	if e := l.entries[key]; e != nil {
 		l.order.Remove(e)
 		delete(l.entries, key)
+	}
+	if len(l.entries) < l.peak/4 {
+		// A map never releases memory, and neither does its clone.
+		l.entries = maps.Collect(maps.All(l.entries))
+		l.peak = len(l.entries)
+	}
+}
+
+// all returns the entries. The caller may delete the current one.
+func (l *lru[K, V]) all() iter.Seq2[K, V] {
+	return func(yield func(K, V) bool) {
+		for e := l.order.Front(); e != nil; {
+			i := e.Value.(item[K, V])
+			if e = e.Next(); !yield(i.key, i.value) {
+				return
+			}
+		}
 	}
 }
 
@@ -58,6 +81,7 @@ func (l *lru[K, V]) oldest() (key K, value V, ok bool) {
 }
 
 func (l *lru[K, V]) clear() {
-	clear(l.entries)
+	l.entries = make(map[K]*list.Element)
+	l.peak = 0
 	l.order.Init()
 }

@@ -37,7 +37,8 @@ type simpleTokens struct {
 	mu    sync.Mutex
 	known *lru[tokenHash, *simpleToken]
 	// users has the known tokens by their users.
-	users map[string]*lru[tokenHash, *simpleToken]
+	users   map[string]*lru[tokenHash, *simpleToken]
+	sweeper sweeper
 }
 
 // tokenHash is the hash of the secret part of a token.
@@ -132,7 +133,7 @@ func (t *simpleTokens) add(l *apply.Login) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	user := l.Caller.User
-	t.makeRoom(user, now)
+	t.makeRoom(user)
 	own := t.users[user]
 	if own == nil {
 		own = newLRU[tokenHash, *simpleToken](maxUserTokens)
@@ -146,20 +147,35 @@ func (t *simpleTokens) add(l *apply.Login) {
 	}
 	t.known.put(hash, token)
 	own.put(hash, token)
+	t.sweeper.schedule(t.ttl, t.sweep)
 }
 
-// makeRoom removes the tokens that have expired, and others if there are too many. The caller holds mu.
-func (t *simpleTokens) makeRoom(user string, now time.Duration) {
-	if own := t.users[user]; own != nil && len(own.entries) == own.max {
-		_, oldest, _ := own.oldest()
-		t.remove(oldest)
-	}
+// sweep removes the tokens that have expired, and schedules the next sweep if others remain.
+func (t *simpleTokens) sweep() {
+	now := t.clock.Now()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.sweeper.cancel()
 	for {
 		_, oldest, ok := t.known.oldest()
-		if !ok || now-oldest.used < t.ttl && len(t.known.entries) < t.known.max {
+		if !ok {
+			return
+		}
+		if left := oldest.used + t.ttl - now; left > 0 {
+			t.sweeper.schedule(left, t.sweep)
 			return
 		}
 		t.remove(oldest)
+	}
+}
+
+// makeRoom removes the token that was not used for the longest time, if there are too many. The caller holds mu.
+func (t *simpleTokens) makeRoom(user string) {
+	for _, tokens := range []*lru[tokenHash, *simpleToken]{t.users[user], t.known} {
+		if tokens != nil && len(tokens.entries) == tokens.max {
+			_, oldest, _ := tokens.oldest()
+			t.remove(oldest)
+		}
 	}
 }
 
@@ -221,4 +237,5 @@ func (t *simpleTokens) clear() {
 	defer t.mu.Unlock()
 	t.known.clear()
 	clear(t.users)
+	t.sweeper.cancel()
 }
