@@ -11,19 +11,26 @@
 // A tenant has a user, a role, a quota, a connection, a watch, a lock and keys, all with new names. It uses
 // them once, and is then removed. So the data of the cluster hardly grow, and neither should a gauge.
 //
+// # Caches
+//
+// A member has bounded tables that the tenants would take hours to fill, which looks like a leak: the slots with the
+// last write of each client, verified passwords, used credentials, and the TTLs of leases. So the test fills them
+// before its first sample (fill_test.go). It also keeps the ring of recent events full (ring_test.go). Tokens need no
+// filling, because they are freed after five idle minutes. If you add such a table to the member, fill it here.
+//
 // # Growth
 //
-// The samples of a gauge are split into quarters. The first is ignored, since buffers and caches fill in
-// it. The level of a quarter is its lower quartile, which hides the peaks of faults, of the history
-// before a compaction, and of the megabytes of buffers that the archive uses for a moment. A gauge keeps
-// growing if its level rises by more than its tolerance both from the second quarter to the third, and from
-// the third to the last.
+// In a long run, the heap is judged by its trend: the slope of a line through the lower quartile of the samples.
+// The first minutes are left out, in which the writes of the filling are still in the history. The lower quartile
+// hides the peaks of faults, and of the megabytes of buffers that a member uses for a moment. The trend must stay
+// within a tolerance in both directions, because a fall could hide a leak. testdata/leak.go is a leak that must fail.
 //
-// A member remembers the last write of each client in a slot, until it needs the room. The tenants would take
-// a day to fill the slots, which looks like a leak. So the test fills them before its first sample.
+// The other gauges, and the heap in a short run, are judged by quarters of the run. The first is ignored. The level
+// of a quarter is its lower quartile. A gauge keeps growing if its level rises by more than its tolerance both from
+// the second quarter to the third, and from the third to the last.
 //
 // # Goroutines
 //
-// Beside those of package hosts, one goroutine runs the tenants, and one takes the samples. The test reads
-// their results after they have ended, so there are no locks.
+// Beside those of package hosts, one goroutine runs the tenants, one takes the samples, and two keep the ring full.
+// The test reads their results after they have ended, so there are no locks.
 package soak

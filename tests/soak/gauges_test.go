@@ -21,9 +21,6 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// minSamples is the smallest number of samples from which growth is judged.
-const minSamples = 16
-
 // reading is what the survivor reports of itself.
 type reading struct {
 	heap    int64
@@ -31,23 +28,18 @@ type reading struct {
 }
 
 type gauge struct {
-	name      string
-	read      func(reading) int64
-	tolerance int64 // the permitted growth from one quarter to the next
+	name string
+	read func(reading) int64
+	rule rule
 }
 
 // gaugesFor returns the gauges for a run of this length.
 func gaugesFor(length time.Duration) []gauge {
-	heapTolerance := int64(512 << 10)
-	if length < time.Hour {
-		// The history and the log in memory take ten minutes to fill.
-		heapTolerance = 8 << 20
-	}
 	return []gauge{
-		{"heap", func(r reading) int64 { return r.heap }, heapTolerance},
-		{"goroutines", valueOf("go_goroutines"), 20},
-		{"files", valueOf("os_fd_used"), 5},
-		{"series", countSeries, 20},
+		{"heap", func(r reading) int64 { return r.heap }, heapRule(length)},
+		{"goroutines", valueOf("go_goroutines"), byQuarters(20)},
+		{"files", valueOf("os_fd_used"), byQuarters(5)},
+		{"series", countSeries, byQuarters(20)},
 	}
 }
 
@@ -64,6 +56,7 @@ func countSeries(r reading) (count int64) {
 
 // sample is the state of the survivor at one time.
 type sample struct {
+	taken  time.Time
 	values []int64           // one for each gauge
 	files  map[string][]byte // profiles and metrics, which show what has grown
 }
@@ -78,7 +71,7 @@ type monitor struct {
 
 // takeSample adds a sample, unless a fault keeps the survivor from answering.
 func (m *monitor) takeSample(ctx context.Context) error {
-	s := sample{files: map[string][]byte{}}
+	s := sample{taken: time.Now(), files: map[string][]byte{}}
 	for _, page := range []struct{ file, path string }{
 		{"goroutines.pprof", "/debug/pprof/goroutine"},
 		{"heap.pprof", "/debug/pprof/heap?gc=1"},
@@ -133,7 +126,7 @@ func (m *monitor) liveHeap(ctx context.Context) (size int64, err error) {
 }
 
 func (m *monitor) get(ctx context.Context, path string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, m.url+path, nil)
 	if err != nil {
@@ -158,19 +151,19 @@ func (m *monitor) newest() (text string) {
 	return text
 }
 
-// growing returns the names of the gauges that keep growing.
-func (m *monitor) growing(t *testing.T) (names []string) {
+// unsteady returns the names of the gauges that break their rule.
+func (m *monitor) unsteady(t *testing.T) (names []string) {
 	if len(m.samples) < minSamples {
 		t.Fatalf("cannot judge growth from %d samples; run for longer", len(m.samples))
 	}
 	for i, g := range m.gauges {
-		var values []int64
+		var points []point
 		for _, s := range m.samples {
-			values = append(values, s.values[i])
+			points = append(points, point{s.taken.Sub(m.samples[0].taken), s.values[i]})
 		}
-		l := levelsOf(values)
-		t.Logf("%s by quarter: %v, with a tolerance of %d", g.name, l, g.tolerance)
-		if l.keepGrowing(g.tolerance) {
+		finding, steady := g.rule(points)
+		t.Logf("%s %s", g.name, finding)
+		if !steady {
 			names = append(names, g.name)
 		}
 	}

@@ -51,8 +51,8 @@ func TestLeak(t *testing.T) {
 		}
 		cluster.Eventually(t, hosts.ResumeLimit, func() error { return m.takeSample(t.Context()) })
 	}
-	if growing := m.growing(t); len(growing) != len(m.gauges) {
-		t.Errorf("only these gauges have noticed the leak: %v", growing)
+	if unsteady := m.unsteady(t); len(unsteady) != len(m.gauges) {
+		t.Errorf("only these gauges have noticed the leak: %v", unsteady)
 	}
 }
 
@@ -69,9 +69,17 @@ func TestSoak(t *testing.T) {
 	survivor := d.Site.Cluster.Members[0]
 	pid := survivor.Pid()
 	m := newMonitor(d, length)
-	fillSlots(t, d, m)
+	fill := newFiller(t, d)
+	fill.fillSlots(m)
+	fill.fillPasswords()
+	fill.fillCredentials()
 
+	// The load must begin before a compaction has removed a write, so the caches that need keys come after it.
 	load := hosts.StartLoad(d, rng.Uint64())
+	fill.fillTTLs()
+	ring := ringKeeper{filler: fill}
+	cluster.Eventually(t, hosts.ResumeLimit, ring.keepFull)
+	stopRing := repeat(t, time.Second, func() { _ = ring.keepFull() }) // the next call repeats what a fault has failed
 	visitors := newTenants(t, d)
 	stopTenants := repeat(t, time.Second, visitors.comeAndGo)
 	stopSamples := repeat(t, max(length/maxSamples, time.Second), func() {
@@ -82,6 +90,7 @@ func TestSoak(t *testing.T) {
 	injectFaults(t, d, rng, length)
 	stopSamples()
 	stopTenants()
+	stopRing()
 
 	load.Check()
 	if t.Failed() {
@@ -91,8 +100,8 @@ func TestSoak(t *testing.T) {
 	if survivor.Pid() != pid {
 		t.Errorf("%s was restarted, which hides its leaks", survivor.Name)
 	}
-	if growing := m.growing(t); len(growing) > 0 {
-		t.Errorf("these keep growing in %s: %v", survivor.Name, growing)
+	if unsteady := m.unsteady(t); len(unsteady) > 0 {
+		t.Errorf("these are not steady in %s: %v", survivor.Name, unsteady)
 		m.keepEvidence(t)
 	}
 	backup.checkRestore(t, d, load)
