@@ -5,6 +5,9 @@
 #   make dist        write archives, packages and images to dist/. PLATFORMS selects some, as in linux/amd64.
 #   make test        run the quick tests of each package, and one real cluster. With LONG=1, run all tests of
 #                    the packages, the manual and whole members. The targets below have the other suites.
+#   make shuffle     repeat the quick tests in random orders, on an idle and on a busy machine. ROUNDS is their
+#                    number; the default is 5. PACKAGES and ONLY select tests, LOAD is idle or busy, and SEED
+#                    is the first seed. A failure prints the command that repeats it.
 #   make test-long   test real processes with etcd's client, and run the tests of the simulation
 #   make interop     test with other people's programs, such as etcd, Kubernetes, Prometheus and Chromium.
 #                    A test is skipped if its program is not installed. SHORT=1 leaves out the long tests.
@@ -19,6 +22,7 @@
 #                    fault once, and leaves out the deliberate bugs.
 #   make soak        test that a cluster under load and faults stays correct and leaks nothing, as root.
 #                    FOR is the duration, as in 2h; the default is two minutes. SEED repeats a run.
+#                    LEAK=1 adds a leak of 2 MB an hour, with which a run of 40m or more must fail.
 #   make power       cut the power of members on real ext4 and XFS, as root, for about a minute.
 #                    CUTS is the number of cuts of a longer run. ROUNDS is the number of faults at each
 #                    step of rebuild and rejoin.
@@ -68,6 +72,8 @@ ONLY        ?= .
 PACKAGES    ?=
 LONG        ?=
 SHORT       ?=
+LEAK        ?=
+LOAD        ?=
 ETCD        ?=
 RELEASES    ?=
 CUTS        ?= 0
@@ -121,7 +127,7 @@ beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 .PHONY: hosts soak power damage releases check vuln cover race race-build fuzz sim whole mutations bench bench-sick gen
 .PHONY: python python-faults bench-python
 .PHONY: vet-macos test-windows
-.PHONY: newest bench-embed
+.PHONY: newest bench-embed shuffle
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
@@ -135,7 +141,8 @@ dist:
 
 # The packages that take longest come first, so that they do not run alone at the end.
 # These tests have no -count, so go test reuses the results of the packages that a change does not affect.
-test_packages = $(lazy_gc) $(GO) test -vet=off -timeout 20m $(at_once) $(1) ./server ./embed ./cmd/coordd/ctl ./...
+slowest_first := ./server ./embed ./cmd/coordd/ctl ./...
+test_packages  = $(lazy_gc) $(GO) test -vet=off -timeout 20m $(at_once) $(1) $(slowest_first)
 
 ifeq ($(filter-out 0,$(LONG)),)
 test: build
@@ -149,6 +156,14 @@ test: build
 	$(call beside,$(call test_packages),\
 		cd tests && $(test_program) -p 1 $$($(GO) list ./... | grep -v -e '/sim$$' $(apart:%=-e '/tests/%\b')))
 endif
+
+# The default of SEED is for the simulation.
+given_seed = $(if $(filter file,$(origin SEED)),,$(SEED:%=-seed %))
+
+shuffle: build
+	cd tests && COORDD_BINARY=$${COORDD_BINARY:-$(CURDIR)/bin/coordd} $(GO) run ./shuffle -go '$(GO)' -jobs $(jobs) \
+		-rounds $(or $(filter-out 0,$(ROUNDS)),5) $(given_seed) -load '$(LOAD)' -only '$(ONLY)' \
+		$(or $(PACKAGES),$(slowest_first) $(quick:./%=./tests/%))
 
 test-long: build
 	$(call beside,cd tests && $(test_program) -parallel $(jobs) $(long:%=./%/...),cd tests && $(GO) test -vet=off ./internal/sim)
@@ -166,8 +181,8 @@ kubestorage: build
 faults: build
 	cd tests && $(test_program) ./robustness
 
-# The default of SEED is for the simulation. Each wait has its own time limit, so a run with FOR has none.
-timed_run = $(if $(filter 0,$(FOR)),,-timeout 0) -duration $(FOR) $(if $(filter file,$(origin SEED)),,$(SEED:%=-seed %))
+# Each wait has its own time limit, so a run with FOR has none.
+timed_run = $(if $(filter 0,$(FOR)),,-timeout 0) -duration $(FOR) $(given_seed)
 
 hosts: build
 	cd tests && $(test_program) -parallel $(jobs) -v -run '/$(ONLY)' ./hosts $(timed_run)
@@ -179,8 +194,13 @@ python-faults: build
 	cd tests && $(test_program) $(short) -parallel $(jobs) -v ./python -python $(PYTHON)
 
 # Without the flag -soak, as in make test, the package runs only its unit tests.
-soak: build
-	cd tests && $(test_program) -parallel $(jobs) -v ./soak $(timed_run) -soak
+leak := $(if $(filter-out 0,$(LEAK)),bin/coordd-leak)
+soak: build $(leak)
+	cd tests && $(leak:%=export COORDD_BINARY=$(CURDIR)/% &&) $(test_program) -parallel $(jobs) -v ./soak $(timed_run) -soak
+
+bin/coordd-leak: build
+	echo '{"Replace": {"cmd/coordd/leak.go": "tests/soak/testdata/leak.go"}}' >bin/leak.json
+	$(GO) build -overlay bin/leak.json -o $@ ./cmd/coordd
 
 # Each step has its own time limit, so a run with CUTS or ROUNDS has none.
 power: build
