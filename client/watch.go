@@ -289,7 +289,8 @@ func (w *Watcher) progressed(h *rpcpb.ResponseHeader, requested bool) {
 	}
 	w.next = max(w.next, h.GetRevision()+1)
 	if (requested || w.cfg.progress) && h.GetRevision() >= w.cfg.rev {
-		w.pushLocked(&WatchResponse{Revision: h.GetRevision(), Header: h})
+		// The gRPC proxy of release 0.8 can name a revision before events that it has sent.
+		w.pushLocked(&WatchResponse{Revision: w.next - 1, Header: h})
 	}
 }
 

@@ -311,6 +311,37 @@ func (s *lossyProgress) SendMsg(m any) error {
 	return s.ClientStream.SendMsg(m)
 }
 
+// staleProgress lowers the revision of requested notifications, as the gRPC proxy of release 0.8 can.
+type staleProgress struct{ grpc.ClientStream }
+
+func (s staleProgress) RecvMsg(m any) error {
+	err := s.ClientStream.RecvMsg(m)
+	if r, _ := m.(*rpcpb.WatchResponse); r.GetWatchId() == -1 {
+		r.Header.Revision--
+	}
+	return err
+}
+
+// A program that resumes after the revision of a notification gets no event twice, even if the server is behind.
+func TestProgressIsNotBehindEvents(t *testing.T) {
+	stale := func(ctx context.Context, d *grpc.StreamDesc, c *grpc.ClientConn, m string, open grpc.Streamer, o ...grpc.CallOption) (grpc.ClientStream, error) {
+		s, err := open(ctx, d, c, m, o...)
+		return staleProgress{s}, err
+	}
+	synctest.Test(t, func(t *testing.T) {
+		n, h := watched(t, "a")
+		c := n.client([]string{"a"}, client.WithGRPC(grpc.WithChainStreamInterceptor(stale)))
+		w := c.Watch(t.Context(), "k", client.WithCreatedNotify())
+		began(t, w)
+		rev := h.put("v", "k")
+		next(t, w)
+		w.RequestProgress()
+		if r := next(t, w); !r.IsProgress() || r.Revision != rev {
+			t.Errorf("after the event of revision %d: %+v", rev, r)
+		}
+	})
+}
+
 // serverVersion makes all members report a version.
 func serverVersion(version string) client.Option {
 	report := func(ctx context.Context, m string, req, resp any, c *grpc.ClientConn, invoke grpc.UnaryInvoker, o ...grpc.CallOption) error {
