@@ -5,7 +5,7 @@
 //
 // A [Proxy] forwards each call to a healthy member, with the credentials of the client. It serves these calls itself:
 //
-//	Watch            watchers with the same topic share a feed (watch.go, feed.go)
+//	Watch            watchers with the same topic share a feed (watch.go, feed.go, progress.go)
 //	Range            serializable reads may be answered from a cache, which a feed keeps valid (cache.go)
 //	LeaseKeepAlive   all renewals with the same credentials share a stream (renewals.go)
 //	MemberList       this proxy, or all that register with the cluster (members.go)
@@ -33,11 +33,27 @@
 //
 // A watcher gets every event from its next revision on, once and in order, and all events of a revision together. A
 // new watcher without a start revision begins after the revision of the answer to its request. No answer has an
-// older revision than the proxy has seen before. A progress notice never has a revision whose events are still to
-// come.
+// older revision than the proxy has seen before. Clients resume after the revision of a progress notice. So each watcher
+// that a notice concerns has got all its events up to that revision and no later one, and does not begin later.
 //
 // Revisions only grow, unless the members start again without data or with those of a backup. A linearizable read shows
 // that. Then the proxy ends the streams of all watchers, and forgets what it knows (restart.go).
+//
+// # Progress
+//
+// A watcher that has asked for periodic notices gets those of its feed. But a request for progress has one answer for
+// the whole stream, whose watchers read different feeds and are at different revisions. So the stream runs a round of
+// two steps (progress.go):
+//
+//  1. Each watcher reads a progress notice of its feed, with at least the revision that the proxy had seen at the
+//     request. This lasts while a watcher needs old events or begins in the future, and events flow meanwhile.
+//  2. The highest revision that a watcher has reached becomes that of the answer. The other watchers read up to it.
+//     Later events and the answers to other requests wait, because a quiet watcher could never draw level with a busy
+//     one otherwise. This takes a round trip to the cluster, and no time if the watchers are level already.
+//
+// If the second step lasts a second, or a watcher ends during it, the round begins again. No notice is sent before the
+// client has the last response of each watcher that has ended. Requests during a round share the next one. So the
+// proxy answers late where a member ignores a request.
 //
 // # Locks
 //

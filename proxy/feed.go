@@ -69,6 +69,8 @@ type feed struct {
 	header       *rpcpb.ResponseHeader // the last one of the cluster
 	room         chan struct{}         // wakes the pump when a watcher has read something
 	asking       bool                  // a watcher waits for a progress notice
+	wanted       int64                 // asking ends with a notice of at least this revision
+	requested    int64                 // the value of wanted at the last request for progress
 	repeat       *time.Timer           // asks again; nil if nobody waits
 }
 
@@ -106,8 +108,8 @@ func (h *hub) join(ctx context.Context, w *watcher) error {
 			g.main = h.open(g, w.topic, 0, false)
 		}
 		f := g.main
-		if f.start != unknown && !f.asking && !f.isOpen() {
-			f.ask() // the watch began at an old revision, and can still fail
+		if f.start != unknown && !f.isOpen() {
+			f.ask(0) // the watch began at an old revision, and can still fail
 		}
 		f.joining++
 		h.mu.Unlock()
@@ -192,9 +194,9 @@ func (h *hub) attachLate(g *group, w *watcher) {
 		g.waiting = append(g.waiting, w)
 		return
 	}
-	f := h.open(g, w.topic, w.next, true)
+	f := h.open(g, w.topic, min(w.next, h.seen.Load()), true) // not in the future, for the reason in attach
 	g.late = append(g.late, f)
-	f.ask() // the answer comes when there are no more old events
+	f.ask(0) // the answer comes when there are no more old events
 	f.add(w)
 }
 
@@ -206,9 +208,7 @@ func (f *feed) add(w *watcher) {
 	for w.at.next != nil && w.at.next.to < w.next {
 		w.at = w.at.next
 	}
-	if w.unproven && !f.asking {
-		f.ask()
-	}
+	w.askFeed()
 }
 
 // open starts a feed with the events from a revision on, or with the next event if from is 0. A late feed has a watch
@@ -320,9 +320,18 @@ func (f *feed) pump() {
 	}
 }
 
-// ask requests a progress notice, and repeats that until there is one. hub.mu is held.
-func (f *feed) ask() {
+// ask requests progress notices until there is a new one of at least the revision rev. hub.mu is held.
+func (f *feed) ask(rev int64) {
+	f.wanted = max(f.wanted, rev)
+	if !f.asking {
+		f.request()
+	}
+}
+
+// request sends a request for progress, and makes sure that askAgain follows. hub.mu is held.
+func (f *feed) request() {
 	f.asking = true
+	f.requested = f.wanted
 	f.watch.RequestProgress()
 	if f.repeat == nil {
 		f.repeat = time.AfterFunc(progressInterval, f.askAgain)
@@ -335,7 +344,7 @@ func (f *feed) askAgain() {
 	defer f.h.mu.Unlock()
 	f.repeat = nil
 	if f.ctx.Err() == nil && (f.asking || f.g.main != f) {
-		f.ask()
+		f.request()
 	}
 }
 
@@ -426,7 +435,10 @@ func (h *hub) publish(f *feed, r *client.WatchResponse) {
 		}
 		h.metrics.events.Add(float64(len(r.Events) * max(len(f.watchers)-1, 0)))
 	} else {
-		f.asking = false
+		f.asking = b.to < f.wanted
+		if f.asking && f.requested < f.wanted { // the request was too early; a member that lags is left to askAgain
+			f.request()
+		}
 		if f.g.main == nil { // there are no more old events
 			f.g.promote(f)
 		}

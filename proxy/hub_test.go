@@ -71,6 +71,9 @@ func TestCreateAfterEnd(t *testing.T) {
 func (s *stream) next(t *testing.T, ctx context.Context) *rpcpb.WatchResponse {
 	t.Helper()
 	for {
+		if notice, _ := s.advance(); notice != nil {
+			return notice
+		}
 		if w := s.h.dequeue(s); w != nil {
 			if out := s.h.take(w); len(out) > 0 {
 				return out[0]
@@ -105,14 +108,21 @@ func TestDelayedProgress(t *testing.T) {
 	future := create(&rpcpb.WatchCreateRequest{Key: []byte("a"), StartRevision: 1 << 40})
 	attach(future)
 	h.askProgress(s)
-	for now.unproven { // only take changes it
+	for now.awaited { // only take changes it
 		if w := h.dequeue(s); w == nil {
 			<-s.wake
 		} else if out := h.take(w); len(out) > 0 {
 			t.Fatalf("before the future: %v", out)
 		}
 	}
-	s.cancel(future.id)
+	if notice, _ := s.advance(); notice != nil {
+		t.Fatalf("before the future: %v", notice)
+	}
+	canceled := s.cancel(future.id)
+	if notice, _ := s.advance(); notice != nil {
+		t.Fatalf("before the client knows that the other watch has ended: %v", notice)
+	}
+	must.OK(t, s.sendAnswer(&call{ctx: context.WithValue(ctx, connectionKey{}, new(connection))}, canceled))
 	if r := s.next(t, ctx); r.WatchId != watch.NoID || r.Header.Revision == 0 {
 		t.Errorf("after the other watch was canceled: %v", r)
 	}

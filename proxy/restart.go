@@ -28,7 +28,7 @@ func (h *hub) linearized(before, rev int64) (restarted bool) {
 // restart ends all feeds, the streams with watchers, and the cache. h.mu is held.
 func (h *hub) restart() {
 	for s := range h.streams {
-		if len(s.watchers) > 0 {
+		if len(s.watchers) > 0 || s.progress.asked.Load() {
 			s.end(errRestarted)
 		}
 	}

@@ -1,10 +1,13 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	"math"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -37,26 +40,29 @@ const (
 	fragmentBytes = 2 << 20
 )
 
-// stream is the watch stream of a client. hub.mu guards its fields, except h, answers and wake.
+// stream is the watch stream of a client. hub.mu guards its fields, except h, answers, wake and header.
 type stream struct {
 	h       *hub
 	client  string                  // address without the port
 	end     context.CancelCauseFunc // ends the stream with the error for the client
 	answers chan answer
 	wake    chan struct{} // wakes the sender
+	// header has the ids for a progress notice. Only the sender uses it.
+	header *rpcpb.ResponseHeader
 
-	watchers map[int64]*watcher
-	ready    []*watcher // have something to read
+	watchers map[int64]*watcher // by the ids that are in use
+	ready    []*watcher         // have something to read
 	nextID   int64
-	// asked means that the client waits for a progress notice for the whole stream.
-	asked bool
-	ended bool
+	leaving  int // number of watchers that are gone, and whose last responses have not been sent
+	progress progress
+	ended    bool
 }
 
-// answer is a response to a request. If w is set, its events may be sent afterwards.
+// answer is a response to a request.
 type answer struct {
 	resp *rpcpb.WatchResponse
-	w    *watcher
+	w    *watcher // if set, its events may be sent afterwards
+	last bool     // resp is the last response of a watcher
 }
 
 // watcher is an accepted create request. hub.mu guards the fields below next.
@@ -75,7 +81,7 @@ type watcher struct {
 	answered bool   // the client has got the answer to the request, so events may follow
 	gone     bool   // canceled by the client, or ended
 	over     *rpcpb.WatchResponse
-	unproven bool // has not reached a progress notice since the client asked for one
+	awaited  bool // counts in stream.progress.awaited
 }
 
 // serveWatch serves the watch stream of a client. It sends, and another goroutine receives.
@@ -99,32 +105,48 @@ func (h *hub) serveWatch(ctx context.Context, g grpc.ServerStream) error {
 	who := callerOf(ctx)
 	go s.receive(ctx, who, g) // ends with the stream
 	for ctx.Err() == nil {
-		select { // a watcher gets the answer to its create request first
-		case a := <-s.answers:
-			if err := s.sendAnswer(g, a); err != nil {
-				return err
-			}
-			continue
-		default:
-		}
-		if w := h.dequeue(s); w != nil {
-			for _, r := range h.take(w) {
-				if err := s.send(g, r); err != nil {
-					return err
-				}
-			}
-			continue
-		}
-		select {
-		case a := <-s.answers:
-			if err := s.sendAnswer(g, a); err != nil {
-				return err
-			}
-		case <-s.wake:
-		case <-ctx.Done():
+		if err := s.sendNext(ctx, g); err != nil {
+			return err
 		}
 	}
 	return endOfWatch(g.Context(), ctx)
+}
+
+// sendNext sends the next responses, or waits until there may be some.
+func (s *stream) sendNext(ctx context.Context, g grpc.ServerStream) error {
+	notice, hold := s.advance()
+	if notice != nil {
+		return s.send(g, notice)
+	}
+	answers := s.answers
+	if hold > 0 {
+		answers = nil
+	}
+	select { // a watcher gets the answer to its create request first
+	case a := <-answers:
+		return s.sendAnswer(g, a)
+	default:
+	}
+	if w := s.h.dequeue(s); w != nil {
+		for _, r := range s.h.take(w) {
+			if err := s.send(g, r); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	var deadline <-chan time.Time
+	if hold > 0 {
+		deadline = time.After(hold)
+	}
+	select {
+	case a := <-answers:
+		return s.sendAnswer(g, a)
+	case <-deadline:
+	case <-s.wake:
+	case <-ctx.Done():
+	}
+	return nil
 }
 
 // endOfWatch returns the error for the client of a stream whose context has ended. outer is the context of the call.
@@ -143,10 +165,18 @@ func (s *stream) send(g grpc.ServerStream, r *rpcpb.WatchResponse) error {
 }
 
 func (s *stream) sendAnswer(g grpc.ServerStream, a answer) error {
-	if err := s.send(g, a.resp); err != nil || a.w == nil {
+	if err := s.send(g, a.resp); err != nil {
 		return err
 	}
-	s.begin(a.w)
+	if a.w != nil {
+		s.header = a.resp.Header
+		s.begin(a.w)
+	}
+	if a.last {
+		s.h.mu.Lock()
+		defer s.h.mu.Unlock()
+		s.leaving--
+	}
 	return nil
 }
 
@@ -155,6 +185,7 @@ func (s *stream) begin(w *watcher) {
 	s.h.mu.Lock()
 	defer s.h.mu.Unlock()
 	w.answered = true
+	s.admit(w)
 	s.enqueue(w)
 }
 
@@ -177,7 +208,7 @@ func (s *stream) receive(ctx context.Context, who caller, g grpc.ServerStream) {
 				return
 			}
 		case *rpcpb.WatchRequest_CancelRequest:
-			a.resp = s.cancel(r.CancelRequest.GetWatchId())
+			a = s.cancel(r.CancelRequest.GetWatchId())
 		case *rpcpb.WatchRequest_ProgressRequest:
 			s.h.askProgress(s)
 		}
@@ -212,17 +243,14 @@ func (s *stream) create(ctx context.Context, who caller, r *rpcpb.WatchCreateReq
 		return answer{}, err
 	}
 	rev := max(header.GetRevision(), s.h.seen.Load())
-	header = &rpcpb.ResponseHeader{
-		ClusterId: header.ClusterId,
-		MemberId:  header.MemberId,
-		RaftTerm:  header.RaftTerm,
-		Revision:  rev,
-	}
+	header = headerAt(header, rev)
 	switch {
 	case t.end != "" && t.end != "\x00" && t.key >= t.end:
 		return s.refuse(header, watch.ErrEmptyRange.Error()), nil
 	case r.StartRevision < 0:
 		return s.refuse(header, errs.ErrCompacted.Error()), nil
+	case r.StartRevision > rev+1:
+		s.awaitRounds(ctx) // afterwards, the stream gets no progress notice until that revision
 	}
 	w := &watcher{
 		stream:      s,
@@ -252,11 +280,22 @@ func (s *stream) create(ctx context.Context, who caller, r *rpcpb.WatchCreateReq
 		case tokenEnded(err):
 			return answer{}, errTokenEnded
 		default:
-			s.cancel(w.id)
-			return s.refuse(header, err.Error()), nil
+			refusal := s.refuse(header, err.Error())
+			refusal.last = s.cancel(w.id).last
+			return refusal, nil
 		}
 	}
-	return answer{&rpcpb.WatchResponse{Header: header, WatchId: w.id, Created: true}, w}, nil
+	return answer{resp: &rpcpb.WatchResponse{Header: header, WatchId: w.id, Created: true}, w: w}, nil
+}
+
+// headerAt returns a header with a revision, and with the ids and the term of another one.
+func headerAt(ids *rpcpb.ResponseHeader, rev int64) *rpcpb.ResponseHeader {
+	return &rpcpb.ResponseHeader{
+		ClusterId: ids.GetClusterId(),
+		MemberId:  ids.GetMemberId(),
+		RaftTerm:  ids.GetRaftTerm(),
+		Revision:  rev,
+	}
 }
 
 // add adds a watcher with the id that the client wants, or a new one if id is 0. It returns the reason if it refuses the
@@ -299,20 +338,23 @@ func (s *stream) refuse(header *rpcpb.ResponseHeader, reason string) answer {
 	}}
 }
 
-// cancel ends a watcher for the client, and returns the answer. It returns nil if there is no watcher with the id.
-func (s *stream) cancel(id int64) *rpcpb.WatchResponse {
+// cancel ends a watcher for the client, and frees its id. The answer is empty if there is no watcher with the id.
+func (s *stream) cancel(id int64) answer {
 	s.h.mu.Lock()
 	defer s.h.mu.Unlock()
 	w := s.watchers[id]
 	if w == nil {
-		return nil
+		return answer{}
 	}
 	s.h.forget(w)
-	return &rpcpb.WatchResponse{
+	delete(s.watchers, id)
+	w.over = nil // the client could take it for the end of the next watcher with this id
+	resp := &rpcpb.WatchResponse{
 		Header:   &rpcpb.ResponseHeader{Revision: s.h.seen.Load()},
 		WatchId:  id,
 		Canceled: true,
 	}
+	return answer{resp: resp, last: true}
 }
 
 // enqueue marks a watcher that has something to read. hub.mu is held.
@@ -381,13 +423,14 @@ func (h *hub) discharge(w *watcher) {
 // size returns the memory that w needs besides that of its topic.
 func (w *watcher) size() int64 { return watcherBytes + int64(len(w.topic.key)+len(w.topic.end)) }
 
-// forget removes a watcher from its stream and its feed. h.mu is held.
+// forget stops serving a watcher. Its id stays in use, and its client still needs a last response. h.mu is held.
 func (h *hub) forget(w *watcher) {
 	if w.gone {
 		return
 	}
 	w.gone = true
-	delete(w.stream.watchers, w.id)
+	w.stream.leaving++
+	w.stream.progress.excuse(w)
 	h.discharge(w)
 	h.metrics.watchers.Dec()
 	if w.waiting {
@@ -396,14 +439,7 @@ func (h *hub) forget(w *watcher) {
 		}
 	}
 	h.leave(w)
-	if s := w.stream; s.asked { // perhaps the progress notice has waited only for w
-		for _, other := range s.watchers {
-			if other.feed != nil {
-				s.enqueue(other)
-				break
-			}
-		}
-	}
+	wakeup.Send(w.stream.wake) // the sender may be holding back the last response
 }
 
 // end ends a watcher with a last response, to which it adds the id. h.mu is held.
@@ -427,22 +463,29 @@ func (h *hub) drop(s *stream) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s.ended = true
-	s.asked = false
 	delete(h.streams, s)
 	for _, w := range s.watchers {
 		h.forget(w)
 	}
+	clear(s.watchers)
 }
 
 // take returns the next responses for a watcher.
 func (h *hub) take(w *watcher) []*rpcpb.WatchResponse {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	s := w.stream
 	if last := w.over; last != nil {
 		w.over = nil
+		delete(s.watchers, w.id)
+		s.leaving--
 		return []*rpcpb.WatchResponse{last}
 	}
-	if w.gone || w.waiting {
+	limit := int64(math.MaxInt64)
+	if s.progress.holding() {
+		limit = s.progress.rev
+	}
+	if w.gone || w.waiting || w.next > limit {
 		return nil
 	}
 	if w.feed == nil {
@@ -451,50 +494,60 @@ func (h *hub) take(w *watcher) []*rpcpb.WatchResponse {
 		}
 	}
 	f := w.feed
-	events, notice := w.read()
+	events, confirmed, periodic := w.read(limit)
+	s.progress.record(w, confirmed)
 	f.wake()
-	var out []*rpcpb.WatchResponse
-	header := &rpcpb.ResponseHeader{
-		ClusterId: f.header.GetClusterId(),
-		MemberId:  f.header.GetMemberId(),
-		RaftTerm:  f.header.GetRaftTerm(),
-		Revision:  w.next - 1,
-	}
-	switch {
-	case len(events) > 0:
-		out = respond(w, header, events)
-	case notice && w.wantsNotice:
-		out = []*rpcpb.WatchResponse{{Header: header, WatchId: w.id}}
-	}
 	if w.at.next != nil {
-		w.stream.enqueue(w)
+		s.enqueue(w)
 	} else if main := f.g.main; main != f && main.retains(w.next) { // the watcher has all old events
 		h.leave(w)
 		main.add(w)
-		w.stream.enqueue(w)
+		s.enqueue(w)
 	}
-	return append(out, w.stream.progress(header)...)
+	s.header = cmp.Or(f.header, s.header)
+	switch {
+	case len(events) > 0:
+		s.progress.sent = max(s.progress.sent, w.next-1)
+		return respond(w, headerAt(f.header, w.next-1), events)
+	case periodic && w.wantsNotice:
+		return []*rpcpb.WatchResponse{{Header: headerAt(f.header, w.next-1), WatchId: w.id}}
+	}
+	return nil
 }
 
-// read reads batches of the feed. It returns the events that the watcher wants, and whether the last batch was a
-// progress notice for which nobody has asked.
-func (w *watcher) read() (events []*kvpb.Event, notice bool) {
+// read reads batches of the feed, up to the revision limit. It returns the events that the watcher wants, the revision
+// of the last progress notice that was not behind the watcher or else 0, and whether the last batch was such a notice
+// for which nobody has asked.
+func (w *watcher) read(limit int64) (events []*kvpb.Event, confirmed int64, periodic bool) {
 	for begin := w.at.end; w.at.next != nil && w.at.end-begin < takeBytes; {
-		w.at = w.at.next
-		for _, e := range w.at.events {
-			if e.Kv.ModRevision >= w.next && !(w.noPut && e.Type == kvpb.Event_PUT) && !(w.noDelete && e.Type == kvpb.Event_DELETE) {
+		b := w.at.next
+		for _, e := range b.events {
+			if w.wants(e) && e.Kv.ModRevision <= limit {
 				if e.Expired && !w.expired {
 					e = &kvpb.Event{Type: e.Type, Kv: e.Kv, PrevKv: e.PrevKv}
 				}
 				events = append(events, e)
 			}
 		}
-		proven := len(w.at.events) == 0 && w.at.to >= w.next-1
-		notice = proven && !w.at.asked
-		w.unproven = w.unproven && !proven
-		w.next = max(w.next, w.at.to+1)
+		if b.to > limit { // the watcher reads the rest of b later
+			w.next = limit + 1
+			break
+		}
+		periodic = false
+		if len(b.events) == 0 && b.to >= w.next-1 {
+			confirmed = b.to
+			periodic = !b.asked
+		}
+		w.at = b
+		w.next = max(w.next, b.to+1)
 	}
-	return events, notice
+	return events, confirmed, periodic
+}
+
+// wants reports whether the watcher still needs an event of its feed.
+func (w *watcher) wants(e *kvpb.Event) bool {
+	filtered := w.noPut && e.Type == kvpb.Event_PUT || w.noDelete && e.Type == kvpb.Event_DELETE
+	return e.Kv.ModRevision >= w.next && !filtered
 }
 
 // respond returns the responses with events: one, or several if the client accepts fragments.
@@ -516,45 +569,4 @@ func respond(w *watcher, header *rpcpb.ResponseHeader, events []*kvpb.Event) (ou
 		}
 	}
 	return append(out, &rpcpb.WatchResponse{Header: header, WatchId: w.id, Events: events[begin:]})
-}
-
-// askProgress prepares a progress notice for a whole stream. All its watchers must reach a progress notice of the
-// cluster first.
-func (h *hub) askProgress(s *stream) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	s.asked = len(s.watchers) > 0
-	for _, w := range s.watchers {
-		w.unproven = true
-		if w.feed != nil && !w.feed.asking {
-			w.feed.ask()
-		}
-	}
-}
-
-// progress returns the progress notice for the stream, if the client waits for one and all watchers are ready. hub.mu
-// is held.
-func (s *stream) progress(header *rpcpb.ResponseHeader) []*rpcpb.WatchResponse {
-	if !s.asked {
-		return nil
-	}
-	rev := int64(0)
-	for _, w := range s.watchers {
-		if w.unproven {
-			return nil
-		}
-		if rev == 0 || w.next-1 < rev {
-			rev = w.next - 1
-		}
-	}
-	s.asked = false
-	return []*rpcpb.WatchResponse{{
-		Header: &rpcpb.ResponseHeader{
-			ClusterId: header.ClusterId,
-			MemberId:  header.MemberId,
-			RaftTerm:  header.RaftTerm,
-			Revision:  rev,
-		},
-		WatchId: watch.NoID,
-	}}
 }
