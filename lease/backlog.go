@@ -1,8 +1,6 @@
 package lease
 
 import (
-	"bytes"
-	"strconv"
 	"sync/atomic"
 	"time"
 )
@@ -150,12 +148,4 @@ func (t *Table) hasLocked(id ID) bool {
 	defer s.mu.RUnlock()
 	e := s.leases[id]
 	return e != nil && e.keys.locked
-}
-
-// isOwnerKey reports whether a key ends with a slash and the ID of its lease in hex. Scripts may write
-// the ID with leading zeros.
-func isOwnerKey(key []byte, id ID) bool {
-	var hex [17]byte
-	name, ok := bytes.CutSuffix(key, strconv.AppendInt(hex[:0], int64(id), 16))
-	return ok && bytes.HasSuffix(bytes.TrimRight(name, "0"), []byte("/"))
 }

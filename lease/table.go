@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/leasepb"
+	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
@@ -213,7 +214,7 @@ func (t *Table) Attach(id ID, key []byte) {
 	defer s.mu.Unlock()
 	if e := s.leases[id]; e != nil {
 		e.keys.add(key)
-		e.keys.locked = e.keys.locked || isOwnerKey(key, id)
+		e.keys.locked = e.keys.locked || protocol.IsOwnerKey(key, int64(id))
 	}
 }
 

@@ -9,10 +9,11 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/protocol"
 )
 
 // revoked is the value of a leasing key whose holder should give it up.
-const revoked = "REVOKE"
+const revoked = protocol.LeasingRevoke
 
 // hold is a key that this KV holds.
 type hold struct {

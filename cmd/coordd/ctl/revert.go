@@ -52,7 +52,8 @@ func newRevert(s *settings) *cobra.Command {
 command shows the changes and asks first. It writes in several transactions, while the cluster serves.
 
 Keys that change after the preview are left as they are, and the exit code is 1. Keys whose lease has ended are left out,
-and so are the keys of locks and elections. Before it writes, the command prints how to continue after an interruption.
+and so are the keys of locks, elections and other claims. Before it writes, the command prints how to continue after an
+interruption.
 
 To undo a deletion, add --only-missing. The command then only creates the keys that are missing now. It keeps every
 key that exists or appears meanwhile, and such keys do not change the exit code.
@@ -76,7 +77,8 @@ A key that is left has one of these actions:
   kept          --only-missing is set, and the key exists, or would be a conflict.
   lease_ended   Its old lease has ended or is hidden from you, or it had a TTL.
   leased        --skip-leased is set, and the key has or had a lease.
-  lock          Its name ends with a slash and the id of its lease.
+  lock          Its name ends with a slash and the id of its lease. Or it has a lease and no value, like the claim of a
+                job or a shard, or is a leasing key with the value REVOKE. --include-locks reverts such keys.
 
 --command-timeout limits each response of the cluster, not the whole command.`,
 		Example: "  coordd revert config/ --prefix --rev 4711 --only-missing\n" +
@@ -115,7 +117,7 @@ A key that is left has one of these actions:
 	f.BoolVar(&r.request.OnlyMissing, "only-missing", false,
 		"only create the keys that are missing now; change and delete no key")
 	f.BoolVar(&r.request.SkipLeased, "skip-leased", false, "leave all keys that have a lease, now or in the old state")
-	f.BoolVar(&r.request.IncludeLocks, "include-locks", false, "also revert keys that end with a slash and the id of their lease; unsafe if a lock or an election uses them")
+	f.BoolVar(&r.request.IncludeLocks, "include-locks", false, "also revert leased keys that have no value, or end with a slash and the id of their lease; unsafe if locks, elections, jobs or shards use them")
 	r.registerPreview(f)
 	return r.cmd
 }

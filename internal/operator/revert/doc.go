@@ -26,7 +26,8 @@
 //   - A key is attached to its old lease. If that has ended, the key is left as it is.
 //   - A key of a lock or an election is left as it is, unless the request includes such keys. Its session
 //     would not learn of the write. It would block the queue with a restored key, or continue to work
-//     without a deleted one. A key counts as such if its old or its current version does.
+//     without a deleted one. The same holds for a key with a lease and no data, which may be the claim of a
+//     job, a shard or a leasing key. A key counts as such if its old or its current version does.
 //
 // A revert is not atomic: clients see its transactions one by one.
 //

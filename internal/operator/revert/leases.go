@@ -1,10 +1,8 @@
 package revert
 
 import (
-	"bytes"
-	"strconv"
-
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/internal/base/protocol"
 )
 
 // skipReason returns the reason why r leaves a key that has the versions old and now, or "" if it
@@ -13,7 +11,7 @@ func (r Request) skipReason(old, now *kvpb.KeyValue) Action {
 	switch {
 	case r.OnlyMissing && now != nil:
 		return Kept
-	case !r.IncludeLocks && (IsOwnerKey(old) || IsOwnerKey(now)):
+	case !r.IncludeLocks && (r.isClaim(old) || r.isClaim(now)):
 		return Lock
 	case r.SkipLeased && (old.GetLease() != 0 || now.GetLease() != 0):
 		return Leased
@@ -21,10 +19,14 @@ func (r Request) skipReason(old, now *kvpb.KeyValue) Action {
 	return ""
 }
 
-// IsOwnerKey reports whether kv has the form of a key in the queue of a lock or an election: its name
-// ends with a slash and the id of its lease in hex. Guards have this form, too. A script may have
-// the id with leading zeros, as the command lease grant prints it.
-func IsOwnerKey(kv *kvpb.KeyValue) bool {
-	slash := bytes.LastIndexByte(kv.GetKey(), '/')
-	return kv.GetLease() != 0 && slash >= 0 && string(bytes.TrimLeft(kv.Key[slash+1:], "0")) == strconv.FormatInt(kv.Lease, 16)
+// isClaim reports whether kv may give the owner of its lease an exclusive right. For a dump, the user has chosen to
+// change keys with a lease, and only those that are certain to be claims are left.
+func (r Request) isClaim(kv *kvpb.KeyValue) bool {
+	if r.Given != nil {
+		return IsOwnerKey(kv)
+	}
+	return protocol.MayBeClaim(kv.GetKey(), kv.GetValue(), kv.GetLease())
 }
+
+// IsOwnerKey reports whether kv has the form of a key in the queue of a lock or an election. Guards have this form, too.
+func IsOwnerKey(kv *kvpb.KeyValue) bool { return protocol.IsOwnerKey(kv.GetKey(), kv.GetLease()) }

@@ -34,7 +34,7 @@ const (
 	Conflict   Action = "conflict"    // the key has changed after the base
 	LeaseEnded Action = "lease_ended" // the lease of the old version has ended
 	TooLarge   Action = "too_large"   // the cluster refuses a transaction with this key alone
-	Lock       Action = "lock"        // the key belongs to a lock or an election
+	Lock       Action = "lock"        // the key belongs to a lock or an election, or may be another claim
 	Leased     Action = "leased"      // the key has or had a lease, and the request skips such keys
 	Kept       Action = "kept"        // the key exists or has changed after the base, with Request.OnlyMissing
 )
@@ -68,7 +68,7 @@ type Request struct {
 	// Undo limits the revert to the keys that the revision after Revision has changed. That revision is
 	// the base, so all later changes stay. Base and Snapshot must not be set.
 	Undo bool
-	// IncludeLocks also reverts the keys of locks and elections.
+	// IncludeLocks also reverts the keys of locks and elections, and other claims.
 	IncludeLocks bool
 	// SkipLeased leaves all keys whose old or current version has a lease.
 	SkipLeased bool
@@ -327,7 +327,7 @@ func (p *Plan) add(ctx context.Context, to *gob.Encoder, old, now *kvpb.KeyValue
 		if c.Lease != 0 || now.GetLease() != 0 {
 			p.Leased++
 		}
-		if d.OfLock = IsOwnerKey(old) || IsOwnerKey(now); d.OfLock {
+		if d.OfLock = p.request.isClaim(old) || p.request.isClaim(now); d.OfLock {
 			p.Locks++
 		}
 		if err := to.Encode(c); err != nil {

@@ -116,6 +116,9 @@ export function Difference({ before, after }) {
 /** Reports whether a version belongs to a lock or an election, as in package revert. @param {Bytes} name @param {Version | null} [version] */
 const isOwnerKey = (name, version) => Boolean(version?.lease) && name.endsWith("/" + BigInt(version?.lease ?? 0).toString(16));
 
+/** Reports whether a version may be a lock or another claim, as in package revert. @param {Bytes} name @param {Version | null} [version] */
+const mayBeClaim = (name, version) => isOwnerKey(name, version) || (Boolean(version?.lease) && ["", "REVOKE"].includes(version?.value ?? ""));
+
 /** @param {{name: Bytes, now: Version | null, chosen?: string, revert: false | ((to: Version) => void)}} props */
 function History({ name, now, chosen, revert }) {
   const list = useHistory(name, false, now?.revision);
@@ -132,7 +135,7 @@ function History({ name, now, chosen, revert }) {
   }, { again: list.data?.compacted });
   const { before, after } = versions.data ?? {};
   const target = after ?? before; // a deletion is reverted to the version before it
-  const differs = revert && target && target.revision !== now?.revision, lock = isOwnerKey(name, target) || isOwnerKey(name, now);
+  const differs = revert && target && target.revision !== now?.revision, lock = mayBeClaim(name, target) || mayBeClaim(name, now);
   return html`
     <${Progress} of=${list} />
     ${list.data && items.length === 0 && (list.data.searching ? html`<${More} list=${list} />`
@@ -154,7 +157,7 @@ function History({ name, now, chosen, revert }) {
             ${differs && !lock && html`
               <button onClick=${() => revert(target)}>${after ? "Revert to this version" : "Restore the deleted value"}</button>`}
           </div>
-          ${differs && lock && html`<p class="hint">This key is part of a lock or an election. It cannot be reverted here, because its session would not notice.</p>`}
+          ${differs && lock && html`<p class="hint">This key is part of a lock or an election, or may be a claim. It cannot be reverted here, because its session would not notice.</p>`}
           <${Progress} of=${versions} />
           ${versions.data && before === undefined && html`
             <p class="hint">${after === undefined ? "This version" : "The version before this one"} is compacted.</p>`}
