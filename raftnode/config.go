@@ -96,6 +96,9 @@ type Config struct {
 	// Floor returns an index that the cluster is known to have committed. While the log ends before it, this
 	// member votes but does not campaign. It must not block. nil = 0.
 	Floor func() uint64
+	// FirstTerm returns a term above which this member campaigns while its log ends at FoundingIndex. It must not block.
+	// nil = 0.
+	FirstTerm func() uint64
 	// Bystander reports whether this member must never cause an election, even to catch up. It must not block.
 	// nil = false.
 	Bystander func() bool

@@ -30,6 +30,7 @@ type loopState struct {
 	applied uint64 // index up to which raft knows that entries are applied
 
 	term, vote, commit uint64 // the current hard state
+	pastFirstTerm      bool   // see raiseFirstTerm
 	unwritten          bool   // the WAL does not have the current commit index yet
 
 	// early is sent before the next write of the WAL, and late after it.

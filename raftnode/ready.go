@@ -13,6 +13,7 @@ import (
 // serveAll carries out the requests of raft until there are no more.
 func (n *Node) serveAll() error {
 	for n.rn.HasReady() {
+		n.raiseFirstTerm()
 		if err := n.serve(n.rn.Ready()); err != nil {
 			return err
 		}

@@ -52,6 +52,7 @@ func (n *Node) newRaft(
 		OnAppend:       n.appended,
 		OnCommit:       admitter.Detector.Commit,
 		Floor:          admitter.Detector.Floor,
+		FirstTerm:      n.firstTerm,
 		Defer:          leases.Deferred,
 		Logger:         n.lg.Named("raft"),
 		OnFailure:      n.beginStop,

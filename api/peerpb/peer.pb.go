@@ -1887,7 +1887,10 @@ type FoundingSeed struct {
 	// name is as FoundingRecord.seed.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// doubt is the reason why the member would not begin now, or empty.
-	Doubt         string `protobuf:"bytes,2,opt,name=doubt,proto3" json:"doubt,omitempty"`
+	Doubt string `protobuf:"bytes,2,opt,name=doubt,proto3" json:"doubt,omitempty"`
+	// session_rules is the version of the rules by which the member would end the sessions. Releases
+	// before 0.9 do not set it, and keep the leases.
+	SessionRules  uint32 `protobuf:"varint,3,opt,name=session_rules,json=sessionRules,proto3" json:"session_rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1934,6 +1937,13 @@ func (x *FoundingSeed) GetDoubt() string {
 		return x.Doubt
 	}
 	return ""
+}
+
+func (x *FoundingSeed) GetSessionRules() uint32 {
+	if x != nil {
+		return x.SessionRules
+	}
+	return 0
 }
 
 // JoinRequest asks the leader to add a member without data to the cluster. The member must answer
@@ -2458,10 +2468,11 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\rcluster_level\x18\r \x01(\rR\fclusterLevel\x12-\n" +
 	"\x04seed\x18\x0e \x01(\v2\x19.coordd.peer.FoundingSeedR\x04seed\x12\x1f\n" +
 	"\vserved_urls\x18\x0f \x03(\tR\n" +
-	"servedUrls\"8\n" +
+	"servedUrls\"]\n" +
 	"\fFoundingSeed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05doubt\x18\x02 \x01(\tR\x05doubt\"\x86\x01\n" +
+	"\x05doubt\x18\x02 \x01(\tR\x05doubt\x12#\n" +
+	"\rsession_rules\x18\x03 \x01(\rR\fsessionRules\"\x86\x01\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x14\n" +

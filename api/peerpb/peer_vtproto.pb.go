@@ -1598,6 +1598,11 @@ func (m *FoundingSeed) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.SessionRules != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SessionRules))
+		i--
+		dAtA[i] = 0x18
+	}
 	if len(m.Doubt) > 0 {
 		i -= len(m.Doubt)
 		copy(dAtA[i:], m.Doubt)
@@ -2542,6 +2547,9 @@ func (m *FoundingSeed) SizeVT() (n int) {
 	l = len(m.Doubt)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.SessionRules != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.SessionRules))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -6442,6 +6450,25 @@ func (m *FoundingSeed) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Doubt = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 3:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SessionRules", wireType)
+			}
+			m.SessionRules = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.SessionRules |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -11016,6 +11043,25 @@ func (m *FoundingSeed) UnmarshalVTUnsafe(dAtA []byte) error {
 			}
 			m.Doubt = stringValue
 			iNdEx = postIndex
+		case 3:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SessionRules", wireType)
+			}
+			m.SessionRules = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.SessionRules |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -51,7 +51,7 @@ var frozenExports = map[string]int{
 	"pkg/wait":               13,
 	"proxy":                  23,
 	"proxy/tcp":              12,
-	"raftnode":               118,
+	"raftnode":               119,
 	"recovery":               41,
 	"recovery/etcdwal":       23,
 	"server":                 200,

@@ -78,6 +78,7 @@ var layers = []layer{
 	{"datadir", 5, "the files of a member, and how they are created"},
 	{"snapshot", 5, "snapshot files for users: write, verify, restore"},
 	{"recovery", 5, "a new cluster from the data of stopped members"},
+	{"internal/forming/sessions", 5, "ends the sessions in restored data, so that no old holder of a lock passes its fence"},
 	{"internal/forming/rebuild", 5, "disaster recovery: a new cluster from the best data, and the return of the other members"},
 	{"internal/forming/takeover", 5, "members agree on the data with which they continue a cluster of etcd"},
 	{"server", 6, "a member, assembled from all lower layers"},
@@ -180,10 +181,11 @@ var alsoAllowed = []edge{
 	},
 	{
 		from:  []string{"internal/forming/rebuild"},
-		to:    []string{"apply", "datadir", "snapshot", "internal/backup/replay"},
+		to:    []string{"apply", "datadir", "snapshot", "internal/backup/replay", "internal/forming/sessions"},
 		exact: true,
 		why:   "a new member begins with the data of a directory, a snapshot or the archive",
 	},
+	{from: []string{"internal/forming/sessions"}, to: []string{"apply"}, exact: true, why: "it changes the keys and leases of a machine"},
 	{
 		from:  []string{"recovery"},
 		to:    []string{"apply", "datadir"},

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 )
 
@@ -70,6 +72,8 @@ type options struct {
 	Restored string // see Config
 	// NewID returns a random id.
 	NewID func() member.ID
+	// Now returns the time. It is needed only for a seed from the archive.
+	Now func() time.Time
 	// Save stores the state durably. After an error, the founder must not be used any more.
 	Save func(state) error
 }
@@ -240,7 +244,7 @@ func (f *founder) refusal(r *record) string {
 		return fmt.Sprintf("it expects %d members", f.Expect)
 	case !slices.Equal(me.PeerURLs, f.PeerURLs):
 		return "its peer URLs have changed"
-	case f.differs(seed{name: r.Seed}):
+	case f.differs(seed{name: restored.ParseAgreement(r.Seed).Position}):
 		return "it sees another state in the archive"
 	}
 	return cmp.Or(f.obstacle(r.Members), f.survivor(r.Members))

@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -82,7 +83,7 @@ type Result struct {
 	Self, Cluster member.ID
 	Members       []member.Member
 	Founder       bool // whether this member founds the cluster; otherwise it joins a running one
-	// Seed is set only for a founder, see Config.Seed.
+	// Seed is set only for a founder, see Config.Seed. The time at which the founders end the sessions may follow it.
 	Seed string
 }
 
@@ -105,6 +106,7 @@ func New(c Config) (*Formation, error) {
 		Restored: c.Restored,
 		Replica:  c.Replica,
 		NewID:    randomID,
+		Now:      time.Now,
 		Save:     func(s state) error { return store(c.FS, c.Dir, s) },
 	})
 	return f, err
@@ -221,7 +223,7 @@ const seedPause = 10
 
 func (f *Formation) askSeed(ctx context.Context) func() error {
 	name, err := f.Seed(ctx)
-	next := seed{name: name}
+	next := seed{name: name, rules: restored.SessionRules}
 	if err != nil {
 		next = seed{doubt: "cannot restore the data from the archive: " + err.Error()}
 	}

@@ -2,6 +2,7 @@ package founding
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/coordd/coordd/internal/forming/restored"
@@ -23,6 +24,7 @@ func notRestored(who string) string {
 type seed struct {
 	name  string
 	doubt string // why the member would not begin now, or ""
+	rules uint32 // see restored.SessionRules; 0 if the member would keep the leases
 }
 
 // unread is the seed of a member whose first call of Config.Seed has not returned.
@@ -40,7 +42,23 @@ func (s seed) String() string {
 }
 
 // differs reports whether this member would not begin with a seed.
-func (f *founder) differs(s seed) bool { return f.Seeded && s != f.seed }
+func (f *founder) differs(s seed) bool {
+	return f.Seeded && (s.name != f.seed.name || s.doubt != f.seed.doubt)
+}
+
+// agreement returns the seed for a new record. The founders end the sessions of the archive only if all of them have the
+// same rules for that. Otherwise their data would differ.
+func (f *founder) agreement(members []candidate) string {
+	otherRules := func(s sight) bool {
+		founds := slices.ContainsFunc(members, func(c candidate) bool { return c.ID == s.answer.Member.ID })
+		return founds && (s.answer.Seed == nil || s.answer.Seed.rules != f.seed.rules)
+	}
+	a := restored.Agreement{Position: f.seed.name}
+	if a.Position != "" && f.seed.rules != 0 && !slices.ContainsFunc(f.sights, otherRules) {
+		a.Time = f.Now()
+	}
+	return a.String()
+}
 
 // disagreement returns the reason why the members may not begin with the seed of this one, or "".
 func (f *founder) disagreement() string {

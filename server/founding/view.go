@@ -144,7 +144,7 @@ func (f *founder) propose() error {
 		return nil
 	}
 	f.wantsSeed = false
-	r := &record{Cluster: f.NewID(), Members: members, Seed: f.seed.name}
+	r := &record{Cluster: f.NewID(), Members: members, Seed: f.agreement(members)}
 	return f.become(state{ID: f.state.ID, Turn: f.state.Turn, Record: r})
 }
 

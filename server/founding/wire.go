@@ -114,12 +114,12 @@ func (s *seed) toWire() *peerpb.FoundingSeed {
 	if s == nil {
 		return nil
 	}
-	return &peerpb.FoundingSeed{Name: s.name, Doubt: strings.ToValidUTF8(s.doubt, "?")}
+	return &peerpb.FoundingSeed{Name: s.name, Doubt: strings.ToValidUTF8(s.doubt, "?"), SessionRules: s.rules}
 }
 
 func seedFrom(s *peerpb.FoundingSeed) *seed {
 	if s == nil {
 		return nil
 	}
-	return &seed{s.Name, s.Doubt}
+	return &seed{s.Name, s.Doubt, s.SessionRules}
 }

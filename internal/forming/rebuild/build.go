@@ -46,10 +46,14 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	if err := r.raise(path, state.Revision); err != nil {
 		return err
 	}
+	ended, err := r.endSessions(ctx, path)
+	if err != nil {
+		return err
+	}
 	self := member.Member{ID: member.BootstrapID(r.PeerURLs, rand.Text()), PeerURLs: r.PeerURLs}
 	n := datadir.Founder(self.ID, []member.Member{self})
 	n.Fill = func(to string) error { return os.Rename(path, to) }
-	n.Successor = true
+	n.Successor = !ended.Final
 	n.Clock = r.Clock
 	n.Lowering.KeepLevel = true
 	// The index of the last pass is garbage, and need not stay in memory beside the next one.

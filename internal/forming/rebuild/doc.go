@@ -23,6 +23,7 @@
 //   - A refusal that names --force lists all that the flag overrides. If a replay shows more, the operator is asked
 //     again.
 //   - A state from before the cluster's first key takes both an explicit choice and --force.
+//   - The new cluster has none of the old sessions, unless the operator keeps them: see package sessions.
 //   - Sources are only read. The new files are complete and durable before an old one moves.
 //   - At every moment, a start finds the old member or the new one, or it refuses. It never finds an empty directory.
 //   - A directory that Rejoin has prepared joins only the recorded cluster, and never bootstraps or restores.

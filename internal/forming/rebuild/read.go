@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/datafile"
 	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/internal/forming/sessions"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -134,7 +135,7 @@ func (s *Source) readTables() error {
 		return err
 	}
 	defer b.Close() // error ignored: The file is only read.
-	s.Revision = revisionOf(b)
+	s.Revision = sessions.Found(b, revisionOf(b))
 	s.join(b.Position())
 	members, err := member.Open(b)
 	if err != nil {

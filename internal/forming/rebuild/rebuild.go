@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/internal/forming/sessions"
 	"github.com/coordd/coordd/member"
 )
 
@@ -31,6 +32,8 @@ type Options struct {
 	// Voters is the expected number of voters. The default is that of the source.
 	Voters int
 	Clock  apply.Clock
+	// KeepLeases leaves the sessions as they are, see package sessions.
+	KeepLeases bool
 	// Force overrides the guards that lack proof. It never chooses a source.
 	Force  bool
 	DryRun bool
@@ -55,6 +58,9 @@ type Plan struct {
 	// Chosen is the state with which the cluster begins, or nil. Its revision is exact after the rebuild.
 	Chosen *Source `json:"chosen,omitempty"`
 	Losses
+	// Sessions describes the end of the sessions. It is nil with Options.KeepLeases, and until the keys are known: a dry
+	// run reads those of a stopped data file, without the last entries of its WAL.
+	Sessions *sessions.Report `json:"sessions,omitempty"`
 	// Preview is set for a dry run with an earlier state that is refused because the cluster still serves.
 	Preview bool `json:"preview,omitempty"`
 	// Running names the other members of the old cluster that still run.
@@ -158,6 +164,9 @@ func (r *rebuilding) request() string {
 		r.Voters,
 		r.PeerURLs,
 	)
+	if r.KeepLeases {
+		text += "keep leases\n"
+	}
 	for _, d := range r.From {
 		text += absolute(d.Root) + "\n"
 	}
@@ -262,6 +271,7 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 	}
 	r.plan.Kept = swap.keptPaths()
 	if r.DryRun {
+		r.previewSessions(ctx, chosen.stored())
 		return nil
 	}
 	if r.Confirm != nil {

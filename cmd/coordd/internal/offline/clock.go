@@ -201,6 +201,7 @@ func (c *clockFlag) note(cmd *cobra.Command, d datadir.Dir) {
 			", and restore a new snapshot (docs/upgrade.md#the-level-has-risen).")
 	}
 	warnOfRevocations(cmd, d)
+	warnOfSessions(cmd, d)
 }
 
 // noteRemoved names the quotas, the isolation and the credentials that the new member lacks, if there are any.

@@ -35,6 +35,9 @@ The sources are this member's directory, those of --from, the archive of --backu
 If a data file is damaged, it keeps the writes in the WAL, by replaying them onto another source.
 To go back to an earlier state, choose it with --at, --rev, --position or --use. The revision always rises.
 
+The rebuild ends all sessions: leases with a TTL of at most 10 minutes, and those with a key of a lock or an election.
+Their keys stay for one TTL, and their programs must register and campaign again. Other leases stay as they are.
+
 To undo a rebuild, stop all members, copy the kept directories (member.before-*) of a majority to one machine, and
 name them with --from. The command then lists the choices: take the one from before the rebuild.
 
@@ -75,6 +78,8 @@ func NewRebuild(s *Settings) *cobra.Command {
 	f.StringVar(&o.options.Use, "use", "", "take this source, even if others are newer: archive, snapshot, or a path")
 	f.StringVar(&o.options.On, "on", "", "name of the only member that acts, so that all machines can run the same command")
 	f.IntVar(&o.options.Voters, "voters", 0, "number of voters with which the rebuild is finished (default as before)")
+	f.BoolVar(&o.options.KeepLeases, "keep-leases", false, "let the sessions go on; unsafe while their programs run, because a lock "+
+		"can get two holders whose fences both pass")
 	f.BoolVar(&o.options.Force, "force", false, "override all reasons of a refusal that names this flag; run without it first")
 	f.StringVar(&o.url, "backup-url", "", "URL or directory of the archive (default that in the member's settings)")
 	f.StringVar(&o.digits, "revision-digits", "", "16 if clients have seen revisions of 16 digits that no source shows; "+
@@ -175,6 +180,9 @@ func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error
 	pause()
 	if err == nil && plan.Outcome == rebuild.Done {
 		warnOfRevocations(cmd, m.Dir)
+		if o.options.KeepLeases {
+			warnOfSessions(cmd, m.Dir)
+		}
 	}
 	shown := s.Printer(cmd).Show(view.of(plan, err))
 	return cmp.Or(archiveError(cmd, err), shown)
@@ -277,11 +285,13 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 		w.Line("  The archive is not verified yet. The rebuild does that, and changes nothing if it finds damage.")
 	}
 	w.Line("  Make %s at %s the only member of a new cluster.", p.Name, strings.Join(p.PeerURLs, ","))
+	w.Line("  %s", sessionStep(v.flags.options.KeepLeases))
 	if len(p.Kept) > 0 {
 		w.Line("  Keep the old files in %s.", strings.Join(p.Kept, " and "))
 	}
 	w.Line("")
 	v.warnings(w, p)
+	printClaims(w, p.Sessions)
 	if o := v.flags.options; len(p.Unseen) > 0 && o.Use == "" && o.Target == (archive.Target{}) {
 		w.Line("If a stopped one still has its files, even damaged ones, first copy its directory here, and add --from.")
 	}
@@ -329,6 +339,7 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 		}
 		w.Line("Other machines may have writes that the new cluster lacks. There, `coordd rejoin` says how to copy them back.")
 	}
+	printEnded(w, p.Sessions)
 	w.Line("Next: start this member with its usual settings (with the packages: systemctl start coordd).")
 	if p.Alarmed {
 		w.Line("It refuses requests, because a client has raised the alarm CORRUPT. Run `coordd alarm disarm` after its start.")

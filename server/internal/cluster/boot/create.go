@@ -158,7 +158,7 @@ func former(ctx context.Context, cfg Config, seeds *seeder, planted restored.See
 		n = datadir.Founder(cluster.Self, cluster.Members)
 		switch {
 		case planted.Name == "":
-			err = seeds.restore(ctx, &n, cluster.Seed)
+			err = seeds.restore(ctx, &n, restored.ParseAgreement(cluster.Seed))
 		case cluster.Seed != planted.Name:
 			err = fmt.Errorf("the WAL directory %s is left over from another bootstrap: move its files away",
 				cfg.Dir.WALDir())

@@ -16,6 +16,8 @@ import (
 	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/internal/forming/sessions"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/membership"
@@ -50,6 +52,10 @@ func (s *Storage) forceNewCluster(ctx context.Context, cfg Config, file string) 
 		return fmt.Errorf("--force-new-cluster: %w", err)
 	}
 	s.warnOfRevocations(cfg)
+	if sessions.Any(s.Machine.Leases) {
+		cfg.Logger.Warn("--force-new-cluster keeps the sessions, so a lock that was released in lost writes can have two holders: " +
+			"restart the programs that use locks and elections; `coordd rebuild` would end the sessions")
+	}
 	f, err := cfg.Dir.FS.Create(file)
 	if err != nil {
 		return fmt.Errorf("cannot create %s: %w", file, err)
@@ -94,6 +100,9 @@ func (s *Storage) removeOthers(ctx context.Context, cfg Config) error {
 		}
 	}
 	term, last := s.Start.HardState.GetTerm()+1, s.Start.Index+uint64(len(s.Start.Entries))
+	if len(members) > 1 { // the cluster keeps its id, and the lost members may have had higher terms
+		term = max(term, restored.FirstTerm(time.Now()))
+	}
 	for _, e := range entries {
 		last++
 		e.Term = new(term)

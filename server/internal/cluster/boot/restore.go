@@ -20,6 +20,7 @@ import (
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/disk/nosync"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/raftnode"
@@ -73,11 +74,12 @@ func (c *seeder) restoreAlone(ctx context.Context, n *datadir.New) error {
 			return err
 		}
 	}
-	return c.restore(ctx, n, seed)
+	return c.restore(ctx, n, restored.Agreement{Position: seed, Time: time.Now()})
 }
 
-// restore lets a founder begin with a position in the archive, unless seed is "".
-func (c *seeder) restore(ctx context.Context, n *datadir.New, seed string) error {
+// restore lets a founder begin with a position in the archive, unless the agreement has none.
+func (c *seeder) restore(ctx context.Context, n *datadir.New, agreed restored.Agreement) error {
+	seed := agreed.Position
 	switch {
 	case seed == "" && c.Restore == nil:
 		return nil
@@ -102,7 +104,12 @@ func (c *seeder) restore(ctx context.Context, n *datadir.New, seed string) error
 			"or use `coordd rebuild`; its members were at %[3]s", c.state.Voters, len(n.Members), strings.Join(c.state.PeerURLs, ", "))
 	}
 	c.Logger.Info("restored the data from the archive", zap.Int64("revision", c.state.Revision), zap.Time("last-write", c.state.Time))
-	n.Successor = true
+	ended, err := c.endSessions(ctx, agreed.Time)
+	if err != nil {
+		return fmt.Errorf("cannot end the sessions in the restored data: %w; start this member again, "+
+			"or stop all members and use `coordd rebuild`", err)
+	}
+	n.Successor = !ended.Final
 	n.Fill = func(path string) error { return os.Rename(c.path(), path) }
 	mark, err := c.Dir.FS.Create(filepath.Join(c.Dir.Member(), restoringFile))
 	if err != nil {

@@ -1,0 +1,35 @@
+package rebuild
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+
+	"github.com/coordd/coordd/internal/forming/sessions"
+)
+
+// endSessions ends the sessions in the new data file, unless the operator keeps them, and adds that to the plan.
+func (r *rebuilding) endSessions(ctx context.Context, path string) (sessions.Report, error) {
+	if r.KeepLeases {
+		return sessions.Report{}, nil
+	}
+	// The index of the last pass is garbage, and need not stay in memory beside the next one.
+	runtime.GC()
+	report, err := sessions.End(ctx, path, sessions.Options{Now: r.Now(), Clock: r.Clock})
+	if err != nil {
+		return report, fmt.Errorf("cannot end the sessions: %w", err)
+	}
+	r.plan.Sessions = &report
+	return report, nil
+}
+
+// previewSessions adds the sessions of a source to the plan, if its keys can be read without a replay.
+func (r *rebuilding) previewSessions(ctx context.Context, s *Source) {
+	if r.KeepLeases || s.Kind == Archive || s.Running || s.Problem != "" {
+		return
+	}
+	// The file has been verified. If it cannot be read now, the rebuild itself reports that.
+	if report, err := sessions.Preview(ctx, s.data); err == nil {
+		r.plan.Sessions = &report
+	}
+}

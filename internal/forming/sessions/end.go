@@ -1,0 +1,153 @@
+package sessions
+
+// This file moves the keys of the sessions to their stand-ins.
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/lease"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
+)
+
+// Options are all that the result of [End] depends on, apart from the data.
+type Options struct {
+	// Now is the time for the revision clock. The old cluster must have stopped before it.
+	Now time.Time
+	// Clock is that of the new cluster, see [apply.Machine.SetClockKeepingLevel].
+	Clock apply.Clock
+}
+
+// End ends the sessions in the data file at path, from which a new cluster will be created. It does not flush the file.
+// After an error, the file must be discarded.
+func End(ctx context.Context, path string, o Options) (r Report, err error) {
+	if found, err := hasLease(path, anyLease); err != nil || !found {
+		return r, err
+	}
+	m, err := apply.Open(path, apply.Options{Backend: backend.Options{NoSync: true, Adopt: true}})
+	if err != nil {
+		return r, err
+	}
+	defer func() { err = errors.Join(err, m.Close()) }()
+	sessions, r, err := survey(ctx, m)
+	if err != nil || len(sessions) == 0 {
+		return r, err
+	}
+	found, err := raise(m, o)
+	if err != nil {
+		return r, err
+	}
+	e := ending{m: m, standIns: standIns{}}
+	for _, s := range sessions {
+		if err := e.grant(s, &r); err != nil {
+			return r, err
+		}
+	}
+	if err := e.moveKeys(ctx, sessions); err != nil {
+		return r, err
+	}
+	for _, s := range sessions {
+		if len(s.kept) > 0 {
+			continue
+		}
+		if _, err := m.Leases.Revoke(s.ID); err != nil {
+			return r, err
+		}
+	}
+	r.Final = m.Members.Level() == member.FirstLevel
+	if !r.Final {
+		record(m, found)
+	}
+	return r, m.Commit(true)
+}
+
+// ending is one call of End.
+type ending struct {
+	m        *apply.Machine
+	standIns standIns
+}
+
+// grant creates the stand-in of a session, unless that has no keys.
+func (e ending) grant(s fate, r *Report) error {
+	if len(s.moved) == 0 {
+		return nil
+	}
+	id := e.unusedID(s.ID)
+	// The stand-in has its whole TTL, because the lost writes may include a renewal.
+	if _, err := e.m.Leases.GrantWith(id, s.TTL, e.m.Leases.Details(s.ID)); err != nil {
+		return err
+	}
+	e.standIns[s.ID] = id
+	if !isShort(s.Lease) {
+		var renamed []string
+		for _, key := range s.moved {
+			renamed = append(renamed, e.standIns.key(key, s.ID))
+		}
+		r.LongLocks.add(id, s.TTL, renamed)
+	}
+	return nil
+}
+
+// unusedID returns an id for the stand-in of a session. It depends on the raised revision, so each restore has others.
+// It is positive and has 16 hexadecimal digits, so that it looks the same with and without leading zeros.
+func (e ending) unusedID(session lease.ID) lease.ID {
+	input := binary.BigEndian.AppendUint64(nil, uint64(e.m.KV.Revision()))
+	input = binary.BigEndian.AppendUint64(input, uint64(session))
+	for sum := sha256.Sum256(input); ; sum = sha256.Sum256(sum[:]) {
+		id := lease.ID(1<<62 | binary.BigEndian.Uint64(sum[:])>>2)
+		if _, used := e.m.Leases.Get(id); !used {
+			return id
+		}
+	}
+}
+
+// moveKeys moves the keys of the sessions in the order of their creation. Keys that one transaction has created share
+// a revision again, as an owner key and its guard must.
+func (e ending) moveKeys(ctx context.Context, sessions []fate) error {
+	created := map[int64][]string{}
+	for _, s := range sessions {
+		for _, key := range s.moved {
+			kv, err := read(ctx, e.m, key)
+			if err != nil {
+				return err
+			}
+			created[kv.CreateRevision] = append(created[kv.CreateRevision], key)
+		}
+	}
+	for _, revision := range slices.Sorted(maps.Keys(created)) {
+		if err := e.move(ctx, created[revision]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// move deletes keys, and creates them for their stand-ins, at one revision.
+func (e ending) move(ctx context.Context, keys []string) error {
+	t := e.m.KV.Begin()
+	for _, key := range keys {
+		// Reads see the published state, which is that before the transaction.
+		kv, err := read(ctx, e.m, key)
+		if err != nil {
+			t.End()
+			return err
+		}
+		session := lease.ID(kv.Lease)
+		standIn := e.standIns[session]
+		renamed := []byte(e.standIns.key(key, session))
+		t.DeleteRange(kv.Key, nil)
+		t.Put(renamed, e.standIns.value(kv), int64(standIn))
+		e.m.Leases.Detach(session, kv.Key)
+		e.m.Leases.Attach(standIn, renamed)
+	}
+	e.m.Quotas.Written(t.End())
+	e.m.Publish()
+	return e.m.CommitIfDue()
+}

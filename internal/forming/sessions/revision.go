@@ -1,0 +1,74 @@
+package sessions
+
+// This file raises the revision for the keys of stand-ins, and lets the start of the cluster continue from there.
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
+)
+
+// The record is a row in the bucket of the cluster, which all releases ignore if they do not know it. It has the revision
+// that End has found, and the one that it has left. So it has no meaning once the revision has changed.
+const (
+	recordKey    = "sessionsEnded"
+	recordFormat = "%d %d"
+)
+
+// firstLongRevision is the lowest revision of 16 digits.
+const firstLongRevision = 1e15
+
+// raise raises the revision as the start of a restored cluster would. It returns the revision before that.
+func raise(m *apply.Machine, o Options) (found int64, err error) {
+	if o.Clock != "" {
+		if err := m.SetClockKeepingLevel(o.Clock); err != nil {
+			return 0, err
+		}
+		m.Publish()
+	}
+	found = m.KV.Revision()
+	raised := apply.FirstRevision(m.Members.Level(), found, o.Now)
+	if err := m.KV.Raise(raised); err != nil {
+		return 0, err
+	}
+	m.Quotas.Compacted(raised)
+	// The last mark would date the raised revision.
+	m.Times.DropAll()
+	m.Publish()
+	return found, nil
+}
+
+// record stores the revision that End has found.
+func record(m *apply.Machine, found int64) {
+	m.Backend.Put(backend.BucketCluster, []byte(recordKey), fmt.Appendf(nil, recordFormat, found, m.KV.Revision()))
+}
+
+// File is a data file.
+type File interface {
+	Get(bucket backend.Bucket, key []byte) (value []byte, ok bool)
+}
+
+// Found returns the revision that [End] has found in a file, if it has left the given one. Otherwise it returns the
+// given revision. No client has seen a revision between the two.
+func Found(file File, revision int64) int64 {
+	value, _ := file.Get(backend.BucketCluster, []byte(recordKey))
+	var found, left int64
+	if _, err := fmt.Sscanf(string(value), recordFormat, &found, &left); err != nil || left != revision {
+		return revision
+	}
+	return found
+}
+
+// FirstRevision is like [apply.FirstRevision], but keeps the number of digits that [End] has chosen for the file.
+func FirstRevision(file File, level member.Level, revision int64, now time.Time) int64 {
+	found := Found(file, revision)
+	first := apply.FirstRevision(level, found, now)
+	clockWentBack := found != revision && revision < firstLongRevision && first >= firstLongRevision
+	if clockWentBack {
+		return revision + 1
+	}
+	return max(first, revision+1)
+}
