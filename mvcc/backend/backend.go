@@ -302,13 +302,17 @@ func (b *Backend) createBuckets() error {
 }
 
 // readPosition returns the position in tx, which is zero if the file has none. It needs a guard.
-func readPosition(tx *bbolt.Tx) (pos Position, err error) {
-	meta := tx.Bucket([]byte(BucketMeta.String()))
-	if meta == nil {
+func readPosition(tx *bbolt.Tx) (Position, error) {
+	if tx.Bucket([]byte(BucketMeta.String())) == nil {
 		return Position{}, nil
 	}
+	return positionIn(metaOf(tx))
+}
+
+// positionIn is like readPosition. meta returns the values of BucketMeta.
+func positionIn(meta func(key string) []byte) (pos Position, err error) {
 	number := func(key string) uint64 {
-		v := meta.Get([]byte(key))
+		v := meta(key)
 		if len(v) != 8 {
 			if v != nil {
 				err = fmt.Errorf("%w: %s in bucket %s has %d bytes instead of 8", errDamaged, key, BucketMeta, len(v))
@@ -319,7 +323,7 @@ func readPosition(tx *bbolt.Tx) (pos Position, err error) {
 	}
 	pos.Index = number(MetaConsistentIndex)
 	pos.Term = number(MetaTerm)
-	pos.ConfState = slices.Clone(meta.Get([]byte(MetaConfState)))
+	pos.ConfState = slices.Clone(meta(MetaConfState))
 	return pos, err
 }
 

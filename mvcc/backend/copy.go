@@ -177,13 +177,13 @@ func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 }
 
 // seal completes the copy after its last step. It copies BucketMeta, of which the log contains only a part. want are
-// the sums of the file. The copy of a damaged file may lack rows that are sound, so it must not replace the file.
-func (c *fileCopy) seal(from *bbolt.Tx, want sums) (last lastCommit, err error) {
+// the sums of the file db. The copy of a damaged file may lack rows that are sound, so it must not replace the file.
+func (c *fileCopy) seal(db *dataFile, from *bbolt.Tx, want sums) (last lastCommit, err error) {
 	if err := c.sums.all.compare(want.all); err != nil {
 		return last, err
 	}
 	err = c.to.update(func(to *bbolt.Tx) error {
-		meta, err := readMeta(from)
+		meta, err := db.checkedMeta(from)
 		last = lastCommit{id: to.ID(), meta: meta.sum()}
 		if err == nil {
 			err = to.DeleteBucket([]byte(BucketMeta.String()))
@@ -274,6 +274,9 @@ func (c *fileCopy) fill(from, to *bbolt.Tx, limit int) (added int, complete bool
 
 // put copies a key to the current bucket. A change of a small bucket may have put it there already.
 func (c *fileCopy) put(to *bbolt.Bucket, key, value []byte) error {
+	// bbolt reads the value only when it commits, and the file may change between the sum and that moment.
+	pair := slices.Concat(key, value)
+	key, value = pair[:len(key)], pair[len(key):]
 	b := slices.Index(bucketNames[:], string(c.buckets[0]))
 	if b > int(BucketKey) {
 		if err := remove(to.Cursor(), Bucket(b), key, 0, &c.sums); err != nil {

@@ -101,7 +101,8 @@ func fileUses() map[string]fileUse {
 			c := must.Get(b.defrag.newCopy())(t)
 			defer func() { must.OK(t, c.to.Close()) }()
 			c.room = func(int64) error { cut(); return nil } // the step has taken rows of the file, and not written them yet
-			_, err := b.defrag.copyStep(c, math.MaxInt)
+			must.Get(b.defrag.copyStep(c, math.MaxInt))(t)   // it has copies of these rows
+			_, err := b.defrag.finishCopy(c)
 			return b.Damaged(err)
 		},
 		"within a commit": func(_ *testing.T, b *Backend, cut func()) error {

@@ -18,6 +18,8 @@ var (
 	errDamaged = pages.ErrDamaged
 	errCut     = fmt.Errorf("%w: it has been cut off: %w", errDamaged, io.ErrUnexpectedEOF)
 	errMissing = fmt.Errorf("%w: it is missing", ErrChanged)
+
+	errMetaChanged = fmt.Errorf("%w: %w: bucket %s", errDamaged, ErrChanged, BucketMeta)
 )
 
 // DamagedError is the error for a file that is damaged, or not a data file.

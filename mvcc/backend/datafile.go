@@ -108,9 +108,25 @@ func (f *dataFile) beginChecked(writable bool) (tx *bbolt.Tx, err error) {
 func (c *lastCommit) check(tx *bbolt.Tx) error {
 	meta, err := readMeta(tx)
 	if newer := !tx.Writable() && tx.ID() > c.id; err == nil && !newer && meta.sum() != c.meta {
-		err = fmt.Errorf("%w: %w: bucket %s", errDamaged, ErrChanged, BucketMeta)
+		err = errMetaChanged
 	}
 	return err
+}
+
+// checkedMeta returns a copy of BucketMeta in the read transaction tx. It checks that copy, because the file may have
+// changed since tx began. It needs a guard.
+func (f *dataFile) checkedMeta(tx *bbolt.Tx) (metaValues, error) {
+	last := f.last.Load()
+	meta, err := readMeta(tx)
+	if err != nil || last == nil {
+		return meta, err
+	}
+	// A commit that is just ending has not recorded itself yet, but each one writes a sum.
+	_, summed := sumIn(meta.get)
+	if tx.ID() == last.id && meta.sum() != last.meta || tx.ID() > last.id && !summed {
+		return nil, errMetaChanged
+	}
+	return meta, nil
 }
 
 // end ends a read transaction.

@@ -202,7 +202,7 @@ func (d *defragmenter) finishCopy(c *fileCopy) (last lastCommit, err error) {
 		return last, err
 	}
 	c.to.NoSync = d.b.o.NoSync
-	return c.seal(from, d.b.sums)
+	return c.seal(db, from, d.b.sums)
 }
 
 // checkSpace returns an error if the disk has not enough free space for more bytes of a copy, and for the reserve.

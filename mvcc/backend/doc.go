@@ -135,10 +135,11 @@
 //	use                           check
 //	a row                         a copy of it against its checksum, which the caller keeps ([View.ReadRow])
 //	a sweep                       all contents against their sum (sum.go)
+//	a verified snapshot           as a sweep, on the bytes that are written; none is read again after the verdict
 //	the small buckets, at Open    against the seal (seal.go)
 //	a new transaction             the meta pages and BucketMeta against the last commit (datafile.go)
 //	a commit                      the structure of the pages that bbolt will change (pages.Paths)
-//	a defragmentation             the copy against the sum, before it replaces the file
+//	a defragmentation             the bytes that it copies against the sum, before the copy replaces the file
 //
 // A check that fails is repeated once, since the device may have failed only once. Then [Backend.Damaged] records the
 // damage.

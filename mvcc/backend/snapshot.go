@@ -33,8 +33,10 @@ type Snapshot struct {
 	// sum is the checksum that is stored in the image, if summed is set.
 	sum    contentSum
 	summed bool
-	// verify is set by VerifyOnWrite.
-	verify func(to io.Writer) error
+	// meta is the checksum of BucketMeta when the image was taken.
+	meta contentSum
+	// onWrite is set by VerifyOnWrite.
+	onWrite func(to io.Writer) error
 }
 
 // Snapshot returns an image of the last commit. Call Commit or Flush before to include everything that was
@@ -56,13 +58,7 @@ func (b *Backend) Snapshot() (*Snapshot, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("data file %s: snapshot: %w", b.path, err)
 	}
-	err = pages.Guard(func() (err error) {
-		s.version = string(metaOf(s.tx)(MetaStorageVersion))
-		s.sum, s.summed = readSum(s.tx)
-		s.pos, err = readPosition(s.tx)
-		return err
-	})
-	if err != nil {
+	if err := twice(func() error { return pages.Guard(s.describe) }); err != nil {
 		s.db.end(s.tx)
 		return nil, b.Halt(err)
 	}
@@ -70,6 +66,19 @@ func (b *Backend) Snapshot() (*Snapshot, error) {
 		s.opened = b.opened
 	}
 	return s, nil
+}
+
+// describe sets the fields that follow from BucketMeta, all from one checked copy. It needs a guard.
+func (s *Snapshot) describe() error {
+	meta, err := s.db.checkedMeta(s.tx)
+	if err != nil {
+		return err
+	}
+	s.meta = meta.sum()
+	s.version = string(meta[MetaStorageVersion])
+	s.sum, s.summed = sumIn(meta.get)
+	s.pos, err = positionIn(meta.get)
+	return err
 }
 
 // Position returns the position of the data in the image.
@@ -84,12 +93,17 @@ func (s *Snapshot) StorageVersion() string { return s.version }
 // VerifyOnWrite makes WriteTo verify the image in the same pass, as [Snapshot.VerifyWith] does. WriteTo sets
 // hooks.To. It calls judge with nil, or with an error that wraps [ErrChanged], before it writes the last bytes. If
 // judge returns an error, WriteTo ends with that error. Otherwise it writes the rest, also of damaged data.
+//
+// If judge gets nil for a file with a checksum, all that WriteTo writes are the bytes that were checked.
 func (s *Snapshot) VerifyOnWrite(ctx context.Context, hooks Sweep, judge func(damage error) error) {
-	s.verify = func(to io.Writer) error {
+	s.onWrite = func(to io.Writer) error {
 		hooks.To = to
-		err := s.VerifyWith(ctx, hooks)
+		rest, err := s.verify(ctx, hooks)
 		if err == nil || errors.Is(err, ErrChanged) {
-			return judge(err)
+			err = judge(err)
+		}
+		if err == nil && rest != nil {
+			_, err = to.Write(rest)
 		}
 		return err
 	}
@@ -98,11 +112,12 @@ func (s *Snapshot) VerifyOnWrite(ctx context.Context, hooks Sweep, judge func(da
 // WriteTo writes the image, a bbolt file, to w.
 func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	out := &countingWriter{to: w}
-	if s.verify != nil {
-		if err := s.verify(out); err != nil {
+	if s.onWrite != nil {
+		if err := s.onWrite(out); err != nil || out.n == s.Size() {
 			return out.n, err
 		}
 	}
+	// Nobody has asked for a check, the file has no checksum, or its damage was accepted.
 	if out.n == 0 {
 		if _, err := out.Write(s.metaPages()); err != nil {
 			return out.n, err

@@ -118,67 +118,90 @@ func sumIn(meta func(key string) []byte) (s contentSum, ok bool) {
 	return contentSum(binary.BigEndian.Uint64(v[16:])), true
 }
 
-// sumOf checks all pages of a read transaction, and computes its sums. head is for hooks.To.
-func sumOf(ctx context.Context, db *dataFile, tx *bbolt.Tx, hooks Sweep, head []byte) (found opening, err error) {
-	file, err := db.pagesOf(tx)
-	if err != nil {
-		return found, err
-	}
-	s := newSweep(ctx, file, hooks)
-	found.meta = metaValues{}
-	s.Values = true
-	s.Head = head
-	s.Entry = found.addEntry
-	s.Row = func(key, row []byte) error { found.sums.add(BucketKey, key, row); return nil }
-	err = s.Run()
-	return found, err
-}
-
 // VerifyWith reads all data of the image, and checks its pages. It returns an error that wraps [ErrChanged] if they
 // are not what was written, and sets [Backend.Damage]. If they are, it clears damage that was known before the image.
 // A file that was last written by another program has no checksum, and is correct.
+//
+// The file may change afterwards. So once an image has passed, [Snapshot.WriteTo] verifies what it writes.
 func (s *Snapshot) VerifyWith(ctx context.Context, hooks Sweep) error {
-	if !s.summed && s.opened.wrongStart == nil {
-		return nil
+	_, err := s.verify(ctx, hooks)
+	if err == nil && s.onWrite == nil {
+		s.VerifyOnWrite(context.WithoutCancel(ctx), Sweep{}, func(damage error) error { return damage })
 	}
-	err := s.compare(ctx, hooks)
+	return err
+}
+
+// verify does the work of VerifyWith. If the image has passed a check, rest has the bytes that hooks.To has not got.
+func (s *Snapshot) verify(ctx context.Context, hooks Sweep) (rest []byte, err error) {
+	if !s.summed && s.opened.wrongStart == nil {
+		return nil, nil
+	}
+	rest, err = s.compare(ctx, hooks)
 	if isDamage(err) { // the device may have failed only once
 		copied := hooks.To != nil
 		hooks.To = nil
-		if again := s.compare(ctx, hooks); again != nil || !copied {
+		if _, again := s.compare(ctx, hooks); again != nil || !copied {
 			err = again
 		} else {
-			return fmt.Errorf("data file %s: %w", s.db.Path(), failedOnce(err))
+			return nil, fmt.Errorf("data file %s: %w", s.db.Path(), failedOnce(err))
 		}
 	}
 	switch {
 	case ctx.Err() != nil:
-		return context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	case err == nil:
 		s.backend.damage.forget(s.known)
-		return nil
+		return rest, nil
 	case !isDamage(err):
-		return err // of a hook, or of a copy
+		return nil, err // of a hook, or of a copy
 	case !errors.Is(err, ErrChanged):
 		err = fmt.Errorf("%w: %w", ErrChanged, err)
 	}
 	_ = s.backend.Damaged(err)
-	return fmt.Errorf("data file %s: %w", s.db.Path(), err)
+	return nil, fmt.Errorf("data file %s: %w", s.db.Path(), err)
 }
 
-// compare reads the image once, and compares it with its checksums.
-func (s *Snapshot) compare(ctx context.Context, hooks Sweep) (err error) {
+// compare reads the image once, and compares it with its checksums. rest is the last piece of a copy.
+func (s *Snapshot) compare(ctx context.Context, hooks Sweep) (rest []byte, err error) {
 	found := s.opened
 	if found.wrongStart != nil {
-		return found.wrongStart
+		return nil, found.wrongStart
 	}
 	if !found.summed || hooks.To != nil {
-		if found, err = sumOf(ctx, s.db, s.tx, hooks, s.metaPages()); err != nil {
-			return err
+		if found, rest, err = s.sweep(ctx, hooks); err != nil {
+			return nil, err
 		}
 	}
-	_, _, err = readSeal(found.meta, found.sums.tables)
-	return cmp.Or(found.sums.all.compare(s.sum), err, pages.Guard(s.checkBuckets))
+	// A changed position makes the seal look like that of another program, which is no damage.
+	if _, _, err = readSeal(found.meta, found.sums.tables); err == nil && found.meta.sum() != s.meta {
+		err = errMetaChanged
+	}
+	return rest, cmp.Or(found.sums.all.compare(s.sum), err)
+}
+
+// sweep checks all pages of the image, and computes its sums. rest is the last piece of a copy.
+func (s *Snapshot) sweep(ctx context.Context, hooks Sweep) (found opening, rest []byte, err error) {
+	file, err := s.db.pagesOf(s.tx)
+	if err != nil {
+		return found, nil, err
+	}
+	found.meta = metaValues{}
+	sweep := newSweep(ctx, file, hooks)
+	sweep.Values = true
+	sweep.Entry = found.addEntry
+	sweep.Row = func(key, row []byte) error { found.sums.add(BucketKey, key, row); return nil }
+	err = pages.Guard(func() error {
+		sweep.SetHead(s.metaPages())
+		if err := sweep.ListLeaves(); err != nil {
+			return err
+		}
+		// The sweep proves that its copy has the pages that a check sees, but only for a check between its two steps.
+		return s.checkBuckets()
+	})
+	if err == nil {
+		err = sweep.ReadLeaves()
+	}
+	return found, sweep.Rest, err
 }
 
 // checkBuckets finds a changed name of an empty bucket, which no checksum shows. Only a file that was opened for writing

@@ -18,7 +18,8 @@ type Sweep struct {
 	// the data.
 	Progress func(done, size int64)
 	// To receives the file from its beginning, each piece after its check. It never receives the last
-	// piece. The caller copies the rest if it accepts the result.
+	// piece. The caller copies the rest if it accepts the result. Nothing checks that second
+	// read, so an image is better written with [Snapshot.VerifyOnWrite].
 	To io.Writer
 }
 

@@ -17,6 +17,7 @@
 //	Tree       finds leaves from the branches alone
 //	Walk       checks pages in the order of keys, and records which are in use
 //	Sweep      continues a walk: checks all leaves of the rows, in the order of the file
+//	witness    proves that the copy of a sweep has the tables and branches that were checked
 //	Survey     continues a walk: checks as few leaves as it needs to find the free pages
 //	Leaves     checks the leaves that a survey has skipped
 //	planner    asks the system for the blocks of many leaves at a time

@@ -30,7 +30,7 @@ type File struct {
 	from     io.ReaderAt
 	pageSize uint64
 	root     uint64 // page of the root bucket
-	meta     meta   // nil for a transaction, whose meta page a later commit may have replaced
+	meta     meta   // nil for a transaction, unless [Sweep.SetHead] was called
 }
 
 // Open returns the last commit of a file of size bytes. data is its memory map, or nil.

@@ -91,11 +91,16 @@ func (s *Sweep) usePiece(p piece) error {
 		rest -= int(data.span() * s.pageSize)
 	}
 	s.at = p.end
-	if err := s.advance(max(rest, 0)); err != nil || s.hooks.To == nil || p.end == s.End {
+	if err := s.advance(max(rest, 0)); err != nil || s.hooks.To == nil {
 		return err
 	}
 	if p.first == 0 {
-		copy(p.data, s.Head)
+		copy(p.data, s.head)
+	}
+	s.witness.copying(p, s.pageSize)
+	if p.end == s.End {
+		s.Rest = p.data
+		return nil
 	}
 	_, err := s.hooks.To.Write(p.data)
 	return err

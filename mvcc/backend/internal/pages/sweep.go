@@ -38,18 +38,23 @@ type Hooks struct {
 //  2. ReadLeaves reads the file from its beginning, in pieces that end with a leaf. It checks each leaf, visits its
 //     rows, and may then pass the piece on. If it needs only a small part of the file, it requests just those blocks.
 //
-// A sweep needs two bits for each page, a number for each lowest branch, and three buffers.
+// A copy for [Hooks].To has the bytes that were checked. A leaf is checked in the buffer that is passed on. Pages that
+// are checked outside these buffers have a [witness].
+//
+// A sweep needs up to three bits for each page, a number for each lowest branch, and three buffers.
 type Sweep struct {
 	Walk
 	Values bool   // Row reads whole rows, not only their ends
-	Head   []byte // replaces the first bytes for Hooks.To
 	Sizes  *Sizes // if not nil, receives the sizes of the leaves
 
 	// Count is the number of leaves. ListLeaves sets it.
 	Count int
 	// Ordinal is, during a call of Row, the position of the row's leaf in the order of keys.
 	Ordinal int
+	// Rest is the last piece of a copy, which Hooks.To does not get. It is valid if ReadLeaves has succeeded.
+	Rest []byte
 
+	head   []byte // see SetHead
 	ctx    context.Context
 	hooks  Hooks
 	piece  uint64 // PieceSize, except in tests
@@ -70,7 +75,17 @@ func NewSweep(ctx context.Context, f File, hooks Hooks) *Sweep {
 		ordinals: map[uint64]int{},
 	}
 	s.Walk = Walk{File: f, skipRows: true, onPage: s.advance}
+	if hooks.To != nil {
+		s.witness = &witness{pages: newSet(f.End)}
+	}
 	return s
+}
+
+// SetHead gives the sweep of a transaction its two meta pages, which later commits may have replaced in the file. A
+// copy begins with them, and the freelist that they name is checked. It needs a guard.
+func (s *Sweep) SetHead(head []byte) {
+	s.head = head
+	s.meta = page(head).meta()
 }
 
 // Run calls ListLeaves and ReadLeaves.
@@ -109,10 +124,13 @@ func (s *Sweep) list(leaf node) error {
 // ReadLeaves checks and visits the leaves of the rows, in the order of their pages.
 func (s *Sweep) ReadLeaves() (err error) {
 	size := s.End * s.pageSize
-	if size <= s.piece || s.hooks.To == nil && s.sparse() {
+	if s.hooks.To == nil && (size <= s.piece || s.sparse()) {
 		err = s.readSparse()
 	} else {
 		err = s.readPieces()
+	}
+	if err == nil && s.witness != nil {
+		err = s.confirmCopy()
 	}
 	if s.Sizes != nil {
 		slices.Sort(*s.Sizes)
@@ -186,6 +204,11 @@ func (s *Sweep) checkLeaf(id uint64, data page) error {
 		}
 		if s.Values && s.data != nil && len(n.page) > max(len(data), PieceSize) {
 			Prefetch(n.page)
+		}
+		if len(n.page) > len(data) { // the piece had only its beginning
+			if err := s.witness.note(&s.File, id, uint64(size)/s.pageSize); err != nil {
+				return err
+			}
 		}
 		if err := s.locate(&n); err != nil {
 			return err

@@ -15,6 +15,7 @@ type Walk struct {
 	skipRows bool                 // set rows instead of checking their pages; rows that are inline are visited
 	skipFree bool                 // the pages on the freelist do not count as used
 	onPage   func(size int) error // called for each page that is read; may be nil
+	witness  *witness             // nil unless the file is being copied
 
 	used Set
 	rows Tree
@@ -43,7 +44,7 @@ func (w *Walk) Check() error {
 
 // reach returns page id, and records that it is in use.
 func (w *Walk) reach(id uint64) (page, error) {
-	p, err := w.page(id, nil)
+	p, err := w.witnessed(id)
 	if err == nil && w.onPage != nil {
 		err = w.onPage(len(p))
 	}
