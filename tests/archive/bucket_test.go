@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -43,5 +44,29 @@ func TestLockedBucketWithBreakingDownloads(t *testing.T) {
 		if err := a.ReadBase(ctx, base, nil); !archive.Vanished(err) {
 			t.Errorf("behind a delete marker: got %v", err)
 		}
+	}
+}
+
+// SeaweedFS ends an ordinary listing at 1,002 names, if some of them are delete markers.
+func TestVersionedBucketListsPastDeleteMarkers(t *testing.T) {
+	testlong.Skip(t)
+	t.Parallel()
+	b, ctx := newBucket(t), limited(t)
+	must.OK(t, b.admin.EnableVersioning(ctx, "backups"))
+	a, err := archive.Access{URL: b.url}.Open(remote.Driver{})
+	must.OK(t, err)
+
+	var want []archive.Base
+	for index := range uint64(2200) {
+		base := archive.Base{At: archive.Position{Origin: 1, Index: index + 1, Print: 1}, Size: 1}
+		must.OK(t, a.Write(ctx, base.Name(), []byte{0}))
+		if index%1090 < 3 || index == 2199 {
+			want = append(want, base)
+		} else {
+			must.OK(t, a.Remove(ctx, base.Name()))
+		}
+	}
+	if got, err := a.Bases(ctx, 1); err != nil || !slices.Equal(got, want) {
+		t.Errorf("got the bases %v (%v), want %v", got, err, want)
 	}
 }

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"iter"
 	"net/url"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +23,7 @@ type bucket struct {
 
 	guess       atomic.Pointer[minio.Client] // has the profile's region, until the server refuses that
 	refusesPath atomic.Bool                  // the server has asked for the bucket in the host name
+	versioning  atomic.Pointer[versioning]   // nil until the bucket was asked
 }
 
 func (b *bucket) core() minio.Core {
@@ -64,25 +63,6 @@ func (b *bucket) adapt(code string) bool {
 // retry repeats a request after temporary errors.
 func (b *bucket) retry(ctx context.Context, limit time.Duration, request func(minio.Core) error) error {
 	return archive.Retry(archive.WithRetries(ctx, limit, nil), func() error { return b.failure(request(b.core())) })
-}
-
-// List implements [archive.Store].
-func (b *bucket) List(ctx context.Context, folder, after string) iter.Seq2[archive.Object, error] {
-	return func(yield func(archive.Object, error) bool) {
-		o := minio.ListObjectsOptions{Prefix: b.prefix + folder}
-		if after != "" {
-			o.StartAfter = b.prefix + after
-		}
-		for item := range b.core().ListObjectsIter(ctx, b.name, o) {
-			err := b.failure(item.Err)
-			if err == nil && !strings.HasPrefix(item.Key, o.Prefix) {
-				err = errors.New("the server answers with the listing of another folder: check the endpoint, and any proxy in front of it")
-			}
-			if !yield(archive.Object{Name: strings.TrimPrefix(item.Key, b.prefix), Size: item.Size}, err) || err != nil {
-				return
-			}
-		}
-	}
 }
 
 // Delete implements [archive.Store].

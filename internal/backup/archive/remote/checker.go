@@ -116,6 +116,8 @@ type document struct {
 	UploadID              string `xml:"UploadId"`
 	IsTruncated           string
 	NextContinuationToken string
+	NextKeyMarker         string
+	NextVersionIDMarker   string `xml:"NextVersionIdMarker"`
 }
 
 // check returns nil if the library can be trusted with an answer that is not an object.
@@ -147,6 +149,10 @@ func check(r *http.Request, answer *http.Response, body []byte) error {
 	case query.Has("list-type"): // a page that leads to itself would never end
 		listing := root == "ListBucketResult" || doc.IsTruncated != ""
 		fits = listing && (doc.IsTruncated != "true" || doc.NextContinuationToken != query.Get("continuation-token"))
+	case query.Has("versions"):
+		moves := doc.NextKeyMarker != "" &&
+			(doc.NextKeyMarker != query.Get("key-marker") || doc.NextVersionIDMarker != query.Get("version-id-marker"))
+		fits = doc.IsTruncated == "false" || doc.IsTruncated == "true" && moves
 	case len(query) > 0: // the library asks for the region, and keeps the text of any root
 		fits = isXML && (strings.Contains(root, "Location") || strings.TrimSpace(doc.Text) == "")
 	}

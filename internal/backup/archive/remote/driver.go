@@ -13,6 +13,15 @@
 // the host name for AWS, Google, Alibaba and servers that ask for that, and in the path for all others. In the shared
 // files, a comment after a value needs a space before its # or semicolon.
 //
+// # Delete markers
+//
+// Each merge of logs leaves delete markers in a versioned bucket. Some servers, such as SeaweedFS 4.18, read one page
+// of names, drop the markers, and call the short page the last one. Nothing in that answer shows that it is wrong. But
+// a listing of versions includes the markers, so its pages are full. So in a versioned bucket, a listing ends only
+// when the versions after its last name have ended, too. That costs one more request, or two for every few thousand
+// markers on such a server. If the server refuses to list versions, the ordinary listing stands alone, and the
+// verdict of the archive finds what it hides.
+//
 // # Faults
 //
 // Errors repeat the server's reason, without keys or tokens. A proxy's page is an error, even with status 200 or 404.

@@ -70,7 +70,10 @@ func TestCostOfHealthyCalls(t *testing.T) {
 	scenario(t, "requests", func(t *testing.T, s *server) {
 		a, ctx := s.open(plainURL), t.Context()
 		must.OK(t, errors.Join(writeBase(ctx, a, 9), list(ctx, a), a.ReadBase(ctx, base, nil), a.Remove(ctx, "x")))
-		s.wantMethods("PUT GET GET DELETE")
+		s.wantMethods("PUT GET GET GET DELETE") // the first listing also asks for the versioning
+		s.requests = nil
+		must.OK(t, list(ctx, a))
+		s.wantMethods("GET")
 	})
 	scenario(t, "only the head", func(t *testing.T, s *server) {
 		a, sent := s.open(plainURL), new(bytes.Buffer)

@@ -74,7 +74,7 @@ func TestEndpointsAndRegions(t *testing.T) {
 		must.OK(t, writeBase(t.Context(), a, 9))
 		s.requests = nil
 		must.OK(t, list(t.Context(), a))
-		s.wantMethods("GET")
+		s.wantMethods("GET GET") // the listing, and the question for the versioning
 	})
 }
 
@@ -211,7 +211,7 @@ func TestRoles(t *testing.T) {
 			must.OK(t, errors.Join(list(ctx, a), list(ctx, a)))
 			pass(ctx, 55*time.Minute)
 			must.OK(t, list(ctx, a))
-			s.wantMethods("POST GET GET POST GET")
+			s.wantMethods("POST GET GET GET POST GET GET") // two of them ask for the versioning
 			proof, _ := signer(s.requests[0])
 			proof += s.requests[0].FormValue("WebIdentityToken")
 			if key, _ := signer(s.last()); key != "of-role" || s.requests[0].URL.Host+" "+proof != c.want {

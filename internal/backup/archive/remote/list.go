@@ -1,0 +1,162 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"github.com/coordd/coordd/internal/backup/archive"
+)
+
+const (
+	// pageItems is the number of items on a page of a listing, by default.
+	pageItems = 1000
+	// widePage is the size of the pages among many delete markers. A server that counts the markers then passes more
+	// of them with each request. Even with names of 1 KiB, such a page is below maxAnswer.
+	widePage = 5000
+	// askAgain is the time for which a bucket counts as one whose versions cannot be listed.
+	askAgain = 10 * time.Minute
+)
+
+// List implements [archive.Store]. The package comment explains why it also lists versions.
+func (b *bucket) List(ctx context.Context, folder, after string) iter.Seq2[archive.Object, error] {
+	return func(yield func(archive.Object, error) bool) {
+		l := listing{bucket: b, folder: b.prefix + folder, yield: yield}
+		if after != "" {
+			l.passed = b.prefix + after
+		}
+		for size := 0; l.objects(ctx, size) && l.versions(ctx); {
+			size = widePage
+		}
+	}
+}
+
+// listing is the state of a call of List.
+type listing struct {
+	*bucket
+	// folder and passed include the prefix of the archive. No key up to passed is left to yield.
+	folder, passed string
+	yield          func(archive.Object, error) bool
+}
+
+// objects yields what an ordinary listing has beyond l.passed. size is that of its pages, or 0 for the default. It
+// reports whether the listing may go on.
+func (l *listing) objects(ctx context.Context, size int) bool {
+	o := minio.ListObjectsOptions{Prefix: l.folder, StartAfter: l.passed, MaxKeys: size}
+	for item := range l.core().ListObjectsIter(ctx, l.name, o) {
+		if err := l.check(item); err != nil {
+			return l.fail(err)
+		}
+		// SeaweedFS repeats the key after which it should start.
+		if item.Key > o.StartAfter && !l.send(item) {
+			return false
+		}
+		l.passed = max(l.passed, item.Key)
+	}
+	return ctx.Err() == nil
+}
+
+// versions yields the objects on one page of the versions beyond l.passed. It reports whether more may follow.
+func (l *listing) versions(ctx context.Context) bool {
+	if versioned, err := l.listsVersions(ctx); err != nil {
+		return l.fail(err)
+	} else if !versioned {
+		return false
+	}
+	o := minio.ListObjectsOptions{Prefix: l.folder, StartAfter: l.passed, WithVersions: true}
+	items := 0
+	for item := range l.core().ListObjectsIter(ctx, l.name, o) {
+		if item.Err != nil && unsupported(item.Err) {
+			l.versioning.Store(&versioning{asked: time.Now()})
+			return false
+		}
+		if err := l.check(item); err != nil {
+			return l.fail(err)
+		}
+		if item.Key > o.StartAfter {
+			current, err := l.isCurrent(ctx, item)
+			if err != nil {
+				return l.fail(err)
+			}
+			if current && !l.send(item) {
+				return false
+			}
+		}
+		l.passed = max(l.passed, item.Key)
+		if items++; items >= pageItems && l.passed > o.StartAfter {
+			return true
+		}
+	}
+	return false
+}
+
+// isCurrent reports whether an item of a listing of versions belongs into an ordinary listing. Such a listing also has
+// the folders whose objects are all deleted.
+func (l *listing) isCurrent(ctx context.Context, item minio.ObjectInfo) (bool, error) {
+	if !strings.HasSuffix(item.Key, "/") {
+		return item.IsLatest && !item.IsDeleteMarker, nil
+	}
+	for inside := range l.core().ListObjectsIter(ctx, l.name, minio.ListObjectsOptions{Prefix: item.Key}) {
+		return true, l.failure(inside.Err)
+	}
+	return false, nil
+}
+
+// check returns the error that an item stands for, or nil.
+func (l *listing) check(item minio.ObjectInfo) error {
+	if item.Err == nil && !strings.HasPrefix(item.Key, l.folder) {
+		return errors.New("the server answers with the listing of another folder: check the endpoint, and any proxy in front of it")
+	}
+	return l.failure(item.Err)
+}
+
+func (l *listing) send(item minio.ObjectInfo) bool {
+	return l.yield(archive.Object{Name: strings.TrimPrefix(item.Key, l.prefix), Size: item.Size}, nil)
+}
+
+// fail ends the listing with an error. It returns false.
+func (l *listing) fail(err error) bool {
+	l.yield(archive.Object{}, err)
+	return false
+}
+
+// versioning is what a bucket has last said about its versions.
+type versioning struct {
+	asked    time.Time
+	listable bool
+}
+
+// listsVersions reports whether the bucket may have delete markers, and has not refused to list them. It is false for
+// AWS and Google, whose ordinary listings are complete.
+func (b *bucket) listsVersions(ctx context.Context) (bool, error) {
+	if server := *b.client.EndpointURL(); s3utils.IsAmazonEndpoint(server) || s3utils.IsGoogleEndpoint(server) {
+		return false, nil
+	}
+	// A bucket that has had versioning keeps its markers.
+	if v := b.versioning.Load(); v != nil && (v.listable || time.Since(v.asked) < askAgain) {
+		return v.listable, nil
+	}
+	config, err := b.core().GetBucketVersioning(ctx, b.name)
+	if err != nil && !unsupported(err) {
+		return false, b.failure(err)
+	}
+	v := &versioning{asked: time.Now(), listable: config.Status != ""}
+	b.versioning.Store(v)
+	return v.listable, nil
+}
+
+// unsupported reports whether the server has refused a request for good, or has answered it with XML that the library
+// cannot decode.
+func unsupported(err error) bool {
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+		return false
+	}
+	exchanged := errors.As(err, new(*url.Error)) || errors.As(err, new(minio.ErrorResponse))
+	return !exchanged || !temporary(err)
+}
