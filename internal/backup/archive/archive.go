@@ -22,6 +22,8 @@ type Archive struct {
 
 	volume  *volume // nil unless it is in a directory
 	folding folding // zero = defaultFolding
+	// checking is set for the requests of a [Survey].
+	checking bool
 }
 
 // Access describes how to reach an archive.

@@ -18,9 +18,10 @@ type observed struct {
 	item     func(Object)
 }
 
-// counting returns an archive like a that adds its reading requests to *n.
+// counting returns an archive like a for a check. It adds its reading requests to *n.
 func (a *Archive) counting(n *int) *Archive {
 	counted := *a
+	counted.checking = true
 	counted.Store = observed{a.Store, n, func(Object) {}}
 	return &counted
 }

@@ -181,13 +181,46 @@ func (a *Archive) listLogs(ctx context.Context, origin, first uint64, f func(Log
 	})
 }
 
-func (a *Archive) listFrom(ctx context.Context, folder string, first uint64, f func(Object) bool) error {
-	// LoadWhole also looks at hidden files, whose names come before index 0.
-	after := ""
-	if first > 0 {
-		after = fmt.Sprintf("%s%020d", folder, first)
+// listLogsPast is like listLogs, for a server that may end a listing too early. While one of the bases lies beyond the
+// listed logs, it lists again: after the last name, or from the next base if there was none.
+//
+// A check may begin at the newest base, and so get further than a listing from the beginning. A restore must find at
+// least as much, so it goes on until one of its listings has begun at that base or later.
+func (a *Archive) listLogsPast(ctx context.Context, origin, first uint64, bases []Base, f func(Log) bool) error {
+	folder := fmt.Sprintf("%016x/log/", origin)
+	for after := startOf(folder, first); ; {
+		last, wanted := after, true
+		err := a.list(ctx, folder, after, func(o Object) bool {
+			last = max(last, o.Name)
+			l, ok := parseLog(o)
+			wanted = !ok || f(l)
+			return wanted
+		})
+		next := slices.IndexFunc(bases, func(b Base) bool { return startOf(folder, b.At.Index) > after })
+		switch {
+		case err != nil || !wanted || next < 0 || a.volume != nil: // a directory has no pages
+			return err
+		case a.checking && last > startOf(folder, bases[len(bases)-1].At.Index):
+			return nil
+		case last > after:
+			after = last
+		default:
+			after = startOf(folder, bases[next].At.Index)
+		}
 	}
-	return a.list(ctx, folder, after, f)
+}
+
+func (a *Archive) listFrom(ctx context.Context, folder string, first uint64, f func(Object) bool) error {
+	return a.list(ctx, folder, startOf(folder, first), f)
+}
+
+// startOf returns the name after which the objects of a folder have an index or a later one.
+func startOf(folder string, index uint64) string {
+	// LoadWhole also looks at hidden files, whose names come before index 0.
+	if index == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s%020d", folder, index)
 }
 
 // Range selects the objects of an origin that have an index from First to Last. Last is 0 for no limit.
@@ -197,7 +230,7 @@ type Range struct{ Origin, First, Last uint64 }
 // listed before the call, so that their logs are listed, too.
 func (a *Archive) Periods(ctx context.Context, r Range, bases []Base) ([]*Period, error) {
 	last := cmp.Or(r.Last, math.MaxUint64)
-	logs, err := a.foldedLogs(ctx, r.Origin, r.First, last)
+	logs, err := a.foldedLogs(ctx, r.Origin, r.First, last, bases)
 	if err != nil {
 		return nil, err
 	}

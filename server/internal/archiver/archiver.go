@@ -118,6 +118,7 @@ type Archiver struct {
 	failed   uint64
 	gap      time.Time
 	verdict  verdict
+	cures    cures
 	listable bool     // the last look for successors has succeeded
 	session  *session // nil while this member does not lead
 }

@@ -19,6 +19,9 @@
 // fail or lag since. After its check, the leader replaces lost objects by a new base, and merges small logs. It notes
 // that it has outlived a seeming successor, that it runs beside one (company.go), or that a gap is a fork.
 //
+// A base cures one loss, but not a store that keeps losing or hiding objects. If the next loss follows within an hour,
+// the verdict stays bad until an hour has passed without one, and the pause between such bases doubles (cures.go).
+//
 // The verdict is the only source of the statement that the archive works. It needs no replicated state.
 //
 // # Successors

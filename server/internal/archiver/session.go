@@ -36,9 +36,7 @@ type session struct {
 	changed        chan struct{} // a base may be due
 	untidy         chan struct{} // a check has listed the logs
 	judged         *archive.Base // the value of based at the last check; only Archiver.judge uses it
-	// cures paces the bases that bad verdicts cause. Only Archiver.judge uses it.
-	cures   cures
-	longest atomic.Int64 // the longest retention of the voters at the last question, or 0
+	longest        atomic.Int64  // the longest retention of the voters at the last question, or 0
 
 	// The fields below are guarded by Archiver.mu.
 

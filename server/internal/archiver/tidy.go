@@ -64,7 +64,7 @@ func (s *session) merge(ctx context.Context, was progress, p *archive.Period, fr
 	err := s.Archive.Merge(ctx, &archive.Period{Logs: p.LogsFrom(from), Spare: p.Spare, Fork: p.Fork})
 	if damage, ok := errors.AsType[archive.DamagedLog](err); ok {
 		if damage.Log.To.Index > was.based.At.Index {
-			s.renew(was, err)
+			s.cure(was, err)
 		}
 	} else if !archive.Vanished(err) { // the last leader may still merge
 		return err

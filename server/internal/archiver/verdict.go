@@ -93,32 +93,15 @@ func (s *session) check(ctx context.Context, survey *archive.Survey, beside *com
 		v.Problem = errors.Join(v.Problem, err)
 	}
 	switch {
+	case v.Fork && v.Lost != nil: // the other side may have merged the logs that both share
+		s.cure(was, nil)
 	case v.OtherKey || v.Lost != nil:
-		s.cure(was, v)
+		s.cure(was, v.Lost)
 	case v.Period != nil:
-		s.cures = cures{}
 		s.locked(func() { s.listed = &archive.Verdict{Period: v.Mergeable, EmptyOrigins: v.EmptyOrigins} })
 		wakeup.Send(s.untidy)
 	}
 	s.conclude(ctx, began, v)
-}
-
-// cures paces the bases that bad verdicts cause, since some faults outlast a new base.
-type cures struct {
-	next  time.Time
-	pause time.Duration
-}
-
-// cure makes a base due, unless the last one has not helped and is too recent.
-func (s *session) cure(was progress, v archive.Verdict) {
-	if time.Now().Before(s.cures.next) {
-		return
-	}
-	s.cures = cures{time.Now().Add(s.cures.pause), min(max(2*s.cures.pause, s.Policy.Review), time.Hour)}
-	if v.Fork { // the other side may have merged the logs that both share
-		v.Lost = nil
-	}
-	s.renew(was, v.Lost)
 }
 
 // checkEnd checks that an end of the archive, which this leader may not have written, belongs to its history.
@@ -190,6 +173,9 @@ func (a *Archiver) conclude(ctx context.Context, began time.Time, v archive.Verd
 		next.encrypted = a.Archive.Recipients != 0
 	} else {
 		next.due = began.Add(a.Policy.Review / archive.CheckRequests * time.Duration(min(v.Requests+1, archive.CheckRequests)))
+	}
+	if v.Problem == nil || v.Lost != nil {
+		next.problem = cmp.Or(a.recurringLoss(), v.Problem)
 	}
 	var last verdict
 	a.locked(func() {
