@@ -17,6 +17,12 @@
 // files. So the ledger, a file in the data directory, lists the own files. It is lost or outdated exactly when the
 // data are. A member without a ledger takes over the files that have its origin and are not ahead of it.
 //
+// # Wrong clocks
+//
+// Files are deleted by their number, and never by their age. The ledger has them in the order in which they were saved,
+// so the times in their names do not decide which is the oldest. If the time of a new file contradicts that of the one
+// before it, the member warns, and deletes no backup for it.
+//
 // # Unconfirmed files
 //
 // A backup has all writes that the cluster had acknowledged at the time in its name. The member confirms that
@@ -55,6 +61,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/internal/disk/fstab"
+	"github.com/coordd/coordd/internal/tables/timeline"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/backoff"
@@ -105,6 +112,8 @@ const (
 	longestRetry = 10 * time.Minute
 	// volumeRetry is that time while the volume is missing, so that the failure ends soon after the mount.
 	volumeRetry = 30 * time.Second
+	// longPause is the least time between two backups that casts doubt on the clock.
+	longPause = 24 * time.Hour
 	// copyBuffer is the size of the writes to a file.
 	copyBuffer = 1 << 20
 )
@@ -199,6 +208,7 @@ func (s *saver) open(ctx context.Context) (time.Duration, error) {
 	if err := s.openLedger(ctx, files); err != nil {
 		return 0, err
 	}
+	s.sortByLedger(files)
 	files = slices.DeleteFunc(files, func(f file) bool { return f.unconfirmed || !s.owns(f) })
 	if len(files) == 0 || files[len(files)-1].at.After(time.Now()) {
 		return 0, nil
@@ -306,7 +316,7 @@ func (s *saver) rotate(ctx context.Context, path string, now time.Time) {
 		}
 	}
 	if strings.HasSuffix(path, suffix) {
-		old = append(old, backups[:max(0, len(backups)-s.Keep)]...)
+		old = append(old, backups[:max(0, len(backups)-s.keeps(backups))]...)
 	}
 	for _, f := range old {
 		if err == nil {
@@ -318,9 +328,28 @@ func (s *saver) rotate(ctx context.Context, path string, now time.Time) {
 	}
 }
 
-// list calls files on the disk.
+// keeps returns how many of the own backups remain after the last of them was saved. If a wrong clock may have made
+// that one due, it displaces no other.
+func (s *saver) keeps(backups []file) int {
+	n := len(backups)
+	if n < 2 {
+		return s.Keep
+	}
+	// The product may overflow, which only moves the limit.
+	doubt := timeline.Doubt(backups[n-2].at, backups[n-1].at, max(time.Duration(s.Keep+1)*s.Interval, longPause))
+	if doubt == nil {
+		return s.Keep
+	}
+	s.Logger.Warn("a clock contradicts the time of the last backup; keeping one more backup until the next one", zap.Error(doubt),
+		zap.String("next-step", "check the clock, unless the member was off in between; the revision in a name shows which file is newer"))
+	return s.Keep + 1
+}
+
+// list calls files on the disk, and sorts the result by the ledger.
 func (s *saver) list(ctx context.Context, now time.Time) ([]file, error) {
-	return use(ctx, s.disk, func(*operation) ([]file, error) { return s.files(now) })
+	files, err := use(ctx, s.disk, func(*operation) ([]file, error) { return s.files(now) })
+	s.sortByLedger(files)
+	return files, err
 }
 
 // prefix returns the beginning of the names of this member's files. A cluster that was restored has a new

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,12 +31,21 @@ type Data struct {
 // ledger lists the own files of a member, see the package comment.
 type ledger struct {
 	Origin uint64   `json:"origin,string"`
-	Files  []string `json:"files"`
+	Files  []string `json:"files"` // oldest first
 }
 
 // owns reports whether the data of the member continue those of a file.
 func (s *saver) owns(f file) bool {
 	return s.Data.Ledger == "" || slices.Contains(s.ledger.Files, f.name)
+}
+
+// sortByLedger puts the files of the ledger last, in the order in which they were saved.
+func (s *saver) sortByLedger(files []file) {
+	turns := map[string]int{}
+	for i, name := range s.ledger.Files {
+		turns[name] = i + 1
+	}
+	slices.SortStableFunc(files, func(a, b file) int { return cmp.Compare(turns[a.name], turns[b.name]) })
 }
 
 // openLedger reads the ledger, or creates it from the contents of the files. In doubt, a file is not listed.
@@ -44,6 +54,8 @@ func (s *saver) openLedger(ctx context.Context, files []file) error {
 		return nil
 	}
 	s.ledger = ledger{}
+	// Revisions rise with the data, also where a clock was wrong.
+	files = slices.SortedStableFunc(slices.Values(files), func(a, b file) int { return cmp.Compare(a.revision, b.revision) })
 	text, err := os.ReadFile(s.Data.Ledger)
 	if err == nil {
 		err = json.Unmarshal(text, &s.ledger)
