@@ -63,15 +63,16 @@ func (n *Node) newArchiver() *archiver.Archiver {
 			"the volume is not mounted: make the file writable, or list the volume in /etc/fstab", zap.Error(err))
 	})
 	return archiver.New(archiver.Options{
-		Archive:  c.Archive,
-		Member:   archivedMember{n},
-		Place:    archivedPlace{n},
-		ID:       n.id,
-		DataDir:  n.cfg.dir().Snap(),
-		Policy:   c.Policy,
-		Limits:   n.data.File().Limits(),
-		Withhold: c.Withhold,
-		Logger:   n.lg,
+		Archive:    c.Archive,
+		Member:     archivedMember{n},
+		Place:      archivedPlace{n},
+		ID:         n.id,
+		DataDir:    n.cfg.dir().Snap(),
+		UptimeFile: filepath.Join(n.cfg.dir().Member(), "archive-uptime"),
+		Policy:     c.Policy,
+		Limits:     n.data.File().Limits(),
+		Withhold:   c.Withhold,
+		Logger:     n.lg,
 	})
 }
 

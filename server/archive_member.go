@@ -125,9 +125,10 @@ func (m archivedMember) DataBytes() int64 { return m.n.dataBytes() }
 
 func (m archivedMember) Now() time.Time { return m.n.clock.Now() }
 
-// TrustsClock is true for the only voter, which has nobody to ask. Its archive would otherwise grow for ever.
+// TrustsClock is false for the only voter, even if its space is short: a deletion in the archive would not free any.
 func (m archivedMember) TrustsClock(ctx context.Context, within time.Duration) bool {
-	return len(m.n.data.Members().ConfState().GetVoters()) == 1 || retentionMember(m).TrustsClock(ctx, within)
+	agreed, alone := m.n.clocksAgree(ctx, within)
+	return agreed && !alone
 }
 
 // Retentions counts a voter of release 0.5 as unknown, since that release does not report its retention.

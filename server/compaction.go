@@ -40,8 +40,15 @@ func (m retentionMember) Compact(ctx context.Context, revision int64) error {
 func (m retentionMember) Aged(t, now time.Time) int64 { return m.n.data.Timeline().Aged(t, now) }
 
 func (m retentionMember) TrustsClock(ctx context.Context, within time.Duration) bool {
+	agreed, alone := m.n.clocksAgree(ctx, within)
+	return agreed && (!alone || m.n.space.Short())
+}
+
+// clocksAgree reports whether the wall clocks of most voters are that close to this one, and whether there is only one
+// voter, whose clock nobody confirms.
+func (n *Node) clocksAgree(ctx context.Context, within time.Duration) (agreed, alone bool) {
 	voters, agree := 0, 0
-	for _, d := range m.n.Describe(ctx).Members {
+	for _, d := range n.Describe(ctx).Members {
 		if d.Member.GetIsLearner() {
 			continue
 		}
@@ -50,5 +57,5 @@ func (m retentionMember) TrustsClock(ctx context.Context, within time.Duration) 
 			agree++
 		}
 	}
-	return agree > voters/2 && (voters > 1 || m.n.space.Short())
+	return agree > voters/2, voters == 1
 }

@@ -102,6 +102,14 @@ func newCatalog(ctx context.Context, a *Archive, clusters []*Cluster, notes []no
 	return c
 }
 
+// LastChange returns the newest time at the end of a line that no other one follows, or the zero time.
+func (c *Catalog) LastChange() (last time.Time) {
+	for _, p := range c.ends() {
+		last = Later(last, p.Until())
+	}
+	return last
+}
+
 // Target selects the state to restore. The zero value stands for the newest one.
 type Target struct {
 	// Position selects the period. Without the fields below, it is also the state.
@@ -209,6 +217,10 @@ func (c *Catalog) periodAt(at time.Time) (*Period, error) {
 	if err != nil {
 		return nil, err
 	}
+	if others := slices.DeleteFunc(c.restorable(), func(o *Period) bool { return o == p || !o.hides(at, c.next[o]) }); len(others) > 0 {
+		return nil, c.refusalWith(text(at)+" fits several restore windows, because a clock was changed",
+			"name one of them beside the time, or in its place", append(others, p))
+	}
 	// The gap may have changes from any time after Until, and a restore may lack only those of the last Span.
 	last := p.Until().Add(timeline.Span)
 	if next := c.next[p]; next != nil && !p.Fork && next.End().Origin == p.End().Origin && at.After(last) {
@@ -216,6 +228,21 @@ func (c *Catalog) periodAt(at time.Time) (*Period, error) {
 			text(at), p.End().Index+1, next.First()), c.restorable())
 	}
 	return p, nil
+}
+
+// hides reports whether a period has a time although a wrong clock makes it seem to begin later, or to be replaced
+// earlier by the period next, which may be nil.
+func (p *Period) hides(at time.Time, next *Period) bool {
+	fallen := func(t time.Time) bool { return !t.IsZero() && t.Before(p.begun().Add(-timeline.Skew)) }
+	if !at.Before(p.Since()) {
+		return next != nil && fallen(next.begun()) && !at.After(p.Until())
+	}
+	corrected := func(unixMs int64) bool {
+		return unixMs != 0 && unixMs <= at.UnixMilli() && fallen(time.UnixMilli(unixMs))
+	}
+	// A log that begins before the first base also has earlier entries.
+	return slices.ContainsFunc(p.Bases, func(b Base) bool { return corrected(b.UnixMs) }) ||
+		slices.ContainsFunc(p.Logs, func(l Log) bool { return l.From.Index >= p.Bases[0].At.Index && corrected(l.Earliest) })
 }
 
 // only returns the one period that can be restored and fits.

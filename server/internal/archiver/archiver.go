@@ -55,7 +55,7 @@ type Member interface {
 	Space() (pinned, room int64)
 	// Now returns the time of the wall clock.
 	Now() time.Time
-	// TrustsClock reports whether the clocks of most voters are that close to this one.
+	// TrustsClock reports whether there are several voters, and the clocks of most are that close to this one.
 	TrustsClock(ctx context.Context, within time.Duration) bool
 	// Retentions asks the voters for their [Policy.Retention]. It omits those without an archive. unknown names the voters
 	// that have announced nothing.
@@ -97,12 +97,13 @@ type Options struct {
 	Member  Member
 	Place   Place
 	// ID identifies the member.
-	ID       uint64
-	DataDir  string // directory of its data file
-	Policy   Policy
-	Limits   pace.Limits
-	Withhold error // why nothing may be uploaded
-	Logger   *zap.Logger
+	ID         uint64
+	DataDir    string // directory of its data file
+	UptimeFile string // keeps the uptime across restarts
+	Policy     Policy
+	Limits     pace.Limits
+	Withhold   error // why nothing may be uploaded
+	Logger     *zap.Logger
 }
 
 // Archiver archives a cluster. Any goroutine may call its methods.
@@ -118,6 +119,7 @@ type Archiver struct {
 	failed   uint64
 	gap      time.Time
 	verdict  verdict
+	uptime   uptime
 	cures    cures
 	listable bool     // the last look for successors has succeeded
 	session  *session // nil while this member does not lead
@@ -143,6 +145,7 @@ func (a *Archiver) Run(ctx context.Context) error {
 	wg.Go(func() { a.judge(ctx) })
 	wg.Go(func() { a.watchSuccessors(ctx) })
 	wg.Go(func() { a.recordChoices(ctx) })
+	wg.Go(func() { a.countUptime(ctx) })
 	wg.Go(func() {
 		for !a.attempt(ctx, probing, a.probe) && ctx.Err() == nil {
 		}

@@ -44,6 +44,16 @@
 //   - A slow upload takes neither the free pages of the data file nor the reserve of its disk (spool.go).
 //   - A cluster without writes only reads the archive, apart from the retention, or after a fault.
 //
+// # Wrong clocks
+//
+// The leader deletes only what its clock calls older than the retention. As in automatic compaction, that is enough if
+// most of several voters agree about the time. But all of them may be wrong together, so the clock must also not have
+// jumped during the session, nor contradict the times of the bases. A contradiction causes a warning.
+//
+// Otherwise the leader also needs a proof of the age: it must have run for the retention since it applied the entry of
+// a base. Each member counts its uptime on the monotonic clock, and keeps the sum in a file (uptime.go). So a cluster
+// that was off for a month deletes again one retention later, however often it restarts.
+//
 // # Requests
 //
 // A check reads the ends of the base, the newest log, and one other log in turn. It lists earlier clusters and the
@@ -65,15 +75,15 @@
 //     before. The file member/archive-volume records that.
 //   - During a slow upload of a base, the data file grows. Before that fills the disk, the leader uploads from a
 //     compressed copy in its data directory. Without room for the copy, the base fails.
-//   - Nothing is deleted while the archive has a fork, or until most voters agree about the time. The only member
-//     trusts the clock that it starts with.
+//   - Nothing is deleted while the archive has a fork.
 //   - The leader asks all voters before it deletes, and uses the longest retention. A voter without an archive does not
 //     count. Nothing is deleted while a voter is silent or of release 0.5, and the tidying fails with its name.
 //   - A member without recipients refuses to write to an encrypted archive.
 //
 // # Goroutines and locks
 //
-// [Archiver.Run] has a goroutine that probes, and one each for the verdict, for successors and for choices. A session
-// has one each for logs, for bases, for the disk during an upload, and one that merges and deletes. All have ended when
-// Run returns. Archiver.mu guards the status and what they tell each other, and is never held during a call.
+// [Archiver.Run] has a goroutine that probes, and one each for the verdict, for successors, for choices and for the
+// uptime. A session has one each for logs, for bases, for the disk during an upload, and one that merges and deletes.
+// All have ended when Run returns. Archiver.mu guards the status and what they tell each other, and is never held
+// during a call.
 package archiver

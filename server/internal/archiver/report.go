@@ -29,6 +29,7 @@ func (a *Archiver) Report() *coorddpb.Archive {
 		r.Writing = true
 		r.Fork = v.fork
 		r.Shared = v.shared
+		r.TidyError = cmp.Or(r.TidyError, message(s.doubt))
 		r.NewestUnixMs = unixMs(s.restorable)
 		if s.lacks(applied) {
 			r.BehindMs = max(time.Since(s.complete).Milliseconds(), 1)

@@ -43,6 +43,8 @@ type session struct {
 	progress
 	// listed is the result of the last check, until tidy takes it.
 	listed *archive.Verdict
+	// doubt is the contradiction of times that the last look for old objects has found, or nil.
+	doubt error
 	// complete is the last time at which the archive had all that was applied, by the monotonic clock.
 	complete time.Time
 	// restorable is the time of the newest write that can be restored.

@@ -15,17 +15,23 @@ import (
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/internal/tables/timeline"
 )
 
 // expireEvery is the longest time between two looks for old objects.
 const expireEvery = time.Hour
 
+// expireInterval returns the time between two looks for old objects.
+func (p Policy) expireInterval() time.Duration {
+	if p.Retention == 0 {
+		return expireEvery
+	}
+	return min(expireEvery, max(p.Retention/4, time.Second))
+}
+
 // tidy merges the logs that each check has listed, and deletes old objects after each base and from time to time.
 func (s *session) tidy(ctx context.Context) {
-	every := expireEvery
-	if s.Policy.Retention > 0 {
-		every = min(every, max(s.Policy.Retention/4, time.Second))
-	}
+	every := s.Policy.expireInterval()
 	wall, began := s.Member.Now().Round(0), time.Now()
 	var merged uint64    // index of the newest base at the last merge
 	var expired struct { // the last attempt, which may have read a whole base
@@ -50,9 +56,10 @@ func (s *session) tidy(ctx context.Context) {
 				err, merged = s.merge(ctx, p, listed.Period, cmp.Or(merged, p.based.At.Index)), p.based.At.Index
 				err = cmp.Or(err, s.Archive.Prune(ctx, listed.EmptyOrigins...))
 			}
-			if due { // a clock that has jumped ahead since the session began does not count
-				now := time.UnixMilli(min(s.Member.Now().UnixMilli(), wall.Add(time.Since(began)).UnixMilli()))
-				expired.at, expired.based, expired.err = time.Now(), p.based, s.expire(ctx, now)
+			if due {
+				now := s.Member.Now().Round(0)
+				jump := now.Sub(wall.Add(time.Since(began))).Abs()
+				expired.at, expired.based, expired.err = time.Now(), p.based, s.expire(ctx, now, jump)
 			}
 			return cmp.Or(expired.err, err)
 		})
@@ -76,8 +83,8 @@ func (s *session) merge(ctx context.Context, was progress, p *archive.Period, fr
 var errNotAgreed = errors.New("old objects are kept until all voters have announced their --backup-retention")
 
 // expire deletes what no restore within the longest retention of the voters needs. It asks them each time, since a
-// voter that is down may be the one with the right setting.
-func (s *session) expire(ctx context.Context, now time.Time) error {
+// voter that is down may be the one with the right setting. jump is how far the clock was moved during the session.
+func (s *session) expire(ctx context.Context, now time.Time, jump time.Duration) error {
 	if s.Policy.Retention == 0 {
 		return nil
 	}
@@ -95,13 +102,20 @@ func (s *session) expire(ctx context.Context, now time.Time) error {
 	tolerance := retention / 20
 	cutoff := now.Add(-retention - tolerance)
 	keep, ok := archive.Aged(bases, cutoff, now)
+	var proven uint64
+	s.locked(func() { proven = s.uptime.aged(s.origin, retention) })
+	doubt := doubtOfClock(bases, max(keep.At.Index, proven+1), now, retention+2*tolerance)
+	s.noteDoubt(doubt)
 	switch {
 	case !ok || keep.At.Index > s.current().end.Index:
 		return nil
 	case len(unknown) > 0:
 		return fmt.Errorf("%w: start, upgrade or remove %s", errNotAgreed, strings.Join(unknown, ", "))
-	case !s.Member.TrustsClock(ctx, tolerance):
-		return nil
+	case keep.At.Index > proven && (doubt != nil || jump > tolerance || !s.Member.TrustsClock(ctx, tolerance)):
+		old := slices.DeleteFunc(slices.Clone(bases), func(b archive.Base) bool { return b.At.Index > proven })
+		if keep, ok = archive.Aged(old, cutoff, now); !ok {
+			return nil
+		}
 	}
 	counted, store := *s.Archive, &countingStore{Store: s.Archive.Store}
 	counted.Store = store
@@ -112,6 +126,35 @@ func (s *session) expire(ctx context.Context, now time.Time) error {
 			zap.Stringer("longest-backup-retention", retention))
 	}
 	return err
+}
+
+// doubtOfClock returns the first contradiction among the times of the bases from an index on, and now. While a cluster
+// writes, the pauses between its bases are shorter than the given one.
+func doubtOfClock(bases []archive.Base, from uint64, now time.Time, pause time.Duration) error {
+	var last time.Time
+	for _, b := range bases {
+		if b.At.Index < from {
+			continue
+		}
+		if doubt := timeline.Doubt(last, time.UnixMilli(b.UnixMs), pause); doubt != nil {
+			return doubt
+		}
+		last = time.UnixMilli(b.UnixMs)
+	}
+	return timeline.Doubt(last, now, pause)
+}
+
+// noteDoubt records why the clock is not trusted, or nil. It logs the beginning of a doubt.
+func (s *session) noteDoubt(doubt error) {
+	if doubt != nil {
+		doubt = fmt.Errorf("%w, so objects are deleted only after this member has run for the retention; "+
+			"check the clocks, unless the cluster was off or idle in between", doubt)
+	}
+	var last error
+	s.locked(func() { last, s.doubt = s.doubt, doubt })
+	if doubt != nil && last == nil {
+		s.Logger.Warn("a clock contradicts the times in the archive", zap.String("backup-url", s.Archive.Location), zap.Error(doubt))
+	}
 }
 
 // countingStore counts the objects that are deleted through it.

@@ -228,7 +228,46 @@ func (u *archiving) restartAll() {
 
 func (u *archiving) setClocksBack() { u.jump(-time.Duration(3+u.rng.IntN(6)) * time.Second) }
 
-func (u *archiving) setClocksAhead() { u.jump(time.Hour) }
+func (u *archiving) setClocksAhead() {
+	if u.retention > 0 {
+		u.bootAhead()
+	}
+	u.jump(time.Hour)
+}
+
+// bootAhead restarts all members with clocks that are years ahead. The retention must not delete more than it would with
+// the right time.
+func (u *archiving) bootAhead() {
+	const years = 8 * 365 * 24 * time.Hour
+	u.changeFor(retained)
+	u.crash(u.all()...)
+	before := u.oldestBase()
+	u.timeline.add("fault", "the members boot with clocks that are ahead by %v", years)
+	u.ahead.Add(int64(years))
+	u.jumped = true
+	for _, m := range u.all() {
+		u.revive(m)
+	}
+	for range 3 {
+		u.changeFor(time.Second)
+		oldest := u.oldestBase()
+		if age := u.wall().Add(-years).Sub(oldest); !oldest.Equal(before) && age < retained {
+			u.violate("after a boot with wrong clocks, the archive reaches back only %v", age)
+		}
+	}
+}
+
+// oldestBase returns the time of the first base in the bucket, or the zero time.
+func (u *archiving) oldestBase() time.Time {
+	a := &archive.Archive{Store: bucketLink{bucket: u.bucket}}
+	origins, _ := a.Origins(u.stop) // the operator's requests never fail
+	for _, origin := range origins {
+		if bases, _ := a.Bases(u.stop, origin); len(bases) > 0 {
+			return time.UnixMilli(bases[0].UnixMs)
+		}
+	}
+	return time.Time{}
+}
 
 func (u *archiving) jump(by time.Duration) {
 	u.changeFor(3 * time.Second)

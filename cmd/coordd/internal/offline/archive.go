@@ -94,6 +94,7 @@ func (o *ArchiveFlags) Choose(cmd *cobra.Command, url string, at cliargs.TimeFla
 	if err != nil {
 		return nil, archive.Plan{}, err
 	}
+	warnOfClock(cmd, catalog.LastChange())
 	target := archive.Target{Position: o.position.Position, Revision: revision}
 	if at.Given && at.Text != "now" {
 		target.At = at.Time

@@ -202,6 +202,7 @@ func (c *clockFlag) note(cmd *cobra.Command, d datadir.Dir) {
 	}
 	warnOfRevocations(cmd, d)
 	warnOfSessions(cmd, d)
+	warnOfClockInData(cmd, d)
 }
 
 // noteRemoved names the quotas, the isolation and the credentials that the new member lacks, if there are any.

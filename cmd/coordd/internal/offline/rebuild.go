@@ -168,6 +168,7 @@ func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error
 	view := rebuildView{flags: o}
 	o.options.Confirm = func(p *rebuild.Plan) error {
 		pause()
+		warnOfClockInSources(cmd, p)
 		if s.Format == "json" {
 			return nil
 		}
@@ -178,7 +179,9 @@ func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error
 	}
 	plan, err := rebuild.Rebuild(cmd.Context(), m, o.options)
 	pause()
+	warnOfClockInSources(cmd, plan) // a refusal and a dry run ask no question
 	if err == nil && plan.Outcome == rebuild.Done {
+		warnOfClockInData(cmd, m.Dir)
 		warnOfRevocations(cmd, m.Dir)
 		if o.options.KeepLeases {
 			warnOfSessions(cmd, m.Dir)

@@ -162,6 +162,7 @@ func NewRecover(s *Settings) *cobra.Command {
 		clock.noteRemoved(cmd)
 		warnOfRevocations(cmd, r.To)
 		warnOfSessions(cmd, r.To)
+		warnOfClockInData(cmd, r.To)
 		if r.InsteadOf.Root == "" {
 			noteIgnoredArchive(cmd, r.To, report.Index)
 		}

@@ -65,6 +65,7 @@ func (s *Storage) create(ctx context.Context, cfg Config, how Action) (err error
 	s.Machine, err = apply.Open(cfg.Dir.Data(), cfg.Data(uint64(n.Self)))
 	if err == nil && n.Fill != nil {
 		s.warnOfRevocations(cfg)
+		s.warnOfClock(cfg)
 	}
 	return err
 }

@@ -56,6 +56,7 @@ func (s *Storage) forceNewCluster(ctx context.Context, cfg Config, file string) 
 		cfg.Logger.Warn("--force-new-cluster keeps the sessions, so a lock that was released in lost writes can have two holders: " +
 			"restart the programs that use locks and elections; `coordd rebuild` would end the sessions")
 	}
+	s.warnOfClock(cfg)
 	f, err := cfg.Dir.FS.Create(file)
 	if err != nil {
 		return fmt.Errorf("cannot create %s: %w", file, err)
