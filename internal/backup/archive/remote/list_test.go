@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/test/testseed"
@@ -140,7 +139,7 @@ func TestListingOfVersions(t *testing.T) {
 			}
 			s.wantMethods("GET")
 			s.fault = bucket.answer
-			time.Sleep(askAgain)
+			pass(t.Context(), askAgain)
 			if got, err := names(t, a, "", ""); err != nil || !slices.Equal(got, []string{"a", "z"}) {
 				t.Errorf("after the change of the bucket: got %v, %v", got, err)
 			}
