@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/coordd/coordd/internal/backup/archive"
@@ -15,6 +16,9 @@ import (
 
 // comeback is the time in which founders without doubts begin. They first watch the archive for ten seconds.
 const comeback = 15 * time.Second
+
+// calm is the time for which the verdict stays bad after a loss that has recurred.
+const calm = 60 * review
 
 // verdict returns what coordd status shows of the archive.
 func (u *careless) verdict() *doctor.Archive {
@@ -28,7 +32,9 @@ func (u *careless) verdict() *doctor.Archive {
 }
 
 func (u *careless) awaitGood() bool {
-	if !u.await(recovery, func() bool { time.Sleep(200 * time.Millisecond); return u.verdict().Restorable != nil }) {
+	good := func() bool { time.Sleep(200 * time.Millisecond); return u.verdict().Restorable != nil }
+	recurred := func() bool { return strings.Contains(u.verdict().Verdict(), "lost objects repeatedly") }
+	if ok := u.await(recovery, good) || recurred() && u.await(calm, good); !ok {
 		u.violate("the verdict stays bad, although all voters have the same archive for themselves: %s", u.verdict().Verdict())
 	}
 	return !u.failed()
