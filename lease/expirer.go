@@ -256,6 +256,9 @@ func (e *Expirer) Renew(id ID) (Renewal, error) {
 		return Renewal{}, ErrExpired
 	}
 	it.deadline = now + it.ttl
+	if it.reset < 0 || it.logged < it.floor {
+		it.floor = it.logged
+	}
 	it.logged = it.ttl
 	it.renewed = true
 	r := Renewal{TTL: int64(it.ttl / time.Second), Term: e.term}
@@ -268,14 +271,21 @@ func (e *Expirer) Renew(id ID) (Renewal, error) {
 	return r, nil
 }
 
-// Remaining returns the time that a lease has left. It is zero or negative if the lease is about to be
+// Remaining returns the time that a lease has left, under this leader or the next. So a renewal counts in full only
+// when its reset is applied ([Renewal.Reset]). The time is zero or negative if the lease is about to be
 // revoked. Errors are [errs.ErrNotPrimaryLessor] and [errs.ErrLeaseNotFound].
 func (e *Expirer) Remaining(id ID) (time.Duration, error) {
-	deadline, err := e.Deadline(id)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	it, err := e.lookup(id)
 	if err != nil {
 		return 0, err
 	}
-	return deadline - e.clock(), nil
+	left := it.deadline - e.clock()
+	if it.reset >= 0 {
+		left = min(left, it.floor)
+	}
+	return left, nil
 }
 
 // Deadline returns when a lease expires, on the clock of the Expirer. Reading that clock can take longer than

@@ -357,6 +357,31 @@ func TestRenewalAfterCheckpointAsksForReset(t *testing.T) {
 	})
 }
 
+// The next leader continues from the checkpoint if the reset is lost, so Remaining does not promise more until then.
+func TestRemainingWaitsForReset(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table, e := openTable(t), newExpirer()
+		e.Promote(1, table, 0)
+		grant(t, table, e, 1, 100)
+		pass(50 * time.Second)
+		due(e)
+		renew := func(want time.Duration) {
+			t.Helper()
+			if _, err := e.Renew(1); err != nil {
+				t.Fatal(err)
+			}
+			if left, err := e.Remaining(1); err != nil || left != want {
+				t.Errorf("got %v, %v, want %v", left, err, want)
+			}
+		}
+		renew(50 * time.Second) // the checkpoint is on its way
+		checkpoint(t, table, e, 1, 50)
+		renew(50 * time.Second)
+		checkpoint(t, table, e, 1, 0)
+		renew(100 * time.Second)
+	})
+}
+
 func TestResetDoesNotSettleLaterCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table, e := openTable(t), newExpirer()

@@ -26,6 +26,8 @@ type item struct {
 	// reset is the value of handed when a renewal first asked for a reset that is not applied yet. It is
 	// -1 if there is no such renewal.
 	reset int
+	// floor is the least remaining time that the log has or will have until that reset is applied.
+	floor time.Duration
 	// renewed reports whether a client has renewed the lease under this leader.
 	renewed bool
 	// revoking reports whether the lease was handed out for revocation, and neither revoked nor given
