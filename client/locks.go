@@ -45,8 +45,8 @@ func (c *Client) QueryLocks(ctx context.Context, r *coorddpb.ListLocksRequest) (
 // the lease: the caller then holds an ordinary lock.
 //
 // Errors, in addition to those of all calls, are errs.ErrLeaseNotFound, errs.ErrSessionExpired when
-// the lease ends during the call, errs.ErrMixedLimits, errs.ErrOtherMode, errs.ErrNotLock if a key
-// that is not an owner key has the name, errs.ErrLockCondition, and errs.ErrLockRequest.
+// the lease ends during the call, errs.ErrMixedLimits, errs.ErrOtherMode, errs.ErrLockDelay,
+// errs.ErrNotLock if a key that is not an owner key has the name, errs.ErrLockCondition, and errs.ErrLockRequest.
 func (c *Client) Lock(ctx context.Context, r *lockpb.LockRequest) (*lockpb.LockResponse, error) {
 	return unary[lockpb.LockResponse](ctx, c, call{
 		method:     services.Lock_Lock_FullMethodName,

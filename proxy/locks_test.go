@@ -206,6 +206,23 @@ func TestReleaseSparesOtherCalls(t *testing.T) {
 	})
 }
 
+// The proxy releases the lock of a canceled stream with Unlock, but that does not end the lock delay.
+func TestReleaseKeepsLockDelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const delay = time.Minute
+		c := newLockClient(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		r := &coorddpb.HoldRequest{Name: []byte("l"), Ttl: 600, LockDelayMs: delay.Milliseconds()}
+		must.Get(must.Get(services.NewLocksClient(c).Hold(ctx, r))(t).Recv())(t)
+		begin := time.Now()
+		cancel()
+		must.Get(services.NewLockClient(c).Lock(t.Context(), &lockpb.LockRequest{Name: []byte("l")}))(t)
+		if took := time.Since(begin); took < delay || took > delay+time.Second {
+			t.Errorf("the lock was free after %v", took)
+		}
+	})
+}
+
 // A lock without a lease is renewed while its client is connected. Then it lasts for the rest of its TTL.
 func TestLockWithoutLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -105,10 +105,11 @@ type Node struct {
 }
 
 var (
-	_ compat.Node      = (*Node)(nil)
-	_ compat.Owners    = (*Leases)(nil)
-	_ compat.Passwords = (*access.Access)(nil)
-	_ compat.Transport = (*peer.Transport)(nil)
+	_ compat.Node        = (*Node)(nil)
+	_ compat.Owners      = (*Leases)(nil)
+	_ compat.Generations = (*Leases)(nil)
+	_ compat.Passwords   = (*access.Access)(nil)
+	_ compat.Transport   = (*peer.Transport)(nil)
 )
 
 // Ready returns a channel that is closed when this member can serve requests: the cluster has a

@@ -105,6 +105,7 @@ var reference = []struct {
 	{errs.ErrMixedLimits, "ErrMixedLimits", errs.FailedPrecondition, errs.FailedPrecondition, "lock: other sessions use this name with another limit: use the same limit everywhere"},
 	{errs.ErrLockCondition, "ErrLockCondition", errs.FailedPrecondition, errs.FailedPrecondition, "lock: the condition key has another mod revision: a newer request has replaced this one"},
 	{errs.ErrOtherMode, "ErrOtherMode", errs.FailedPrecondition, errs.FailedPrecondition, "lock: the lease already holds this lock or waits for it in another mode (shared, exclusive, or another limit): release it first"},
+	{errs.ErrLockDelay, "ErrLockDelay", errs.FailedPrecondition, errs.FailedPrecondition, "lock: the lease already holds this lock or waits for it, but without this lock delay: unlock its key, which is the name, a slash and the lease in hex, and lock again"},
 	{errs.ErrLockRequest, "ErrLockRequest", errs.InvalidArgument, errs.InvalidArgument, "lock: the request has fields that are invalid or exclude each other"},
 	{errs.ErrTimeoutWaitLeaseApplied, "ErrTimeoutWaitLeaseApplied", errs.Unknown, errs.Unknown, "waiting for node to catch up its applied index has timed out"},
 	{errs.ErrOutcomeDropped, "ErrOutcomeDropped", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: the cluster cannot tell whether this write has run before: read its keys to find out"},

@@ -18,6 +18,9 @@ var (
 	ErrMixedLimits = newError(FailedPrecondition, "lock: other sessions use this name with another limit: use the same limit everywhere")
 	// ErrOtherMode means that the lease is in the queue already, but in another mode.
 	ErrOtherMode = newError(FailedPrecondition, "lock: the lease already holds this lock or waits for it in another mode (shared, exclusive, or another limit): release it first")
+	// ErrLockDelay means that the lease is in the queue already, but its key cannot have the lock delay of the request.
+	// The key was created with a shorter delay or none, or its delay has lapsed because a member has failed.
+	ErrLockDelay = newError(FailedPrecondition, "lock: the lease already holds this lock or waits for it, but without this lock delay: unlock its key, which is the name, a slash and the lease in hex, and lock again")
 	// ErrLockCondition means that the condition of the request is false, because a newer request has
 	// changed the key.
 	ErrLockCondition = newError(FailedPrecondition, "lock: the condition key has another mod revision: a newer request has replaced this one")

@@ -90,6 +90,7 @@ var table = []*Error{
 	ErrMixedLimits,
 	ErrLockCondition,
 	ErrOtherMode,
+	ErrLockDelay,
 	ErrLockRequest,
 	ErrTimeoutWaitLeaseApplied,
 	ErrOutcomeDropped,

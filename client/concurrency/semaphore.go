@@ -29,8 +29,8 @@ type SemaphoreOption func(*lockpb.LockRequest)
 
 // WithLockDelay sets how long others have to wait, up to a day, after a holder has lost the lock
 // without Unlock. In this time the work that the holder had started can end. Closing the session
-// counts as a loss. The delay is kept by the member that granted the lock. If that member stops,
-// the lock may be free at once, so work that must never overlap needs a fencing token.
+// counts as a loss. The delay is kept by the member that granted the lock. If that member stops
+// or is cut off, the lock may be free at once, so work that must never overlap needs a fencing token.
 func WithLockDelay(d time.Duration) SemaphoreOption {
 	return func(r *lockpb.LockRequest) { r.LockDelayMs = int64((d + time.Millisecond - 1) / time.Millisecond) }
 }
@@ -90,7 +90,7 @@ func (m *Semaphore) acquire(ctx context.Context, sl *slot, try bool) (*ownerKey,
 	r := proto.CloneOf(m.request)
 	r.Try = try
 	resp, err := m.send(ctx, sl, r)
-	for n := 0; err != nil && sl.attempt.Failed(err) && retries.Wait(ctx, n) == nil; n++ {
+	for n := 0; err != nil && m.mayRepeat(ctx, sl, err) && retries.Wait(ctx, n) == nil; n++ {
 		resp, err = m.send(ctx, sl, r)
 	}
 	switch {
@@ -108,6 +108,15 @@ func (m *Semaphore) acquire(ctx context.Context, sl *slot, try bool) (*ownerKey,
 	}
 	// Another server has ignored the limit and granted an ordinary lock, which lock releases.
 	return nil, fmt.Errorf("concurrency: the server has no semaphores and lock delays: %w", errors.ErrUnsupported)
+}
+
+// mayRepeat reports whether a request that has failed with err may be sent again. If the key of an earlier request has
+// lost its lock delay, mayRepeat removes that key, and the next request begins at the end of the queue.
+func (m *Semaphore) mayRepeat(ctx context.Context, sl *slot, err error) bool {
+	if errors.Is(err, errs.ErrLockDelay) {
+		return m.remove(ctx, sl) == nil
+	}
+	return sl.attempt.Failed(err)
 }
 
 // send sends a request once, after it has made all earlier requests harmless.

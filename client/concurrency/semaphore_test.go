@@ -130,6 +130,21 @@ func testLockDelay(t *testing.T) {
 	}
 }
 
+// The key of an earlier request has no lock delay. Lock replaces it.
+func TestLockDelayAfterLeftover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := testnode.Start(t).Client()
+		ctx, s := testnode.Context(t), session(t, c)
+		leftover := must.Get(c.Lock(ctx, &lockpb.LockRequest{Name: []byte("m"), Lease: int64(s.Lease())}))(t)
+		m := concurrency.NewSemaphore(s, "m", 1, concurrency.WithLockDelay(time.Minute))
+		must.OK(t, m.Lock(ctx))
+		if m.FencingToken() <= leftover.FencingToken {
+			t.Errorf("token %d after %d", m.FencingToken(), leftover.FencingToken)
+		}
+		count(t, c, "m/", 2) // including the guard
+	})
+}
+
 // Responses to Lock and Unlock are lost.
 func TestRepeatedSemaphore(t *testing.T) {
 	n := testnode.Start(t)

@@ -62,7 +62,7 @@ var frozenExports = map[string]int{
 	"server/httpapi":         31,
 	"server/httpapi/gateway": 13,
 	"server/integrity":       38,
-	"server/lessor":          50,
+	"server/lessor":          51,
 	"server/lock":            42,
 	"server/membership":      135,
 	"server/retention":       11,

@@ -28,6 +28,7 @@ func (l *Lessor) Observe(changes []lease.Change) {
 	}
 	l.expirer.Observe(changes...)
 	l.ends.observe(changes)
+	l.generations.observe(changes)
 	l.metrics.count(changes)
 }
 
@@ -59,6 +60,7 @@ func (l *Lessor) Demote() {
 // of the given index and term. If this member leads, the expirer begins again, as in a new term. [Lessor.Screen] drops
 // what the earlier one has proposed.
 func (l *Lessor) Replaced(index, term uint64) {
+	l.generations.advanceAll()
 	l.Demote()
 	l.term = 0
 	l.Applied(index, term)

@@ -87,6 +87,7 @@ type Lessor struct {
 	expirer     *lease.Expirer
 	leading     leadership
 	ends        ends
+	generations generations
 	quick, slow *lane // renewals on their way to the leader
 	metrics     metrics
 	checkpoints atomic.Int32   // batches that wait for their result

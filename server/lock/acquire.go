@@ -33,90 +33,97 @@ type request struct {
 	// ahead reaches a milestone.
 	waiting func(k *ownerKey, ahead int64) error
 	// stays, if not nil, is called after an error. It reports whether the owner key must stay in the queue.
-	stays func() bool
+	stays func(k *ownerKey) bool
 }
 
-// acquire enqueues an owner key and waits until it is a holder. It returns the key and a lower
-// bound of the lease's remaining TTL. After an error, the caller is not in the queue, unless
+// acquire enqueues an owner key and waits until it is a holder. It returns the key and a time
+// until which its lease lives. After an error, the caller is not in the queue, unless
 // r.stays returns true.
-func (s *Service) acquire(ctx context.Context, r *request) (*ownerKey, time.Duration, error) {
+func (s *Service) acquire(ctx context.Context, r *request) (*ownerKey, time.Time, error) {
 	if s.stopped.Err() != nil {
-		return nil, 0, errs.ErrStopped
+		return nil, time.Time{}, errs.ErrStopped
 	}
 	if r.try {
 		if err := s.checkFree(ctx, r); err != nil {
-			return nil, 0, err
+			return nil, time.Time{}, err
 		}
 	}
 	k := &ownerKey{name: r.name, lease: r.lease}
-	remaining, err := s.enqueueAndWait(ctx, r, k)
+	expires, err := s.enqueueAndWait(ctx, r, k)
 	if errors.Is(err, errs.ErrStopped) && s.stopped.Err() == nil && !s.hub.Closed() {
 		err = errs.Refusal("it cannot watch the queue") // the hub is suspended, so the client waits elsewhere
 	}
 	if err != nil {
-		return nil, 0, err
+		return nil, time.Time{}, err
 	}
 	if k.written != 0 && !r.stream {
 		s.mu.Lock()
 		s.succeeded[k.written%int64(len(s.succeeded))] = k.written
 		s.mu.Unlock()
 	}
-	return k, remaining, nil
+	return k, expires, nil
 }
 
 // enqueueAndWait implements acquire. It fills in k, and cleans up after an error.
-func (s *Service) enqueueAndWait(ctx context.Context, r *request, k *ownerKey) (remaining time.Duration, err error) {
+func (s *Service) enqueueAndWait(ctx context.Context, r *request, k *ownerKey) (expires time.Time, err error) {
 	if r.lease == 0 {
 		if k.session, err = s.createSession(ctx, renewer(ctx), r.ttl, r.conn); err != nil {
-			return 0, err
+			return time.Time{}, err
 		}
 		k.lease = k.session.id
 	}
 	defer func() {
 		if errors.Is(err, errs.ErrSessionExpired) && s.isDeleted(k) {
-			k.created = false // nothing to clean up, and this member may have no leader for it
+			k.deleted = true // nothing to clean up, and this member may have no leader for it
 		}
 		switch {
 		case err == nil:
-		case r.stays != nil && !errors.Is(err, errs.ErrSessionExpired) && r.stays():
-			s.leaveToLease(k, r.delay)
+		case r.stays != nil && !errors.Is(err, errs.ErrSessionExpired) && r.stays(k):
+			k.leaveToLease()
 		default:
 			s.abandon(k)
 		}
 	}()
 	k.key = keyOf(r.name, k.lease)
 	if err := s.createGuard(ctx, r, k); err != nil {
-		return 0, err
+		return time.Time{}, err
 	}
 	alone, err := s.enqueue(ctx, r, k)
 	if err != nil {
-		return 0, err
+		return time.Time{}, err
 	}
 	if k.session != nil {
 		k.session.setKey(k.key)
 	}
-	if k.guard != nil {
-		k.guard.setKey(keyOf(k.name, k.guard.id))
-	}
 	switch {
 	case alone:
 	case r.try:
-		if err = s.checkHeld(ctx, k); err != nil {
-			return 0, err
-		}
+		err = s.checkHeld(ctx, k)
 	default:
-		if err = s.wait(ctx, r, k); err != nil {
-			return 0, err
-		}
+		err = s.wait(ctx, r, k)
 	}
-	s.runGuard(k, r.delay)
-	if remaining, err = s.remainingTTL(ctx, k); err == nil && ctx.Err() != nil {
-		return 0, context.Cause(ctx) // the caller is gone, and would not learn that it holds the lock
+	if err != nil {
+		return time.Time{}, err
 	}
-	if deadline, ok := ctx.Deadline(); ok && err == nil && k.session != nil {
+	return s.grant(ctx, k)
+}
+
+// grant checks what the response to a new holder promises, and returns a time until which its lease lives.
+func (s *Service) grant(ctx context.Context, k *ownerKey) (time.Time, error) {
+	expires, err := s.expiry(ctx, k)
+	if err == nil {
+		err = s.checkGuard(ctx, k)
+	}
+	if err != nil {
+		return time.Time{}, err
+	}
+	if ctx.Err() != nil {
+		return time.Time{}, context.Cause(ctx) // the caller is gone, and would not learn that it holds the lock
+	}
+	if deadline, ok := ctx.Deadline(); ok && k.session != nil {
 		k.session.limit(time.Until(deadline))
 	}
-	return remaining, err
+	return expires, nil
 }
 
 // isDeleted reports whether this member has seen the end of an owner key.
@@ -160,7 +167,7 @@ func (s *Service) checkHeld(ctx context.Context, k *ownerKey) error {
 	q := newQueue(kvs)
 	own := q.byName[string(k.key)]
 	if own == nil || own.kv.GetCreateRevision() != k.create {
-		k.created = false
+		k.deleted = true
 		return errs.ErrSessionExpired
 	}
 	if q.index(own) >= q.holders() {
@@ -206,9 +213,7 @@ func (s *Service) wait(ctx context.Context, r *request, k *ownerKey) error {
 			if u.err != nil {
 				return u.err
 			}
-			if !u.held {
-				k.created = false // the key is deleted, so there is nothing to clean up
-			}
+			k.deleted = !u.held
 			if err := s.maySee(ctx, r.name); err != nil {
 				return err
 			}

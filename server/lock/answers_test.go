@@ -133,6 +133,10 @@ func TestAgainInAnotherMode(t *testing.T) {
 				t.Errorf("try %t: %v", try, err)
 			}
 		}
+		campaign := &electionpb.CampaignRequest{Name: []byte("l"), Lease: a, Value: []byte("v")}
+		if _, err := m.Campaign(bg(t), Connection{}, campaign); !errors.Is(err, errs.ErrOtherMode) {
+			t.Errorf("a campaign: %v", err)
+		}
 		if again := m.mustLock(shared(a)); again.FencingToken != first.FencingToken {
 			t.Errorf("asked again for the same: token %d after %d", again.FencingToken, first.FencingToken)
 		}
@@ -348,7 +352,7 @@ func TestTTLAfterSuspend(t *testing.T) {
 			if want == 2 {
 				suspended = time.Hour
 			}
-			if _, err := m.remainingTTL(bg(t), &ownerKey{lease: 7}); err != nil || asked != want {
+			if _, err := m.expiry(bg(t), &ownerKey{key: []byte("l/7"), lease: 7}); err != nil || asked != want {
 				t.Errorf("%v, asked %d times, want %d", err, asked, want)
 			}
 		}

@@ -60,6 +60,7 @@ type update struct {
 	held     bool // the key is a holder; otherwise it was deleted
 	rev      int64
 	replaced bool  // the key was deleted and exists again with another create revision
+	waited   bool  // the key was deleted, and is known never to have been a holder
 	err      error // the queue cannot be watched any more
 }
 
@@ -203,7 +204,7 @@ func (c *queueCopy) apply(events []*kvpb.Event) {
 		key := string(kv.GetKey())
 		if ev.GetType() == kvpb.Event_DELETE {
 			c.queue.remove(key)
-			c.sendDeleted(key, c.rev, false)
+			c.sendDeleted(key, c.rev, update{waited: true})
 			continue
 		}
 		if inOtherQueue([]byte(c.name), kv) {
@@ -212,7 +213,7 @@ func (c *queueCopy) apply(events []*kvpb.Event) {
 		}
 		c.queue.put(kv)
 		if kv.GetCreateRevision() == kv.GetModRevision() {
-			c.sendDeleted(key, c.rev, true)
+			c.sendDeleted(key, c.rev, update{replaced: true})
 		}
 	}
 	c.updateHolders()
@@ -224,20 +225,20 @@ func (c *queueCopy) reset(kvs []*kvpb.KeyValue, rev int64) {
 	c.rev = rev
 	for key := range c.subs {
 		if k := c.queue.byName[key]; k != nil {
-			c.sendDeleted(key, k.kv.GetCreateRevision(), true)
+			c.sendDeleted(key, k.kv.GetCreateRevision(), update{replaced: true})
 		} else {
-			c.sendDeleted(key, rev+1, false)
+			c.sendDeleted(key, rev+1, update{})
 		}
 	}
 	c.updateHolders()
 }
 
 // sendDeleted tells the subscriptions of a key that was created before a revision that the key was
-// deleted.
-func (c *queueCopy) sendDeleted(key string, before int64, replaced bool) {
+// deleted. how.waited says that the copy has missed no event, so that a subscription knows whether the key was a holder.
+func (c *queueCopy) sendDeleted(key string, before int64, how update) {
 	for _, sub := range c.subs[key] {
 		if sub.create < before {
-			sub.send(update{rev: c.rev, replaced: replaced})
+			sub.send(update{rev: c.rev, replaced: how.replaced, waited: how.waited && !sub.held})
 		}
 	}
 }

@@ -56,8 +56,8 @@
 // Another call with the same lease writes the key once more, at whatever member, to mark it as its
 // own. A key that two calls have written stays when both fail, and so does a key from a write with
 // an unknown outcome, for example after the loss of a leader. The next call with that lease uses
-// the key, or the key ends with the lease. A call in another mode than that of the existing key is
-// refused, because a shared key holds the lock together with others.
+// the key, or the key ends with the lease. A call in another mode than that of the existing key, also a campaign,
+// is refused, because a shared key holds the lock together with others.
 //
 // A request with a lease can arrive after its caller has repeated it, got the lock, and released
 // it. Then it would leave an owner key that nobody knows of. A condition prevents that
@@ -67,6 +67,8 @@
 //
 // Responses contain a lower bound of the remaining TTL. The service asks the cluster's leader for
 // it when a caller starts to wait, and caches it while more than half of the TTL remains (ttl.go).
+// A client may grant an id again, so an id does not identify a lease. An answer counts only if the owner key still
+// exists after it, and it is used for a later key only if this member has applied no grant of the id since.
 //
 // A session is a lease that the service creates for a call with lease 0. Each such call has its
 // own, since two calls with one lease share a key. A timer renews the session four times in its
@@ -84,8 +86,16 @@
 // lost it. The guard is a second key in the queue with a lease of its own, written by the same
 // transaction. It counts for nothing while the owner key exists, and takes its position afterwards.
 // The member renews the guard's lease until the owner key is deleted, and revokes it after the
-// delay. An Unlock revokes it at once. If the member stops, the guard's lease expires. Then the
-// delay may be shorter, but the lock does not stay locked.
+// delay. An Unlock ends the guard at once, and so does the deletion of a key that is known never to have been a holder.
+// No other end of a call or a stream does, unless no caller can have known of the key.
+//
+// The guard belongs to the owner key, not to a call. A later call with a delay writes the guard's key once more, and its
+// member keeps the guard as well. Each member then waits for half of the guard's TTL, which is the longest delay that
+// such a call may ask for. A guard cannot be added to an existing key, because it would not have the position of that key.
+// So a call is refused if the guard is missing or too short, also if it has ended while the call waited.
+//
+// If the members that keep a guard stop or are cut off, its lease expires. Then the delay may be shorter, but the lock
+// does not stay locked.
 //
 // # Releasing a lock
 //
@@ -114,7 +124,8 @@
 // for the rest of its TTL.
 //
 // A release after the end of a stream can arrive after the next call with the same lease has got the lock.
-// So it deletes the key only if that still has the mod revision which the stream has written.
+// So it deletes the key only if that still has the mod revision which the stream has written. Otherwise it does not
+// revoke a session either.
 //
 // A stream that cannot learn whether its lease lives reports a loss, and releases the lock. It does so
 // only when the longest time that it has promised is over.
@@ -132,7 +143,7 @@
 // # Goroutines and locks
 //
 // The dispatcher runs while there are copies, and ends with the hub. Each renewal and each revoke
-// of a session runs in a goroutine for one call of the store. Each guard has one goroutine.
+// of a session runs in a goroutine for one call of the store. Each guard has one goroutine at each member that keeps it.
 // [Service.Close] waits for all of them.
 //
 // Service.mu guards the copies, their subscriptions, the dispatcher and the sessions. It is held

@@ -11,7 +11,7 @@ import (
 
 // Campaign makes the caller a candidate and waits until it leads. A lease that is a candidate
 // already keeps its position, and its key gets the new value. Errors are those of Lock, except
-// errs.ErrMixedLimits and errs.ErrOtherMode.
+// errs.ErrMixedLimits and errs.ErrLockDelay.
 func (s *Service) Campaign(
 	ctx context.Context,
 	conn Connection,
@@ -20,7 +20,7 @@ func (s *Service) Campaign(
 	if r.GetTtl() < 0 {
 		return nil, errs.ErrLockRequest
 	}
-	k, remaining, err := s.acquire(ctx, &request{
+	k, expires, err := s.acquire(ctx, &request{
 		name:     r.GetName(),
 		lease:    r.GetLease(),
 		ttl:      r.GetTtl(),
@@ -43,7 +43,7 @@ func (s *Service) Campaign(
 			Rev:   k.create,
 			Lease: k.lease,
 		},
-		RemainingTtlMs: remaining.Milliseconds(),
+		RemainingTtlMs: s.until(expires).Milliseconds(),
 	}, nil
 }
 

@@ -5,11 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"go.uber.org/zap"
-
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/base/hangup"
 )
@@ -35,7 +33,8 @@ type holdStream struct {
 // Hold releases a lock that it has acquired after it has reported a loss, or if the caller ends the stream:
 // ctx ends without a cause, and conn.Alive has not ended with one. After every other end, an owner key
 // that a message has named stays until its lease ends. A session is renewed only while Hold runs.
-// Hold never deletes a key that a later call with the same lease has written.
+// Hold never deletes a key that a later call with the same lease has written. Such a release does not end the lock
+// delay, because the holder may still be at work.
 func (s *Service) Hold(
 	ctx context.Context,
 	conn Connection,
@@ -67,13 +66,12 @@ func (s *Service) Hold(
 	}
 	req.conn = Connection{Alive: context.Background(), Ping: conn.Ping} // each return below ends the session
 	req.stream = true
-	told := false // a message that names the owner key was sent
 	announce := func(k *ownerKey) {
-		if !told {
+		if !k.named {
 			hangup.AnnounceWritten(ctx, k.written)
 		}
 	}
-	req.stays = func() bool { return told && !endedByCaller() }
+	req.stays = func(k *ownerKey) bool { return k.named && !endedByCaller() }
 	req.waiting = func(k *ownerKey, ahead int64) error {
 		announce(k)
 		err := send(&coorddpb.HoldResponse{
@@ -84,10 +82,10 @@ func (s *Service) Hold(
 			FencingToken: k.create,
 			Ahead:        ahead,
 		})
-		told = told || err == nil
+		k.named = k.named || err == nil
 		return err
 	}
-	k, remaining, err := s.acquire(ctx, req)
+	k, expires, err := s.acquire(ctx, req)
 	switch {
 	case errors.Is(err, errBusy):
 		return h.sendLost(0, coorddpb.HoldReason_HOLD_REASON_BUSY)
@@ -98,43 +96,21 @@ func (s *Service) Hold(
 	}
 	h.key = *k
 	h.held = true
-	h.extend(remaining)
+	h.extend(expires)
 	announce(k)
 	err = h.sendState(ctx, 0) // before anything else can fail, so that the caller knows its key
 	if err == nil {
+		k.named = true
 		err = h.run(ctx)
-	} else if !req.stays() { // for its caller, the call has failed without the lock
-		s.abandon(k)
-		return err
 	}
 	lost := err == nil && ctx.Err() == nil // the open stream has reported a loss, so the caller has not moved
-	switch {
-	case !lost && !endedByCaller():
-		s.leaveToLease(k, req.delay)
-	case k.session == nil:
-		s.releaseAfterStream(ctx, k)
-	default:
-		k.session.revoke(true)
-	}
-	return err
-}
-
-// releaseAfterStream releases the lock of a stream that has ended, unless a later call has written its key. That call
-// may have got the lock before the deletion arrives. caller is the context of the stream.
-func (s *Service) releaseAfterStream(caller context.Context, k *ownerKey) {
-	ctx, cancel := context.WithTimeout(byMember, cleanupTimeout)
-	defer cancel()
-	var deleted *kvpb.KeyValue
-	err := s.retry(ctx, func(ctx context.Context) (err error) {
-		deleted, _, err = s.deleteOwner(ctx, k.key, k.create, k.written, k.lease)
+	if !lost && req.stays(k) {
+		k.leaveToLease()
 		return err
-	})
-	if deleted != nil {
-		s.endSessions(context.WithoutCancel(caller), deleted)
 	}
-	if err != nil && !errors.Is(err, errs.ErrNotLock) {
-		s.lg.Info("could not release the lock of a closed stream; it is released when its lease ends", zap.ByteString("key", k.key), zap.Error(err))
-	}
+	k.deleted = s.isDeleted(k)
+	s.abandon(k)
+	return err
 }
 
 // followKey follows the owner key of an earlier response, of a holder or a waiter.
@@ -163,15 +139,11 @@ func (h *holdStream) followKey(ctx context.Context, r *coorddpb.HoldRequest) err
 		return h.sendLost(rev, coorddpb.HoldReason_HOLD_REASON_REPLACED)
 	}
 	h.key.create = kv.GetCreateRevision()
-	// Whoever may read the key may follow it, even if its lease is isolated.
-	remaining, _, err := h.s.timeToLive(auth.AsMember(ctx), id)
-	if errors.Is(err, errs.ErrLeaseNotFound) {
-		return h.sendLost(rev, coorddpb.HoldReason_HOLD_REASON_LEASE_ENDED)
-	}
-	if err != nil {
+	if reason, err := h.askExpiry(ctx); err != nil {
 		return err
+	} else if reason != coorddpb.HoldReason_HOLD_REASON_NONE {
+		return h.sendLost(0, reason)
 	}
-	h.extend(remaining)
 	return h.run(ctx)
 }
 
@@ -216,8 +188,8 @@ func (h *holdStream) run(ctx context.Context) error {
 			}
 			h.key.rev = 0
 		case <-tick.C:
-			if lost := h.refresh(ctx); lost {
-				return h.sendLost(0, coorddpb.HoldReason_HOLD_REASON_LEASE_ENDED)
+			if reason := h.refresh(ctx); reason != coorddpb.HoldReason_HOLD_REASON_NONE {
+				return h.sendLost(0, reason)
 			}
 			h.key.rev = 0
 			tick.Reset(h.untilRefresh())
@@ -230,13 +202,13 @@ func (h *holdStream) run(ctx context.Context) error {
 	}
 }
 
-// extend records the remaining TTL of the lease. The leader rounds it down, so it can be less than an
-// earlier message has promised. Then that promise stays.
-func (h *holdStream) extend(remaining time.Duration) {
-	if expires := h.s.now().Add(remaining); expires.After(h.expires) {
+// extend records until when the lease lives. The leader rounds that time down, so it can be earlier than a
+// message has promised. Then that promise stays.
+func (h *holdStream) extend(expires time.Time) {
+	if expires.After(h.expires) {
 		h.expires = expires
 	}
-	h.every = max(remaining/renewals, 200*time.Millisecond)
+	h.every = max(h.s.until(expires)/renewals, 200*time.Millisecond)
 }
 
 // grace is how long to wait for an answer after expires. The leader rounds the remaining TTL down
@@ -251,23 +223,43 @@ func (h *holdStream) untilRefresh() time.Duration {
 	return grace
 }
 
-// refresh updates the remaining TTL. It reports true if the lease has ended, or may have ended
+// refresh updates the remaining TTL. It returns a reason if the lock is lost, or may be lost
 // because there was no answer in time.
-func (h *holdStream) refresh(ctx context.Context) (lost bool) {
+func (h *holdStream) refresh(ctx context.Context) coorddpb.HoldReason {
 	if n := h.key.session; n != nil {
-		if remaining := n.remaining(); remaining > 0 {
-			h.extend(remaining)
+		if expires := n.expiry(); expires.After(h.s.now()) {
+			h.extend(expires)
 		}
-		return h.s.now().After(h.expires)
+		if h.s.now().After(h.expires) {
+			return coorddpb.HoldReason_HOLD_REASON_LEASE_ENDED
+		}
+		return coorddpb.HoldReason_HOLD_REASON_NONE
 	}
-	ctx, cancel := context.WithTimeout(ctx, max(h.expires.Sub(h.s.now()), grace))
+	ctx, cancel := context.WithTimeout(ctx, max(h.s.until(h.expires), grace))
 	defer cancel()
-	remaining, _, err := h.s.timeToLive(auth.AsMember(ctx), h.key.lease)
-	if err == nil {
-		h.extend(remaining)
-		return false
+	reason, err := h.askExpiry(ctx)
+	if err != nil && !h.s.now().Before(h.expires) {
+		return coorddpb.HoldReason_HOLD_REASON_LEASE_ENDED
 	}
-	return errors.Is(err, errs.ErrLeaseNotFound) || !h.s.now().Before(h.expires)
+	return reason
+}
+
+// askExpiry updates the remaining TTL with an answer of the leader. It returns a reason if it finds that the lock is lost.
+func (h *holdStream) askExpiry(ctx context.Context) (coorddpb.HoldReason, error) {
+	// Whoever may read the key may follow it, even if its lease is isolated.
+	expires, _, err := h.s.askExpiry(auth.AsMember(ctx), &h.key)
+	switch {
+	case err == nil:
+		h.extend(expires)
+	case errors.Is(err, errs.ErrLeaseNotFound):
+		return coorddpb.HoldReason_HOLD_REASON_LEASE_ENDED, nil
+	case errors.Is(err, errs.ErrSessionExpired):
+		if err := h.s.maySee(ctx, h.key.name); err != nil {
+			return coorddpb.HoldReason_HOLD_REASON_NONE, err
+		}
+		return coorddpb.HoldReason_HOLD_REASON_UNLOCKED, nil
+	}
+	return coorddpb.HoldReason_HOLD_REASON_NONE, err
 }
 
 // sendState sends whether the lock is held, and the number of keys ahead if it is not. The caller may
@@ -282,7 +274,7 @@ func (h *holdStream) sendState(ctx context.Context, ahead int64) error {
 		Key:            h.key.key,
 		Lease:          h.key.lease,
 		FencingToken:   h.key.create,
-		RemainingTtlMs: max(0, h.expires.Sub(h.s.now()).Milliseconds()),
+		RemainingTtlMs: h.s.until(h.expires).Milliseconds(),
 		Ahead:          ahead,
 	}
 	if h.held {
@@ -320,7 +312,7 @@ func (h *holdStream) lossReason(ctx context.Context, u update) coorddpb.HoldReas
 func (h *holdStream) deletionReason(ctx context.Context) coorddpb.HoldReason {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	if _, _, err := h.s.timeToLive(ctx, h.key.lease); err == nil {
+	if _, _, _, err := h.s.askLease(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: h.key.lease}); err == nil {
 		return coorddpb.HoldReason_HOLD_REASON_UNLOCKED
 	}
 	return coorddpb.HoldReason_HOLD_REASON_LEASE_ENDED

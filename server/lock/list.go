@@ -86,12 +86,12 @@ func (s *Service) fillTTLs(ctx context.Context, lists ...[]*coorddpb.LockEntry) 
 			}
 			g.Go(func() error {
 				// Whoever may read the queue may see who is in it, even without the permission for the lease's other keys.
-				remaining, granted, name, err := s.askLease(auth.AsMember(ctx), &rpcpb.LeaseTimeToLiveRequest{
+				expires, granted, name, err := s.askLease(auth.AsMember(ctx), &rpcpb.LeaseTimeToLiveRequest{
 					ID:       e.Lease,
 					WithName: true,
 				})
 				if err == nil || errors.Is(err, errs.ErrLeaseNotFound) {
-					e.RemainingTtlMs = remaining.Milliseconds()
+					e.RemainingTtlMs = s.until(expires).Milliseconds()
 					e.GrantedTtlMs = granted.Milliseconds()
 					e.Name = name
 				}

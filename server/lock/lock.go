@@ -19,6 +19,7 @@ import (
 //   - errs.ErrLockRequest for an invalid request
 //   - errs.ErrNotLock if the owner key exists and is not attached to the lease
 //   - errs.ErrMixedLimits and errs.ErrOtherMode if the request does not match the keys in the queue
+//   - errs.ErrLockDelay if the owner key exists and cannot have the lock delay of the request
 //   - errs.ErrLockCondition if the condition of the request is false
 //   - errs.ErrStopped, the cause of ctx, and the errors of writing
 //
@@ -41,7 +42,7 @@ func (s *Service) Lock(ctx context.Context, conn Connection, r *lockpb.LockReque
 	if len(r.GetConditionKey()) > 0 {
 		req.condition = ifMod(r.GetConditionKey(), r.GetConditionModRevision())
 	}
-	k, remaining, err := s.acquire(ctx, req)
+	k, expires, err := s.acquire(ctx, req)
 	if errors.Is(err, errBusy) {
 		return &lockpb.LockResponse{Header: s.header(0), Lease: r.GetLease()}, nil
 	}
@@ -53,7 +54,7 @@ func (s *Service) Lock(ctx context.Context, conn Connection, r *lockpb.LockReque
 		Key:            k.key,
 		Lease:          k.lease,
 		FencingToken:   k.create,
-		RemainingTtlMs: remaining.Milliseconds(),
+		RemainingTtlMs: s.until(expires).Milliseconds(),
 		Acquired:       true,
 	}, nil
 }
@@ -82,7 +83,7 @@ func lockRequest(name []byte, lease, ttl, limit, delayMs int64, shared, try bool
 // Unlock releases a lock. It returns nil if the key does not exist, or has another fencing token or
 // lease than the request, because the caller does not hold that lock any more. It returns
 // errs.ErrNotLock for a key that is not an owner key, and does not delete it. A proxy can also require a
-// mod revision (hangup.Written).
+// mod revision (hangup.Written). Such a call stands for the end of a stream, so the lock delay applies.
 func (s *Service) Unlock(ctx context.Context, r *lockpb.UnlockRequest) (*lockpb.UnlockResponse, error) {
 	written, ok := hangup.WrittenOf(ctx)
 	if !ok {

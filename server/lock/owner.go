@@ -26,12 +26,13 @@ type ownerKey struct {
 	create  int64 // create revision
 	written int64 // revision at which this call wrote the key, or 0
 	rev     int64 // revision at which the key was seen in the queue, or as a holder
-	created bool  // this call created the key, and it is not known to be deleted
+	created bool  // this call created the key
+	deleted bool  // the key is known to be deleted
+	named   bool  // a message of a stream has named the key, so its caller may use it at any member
 	value   []byte
 	session *session // nil if the caller has its own lease
-	// guard is the session of the guard that this call has created, or nil.
-	guard   *session
-	guarded bool // runGuard has started its goroutine
+	// guard is the guard for the lock delay of this call, or nil.
+	guard *guard
 }
 
 // enqueue writes the owner key, unless it exists, and reports whether it is the only key in the
@@ -56,7 +57,7 @@ func (s *Service) enqueue(ctx context.Context, r *request, k *ownerKey) (alone b
 	put := []*rpcpb.RequestOp{opPut(&rpcpb.PutRequest{Key: k.key, Value: k.value, Lease: k.lease}), firstTwo}
 	if k.guard != nil {
 		m := mode{shared: r.mode.shared, limit: r.mode.limit, guards: k.lease}
-		put = append(put, opPut(&rpcpb.PutRequest{Key: keyOf(r.name, k.guard.id), Value: m.value(), Lease: k.guard.id}))
+		put = append(put, opPut(&rpcpb.PutRequest{Key: k.guard.key, Value: m.value(), Lease: k.guard.session.id}))
 	}
 	txn := &rpcpb.TxnRequest{
 		Compare: []*rpcpb.Compare{ifCreate(k.key, 0)},
@@ -67,8 +68,14 @@ func (s *Service) enqueue(ctx context.Context, r *request, k *ownerKey) (alone b
 		txn.Compare = append(txn.Compare, r.condition)
 		txn.Failure = append(txn.Failure, opRange(&rpcpb.RangeRequest{Key: r.condition.GetKey(), KeysOnly: true}))
 	}
+	unused := k.guard // the new guard, while it is certain that its key was not written
+	defer func() { unused.drop() }()
 	for ctx.Err() == nil {
 		resp, err := s.putter(r)(context.WithoutCancel(ctx), txn)
+		if resp.GetSucceeded() || mayBeApplied(err) {
+			unused = nil
+			s.keepGuard(k, resp.GetHeader().GetRevision())
+		}
 		if err != nil {
 			return false, err
 		}
@@ -90,6 +97,11 @@ func (s *Service) enqueue(ctx context.Context, r *request, k *ownerKey) (alone b
 	return false, context.Cause(ctx)
 }
 
+// mayBeApplied reports whether a write that has returned err has an unknown outcome.
+func mayBeApplied(err error) bool {
+	return errs.KindOf(err) == errs.Unavailable && !errs.IsRefusal(err)
+}
+
 // modRevision returns the mod revision of the key that an operation has read, or 0 if there is none.
 func modRevision(r *rpcpb.ResponseOp) int64 {
 	if kvs := r.GetResponseRange().GetKvs(); len(kvs) > 0 {
@@ -102,29 +114,35 @@ func modRevision(r *rpcpb.ResponseOp) int64 {
 // has changed since it was read.
 //
 // It writes the key once more. So an earlier call can see when it fails or its stream ends, at whatever
-// member, that another call uses the key, and does not delete it (deleteUnused, releaseAfterStream).
+// member, that another call uses the key, and does not delete it (deleteUnused).
 // A unary call need not write if this member remembers that the last write is of a unary call that has
-// succeeded. So a holder that asks again at the same member writes nothing. Elections have no such
-// streams, so a candidate with the same value writes only a key that was written once.
+// succeeded. So a holder that asks again at the same member writes nothing.
+//
+// A call with a lock delay always writes, also the key of the guard, which it shares from then on.
 func (s *Service) useExisting(ctx context.Context, r *request, k *ownerKey, kv *kvpb.KeyValue) (bool, error) {
 	put := &rpcpb.PutRequest{Key: k.key, IgnoreValue: true, IgnoreLease: true}
 	switch {
 	case kv.GetLease() != k.lease:
 		return false, errs.ErrNotLock
-	case r.election:
-		if !bytes.Equal(kv.GetValue(), r.value) {
-			put.Value = r.value
-			put.IgnoreValue = false
-		}
 	case !parseMode(kv.GetValue()).compatible(r.mode):
 		// The key could hold the lock together with others, which the caller does not expect.
 		return false, errs.ErrOtherMode
+	case r.election && !bytes.Equal(kv.GetValue(), r.value):
+		put.Value = r.value
+		put.IgnoreValue = false
+	}
+	var shared *guard
+	if r.delay > 0 {
+		var err error
+		if shared, err = s.findGuard(ctx, r, kv); shared == nil {
+			return false, err
+		}
 	}
 	create, mod := kv.GetCreateRevision(), kv.GetModRevision()
 	s.mu.Lock()
-	safe := s.succeeded[mod%int64(len(s.succeeded))] == mod || r.election && mod != create
+	safe := s.succeeded[mod%int64(len(s.succeeded))] == mod
 	s.mu.Unlock()
-	if !put.GetIgnoreValue() || !safe || r.stream {
+	if !put.GetIgnoreValue() || !safe || r.stream || shared != nil {
 		txn := &rpcpb.TxnRequest{
 			Compare: []*rpcpb.Compare{ifCreate(k.key, create)},
 			Success: []*rpcpb.RequestOp{opPut(put)},
@@ -135,6 +153,10 @@ func (s *Service) useExisting(ctx context.Context, r *request, k *ownerKey, kv *
 		if r.condition != nil {
 			txn.Compare = append(txn.Compare, r.condition)
 		}
+		if shared != nil {
+			txn.Compare = append(txn.Compare, ifCreate(shared.key, create))
+			txn.Success = append(txn.Success, opPut(&rpcpb.PutRequest{Key: shared.key, IgnoreValue: true, IgnoreLease: true}))
+		}
 		resp, err := s.store.Txn(context.WithoutCancel(ctx), txn)
 		if err != nil || !resp.GetSucceeded() {
 			return false, err
@@ -143,7 +165,9 @@ func (s *Service) useExisting(ctx context.Context, r *request, k *ownerKey, kv *
 		k.written = k.rev
 	}
 	k.create = create
-	s.dropGuard(k)
+	if shared != nil {
+		return true, s.shareGuard(ctx, k, shared)
+	}
 	return true, nil
 }
 
@@ -164,37 +188,49 @@ func (s *Service) putter(r *request) func(context.Context, *rpcpb.TxnRequest) (*
 	return s.store.Txn
 }
 
-// abandon removes the owner key of a call that has failed, and its guard.
+// abandon removes the owner key of a call that has failed, or of a stream that has ended, unless a later call uses it.
+// The guard ends with the key only if no caller can have known of the key. Otherwise keepGuard decides.
 func (s *Service) abandon(k *ownerKey) {
-	s.dropGuard(k)
-	switch {
-	case k.session != nil:
+	if k.session != nil {
 		k.session.abandon()
-		k.session.revokeLease() // also if the end of its connection has abandoned the session before
+	}
+	switch {
+	case k.session != nil && !k.named:
+		k.guard.drop()
+		k.session.revokeLease()
+	case k.session != nil && k.deleted:
+		k.session.revokeLease()
+	case k.session != nil:
+		s.start(func() { s.deleteUnused(k, k.session.revokeLease) })
+	case k.deleted:
+	case k.named:
+		s.deleteUnused(k, func() {})
 	case k.created:
-		s.deleteUnused(k)
+		s.deleteUnused(k, k.guard.drop)
 	}
 }
 
 // leaveToLease leaves an owner key to its lease, because its caller may follow it at another member. A session is not
-// renewed any more, and a guard ends as it does after the loss of a lock.
-func (s *Service) leaveToLease(k *ownerKey, delay time.Duration) {
+// renewed any more.
+func (k *ownerKey) leaveToLease() {
 	if k.session != nil {
 		k.session.abandon()
 	}
-	s.runGuard(k, delay)
 }
 
-// deleteUnused deletes the key that a call created, unless another call has written it since. The
-// context of the caller may have ended. deleteUnused tries until the key is deleted or
-// cleanupTimeout has passed. If the member refuses requests, or the cluster does because of the alarm CORRUPT,
+// deleteUnused deletes the key that a call has written, unless another call has written it since. It calls deleted if it
+// knows that it has deleted the key. The context of the caller may have ended. deleteUnused tries until the key is
+// deleted or cleanupTimeout has passed. If the member refuses requests, or the cluster does because of the alarm CORRUPT,
 // the caller must not wait, so a goroutine tries until that ends. Such a member admits no new waiters.
-func (s *Service) deleteUnused(k *ownerKey) {
+func (s *Service) deleteUnused(k *ownerKey, deleted func()) {
 	remove := func(ctx context.Context) error {
-		_, err := s.store.Txn(ctx, &rpcpb.TxnRequest{
-			Compare: []*rpcpb.Compare{ifMod(k.key, k.create), ifLease(k.key, k.lease)},
+		resp, err := s.store.Txn(ctx, &rpcpb.TxnRequest{
+			Compare: []*rpcpb.Compare{ifMod(k.key, k.written), ifLease(k.key, k.lease)},
 			Success: []*rpcpb.RequestOp{opDelete(k.key)},
 		})
+		if resp.GetSucceeded() {
+			deleted()
+		}
 		return err
 	}
 	ctx, cancel := context.WithTimeout(byMember, cleanupTimeout)
@@ -219,7 +255,7 @@ func (s *Service) deleteUnused(k *ownerKey) {
 // reportLeft logs the error of deleteUnused, if there is one.
 func (s *Service) reportLeft(k *ownerKey, err error) {
 	if err != nil {
-		s.lg.Warn("could not delete the key of a waiter that gave up; it is deleted when its lease ends", zap.ByteString("key", k.key), zap.Error(err))
+		s.lg.Warn("could not delete the key of a call that has ended; it is deleted when its lease ends", zap.ByteString("key", k.key), zap.Error(err))
 	}
 }
 
@@ -248,13 +284,22 @@ func (s *Service) proclaim(ctx context.Context, key []byte, create, lease int64,
 
 // release deletes an owner key if it has that create revision, mod revision and lease, of which 0
 // matches any. It returns nil if there is no such key, and errs.ErrNotLock if the key exists but is not an
-// owner key.
+// owner key. It also ends the session of the key, and its guard, so that the next holder need not wait for the lock
+// delay. With a mod revision, the release is the end of a stream at a proxy, and the guard stays.
 func (s *Service) release(ctx context.Context, key []byte, create, mod, lease int64) (rev int64, err error) {
 	kv, rev, err := s.deleteOwner(ctx, key, create, mod, lease)
-	if err == nil && kv != nil {
-		s.endSessions(ctx, kv)
+	if err != nil || kv == nil {
+		return rev, err
 	}
-	return rev, err
+	s.endSession(kv.GetLease(), kv.GetKey())
+	if id := parseMode(kv.GetValue()).guard; id != 0 && mod == 0 {
+		name, _, _ := parseKey(key)
+		// Everybody who may write the key may have changed its value, so this needs the permissions of the caller.
+		if err := s.deleteGuard(context.WithoutCancel(ctx), keyOf(name, id), id); err != nil {
+			s.lg.Info("could not delete the guard of a released lock; the next holder has to wait for the lock delay", zap.Error(err))
+		}
+	}
+	return rev, nil
 }
 
 // deleteOwner is release without the end of the sessions. It returns the deleted pair, or nil.
@@ -297,31 +342,6 @@ func (s *Service) deleteOwner(
 		return nil, rev, nil
 	}
 	return resp.GetResponses()[0].GetResponseDeleteRange().GetPrevKvs()[0], rev, nil
-}
-
-// endSessions ends what the service created for a deleted owner key: its session, and its guard, so that
-// the next holder need not wait for the lock delay.
-//
-// Everybody who may write the key may have changed its value, which names the guard. So the guard is
-// deleted with the permissions of the caller, and only if it is a key of this queue. It is not revoked,
-// because the value may name any lease.
-func (s *Service) endSessions(ctx context.Context, deleted *kvpb.KeyValue) {
-	s.endSession(deleted.GetLease(), deleted.GetKey())
-	name, _, _ := parseKey(deleted.GetKey())
-	guard := parseMode(deleted.GetValue()).guard
-	if guard == 0 {
-		return
-	}
-	key := keyOf(name, guard)
-	_, err := s.store.Txn(ctx, &rpcpb.TxnRequest{
-		Compare: []*rpcpb.Compare{ifLease(key, guard)},
-		Success: []*rpcpb.RequestOp{opDelete(key)},
-	})
-	if err != nil {
-		s.lg.Info("could not delete the guard of a released lock; the next holder has to wait for the lock delay", zap.Error(err))
-		return
-	}
-	s.endSession(guard, key)
 }
 
 // endSession ends the session with this lease if it is for this key, which was deleted, and was created

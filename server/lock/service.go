@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/server/internal/request/compat"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -75,6 +76,7 @@ func New(o Options) *Service {
 		hub:      o.Hub,
 		lg:       o.Logger,
 		now:      clock.New().Time,
+		ttls:     ttlCache{generations: compat.Or[compat.Generations](o.Leases, nil)},
 		copies:   map[string]*queueCopy{},
 		sessions: map[int64]*session{},
 	}

@@ -27,6 +27,8 @@ type session struct {
 	ping    func() <-chan struct{}
 	done    chan struct{} // closed when the session has ended
 	revoked atomic.Bool   // revokeLease was called
+	// borrowed means that the value of a key has named the lease. It may be anybody's, so it is never revoked.
+	borrowed bool
 
 	mu       sync.Mutex  // guards the fields below
 	key      []byte      // the key that the session is for, or nil until it is written
@@ -36,7 +38,7 @@ type session struct {
 	// confirming starts confirm. It is nil if the call had no deadline.
 	confirming *time.Timer
 	unbind     func() bool // removes the session from its connection
-	leave      func()      // see atEnd; may be nil
+	leave      []func()    // see atEnd
 	ended      bool
 	unlocked   bool // the session ended because its key was released
 }
@@ -66,20 +68,30 @@ func (s *Service) createSession(ctx, renewing context.Context, ttl int64, conn C
 		ping:   conn.Ping,
 		done:   make(chan struct{}),
 	}
+	return s.startSession(n, start, conn), nil
+}
+
+// startSession begins to renew n, whose lease was granted or renewed after start, and returns n. If this member has a
+// session with that lease already, it returns that session instead.
+func (s *Service) startSession(n *session, start time.Time, conn Connection) *session {
 	n.expires = start.Add(n.ttl)
 	s.mu.Lock()
+	if other := s.sessions[n.id]; other != nil {
+		s.mu.Unlock()
+		return other
+	}
 	s.sessions[n.id] = n
 	s.mu.Unlock()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if conn.Alive == nil {
 		n.expire()
-		return n, nil
+		return n
 	}
 	n.timer = time.AfterFunc(n.ttl/renewals, func() { s.start(n.renew) })
 	// A proxy may close the connection while the holder relies on the time that it was promised.
 	n.unbind = context.AfterFunc(conn.Alive, n.abandon)
-	return n, nil
+	return n
 }
 
 // answerTime is the time that an answer needs at most to reach the program that has asked.
@@ -148,11 +160,11 @@ func renewer(ctx context.Context) context.Context {
 	return auth.NewContext(context.Background(), &c)
 }
 
-// remaining returns a lower bound of the remaining TTL. It is not positive if there is none.
-func (n *session) remaining() time.Duration {
+// expiry returns a time until which the lease lives, unless it is revoked. That time may have passed.
+func (n *session) expiry() time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.expires.Sub(n.s.now())
+	return n.expires
 }
 
 // wasUnlocked reports whether the session ended because its key was released.
@@ -204,8 +216,8 @@ func (n *session) renew() {
 }
 
 // clientLives waits for a sign of life of the client. It reports false if there is none for the time
-// to live, or if the session ends before that. remaining would be too short a time: it is only a lower
-// bound, and negative after a long time without a leader, when the lease lives because the next leader
+// to live, or if the session ends before that. expiry would be too early: it is only a lower
+// bound, and in the past after a long time without a leader, when the lease lives because the next leader
 // has extended it.
 func (n *session) clientLives() bool {
 	if n.ping == nil {
@@ -253,11 +265,11 @@ func (n *session) isFor(key []byte) bool {
 	return n.key != nil && bytes.Equal(n.key, key)
 }
 
-// atEnd sets a function that is called when the session ends.
+// atEnd adds a function that is called when the session ends.
 func (n *session) atEnd(f func()) {
 	n.mu.Lock()
 	ended := n.ended
-	n.leave = f
+	n.leave = append(n.leave, f)
 	n.mu.Unlock()
 	if ended {
 		f()
@@ -285,8 +297,8 @@ func (n *session) finish(unlocked bool) (first bool) {
 	}
 	leave := n.leave
 	n.mu.Unlock()
-	if leave != nil {
-		leave()
+	for _, f := range leave {
+		f()
 	}
 	close(n.done)
 	n.s.mu.Lock()
@@ -308,7 +320,7 @@ func (n *session) revoke(unlocked bool) {
 
 // revokeLease revokes the lease in the background. Only the first call does something.
 func (n *session) revokeLease() {
-	if n.revoked.Swap(true) {
+	if n.borrowed || n.revoked.Swap(true) {
 		return
 	}
 	n.s.start(func() {

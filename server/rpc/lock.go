@@ -55,6 +55,7 @@ func lockError(err error) error {
 		errs.ErrNotLock,
 		errs.ErrMixedLimits,
 		errs.ErrOtherMode,
+		errs.ErrLockDelay,
 		errs.ErrLockCondition,
 		errs.ErrLockRequest,
 	}

@@ -22,6 +22,7 @@ var reasons = map[*errs.Error]string{
 	errs.ErrElectionNotLeader: "election_not_leader",
 	errs.ErrMixedLimits:       "lock_mixed_limits",
 	errs.ErrOtherMode:         "lock_other_mode",
+	errs.ErrLockDelay:         "lock_other_delay",
 	errs.ErrLockCondition:     "lock_condition",
 	errs.ErrCompacted:         "compacted",
 	errs.ErrTimeTooEarly:      "compacted",

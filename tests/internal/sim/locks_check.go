@@ -167,8 +167,12 @@ func (j *lockChecker) checkCreated(name string, s queueKey, rev int64) error {
 // checkRewritten checks that a client asked for a new value of an owner key. If the value is
 // unchanged, another call with the same lease may have taken the key over.
 func (j *lockChecker) checkRewritten(name string, s queueKey, was cell, rev int64) error {
+	lease := s.cell.Lease
+	if _, guards := s.mode(); guards != 0 {
+		lease = guards // such a call also takes the guard over
+	}
 	asked := 0
-	for _, k := range j.claimsOf(name, s.cell.Lease) {
+	for _, k := range j.claimsOf(name, lease) {
 		if k.call > j.seen(rev) {
 			continue
 		}

@@ -32,6 +32,11 @@ type Owners interface {
 	LeaseOwner(id int64) string
 }
 
+// Generations extends lock.Leases.
+type Generations interface {
+	LeaseGeneration(id int64) uint64
+}
+
 // Passwords extends rpc.Credentials.
 type Passwords interface {
 	CallerByPassword(ctx context.Context, name, password string) (*auth.Caller, error)

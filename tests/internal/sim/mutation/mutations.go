@@ -16,7 +16,7 @@ type Mutation struct {
 // Mutations returns the list of deliberate bugs. With each of them the product compiles, and works
 // as long as there are no faults.
 func Mutations() []Mutation {
-	return slices.Concat(storageMutations(), serviceMutations(), leaseMutations(), lockMutations(), userMutations(), ownerMutations(), memberMutations(), integrityMutations(), freelistMutations(), onceMutations(), ttlMutations(), expiryMutations(), timeMutations(), quotaMutations(), siteMutations(), periodMutations(), shardMutations(), removalMutations(), lineMutations(), floorMutations(), retentionMutations(), drillMutations(), rebuildMutations(), rareGuardMutations(), wholeMutations())
+	return slices.Concat(storageMutations(), serviceMutations(), leaseMutations(), lockMutations(), promiseMutations(), userMutations(), ownerMutations(), memberMutations(), integrityMutations(), freelistMutations(), onceMutations(), ttlMutations(), expiryMutations(), timeMutations(), quotaMutations(), siteMutations(), periodMutations(), shardMutations(), removalMutations(), lineMutations(), floorMutations(), retentionMutations(), drillMutations(), rebuildMutations(), rareGuardMutations(), wholeMutations())
 }
 
 // storageMutations returns bugs between the acknowledgement of a write and the disk.
@@ -176,8 +176,8 @@ func lockMutations() []Mutation {
 			"	if n.ping == nil {\n",
 			"	if n.id != 0 {\n"},
 		{"release-whoever-ends-the-stream", "server/lock/hold.go",
-			"	case !lost && !endedByCaller():\n",
-			"	case !lost && !endedByCaller() && k.create == 0:\n"},
+			"	if !lost && req.stays(k) {\n",
+			"	if !lost && req.stays(k) && k.create == 0 {\n"},
 		{"release-whoever-ends-the-connection", "server/lock/session.go",
 			"context.AfterFunc(conn.Alive, n.abandon)\n",
 			"context.AfterFunc(conn.Alive, func() { n.revoke(false) })\n"},
