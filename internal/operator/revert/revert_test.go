@@ -399,6 +399,27 @@ func TestLocksAndLeasedKeys(t *testing.T) {
 	}
 }
 
+// A claim that its program has released does not come back, and one that it holds is not deleted.
+func TestClaimsAreLeft(t *testing.T) {
+	c := start(t, nil)
+	_, err := c.other.Grant(c.ctx, 3600, client.WithLeaseID(0x4d))
+	must.OK(t, err)
+	leased := client.WithLease(0x4d)
+	putEmpty := func(key string, opts ...client.PutOption) {
+		_, err := c.other.Put(c.ctx, key, "", opts...)
+		must.OK(t, err)
+	}
+	putEmpty("k/claims/released", leased)
+	putEmpty("k/jobs/released")
+	c.set("k/leasing/key", "REVOKE", leased)
+	c.set("k/registration", "address", leased)
+	old := c.clear()
+	putEmpty("k/claims/held", leased)
+	c.finish(c.prepare(old, 0),
+		map[string]string{"k/jobs/released": "", "k/registration": "address", "k/claims/held": ""},
+		map[string]Action{"k/claims/released": Lock, "k/leasing/key": Lock, "k/claims/held": Lock})
+}
+
 // With OnlyMissing, no key that exists is written, even if it appears just before the transaction.
 func TestOnlyMissing(t *testing.T) {
 	c := start(t, nil)
