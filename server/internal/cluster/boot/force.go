@@ -52,10 +52,6 @@ func (s *Storage) forceNewCluster(ctx context.Context, cfg Config, file string) 
 		return fmt.Errorf("--force-new-cluster: %w", err)
 	}
 	s.warnOfRevocations(cfg)
-	if sessions.Any(s.Machine.Leases) {
-		cfg.Logger.Warn("--force-new-cluster keeps the sessions, so a lock that was released in lost writes can have two holders: " +
-			"restart the programs that use locks and elections; `coordd rebuild` would end the sessions")
-	}
 	s.warnOfClock(cfg)
 	f, err := cfg.Dir.FS.Create(file)
 	if err != nil {
@@ -119,6 +115,10 @@ func (s *Storage) removeOthers(ctx context.Context, cfg Config) error {
 	}
 	if len(members) > 1 && s.Machine.Members.Origin() == origin {
 		return errors.New("the other members were removed, but the revision could not be raised; run coordd recover --force before you start this member again")
+	}
+	if len(members) > 1 && sessions.Any(s.Machine.Leases) {
+		cfg.Logger.Warn("--force-new-cluster keeps the sessions, so a lock that was released in lost writes can have two holders: " +
+			"restart the programs that use locks and elections; `coordd rebuild` would end the sessions")
 	}
 	s.Start.Entries = append(s.Start.Entries, entries...)
 	s.Start.HardState = hard
