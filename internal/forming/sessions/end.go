@@ -17,6 +17,9 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
+// batchRevisions is the number of revisions that are published together. Each publication makes the index copy nodes.
+const batchRevisions = 100
+
 // Options are all that the result of [End] depends on, apart from the data.
 type Options struct {
 	// Now is the time for the revision clock. The old cluster must have stopped before it.
@@ -121,8 +124,14 @@ func (e ending) moveKeys(ctx context.Context, sessions []fate) error {
 			created[kv.CreateRevision] = append(created[kv.CreateRevision], key)
 		}
 	}
-	for _, revision := range slices.Sorted(maps.Keys(created)) {
-		if err := e.move(ctx, created[revision]); err != nil {
+	for batch := range slices.Chunk(slices.Sorted(maps.Keys(created)), batchRevisions) {
+		for _, revision := range batch {
+			if err := e.move(ctx, created[revision]); err != nil {
+				return err
+			}
+		}
+		e.m.Publish()
+		if err := e.m.CommitIfDue(); err != nil {
 			return err
 		}
 	}
@@ -133,7 +142,7 @@ func (e ending) moveKeys(ctx context.Context, sessions []fate) error {
 func (e ending) move(ctx context.Context, keys []string) error {
 	t := e.m.KV.Begin()
 	for _, key := range keys {
-		// Reads see the published state, which is that before the transaction.
+		// Reads see the published state, in which the key has not moved yet.
 		kv, err := read(ctx, e.m, key)
 		if err != nil {
 			t.End()
@@ -148,6 +157,5 @@ func (e ending) move(ctx context.Context, keys []string) error {
 		e.m.Leases.Attach(standIn, renamed)
 	}
 	e.m.Quotas.Written(t.End())
-	e.m.Publish()
-	return e.m.CommitIfDue()
+	return nil
 }
