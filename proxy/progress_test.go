@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
@@ -31,8 +32,10 @@ func newScripted(t *testing.T) scripted {
 }
 
 // watch adds a watcher of a topic of its own, and returns its feed.
-func (s scripted) watch(id int64) *feed {
-	w := &watcher{stream: s.stream, topic: topic{key: fmt.Sprint(id)}, next: 11}
+func (s scripted) watch(id int64) *feed { return s.watchFrom(id, 11) }
+
+func (s scripted) watchFrom(id, start int64) *feed {
+	w := &watcher{stream: s.stream, topic: topic{key: fmt.Sprint(id)}, next: start}
 	refused, err := s.add(w, id)
 	must.OK(s.t, refused)
 	must.OK(s.t, err)
@@ -113,6 +116,44 @@ func TestHoldIsBounded(t *testing.T) {
 		s.expect(1, 14, 1, 0)
 		s.publishNotice(quiet, 14)
 		s.expect(watch.NoID, 14, 0, 0)
+	})
+}
+
+// A new watcher that needs old events, or begins in the future, delays the notice but not the events of others.
+func TestNewWatcherHoldsNoEvents(t *testing.T) {
+	for _, start := range []int64{5, 50} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newScripted(t)
+			busy := s.watch(1)
+			s.h.askProgress(s.stream)
+			late := s.watchFrom(2, start)
+			s.publishNotice(busy, 10)
+			for rev := int64(11); rev < 14; rev++ {
+				s.publishEvents(busy, rev)
+				s.expect(1, rev, 1, 0)
+			}
+			s.publishNotice(busy, 60)
+			s.publishNotice(late, 60)
+			s.expect(watch.NoID, 60, 0, 0)
+		})
+	}
+}
+
+// If the member of a feed is behind what the proxy has seen, one request is answered when the member has caught up.
+func TestProgressAtLaggingMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, ctx := testHub(t), testnode.Context(t)
+		s := scripted{testStream(h), t}
+		defer h.drop(s.stream)
+		a, err := s.create(ctx, caller{}, &rpcpb.WatchCreateRequest{Key: []byte("k")})
+		must.OK(t, err)
+		s.begin(a.w)
+		h.see(2)
+		h.askProgress(s.stream)
+		time.Sleep(progressInterval / 2)
+		_, err = services.NewKVClient(h.conn).Put(ctx, &rpcpb.PutRequest{Key: []byte("other")})
+		must.OK(t, err)
+		s.expect(watch.NoID, 2, 0, progressInterval/2)
 	})
 }
 
