@@ -56,6 +56,9 @@ func Archiving(seed uint64, dir string) *Result {
 	if seed%2 == 1 {
 		u.retention = retained
 	}
+	if seed%14 == 3 { // these have a retention and setClocksAhead
+		u.ahead.Store(-int64(years))
+	}
 	for _, m := range c.all() {
 		m.flags = func(cfg *server.Config) { u.configure(m, cfg) }
 	}
@@ -235,10 +238,15 @@ func (u *archiving) setClocksAhead() {
 	u.jump(time.Hour)
 }
 
-// bootAhead restarts all members with clocks that are years ahead. The retention must not delete more than it would with
-// the right time.
+// years is the step of the clocks in bootAhead.
+const years = 8 * 365 * 24 * time.Hour
+
+// bootAhead restarts all members with clocks that are years ahead of the stored times. The retention must not delete
+// more than it would without that step.
+//
+// Members compare their clocks by the time of the process. So they agree with each other only if the run has begun years
+// behind that time.
 func (u *archiving) bootAhead() {
-	const years = 8 * 365 * 24 * time.Hour
 	u.changeFor(retained)
 	u.crash(u.all()...)
 	before := u.oldestBase()
