@@ -49,6 +49,7 @@ func WriteSnapshot(w io.Writer, path string) error {
 	}
 	image, err := b.Snapshot()
 	if err == nil {
+		image.VerifyOnWrite(context.Background(), backend.Sweep{}, func(damage error) error { return damage })
 		err = errors.Join(snapshot.WriteSum(w, image), image.Close())
 	}
 	return errors.Join(err, b.Close())

@@ -177,6 +177,10 @@ func (r *rebuilding) copyData(ctx context.Context, s *Source, path string) error
 	}
 	image, err := s.file.Snapshot()
 	if err == nil {
+		if s.damage == nil {
+			// The file may have changed since it was verified.
+			image.VerifyOnWrite(ctx, backend.Sweep{}, func(damage error) error { return damage })
+		}
 		progress := r.stage("copying " + s.Path)
 		_, err = image.WriteTo(&copier{
 			to: f,
