@@ -51,7 +51,8 @@ func (f *founder) differs(s seed) bool {
 func (f *founder) agreement(members []candidate) string {
 	otherRules := func(s sight) bool {
 		founds := slices.ContainsFunc(members, func(c candidate) bool { return c.ID == s.answer.Member.ID })
-		return founds && (s.answer.Seed == nil || s.answer.Seed.rules != f.seed.rules)
+		other := s.answer.Member.ID != f.state.ID // the sight of this member itself has no seed
+		return founds && other && (s.answer.Seed == nil || s.answer.Seed.rules != f.seed.rules)
 	}
 	a := restored.Agreement{Position: f.seed.name}
 	if a.Position != "" && f.seed.rules != 0 && !slices.ContainsFunc(f.sights, otherRules) {

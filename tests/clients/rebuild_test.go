@@ -20,8 +20,9 @@ func TestProgramsOutliveRebuild(t *testing.T) {
 	defer wg.Wait()
 	start := func(name string, test func(*testing.T)) { wg.Go(func() { t.Run(name, test) }) }
 	for name, disaster := range map[string]programs.Disaster{
-		"lost quorum":   programs.LostQuorum,
-		"point in time": programs.PointInTime,
+		"lost quorum":       programs.LostQuorum,
+		"point in time":     programs.PointInTime,
+		"automatic restore": programs.AutomaticRestore,
 	} {
 		start(name, func(t *testing.T) {
 			s := programs.New(t, programs.Config{Disaster: disaster, TTL: programs.ShortTTL})
