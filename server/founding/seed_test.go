@@ -25,7 +25,9 @@ func TestAgreement(t *testing.T) {
 		"restored by hand": {seed{name: "state"}, &seed{name: "state"}, restored.Agreement{Position: "state"}},
 	} {
 		f := &founder{options: options{Seeded: true, Now: func() time.Time { return now }}, seed: test.own}
-		for id, s := range map[member.ID]*seed{1: &test.own, 2: test.other} {
+		f.state.ID = 1
+		// A member's sight of itself has no seed.
+		for id, s := range map[member.ID]*seed{1: nil, 2: test.other} {
 			f.sights = append(f.sights, sight{answer: answer{Member: candidate{ID: id}, Seed: seedFrom(s.toWire())}})
 		}
 		members, _ := f.candidates()
