@@ -14,11 +14,13 @@
 //
 // # Invariants
 //
-//   - No fence on a key of a stand-in passes. The key is deleted and created again at a revision that no cluster has
-//     used. If its name has the id of its lease, it is renamed, so that it is still recognized.
+//   - No fence on the revision or the lease of a stand-in's key passes. The key is deleted and created again at a
+//     revision that no cluster has used. If its name has the id of its lease, it is renamed, so that it is still
+//     recognized.
 //   - The keys keep their values and the order of their creation. So each lock keeps its queue, and blocks newcomers
 //     until every former holder has had the time to stop.
-//   - A long session keeps its id if it also has data. Only its owner keys move to the stand-in.
+//   - A long session keeps its id if it also has data. Only its owner keys move to the stand-in. Its renewals
+//     succeed, so its program may not notice that, and the [Report] names it.
 //   - The result follows from the data and [Options] alone, so initial members that agree on both get the same data.
 //     If a change alters the result, they must not agree with earlier releases any more: see restored.Agreement.
 //   - The result is an ordinary data file of the same format level. Data without leases are not changed at all.

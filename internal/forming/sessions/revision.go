@@ -21,7 +21,8 @@ const (
 // firstLongRevision is the lowest revision of 16 digits.
 const firstLongRevision = 1e15
 
-// raise raises the revision as the start of a restored cluster would. It returns the revision before that.
+// raise raises the revision as the start of a restored cluster would. It returns the revision before that. The times of
+// the revisions stay until the start, which compares them with its clock.
 func raise(m *apply.Machine, o Options) (found int64, err error) {
 	if o.Clock != "" {
 		if err := m.SetClockKeepingLevel(o.Clock); err != nil {
@@ -35,8 +36,6 @@ func raise(m *apply.Machine, o Options) (found int64, err error) {
 		return 0, err
 	}
 	m.Quotas.Compacted(raised)
-	// The last mark would date the raised revision.
-	m.Times.DropAll()
 	m.Publish()
 	return found, nil
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/services/period"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/lease"
@@ -299,10 +300,26 @@ func TestRevisionAtStart(t *testing.T) {
 	}
 }
 
+// The start of the member warns of a wrong clock by the time of the last write.
+func TestTimesStayUntilStart(t *testing.T) {
+	d := newData(t, member.MaxLevel)
+	d.grant(1, 10)
+	d.Times.Mark(d.KV.Revision()+1, now.UnixMilli())
+	d.put("l/1", "", 1)
+	r := d.end(Options{Now: now})
+	if last := d.Times.Last(); !last.Equal(now) {
+		t.Errorf("the last time is %v, want %v", last, now)
+	}
+	if d.start(r, now); !d.Times.Last().IsZero() {
+		t.Errorf("the time %v dates the raised revision", d.Times.Last())
+	}
+}
+
 func TestDataWithoutSessionsStay(t *testing.T) {
 	d := newData(t, member.MaxLevel)
 	d.grant(1, month)
 	d.put("event", "text", 1)
+	d.put("job"+period.RestSuffix, "", 1)
 	d.putWithTTL("cached", "text")
 	revision := d.KV.Revision()
 	if r := d.end(Options{Now: now}); !reflect.DeepEqual(r, Report{}) || d.KV.Revision() != revision {

@@ -8,11 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/internal/services/period"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -115,7 +117,8 @@ func survey(ctx context.Context, m *apply.Machine) (sessions []fate, r Report, e
 			if err != nil {
 				return nil, r, err
 			}
-			if protocol.MayBeClaim(kv.Key, kv.Value, kv.Lease) {
+			// The rest key of a periodic job only delays its next run.
+			if protocol.MayBeClaim(kv.Key, kv.Value, kv.Lease) && !strings.HasSuffix(key, period.RestSuffix) {
 				claims = append(claims, key)
 			}
 		}

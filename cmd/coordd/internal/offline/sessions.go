@@ -51,7 +51,7 @@ func printClaims(w *output.Lines, r *sessions.Report) {
 			w.Line("  and %s", english.Plural(l.More, "more lease", ""))
 		}
 	}
-	list("These locks stay taken for more than 10 minutes. When the cluster serves and a former holder has stopped, free its lock:",
+	list("These locks stay taken for more than 10 minutes. Restart their holders, which may not notice the loss. Then free them:",
 		r.LongLocks, func(c sessions.Claimant) string {
 			if c.ID == 0 {
 				return "coordd lease revoke ID, with the new id that the rebuild prints"

@@ -29,7 +29,7 @@ func (c *seeder) endSessions(ctx context.Context, agreed time.Time) (sessions.Re
 	if r.Ended > 0 {
 		c.Logger.Info("ended the sessions of the restored data; their keys expire after their TTL", zap.Int("sessions", r.Ended))
 	}
-	c.warnOfClaims("these locks stay taken for a long time: when a former holder has stopped, run `coordd lease revoke ID`", r.LongLocks)
+	c.warnOfClaims("these locks stay taken for a long time: restart their holders, and then run `coordd lease revoke ID`", r.LongLocks)
 	c.warnOfClaims("these leases are kept, and may hold claims that were released in the lost writes: restart their programs", r.Kept)
 	return r, nil
 }
