@@ -60,7 +60,7 @@ func archiveMutations() []Mutation {
 			"beside.rivals(v), s.Archive.NoteRival",
 			"nil, s.Archive.NoteRival"},
 		{"drill-careless-one-founder-decides", "server/founding/seed.go",
-			"return f.Seeded && s != f.seed",
+			"return f.Seeded && (s.name != f.seed.name || s.doubt != f.seed.doubt)",
 			"return false"},
 		{"drill-careless-displace-a-survivor", "server/internal/cluster/boot/survivors.go",
 			`		if survivor != "" {`,
