@@ -27,6 +27,8 @@ type stage struct {
 	keys       map[string]cell
 	leases     []int64
 	roles      []string
+	// stored describes the leases. Only readFile sets it.
+	stored map[int64]storedLease
 }
 
 // String describes the state.
@@ -59,7 +61,9 @@ func (m *stage) readFile(path string) error {
 		return err
 	}
 	m.revision, m.roles, m.keys = file.KV.Revision(), file.Auth.Published().Roles(), map[string]cell{}
+	m.stored = map[int64]storedLease{}
 	for _, l := range file.Leases.List() {
+		m.stored[int64(l.ID)] = storedLease{file.Leases.Details(l.ID), l.TTL, l.Left()}
 		m.leases = append(m.leases, int64(l.ID))
 	}
 	slices.Sort(m.leases)

@@ -33,6 +33,7 @@ type machine struct {
 
 // Careless runs the drill of mistakes with the archive for a seed. It must be called in a testing/synctest bubble.
 func Careless(seed uint64, dir string) *Result {
+	drawYear(seed)
 	rng := rand.New(rand.NewPCG(seed, 21))
 	s := newShape(rng, 3)
 	s.batch, s.slowFiles, s.slowDisk, s.priorities = 150*time.Millisecond, 0, s.slowDisk/4, false

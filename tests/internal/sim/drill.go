@@ -57,6 +57,7 @@ type drill struct {
 // Drill runs the drill of a seed, with its files in dir. It must be called in a testing/synctest bubble. Successive
 // seeds go through all mistakes, ways of founding, and whether the sides reach each other at once.
 func Drill(seed uint64, dir string) *Result {
+	drawYear(seed)
 	rng := rand.New(rand.NewPCG(seed, 11))
 	s := newShape(rng, 0)
 	s.snapshotCount, s.catchUp, s.batch, s.slowFiles, s.slowDisk = uint64(5+rng.IntN(10)), 1, 150*time.Millisecond, 0, s.slowDisk/4
@@ -86,6 +87,17 @@ func Drill(seed uint64, dir string) *Result {
 			seed, mistake.name, s.members, d.way.name, d.hidden, d.users, c.network.certified, c.violations[0].What, c.timeline.between(0, c.violations[0].At, 400))
 	}
 	return r
+}
+
+// skipToPresent moves the time of the bubble from 2000 to 2027. The short revision clock and the clock for the first
+// term of a restored cluster count only from 2025.
+func skipToPresent() { time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))) }
+
+// drawYear skips to the present for half of the seeds. The others run like a machine whose clock was never set.
+func drawYear(seed uint64) {
+	if rand.New(rand.NewPCG(seed, 40)).IntN(2) == 0 {
+		skipToPresent()
+	}
 }
 
 // build founds the cluster and brings it to its size.

@@ -50,6 +50,7 @@ const minGenerations = 3
 
 // Innocent runs the drill of correct operations for a seed. It must be called in a testing/synctest bubble.
 func Innocent(seed uint64, dir string) *Result {
+	drawYear(seed)
 	rng := rand.New(rand.NewPCG(seed, 29))
 	s := newShape(rng, 3)
 	s.members, s.batch, s.slowFiles, s.slowDisk, s.priorities = 1, 150*time.Millisecond, 0, s.slowDisk/4, false

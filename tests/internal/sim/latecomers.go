@@ -55,6 +55,7 @@ type generation struct {
 
 // Latecomers runs the drill of old disks for a seed. It must be called in a testing/synctest bubble.
 func Latecomers(seed uint64, dir string) *Result {
+	drawYear(seed)
 	rng := rand.New(rand.NewPCG(seed, 23))
 	story, round := lateCases[seed%uint64(len(lateCases))], seed/uint64(len(lateCases))
 	s := newShape(rng, []int{3, 1}[round%2])

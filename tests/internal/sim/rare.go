@@ -66,6 +66,9 @@ const (
 	rebuiltOnWrongMachine
 	rejoinedWithoutRebuilt
 	walOntoOtherCopy
+	releasedLockEnded
+	releasedLockKept
+	restoredUnderSameID
 	combinations // their number
 )
 
@@ -132,6 +135,10 @@ var combinationNames = [combinations]string{
 	rebuiltOnWrongMachine:  "second rebuild on a machine with newer data",
 	rejoinedWithoutRebuilt: "prepared members start while the rebuilt one is down",
 	walOntoOtherCopy:       "rebuild on a machine with a damaged data file",
+
+	releasedLockEnded:   "restore ends the session of a lock that was released",
+	releasedLockKept:    "restore that keeps the leases brings back a released lock",
+	restoredUnderSameID: "restored cluster has the id of an earlier one",
 }
 
 // Rare counts how often each rare combination was reached.

@@ -37,8 +37,17 @@ type rebuilder struct {
 	split bool
 }
 
+func newRebuilder(d *drill) *rebuilder {
+	return &rebuilder{
+		innocent: &innocent{careless: &careless{archiving: &archiving{drill: d}}},
+		holds:    map[string]keySet{},
+		excused:  keySet{},
+	}
+}
+
 // Rebuilding runs the drill of disaster recovery for a seed. It must be called in a testing/synctest bubble.
 func Rebuilding(seed uint64, dir string) *Result {
+	drawYear(seed)
 	rng := rand.New(rand.NewPCG(seed, 31))
 	s := newShape(rng, 3)
 	s.members = 1
@@ -49,12 +58,7 @@ func Rebuilding(seed uint64, dir string) *Result {
 		return &Result{Violations: []Violation{{What: err.Error()}}, Report: err.Error()}
 	}
 	c.network.certified = rng.IntN(2) == 0
-	d := &drill{cluster: c, rng: rng, dir: dir}
-	u := &rebuilder{
-		innocent: &innocent{careless: &careless{archiving: &archiving{drill: d}}},
-		holds:    map[string]keySet{},
-		excused:  keySet{},
-	}
+	u := newRebuilder(&drill{cluster: c, rng: rng, dir: dir})
 	disaster := disasters[seed%uint64(len(disasters))]
 	round := seed / uint64(len(disasters))
 	if u.install(round%2 == 0, round/2%2 == 0) {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/peerpb"
@@ -32,6 +33,8 @@ type station struct {
 	damagedData, unreadableWAL bool
 	// enrolled is set once the command rejoin has added the member through the client API.
 	enrolled bool
+	// commandAhead is the error of the wall clock while a command runs.
+	commandAhead time.Duration
 }
 
 func newStation(h *host, separateWAL bool) *station {
@@ -141,6 +144,7 @@ func (u *rebuilder) settingsOf(s *station) rebuild.Machine {
 		PeerURLs: []string{s.url},
 		Joins:    u.production.join,
 		Replica:  u.production.join && s.reads,
+		Now:      func() time.Time { return time.Now().Add(s.commandAhead) },
 		Network:  asking.ReplaceInfo(commandNetwork{from: s.member}, s.fetchInfo),
 		Listens:  func(_ context.Context, to asking.Address) bool { return s.reaches(to.URL) != nil },
 	}

@@ -124,7 +124,7 @@ func runDrills(t *testing.T, seed uint64, dir string) *Result {
 		run  func(uint64, string) *Result
 	}{
 		{"sickness", Sickness}, {"mistakes", Drill}, {"failover", Failover}, {"catchup", CatchUp}, {"archiving", Archiving},
-		{"careless", Careless}, {"latecomers", Latecomers}, {"innocent", Innocent}, {"rebuild", Rebuilding},
+		{"careless", Careless}, {"latecomers", Latecomers}, {"innocent", Innocent}, {"rebuild", Rebuilding}, {"sessions", Sessions},
 	} {
 		if !regexp.MustCompile(*onlyDrill).MatchString(drill.name) {
 			continue

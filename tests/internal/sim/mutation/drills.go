@@ -70,5 +70,5 @@ func drillMutations() []Mutation {
 		{"drill-failover-campaign-once", "server/internal/cluster/admission/failover.go",
 			"				turn.Reset(gap * time.Duration(len(voters)))\n",
 			""},
-	}, slices.Concat(holdMutations(), archiveMutations(), latecomerMutations(), innocentMutations(), sickMutations())...)
+	}, slices.Concat(holdMutations(), archiveMutations(), latecomerMutations(), innocentMutations(), sessionMutations(), sickMutations())...)
 }

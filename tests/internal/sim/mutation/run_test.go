@@ -121,6 +121,7 @@ func (m Mutation) ownDrill() string {
 		"hold":     "catchup",
 		"innocent": "innocent",
 		"late":     "latecomers",
+		"sessions": "sessions",
 	}[subject]
 }
 
