@@ -23,6 +23,7 @@ const (
 // hold keeps the entries after an index. It has ended if that index is below the floor.
 type hold struct {
 	need     uint64  // the index
+	stored   uint64  // the last index that the member has acknowledged
 	heard    int     // tick of the member's last message
 	snapshot bool    // the member is receiving a snapshot
 	resuming bool    // it is receiving a snapshot, or has not caught up since one
@@ -109,6 +110,7 @@ func (h *holds) observe(term, floor uint64, progress map[uint64]tracker.Progress
 			h.members[id] = m
 		}
 		m.need = max(m.need, pr.Match, pr.PendingSnapshot)
+		m.stored = pr.Match
 		m.snapshot = pr.State == tracker.StateSnapshot
 		m.resuming = m.resuming || m.snapshot
 		if pr.State == tracker.StateProbe && pr.Next <= floor && m.need >= floor { // or its snapshot has failed
@@ -138,7 +140,7 @@ func (h *holds) lead(b budget) (floor uint64) {
 	ends := map[uint64]HoldEnd{}
 	for id, m := range h.members {
 		if m.need >= b.cut && !m.snapshot {
-			m.resuming = false
+			m.resuming = m.resuming && m.stored < b.cut // need includes a snapshot that is not acknowledged yet
 			m.backlog = 0
 			m.reported = false
 			m.ended = ""

@@ -530,11 +530,16 @@ func TestFailureDoesNotWaitForTheReview(t *testing.T) {
 // A leader that keeps no applied entries still keeps those after a snapshot, until its receiver has them. The sender
 // of a snapshot may report its end before the receiver's acknowledgment arrives.
 func TestHoldOutlastsItsSnapshot(t *testing.T) {
+	t.Run("writes during the transfer", func(t *testing.T) { testHoldOutlastsItsSnapshot(t, 3) })
+	t.Run("writes only after it", func(t *testing.T) { testHoldOutlastsItsSnapshot(t, 0) })
+}
+
+func testHoldOutlastsItsSnapshot(t *testing.T, during int) {
 	holdTest(t, func(t *testing.T, h *holding) {
 		h.tune(func(cfg *Config) { cfg.CatchUpEntries = 0 })
 		h.write(3)
 		h.awaitSnapshot(10 * testTick)
-		h.write(3)
+		h.write(during)
 		h.set(func() {
 			h.observe = func(m *raftpb.Message) {
 				if m.GetFrom() == h.late.id && m.GetType() == raftpb.MsgAppResp {
@@ -543,6 +548,7 @@ func TestHoldOutlastsItsSnapshot(t *testing.T) {
 			}
 		})
 		h.eventually("the snapshot has arrived", func() bool { return !h.follower().Receiving })
+		must.OK(t, h.lead.node.Compact(h.lead.state().index))
 		h.write(1)
 		h.set(func() {
 			h.observe = nil
