@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,7 +40,7 @@ func (e Etcd) Convert(ctx context.Context, w io.Writer, scratch string) error {
 	if err != nil {
 		return useAnother(err)
 	}
-	if err := errors.Join(prepareForEtcd(ctx, m), m.Close()); err != nil {
+	if err := errors.Join(cmp.Or(prepareForEtcd(ctx, m), verifyLast(ctx, m)), m.Close()); err != nil {
 		return err
 	}
 	if err := backend.ToEtcd(scratch, e.storageVersion, o); err != nil {
@@ -54,6 +55,15 @@ func (e Etcd) Convert(ctx context.Context, w io.Writer, scratch string) error {
 		err = errors.Join(WriteSum(w, image), image.Close())
 	}
 	return errors.Join(err, b.Close())
+}
+
+// verifyLast compares the data with their checksum, before the conversion removes it.
+func verifyLast(ctx context.Context, m *apply.Machine) error {
+	image, err := m.Backend.Snapshot()
+	if err != nil {
+		return err
+	}
+	return errors.Join(image.VerifyWith(ctx, backend.Sweep{}), image.Close())
 }
 
 // prepareForEtcd removes the state that etcd would refuse or misread.

@@ -2,6 +2,7 @@ package backend
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -186,6 +187,29 @@ func TestFlipBetweenVerificationAndWrite(t *testing.T) {
 		}
 		f.flip(t, at)
 		must.OK(t, s.Close())
+	}
+}
+
+// A file that is only read has passed its check when it was opened. A later flip is damage all the same, even in the
+// position, without which the checksum would look outdated.
+func TestFlipInReadOnlyFile(t *testing.T) {
+	f := newFaultyFile(t, 100<<10, 10_000)
+	position := binary.BigEndian.AppendUint64([]byte(MetaConsistentIndex), f.b.Position().Index)
+	must.OK(t, f.b.Close())
+	for _, at := range []int{f.places["row 0"], bytes.Index(f.good, position) + len(position) - 1} {
+		b := open(t, f.f.Name(), Options{ReadOnly: true, ReadValues: true})
+		f.flip(t, at)
+		s, err := b.Snapshot()
+		if err == nil {
+			s.VerifyOnWrite(t.Context(), Sweep{}, func(damage error) error { return damage })
+			_, err = s.WriteTo(io.Discard)
+			must.OK(t, s.Close())
+		}
+		if !errors.Is(err, ErrChanged) {
+			t.Errorf("flip at %d: %v", at, err)
+		}
+		_ = b.Close()
+		f.flip(t, at)
 	}
 }
 

@@ -75,6 +75,10 @@ func (s *Snapshot) describe() error {
 		return err
 	}
 	s.meta = meta.sum()
+	// A file without commits must still be as it was opened. A changed position would make its checksum look outdated.
+	if opened := s.backend.opened.meta; s.backend.o.ReadOnly && opened != nil && s.meta != opened.sum() {
+		return errMetaChanged
+	}
 	s.version = string(meta[MetaStorageVersion])
 	s.sum, s.summed = sumIn(meta.get)
 	s.pos, err = positionIn(meta.get)

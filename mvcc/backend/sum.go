@@ -140,6 +140,10 @@ func (s *Snapshot) verify(ctx context.Context, hooks Sweep) (rest []byte, err er
 	if isDamage(err) { // the device may have failed only once
 		copied := hooks.To != nil
 		hooks.To = nil
+		if copied {
+			// What the opening has found is older than the failed read.
+			s.opened.summed = false
+		}
 		if _, again := s.compare(ctx, hooks); again != nil || !copied {
 			err = again
 		} else {
