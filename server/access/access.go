@@ -158,10 +158,13 @@ func (a *Access) UsersChanged(st *auth.State) {
 
 // Forget invalidates all simple tokens on this member. It must be called when a snapshot has replaced
 // the replicated state, since authentication may have been disabled in between. It also ends the timer
-// of these tokens, so a member calls it when it stops.
+// of the tokens of either kind, so a member calls it when it stops.
 func (a *Access) Forget() {
 	if a.simple != nil {
 		a.simple.clear()
+	}
+	if t, ok := a.tokens.(*jwtTokens); ok {
+		t.keys.Load().clear()
 	}
 }
 

@@ -78,7 +78,17 @@ func newJWTTokens(member Member, o jwtOptions, lg *zap.Logger) (*jwtTokens, erro
 }
 
 func (t *jwtTokens) use(k *keys) {
-	t.keys.Store(&verifiedKeys{keys: k, verified: newLRU[tokenHash, *jsonToken](maxJWTs)})
+	if old := t.keys.Swap(&verifiedKeys{keys: k, verified: newLRU[tokenHash, *jsonToken](maxJWTs)}); old != nil {
+		old.clear()
+	}
+}
+
+// clear forgets the verified tokens, and ends the timer that would keep them and the keys in memory.
+func (k *verifiedKeys) clear() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.verified.clear()
+	k.sweeper.cancel()
 }
 
 // current returns the keys, and reads their files again from time to time. Only one caller reads them,

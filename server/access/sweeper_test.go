@@ -64,6 +64,11 @@ func TestExpiredJWTsAreFreed(t *testing.T) {
 		wantKept(t, m, "after the first expiry", 1)
 		time.Sleep(time.Hour)
 		wantKept(t, m, "after the last expiry", 0)
+		token := m.login("u", "pw")
+		wantUser(t, m, "new token", token, "u")
+		m.Forget()
+		wantKept(t, m, "after Forget", 0)
+		wantUser(t, m, "token after Forget", token, "u")
 	})
 }
 
