@@ -5,6 +5,7 @@ package embed
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net"
 	"net/url"
 	"path/filepath"
@@ -112,6 +113,12 @@ func peerDialer(dir workdir.Dir) func(context.Context, string) (net.Conn, error)
 // those may hang.
 func (c *Config) checkPaths(lg *zap.Logger) error {
 	d := datadir.Dir{Root: c.Dir, WAL: c.WALDir}
+	for _, path := range []string{d.Root, d.WALDir()} {
+		if hidden := workdir.Hidden(); hidden != "" && !filepath.IsAbs(path) {
+			return fmt.Errorf("the relative path %s would lie beneath the volume that was mounted over the working directory %s: "+
+				"change into that directory again, or use an absolute path", path, hidden)
+		}
+	}
 	if err := fstab.Check(d.Root, d.Snap(), d.WALDir()); err != nil {
 		return err
 	}

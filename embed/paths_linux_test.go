@@ -3,6 +3,7 @@ package embed
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/coordd/coordd/internal/secret"
@@ -33,4 +34,19 @@ func TestFilesInAnotherContainer(t *testing.T) {
 	must.OK(t, os.WriteFile(volume+"/secret", secret.New(), 0o600))
 	must.Get(credfiles.AddSecret(volume + "/secret"))(t)
 	wantEmptyDir(t, outside)
+}
+
+// After cd and mount, a relative path leads beneath the volume, where the member would begin without its data.
+func TestHiddenWorkingDirectory(t *testing.T) {
+	if !testmount.Inside(t) {
+		return
+	}
+	dir := t.TempDir()
+	t.Chdir(dir)
+	testmount.Bind(t, t.TempDir(), dir, false)
+	if _, err := Start(testContext(t), NewTestConfig("data")); err == nil || !strings.Contains(err.Error(), "beneath the volume") {
+		t.Errorf("the start has returned %v", err)
+	}
+	wantEmptyDir(t, ".")
+	ready(t, start(t, NewTestConfig(filepath.Join(dir, "data"))))
 }

@@ -44,6 +44,18 @@ func Current() Dir {
 	return Dir{physical: physical, logical: logical}
 }
 
+// Hidden returns the path of the working directory if a later mount has put another directory there, or "".
+func Hidden() string {
+	physical, err := syscall.Getwd()
+	if err != nil {
+		return ""
+	}
+	if _, err := os.Stat(physical); err != nil || same(".", physical) {
+		return ""
+	}
+	return physical
+}
+
 // Abs returns an absolute path for the file that the system finds at path, starting from d. An empty path stays empty.
 func (d Dir) Abs(path string) string {
 	switch {
