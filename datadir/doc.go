@@ -9,6 +9,7 @@
 //	member/standing what the member knows of other clusters (internal/forming/splitbrain)
 //	member/runs     the number of recent runs without an orderly stop (server/internal/observe/report)
 //	member/credentials the credentials that the member has seen, only for warnings (internal/secret)
+//	member/archive-uptime how long the member has run, for the retention of the archive (server/internal/archiver)
 //	member/takeover the stage of an incomplete takeover from etcd (internal/forming/takeover)
 //	member/returning the stage of an incomplete return after damage (server/internal/cluster/boot)
 //	member/returned the ids of the last return, which the directory of the WAL has, too (likewise)
