@@ -21,7 +21,7 @@
 // # Growth
 //
 // In a long run, the heap is judged by its trend: the slope of a line through the lower quartile of the samples.
-// The first minutes are left out, in which the writes of the filling are still in the history. The lower quartile
+// The first minutes are left out, in which the member still has the tokens of the filling. The lower quartile
 // hides the peaks of faults, and of the megabytes of buffers that a member uses for a moment. The trend must stay
 // within a tolerance in both directions, because a fall could hide a leak. testdata/leak.go is a leak that must fail.
 //

@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// settling is the time in which the history, the log in memory and the tokens lose what has filled the caches.
-	settling = 11 * time.Minute
+	// settling is the time in which the tokens of the filling expire, and its entries leave the log in memory.
+	settling = 6 * time.Minute
 	// longRun is the shortest run in which the trend of the heap is judged.
-	longRun = 40 * time.Minute
+	longRun = 30 * time.Minute
 	// maxTrend is the permitted trend of the heap, in bytes an hour, up or down.
 	maxTrend = 1e6
 )
@@ -148,7 +148,7 @@ func heapOf(rng *rand.Rand, length time.Duration, change func(at time.Duration) 
 		if rng.IntN(3) == 0 {
 			size += 8e6 * rng.Float64()
 		}
-		if at < 10*time.Minute {
+		if at < 5*time.Minute {
 			size += 5e6
 		}
 		points = append(points, point{at, int64(size)})

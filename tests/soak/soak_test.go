@@ -69,17 +69,18 @@ func TestSoak(t *testing.T) {
 	survivor := d.Site.Cluster.Members[0]
 	pid := survivor.Pid()
 	m := newMonitor(d, length)
-	fill := newFiller(t, d)
-	fill.fillSlots(m)
-	fill.fillPasswords()
-	fill.fillCredentials()
 
-	// The load must begin before a compaction has removed a write, so the caches that need keys come after it.
+	// The load needs the whole history, so it cannot wait for the filling, which may outlast the retention.
 	load := hosts.StartLoad(d, rng.Uint64())
+	fill := newFiller(t, d)
 	fill.fillTTLs()
 	ring := ringKeeper{filler: fill}
 	cluster.Eventually(t, hosts.ResumeLimit, ring.keepFull)
 	stopRing := repeat(t, time.Second, func() { _ = ring.keepFull() }) // the next call repeats what a fault has failed
+	fill.fillSlots(m)
+	fill.fillPasswords()
+	fill.fillCredentials()
+
 	visitors := newTenants(t, d)
 	stopTenants := repeat(t, time.Second, visitors.comeAndGo)
 	stopSamples := repeat(t, max(length/maxSamples, time.Second), func() {
