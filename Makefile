@@ -22,7 +22,7 @@
 #                    fault once, and leaves out the deliberate bugs.
 #   make soak        test that a cluster under load and faults stays correct and leaks nothing, as root.
 #                    FOR is the duration, as in 2h; the default is two minutes. SEED repeats a run.
-#                    LEAK=1 adds a leak of 2 MB an hour, with which a run of 30m or more must fail.
+#                    LEAK=1 adds a leak of 2 MB an hour, with which a run of 1h or more must fail.
 #   make power       cut the power of members on real ext4 and XFS, as root, for about a minute.
 #                    CUTS is the number of cuts of a longer run. ROUNDS is the number of faults at each
 #                    step of rebuild and rejoin.

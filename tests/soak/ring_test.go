@@ -51,7 +51,7 @@ func (k *ringKeeper) watching() bool {
 	}
 }
 
-// watch opens a watch that gets no events. It needs no leader and sends no pings, so it outlasts partitions and pauses.
+// watch opens a watch that gets no events. It needs no leader and sends no pings, so it outlasts most faults.
 func (k *ringKeeper) watch() error {
 	stream, err := services.NewWatchClient(k.conn).Watch(k.t.Context())
 	if err != nil {
