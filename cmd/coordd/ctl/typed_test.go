@@ -174,8 +174,8 @@ func TestRevertMarksLocks(t *testing.T) {
 	lease, err := tl.node.Client().Grant(t.Context(), 600)
 	must.OK(t, err)
 	key := fmt.Sprintf("app/lock/%x", lease.ID)
-	for _, key := range []string{key, "app/leased"} {
-		_, err = tl.node.Client().Put(t.Context(), key, "", client.WithLease(client.LeaseID(lease.ID)))
+	for key, value := range map[string]string{key: "", "app/leased": "data"} {
+		_, err = tl.node.Client().Put(t.Context(), key, value, client.WithLease(client.LeaseID(lease.ID)))
 		must.OK(t, err)
 	}
 	const revert = "revert|app/|--prefix|--rev=1|--include-locks|--dry-run"
