@@ -37,8 +37,8 @@ type owner struct {
 	caller  caller
 	key     string
 	token   int64
-	written string // the value of hangup.Written for the release of a key without a session
-	session int64  // the lease that a member has created for the key, or 0
+	written int64 // the key is deleted only if it has this mod revision
+	session int64 // the lease that a member has created for the key, or 0
 }
 
 // asRelayed returns ctx with the metadata that keeps a member from releasing a lock when the call or its connection
@@ -75,8 +75,8 @@ func (p *Proxy) hold(ctx context.Context, g grpc.ServerStream) error {
 		cancel()
 	})()
 
-	held := false // the client was told that it holds the lock
-	lost := false // the client was told that the lease may have ended
+	named := false // the client was told the key
+	lost := false  // the client was told that the lease may have ended
 	s, err := services.NewLocksClient(p.conn).Hold(out, req)
 	for err == nil {
 		var m *coorddpb.HoldResponse
@@ -90,15 +90,16 @@ func (p *Proxy) hold(ctx context.Context, g grpc.ServerStream) error {
 		p.saw(ctx, m)
 		err = g.SendMsg(m)
 		hangup.Settle(ctx, conn, err)
-		held = held || err == nil && m.GetState() == coorddpb.HoldState_HOLD_HELD
+		named = named || err == nil
 		lost = err == nil && m.GetReason() == coorddpb.HoldReason_HOLD_REASON_LEASE_ENDED
 	}
 	if releases && o.key != "" && (lost || hangup.CallByClient(ctx, conn)) {
 		// Without the header, the other end is a member of release 0.6 or a proxy, and releases the lock by itself.
 		if header, _ := s.Header(); len(header[hangup.Written]) > 0 {
-			o.written = header[hangup.Written][0]
-			if !held { // as at a member, a waiter deletes only a key that it has created, since an earlier call may use it
-				o.written = strconv.FormatInt(o.token, 10)
+			// As at a member, a stream that has not named the key deletes it only if it has created it.
+			o.written = o.token
+			if written, err := strconv.ParseInt(header[hangup.Written][0], 10, 64); err == nil && named {
+				o.written = written
 			}
 			p.release(o)
 		}
@@ -134,17 +135,35 @@ func mayPass(err error) bool {
 	return err != nil && (errs.KindOf(err) == errs.Unavailable || status.Code(err) == codes.Unavailable || errors.Is(err, errs.ErrTooManyRequests))
 }
 
-// releaseOnce sends the request that deletes an owner key. It is safe to repeat.
-func (p *Proxy) releaseOnce(ctx context.Context, o owner) (err error) {
+// releaseOnce deletes an owner key, unless a later call has written it. It is safe to repeat.
+func (p *Proxy) releaseOnce(ctx context.Context, o owner) error {
 	ctx = metadata.AppendToOutgoingContext(o.caller.outgoing(ctx), protocol.RequireLeader, "true")
 	if o.session != 0 {
-		_, err = services.NewLeaseClient(p.conn).LeaseRevoke(ctx, &rpcpb.LeaseRevokeRequest{ID: o.session})
-	} else {
-		ctx = metadata.AppendToOutgoingContext(ctx, hangup.Written, o.written)
-		_, err = services.NewLockClient(p.conn).Unlock(ctx, &lockpb.UnlockRequest{
-			Key:          []byte(o.key),
-			FencingToken: o.token,
-		})
+		return grpcerr.FromStatus(p.releaseSession(ctx, o))
 	}
+	ctx = metadata.AppendToOutgoingContext(ctx, hangup.Written, strconv.FormatInt(o.written, 10))
+	_, err := services.NewLockClient(p.conn).Unlock(ctx, &lockpb.UnlockRequest{Key: []byte(o.key), FencingToken: o.token})
 	return grpcerr.FromStatus(err)
+}
+
+// releaseSession is releaseOnce for a key with a session, which it revokes unless the key stays. It uses a transaction,
+// because Unlock does not report whether the key stays, and ends the lock delay at a member of release 0.8.
+func (p *Proxy) releaseSession(ctx context.Context, o owner) error {
+	key := []byte(o.key)
+	resp, err := services.NewKVClient(p.conn).Txn(ctx, &rpcpb.TxnRequest{
+		Compare: []*rpcpb.Compare{{
+			Key:         key,
+			Target:      rpcpb.Compare_MOD,
+			Result:      rpcpb.Compare_GREATER,
+			TargetUnion: &rpcpb.Compare_ModRevision{ModRevision: o.written},
+		}},
+		Failure: []*rpcpb.RequestOp{{
+			Request: &rpcpb.RequestOp_RequestDeleteRange{RequestDeleteRange: &rpcpb.DeleteRangeRequest{Key: key}},
+		}},
+	})
+	if writtenSince := resp.GetSucceeded(); err != nil || writtenSince {
+		return err
+	}
+	_, err = services.NewLeaseClient(p.conn).LeaseRevoke(ctx, &rpcpb.LeaseRevokeRequest{ID: o.session})
+	return err
 }

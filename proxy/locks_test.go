@@ -198,7 +198,11 @@ func TestReleaseSparesOtherCalls(t *testing.T) {
 		waiter := hold(b, 0)
 		waiting := lock(b)
 		end("a waiter before Lock", waiter, 2)
-		end("a waiter after Lock", hold(b, 0), 2)
+		end("a waiter after Lock", hold(b, 0), 1) // the latest call decides, as at a member
+		if err := <-waiting; err == nil {
+			t.Fatal("Lock has succeeded without its key")
+		}
+		waiting = lock(b)
 		first, second := hold(a, 0), hold(a, 0)
 		end("a holder before another stream", first, 2)
 		end("the last holder", second, 1)
@@ -206,7 +210,27 @@ func TestReleaseSparesOtherCalls(t *testing.T) {
 	})
 }
 
-// The proxy releases the lock of a canceled stream with Unlock, but that does not end the lock delay.
+// The end of a stream revokes its session, unless a later call has taken over the key.
+func TestReleaseOfSession(t *testing.T) {
+	for _, repeated := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newLockClient(t)
+			ctx, cancel := context.WithCancel(t.Context())
+			m := must.Get(must.Get(services.NewLocksClient(c).Hold(ctx, &coorddpb.HoldRequest{Name: []byte("l")}))(t).Recv())(t)
+			if repeated {
+				must.Get(services.NewLockClient(c).Lock(t.Context(), &lockpb.LockRequest{Name: []byte("l"), Lease: m.Lease}))(t)
+			}
+			cancel()
+			keys := c.keys(t)
+			ttl := must.Get(services.NewLeaseClient(c).LeaseTimeToLive(t.Context(), &rpcpb.LeaseTimeToLiveRequest{ID: m.Lease}))(t).TTL
+			if (keys == 1) != repeated || (ttl > 0) != repeated {
+				t.Errorf("repeated %v: %d keys are left, and the lease has a TTL of %d", repeated, keys, ttl)
+			}
+		})
+	}
+}
+
+// The proxy releases the lock of a canceled stream, but that does not end the lock delay.
 func TestReleaseKeepsLockDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const delay = time.Minute
