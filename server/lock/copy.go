@@ -44,6 +44,7 @@ type subscription struct {
 	copy    *queueCopy
 	key     string
 	create  int64 // create revision of the key
+	keeper  bool  // the subscriber is the keeper of a guard, not a call
 	updates chan update
 	// ahead receives the number of keys ahead when it reaches a milestone. It holds only the latest
 	// number, and is nil unless requested.
@@ -67,12 +68,13 @@ type update struct {
 // subscribe subscribes to an owner key, and with count also to the number of keys ahead. The caller
 // must have opened the copy, and must call unsubscribe.
 func (s *Service) subscribe(c *queueCopy, key []byte, create int64, count bool) *subscription {
-	sub := &subscription{
-		copy:    c,
-		key:     string(key),
-		create:  create,
-		updates: make(chan update, 2),
-	}
+	return s.addSubscription(&subscription{copy: c, key: string(key), create: create}, count)
+}
+
+// addSubscription is subscribe for a subscription that has no channels yet. It returns sub.
+func (s *Service) addSubscription(sub *subscription, count bool) *subscription {
+	c, create := sub.copy, sub.create
+	sub.updates = make(chan update, 2)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if count {
@@ -112,7 +114,7 @@ func (s *Service) Waiters() map[string]int64 {
 	for name, c := range s.copies {
 		for _, subs := range c.subs {
 			for _, sub := range subs {
-				if !sub.held && !sub.deleted {
+				if !sub.keeper && !sub.held && !sub.deleted {
 					n[name]++
 				}
 			}

@@ -54,7 +54,8 @@
 // A call that fails deletes the key that it created, unless another call has written the key since, or
 // the member has ended a stream that had named the key (see below).
 // Another call with the same lease writes the key once more, at whatever member, to mark it as its
-// own. A key that two calls have written stays when both fail, and so does a key from a write with
+// own. If that call is a stream which has named the key, and its caller ends it, it deletes the key, also as a waiter.
+// Otherwise a key that two calls have written stays when both fail, and so does a key from a write with
 // an unknown outcome, for example after the loss of a leader. The next call with that lease uses
 // the key, or the key ends with the lease. A call in another mode than that of the existing key, also a campaign,
 // is refused, because a shared key holds the lock together with others.
@@ -93,6 +94,9 @@
 // member keeps the guard as well. Each member then waits for half of the guard's TTL, which is the longest delay that
 // such a call may ask for. A guard cannot be added to an existing key, because it would not have the position of that key.
 // So a call is refused if the guard is missing or too short, also if it has ended while the call waited.
+//
+// The member of a stream that follows a key keeps the guard, too, if the caller may renew its lease. That stream writes
+// nothing. It is refused if the guard has ended before the stream could report that the lock is held.
 //
 // If the members that keep a guard stop or are cut off, its lease expires. Then the delay may be shorter, but the lock
 // does not stay locked.

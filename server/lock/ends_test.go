@@ -64,7 +64,7 @@ func TestMemberEndsHold(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					ms := cluster(t, 3)
 					open := func(state coorddpb.HoldState) (*endable, *coorddpb.HoldResponse) {
-						r := &coorddpb.HoldRequest{Name: []byte("l"), Ttl: ttl, LockDelayMs: 500}
+						r := &coorddpb.HoldRequest{Name: []byte("l"), Ttl: ttl, LockDelayMs: ttl * 1000} // the guard outlives the lease
 						if own {
 							r.Lease = ms[0].lease(ttl)
 						}

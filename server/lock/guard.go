@@ -57,7 +57,8 @@ func (s *Service) createGuard(ctx context.Context, r *request, k *ownerKey) erro
 func (g *guard) drop() {
 	if g != nil {
 		g.dropped.Store(true)
-		g.session.revoke(false)
+		g.session.abandon()
+		g.session.revokeLease() // also if a stop has made the keeper abandon the session before
 	}
 }
 
@@ -122,6 +123,25 @@ func (s *Service) shareGuard(ctx context.Context, k *ownerKey, g *guard) error {
 	g.session.atEnd(leave)
 	s.keepGuard(k, k.create)
 	return nil
+}
+
+// followGuard makes this member keep the guard of an owner key that a stream follows, if the key has one. It returns
+// errs.ErrLockDelay if the guard has ended. If the caller may not renew the guard, the stream only checks it (checkGuard).
+func (s *Service) followGuard(ctx context.Context, k *ownerKey, owner *kvpb.KeyValue) error {
+	id := parseMode(owner.GetValue()).guard
+	if id == 0 {
+		return nil
+	}
+	g, err := s.findGuard(ctx, &request{name: k.name}, owner)
+	if err != nil && !errors.Is(err, errs.ErrPermissionDenied) {
+		return err
+	}
+	if g == nil {
+		k.guard = &guard{key: keyOf(k.name, id), session: &session{}} // this session promises no time
+		return nil
+	}
+	g.delay = longestDelay(g.session) // the stream does not say which delay was promised
+	return s.shareGuard(ctx, k, g)
 }
 
 // checkGuard returns errs.ErrLockDelay if the guard of a key has ended, as when this member was cut off while the call
@@ -222,7 +242,7 @@ func (p *keeper) findWrite(ctx context.Context) bool {
 // subscribe subscribes to the owner key, unless the queue cannot be watched.
 func (p *keeper) subscribe() {
 	if c, err := p.s.openCopy(p.s.stopped, p.owner.name); err == nil {
-		p.sub = p.s.subscribe(c, p.owner.key, p.owner.create, false)
+		p.sub = p.s.addSubscription(&subscription{copy: c, key: string(p.owner.key), create: p.owner.create, keeper: true}, false)
 	}
 }
 

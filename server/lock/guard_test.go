@@ -70,6 +70,107 @@ func TestRepeatedCallKeepsDelay(t *testing.T) {
 	}
 }
 
+// A stream that follows a key keeps its lock delay after the member that was asked for the lock has stopped.
+func TestFollowerKeepsDelay(t *testing.T) {
+	t.Parallel()
+	for _, state := range []coorddpb.HoldState{waiting, held} {
+		t.Run(state.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const delay = 5 * time.Second
+				ms := cluster(t, 3)
+				ahead, id := ms[2].mustLock(ask1("l", ms[2].lease(600))), ms[2].lease(600)
+				if state == held {
+					ms[2].mustUnlock(ahead)
+				}
+				h := ms[0].hold(&coorddpb.HoldRequest{Name: []byte("l"), Lease: id, LockDelayMs: delay.Milliseconds()}).want(t, state, none)
+				ms[0].Stop()
+				follower := ms[1].hold(&coorddpb.HoldRequest{Key: h.Key, FencingToken: h.FencingToken})
+				follower.want(t, state, none)
+				time.Sleep(4 * delay) // longer than the lease of the guard
+				if state == waiting {
+					ms[2].mustUnlock(ahead)
+					follower.want(t, held, none)
+				}
+				follower.cancel()
+				time.Sleep(4 * delay)
+				ms[2].wantDelay(delay, func() { ms[2].revoke(id) })
+			})
+		})
+	}
+}
+
+// A stream that follows a key does not grant the lock if the guard has ended, before the call or while it waited.
+func TestFollowerWithoutGuard(t *testing.T) {
+	t.Parallel()
+	for _, late := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			leader, rest := leading(t, cluster(t, 3))
+			ahead, away := leader.mustLock(ask1("l", leader.lease(600))), rest[1]
+			h := rest[0].hold(&coorddpb.HoldRequest{Name: []byte("l"), Lease: leader.lease(600), LockDelayMs: 1000}).want(t, waiting, none)
+			rest[0].Stop()
+			follow := &coorddpb.HoldRequest{Key: h.Key, FencingToken: h.FencingToken}
+			var follower *stream
+			if !late {
+				follower = away.hold(follow)
+				follower.want(t, waiting, none)
+				away.bed.Cut(away.name)
+			}
+			leader.untilQueue("l", 2)
+			leader.mustUnlock(ahead)
+			if late {
+				follower = away.hold(follow)
+			} else {
+				away.bed.Heal(away.name)
+			}
+			if err := testbed.Await(t, follower.done); !errors.Is(err, errs.ErrLockDelay) {
+				t.Errorf("late %v: %v", late, err)
+			}
+			for len(follower.news) > 0 {
+				if h := <-follower.news; h.State != waiting {
+					t.Errorf("late %v: got %v", late, h)
+				}
+			}
+		})
+	}
+}
+
+// foreignLeases are leases that the caller may not renew.
+type foreignLeases struct{ Leases }
+
+func (foreignLeases) LeaseRenew(context.Context, int64) (int64, error) {
+	return 0, errs.ErrPermissionDenied
+}
+
+// A caller that may only read a key can follow it, but does not make the member renew the guard.
+func TestReaderDoesNotKeepGuard(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ms := cluster(t, 3)
+		ms[1].leases = foreignLeases{ms[1].leases}
+		r := ms[0].mustLock(askDelay(ms[0].lease(600), time.Second))
+		ms[1].hold(&coorddpb.HoldRequest{Key: r.Key}).want(t, held, none)
+		ms[1].mu.Lock()
+		defer ms[1].mu.Unlock()
+		if n := len(ms[1].sessions); n != 0 {
+			t.Errorf("the member renews %d leases", n)
+		}
+	})
+}
+
+// A call with a lock delay counts as one waiter, and its guard as none.
+func TestWaiterWithDelayCountsOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := one(t)
+		m.mustLock(askDelay(m.lease(600), time.Second))
+		m.later(bg(t), askDelay(m.lease(600), time.Second))
+		m.untilQueue("l", 4)
+		if time.Sleep(time.Second); m.Waiting() != 1 {
+			t.Errorf("%d calls wait", m.Waiting())
+		}
+	})
+}
+
 // unsure is a store whose next transaction has an unknown outcome.
 type unsure struct {
 	Store

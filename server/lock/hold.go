@@ -144,6 +144,9 @@ func (h *holdStream) followKey(ctx context.Context, r *coorddpb.HoldRequest) err
 	} else if reason != coorddpb.HoldReason_HOLD_REASON_NONE {
 		return h.sendLost(0, reason)
 	}
+	if err := h.s.followGuard(ctx, &h.key, kv); err != nil {
+		return err
+	}
 	return h.run(ctx)
 }
 
@@ -179,6 +182,11 @@ func (h *holdStream) run(ctx context.Context) error {
 			}
 			if h.held {
 				continue
+			}
+			if err := h.s.checkGuard(ctx, &h.key); errors.Is(err, errs.ErrSessionExpired) {
+				continue // the next update reports the deletion
+			} else if err != nil {
+				return err
 			}
 			h.held = true
 			h.key.rev = u.rev

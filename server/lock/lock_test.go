@@ -443,12 +443,19 @@ func TestStopFailsWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := one(t)
 		m.mustLock(ask1("l", m.lease(600)))
-		c := m.later(bg(t), ask1("l", m.lease(600)))
-		m.untilQueue("l", 2)
-		m.Stop()
-		if o := testbed.Await(t, c); !errors.Is(o.err, errs.ErrStopped) {
-			t.Errorf("%+v", o)
+		calls := []<-chan outcome{
+			m.later(bg(t), ask1("l", m.lease(600))),
+			m.later(bg(t), askDelay(m.lease(600), time.Hour)),
+			m.later(bg(t), askDelay(0, time.Hour)),
 		}
+		m.untilQueue("l", 6)
+		m.Stop()
+		for _, c := range calls {
+			if o := testbed.Await(t, c); !errors.Is(o.err, errs.ErrStopped) {
+				t.Errorf("%+v", o)
+			}
+		}
+		time.Sleep(time.Second) // leases are revoked in the background
 		if n := len(m.keys("l")); n != 1 {
 			t.Errorf("%d keys", n)
 		}

@@ -26,5 +26,8 @@ func promiseMutations() []Mutation {
 		{"promise-delay-without-a-guard", dir + "acquire.go",
 			"		err = s.checkGuard(ctx, k)\n",
 			""},
+		{"promise-delay-to-a-follower", dir + "hold.go",
+			"h.s.checkGuard(ctx, &h.key);",
+			"ctx.Err();"},
 	}
 }
