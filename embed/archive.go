@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server"
@@ -73,7 +75,7 @@ func (c *Config) checkArchive() error {
 }
 
 // open returns the configuration of the member's archive. It makes no request.
-func (o ArchiveOptions) open() (c server.ArchiveConfig, err error) {
+func (o ArchiveOptions) open(lg *zap.Logger) (c server.ArchiveConfig, err error) {
 	if o.URL == "" {
 		return c, nil
 	}
@@ -82,6 +84,7 @@ func (o ArchiveOptions) open() (c server.ArchiveConfig, err error) {
 	c.Restore = o.restores()
 	c.RestoreRequired = o.RestoreRequired
 	access := archive.Access{URL: o.URL, Recipients: o.Recipients, IdentityFile: o.IdentityFile}
+	access.Warn = func(err error) { lg.Warn("the listings of the archive may be incomplete", zap.Error(err)) }
 	if c.Archive, err = access.Open(o.Driver); err != nil {
 		return c, fmt.Errorf("cannot use the archive of --backup-url: %w", err)
 	}

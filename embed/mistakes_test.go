@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"filippo.io/age"
+	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/internal/backup/archive/remote"
 )
@@ -33,7 +34,7 @@ func wantMistakes(t *testing.T, withheld bool, wanted map[string]string) {
 		wantNoError(t, err, text)
 		c := l.Config.resolved()
 		c.Archive.Driver = remote.Driver{}
-		opened, err := c.Archive.open()
+		opened, err := c.Archive.open(zap.NewNop())
 		wantNoError(t, err, text)
 		all, withhold := c.mistakes(opened.Archive)
 		got := fmt.Sprint(all)

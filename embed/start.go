@@ -262,7 +262,7 @@ func (n *Node) openMember(ctx context.Context, tls security, guesser *ownaddr.Gu
 	cfg := n.serverConfig()
 	cfg.PeerClientTLS = tls.dialPeers
 	cfg.OnUsers = tls.secret.usersChanged
-	if cfg.Archive, err = n.cfg.Archive.open(); err != nil {
+	if cfg.Archive, err = n.cfg.Archive.open(n.lg); err != nil {
 		return nil, err
 	}
 	cfg.Mistakes, cfg.Archive.Withhold = n.typed.mistakes(cfg.Archive.Archive)

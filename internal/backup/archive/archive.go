@@ -35,6 +35,8 @@ type Access struct {
 	IdentityFile string
 	// Command is set outside of a member. A large directory is then listed faster, with more memory.
 	Command bool
+	// Warn is called at most once, on any goroutine, if the listings of the store may be incomplete. It may be nil.
+	Warn func(error)
 }
 
 // Open returns an archive, without a request to its store. d may be nil for a directory without encryption.
@@ -55,6 +57,9 @@ func (x Access) Open(d Driver) (*Archive, error) {
 		}
 	} else if a.Store, err = d.Bucket(l); err != nil {
 		return nil, fmt.Errorf("%s: %w", l, err)
+	}
+	if store, ok := a.Store.(Warner); ok {
+		store.WarnWith(x.Warn)
 	}
 	if len(x.Recipients) > 0 {
 		if a.Encrypt, err = d.Encrypter(x.Recipients); err != nil {

@@ -28,6 +28,12 @@ type Resumer interface {
 	Resume(ctx context.Context, offset int64) (io.ReadCloser, error)
 }
 
+// Warner is an optional method of a [Store] that can find out that its listings may be incomplete.
+type Warner interface {
+	// WarnWith sets [Access.Warn], before the first request.
+	WarnWith(warn func(error))
+}
+
 // Object is an item of a listing.
 type Object struct {
 	// Name includes the folders of the object.

@@ -66,7 +66,7 @@ func (o *ArchiveFlags) load(cmd *cobra.Command, url string) (*archive.Catalog, e
 			"or set the variable that should have it, such as COORDD_BACKUP_URL")
 	}
 	defer waiting.Begin(cmd.Context(), "listing the archive")()
-	access := archive.Access{URL: spelling.Home(url), IdentityFile: spelling.Home(o.identity), Command: true}
+	access := archive.Access{URL: spelling.Home(url), IdentityFile: spelling.Home(o.identity), Command: true, Warn: storeWarnings(cmd)}
 	a, err := access.Open(remote.Driver{})
 	if err != nil {
 		return nil, exit.With(exit.Arguments, err)
@@ -80,6 +80,11 @@ func (o *ArchiveFlags) load(cmd *cobra.Command, url string) (*archive.Catalog, e
 	}))
 	catalog, err := a.Load(cmd.Context())
 	return catalog, archiveError(cmd, err)
+}
+
+// storeWarnings returns the [archive.Access.Warn] of a command.
+func storeWarnings(cmd *cobra.Command) func(error) {
+	return func(err error) { terminal.Warn(cmd, err.Error()+".") }
 }
 
 // Choose lists the archive at a URL, and returns the plan for the flags.

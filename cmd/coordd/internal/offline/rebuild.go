@@ -126,6 +126,7 @@ func (o *rebuildFlags) resolve(cmd *cobra.Command, c *embed.Config) (err error) 
 			URL:          spelling.Home(url),
 			IdentityFile: spelling.Home(cmp.Or(o.archive.identity, c.Archive.IdentityFile)),
 			Command:      true,
+			Warn:         storeWarnings(cmd),
 		}
 		if r.Archive, err = access.Open(remote.Driver{}); err != nil {
 			return exit.With(exit.Arguments, err)

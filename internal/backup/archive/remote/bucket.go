@@ -23,7 +23,8 @@ type bucket struct {
 
 	guess       atomic.Pointer[minio.Client] // has the profile's region, until the server refuses that
 	refusesPath atomic.Bool                  // the server has asked for the bucket in the host name
-	versioning  atomic.Pointer[versioning]   // nil until the bucket was asked
+	refusesWide atomic.Bool                  // the server has refused a page of the size widePage
+	versioning  versioning
 }
 
 func (b *bucket) core() minio.Core {

@@ -19,8 +19,12 @@
 // of names, drop the markers, and call the short page the last one. Nothing in that answer shows that it is wrong. But
 // a listing of versions includes the markers, so its pages are full. So in a versioned bucket, a listing ends only
 // when the versions after its last name have ended, too. That costs one more request, or two for every few thousand
-// markers on such a server. If the server refuses to list versions, the ordinary listing stands alone, and the
-// verdict of the archive finds what it hides.
+// markers on such a server.
+//
+// If the server does not say whether the bucket has versioning, or has never listed versions and refuses to, the
+// ordinary listing stands alone. A member's verdict then finds what is hidden from that member, but a reader with other
+// permissions has no such check. So the store warns if the bucket is known to have versions, from its configuration or
+// from the version id of a downloaded object. Once a listing of versions has succeeded, a refusal is an error.
 //
 // # Faults
 //

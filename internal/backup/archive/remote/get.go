@@ -19,6 +19,9 @@ func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, b.failure(err)
 	}
+	if info.VersionID != "" && info.VersionID != "null" {
+		b.noteVersions()
+	}
 	return transfer{body, b, b.prefix + name, info.ETag}, nil
 }
 

@@ -3,13 +3,12 @@ package remote
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"net/url"
 	"strings"
-	"time"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/coordd/coordd/internal/backup/archive"
 )
@@ -20,8 +19,6 @@ const (
 	// widePage is the size of the pages among many delete markers. A server that counts the markers then passes more
 	// of them with each request. Even with names of 1 KiB, such a page is below maxAnswer.
 	widePage = 5000
-	// askAgain is the time for which a bucket counts as one whose versions cannot be listed.
-	askAgain = 10 * time.Minute
 )
 
 // List implements [archive.Store]. The package comment explains why it also lists versions.
@@ -32,7 +29,9 @@ func (b *bucket) List(ctx context.Context, folder, after string) iter.Seq2[archi
 			l.passed = b.prefix + after
 		}
 		for size := 0; l.objects(ctx, size) && l.versions(ctx); {
-			size = widePage
+			if size = widePage; b.refusesWide.Load() {
+				size = 0
+			}
 		}
 	}
 }
@@ -50,6 +49,10 @@ type listing struct {
 func (l *listing) objects(ctx context.Context, size int) bool {
 	o := minio.ListObjectsOptions{Prefix: l.folder, StartAfter: l.passed, MaxKeys: size}
 	for item := range l.core().ListObjectsIter(ctx, l.name, o) {
+		if item.Err != nil && size != 0 && unsupported(item.Err) {
+			l.refusesWide.Store(true)
+			return l.objects(ctx, 0)
+		}
 		if err := l.check(item); err != nil {
 			return l.fail(err)
 		}
@@ -72,13 +75,14 @@ func (l *listing) versions(ctx context.Context) bool {
 	o := minio.ListObjectsOptions{Prefix: l.folder, StartAfter: l.passed, WithVersions: true}
 	items := 0
 	for item := range l.core().ListObjectsIter(ctx, l.name, o) {
-		if item.Err != nil && unsupported(item.Err) {
-			l.versioning.Store(&versioning{asked: time.Now()})
+		if item.Err != nil && unsupported(item.Err) && !l.versioning.listed.Load() {
+			l.doWithoutVersions(l.failure(item.Err))
 			return false
 		}
 		if err := l.check(item); err != nil {
-			return l.fail(err)
+			return l.fail(fmt.Errorf("the listing of versions (s3:ListBucketVersions) fails: %w", err))
 		}
+		l.versioning.listed.Store(true)
 		if item.Key > o.StartAfter {
 			current, err := l.isCurrent(ctx, item)
 			if err != nil {
@@ -92,6 +96,9 @@ func (l *listing) versions(ctx context.Context) bool {
 		if items++; items >= pageItems && l.passed > o.StartAfter {
 			return true
 		}
+	}
+	if ctx.Err() == nil {
+		l.versioning.listed.Store(true)
 	}
 	return false
 }
@@ -124,31 +131,6 @@ func (l *listing) send(item minio.ObjectInfo) bool {
 func (l *listing) fail(err error) bool {
 	l.yield(archive.Object{}, err)
 	return false
-}
-
-// versioning is what a bucket has last said about its versions.
-type versioning struct {
-	asked    time.Time
-	listable bool
-}
-
-// listsVersions reports whether the bucket may have delete markers, and has not refused to list them. It is false for
-// AWS and Google, whose ordinary listings are complete.
-func (b *bucket) listsVersions(ctx context.Context) (bool, error) {
-	if server := *b.client.EndpointURL(); s3utils.IsAmazonEndpoint(server) || s3utils.IsGoogleEndpoint(server) {
-		return false, nil
-	}
-	// A bucket that has had versioning keeps its markers.
-	if v := b.versioning.Load(); v != nil && (v.listable || time.Since(v.asked) < askAgain) {
-		return v.listable, nil
-	}
-	config, err := b.core().GetBucketVersioning(ctx, b.name)
-	if err != nil && !unsupported(err) {
-		return false, b.failure(err)
-	}
-	v := &versioning{asked: time.Now(), listable: config.Status != ""}
-	b.versioning.Store(v)
-	return v.listable, nil
 }
 
 // unsupported reports whether the server has refused a request for good, or has answered it with XML that the library

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
 
@@ -127,6 +128,10 @@ func TestListingOfVersions(t *testing.T) {
 		"not implemented":       with("versions", 501, "<Error><Code>NotImplemented</Code></Error>"),
 		"an ordinary listing":   with("versions", 200, "<ListBucketResult><IsTruncated>false</IsTruncated><Marker/></ListBucketResult>"),
 		"another configuration": with("versioning", 200, "<ListBucketResult/>"),
+		"a gateway's 404":       with("versioning", 404, "<html>Not found</html>"),
+		"a gateway's 501":       with("versioning", 501, "<html>Not implemented</html>"),
+		"an empty answer":       with("versioning", 200, ""),
+		"a lasting 500":         with("versioning", 500, "<Error><Code>InternalError</Code></Error>"),
 	} {
 		scenario(t, name, func(t *testing.T, s *server) {
 			s.fault = fault
@@ -146,7 +151,6 @@ func TestListingOfVersions(t *testing.T) {
 		})
 	}
 	for name, fault := range map[string]func(*http.Request) *http.Response{
-		"busy when asked":     with("versioning", 503, busy),
 		"busy with versions":  with("versions", 503, busy),
 		"the page of a proxy": with("versions", 200, "<html>Please log in</html>"),
 		"an endless page":     with("versions", 200, "<ListVersionsResult><IsTruncated>true</IsTruncated></ListVersionsResult>"),
@@ -158,6 +162,41 @@ func TestListingOfVersions(t *testing.T) {
 			}
 		})
 	}
+	scenario(t, "busy for a moment when asked", func(t *testing.T, s *server) {
+		s.fault = func(r *http.Request) *http.Response {
+			if r.URL.Query().Has("versioning") {
+				s.fault = bucket.answer
+			}
+			return with("versioning", 503, busy)(r)
+		}
+		if got, err := names(t, s.open(plainURL), "", ""); err != nil || !slices.Equal(got, []string{"a", "z"}) {
+			t.Errorf("got %v, %v", got, err)
+		}
+	})
+	scenario(t, "a refusal after a success", func(t *testing.T, s *server) {
+		s.fault = bucket.answer
+		a := s.open(plainURL)
+		must.Get(names(t, a, "", ""))(t)
+		s.fault = with("versions", 403, denied)
+		_, err := names(t, a, "", "")
+		wantError(t, err, "s3:ListBucketVersions")
+	})
+	scenario(t, "no wide pages", func(t *testing.T, s *server) {
+		refusals := 0
+		s.fault = func(r *http.Request) *http.Response {
+			if size, _ := strconv.Atoi(r.URL.Query().Get("max-keys")); size > 1000 {
+				refusals++
+				return refusal(400, "InvalidArgument", "max-keys")
+			}
+			return bucket.answer(r)
+		}
+		a := s.open(plainURL)
+		for range 2 {
+			if got, err := names(t, a, "", ""); err != nil || !slices.Equal(got, []string{"a", "z"}) || refusals != 1 {
+				t.Errorf("got %v, %v, after %d refusals", got, err, refusals)
+			}
+		}
+	})
 	scenario(t, "folders", func(t *testing.T, s *server) {
 		bucket["c/kept/x"], bucket["c/gone/x"] = true, false
 		s.fault = func(r *http.Request) *http.Response {
@@ -171,4 +210,46 @@ func TestListingOfVersions(t *testing.T) {
 			t.Errorf("got %v, %v", got, err)
 		}
 	})
+}
+
+func TestWarningOfVersions(t *testing.T) {
+	const amazon = "s3://backups/c?region=eu-west-1"
+	for name, x := range map[string]struct {
+		url, denied, version string
+		want                 int
+	}{
+		"all rights":                 {plainURL, "", "v1", 0},
+		"no right to versions":       {plainURL, "versions", "", 1},
+		"neither right":              {plainURL, "versions versioning", "v1", 1},
+		"unversioned":                {plainURL, "versions versioning", "", 0},
+		"unversioned, with a null":   {plainURL, "versions versioning", "null", 0},
+		"AWS, which lists correctly": {amazon, "versions versioning", "v1", 0},
+	} {
+		scenario(t, name, func(t *testing.T, s *server) {
+			a, ctx, warnings := s.open(x.url), t.Context(), 0
+			a.Store.(archive.Warner).WarnWith(func(err error) {
+				warnings++
+				wantError(t, err, "s3:ListBucketVersions")
+			})
+			must.OK(t, writeBase(ctx, a, 9))
+			s.fault = func(r *http.Request) *http.Response {
+				switch {
+				case slices.ContainsFunc(strings.Fields(x.denied), r.URL.Query().Has):
+					return refusal(403, "AccessDenied", "")
+				case r.URL.RawQuery != "":
+					return versioned{}.answer(r)
+				}
+				object := s.serve(r)
+				object.Header.Set("X-Amz-Version-Id", x.version)
+				return object
+			}
+			for range 2 {
+				must.OK(t, list(ctx, a))
+				must.OK(t, a.ReadBase(ctx, base, nil))
+				if warnings != x.want {
+					t.Errorf("got %d warnings, want %d", warnings, x.want)
+				}
+			}
+		})
+	}
 }
