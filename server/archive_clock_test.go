@@ -122,3 +122,17 @@ func TestOnlyVoterDeletesByItsUptime(t *testing.T) {
 		})
 	}
 }
+
+func TestClockBehindWarnsWithoutRetention(t *testing.T) {
+	testlong.Skip(t)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newShiftedCluster(t, 1, 0)
+		c.cfgs[0].Archive.Retention = 0
+		c.boot(-eightYears)
+		c.deletesWithin(keptFor)
+		if f := c.finds(c.nodes[0], "archive-grows", true); !c.warned() || !strings.Contains(f.Seen, "check the clocks") {
+			t.Errorf("warned in the log: %t; doctor says: %s", c.warned(), f.Seen)
+		}
+	})
+}

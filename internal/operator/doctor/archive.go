@@ -52,8 +52,9 @@ func (e *exam) archive() {
 				"The times in the gap cannot be restored. The leader writes a new snapshot for those after it.", m.listArchive())
 		}
 		if a.TidyError != "" {
-			e.add("archive-grows", Advice, fmt.Sprintf("%s cannot merge or delete objects of the archive: %s.", m.name, a.TidyError),
-				"The archive keeps growing.", m.verifyArchive("Correct that error. If an object is damaged, check what can be restored"))
+			e.add("archive-grows", Advice, fmt.Sprintf("%s reports about the cleanup of the archive: %s.", m.name, a.TidyError),
+				"While that lasts, the archive may keep objects that it no longer needs.",
+				m.verifyArchive("Correct any fault that this names. If an object is damaged, check what can be restored"))
 		}
 	}
 }

@@ -492,7 +492,7 @@ var Checks = []Check{
 		Name:       "archive-grows",
 		Severities: of(Advice),
 		Section:    "backup.md#the-archive",
-		Meaning:    "The leader cannot merge or delete objects.",
+		Meaning:    "The leader cannot merge or delete objects, or doubts its clock.",
 	},
 	{
 		Name:       "archive-on-data-disk",

@@ -15,7 +15,6 @@ import (
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/wakeup"
-	"github.com/coordd/coordd/internal/tables/timeline"
 )
 
 // expireEvery is the longest time between two looks for old objects.
@@ -47,7 +46,7 @@ func (s *session) tidy(ctx context.Context) {
 			listed = s.listed
 			s.listed = nil
 		})
-		due := p.based != expired.based || s.Policy.Retention > 0 && time.Since(expired.at) >= every || errors.Is(expired.err, errNotAgreed)
+		due := p.based != expired.based || time.Since(expired.at) >= every || errors.Is(expired.err, errNotAgreed)
 		if p.based == nil || listed == nil && !due {
 			continue
 		}
@@ -85,37 +84,29 @@ var errNotAgreed = errors.New("old objects are kept until all voters have announ
 // expire deletes what no restore within the longest retention of the voters needs. It asks them each time, since a
 // voter that is down may be the one with the right setting. jump is how far the clock was moved during the session.
 func (s *session) expire(ctx context.Context, now time.Time, jump time.Duration) error {
-	if s.Policy.Retention == 0 {
-		return nil
-	}
-	known, unknown := s.Member.Retentions(ctx)
-	if slices.Contains(known, 0) {
-		s.longest.Store(math.MaxInt64)
-		return nil
-	}
-	retention := slices.Max(append(known, s.Policy.Retention))
-	s.longest.Store(int64(retention))
 	bases, err := s.Archive.Bases(ctx, s.origin)
 	if err != nil {
 		return err
 	}
+	retention, unknown := s.agreeOnRetention(ctx)
+	if retention == 0 {
+		// The base before the newest one counts, since the wrong clock may have dated the newest.
+		s.noteDoubt(behind(bases[max(len(bases)-2, 0):], now))
+		return nil
+	}
 	tolerance := retention / 20
 	cutoff := now.Add(-retention - tolerance)
-	keep, ok := archive.Aged(bases, cutoff, now)
-	var proven uint64
-	s.locked(func() { proven = s.uptime.aged(s.origin, retention) })
-	doubt := doubtOfClock(bases, max(keep.At.Index, proven+1), now, retention+2*tolerance)
+	e := expiry{bases: bases, now: now, cutoff: cutoff, pause: retention + 2*tolerance}
+	s.locked(func() { e.proven = s.uptime.aged(s.origin, retention) })
+	keep, ok, doubt := e.choose(func() bool { return jump <= tolerance && s.Member.TrustsClock(ctx, tolerance) })
 	s.noteDoubt(doubt)
-	switch {
-	case !ok || keep.At.Index > s.current().end.Index:
+	switch aged, due := archive.Aged(bases, cutoff, now); {
+	case !due || aged.At.Index > s.current().end.Index:
 		return nil
 	case len(unknown) > 0:
 		return fmt.Errorf("%w: start, upgrade or remove %s", errNotAgreed, strings.Join(unknown, ", "))
-	case keep.At.Index > proven && (doubt != nil || jump > tolerance || !s.Member.TrustsClock(ctx, tolerance)):
-		old := slices.DeleteFunc(slices.Clone(bases), func(b archive.Base) bool { return b.At.Index > proven })
-		if keep, ok = archive.Aged(old, cutoff, now); !ok {
-			return nil
-		}
+	case !ok:
+		return nil
 	}
 	counted, store := *s.Archive, &countingStore{Store: s.Archive.Store}
 	counted.Store = store
@@ -128,28 +119,24 @@ func (s *session) expire(ctx context.Context, now time.Time, jump time.Duration)
 	return err
 }
 
-// doubtOfClock returns the first contradiction among the times of the bases from an index on, and now. While a cluster
-// writes, the pauses between its bases are shorter than the given one.
-func doubtOfClock(bases []archive.Base, from uint64, now time.Time, pause time.Duration) error {
-	var last time.Time
-	for _, b := range bases {
-		if b.At.Index < from {
-			continue
-		}
-		if doubt := timeline.Doubt(last, time.UnixMilli(b.UnixMs), pause); doubt != nil {
-			return doubt
-		}
-		last = time.UnixMilli(b.UnixMs)
+// agreeOnRetention returns the longest retention of the voters, or 0 if one keeps everything. unknown names the voters
+// that have announced none.
+func (s *session) agreeOnRetention(ctx context.Context) (_ time.Duration, unknown []string) {
+	if s.Policy.Retention == 0 {
+		return 0, nil
 	}
-	return timeline.Doubt(last, now, pause)
+	known, unknown := s.Member.Retentions(ctx)
+	if slices.Contains(known, 0) {
+		s.longest.Store(math.MaxInt64)
+		return 0, nil
+	}
+	retention := slices.Max(append(known, s.Policy.Retention))
+	s.longest.Store(int64(retention))
+	return retention, unknown
 }
 
 // noteDoubt records why the clock is not trusted, or nil. It logs the beginning of a doubt.
 func (s *session) noteDoubt(doubt error) {
-	if doubt != nil {
-		doubt = fmt.Errorf("%w, so objects are deleted only after this member has run for the retention; "+
-			"check the clocks, unless the cluster was off or idle in between", doubt)
-	}
 	var last error
 	s.locked(func() { last, s.doubt = s.doubt, doubt })
 	if doubt != nil && last == nil {

@@ -17,6 +17,9 @@ const (
 	// samplesPerRetention limits the samples within one retention, and maxSamples limits all of them.
 	samplesPerRetention = 50
 	maxSamples          = 4 * samplesPerRetention
+	// firstSave is the time after a start at which the uptime is saved. The pause then doubles up to the interval of the
+	// looks for old objects, so a member that is killed early loses only a part of its run.
+	firstSave = time.Minute
 )
 
 // uptime is the time for which a member has run with its archive, over all its starts, and how far its log was at
@@ -72,8 +75,9 @@ func (a *Archiver) countUptime(ctx context.Context) {
 		return
 	}
 	u, _, err := statefile.Read[uptime](vfs.OS(), a.UptimeFile)
-	failing := false
-	for counted, running := time.Now(), true; ; running = wakeup.Sleep(ctx, a.Policy.expireInterval(), nil) {
+	failing, pause := false, firstSave/2
+	for counted, running := time.Now(), true; ; running = wakeup.Sleep(ctx, pause, nil) {
+		pause = min(2*pause, a.Policy.expireInterval())
 		origin, _ := a.Member.Origins()
 		index, now := a.Member.AppliedIndex(), time.Now()
 		u = u.with(now.Sub(counted), a.Policy.Retention/samplesPerRetention, origin, index)

@@ -1,11 +1,18 @@
 package archiver
 
 import (
+	"context"
 	"math/rand/v2"
+	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // The proven index is never too high, lags by at most two steps, and needs a bounded number of samples.
@@ -26,4 +33,29 @@ func TestUptimeProvesAges(t *testing.T) {
 	if len(u.Samples) != maxSamples || u.Check() != nil || u.aged(origin+1, 0) != 0 {
 		t.Errorf("got %d samples (%v), and the index %d for another origin", len(u.Samples), u.Check(), u.aged(origin+1, 0))
 	}
+}
+
+// idleMember has applied one entry.
+type idleMember struct{ Member }
+
+func (idleMember) Origins() (own, parent uint64) { return 7, 0 }
+func (idleMember) AppliedIndex() uint64          { return 1 }
+
+// A kill leaves the file as it is, so that must always have about half of the run.
+func TestUptimeSurvivesEarlyKills(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "uptime")
+		a := &Archiver{Options: Options{Member: idleMember{}, UptimeFile: file, Policy: Policy{Retention: 7 * day}, Logger: zap.NewNop()}}
+		ctx, stop := context.WithCancel(t.Context())
+		defer synctest.Wait()
+		defer stop()
+		go a.countUptime(ctx)
+		for run := time.Minute; run < 5*time.Hour; run += time.Minute {
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			if u, _, err := statefile.Read[uptime](vfs.OS(), file); err != nil || u.Total < max(run/2, run-time.Hour) {
+				t.Fatalf("after %v, the file has %v (%v)", run, u.Total, err)
+			}
+		}
+	})
 }
