@@ -10,6 +10,8 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"github.com/coordd/coordd/internal/backup/archive"
 )
 
 const (
@@ -35,6 +37,8 @@ type versioningAnswer struct {
 	asked    time.Time
 	listable bool
 }
+
+var _ archive.Warner = (*bucket)(nil)
 
 // WarnWith implements [archive.Warner].
 func (b *bucket) WarnWith(warn func(error)) { b.versioning.warn = warn }
