@@ -15,7 +15,7 @@ const (
 	// settling is the time in which the tokens of the filling expire, and its entries leave the log in memory.
 	settling = 6 * time.Minute
 	// longRun is the shortest run in which the trend of the heap is judged. The level of the heap wanders by about
-	// half a megabyte, which a shorter run cannot tell from a trend.
+	// a megabyte, which a shorter run cannot tell from a trend.
 	longRun = time.Hour
 	// maxTrend is the permitted trend of the heap, in bytes an hour, up or down.
 	maxTrend = 1e6
