@@ -53,6 +53,11 @@ func TestRevertFromSnapshot(t *testing.T) {
 	for _, line := range []string{"put k/old 1", "put k/a 2", "put k/a 3", "put k/new 1"} {
 		other.expect(line, 0)
 	}
+	// A key that differs only in its lease, as after a rebuild, has no other value.
+	other.expect("put l 1 --lease "+strings.Fields(other.expect("lease grant 3600", 0))[1], 0)
+	if out := other.expect("revert l --only-missing --dry-run --from-snapshot "+path, 0); strings.Contains(out, "other values") {
+		t.Fatal(out)
+	}
 	other.expect(from+" --only-missing --dry-run", 0,
 		"other values for 1 key, which may be newer or older, and are not copied: k/a. ",
 		"Deletions are not copied: k/old.\n")
@@ -178,4 +183,15 @@ func TestRevertLeavesLocks(t *testing.T) {
 	tl.expect(line, 0, "Reverted 1 key.", "leave   "+lock, "Left out: 1 key (part of a lock or an election).")
 	tl.expect(line+" -w json", 0, `"reverted":0`, `"lock":1,"leased":0`)
 	tl.expect(line+" --include-locks", 0, "create  "+lock, "Reverted 1 key.")
+}
+
+// A leasing key is not called a lock, and its line names the flag that reverts it.
+func TestRevertExplainsClaims(t *testing.T) {
+	tl := newTool(t)
+	id := strings.Fields(tl.expect("lease grant 3600", 0))[1]
+	tl.expect("put k/claim REVOKE --lease "+id, 0)
+	tl.expect("del k/claim", 0)
+	const line = "revert k/ --prefix --rev 2 --yes"
+	tl.expect(line, 0, "leave   k/claim  (has a lease, and may be a claim; see --include-locks)")
+	tl.expect(line+" --include-locks", 0, "create  k/claim  (has a lease, and may be a claim)")
 }

@@ -3,6 +3,7 @@ package ctl
 // This file names the writes of another cluster that revert --only-missing does not copy.
 
 import (
+	"bytes"
 	"strings"
 
 	"github.com/coordd/coordd/internal/base/keytext"
@@ -37,9 +38,10 @@ func (u *uncopied) note(d revert.Difference) {
 	if d.Action != revert.Kept || d.Now == nil {
 		return
 	}
-	if d.Old != nil {
+	// A key whose session a rebuild has ended differs only in its lease.
+	if d.Old != nil && !bytes.Equal(d.Old.Value, d.Now.Value) {
 		u.updated.add(d.Key)
-	} else if d.Now.CreateRevision <= u.lastRevision {
+	} else if d.Old == nil && d.Now.CreateRevision <= u.lastRevision {
 		u.deleted.add(d.Key)
 	}
 }

@@ -76,6 +76,9 @@ var leftBecause = map[revert.Action]string{
 	revert.Kept:       "exists, or was deleted again",
 }
 
+// mayBeClaim describes a key with the action revert.Lock whose name is not that of an owner key.
+const mayBeClaim = "has a lease, and may be a claim"
+
 // reason returns why a key is left, or "" if the action is a change. The value of --unchanged-since need not be the
 // revision of a preview.
 func (r *revertReport) reason(a revert.Action) string {
@@ -113,13 +116,20 @@ func (r *revertReport) observer(progress *terminal.Progress) revert.Observer {
 			}
 			progress.End()
 			return r.p.Print(func(w *output.Lines) {
+				certain := revert.IsOwnerKey(d.Old) || revert.IsOwnerKey(d.Now)
+				if d.Action == revert.Lock && !certain {
+					w.Line("leave   %s  (%s; see --include-locks)", w.Key(d.Key), mayBeClaim)
+					return
+				}
 				if reason := r.reason(d.Action); reason != "" {
 					w.Line("leave   %s  (%s)", w.Key(d.Key), reason)
 					return
 				}
 				mark := ""
-				if d.OfLock {
+				if d.OfLock && certain {
 					mark = "  (" + leftBecause[revert.Lock] + ")"
+				} else if d.OfLock {
+					mark = "  (" + mayBeClaim + ")"
 				}
 				w.Line("%s  %s%s", d.Action, w.Key(d.Key), mark)
 				w.Difference(d.Now, d.Old)

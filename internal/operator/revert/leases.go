@@ -25,7 +25,8 @@ func (r Request) isClaim(kv *kvpb.KeyValue) bool {
 	if r.Given != nil {
 		return IsOwnerKey(kv)
 	}
-	return protocol.MayBeClaim(kv.GetKey(), kv.GetValue(), kv.GetLease())
+	// In a namespace, the slash of an owner key may be a part of the hidden prefix.
+	return protocol.MayBeClaim(append([]byte("/"), kv.GetKey()...), kv.GetValue(), kv.GetLease())
 }
 
 // IsOwnerKey reports whether kv has the form of a key in the queue of a lock or an election. Guards have this form, too.

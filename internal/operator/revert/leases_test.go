@@ -16,3 +16,12 @@ func TestFormOfOwnerKeys(t *testing.T) {
 		t.Error("a key without a lease is in a queue")
 	}
 }
+
+// In the namespace ns/, a candidate of the election ns has only its lease as its name.
+func TestClaimAtRootOfNamespace(t *testing.T) {
+	for key, want := range map[string]bool{"eb1": true, "0eb1": true, "web1": false} {
+		if got := (Request{}).isClaim(&kvpb.KeyValue{Key: []byte(key), Value: []byte("address"), Lease: 0xeb1}); got != want {
+			t.Errorf("%s is a claim: %t", key, got)
+		}
+	}
+}
