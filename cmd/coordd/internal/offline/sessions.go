@@ -59,7 +59,7 @@ func printClaims(w *output.Lines, r *sessions.Report) {
 			return fmt.Sprintf("coordd lease revoke %016x", int64(c.ID))
 		})
 	list("These leases stay, and may hold claims that were released in the lost writes. Restart the programs that use them:",
-		r.Kept, func(c sessions.Claimant) string { return fmt.Sprintf("lease %016x", int64(c.ID)) })
+		r.Kept, func(c sessions.Claimant) string { return fmt.Sprintf("its lease is %016x", int64(c.ID)) })
 }
 
 // warnOfSessions warns if the new member in d has kept sessions of the old cluster.
@@ -68,6 +68,6 @@ func warnOfSessions(cmd *cobra.Command, d datadir.Dir) {
 	if found, _ := sessions.InFile(cmd.Context(), d.Data()); found {
 		terminal.Warn(cmd, "the data have sessions, which their programs can go on renewing. So a lock that was released after\n"+
 			"these data were written can have two holders, whose fences both pass. Stop the programs that use locks and\n"+
-			"elections before you start the cluster. `coordd rebuild` ends the sessions instead, unless it has --keep-leases.")
+			"elections before you start the cluster. To end the sessions instead, use `coordd rebuild` without --keep-leases.")
 	}
 }
