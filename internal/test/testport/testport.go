@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"runtime"
+	"syscall"
 	"testing"
 )
 
@@ -63,6 +64,12 @@ func markPort(port int) (io.Closer, error) {
 
 // unused reports whether no other program listens on a port.
 func unused(port int) bool {
+	// A child that is forked meanwhile would keep the listener open until its exec. On other systems, net.Listen may
+	// take this lock itself.
+	if runtime.GOOS == "linux" {
+		syscall.ForkLock.RLock()
+		defer syscall.ForkLock.RUnlock()
+	}
 	ln, err := net.Listen("tcp", address(port))
 	return err == nil && ln.Close() == nil
 }
