@@ -11,7 +11,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"runtime"
-	"syscall"
 	"testing"
 )
 
@@ -64,12 +63,10 @@ func markPort(port int) (io.Closer, error) {
 
 // unused reports whether no other program listens on a port.
 func unused(port int) bool {
-	// A child that is forked meanwhile would keep the listener open until its exec. On other systems, net.Listen may
-	// take this lock itself.
-	if runtime.GOOS == "linux" {
-		syscall.ForkLock.RLock()
-		defer syscall.ForkLock.RUnlock()
-	}
 	ln, err := net.Listen("tcp", address(port))
-	return err == nil && ln.Close() == nil
+	if err != nil {
+		return false
+	}
+	stopListening(ln.(*net.TCPListener))
+	return ln.Close() == nil
 }
