@@ -70,7 +70,7 @@ func TestRebuildKeepsWALOfDamagedMembers(t *testing.T) {
 				stale.Restart(t)
 				put(t, c.Native(t, 0), "other", "write")
 				awaitArchived(t, c)
-				refused(t, "rebuild --use '"+cut.Dir, rejoinOn(cut)...)
+				refused(t, "rebuild --use "+cut.Dir, rejoinOn(cut)...)
 				stale.Stop()
 				prints(t, "WAL onto the archive", rebuildOn(cut, "--use", cut.Dir, "--force")...)
 			}

@@ -478,7 +478,7 @@ func TestDoctorDataDir(t *testing.T) {
 		l.damage(segments[0])
 		rescue := l.findings(flags, "wal-damaged")[0]
 		delete(l.env, "COORDD_USER")
-		l.want(rescue.Next[1].Command, 1, "--use '"+d.Root)
+		l.want(rescue.Next[1].Command, 1, "--use "+d.Root)
 		l.want(rescue.Next[1].Command+" --force --use "+d.Root, 0)
 		l.damage(d.Data())
 		l.findings(flags, "data-damaged", "wal-damaged")

@@ -198,7 +198,7 @@ func (c *Catalog) period(ctx context.Context, t Target) (*Period, error) {
 // undecided returns an error that names the lines among which an operator must choose, and the command.
 func (c *Catalog) undecided(problem string, lines []*Period) error {
 	return fmt.Errorf("%w; `coordd backup choose %s --position POSITION` records which timeline a restore uses, and deletes nothing",
-		c.refusal(problem, lines), keytext.Quote(cmp.Or(c.URL, "URL")))
+		c.refusal(problem, lines), keytext.Command(cmp.Or(c.URL, "URL")))
 }
 
 // cluster returns the cluster of an origin, or nil.

@@ -264,7 +264,7 @@ func TestRejoinNamesTheSourceOfAnUnusedRebuild(t *testing.T) {
 	own := dir(1, "111", damaged)
 	own.log, own.members, own.builtFrom = nil, nil, dir(2, "111")
 	_, err := admit(own, []peer{successor(oldOrigin, &coorddpb.Rebuild{Index: 2, Term: 1})}, false)
-	if !strings.Contains(fmt.Sprint(err), "coordd rebuild --use 'm2'") {
+	if !strings.Contains(fmt.Sprint(err), "coordd rebuild --use m2") {
 		t.Errorf("got %v", err)
 	}
 }

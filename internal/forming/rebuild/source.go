@@ -172,7 +172,7 @@ func (s *Source) option() string {
 	case s.Kind == Archive:
 		return "--use archive"
 	}
-	return "--use " + keytext.Quote(s.Path)
+	return "--use " + keytext.Command(s.Path)
 }
 
 // String returns the kind and the path.

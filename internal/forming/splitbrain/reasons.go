@@ -121,12 +121,12 @@ func (f facts) behind(floor uint64) string {
 
 // overrule returns the command that overrules a decision, for a shell.
 func (f facts) overrule() string {
-	return "coordd overrule --data-dir " + keytext.Quote(f.dir)
+	return "coordd overrule --data-dir " + keytext.Command(f.dir)
 }
 
 // rejoin returns the command that replaces this member by a new one, as part of a sentence.
 func (f facts) rejoin() string {
-	return "`coordd rejoin --data-dir " + keytext.Quote(f.dir) + "` with the member's settings"
+	return "`coordd rejoin --data-dir " + keytext.Command(f.dir) + "` with the member's settings"
 }
 
 func (f facts) removed() string {

@@ -360,8 +360,8 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 // printCopyBack names the command that brings back keys that only the kept files have.
 func printCopyBack(w *output.Lines, kept string) {
 	w.Line("When the cluster serves, this lists the keys that only the old files have, and offers to copy them back:")
-	w.Line("  coordd revert '' --prefix --only-missing --from-snapshot %s", keytext.Quote(kept))
+	w.Line("  coordd revert '' --prefix --only-missing --from-snapshot %s", keytext.Command(kept))
 	w.Line("Add your usual --endpoints and credentials. The list includes keys that were deleted on purpose.")
 	w.Line("It copies no deletions, users, roles, quotas or leases. To look at those:")
-	w.Line("  coordd backup open %s", keytext.Quote(kept))
+	w.Line("  coordd backup open %s", keytext.Command(kept))
 }

@@ -161,9 +161,9 @@ func mayReturn(cfg Config, p Plan, f splitbrain.Former, damage error) error {
 
 // removeCommand returns the command that removes the old files of a return.
 func removeCommand(d datadir.Dir) string {
-	command := "coordd remove-damaged --data-dir " + keytext.Quote(d.Root)
+	command := "coordd remove-damaged --data-dir " + keytext.Command(d.Root)
 	if d.WAL != "" {
-		command += " --wal-dir " + keytext.Quote(d.WAL)
+		command += " --wal-dir " + keytext.Command(d.WAL)
 	}
 	return command
 }
