@@ -31,7 +31,7 @@ func newDump(s *settings) *cobra.Command {
 		Use:   "dump [flags] <prefix>",
 		Short: "Print the keys with a prefix as text that load writes back",
 		Long: `Prints the keys of one revision as text that you can edit and keep in git. The prefix "" selects all keys. Keys with a
-lease are left out, and so are keys that the user may not read. If permissions leave the dump empty, it fails.
+lease are left out, and so are keys that the user may not read.
 docs/commands.md#the-format-of-a-dump describes the format.`,
 		Example: "  coordd dump app/ > app.dump",
 		Args:    cliargs.Arguments(1, 1, "a prefix"),
@@ -73,10 +73,7 @@ func (s *settings) writeDump(cmd *cobra.Command, p *output.Printer, keys history
 	if err != nil {
 		return err
 	}
-	namespace, err := s.reportedNamespace(ctx, keys.Client)
-	if err != nil {
-		return err
-	}
+	view := s.viewOf(cmd, keys.Client, keyspace.Announced)
 	parts := keys.Within(only)
 	total, current, err := parts.Count(ctx, rev)
 	if err != nil {
@@ -88,17 +85,16 @@ func (s *settings) writeDump(cmd *cobra.Command, p *output.Printer, keys history
 	rev = cmp.Or(rev, current)
 	from := dump.Source{
 		Prefix:        keys.Key,
-		Namespace:     namespace,
+		Namespace:     view.Namespace,
 		Only:          only,
 		Keys:          parts.At(ctx, rev),
 		IncludeLeased: leased,
 	}
 	n, err := dump.Write(p.Out, from, func(done int64) { bar.Update(done, total) })
 	bar.End()
-	if errors.Is(err, dump.ErrNothingReadable) {
-		noteLeftOut(cmd, n)
-		err = fmt.Errorf("%w: user %q may not read all of %q, and %w", errs.ErrPermissionDenied, s.userName(), keys.Key, err)
-		return exit.Advise(err, "get permission for the whole prefix (`role grant-permission --prefix`), or dump a prefix that the user may read")
+	if errors.Is(err, dump.ErrOnlyFolderNames) {
+		err = fmt.Errorf("%w: user %q can dump no key of %q: %w", errs.ErrPermissionDenied, s.userName(), keys.Key, err)
+		return exit.Advise(err, "let root grant the permission for the whole prefix, with `role grant-permission --prefix`")
 	}
 	if errors.Is(err, errs.ErrCompacted) {
 		err = exit.Advise(err, "repeat the dump; if that fails again, dump a smaller prefix, or keep the history for longer")
@@ -112,14 +108,6 @@ func (s *settings) writeDump(cmd *cobra.Command, p *output.Printer, keys history
 		s.noteUnreadable(cmd)
 	}
 	return nil
-}
-
-// reportedNamespace returns the namespace of a client, or "" if it has none or a proxy hides it.
-func (s *settings) reportedNamespace(ctx context.Context, c *client.Client) (string, error) {
-	ctx, cancel := s.callContext(ctx)
-	defer cancel()
-	view, err := keyspace.Announced(ctx, c)
-	return view.Namespace, err
 }
 
 func (s *settings) noteUnreadable(cmd *cobra.Command) {
@@ -215,12 +203,12 @@ func (r *reverting) load(ctx context.Context, c *client.Client, p *output.Printe
 	if r.request.Within, err = r.s.readablePart(ctx, r.cmd, r.request.Keys); err != nil {
 		return err
 	}
-	namespace, err := r.s.reportedNamespace(ctx, c)
-	if err != nil {
-		return err
+	// Only a refusal needs the proof that no proxy hides a namespace, which can take more calls.
+	ask := keyspace.Announced
+	if r.report.file.NeedsKnownView() {
+		ask = keyspace.Of
 	}
-	r.namespace = namespace
-	warning, err := r.report.file.CheckNamespace(namespace)
+	warning, err := r.report.file.CheckNamespace(r.s.viewOf(r.cmd, c, ask))
 	if err != nil {
 		return fmt.Errorf("nothing was written: %w", err)
 	}

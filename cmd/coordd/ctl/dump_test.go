@@ -168,17 +168,22 @@ func TestDumpThatPermissionsLeaveEmptyFails(t *testing.T) {
 	id := strings.Fields(tl.expect("lease grant 3600", 0))[1]
 	for _, line := range []string{
 		"put k/a 1", "user add root:p", "user grant-role root root", "user add app:secret", "role add app",
-		"user grant-role app app", "role grant-permission app read k/own/ --prefix", "auth enable",
+		"user grant-role app app", "role grant-permission app read k/", "auth enable",
 	} {
 		tl.expect(line, 0)
 	}
 	const dump = "dump k/ --user app:secret"
-	tl.expect(dump, exit.Failed, "permission denied", "no key to dump", "whole prefix")
+	tl.expect(dump, exit.Failed, "permission denied", "single keys", "grant-permission --prefix")
 	if out := must.Get(os.ReadFile(tl.redirect(dump)))(t); len(out) > 0 {
 		t.Errorf("the failed dump has printed %q", out)
 	}
-	tl.expect("dump k/own/ --user app:secret", 0, "Dumped 0 keys")
+	// A permission for an ordinary key or for a prefix may simply have no keys today.
+	tl.expect("role grant-permission app read k/flag --user root:p", 0)
+	tl.expect(dump, 0, "end of dump", "Dumped 0 keys", "may not read")
+	tl.expect("role revoke-permission app k/flag --user root:p", 0)
+	tl.expect("role grant-permission app read k/own/ --prefix --user root:p", 0)
+	tl.expect(dump, 0, `only range "k/own/" "k/own0"`, "end of dump", "Dumped 0 keys", "may not read")
 	tl.expect("put k/own/ttl 1 --user root:p --lease "+id, 0)
-	tl.expect(dump, exit.Failed, "1 key with a lease")
+	tl.expect(dump, 0, "Dumped 0 keys", "1 key with a lease")
 	tl.expect(dump+" --include-leased", 0, "Dumped 1 key", "may not read")
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/namespace"
@@ -18,8 +20,9 @@ import (
 
 // behindProxy starts a gRPC proxy, and returns a function that runs a command through it and returns all its output. The
 // endpoint member:1 bypasses the proxy. A silent proxy announces nothing, like that of release 0.7.0.
-func (tl *tool) behindProxy(prefix string, silent bool) func(line string) (string, int) {
+func (tl *tool) behindProxy(prefix string, silent bool, more ...client.Option) func(line string) (string, int) {
 	cfg := proxy.Config{Endpoints: []string{"member:1"}, Namespace: prefix, Client: []client.Option{client.WithDialer(tl.dial)}}
+	cfg.Client = append(cfg.Client, more...)
 	if silent {
 		dropHeader := func(ctx context.Context, method string, req, resp any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, _ ...grpc.CallOption) error {
 			return invoke(ctx, method, req, resp, conn)
@@ -163,9 +166,14 @@ func TestLoadInAnotherNamespace(t *testing.T) {
 	check(plain, "put c/b outside", 0, "OK")
 	check(shop, "put c/a 1", 0, "OK")
 	tl.stdin = check(shop, "dump c/", 0, "coordd dump v1 prefix c/\n"+mark+"c/a = 1\n")
-	check(plain, load+" --endpoints member:1", 1, `--dest-prefix "shop/c/"`)
-	check(other, load, 1, `reports "other/"`)
-	check(other, "load - --yes", 0, "Warning: the dump is of the namespace")
+	check(plain, load+" --endpoints member:1", 1, "--dest-prefix=shop/c/")
+	check(plain, load, 1, "the endpoint has none")
+	check(tl.behindProxy("", true), load, 1, "the endpoint has none")
+	check(other, "put c/old 1", 0, "OK")
+	check(other, load, 0, `Warning: the dump is of the namespace "shop/", and the load changes the namespace "other/"`)
+	check(other, "dump c/", 0, "\"other/\"\nc/a = 1\nend")
+	check(tl.behindProxy("hidden/", true), load, 0, "the endpoint reports none")
+	check(plain, "get hidden/c/a", 0, "1")
 	check(shop, "put c/extra 1", 0, "OK")
 	check(plain, load+" --dest-prefix shop/c/", 0, "Changed 1 key")
 	if out := check(shop, load, 0, ""); strings.Contains(out, "Warning") {
@@ -175,8 +183,38 @@ func TestLoadInAnotherNamespace(t *testing.T) {
 	check(shop, "put c/extra 1", 0, "OK")
 	check(shop, load, 0, "the file names none")
 	tl.stdin = check(plain, "dump c/", 0, "coordd dump v1 prefix c/\nc/b = outside\nend of dump\n")
-	check(shop, load, 1, "has none of the file's keys")
-	check(shop, "dump c/", 0, "c/a = 1\nend")
-	check(shop, "load - --yes", 0, "Changed 1 key")
-	check(shop, load, 0, "Changed 1 key")
+	check(shop, load, 0, "the file names none")
+	check(shop, "dump c/", 0, mark+"c/b = outside\nend")
+
+	// A comment that only begins like the mark is none.
+	for _, comment := range []string{"is shop", `"shop`, `"shop/" had these keys`} {
+		tl.stdin = "coordd dump v1 prefix c/\n# coordd namespace " + comment + "\nc/b = outside\nend of dump\n"
+		check(plain, load, 0, "No key to change")
+	}
+
+	// The advised flag also works for a namespace that does not end with a separator.
+	tl.stdin = "coordd dump v1 prefix \"\"\n# coordd namespace \"team\"\n/a = 1\nend of dump\n"
+	check(plain, load, 1, "add --dest-prefix=team.")
+	check(plain, load+" --dest-prefix=team", 0, "create  team/a")
+}
+
+// A gateway may pass on only the calls for keys.
+func TestDumpAndLoadWithoutAuthStatus(t *testing.T) {
+	tl := newTool(t)
+	refuse := func(
+		ctx context.Context, method string, req, resp any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
+		opts ...grpc.CallOption,
+	) error {
+		if strings.HasSuffix(method, "/AuthStatus") {
+			return status.Error(codes.Unknown, "no route")
+		}
+		return invoke(ctx, method, req, resp, conn, opts...)
+	}
+	run := tl.behindProxy("", false, client.WithGRPC(grpc.WithChainUnaryInterceptor(refuse)))
+	tl.stdin = "coordd dump v1 prefix c/\n# coordd namespace \"shop/\"\nc/a = 1\nend of dump\n"
+	for _, line := range []string{"load - --yes --delete-extra", "dump c/"} {
+		if out, code := run(line); code != 0 || !strings.Contains(out, "c/a") || !strings.Contains(out, "no route") {
+			t.Errorf("%s: exit %d: %s", line, code, out)
+		}
+	}
 }

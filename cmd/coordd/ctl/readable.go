@@ -3,11 +3,14 @@ package ctl
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/internal/operator/history"
 	"github.com/coordd/coordd/internal/operator/keytree"
@@ -24,12 +27,9 @@ func (cn *connection) readablePart(ctx context.Context, cmd *cobra.Command, keys
 	if !errors.Is(refusal, errs.ErrPermissionDenied) || cn.userName() == "" {
 		return nil, refusal
 	}
+	view := cn.viewOf(cmd, keys.Client, keyspace.Of)
 	ctx, cancel := context.WithTimeout(ctx, keys.Timeout)
 	defer cancel()
-	view, err := keyspace.Of(ctx, keys.Client)
-	if err != nil {
-		return nil, err
-	}
 	if !view.Known {
 		terminal.Warn(cmd, "a proxy does not report its namespace. If it has one, keys that the user may read can be left out or refused: "+
 			"name a prefix that the user may read entirely, or connect to a member.")
@@ -51,4 +51,18 @@ func (cn *connection) readablePart(ctx context.Context, cmd *cobra.Command, keys
 		return nil, refusal
 	}
 	return sc, nil
+}
+
+// viewOf returns the view of a client, as ask finds it out. After an error, it warns and returns an unknown view,
+// because a gateway may pass on the calls for keys and refuse all others.
+func (cn *connection) viewOf(
+	cmd *cobra.Command, c *client.Client, ask func(context.Context, *client.Client) (keyspace.View, error),
+) keyspace.View {
+	ctx, cancel := cn.callContext(cmd.Context())
+	defer cancel()
+	view, err := ask(ctx, c)
+	if err != nil && cmd.Context().Err() == nil {
+		terminal.Warn(cmd, fmt.Sprintf("cannot find out whether the endpoint has a namespace: %q.", exit.Reason(err)))
+	}
+	return view
 }

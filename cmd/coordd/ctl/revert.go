@@ -38,9 +38,6 @@ type reverting struct {
 	archive     offline.ArchiveFlags
 	yes, dryRun bool
 	report      revertReport
-
-	// namespace is the one that the endpoint of a load reports.
-	namespace string
 }
 
 func newRevert(s *settings) *cobra.Command {
@@ -257,12 +254,6 @@ func (r *reverting) run(ctx context.Context, c *client.Client, p *output.Printer
 		return r.unprepared(ctx, err)
 	}
 	defer plan.Close()
-	// With --yes, nobody reads a warning in time.
-	if file := r.report.file; file != nil && r.yes && !r.dryRun {
-		if err := file.CheckPlan(r.namespace, plan); err != nil {
-			return fmt.Errorf("nothing was written: %w", err)
-		}
-	}
 	if err := r.report.preview(plan); err != nil {
 		return err
 	}

@@ -270,6 +270,7 @@ func TestMessagesOfOtherPrograms(t *testing.T) {
 		"Defaulted container \"coordd\" out of: coordd, init (init)\n"
 	const after = "Connection to db1 closed.\nShared connection to db1 closed.\n\nScript done on 2027-01-01\n"
 	expect(t, strings.ReplaceAll(before+sample+after, "\n", "\r\r\n"), Options{}, pairs{"k/a": "1", "k/b": "x\ny\r"})
+	expect(t, "Still waiting for a response from m1:2379...\n"+sample, Options{}, pairs{"k/a": "1", "k/b": "x\ny\r"})
 	for text, want := range map[string]string{
 		before + "Error: permission denied\n":            "line 4: expected",
 		head + "Dumped 0 keys of revision 1.\n" + end:    "line 2: expected",

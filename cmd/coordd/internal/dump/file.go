@@ -11,9 +11,11 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/operator/history"
 	"github.com/coordd/coordd/internal/operator/keytree"
 	"github.com/coordd/coordd/internal/operator/revert"
+	"github.com/coordd/coordd/internal/services/keyspace"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
@@ -121,45 +123,37 @@ func (f *File) checkScope() error {
 		return errors.New("--dest-prefix is empty, so --delete-extra would delete keys in the whole cluster: set a prefix")
 	case f.Dest != nil && strings.HasSuffix(scope, "*") && !strings.HasSuffix(f.Prefix, "*"):
 		return fmt.Errorf("--dest-prefix %q would put the * into each key, since it is no wildcard: remove it", scope)
+	case scope == f.namespace+f.Prefix:
+		// The keys get their full names, whether or not the namespace ends with a separator.
 	case scope != "" && openEnd.MatchString(scope) != openEnd.MatchString(f.Prefix):
 		return fmt.Errorf("replacing %q by %q would join or split names: end both --prefix and --dest-prefix with a separator, such as /", f.Prefix, scope)
 	}
 	return nil
 }
 
-// CheckNamespace compares the namespace of the file with the one that the endpoint reports. It returns an error if the
-// load would delete keys in another namespace. A file without a namespace causes at most a warning, because exports
-// and dumps up to 0.7.0 never name theirs. [File.CheckPlan] decides about such a file.
-func (f *File) CheckNamespace(reported string) (warning string, err error) {
+// CheckNamespace compares the namespace of the file with that of the endpoint. It returns an error only if the dump
+// of a namespace would delete keys at an endpoint that is known to have none, where all namespaces are within reach.
+// Every other difference may be intended, as in a copy from production to staging, and causes at most a warning.
+func (f *File) CheckNamespace(endpoint keyspace.View) (warning string, err error) {
+	ofDump := "the dump is of the namespace " + quote(f.namespace)
 	switch {
-	case f.Dest != nil, f.namespace == reported, f.namespace == "" && !f.DeleteExtra:
+	case f.Dest != nil, f.namespace == endpoint.Namespace, f.namespace == "" && !f.DeleteExtra:
 		return "", nil
 	case f.namespace == "":
 		return fmt.Sprintf("the endpoint has the namespace %q, but the file names none. "+
-			"If the file was made outside this namespace, --delete-extra deletes the wrong keys.", reported), nil
+			"If the file was made outside this namespace, --delete-extra deletes the wrong keys.", endpoint.Namespace), nil
+	case endpoint.Namespace != "":
+		return ofDump + ", and the load changes the namespace " + quote(endpoint.Namespace) + ".", nil
+	case !endpoint.Known || !f.DeleteExtra:
+		return ofDump + ", but the endpoint reports none, so the keys may get other full names.", nil
 	}
-	here := "none"
-	if reported != "" {
-		here = quote(reported)
-	}
-	mismatch := fmt.Sprintf("the dump is of the namespace %q, but the endpoint reports %s", f.namespace, here)
-	if !f.DeleteExtra {
-		return mismatch + ", so the keys may get other full names.", nil
-	}
-	return "", fmt.Errorf("%s, so --delete-extra could delete the wrong keys: use a proxy with the namespace of the dump, "+
-		"or say where the keys go, such as with --dest-prefix %q at a member", mismatch, f.namespace+f.Prefix)
+	return "", fmt.Errorf("%s, but the endpoint has none, so --delete-extra would delete keys outside that namespace. "+
+		"To overwrite the namespace itself, add %s. To load the keys without a namespace, remove the line `%s` from the file",
+		ofDump, keytext.Command("--dest-prefix="+f.namespace+f.Prefix), namespaceLine+quote(f.namespace))
 }
 
-// CheckPlan returns an error if a load would delete keys in the reported namespace, and nothing connects the file with
-// that namespace: the file does not name it, and none of its keys exists there.
-func (f *File) CheckPlan(reported string, plan *revert.Plan) error {
-	named := f.Dest != nil || f.namespace == reported
-	if named || plan.Counts[revert.Delete] == 0 || plan.Counts[revert.Create] < f.Keys {
-		return nil
-	}
-	return fmt.Errorf("the namespace %q has none of the file's keys, so --delete-extra would replace all that it has "+
-		"below %q: check the endpoint. If the keys belong there, load them without --delete-extra first", reported, f.Prefix)
-}
+// NeedsKnownView reports whether [File.CheckNamespace] can return an error for this file.
+func (f *File) NeedsKnownView() bool { return f.namespace != "" && f.Dest == nil && f.DeleteExtra }
 
 // Fill makes r the request that loads the file. Its keys lack the client and the timeout.
 func (f *File) Fill(r *revert.Request) {

@@ -19,6 +19,7 @@ var (
 	messageBefore = anyOf(
 		`Password:$`, `Warning: [^=]`, `--at .* is revision \d+\.$`, `A \S+ is no wildcard\. `,
 		`/[\w.]+/\w+ (\(stream\) )?to .* after \S+$`, // of --debug
+		`Still waiting for .*\.\.\.$`,
 		`Defaulted container "`, `Unable to use a TTY `, `Script started on `)
 	messageAfter = anyOf(
 		`Dumped [\d,]+ keys? of revision \d+\.$`, `Left out: `,
@@ -73,10 +74,8 @@ func (l *lines) next() error {
 		case text == "":
 		case conflictMarker.MatchString(text):
 			return errors.New("this is the marker of a merge conflict: resolve the conflict, and remove its markers")
-		case strings.HasPrefix(text, namespaceLine):
-			if l.namespace, err = parseValue(text[len(namespaceLine):]); err != nil {
-				return err
-			}
+		case isNamespaceLine(text):
+			l.namespace, _, _ = cutQuoted(text[len(namespaceLine):])
 		case text[0] != '#':
 			l.text = text
 			l.indent = indent
@@ -143,4 +142,11 @@ func checkVisible(line string) error {
 // release may know them from a newer version of Unicode, and write them as they are.
 func invisible(r rune) bool {
 	return needsEscape(r) && (r == utf8.RuneError || unicode.In(r, unicode.Cc, unicode.Cf, unicode.Co, unicode.Z))
+}
+
+// isNamespaceLine reports whether a line names the namespace of a dump. A comment that only begins like it does not.
+func isNamespaceLine(text string) bool {
+	name, found := strings.CutPrefix(text, namespaceLine)
+	_, rest, quoted := cutQuoted(name)
+	return found && quoted && rest == ""
 }

@@ -2,6 +2,7 @@ package dump
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"io"
 	"iter"
@@ -65,8 +66,19 @@ type Source struct {
 	IncludeLeased bool
 }
 
-// ErrNothingReadable means that a partial dump would have no key. Such a file must not pass for a backup.
-var ErrNothingReadable = errors.New("the readable part of the prefix has no key to dump")
+// ErrOnlyFolderNames means that a dump would be empty because the user's permissions were granted without --prefix.
+// Such a file must not pass for a backup.
+var ErrOnlyFolderNames = errors.New("its permissions there are for single keys that end with a slash and do not exist")
+
+// onlyFolderNames reports whether a scope consists of single keys that end with a slash.
+func onlyFolderNames(sc keytree.Scope) bool {
+	for _, s := range sc {
+		if !bytes.HasSuffix(s.From, []byte("/")) || !bytes.Equal(s.To, keytree.After(s.From)) {
+			return false
+		}
+	}
+	return len(sc) > 0
+}
 
 // Write writes a dump. It calls progress with the number of keys that it has read.
 func Write(out io.Writer, from Source, progress func(int64)) (Counts, error) {
@@ -89,8 +101,8 @@ func Write(out io.Writer, from Source, progress func(int64)) (Counts, error) {
 		}
 		progress(n.Keys + n.Leased + n.Locks)
 	}
-	if from.Only != nil && n.Keys == 0 {
-		return n, ErrNothingReadable
+	if n == (Counts{}) && onlyFolderNames(from.Only) {
+		return n, ErrOnlyFolderNames
 	}
 	if w.beyondASCII {
 		w.line(checkLine+checkLetter, "")
