@@ -113,8 +113,11 @@ func (n *Node) archiveReport() *coorddpb.Archive {
 
 // registerArchive registers the metrics of the archive. They are 0 if there is none.
 func registerArchive(r *registry, n *Node) {
+	var descs []*prometheus.Desc
+	var values []func(*coorddpb.Archive) float64
 	gauge := func(name, help string, value func(*coorddpb.Archive) float64) {
-		r.gaugeFunc("coordd_archive_"+name, help, func() float64 { return value(n.archiveReport()) })
+		descs = append(descs, prometheus.NewDesc("coordd_archive_"+name, help, nil, nil))
+		values = append(values, value)
 	}
 	gauge("problem",
 		"1 if this voter cannot confirm that a restore from its archive would return the recent state of the cluster.",
@@ -135,6 +138,13 @@ func registerArchive(r *registry, n *Node) {
 		func(a *coorddpb.Archive) float64 { return float64(a.GetGapUnixMs()) / 1000 })
 	gauge("fork", "1 if the archive has a fork: the other side of a split brain has written to it.",
 		func(a *coorddpb.Archive) float64 { return bit(a.GetFork()) })
+	// One report serves all gauges. With several, a new leader could seem to write, and not to be behind.
+	r.add(&collector{descs, func(out chan<- prometheus.Metric) {
+		report := n.archiveReport()
+		for i, desc := range descs {
+			out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, values[i](report))
+		}
+	}})
 	r.add(prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "coordd_archive_failures_total",
 		Help: "Number of failed attempts to use the archive.",

@@ -46,6 +46,8 @@ func (m archivedMember) CatchUp(ctx context.Context) error { return m.n.reads.Wa
 
 func (m archivedMember) AppliedIndex() uint64 { return m.n.data.AppliedIndex() }
 
+func (m archivedMember) CommitIndex() uint64 { return m.n.raft.Status().Commit }
+
 func (m archivedMember) Hold(ctx context.Context, after uint64) error {
 	return m.n.raft.Hold(ctx, after)
 }

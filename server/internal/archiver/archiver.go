@@ -41,6 +41,9 @@ type Member interface {
 	// CatchUp returns when this member has applied all that was committed before the call.
 	CatchUp(ctx context.Context) error
 	AppliedIndex() uint64
+	// CommitIndex returns the index up to which the leader knows that entries are committed. A follower may apply and
+	// acknowledge them before the leader has applied them.
+	CommitIndex() uint64
 	// Hold and ReadApplied are those of raftnode.Node. The entries may come from another member.
 	Hold(ctx context.Context, after uint64) error
 	ReadApplied(ctx context.Context, from, maxBytes uint64) ([]*raftpb.Entry, error)

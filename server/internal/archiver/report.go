@@ -11,7 +11,7 @@ import (
 
 // Report describes the archive as this member sees it.
 func (a *Archiver) Report() *coorddpb.Archive {
-	applied, votes := a.Member.AppliedIndex(), a.Member.Votes()
+	committed, votes := a.Member.CommitIndex(), a.Member.Votes()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	v := a.verdict
@@ -31,7 +31,7 @@ func (a *Archiver) Report() *coorddpb.Archive {
 		r.Shared = v.shared
 		r.TidyError = cmp.Or(r.TidyError, message(s.doubt))
 		r.NewestUnixMs = unixMs(s.restorable)
-		if s.lacks(applied) {
+		if s.lacks(committed) {
 			r.BehindMs = max(time.Since(s.complete).Milliseconds(), 1)
 		}
 		if s.based != nil {

@@ -96,8 +96,8 @@ func (a *Archiver) lead(ctx context.Context, term uint64) {
 	}
 }
 
-// lacks reports whether a restore could not reach an applied index. The caller has the lock.
-func (s *session) lacks(applied uint64) bool { return s.based == nil || s.seen < applied }
+// lacks reports whether a restore could not reach an index. The caller has the lock.
+func (s *session) lacks(index uint64) bool { return s.based == nil || s.seen < index }
 
 func (s *session) current() (p progress) {
 	s.locked(func() { p = s.progress })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
@@ -47,5 +48,24 @@ func TestCutOffLeaderLeavesNoGap(t *testing.T) {
 	m.heals = true
 	if err := s.writeLog(t.Context()); err != nil || !s.gap.IsZero() || s.end.Index != 5 {
 		t.Errorf("afterwards: %v, with a gap at %v and the end %v", err, s.gap, s.end)
+	}
+}
+
+// slowApplier is a leader that has committed entry 6, and applied entry 5.
+type slowApplier struct{ borrower }
+
+func (*slowApplier) CommitIndex() uint64 { return 6 }
+func (*slowApplier) Votes() bool         { return true }
+
+// A follower may have acknowledged the entry.
+func TestCommittedEntryThatLeaderHasNotAppliedIsMissing(t *testing.T) {
+	store := must.Get(archive.Access{URL: t.TempDir()}.Open(nil))(t)
+	a := New(Options{Archive: store, Member: new(slowApplier), Logger: zap.NewNop()})
+	a.session = &session{Archiver: a, complete: time.Now(), progress: progress{based: new(archive.Base)}}
+	for seen, want := range map[uint64]bool{5: true, 6: false} {
+		a.session.seen = seen
+		if behind := a.Report().BehindMs > 0; behind != want {
+			t.Errorf("with the entries up to %d, the archive is behind: %t", seen, behind)
+		}
 	}
 }
