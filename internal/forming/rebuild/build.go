@@ -70,7 +70,12 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	if err := splitbrain.NoteRebuild(staged.FS, staged.Member(), r.report(chosen, state), r.explicit == nil); err != nil {
 		return err
 	}
-	done := receipt{Request: r.request(), Replaced: replacedFiles(r.replaced, r.plan.Kept), Plan: r.plan}
+	done := receipt{
+		Request:   r.request(),
+		Replaced:  replacedFiles(r.replaced, r.plan.Kept),
+		Plan:      r.plan,
+		LastWrite: chosen.findLastWrite(),
+	}
 	done.Plan.Outcome = Done
 	return cmp.Or(context.Cause(ctx), statefile.Write(staged.FS, filepath.Join(staged.Member(), receiptFile), done))
 }

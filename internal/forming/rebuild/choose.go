@@ -118,9 +118,23 @@ func (s *Source) contradicts(other *Source) bool {
 // those of its predecessors.
 func (s *Source) writesAfter(index, term uint64) bool {
 	if s.Index > index && s.entry(index+1) == nil {
-		return true
+		// If s ends in a later term, its entries up to the index may be other ones.
+		return s.lastWrite == 0 || s.lastWrite > index || s.Term > term
 	}
 	return slices.ContainsFunc(s.after(index), func(e *raftpb.Entry) bool {
 		return apply.IsClientWrite(e) && (s.Term >= term || e.GetIndex() <= s.committed)
 	})
+}
+
+// findLastWrite returns the index after which the WAL shows that s has no write of a client, or 0 without a WAL.
+func (s *Source) findLastWrite() uint64 {
+	if len(s.log) == 0 {
+		return 0
+	}
+	for _, e := range slices.Backward(s.log) {
+		if apply.IsClientWrite(e) {
+			return e.GetIndex()
+		}
+	}
+	return s.log[0].GetIndex() - 1
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
@@ -91,6 +92,40 @@ func TestRepeatedRebuildSeesAnotherCluster(t *testing.T) {
 		t.Errorf("got %v, %v", plan.Outcome, err)
 	}
 	must.Get(Rejoin(t.Context(), m, RejoinOptions{}))(t)
+}
+
+// Two machines have rebuilt at once. This one had one more entry, which is no write.
+func TestUnusedResultKnowsItsLastWrite(t *testing.T) {
+	d := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
+	cfg := embed.NewConfig()
+	cfg.Dir = d.Root
+	node := must.Get(embed.Start(t.Context(), cfg))(t)
+	put := must.Get(node.Client().Put(t.Context(), "k", "v"))(t)
+	must.Get(node.Client().Compact(t.Context(), put.Header.Revision))(t)
+	must.OK(t, node.Close())
+	s := must.Get(readDirectory(t.Context(), d))(t)
+	s.close()
+	write := s.findLastWrite()
+	if write >= s.Index || !apply.IsClientWrite(s.entry(write)) {
+		t.Fatalf("the last write is entry %d of %d", write, s.Index)
+	}
+	must.Get(Rebuild(t.Context(), machineAt(d, nil), Options{Force: true}))(t)
+
+	for name, c := range map[string]struct {
+		index, term uint64
+		refused     bool
+	}{
+		"with the write":       {write, s.Term, false},
+		"from a later leader":  {write, s.Term + 1, false},
+		"without the write":    {write - 1, s.Term, true},
+		"from an older leader": {write, s.Term - 1, true},
+	} {
+		cluster := rebuiltFrom(&Source{Origin: s.Origin, Term: c.term}, c.index)
+		_, err := Rejoin(t.Context(), machineAt(d, cluster), RejoinOptions{DryRun: true})
+		if c.refused && guardOf(err) != guardLostWrites || !c.refused && err != nil {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
 }
 
 func TestReadReplicaWithoutItsFilesStaysOne(t *testing.T) {

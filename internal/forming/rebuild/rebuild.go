@@ -87,6 +87,8 @@ type receipt struct {
 	// Replaced has the last files with which a member has run on this machine, or is empty.
 	Replaced string `json:"replaced,omitempty"`
 	Plan     Plan   `json:"plan"`
+	// LastWrite is the index after which the source had no write of a client, or 0 if that is unknown.
+	LastWrite uint64 `json:"last_write,omitempty"`
 }
 
 // Check implements statefile.Value.
@@ -112,6 +114,7 @@ func readReceipt(d datadir.Dir, own *Source) (_ *receipt, unused bool) {
 	own.Origin = r.Plan.Chosen.Origin
 	own.Index = r.Plan.Chosen.Index
 	own.Term = r.Plan.Chosen.Term
+	own.lastWrite = r.LastWrite
 	own.cluster = 0
 	own.wal = nil
 	own.log = nil

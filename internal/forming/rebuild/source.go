@@ -56,6 +56,8 @@ type Source struct {
 	keyless bool
 	// builtFrom is the source of a rebuild whose unused result is in this directory, or nil.
 	builtFrom *Source
+	// lastWrite is the index after which that source had no write of a client, or 0 if that is unknown.
+	lastWrite uint64
 	// noWAL is set for a directory with a data file whose WAL is missing.
 	noWAL bool
 	// alarms has the members for which the alarm CORRUPT is active, where 0 stands for an unknown one. Each value is
