@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
@@ -125,7 +126,7 @@ func (d Dir) createData(n New, o apply.Options) error {
 	if err := d.CheckUnused(); err != nil {
 		return err
 	}
-	temp := d.Data() + ".founding.tmp"
+	temp := filepath.Join(d.Snap(), layout.FoundingData)
 	if err := os.Remove(temp); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("cannot create the data file: %w", err)
 	}
@@ -149,7 +150,7 @@ func (d Dir) createData(n New, o apply.Options) error {
 			Clock:     string(n.Clock),
 			KeepLevel: n.Lowering.KeepLevel,
 		}
-		if err := errors.Join(data.Close(), statefile.Write(d.fs(), filepath.Join(d.Member(), restored.SeedFile), seed)); err != nil {
+		if err := errors.Join(data.Close(), statefile.Write(d.fs(), filepath.Join(d.Member(), layout.Seed), seed)); err != nil {
 			return err
 		}
 		return d.Install(temp)

@@ -9,17 +9,10 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/nosync"
 	"github.com/coordd/coordd/internal/disk/osfile"
 	"github.com/coordd/coordd/pkg/vfs"
-)
-
-// Names in a data directory.
-const (
-	memberName = "member"
-	newName    = "member.new"
-	oldName    = "member.old"
-	lockName   = "LOCK"
 )
 
 // Dir names the files of a member. The data file and received snapshots are always on the operating
@@ -39,23 +32,23 @@ func (d Dir) Member() string {
 		return d.Root
 	}
 	if d.incomplete {
-		return filepath.Join(d.Root, newName)
+		return filepath.Join(d.Root, layout.NewMember)
 	}
-	return filepath.Join(d.Root, memberName)
+	return filepath.Join(d.Root, layout.Member)
 }
 
 // Snap returns the directory of the data file and of received snapshots.
-func (d Dir) Snap() string { return filepath.Join(d.Member(), "snap") }
+func (d Dir) Snap() string { return filepath.Join(d.Member(), layout.Snap) }
 
 // Data returns the name of the data file.
-func (d Dir) Data() string { return filepath.Join(d.Snap(), "db") }
+func (d Dir) Data() string { return filepath.Join(d.Snap(), layout.Data) }
 
 // WALDir returns the directory of the WAL.
 func (d Dir) WALDir() string {
 	if d.WAL != "" {
 		return d.WAL
 	}
-	return filepath.Join(d.Member(), "wal")
+	return filepath.Join(d.Member(), layout.WAL)
 }
 
 func (d Dir) fs() vfs.FS {
@@ -102,23 +95,23 @@ func (d Dir) checkComplete() error {
 	switch {
 	case d.incomplete || exists(d.Member()):
 		return nil
-	case exists(filepath.Join(d.Root, newName, memberName)):
+	case exists(filepath.Join(d.Root, layout.NewMember, layout.Member)):
 		return fmt.Errorf("`coordd rebuild` or `coordd rejoin` has not finished in data directory %s: "+
 			"if it was interrupted, repeat that command", d.Root)
 	case exists(d.Old()) && d.interrupted():
-		return fmt.Errorf("a recovery of data directory %s was interrupted: repeat it, or rename %s to %s to return to the old files", d.Root, d.Old(), memberName)
+		return fmt.Errorf("a recovery of data directory %s was interrupted: repeat it, or rename %s to %s to return to the old files", d.Root, d.Old(), layout.Member)
 	case exists(d.Old()):
 		return fmt.Errorf("data directory %s has only outdated files, which a recovery has kept in %s; the newer ones were deleted since: move the old files away, or rename them to %s if you need that data",
-			d.Root, d.Old(), memberName)
+			d.Root, d.Old(), layout.Member)
 	case d.interrupted():
-		return fmt.Errorf("data directory %s has only a part of a restored snapshot: restore it again, or delete %s", d.Root, filepath.Join(d.Root, newName))
+		return fmt.Errorf("data directory %s has only a part of a restored snapshot: restore it again, or delete %s", d.Root, filepath.Join(d.Root, layout.NewMember))
 	}
 	return nil
 }
 
 // interrupted reports whether there is a member that Restore or Replace has not completed. They keep its
 // directory until the last step.
-func (d Dir) interrupted() bool { return exists(filepath.Join(d.Root, newName)) }
+func (d Dir) interrupted() bool { return exists(filepath.Join(d.Root, layout.NewMember)) }
 
 // exists reports whether there is a file or directory with this name, or this user cannot tell. In the second case,
 // the next use of the name returns the reason.
@@ -169,7 +162,7 @@ func missing(fs vfs.FS, dir string) []string {
 // Lock acquires the lock of the data directory, which must exist. A process holds it while it uses
 // the files of the member. Lock finishes or undoes a replacement of the data file that was interrupted.
 func (d Dir) Lock() (io.Closer, error) {
-	lock, err := d.locked(d.fs().Lock(filepath.Join(d.Member(), lockName)))
+	lock, err := d.locked(d.fs().Lock(filepath.Join(d.Member(), layout.Lock)))
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +176,7 @@ func (d Dir) Lock() (io.Closer, error) {
 // LockToRead keeps other processes from using the data directory while the caller reads it. It changes
 // nothing, so the directory may be on a read-only file system.
 func (d Dir) LockToRead() (io.Closer, error) {
-	lock, err := d.locked(vfs.LockToRead(filepath.Join(d.Member(), lockName)))
+	lock, err := d.locked(vfs.LockToRead(filepath.Join(d.Member(), layout.Lock)))
 	if err != nil || !osfile.Interrupted(d.Data()) {
 		return lock, err
 	}

@@ -9,15 +9,15 @@ import (
 	"path/filepath"
 	"regexp"
 
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/wal"
 )
 
-// pairName is a file with the same random text in the directories of a member and of its WAL. Ids cannot show that the
-// two belong together, since a restored cluster may have those of the old one. Older releases create neither file.
-const pairName = "pair"
-
 // Pair marks the directory of the WAL as that of this member. It must precede the creation of the WAL, and does nothing
 // if there is one.
+//
+// Both directories get a file with the same random text. Ids cannot show that the two belong together, since a restored
+// cluster may have those of the old one. Older releases create neither file.
 func (d Dir) Pair(o wal.Options) error {
 	if wal.Exists(d.fs(), d.WALDir()) {
 		_, err := d.fs().List(d.WALDir()) // a directory that cannot be read may have no WAL
@@ -26,10 +26,10 @@ func (d Dir) Pair(o wal.Options) error {
 	return d.writePair(rand.Text()+"\n", o, d.Member(), d.WALDir())
 }
 
-// writePair writes the file pairName in each of the directories.
+// writePair writes the file layout.Pair in each of the directories.
 func (d Dir) writePair(text string, o wal.Options, dirs ...string) error {
 	for _, dir := range dirs {
-		f, err := d.fs().Create(filepath.Join(dir, pairName))
+		f, err := d.fs().Create(filepath.Join(dir, layout.Pair))
 		if err == nil {
 			if _, err = f.WriteAt([]byte(text), 0); err == nil && !o.UnsafeNoSync {
 				err = errors.Join(f.Sync(), d.fs().SyncDir(dir))
@@ -55,13 +55,13 @@ func (d Dir) CheckPair() error {
 	}
 	return fmt.Errorf("the WAL in %s does not belong to data directory %s, since %s and %s differ or one is missing: "+
 		"use the --wal-dir that was given when this data directory was created, restored or recovered; if you have moved a directory, move all its files",
-		d.WALDir(), d.Root, filepath.Join(d.WALDir(), pairName), filepath.Join(d.Member(), pairName))
+		d.WALDir(), d.Root, filepath.Join(d.WALDir(), layout.Pair), filepath.Join(d.Member(), layout.Pair))
 }
 
-// pairText matches the content of a sound file pairName.
+// pairText matches the content of a sound file layout.Pair.
 var pairText = regexp.MustCompile(`^[A-Z2-7]{26,}\n$`)
 
-// noPair stands for the content of a file pairName that does not exist.
+// noPair stands for the content of a file layout.Pair that does not exist.
 const noPair = "none"
 
 // harmed reports whether text is what a disk has made of sound. Two random texts differ in almost all places.
@@ -94,9 +94,9 @@ func (d Dir) MendPair(o wal.Options) (mended bool, err error) {
 	return false, nil
 }
 
-// readPair returns the text of the file pairName in dir, or noPair if there is none.
+// readPair returns the text of the file layout.Pair in dir, or noPair if there is none.
 func (d Dir) readPair(dir string) (string, error) {
-	f, err := d.fs().Open(filepath.Join(dir, pairName))
+	f, err := d.fs().Open(filepath.Join(dir, layout.Pair))
 	if errors.Is(err, fs.ErrNotExist) {
 		return noPair, nil
 	}

@@ -4,18 +4,15 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
 
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )
-
-// lostFound is a directory that each file system has. A data directory may be a file system of its own.
-const lostFound = "lost+found"
 
 // Restore creates a member that begins with the data of n.Fill. The data directory, and that of the
 // WAL if it is elsewhere, must be missing or empty. After an error, everything is as before. After a
@@ -54,7 +51,7 @@ func (d Dir) Replace(describe func(dir string) (New, error), o Options) error {
 }
 
 // Old returns the directory to which Replace moves the files of the old member.
-func (d Dir) Old() string { return filepath.Join(d.Root, oldName) }
+func (d Dir) Old() string { return filepath.Join(d.Root, layout.OldMember) }
 
 // Undo returns to the old member if a crash has interrupted Replace. It refuses if Replace was complete and
 // somebody has deleted the new member since. Then the old data is outdated.
@@ -136,7 +133,7 @@ func (d Dir) createAside(describe func(dir string) (New, error), o Options, make
 // restore creates all files in the incomplete directory d, which is locked. It replaces those of an
 // earlier attempt.
 func (d Dir) restore(n New, o Options) error {
-	for _, dir := range []string{d.Snap(), filepath.Join(d.Member(), "wal")} {
+	for _, dir := range []string{d.Snap(), filepath.Join(d.Member(), layout.WAL)} {
 		if err := os.RemoveAll(dir); err != nil {
 			return fmt.Errorf("cannot delete what an earlier attempt has left: %w", err)
 		}
@@ -162,7 +159,6 @@ func (d Dir) restore(n New, o Options) error {
 
 // checkEmpty returns an error if the data directory or that of the WAL contains anything.
 func (d Dir) checkEmpty() error {
-	ignore := []string{newName, lostFound, pairName}
 	for _, dir := range []string{d.Root, d.WAL} {
 		if dir == "" {
 			continue
@@ -174,11 +170,11 @@ func (d Dir) checkEmpty() error {
 		if err != nil {
 			return fmt.Errorf("cannot read the data directory: %w", err)
 		}
-		names, err := f.Readdirnames(len(ignore) + 1)
-		if err := errors.Join(ignoreEOF(err), f.Close()); err != nil {
+		names, err := f.Readdirnames(-1)
+		if err := errors.Join(err, f.Close()); err != nil {
 			return fmt.Errorf("cannot read the data directory: %w", err)
 		}
-		if i := slices.IndexFunc(names, func(name string) bool { return !slices.Contains(ignore, name) }); i >= 0 {
+		if i := slices.IndexFunc(names, inTheWay); i >= 0 {
 			return fmt.Errorf("directory %s is not empty: it contains %s; choose another one, or stop the member that uses it and move its contents away; "+
 				"`coordd rebuild` restores a member in place, and keeps its old files", dir, names[i])
 		}
@@ -186,7 +182,17 @@ func (d Dir) checkEmpty() error {
 	return nil
 }
 
-// removeAll removes everything in dir, but neither dir itself nor lostFound. It does nothing if dir is ""
+// inTheWay reports whether a file in the data directory or in that of the WAL keeps Restore from beginning. The two
+// may be the same directory, so each may have what the other one may.
+func inTheWay(name string) bool {
+	refused := func(in layout.Folder) bool {
+		fate := layout.Restore.Fate(in, name)
+		return fate == layout.Refused || fate == layout.Unlisted
+	}
+	return refused(layout.InRoot) && refused(layout.InWAL)
+}
+
+// removeAll removes everything in dir, but neither dir itself nor lost+found. It does nothing if dir is ""
 // or missing.
 func removeAll(dir string) error {
 	if dir == "" {
@@ -197,16 +203,9 @@ func removeAll(dir string) error {
 		return nil
 	}
 	for _, f := range files {
-		if f.Name() != lostFound {
+		if f.Name() != layout.LostFound {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, f.Name())))
 		}
-	}
-	return err
-}
-
-func ignoreEOF(err error) error {
-	if errors.Is(err, io.EOF) {
-		return nil
 	}
 	return err
 }

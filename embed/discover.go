@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/ownurls"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/transport"
@@ -29,7 +30,7 @@ func (c *Config) hasWAL() bool {
 	dir := datadir.Dir{Root: c.Dir, WAL: c.WALDir}.WALDir()
 	files, _ := os.ReadDir(dir) // a new member has no such directory
 	return wal.Exists(vfs.OS(), dir) || slices.ContainsFunc(files, func(f os.DirEntry) bool {
-		return strings.HasSuffix(strings.TrimSuffix(f.Name(), ".damaged"), ".wal")
+		return strings.HasSuffix(strings.TrimSuffix(f.Name(), layout.DamagedSuffix), layout.SegmentSuffix)
 	})
 }
 

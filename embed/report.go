@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/disk/layout"
 )
 
 // addToReport adds the listeners and certificates to a report of the member.
@@ -111,7 +112,7 @@ func (n *Node) describeCertificates(s *coorddpb.Setup) {
 		described.Authority = c.use == useCA
 		described.Needed = true
 		if c.file == "" {
-			described.File = filepath.Join(n.cfg.Dir, "fixtures")
+			described.File = filepath.Join(n.cfg.Dir, layout.Fixtures)
 			described.Generated = true
 		}
 		s.Certificates = append(s.Certificates, described)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/internal/test/testlayout"
 	"github.com/coordd/coordd/internal/test/testlong"
 )
 
@@ -35,4 +36,5 @@ func TestStartReturnsAfterDamage(t *testing.T) {
 	if n.ID() == old || len(got.Kvs) != 1 || n.member.IsLearner() {
 		t.Errorf("member %x, which was %x, reads %v", n.ID(), old, got)
 	}
+	testlayout.Check(t, datadir.Dir{Root: cfg.Dir, WAL: cfg.WALDir})
 }

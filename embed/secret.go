@@ -14,6 +14,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/server"
@@ -137,7 +138,7 @@ func (s sharedSecret) describe(to *coorddpb.Setup) {
 // markerPath returns the path of an empty file, which exists if only the secret has protected the last
 // start. It keeps a forgotten flag from opening the member to everybody.
 func (c *Config) markerPath() string {
-	return filepath.Join(c.memberDir(), "needs-secret")
+	return filepath.Join(c.memberDir(), layout.NeedsSecret)
 }
 
 // checkMarker returns an error if a member without a secret must not listen.

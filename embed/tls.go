@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/internal/base/certexpiry"
 	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/pkg/usertext"
 )
@@ -45,7 +46,7 @@ func (c *Config) tlsFiles(kind string, o TLSOptions, urls []string, lg *zap.Logg
 		},
 	}
 	if o.Auto && o.CertFile == "" {
-		dir := filepath.Join(c.Dir, "fixtures", kind)
+		dir := filepath.Join(c.Dir, layout.Fixtures, kind)
 		own, err := transport.SelfSigned(dir, hosts(urls), time.Duration(c.SelfSignedYears)*365*24*time.Hour,
 			time.Now())
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/nosync"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/secret"
@@ -19,7 +20,7 @@ import (
 )
 
 func (c *Config) recordPath() string {
-	return filepath.Join(c.memberDir(), "credentials")
+	return filepath.Join(c.memberDir(), layout.Credentials)
 }
 
 // restoreRecord reads the record of earlier runs. The gate must not have started.

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/ownurls"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/transport"
@@ -297,7 +298,7 @@ func (c *Config) checkCluster() error {
 	if c.discovers() {
 		return c.checkDiscovery()
 	}
-	if _, err := os.Stat(filepath.Join(c.Dir, "member")); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(c.Dir, layout.Member)); !errors.Is(err, os.ErrNotExist) {
 		return nil // the start reports a directory that cannot be read
 	}
 	members, err := member.ParseInitialCluster(c.InitialCluster, c.ClusterToken)

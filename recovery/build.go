@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/member"
 )
 
@@ -64,7 +65,7 @@ func build(ctx context.Context, sources []*source, dir string) (*data, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &data{newest: newest, path: filepath.Join(dir, "recovered.db")}
+	d := &data{newest: newest, path: filepath.Join(dir, layout.RecoveredData)}
 	if err := newest.write(ctx, d); err != nil {
 		return nil, err
 	}

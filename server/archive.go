@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/server/internal/archiver"
 )
@@ -58,7 +59,7 @@ func (n *Node) newArchiver() *archiver.Archiver {
 	if c.Archive == nil {
 		return nil
 	}
-	c.Archive.RecordVolumeIn(filepath.Join(n.cfg.dir().Member(), "archive-volume"), func(err error) {
+	c.Archive.RecordVolumeIn(filepath.Join(n.cfg.dir().Member(), layout.ArchiveVolume), func(err error) {
 		n.lg.Warn("could not record the volume of the archive; trying again. Until then, a restart may overlook that "+
 			"the volume is not mounted: make the file writable, or list the volume in /etc/fstab", zap.Error(err))
 	})
@@ -68,7 +69,7 @@ func (n *Node) newArchiver() *archiver.Archiver {
 		Place:      archivedPlace{n},
 		ID:         n.id,
 		DataDir:    n.cfg.dir().Snap(),
-		UptimeFile: filepath.Join(n.cfg.dir().Member(), "archive-uptime"),
+		UptimeFile: filepath.Join(n.cfg.dir().Member(), layout.ArchiveUptime),
 		Policy:     c.Policy,
 		Limits:     n.data.File().Limits(),
 		Withhold:   c.Withhold,

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/server/backup"
@@ -30,7 +31,7 @@ func (n *Node) backUp(ctx context.Context) error {
 		Metrics: n.metrics.backup,
 		Logger:  n.lg,
 		Data: backup.Data{
-			Ledger:   filepath.Join(n.cfg.dir().Member(), "backups.json"),
+			Ledger:   filepath.Join(n.cfg.dir().Member(), layout.Backups),
 			Dir:      n.cfg.dir().Snap(),
 			Origin:   n.Origin(),
 			Index:    n.data.AppliedIndex(),

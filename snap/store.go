@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -28,8 +29,8 @@ var (
 )
 
 const (
-	fileSuffix = ".snap.db"
-	metaSuffix = ".snap.meta"
+	fileSuffix = layout.SnapshotSuffix
+	metaSuffix = layout.SnapshotMetaSuffix
 	tempSuffix = ".tmp"
 	metaBytes  = headerBytes + 8 // header, checksum of the file, checksum of both
 )

@@ -13,14 +13,15 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
 const (
-	heldSuffix  = ".held"
-	catalogName = "held.index"
+	heldSuffix  = layout.HeldSuffix
+	catalogName = layout.HeldIndex
 )
 
 // catalog is the part of the index that describes held segments, as it is stored.

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/internal/disk/diskfull"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/pkg/raftcodec"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -42,7 +43,7 @@ var (
 )
 
 const (
-	lockName = "lock"
+	lockName = layout.WALLock
 	// keepBuffer bounds the size of the buffers that are kept between appends.
 	keepBuffer = 4 << 20
 )

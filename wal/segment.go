@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -17,7 +18,7 @@ const (
 	segmentMagic   = "coorddWL"
 	segmentVersion = 1
 	segmentHeader  = sectorSize // records begin after the first sector
-	segmentSuffix  = ".wal"
+	segmentSuffix  = layout.SegmentSuffix
 	tempSuffix     = ".tmp"
 	headerFields   = 104 // bytes of the segment header under its checksum
 

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/disk/layout"
 )
 
 // Directories in images.
@@ -117,6 +118,6 @@ func isEmpty(dir string) bool {
 // mayHaveData reports whether dir has the data of a member, or is closed to this user.
 func mayHaveData(dir string) bool {
 	_, outer := os.Stat(dir)
-	_, err := os.Stat(filepath.Join(dir, "member"))
+	_, err := os.Stat(filepath.Join(dir, layout.Member))
 	return outer == nil && (err == nil || errors.Is(err, fs.ErrPermission))
 }

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/nosync"
 	"github.com/coordd/coordd/internal/disk/osfile"
 	"github.com/coordd/coordd/internal/disk/pace"
@@ -19,7 +20,7 @@ import (
 )
 
 // copySuffix is added to the name of the data file for the copy that will replace it.
-const copySuffix = ".defrag.tmp"
+const copySuffix = layout.DefragSuffix
 
 // copyStep is the number of bytes that one step of a defragmentation copies.
 const copyStep = 1 << 20

@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/osfile"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
@@ -28,8 +29,8 @@ import (
 //	the checksum of all bytes before (indexSum)
 const (
 	indexMagic     = "coordd index 3\n"
-	indexSuffix    = ".index"     // of the name of the data file
-	newIndexSuffix = ".index.new" // until the mark is durable
+	indexSuffix    = layout.IndexSuffix    // of the name of the data file
+	newIndexSuffix = layout.NewIndexSuffix // until the mark is durable
 
 	indexBuffer = 64 << 10
 )

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -12,7 +13,7 @@ import (
 
 // fileName is the name of the file with the state, in the directory of the WAL. So it is lost together
 // with the WAL, and a member without its WAL gets a new id.
-const fileName = "founding"
+const fileName = layout.Founding
 
 // load returns the stored state, or the zero state if there is none.
 func load(files vfs.FS, dir string) (state, error) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/snapshot"
 )
@@ -22,7 +23,7 @@ func Restore(ctx context.Context, a *archive.Archive, plan archive.Plan, r snaps
 		return n, s, err
 	}
 	err = r.Dir.RestoreWith(func(dir string) (datadir.New, error) {
-		path := filepath.Join(dir, "replayed.db")
+		path := filepath.Join(dir, layout.ReplayedData)
 		// An interrupted attempt may have left the file.
 		if err := os.RemoveAll(path); err != nil {
 			return n, err

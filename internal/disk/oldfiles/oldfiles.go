@@ -13,18 +13,11 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 	"strings"
 
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/pkg/vfs"
 )
-
-// suffix ends the names of old files.
-const suffix = ".damaged"
-
-// markName is an empty file in the member's directory, which shows that the member has caught up. It has the suffix, so
-// that an operator who deletes the old files by hand also deletes the mark.
-const markName = "caught-up" + suffix
 
 // ErrNotCaughtUp is the error of [Set.Remove] for files that may still be needed.
 var ErrNotCaughtUp = errors.New("the member has not caught up with its cluster since its files were damaged")
@@ -40,15 +33,13 @@ type Layout interface {
 type Shelf struct {
 	fs  vfs.FS
 	dir string
-	// names matches the files that belong to one id of the member.
-	names *regexp.Regexp
+	in  layout.Folder
 }
 
-var (
-	walFiles    = regexp.MustCompile(`^([0-9a-f]{16}\.(wal|held)|held\.index|founding|pair)$`)
-	snapFiles   = regexp.MustCompile(`^(db|db\.index|[0-9a-f]{16}\.snap\.(db|meta))$`)
-	memberFiles = regexp.MustCompile(`^(standing|pair)$`)
-)
+// setsAside reports whether a file belongs to one id of the member, and so becomes an old file.
+func (s Shelf) setsAside(name string) bool {
+	return layout.AutoRejoin.Fate(s.in, name) == layout.SetAside
+}
 
 // Set is the directories in which a member may have old files.
 type Set struct{ WAL, Snap, Member Shelf }
@@ -57,9 +48,9 @@ type Set struct{ WAL, Snap, Member Shelf }
 // other files are on files.
 func Of(files vfs.FS, d Layout) Set {
 	return Set{
-		Shelf{files, d.WALDir(), walFiles},
-		Shelf{vfs.OS(), d.Snap(), snapFiles},
-		Shelf{files, d.Member(), memberFiles},
+		Shelf{files, d.WALDir(), layout.InWAL},
+		Shelf{vfs.OS(), d.Snap(), layout.InSnap},
+		Shelf{files, d.Member(), layout.InMember},
 	}
 }
 
@@ -69,7 +60,7 @@ func (s Set) shelves() []Shelf { return []Shelf{s.WAL, s.Snap, s.Member} }
 func (s Shelf) List() (paths []string, err error) {
 	names, err := s.fs.List(s.dir)
 	for _, name := range names {
-		if was, ok := strings.CutSuffix(name, suffix); ok && s.names.MatchString(was) {
+		if was, ok := strings.CutSuffix(name, layout.DamagedSuffix); ok && s.setsAside(was) {
 			paths = append(paths, filepath.Join(s.dir, name))
 		}
 	}
@@ -81,8 +72,8 @@ func (s Shelf) List() (paths []string, err error) {
 func (s Shelf) Keep() error {
 	names, err := s.fs.List(s.dir)
 	for _, name := range names {
-		if path := filepath.Join(s.dir, name); err == nil && s.names.MatchString(name) {
-			err = s.fs.Rename(path, path+suffix)
+		if path := filepath.Join(s.dir, name); err == nil && s.setsAside(name) {
+			err = s.fs.Rename(path, path+layout.DamagedSuffix)
 		}
 	}
 	if err = errors.Join(err, s.fs.SyncDir(s.dir)); err != nil {
@@ -104,7 +95,7 @@ func (s Set) Summarize() (sum Summary, err error) {
 	for _, shelf := range s.shelves() {
 		paths, failed := shelf.List()
 		if err = errors.Join(err, failed); len(paths) > 0 {
-			sum.Patterns = append(sum.Patterns, filepath.Join(shelf.dir, "*"+suffix))
+			sum.Patterns = append(sum.Patterns, filepath.Join(shelf.dir, "*"+layout.DamagedSuffix))
 		}
 		for _, path := range paths {
 			info, _ := shelf.fs.Stat(path) // the file may just have been removed
@@ -117,7 +108,7 @@ func (s Set) Summarize() (sum Summary, err error) {
 	return sum, err
 }
 
-func (s Set) mark() string { return filepath.Join(s.Member.dir, markName) }
+func (s Set) mark() string { return filepath.Join(s.Member.dir, layout.CaughtUp) }
 
 // Mark records that the member has caught up. The mark has no content, so that it needs no block of a full disk.
 func (s Set) Mark() error {

@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/backup/replay"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
@@ -30,7 +31,7 @@ import (
 
 // build creates the new member in the staged directories.
 func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.Dir) error {
-	path := filepath.Join(staged.Snap(), "rebuilt.db")
+	path := filepath.Join(staged.Snap(), layout.RebuiltData)
 	state, err := r.writeData(ctx, chosen, path)
 	if err != nil {
 		return err

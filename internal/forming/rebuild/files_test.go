@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -70,7 +71,7 @@ func TestSecondRejoinComparesTheKeptFiles(t *testing.T) {
 
 func TestFilesOfAnInterruptedRecoverCount(t *testing.T) {
 	d, s := stoppedMember(t)
-	must.OK(t, os.Rename(d.Member(), d.Old()), os.Mkdir(filepath.Join(d.Root, stagingName), 0o700))
+	must.OK(t, os.Rename(d.Member(), d.Old()), os.Mkdir(filepath.Join(d.Root, layout.NewMember), 0o700))
 	m := machineAt(d, rebuiltFrom(s, 2))
 	m.PeerURLs = s.self().PeerURLs
 	if _, err := Rejoin(t.Context(), m, RejoinOptions{DryRun: true}); guardOf(err) != guardLostWrites {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/fstab"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -58,7 +59,7 @@ func (m *Machine) prepare() error {
 	case m.Dir.WAL == m.Dir.Root:
 		return fmt.Errorf("--wal-dir %s is the data directory itself, so this command cannot tell the WAL from other files: "+
 			"move the WAL and the file pair to a directory of their own, and set --wal-dir to that", m.Dir.WAL)
-	case within == "wal":
+	case within == layout.WAL:
 		m.Dir.WAL = ""
 	case err == nil && filepath.IsLocal(within):
 		return fmt.Errorf("--wal-dir %s is inside %s, which this command renames: move the WAL out of it first",

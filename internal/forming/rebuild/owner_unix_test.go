@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -63,7 +64,7 @@ func TestNewFilesGetTheOwner(t *testing.T) {
 		"WAL disk of root":    func(d datadir.Dir) error { return os.Chown(d.WAL, 0, 0) },
 		"no WAL directory":    func(d datadir.Dir) error { return os.RemoveAll(d.WAL) },
 		"restore by root": func(d datadir.Dir) error {
-			return os.MkdirAll(filepath.Join(d.Root, stagingName, "snap", "db"), 0o700)
+			return os.MkdirAll(filepath.Join(d.Root, layout.NewMember, "snap", "db"), 0o700)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -74,7 +75,7 @@ func TestNewFilesGetTheOwner(t *testing.T) {
 			must.Get(Rebuild(t.Context(), machineAt(d, nil), Options{Use: d.Root, Force: true}))(t)
 			checkOwner(t, d.Member(), service)
 			checkOwner(t, d.WAL, service)
-			if exists(filepath.Join(d.Root, stagingName)) {
+			if exists(filepath.Join(d.Root, layout.NewMember)) {
 				t.Error("the staged directory is left")
 			}
 		})

@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/forming/sessions"
@@ -78,7 +79,7 @@ type Plan struct {
 }
 
 // receiptFile is the name of the receipt in the directory of a rebuilt member.
-const receiptFile = "rebuilt"
+const receiptFile = layout.Rebuilt
 
 // receipt lets a second command recognize the work of the first.
 type receipt struct {

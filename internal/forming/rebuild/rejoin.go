@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/restored"
@@ -160,7 +161,7 @@ func (r *rejoining) run(ctx context.Context) error {
 		}
 	}
 	err = swap.run(func(staged datadir.Dir) error {
-		err := statefile.Write(staged.FS, filepath.Join(staged.Member(), restored.SeedFile), restored.Seed{Rejoin: record})
+		err := statefile.Write(staged.FS, filepath.Join(staged.Member(), layout.Seed), restored.Seed{Rejoin: record})
 		if err != nil || !needed {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -35,7 +36,7 @@ func TestLateLinksChangeNoOtherFiles(t *testing.T) {
 	other, _ := stoppedMember(t)
 	before := filesBelow(t, other.Root)
 	root := ownerOfFile(must.Get(os.Stat(other.Root))(t))
-	for link, target := range map[string]string{filepath.Join(d.Root, stagingName): other.Root, d.WAL: other.WALDir()} {
+	for link, target := range map[string]string{filepath.Join(d.Root, layout.NewMember): other.Root, d.WAL: other.WALDir()} {
 		for step, reached := 0, true; reached; step++ {
 			linkTree(t, pristine, d.Root)
 			must.OK(t, service.give(d.Root, d.Root))

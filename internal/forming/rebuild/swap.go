@@ -14,20 +14,9 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/diskfull"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/pkg/vfs"
-)
-
-const (
-	// stagingName and lockName are the names that package datadir respects, in every release.
-	stagingName = "member.new"
-	lockName    = "LOCK"
-	journalName = "journal"
-	keptPrefix  = "member.before-"
-	// walKeptMark is the name of the journal once the old WAL has moved. A rename needs no room on a full disk.
-	walKeptMark = journalName + ".wal-kept"
-	// secretMark keeps a member that has had a secret from starting without one.
-	secretMark = "needs-secret"
 )
 
 // journal describes a swap whose new files are complete.
@@ -39,7 +28,7 @@ type journal struct {
 
 // Check implements statefile.Value.
 func (j journal) Check() error {
-	if !strings.HasPrefix(j.Kept, keptPrefix) || filepath.Base(j.Kept) != j.Kept {
+	if !strings.HasPrefix(j.Kept, layout.KeptPrefix) || filepath.Base(j.Kept) != j.Kept {
 		return errors.New("it has no name for the old files")
 	}
 	return nil
@@ -58,17 +47,17 @@ type swap struct {
 func newSwap(d datadir.Dir, command string, now time.Time) *swap {
 	s := &swap{
 		dir:    d,
-		staged: datadir.Dir{Root: filepath.Join(d.Root, stagingName), FS: d.FS},
+		staged: datadir.Dir{Root: filepath.Join(d.Root, layout.NewMember), FS: d.FS},
 		owner:  ownerOf(d),
 	}
 	s.WAL = d.WAL
 	if d.WAL != "" {
-		s.staged.WAL = filepath.Join(d.WAL, stagingName, "wal")
+		s.staged.WAL = filepath.Join(d.WAL, layout.NewMember, layout.WAL)
 	}
 	s.old, _ = os.Stat(d.Member())
 	// On Windows, only the first comparison reads the identity of the directory.
 	_ = os.SameFile(s.old, s.old)
-	dated := keptPrefix + command + "-" + now.UTC().Format("20060102T150405Z")
+	dated := layout.KeptPrefix + command + "-" + now.UTC().Format("20060102T150405Z")
 	s.Kept = dated
 	for n := 2; exists(filepath.Join(d.Root, s.Kept)) || exists(filepath.Join(d.WALDir(), s.Kept)); n++ {
 		s.Kept = fmt.Sprint(dated, "-", n)
@@ -98,7 +87,7 @@ func listKept(d datadir.Dir) (paths []string) {
 	entries, _ := os.ReadDir(d.Root)
 	for _, e := range entries {
 		kept := datadir.Dir{Root: filepath.Join(d.Root, e.Name())}
-		if strings.HasPrefix(e.Name(), keptPrefix) && exists(kept.Source().Data()) {
+		if strings.HasPrefix(e.Name(), layout.KeptPrefix) && exists(kept.Source().Data()) {
 			paths = append(paths, kept.Root)
 		}
 	}
@@ -123,7 +112,7 @@ func (s *swap) checkLinks() error {
 		return err
 	}
 	return errors.Join(
-		filepath.WalkDir(filepath.Join(s.WAL, stagingName), check),
+		filepath.WalkDir(filepath.Join(s.WAL, layout.NewMember), check),
 		filepath.WalkDir(filepath.Join(s.WAL, s.Kept), check),
 	)
 }
@@ -131,7 +120,7 @@ func (s *swap) checkLinks() error {
 // locked calls f as the owner, and keeps other commands out of the staged directory meanwhile.
 func (s *swap) locked(f func() error) error {
 	return s.owner.act(func() error {
-		lock, err := s.dir.FS.Lock(filepath.Join(s.staged.Root, lockName))
+		lock, err := s.dir.FS.Lock(filepath.Join(s.staged.Root, layout.Lock))
 		if errors.Is(err, vfs.ErrLocked) {
 			return refuse(guardRunning, "another command is replacing the files in %s: wait until it has ended", s.dir.Root)
 		}
@@ -196,13 +185,15 @@ func (s *swap) stage(build func(staged datadir.Dir) error) error {
 	if err := s.giveStaged(); err != nil {
 		return err
 	}
-	if exists(filepath.Join(s.dir.Member(), secretMark)) {
-		if err := os.WriteFile(filepath.Join(s.staged.Member(), secretMark), nil, 0o600); err != nil {
-			return err
+	for _, name := range layout.Rebuild.Names(layout.InMember, layout.Carried) {
+		if exists(filepath.Join(s.dir.Member(), name)) {
+			if err := os.WriteFile(filepath.Join(s.staged.Member(), name), nil, 0o600); err != nil {
+				return err
+			}
 		}
 	}
 	// A later command can keep the new member from starting only if its lock exists.
-	if err := os.WriteFile(filepath.Join(s.staged.Member(), lockName), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(s.staged.Member(), layout.Lock), nil, 0o600); err != nil {
 		return err
 	}
 	if err := build(s.staged); err != nil {
@@ -216,7 +207,7 @@ func (s *swap) stage(build func(staged datadir.Dir) error) error {
 	if err := s.giveStaged(); err != nil {
 		return err
 	}
-	return statefile.Write(s.dir.FS, filepath.Join(s.staged.Root, journalName), s.journal)
+	return statefile.Write(s.dir.FS, filepath.Join(s.staged.Root, layout.Journal), s.journal)
 }
 
 // giveStaged gives the new files to the owner, for systems on which owner.act creates them as root.
@@ -240,7 +231,7 @@ func (s *swap) remove() error {
 
 // discard deletes the staged files except for the lock. The journal goes first, because it calls them complete.
 func (s *swap) discard() error {
-	for _, name := range []string{journalName, journalName + statefile.TempSuffix, walKeptMark} {
+	for _, name := range []string{layout.Journal, layout.Journal + statefile.TempSuffix, layout.JournalWALKept} {
 		if err := os.RemoveAll(filepath.Join(s.staged.Root, name)); err != nil {
 			return err
 		}
@@ -260,7 +251,7 @@ func (s *swap) discard() error {
 func (s *swap) discardWAL() error {
 	entries, err := os.ReadDir(s.WAL)
 	for _, e := range entries {
-		if e.IsDir() && strings.HasPrefix(e.Name(), keptPrefix) {
+		if e.IsDir() && strings.HasPrefix(e.Name(), layout.KeptPrefix) {
 			// This fails for a folder that has files.
 			_ = os.Remove(filepath.Join(s.WAL, e.Name()))
 		}
@@ -278,10 +269,10 @@ func resume(d datadir.Dir, dryRun bool) (bool, error) {
 	if s.old != nil || !exists(s.staged.Member()) {
 		return false, nil
 	}
-	path := filepath.Join(s.staged.Root, walKeptMark)
+	path := filepath.Join(s.staged.Root, layout.JournalWALKept)
 	walKept := exists(path)
 	if !walKept {
-		path = filepath.Join(s.staged.Root, journalName)
+		path = filepath.Join(s.staged.Root, layout.Journal)
 	}
 	j, found, err := statefile.Read[journal](d.FS, path)
 	switch {
@@ -340,7 +331,7 @@ func (s *swap) move(walKept bool) error {
 		if err := moveFiles(files, s.WAL, filepath.Join(s.WAL, s.Kept)); err != nil {
 			return err
 		}
-		err := files.Rename(filepath.Join(s.staged.Root, journalName), filepath.Join(s.staged.Root, walKeptMark))
+		err := files.Rename(filepath.Join(s.staged.Root, layout.Journal), filepath.Join(s.staged.Root, layout.JournalWALKept))
 		if err := errors.Join(err, files.SyncDir(s.staged.Root)); err != nil {
 			return err
 		}

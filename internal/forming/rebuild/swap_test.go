@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlayout"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -166,6 +167,7 @@ func TestInterruptions(t *testing.T) {
 			}
 			seen := map[string]int{}
 			finish := func() {
+				testlayout.Check(t, d)
 				seen[stateOf(t, d)]++
 				must.OK(t, command(&volatile{FS: vfs.OS()}))
 				if state, kept := stateOf(t, d), listKept(d); state != kind || len(kept) != 1 {

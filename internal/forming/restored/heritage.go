@@ -17,16 +17,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
-)
-
-// Names in the member's directory.
-const (
-	SeedFile     = "seed"
-	replicasFile = "former-replicas"
-	recoveryFile = "recovery"
 )
 
 // SeedPrefix begins the name of each [Seed], and no position in an archive.
@@ -52,7 +46,7 @@ func (s Seed) Check() error {
 
 // ReadSeed returns the seed in a member's directory, or the zero value if there is none.
 func ReadSeed(files vfs.FS, dir string) (Seed, error) {
-	s, _, err := statefile.Read[Seed](files, filepath.Join(dir, SeedFile))
+	s, _, err := statefile.Read[Seed](files, filepath.Join(dir, layout.Seed))
 	return s, err
 }
 
@@ -75,24 +69,24 @@ func NoteReplicas(files vfs.FS, dir string, old []*member.Member, urls []string)
 	if len(left) == 0 || !slices.ContainsFunc(old, taken) {
 		return nil
 	}
-	return statefile.Write(files, filepath.Join(dir, replicasFile), Replicas{time.Now(), left})
+	return statefile.Write(files, filepath.Join(dir, layout.FormerReplicas), Replicas{time.Now(), left})
 }
 
 // ReadReplicas returns what NoteReplicas has stored, or the zero value.
 func ReadReplicas(files vfs.FS, dir string) (Replicas, error) {
-	r, _, err := statefile.Read[Replicas](files, filepath.Join(dir, replicasFile))
+	r, _, err := statefile.Read[Replicas](files, filepath.Join(dir, layout.FormerReplicas))
 	return r, err
 }
 
 // MarkRecovery marks the incomplete directory of a member whose data come from a recovery. In an archive, its cluster
 // then does not take the place of the writes to other successors.
 func MarkRecovery(dir string) error {
-	return os.WriteFile(filepath.Join(dir, recoveryFile), nil, 0o600)
+	return os.WriteFile(filepath.Join(dir, layout.Recovery), nil, 0o600)
 }
 
 // TakeRecoveryMark deletes the mark of [MarkRecovery], and reports whether there was one.
 func TakeRecoveryMark(dir string) (bool, error) {
-	err := os.Remove(filepath.Join(dir, recoveryFile))
+	err := os.Remove(filepath.Join(dir, layout.Recovery))
 	if errors.Is(err, os.ErrNotExist) {
 		return false, nil
 	}

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -22,7 +23,7 @@ import (
 // choicePrefix begins the name of an empty file that asks the member to record an order in its archive. The time of the
 // order follows, in milliseconds since 1970. A member may be unable to read the contents of a file that root has
 // written.
-const choicePrefix = overruleFile + "-"
+const choicePrefix = layout.ChoicePrefix
 
 // Choice is an order of Overrule against a successor. It never changes.
 type Choice struct {

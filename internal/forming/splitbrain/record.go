@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -18,8 +19,8 @@ import (
 
 // Names in the member's directory.
 const (
-	recordFile   = "standing"
-	overruleFile = "overrule"
+	recordFile   = layout.Standing
+	overruleFile = layout.Overrule
 )
 
 // record is what a member remembers across restarts.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/wal"
 )
 
@@ -28,7 +29,8 @@ func Abort(data datadir.Dir, force bool) (changed bool, err error) {
 	}
 	fences := d.fences()
 	slices.Reverse(fences) // the one that load looks for goes last
-	return true, d.remove(slices.Concat([]string{d.record(), d.record() + tempSuffix, d.copy()}, d.kept(), fences)...)
+	files := []string{d.record(), d.record() + statefile.TempSuffix, d.copy()}
+	return true, d.remove(slices.Concat(files, d.kept(), fences)...)
 }
 
 // abortable returns an error if Abort must refuse, and reports whether a takeover has begun.

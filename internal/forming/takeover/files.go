@@ -12,19 +12,11 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
-)
-
-const (
-	keptName   = "etcd"
-	recordName = "takeover"
-	tempSuffix = statefile.TempSuffix
-	// etcd parses only the beginning of fenceName, and prints all of it in its error.
-	fenceName = "ffffffffffffffff-0000000000000000.wal-taken-over-by-coordd.wal"
 )
 
 // Names of etcd's files.
@@ -44,19 +36,19 @@ func newDir(d datadir.Dir) dir {
 	return dir{d}
 }
 
-func (d dir) record() string { return filepath.Join(d.Member(), recordName) }
-func (d dir) copy() string   { return filepath.Join(d.Snap(), "takeover.db") }
+func (d dir) record() string { return filepath.Join(d.Member(), layout.Takeover) }
+func (d dir) copy() string   { return filepath.Join(d.Snap(), layout.TakeoverData) }
 
 // kept returns the folders for etcd's files.
 func (d dir) kept() []string {
-	return []string{filepath.Join(d.Snap(), keptName), filepath.Join(d.WALDir(), keptName)}
+	return []string{filepath.Join(d.Snap(), layout.EtcdFiles), filepath.Join(d.WALDir(), layout.EtcdFiles)}
 }
 
 // fences returns the fence in the directory of the WAL, and then the one for an etcd without its --wal-dir.
 func (d dir) fences() []string {
 	return slices.Compact([]string{
-		filepath.Join(d.WALDir(), fenceName),
-		filepath.Join(datadir.Dir{Root: d.Root}.WALDir(), fenceName),
+		filepath.Join(d.WALDir(), layout.EtcdFence),
+		filepath.Join(datadir.Dir{Root: d.Root}.WALDir(), layout.EtcdFence),
 	})
 }
 
@@ -76,7 +68,7 @@ func Traces(d datadir.Dir) (record, etcdWAL bool, err error) {
 		return false, false, err
 	}
 	etcdWAL, err = dir{d}.findEtcdWAL()
-	return slices.Contains(names, recordName), etcdWAL, err
+	return slices.Contains(names, layout.Takeover), etcdWAL, err
 }
 
 func (d dir) findEtcdWAL() (bool, error) {
@@ -190,7 +182,7 @@ func (d dir) keep(from string, files *regexp.Regexp) error {
 	if err != nil {
 		return err
 	}
-	to := filepath.Join(from, keptName)
+	to := filepath.Join(from, layout.EtcdFiles)
 	for _, name := range names {
 		if !files.MatchString(name) {
 			continue

@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -82,7 +83,7 @@ func (m *machine) url() string { return fmt.Sprintf("http://m%d:2380", m.id) }
 func (m *machine) files() map[string]string {
 	all := map[string]string{}
 	must.OK(m.w.t, filepath.WalkDir(filepath.Dir(m.dir.Root), func(path string, e fs.DirEntry, err error) error {
-		if err == nil && (!e.IsDir() || e.Name() == fenceName) && e.Name() != "LOCK" {
+		if err == nil && (!e.IsDir() || e.Name() == layout.EtcdFence) && e.Name() != "LOCK" {
 			all[path] = ""
 			if info, err := e.Info(); err == nil && info.Size() < 4<<10 {
 				data, _ := os.ReadFile(path) // a fence has none
@@ -108,7 +109,7 @@ func (m *machine) checkFiles() {
 		m.w.t.Fatalf("member %v has changed its directory without a fence", m.id)
 	}
 	for path, data := range m.original {
-		if now[path] != data && now[filepath.Join(filepath.Dir(path), keptName, filepath.Base(path))] != data {
+		if now[path] != data && now[filepath.Join(filepath.Dir(path), layout.EtcdFiles, filepath.Base(path))] != data {
 			m.w.t.Fatalf("%s is lost", path)
 		}
 	}

@@ -13,13 +13,14 @@ import (
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
 const (
 	// spoolName is the compressed copy of an image, beside the data file. A start deletes files with this suffix.
-	spoolName = "archive.tmp"
+	spoolName = layout.ArchiveSpool
 	// minPinned is the size of the free pages that an open image may always keep from being used.
 	minPinned = 1 << 20
 )

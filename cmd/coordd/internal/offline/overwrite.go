@@ -7,6 +7,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/workdir"
+	"github.com/coordd/coordd/internal/disk/layout"
 )
 
 // RefuseOverwrite returns an error if writing the file target would replace one of the inputs of a command, a file
@@ -27,7 +28,7 @@ func RefuseOverwrite(target string, inputs ...string) error {
 	// Backups beside the data file are common, so only the files of the member count.
 	d := datadir.Dir{Root: filepath.Dir(filepath.Dir(filepath.Dir(path)))}
 	_, noWAL := os.Stat(d.WALDir())
-	_, noLock := os.Stat(filepath.Join(d.Member(), "LOCK"))
+	_, noLock := os.Stat(filepath.Join(d.Member(), layout.Lock))
 	if path == d.Data() && (noWAL == nil || noLock == nil) || filepath.Dir(path) == d.WALDir() {
 		return exit.Errorf(exit.Arguments, "writing %s would destroy the member in %s: name another file", target, d.Root)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/backup/replay"
 	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/rebuild"
 )
 
@@ -101,8 +102,8 @@ func (o *SourceFlags) write(cmd *cobra.Command, source, path string) error {
 	if err := o.refuseWAL(); err != nil {
 		return err
 	}
-	if dir, found := strings.CutSuffix(source, filepath.FromSlash("/snap/db")); found {
-		if filepath.Base(dir) == "member" {
+	if dir, found := strings.CutSuffix(source, filepath.FromSlash("/"+layout.Snap+"/"+layout.Data)); found {
+		if filepath.Base(dir) == layout.Member {
 			dir = filepath.Dir(dir)
 		}
 		terminal.Warn(cmd, "a member's data file lacks the writes that are only in its WAL. To include them, open "+dir)
@@ -126,7 +127,7 @@ func (o *SourceFlags) replay(cmd *cobra.Command, url, path string) error {
 	}
 	a, plan, err := o.archive.Choose(cmd, url, o.at, o.revision)
 	if errors.Is(err, archive.ErrEmpty) && archive.IsPath(url) {
-		if members, _ := filepath.Glob(filepath.Join(url, "*", "member")); len(members) > 0 {
+		if members, _ := filepath.Glob(filepath.Join(url, "*", layout.Member)); len(members) > 0 {
 			return fmt.Errorf("%s is no archive: name the directory of one member, such as %s", url, filepath.Dir(members[0]))
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/forming/sessions"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
@@ -26,7 +27,7 @@ import (
 // forcedFile is a file in the member's directory. It exists from the moment when Config.ForceNewCluster
 // has taken effect until a start without this setting. Until then, the setting has no further effect. So
 // if it is forgotten in a service's configuration, it does not remove members that were added since.
-const forcedFile = "forced-new-cluster"
+const forcedFile = layout.Forced
 
 // force carries out the part of a plan that is about Config.ForceNewCluster.
 func (s *Storage) force(ctx context.Context, cfg Config, how Force) error {

@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/nosync"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -31,7 +32,7 @@ const (
 	restorePause = time.Second
 	// restoringFile is a file in the member's directory. While it exists, the data file has only what the archive has,
 	// and no Raft has run on it.
-	restoringFile = "restoring"
+	restoringFile = layout.Restoring
 )
 
 // insist calls try until it succeeds or ctx ends. A member must not begin empty because it cannot read the archive.

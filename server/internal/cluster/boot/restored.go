@@ -10,12 +10,13 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/nosync"
 	"github.com/coordd/coordd/internal/forming/restored"
 )
 
 // seedData returns the name that restored data have from the founding until the member has a WAL.
-func seedData(d datadir.Dir) string { return d.Data() + ".seed" }
+func seedData(d datadir.Dir) string { return filepath.Join(d.Snap(), layout.SeedData) }
 
 // readSeed returns the seed that a restore has left in a directory without a WAL, or the zero value.
 func readSeed(cfg Config) (restored.Seed, error) {
@@ -63,7 +64,7 @@ func plant(d datadir.Dir, seed restored.Seed, n *datadir.New) error {
 
 // dropSeed removes the seed of a member that has a WAL, if there is one.
 func dropSeed(d datadir.Dir) error {
-	path := filepath.Join(d.Member(), restored.SeedFile)
+	path := filepath.Join(d.Member(), layout.Seed)
 	if _, err := d.FS.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return os.RemoveAll(seedData(d))
 	}

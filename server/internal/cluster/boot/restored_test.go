@@ -7,6 +7,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlayout"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -30,6 +31,7 @@ func TestInterruptedStartKeepsRestoredData(t *testing.T) {
 		}
 		must.OK(t, plant(d, seed, &n))
 		must.OK(t, n.Fill(d.Data()))
+		testlayout.Check(t, d)
 		if got := must.Get(os.ReadFile(d.Data()))(t); !n.Successor || string(got) != string(restored) {
 			t.Fatalf("the member begins with other data: %+v", n)
 		}

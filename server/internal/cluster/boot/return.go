@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
@@ -22,7 +23,7 @@ import (
 )
 
 // returnFile is a file in the member's directory, with a [comeback].
-const returnFile = "returning"
+const returnFile = layout.Returning
 
 // comeback is the progress of a return, see the package comment.
 type comeback struct {

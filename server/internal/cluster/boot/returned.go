@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
@@ -15,7 +16,7 @@ import (
 
 // returnedFile is a file with the [comeback] of the last return. It is in the directories of the member and of its WAL,
 // because a volume may later hide either of them. It stays when the old files are removed.
-const returnedFile = "returned"
+const returnedFile = layout.Returned
 
 // replacedFiles is the error for intact files that belong to an id which the cluster has replaced, or is replacing.
 type replacedFiles struct{ error }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/backup/replay"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -48,8 +50,8 @@ func newSeeder(c Config) *seeder {
 	return &seeder{Config: c, began: time.Now(), silent: map[string]time.Time{}}
 }
 
-// path returns the name of the replayed data file. A start deletes files with this suffix.
-func (c *seeder) path() string { return c.Dir.Data() + ".replayed.tmp" }
+// path returns the name of the replayed data file.
+func (c *seeder) path() string { return filepath.Join(c.Dir.Snap(), layout.RestoringData) }
 
 // discard deletes the replayed data file.
 func (c *seeder) discard() {

@@ -1,0 +1,130 @@
+package layout
+
+// Names in the data directory.
+const (
+	// Member is the folder of the member.
+	Member = "member"
+	// NewMember is the folder in which a swap creates its files. A rebuild also has one in a separate WAL directory.
+	NewMember = "member.new"
+	// OldMember is the member that coordd recover has replaced.
+	OldMember = "member.old"
+	// KeptPrefix begins the dated name of the files that coordd rebuild or coordd rejoin has replaced.
+	KeptPrefix = "member.before-"
+	// Fixtures is the folder of self-signed certificates (embed).
+	Fixtures = "fixtures"
+	// LostFound is a folder at the top of each file system. The data directory and that of the WAL may be mount points.
+	LostFound = "lost+found"
+)
+
+// Names in the folder of the member.
+const (
+	// Snap is the folder of the data file and of received snapshots.
+	Snap = "snap"
+	// WAL is the folder of the WAL, unless --wal-dir names another one.
+	WAL = "wal"
+	// Lock is locked while a process uses the folder.
+	Lock = "LOCK"
+	// Pair has a random text, which the directory of the WAL has, too (datadir).
+	Pair = "pair"
+	// Standing has what the member knows of other clusters (internal/forming/splitbrain).
+	Standing = "standing"
+	// Overrule is the order of coordd overrule (internal/forming/splitbrain).
+	Overrule = "overrule"
+	// ChoicePrefix and the time of that order ask the member to record it in the archive.
+	ChoicePrefix = Overrule + "-"
+	// NeedsSecret keeps a member that has had a secret from starting without one (embed).
+	NeedsSecret = "needs-secret"
+	// Credentials lists the credentials that the member has seen, only for warnings (embed).
+	Credentials = "credentials"
+	// Runs has the number of recent runs without an orderly stop (server/internal/observe/report).
+	Runs = "runs"
+	// Backups lists the scheduled snapshots that the member has saved, and may delete (server/backup).
+	Backups = "backups.json"
+	// ArchiveVolume has the mount point at which the member has seen its archive (internal/backup/archive).
+	ArchiveVolume = "archive-volume"
+	// ArchiveUptime has how long the member has run, for the retention of the archive (server/internal/archiver).
+	ArchiveUptime = "archive-uptime"
+	// Forced shows that --force-new-cluster has had its effect (server/internal/cluster/boot).
+	Forced = "forced-new-cluster"
+	// Restoring shows that the data file has only what an automatic restore has put there (boot).
+	Restoring = "restoring"
+	// Returning has the stage of an incomplete automatic rejoin (boot).
+	Returning = "returning"
+	// Returned has the ids of the last automatic rejoin. The directory of the WAL has it, too (boot).
+	Returned = "returned"
+	// CaughtUp shows that the member no longer needs its damaged files (internal/disk/oldfiles). It has their suffix, so
+	// that an operator who deletes them by hand also deletes this mark.
+	CaughtUp = "caught-up" + DamagedSuffix
+	// Seed describes restored data that have no cluster yet, or the cluster to rejoin (internal/forming/restored).
+	Seed = "seed"
+	// FormerReplicas lists the read replicas of the cluster that this one has replaced (internal/forming/restored).
+	FormerReplicas = "former-replicas"
+	// Rebuilt has the plan of the rebuild that has created the member (internal/forming/rebuild).
+	Rebuilt = "rebuilt"
+	// Takeover has the stage of an incomplete takeover from etcd (internal/forming/takeover).
+	Takeover = "takeover"
+)
+
+// Names in the folder [Snap].
+const (
+	// Data is the data file.
+	Data = "db"
+	// IndexSuffix ends the name of the saved index of a data file (mvcc/backend).
+	IndexSuffix = ".index"
+	// NewIndexSuffix ends that name until the data file refers to the index.
+	NewIndexSuffix = ".index.new"
+	// DefragSuffix ends the name of the copy that will replace a data file (mvcc/backend).
+	DefragSuffix = ".defrag.tmp"
+	// SnapshotSuffix ends the name of a received snapshot (snap).
+	SnapshotSuffix = ".snap.db"
+	// SnapshotMetaSuffix ends the name of its description.
+	SnapshotMetaSuffix = ".snap.meta"
+	// FoundingData is the data file of a new member until it is complete (datadir).
+	FoundingData = Data + ".founding.tmp"
+	// SeedData has the restored data from the bootstrap until the member has a WAL (boot).
+	SeedData = Data + ".seed"
+	// RestoringData has the state that an automatic restore has replayed (boot).
+	RestoringData = Data + ".replayed.tmp"
+	// RebuiltData has the state that a rebuild has chosen (internal/forming/rebuild).
+	RebuiltData = "rebuilt.db"
+	// TakeoverData is the converted copy of etcd's data file (internal/forming/takeover).
+	TakeoverData = "takeover.db"
+	// ArchiveSpool is a compressed snapshot on its way to the archive (server/internal/archiver).
+	ArchiveSpool = "archive.tmp"
+	// EtcdFiles is the folder in which a takeover keeps etcd's files. The directory of the WAL has one, too.
+	EtcdFiles = "etcd"
+)
+
+// Names in the directory of the WAL.
+const (
+	// SegmentSuffix ends the name of a segment (wal).
+	SegmentSuffix = ".wal"
+	// HeldSuffix ends the name of a segment that is kept only for other members or for the archive.
+	HeldSuffix = ".held"
+	// HeldIndex lists the held segments.
+	HeldIndex = "held.index"
+	// WALLock is locked while the WAL is open.
+	WALLock = "lock"
+	// Founding has the state of a bootstrap with --join (server/founding).
+	Founding = "founding"
+	// EtcdFence is a folder that keeps etcd from starting after a takeover. etcd parses only the beginning of the name,
+	// and prints all of it in its error.
+	EtcdFence = "ffffffffffffffff-0000000000000000.wal-taken-over-by-coordd.wal"
+)
+
+// Names in the folder [NewMember].
+const (
+	// Journal shows that the new files of a rebuild or a rejoin are complete (internal/forming/rebuild).
+	Journal = "journal"
+	// JournalWALKept is the name of the journal once the old WAL has moved. A rename needs no room on a full disk.
+	JournalWALKept = Journal + ".wal-kept"
+	// Recovery shows that the data come from coordd recover (internal/forming/restored).
+	Recovery = "recovery"
+	// RecoveredData has the state that coordd recover or coordd import has chosen (recovery).
+	RecoveredData = "recovered.db"
+	// ReplayedData has the state that coordd backup restore has replayed (internal/backup/replay).
+	ReplayedData = "replayed.db"
+)
+
+// DamagedSuffix ends the names of the files that [AutoRejoin] has set aside.
+const DamagedSuffix = ".damaged"
