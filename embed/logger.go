@@ -99,7 +99,7 @@ func (o LogOptions) encoder() zapcore.Encoder {
 		EncodeCaller:   zapcore.ShortCallerEncoder,
 	}
 	if o.Format == "console" {
-		return zapcore.NewConsoleEncoder(e)
+		return printableEncoder{zapcore.NewConsoleEncoder(e)}
 	}
 	return zapcore.NewJSONEncoder(e)
 }

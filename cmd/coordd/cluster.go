@@ -23,6 +23,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/backup/replay"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/snapshot"
 )
 
@@ -132,7 +133,7 @@ func runCluster(ctx context.Context, c local.Cluster, given func(string) bool, o
 	if c.TLS && !given("tls") { // The cluster runs without a reader, too.
 		_, _ = fmt.Fprintf(out, "The cluster in %[1]s was created with --tls, so clients need TLS: "+
 			"add --cacert to their commands, as shown below.\n"+
-			"For a cluster without TLS, choose another --data-dir, or move %[1]s away.\n", c.Dir)
+			"For a cluster without TLS, choose another --data-dir, or move %[1]s away.\n", keytext.Printable(c.Dir))
 	}
 	defer interrupt.Postpone(ctx)() // the members have their own time to stop
 	return local.Run(ctx, c, out)

@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/manual"
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/syserr"
 	"github.com/coordd/coordd/internal/disk/diskfull"
 )
@@ -171,7 +172,7 @@ func fail(stderr io.Writer, err error) int {
 	return 1
 }
 
-// oneLine returns the text of an error in one line. The texts of joined errors are separated by
+// oneLine returns the text of an error in one printable line. The texts of joined errors are separated by
 // semicolons, without repetitions. For a full disk, which many parts can report, oneLine adds what
 // to do.
 func oneLine(err error) string {
@@ -187,5 +188,5 @@ func oneLine(err error) string {
 	if syserr.Is(err, syscall.ENOSPC) && !diskfull.HasAdvice(err) {
 		text += "; make room on the disk, then start again"
 	}
-	return text
+	return keytext.Printable(text)
 }

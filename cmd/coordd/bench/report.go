@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // Report is the result of a run. All times are in seconds.
@@ -192,7 +194,7 @@ func (r *Report) String() string {
 		b.WriteString("\nerrors\n")
 	}
 	for _, text := range slices.Sorted(maps.Keys(r.Errors)) {
-		fmt.Fprintf(&b, "%9d %s\n", r.Errors[text], text)
+		fmt.Fprintf(&b, "%9d %s\n", r.Errors[text], keytext.Printable(text))
 	}
 	return b.String()
 }

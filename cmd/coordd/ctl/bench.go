@@ -72,7 +72,7 @@ func (s *settings) bench(ctx context.Context, p bench.Plan, out *output.Printer)
 	if err := s.SimpleOrJSON(); err != nil {
 		return err
 	}
-	fmt.Fprintf(out.ErrOut, "Load on %s: %s\n", strings.Join(s.endpoints, ", "), p.String()) // this output is only informational
+	out.Note("Load on %s: %s", strings.Join(s.endpoints, ", "), p.String())
 	show := func(bench.Interval) {}
 	if out.Format == "simple" {
 		fmt.Fprintln(out.Out, bench.IntervalHead) // error ignored: the report fails, too

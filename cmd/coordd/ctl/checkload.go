@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // load is a size of the checks perf and datascale. The loads are those of etcdctl.
@@ -146,7 +147,7 @@ func (s *settings) judge(cmd *cobra.Command, results []result) error {
 	w := cmd.OutOrStdout()
 	for _, r := range results {
 		good = good && r.good
-		fmt.Fprintf(w, "%s: %s\n", word[r.good], r.text) // error ignored: the exit code has the result, too
+		fmt.Fprintf(w, "%s: %s\n", word[r.good], keytext.Printable(r.text)) // error ignored: the exit code has the result, too
 	}
 	if len(results) > 1 {
 		fmt.Fprintln(w, word[good]) // error ignored: the exit code has the result, too

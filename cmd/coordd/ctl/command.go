@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/cmd/coordd/internal/job"
+	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 )
 
 // stopTime is the time that a command has for ending after it was asked to. Then it is killed.
@@ -111,7 +112,7 @@ func underLock(ctx, held context.Context, validUntil func() time.Time, cmd *cobr
 		if r.Code == 0 && linger.fails || !r.Cut {
 			return err
 		}
-		fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", err) // there is no other place to report an error
+		terminal.Note(cmd, "Warning: %v", err)
 	}
 	return exitStatus(command[0], r)
 }

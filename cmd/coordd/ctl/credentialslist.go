@@ -13,7 +13,6 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/secret"
 )
 
@@ -38,7 +37,7 @@ func (i *issuing) listSeen(ctx context.Context, c *client.Client, p *output.Prin
 	for _, m := range d.Members {
 		if gap := credentialsGap(m.Report); gap != "" {
 			name := cmp.Or(m.Member.GetName(), fmt.Sprintf("%x", m.Member.GetID()))
-			terminal.Warn(i.cmd, "member "+keytext.Printable(name)+" "+gap+".")
+			terminal.Warn(i.cmd, "member "+name+" "+gap+".")
 			result["incomplete"] = true
 		}
 	}
@@ -57,7 +56,7 @@ func (i *issuing) listSeen(ctx context.Context, c *client.Client, p *output.Prin
 		Simple: func(w *output.Lines) {
 			rows := [][]string{{"USER", "SECRET", "EXPIRES", "LAST USE", "STATE"}}
 			for _, s := range all {
-				rows = append(rows, []string{keytext.Printable(s.User), s.Secret, s.Expires.Format(time.RFC3339), s.LastUse.Format(time.RFC3339), s.State})
+				rows = append(rows, []string{s.User, s.Secret, s.Expires.Format(time.RFC3339), s.LastUse.Format(time.RFC3339), s.State})
 			}
 			w.Columns(rows)
 		},

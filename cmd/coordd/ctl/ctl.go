@@ -66,6 +66,9 @@ func commands(s *settings) []*cobra.Command {
 	for _, c := range list {
 		s.complete(c, c.Name())
 		cliargs.ReadAsTyped(c)
+		if slices.Contains(etcdCommands, c.Name()) {
+			keepRawInPipes(c, "etcdctl "+c.Name())
+		}
 		exportErrors(c)
 	}
 	return list

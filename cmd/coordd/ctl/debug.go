@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // debugFlags writes the flags that are set on the command line or in the environment, without secrets.
@@ -21,7 +22,7 @@ func debugFlags(w io.Writer, f *pflag.FlagSet) {
 		if strings.Contains(flag.Name, "password") || strings.Contains(flag.Name, "user") || strings.Contains(flag.Name, "token") {
 			value = "(secret)"
 		}
-		fmt.Fprintf(w, "--%s=%s\n", flag.Name, value) // there is no other place to report an error
+		fmt.Fprintf(w, "--%s=%s\n", flag.Name, keytext.Printable(value)) // there is no other place to report an error
 	})
 }
 
@@ -30,7 +31,7 @@ func debugCalls(w io.Writer) client.Option {
 	report := func(begin time.Time, method, member string, err error) {
 		result := "ok"
 		if err != nil {
-			result = errtext.Message(err)
+			result = keytext.Printable(errtext.Message(err))
 		}
 		fmt.Fprintf(w, "%s to %s: %s after %v\n", method, member, result, time.Since(begin).Round(time.Microsecond)) // there is no other place to report an error
 	}

@@ -56,7 +56,7 @@ func newDefrag(s *settings) *cobra.Command {
 				failed = &exit.Error{Code: exit.Failed}
 				continue
 			}
-			if err := p.Write(fmt.Sprintf("Finished defragmenting etcd member[%s]. took %v\n", r.endpoint, r.took)); err != nil {
+			if err := p.Line("Finished defragmenting etcd member[%s]. took %v", r.endpoint, r.took); err != nil {
 				return err
 			}
 		}

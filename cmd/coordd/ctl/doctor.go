@@ -20,7 +20,6 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/manual"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/operator/servicelist"
@@ -148,12 +147,12 @@ func (s *settings) examineDirectory(cmd *cobra.Command, dir datadir.Dir) error {
 		JSON: d,
 		Simple: func(w *output.Lines) {
 			if d.MemberID != "" {
-				w.Line("Member:     %s (%s) of cluster %s", keytext.Printable(cmp.Or(d.Name, "without a name")), d.MemberID, d.ClusterID)
+				w.Line("Member:     %s (%s) of cluster %s", cmp.Or(d.Name, "without a name"), d.MemberID, d.ClusterID)
 				w.Line("WAL:        up to entry %d of term %d", d.LastIndex, d.LastTerm)
 			}
 			if d.Origin != "" {
 				w.Line("Data file:  up to entry %d, revision %d; origin %016s, format level %d", d.Applied, d.Revision, d.Origin, d.FormatLevel)
-				w.Line("Members:    %s", keytext.Printable(strings.Join(d.Members, ",")))
+				w.Line("Members:    %s", strings.Join(d.Members, ","))
 			}
 			if d.Whole {
 				w.Line("The WAL and the data file are intact.")

@@ -104,7 +104,7 @@ func leadershipView(l concurrency.Leadership) output.View {
 	return output.View{
 		Simple: func(w *output.Lines) {
 			w.Line("%s", w.Text([]byte(l.Leader.Key)))
-			w.Line("%s", w.Text([]byte(l.Leader.Value)))
+			w.Verbatim(w.Text([]byte(l.Leader.Value)))
 		},
 		Fields: func(w *output.Lines) {
 			w.Field("Change", fmt.Sprintf("%q", l.Change))

@@ -110,10 +110,10 @@ func newEndpointHealth(s *settings) *cobra.Command {
 		bad := false
 		for _, r := range results {
 			if r.warning != "" {
-				fmt.Fprintf(p.ErrOut, "Warning: %s: %s\n", r.Endpoint, r.warning) // there is no place to report an error
+				p.Note("Warning: %s: %s", r.Endpoint, r.warning)
 			}
 			if bad = bad || !r.Health; !r.Health && p.Format == "simple" {
-				fmt.Fprintf(p.ErrOut, "%s is unhealthy: failed to commit proposal: %s\n", r.Endpoint, r.Error) // error ignored: the exit code reports it, too
+				p.Note("%s is unhealthy: failed to commit proposal: %s", r.Endpoint, r.Error)
 			}
 		}
 		if err := p.Show(healthView(results)); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
+	"github.com/coordd/coordd/cmd/coordd/internal/output"
 )
 
 // additions are the sub-commands and flags that etcd's programs do not have. Under their names, the
@@ -38,6 +39,24 @@ var additions = []string{
 	"etcdctl snapshot restore --for-release", "etcdutl snapshot restore --for-release",
 	"etcdctl snapshot convert", "etcdctl compaction --now", "etcdctl compaction --at",
 	"etcdctl snapshot status --peer-urls", "etcdutl snapshot status --peer-urls",
+}
+
+// etcdCommands are the commands that coordd has in common with etcd's programs, apart from their additions.
+var etcdCommands = strings.Fields(`alarm auth check compaction defrag del downgrade elect endpoint get hashkv lease lock
+	make-mirror member migrate move-leader put role snapshot txn user watch`)
+
+// keepRawInPipes marks a command of etcd's programs and its sub-commands, whose piped output scripts rely on.
+func keepRawInPipes(c *cobra.Command, path string) {
+	if slices.Contains(additions, path) {
+		return
+	}
+	if c.Annotations == nil {
+		c.Annotations = map[string]string{}
+	}
+	c.Annotations[output.RawInPipes] = ""
+	for _, sub := range c.Commands() {
+		keepRawInPipes(sub, path+" "+sub.Name())
+	}
 }
 
 // Etcdctl returns the command for the name etcdctl. It has the commands and flags of that program, which
@@ -133,6 +152,7 @@ func finish(root *cobra.Command, end string) *cobra.Command {
 	}
 	prepare(root)
 	visit(root, name)
+	keepRawInPipes(root, name)
 	exportErrors(root)
 	return root
 }

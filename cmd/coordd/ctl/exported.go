@@ -3,6 +3,7 @@ package ctl
 import (
 	"errors"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -10,6 +11,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // ExitError is an error with an exit code. If Err is nil, nothing is printed.
@@ -67,7 +69,11 @@ func Report(w io.Writer, err error) int {
 			return code
 		}
 	}
-	if errors.As(err, new(terse)) {
+	_, isTerse := errors.AsType[terse](err)
+	if text := err.Error(); strings.HasPrefix(text, "unknown command ") && strings.Contains(text, "\nDid you mean") {
+		err = keytext.Errorf("%s", keytext.Layout(text)) // cobra quotes the name, and suggests others below it.
+	}
+	if isTerse {
 		exit.WriteTersely(w, err)
 	} else {
 		exit.Write(w, "Error: ", err, "")

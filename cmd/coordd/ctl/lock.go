@@ -313,7 +313,7 @@ func closeSession(session *concurrency.Session, p *output.Printer, err error) {
 	}
 	if err := session.Close(); err != nil {
 		text, _ := exit.Explain(err)
-		fmt.Fprintf(p.ErrOut, "Cannot release the session, so others may have to wait for up to %v: %s\n", session.TTL(), text) // there is no other place to report an error
+		p.Note("Cannot release the session, so others may have to wait for up to %v: %s", session.TTL(), text)
 	}
 }
 
@@ -381,7 +381,7 @@ func locksView(r *coorddpb.ListLocksResponse) output.View {
 	entries := lockview.Roles(r.Holders, r.Waiters)
 	rows := [][]string{{"ROLE", "KEY", "LEASE", "TOKEN", "TTL", "SHARED", "NAME"}}
 	for role, e := range entries {
-		rows = append(rows, []string{role, string(e.Key), fmt.Sprintf("%016x", e.Lease), fmt.Sprint(e.FencingToken), lockview.Remaining(e), fmt.Sprint(e.Shared), keytext.Printable(e.Name)})
+		rows = append(rows, []string{role, string(e.Key), fmt.Sprintf("%016x", e.Lease), fmt.Sprint(e.FencingToken), lockview.Remaining(e), fmt.Sprint(e.Shared), e.Name})
 	}
 	return output.View{
 		Simple: func(w *output.Lines) {

@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/services/period"
 )
 
@@ -107,7 +108,7 @@ func waitWarnings(p *output.Printer) (warn func(error), end func()) {
 	warn = func(err error) {
 		mu.Lock()
 		defer mu.Unlock()
-		_, _ = fmt.Fprintln(out, "Warning:", err) // there is no other place to report it
+		_, _ = fmt.Fprintln(out, "Warning:", keytext.ErrorText(err)) // there is no other place to report it
 	}
 	return warn, func() {
 		mu.Lock()

@@ -2,14 +2,12 @@ package ctl
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/operator/doctor"
 )
 
@@ -28,6 +26,6 @@ func (s *settings) beforeChange(ctx context.Context, c *client.Client) *coorddpb
 // noteSettings prints the new values of --join and --expect, if a change has outdated those of a member.
 func noteSettings(p *output.Printer, before *coorddpb.DescribeResponse, after []*rpcpb.Member, newVoter uint64) {
 	if note := doctor.SettingsAfter(before, after, newVoter); note != "" {
-		fmt.Fprintln(p.ErrOut, "Note:", keytext.Printable(note))
+		p.Note("Note: %s", note)
 	}
 }

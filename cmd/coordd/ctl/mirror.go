@@ -153,7 +153,7 @@ func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client,
 			}
 			return err
 		case t := <-troubles:
-			fmt.Fprintln(p.ErrOut, t) // there is no other place to report an error
+			p.Note("%v", t)
 		case <-report.C:
 			done := m.Stats()
 			if err := p.Show(output.View{Simple: func(w *output.Lines) { w.Line("%d", done.Puts+done.Deletes) }, JSON: done}); err != nil {

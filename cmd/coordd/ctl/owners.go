@@ -96,7 +96,7 @@ func ownersView(owners []*client.LeaseOwner) output.View {
 		if o.MaxLeases != 0 {
 			leases, isolated = fmt.Sprintf("%d of %d", o.Leases, o.MaxLeases), "yes"
 		}
-		rows = append(rows, []string{keytext.Printable(cmp.Or(o.User, "(none)")), leases, fmt.Sprint(o.ImplicitLeases), isolated})
+		rows = append(rows, []string{cmp.Or(o.User, "(none)"), leases, fmt.Sprint(o.ImplicitLeases), isolated})
 		list = append(list, owner{o.User, o.Leases, o.ImplicitLeases, o.MaxLeases})
 	}
 	return output.ColumnsView(rows, map[string][]owner{"owners": list})

@@ -75,7 +75,7 @@ func newQuotaSet(s *settings) *cobra.Command {
 				}
 				all, _ := c.Quotas(ctx) // only for the notes
 				for _, note := range quotaNotes(q, all) {
-					fmt.Fprintln(p.ErrOut, "Note:", note)
+					p.Note("Note: %s", note)
 				}
 				return p.Show(quotaView([]*client.Quota{q}))
 			})

@@ -74,13 +74,12 @@ func newSnapshotSave(s *settings) *cobra.Command {
 				if err != nil || offline.IsStream(args[0]) {
 					return err // other commands may read what was written, so there must be nothing else
 				}
-				text := fmt.Sprintf("Snapshot saved at %s\n", args[0])
 				if etcd.Version != "" {
-					text = fmt.Sprintf("Snapshot for etcd %s saved at %s\n", etcd.Version, args[0])
+					return p.Line("Snapshot for etcd %s saved at %s", etcd.Version, args[0])
 				} else if version != "" {
-					text += fmt.Sprintf("Server version %s\n", version)
+					return p.Line("Snapshot saved at %s\nServer version %s", args[0], version)
 				}
-				return p.Write(text)
+				return p.Line("Snapshot saved at %s", args[0])
 			})
 		},
 	}

@@ -113,7 +113,7 @@ func (t *tenant) add(ctx context.Context, c *client.Client, p *output.Printer) e
 	}
 	noteIsolation(ctx, c, p, findOwner(owners, t.name).GetLeases(), limit)
 	for _, note := range storeNotes(ctx, c) {
-		fmt.Fprintln(p.ErrOut, "Note:", note)
+		p.Note("Note: %s", note)
 	}
 	return p.Show(output.Done(r, "Tenant %s has the prefix %s, %s, and up to %d isolated leases",
 		t.name, keytext.Key([]byte(t.prefix)), limitsText(t.quota), limit))
@@ -250,7 +250,7 @@ func (t *tenant) create(ctx context.Context, c *client.Client, p *output.Printer
 	if q.MaxBytes == 0 {
 		fmt.Fprintln(p.ErrOut, "Note: without --bytes, the tenant can still fill the store.")
 	} else if note := limitNote(q); note != "" {
-		fmt.Fprintln(p.ErrOut, "Note:", note)
+		p.Note("Note: %s", note)
 	}
 	if _, err := u.AddRole(ctx, t.name); err != nil && !errors.Is(err, errs.ErrRoleAlreadyExist) {
 		return nil, err

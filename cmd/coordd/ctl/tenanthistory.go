@@ -22,8 +22,8 @@ func warnOfPredecessor(ctx context.Context, prefix history.Keys, p *output.Print
 		found, err = hasOldValues(ctx, prefix, current)
 	}
 	if err != nil {
-		fmt.Fprintf(p.ErrOut, "Note: could not check the history of the prefix: %v. "+
-			"If the prefix was used before, the tenant can read its old values until a compaction.\n", err)
+		p.Note("Note: could not check the history of the prefix: %v. "+
+			"If the prefix was used before, the tenant can read its old values until a compaction.", err)
 	} else if found {
 		fmt.Fprintf(p.ErrOut, "Warning: the tenant can read deleted or overwritten values in the history of its prefix. "+
 			"If they are not its own, hand out its login only after a compaction at revision %d or later. "+

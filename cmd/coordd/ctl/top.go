@@ -55,7 +55,7 @@ func newTop(s *settings) *cobra.Command {
 		}
 		return s.Printer(cmd).Show(output.View{
 			JSON:   frame,
-			Simple: func(w *output.Lines) { w.Line("%s", top.Render(frame, topWidth, topHeight)) },
+			Simple: func(w *output.Lines) { w.Verbatim(top.Render(frame, topWidth, topHeight)) },
 		})
 	}
 	return c

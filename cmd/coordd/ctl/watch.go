@@ -160,7 +160,7 @@ func (f *watchFlags) follow(ctx context.Context, c *client.Client, w *client.Wat
 			if ctx.Err() != nil {
 				return err
 			}
-			fmt.Fprintf(p.ErrOut, "watch was canceled (%v)\n", err) // the error is returned too
+			p.Note("watch was canceled (%v)", err)
 			return exit.With(exit.Interrupted, &watchEnded{err})
 		}
 		if !f.expired {

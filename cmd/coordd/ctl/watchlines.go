@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 
 	"github.com/spf13/pflag"
@@ -62,15 +61,15 @@ func (s *settings) watchLines(ctx context.Context, c *client.Client, p *output.P
 					return err
 				}
 				if err != nil {
-					fmt.Fprintf(p.ErrOut, "Invalid command %s (%v)\n", line, err) // there is no other place to report an error
+					p.Note("Invalid command %s (%v)", line, err)
 					continue
 				}
 				watchers = append(watchers, w)
 				go func() { report(follow()) }()
 			case err != nil:
-				fmt.Fprintf(p.ErrOut, "Invalid command %s (%v)\n", line, err) // there is no other place to report an error
+				p.Note("Invalid command %s (%v)", line, err)
 			default:
-				fmt.Fprintf(p.ErrOut, "Invalid command %s (use watch or progress)\n", line) // there is no other place to report an error
+				p.Note("Invalid command %s (use watch or progress)", line)
 			}
 		}
 	}

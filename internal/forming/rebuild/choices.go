@@ -16,13 +16,13 @@ import (
 const maxTimelines = 8
 
 // waysAround returns the next steps for a source with a problem. newest has the best usable sources.
-func waysAround(s *Source, newest, all []*Source) string {
+func waysAround(s *Source, newest, all []*Source) keytext.Layout {
 	var steps []string
 	switch {
 	case len(s.timelines) > 0:
 		latest := s.timelines[max(len(s.timelines)-maxTimelines, 0):]
 		steps = append(steps,
-			"Choose a state of the archive, and give up the writes that it lacks:"+listChoices(latest, all),
+			"Choose a state of the archive, and give up the writes that it lacks:"+string(listChoices(latest, all)),
 			fmt.Sprintf("`coordd backup open %s --position POSITION` shows the keys of each", keytext.Command(s.Path)))
 	case s.needsBase():
 		steps = append(steps, fmt.Sprintf("Its WAL is intact, so all its writes can be kept. That takes intact data of this "+
@@ -46,16 +46,16 @@ func waysAround(s *Source, newest, all []*Source) string {
 	default:
 		steps = append(steps, "To take its data file without the WAL, add "+s.option())
 	}
-	return strings.Join(steps, ".\n")
+	return keytext.Layout(strings.Join(steps, ".\n"))
 }
 
 // listChoices returns the flag and a description of each choice, on lines of their own.
-func listChoices(choices, all []*Source) string {
-	var text strings.Builder
+func listChoices(choices, all []*Source) keytext.Layout {
+	var text string
 	for _, s := range choices {
-		fmt.Fprintf(&text, "\n  %s\n      %s", s.option(), strings.Join(s.traits(all), ", "))
+		text += keytext.Sprintf("\n  %s\n      %s", s.option(), strings.Join(s.traits(all), ", "))
 	}
-	return text.String()
+	return keytext.Layout(text)
 }
 
 // traits returns what tells s from the other sources, of which the first is the member's directory.

@@ -5,13 +5,13 @@ package rebuild
 import (
 	"bytes"
 	"cmp"
-	"fmt"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // choose returns the first usable source that covers all others, or else says why the operator must choose.
@@ -30,7 +30,7 @@ func choose(all []*Source) (*Source, error) {
 	}
 	for _, s := range sources {
 		if s.Problem != "" && !coveredBy(s, usable) {
-			text := fmt.Sprintf("%v may have the newest writes, but cannot be used: %s.\n%s",
+			text := keytext.Sprintf("%v may have the newest writes, but cannot be used: %s.\n%s",
 				s, s.Problem, waysAround(s, newest, all))
 			return nil, &Refusal{Guard: guardUnusable, Text: text, Source: s}
 		}

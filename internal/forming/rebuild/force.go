@@ -3,8 +3,7 @@ package rebuild
 // This file has the refusals that --force overrides.
 
 import (
-	"fmt"
-	"strings"
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // objection is a reason to refuse that depends on something that only the operator knows.
@@ -26,11 +25,11 @@ func refuseAll(objections []objection) error {
 	if len(objections) == 1 {
 		return refuse(first.guard, "%s: %s.\nOnly if %s, add --force", first.reason, first.advice, first.unless)
 	}
-	var reasons, conditions strings.Builder
+	var reasons, conditions string
 	for i, o := range objections {
-		fmt.Fprintf(&reasons, "\n  %d. %s: %s", i+1, o.reason, o.advice)
-		fmt.Fprintf(&conditions, "\n  %d. %s", i+1, o.unless)
+		reasons += keytext.Sprintf("\n  %d. %s: %s", i+1, o.reason, o.advice)
+		conditions += keytext.Sprintf("\n  %d. %s", i+1, o.unless)
 	}
 	return refuse(first.guard, "there are %d reasons not to go on:%s\nAdd --force only if ALL of this is true:%s",
-		len(objections), &reasons, &conditions)
+		len(objections), keytext.Layout(reasons), keytext.Layout(conditions))
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/member"
 )
 
@@ -193,7 +194,7 @@ func (f *facts) withSurvivors(refusal error) error {
 	if !found {
 		return refusal
 	}
-	return fmt.Errorf("%w.\nOf the other members that run, %v has the newest data", refusal, best)
+	return keytext.Errorf("%w.\nOf the other members that run, %v has the newest data", refusal, best)
 }
 
 // newestPeer returns the member with the most committed entries among those with data that match.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/ask"
@@ -155,6 +156,9 @@ type Refusal struct {
 // Error returns the reason and the next step.
 func (r *Refusal) Error() string { return r.Text }
 
+// Layout returns Text, in which the names are printable.
+func (r *Refusal) Layout() keytext.Layout { return keytext.Layout(r.Text) }
+
 func refuse(g Guard, format string, args ...any) error {
-	return &Refusal{Guard: g, Text: fmt.Sprintf(format, args...)}
+	return &Refusal{Guard: g, Text: keytext.Sprintf(format, args...)}
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // These are the checks, in the order of the report.
@@ -40,7 +41,7 @@ func (l *ledger) lock() (unlock func()) {
 
 // violate records a violation. The caller holds the mutex.
 func (l *ledger) violate(check int, format string, args ...any) {
-	l.violations[check] = cmp.Or(l.violations[check], fmt.Sprintf(format, args...))
+	l.violations[check] = cmp.Or(l.violations[check], keytext.Sprintf(format, args...))
 }
 
 // violation returns ErrViolation if a check has failed.

@@ -22,6 +22,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/manual"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // Exit codes, which are those of etcdctl.
@@ -77,17 +78,17 @@ func (a *Advised) Unwrap() error { return a.error }
 // WriteTersely writes the line with the error. If that hides why a connection has failed, or that a write may have
 // taken effect, a log line in JSON comes first. etcdctl writes such lines, too.
 func WriteTersely(w io.Writer, err error) {
-	text, steps := Explain(err)
+	text, steps := explain(err, keytext.ErrorText(err), keytext.Printable)
 	if call, ok := errors.AsType[*client.CallError](err); ok && call.Last != nil || errors.Is(err, client.ErrUnknownOutcome) {
 		_ = json.NewEncoder(w).Encode(map[string]string{"level": "warn", "msg": strings.Join(steps, "; ")}) // as below
 	}
 	fmt.Fprintln(w, "Error:", text) // there is no other place to report an error
 }
 
-// Write writes a line with the text of an error between two others, followed by lines with advice.
+// Write writes a line with the text of an error between two others, followed by lines with advice. All are printable.
 func Write(w io.Writer, before string, err error, after string) {
-	text, steps := Explain(err)
-	text = before + text + after
+	text, steps := explain(err, keytext.ErrorText(err), keytext.Printable)
+	text = keytext.Printable(before) + text + after
 	steps = slices.DeleteFunc(steps, func(s string) bool {
 		endpoint, found := strings.CutPrefix(s, atEndpoint)
 		return found && strings.Contains(text, endpoint)
@@ -95,7 +96,8 @@ func Write(w io.Writer, before string, err error, after string) {
 	if hint := manual.Hint(fmt.Sprint(text, steps)); hint != "" {
 		steps = append(steps, hint)
 	}
-	fmt.Fprintln(w, strings.Join(append([]string{text}, steps...), "\n  ")) // there is no other place to report an error
+	lines := keytext.Layout(strings.Join(append([]string{text}, steps...), "\n  "))
+	fmt.Fprintln(w, lines) // there is no other place to report an error
 }
 
 // atEndpoint begins the advice that only names the endpoint.
@@ -103,14 +105,19 @@ const atEndpoint = "at endpoint "
 
 // Explain returns the text of an error, as etcdctl prints it, and advice for the user.
 func Explain(err error) (text string, steps []string) {
-	text = err.Error()
+	return explain(err, err.Error(), func(s string) string { return s })
+}
+
+// explain is like Explain, given the text of err. show converts the parts that come from a server in the same way.
+func explain(err error, text string, show func(string) string) (_ string, steps []string) {
 	var call *client.CallError
 	if errors.As(err, &call) {
-		text = strings.Replace(text, call.Error(), Reason(call.Err), 1) // keeps the text around it, which describes the call
+		// This keeps the text around the error, which describes the call.
+		text = strings.Replace(text, show(call.Error()), show(Reason(call.Err)), 1)
 		if call.Last != nil {
-			steps = append(steps, fmt.Sprintf("the last attempt, at %s, failed: %s", call.Endpoint, Reason(call.Last)))
+			steps = append(steps, show(fmt.Sprintf("the last attempt, at %s, failed: %s", call.Endpoint, Reason(call.Last))))
 		} else if call.Endpoint != "" {
-			steps = append(steps, atEndpoint+call.Endpoint)
+			steps = append(steps, atEndpoint+show(call.Endpoint))
 		}
 	}
 	if adv, ok := errors.AsType[*Advised](err); ok {

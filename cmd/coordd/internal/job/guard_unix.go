@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 const (
@@ -120,7 +122,9 @@ func inherited(fd int) *os.File {
 	return os.NewFile(uintptr(fd), "socket")
 }
 
-func warn(text string) { fmt.Fprintln(os.Stderr, "Warning:", text) } // there is no other place to report an error
+func warn(text string) {
+	fmt.Fprintln(os.Stderr, "Warning:", keytext.Printable(text)) // there is no other place to report an error
+}
 
 // guard decides when the processes of a job are asked to end, and when they are killed.
 type guard struct {

@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // act applies the action of a request, undoes it if it has a duration, and waits for the members that were started.
@@ -136,7 +138,7 @@ func (s *supervisor) replace(ctx context.Context, staged string) (r Reply, err e
 		}
 	}
 	s.say("Restarting the members with restored data. %s.\n", where)
-	return Reply{Text: where + ".\n"}, s.startAll(ctx)
+	return Reply{Text: keytext.Sprintf("%s.\n", where)}, s.startAll(ctx)
 }
 
 // swap moves the directory own to the path to, and the directory from in its place. It does nothing if own is "".

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -83,7 +84,7 @@ func Run(ctx context.Context, c Cluster, out io.Writer) (err error) {
 	started()
 	if release(); err == nil {
 		s.ready = true
-		s.say("Ready after %.1f s.\n%s", time.Since(begin).Seconds(), s.advice())
+		s.say("Ready after %.1f s.\n%s", time.Since(begin).Seconds(), keytext.Layout(s.advice()))
 		s.sleep(math.MaxInt64)
 		if err = context.Cause(s.ctx); ctx.Err() != nil {
 			s.say("\nStopping. The data stays in %s.\n", c.Dir)
@@ -115,7 +116,7 @@ func (c Cluster) lock() (io.Closer, error) {
 }
 
 // say writes to the output. It never waits.
-func (s *supervisor) say(format string, args ...any) { s.write(fmt.Sprintf(format, args...)) }
+func (s *supervisor) say(format string, args ...any) { s.write(keytext.Sprintf(format, args...)) }
 
 // sleep releases the mutex for a duration, or until the cluster is to stop.
 func (s *supervisor) sleep(d time.Duration) {

@@ -34,7 +34,7 @@ func (l groupList) simple(w *output.Lines) {
 	for _, g := range l {
 		w.Line("group %s shards %d unowned %d", w.Key(g.Name), g.Shards, len(g.Unowned))
 		for _, in := range g.Instances {
-			w.Line("  instance %016x %s record %s", in.Lease, owned(in), keytext.Printable(in.Record))
+			w.Line("  instance %016x %s record %s", in.Lease, owned(in), in.Record)
 		}
 		writeProblem(w, g.Problem)
 	}
@@ -67,7 +67,7 @@ func (l groupList) rows() (rows [][]string) {
 				fmt.Sprintf("%016x", in.Lease),
 				"",
 				"",
-				keytext.Printable(in.Record),
+				in.Record,
 				"",
 			})
 		}

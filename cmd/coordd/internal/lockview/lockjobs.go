@@ -27,12 +27,12 @@ func jobTime(t time.Time) string {
 func (l jobList) simple(w *output.Lines) {
 	for _, j := range l {
 		w.Line("job %s once per %v", w.Key(j.Name), j.Period())
-		w.Line("  %s token %d%s started %s", keytext.Printable(string(j.State)), j.Token, Named(j.Holder), jobTime(j.Start))
+		w.Line("  %s token %d%s started %s", string(j.State), j.Token, Named(j.Holder), jobTime(j.Start))
 		switch j.State {
 		case period.Succeeded:
 			w.Line("  took %v, next due %s", j.Took(), jobTime(j.NextDue))
 		case period.Failed:
-			w.Line("  took %v: %s", j.Took(), keytext.Printable(j.Error))
+			w.Line("  took %v: %s", j.Took(), j.Error)
 		}
 		writeProblem(w, j.Problem)
 	}
@@ -59,8 +59,8 @@ func (l jobList) fields(w *output.Lines) {
 func (l jobList) rows() (rows [][]string) {
 	for _, j := range l {
 		rows = append(rows, []string{
-			keytext.Key(j.Name), fmt.Sprint("job once per ", j.Period()), keytext.Printable(string(j.State)), keytext.Printable(j.Holder),
-			"", fmt.Sprint(j.Token), "", keytext.Printable(cmp.Or(j.Error, j.Problem.Check)), jobTime(j.Start),
+			keytext.Key(j.Name), fmt.Sprint("job once per ", j.Period()), string(j.State), j.Holder,
+			"", fmt.Sprint(j.Token), "", cmp.Or(j.Error, j.Problem.Check), jobTime(j.Start),
 		})
 	}
 	return rows

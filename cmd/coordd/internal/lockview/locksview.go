@@ -181,13 +181,13 @@ func (l *Listing) table() [][]string {
 	for _, lock := range l.Locks {
 		name, kind := keytext.Key(lock.Name), string(lock.Kind)+limited(lock)
 		for role, e := range Roles(lock.Holders, lock.Waiters) {
-			who := keytext.Printable(e.Name)
+			who := e.Name
 			if role == string(locklist.Data) {
 				who = keytext.Key(e.Key)
 			}
 			rows = append(rows, []string{
 				name, kind, role + Sharing(e), who, fmt.Sprintf("%016x", e.Lease), fmt.Sprint(e.FencingToken),
-				Remaining(e), keytext.Printable(string(e.Value)) + dots(e), heldSince(e),
+				Remaining(e), string(e.Value) + dots(e), heldSince(e),
 			})
 		}
 		if text := unlisted(lock); text != "" {

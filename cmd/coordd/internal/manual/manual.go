@@ -22,6 +22,7 @@ import (
 
 	"github.com/coordd/coordd"
 	"github.com/coordd/coordd/docs"
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 var citation = regexp.MustCompile(`\bdocs/[\w-]+\.md(#[\w-]+)?`)
@@ -65,8 +66,8 @@ func Read(cited string) (string, error) {
 	if s, found := p.find(anchor); found {
 		return s, nil
 	}
-	return "", fmt.Errorf("the page %s has no section %q: omit it, or use one of these:\n  %s",
-		name, anchor, strings.Join(p.anchors(), "\n  "))
+	return "", keytext.Errorf("the page %s has no section %q: omit it, or use one of these:\n  %s",
+		name, anchor, keytext.Layout(strings.Join(p.anchors(), "\n  ")))
 }
 
 // file returns the text of a file in docs, or of a page at the top of the repository. name is in lower case.

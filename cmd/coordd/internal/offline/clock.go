@@ -100,7 +100,7 @@ func (c *clockFlag) resolve(cmd *cobra.Command, join bool) error {
 		warning += " To choose only the digits of revisions, use\n" +
 			"--revision-digits instead. To go back to an earlier release, use --for-release."
 	}
-	terminal.Warn(cmd, warning)
+	terminal.Note(cmd, "Warning: %s", keytext.Layout(warning))
 	return nil
 }
 
@@ -148,7 +148,7 @@ func (c *clockFlag) lowering() datadir.Lowering {
 			c.shared = append(c.shared, keytext.Command("coordd", "lease", "isolate", "--leases", strconv.FormatInt(limit, 10), "--", user))
 		},
 		Revoked: func(user string) {
-			c.revoked = append(c.revoked, keytext.Printable(user))
+			c.revoked = append(c.revoked, user)
 		},
 	}
 }
@@ -220,8 +220,8 @@ func (c *clockFlag) noteRemoved(cmd *cobra.Command) {
 	note(english.Plural(len(c.removed), "quota", ""), formatlevel.Quotas, c.removed)
 	note("the isolation of the leases of "+english.Plural(len(c.shared), "user", ""), formatlevel.LeaseOwners, c.shared)
 	if len(c.revoked) > 0 {
-		cmd.PrintErrf("%s revoked the credentials of %s.%s\n"+
-			"Issue them again with `coordd credentials` when the cluster has format level %d.\n",
+		terminal.Note(cmd, "%s revoked the credentials of %s.%s\n"+
+			"Issue them again with `coordd credentials` when the cluster has format level %d.",
 			lowered, strings.Join(c.revoked, ", "), prevention, formatlevel.CredentialGenerations)
 	}
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/ownurls"
@@ -85,7 +86,7 @@ func (o *machineFlags) confirm(cmd *cobra.Command, question string) error {
 	if o.yes {
 		return nil
 	}
-	cmd.PrintErrf("%s [y/N] ", question)
+	cmd.PrintErrf("%s [y/N] ", keytext.Printable(question))
 	answer, err := terminal.ReadLine(cmd)
 	if answer = strings.ToLower(strings.TrimSpace(answer)); err == nil && answer != "y" && answer != "yes" {
 		return fmt.Errorf("the %s was not confirmed, and nothing was changed", cmd.Name())

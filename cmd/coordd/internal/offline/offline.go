@@ -199,9 +199,9 @@ func (s *Settings) checkMember(cmd *cobra.Command, d datadir.Dir) error {
 		return err
 	}
 	if !found {
-		fmt.Fprintf(cmd.ErrOrStderr(), "no WAL of coordd in %s; if it is in another directory, add --wal-dir\n", d.WALDir()) // there is no other place to report an error
+		terminal.Note(cmd, "no WAL of coordd in %s; if it is in another directory, add --wal-dir", d.WALDir())
 	} else {
-		fmt.Fprintf(cmd.ErrOrStderr(), "the WAL in %s is correct up to entry %d\n", d.WALDir(), last) // there is no other place to report an error
+		terminal.Note(cmd, "the WAL in %s is correct up to entry %d", d.WALDir(), last)
 	}
 	return s.check(cmd, d.Root, d.Root)
 }
@@ -394,5 +394,5 @@ func Defragment(ctx context.Context, dir string, p *output.Printer) error {
 
 // WarnOfDamage names the damage that --force has accepted.
 func WarnOfDamage(cmd *cobra.Command, damage error) {
-	fmt.Fprintf(cmd.ErrOrStderr(), "Warning: %v\nContinuing because of --force. Keys and values may be wrong or missing.\n", damage) // there is no other place to report an error
+	terminal.Note(cmd, "Warning: %v\nContinuing because of --force. Keys and values may be wrong or missing.", damage)
 }

@@ -318,7 +318,7 @@ func (v *rebuildView) warnings(w *output.Lines, p *rebuild.Plan) {
 		}
 		w.Line("%s", title)
 		for _, item := range items {
-			w.Line("  %s", keytext.Printable(item))
+			w.Line("  %s", item)
 		}
 	}
 	list("--force overrides these reasons to refuse:", p.Overridden, before.Overridden)
@@ -353,7 +353,7 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 		w.Line("An empty machine whose settings lack this member also needs --endpoints, with this member's client address.")
 	}
 	for _, other := range p.Others {
-		w.Line("  %s", keytext.Printable(other))
+		w.Line("  %s", other)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/rebuild"
@@ -85,7 +86,7 @@ func NewRejoin(s *Settings, cluster Cluster) *cobra.Command {
 		})
 		pause()
 		if err != nil && unreachable != nil {
-			cmd.PrintErrln("Warning: cannot use --endpoints:", unreachable)
+			terminal.Note(cmd, "Warning: cannot use --endpoints: %v", unreachable)
 		}
 		shown := s.Printer(cmd).Show(rejoinView(plan, err, o.dryRun))
 		return cmp.Or(exit.OrInterrupted(cmd.Context(), err), shown)

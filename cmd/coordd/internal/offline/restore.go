@@ -14,7 +14,6 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/forming/ownurls"
 	"github.com/coordd/coordd/internal/forming/rebuild"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -166,9 +165,8 @@ func warnOfRevocations(cmd *cobra.Command, d datadir.Dir) {
 		return // the start of the member reports it
 	}
 	if users := store.Current().WithGeneration(); len(users) > 0 {
-		terminal.Warn(cmd, "credentials that were revoked after these data were written are valid again. "+
+		terminal.Note(cmd, "Warning: credentials that were revoked after these data were written are valid again. "+
 			"Revoke them again with\n`coordd credentials NAME --revoke`, and reissue the credentials of users "+
-			"that were created later. Users with credentials: "+
-			keytext.Printable(strings.Join(users, ", ")))
+			"that were created later. Users with credentials: %s", strings.Join(users, ", "))
 	}
 }

@@ -1,7 +1,6 @@
 package offline
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -9,6 +8,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/secret/credfiles"
@@ -50,7 +50,7 @@ func (s *Settings) onSecrets(c *cobra.Command, action secretAction) *cobra.Comma
 		}
 		return s.Printer(cmd).Show(output.View{
 			JSON:   map[string][]string{"secrets": set.IDs()},
-			Simple: func(w *output.Lines) { w.Line("%s", text) },
+			Simple: func(w *output.Lines) { w.Verbatim(text) },
 		})
 	}
 	return c
@@ -59,7 +59,7 @@ func (s *Settings) onSecrets(c *cobra.Command, action secretAction) *cobra.Comma
 // noteNext prints advice for a person to the standard error, because scripts read the standard output.
 func (s *Settings) noteNext(cmd *cobra.Command, format string, args ...any) {
 	if s.Format != "json" {
-		cmd.PrintErrf(format+"\n", args...)
+		terminal.Note(cmd, format, args...)
 	}
 }
 
@@ -78,7 +78,7 @@ func newSecretNew(s *Settings) *cobra.Command {
 		if err != nil {
 			return nil, "", err
 		}
-		return set, fmt.Sprintf("Wrote the secret %v to %s. Whoever has this file is root.\n"+
+		return set, keytext.Sprintf("Wrote the secret %v to %s. Whoever has this file is root.\n"+
 			"Next: copy it to each machine, and start the members with --secret-file.", set, args[0]), nil
 	})
 }
@@ -96,7 +96,7 @@ func newSecretAdd(s *Settings) *cobra.Command {
 		if err != nil {
 			return nil, "", err
 		}
-		return set, fmt.Sprintf("Added the secret %s to %s.\n"+
+		return set, keytext.Sprintf("Added the secret %s to %s.\n"+
 			"Next: copy the file to all members, and renew all credentials with `coordd credentials`.\n"+
 			"When all programs use them, remove %s with `coordd secret remove`.", NewestID(set), args[0], set.IDs()[0]), nil
 	})
@@ -139,7 +139,7 @@ func newSecretRemove(s *Settings) *cobra.Command {
 		if err != nil {
 			return nil, "", err
 		}
-		return set, fmt.Sprintf("Removed the secret %s from %s, which now has %v.\n"+
+		return set, keytext.Sprintf("Removed the secret %s from %s, which now has %v.\n"+
 			"Next: copy the file to all members. They then refuse the credentials of %[1]s.\n"+
 			"Each ca.pem trusts %[1]s until its next renewal. Renew the folders of proxies first.", id, args[0], set), nil
 	})

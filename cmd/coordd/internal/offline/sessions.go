@@ -66,7 +66,8 @@ func printClaims(w *output.Lines, r *sessions.Report) {
 func warnOfSessions(cmd *cobra.Command, d datadir.Dir) {
 	// After an error, the member has started already, or its start reports the cause.
 	if found, _ := sessions.InFile(cmd.Context(), d.Data()); found {
-		terminal.Warn(cmd, "the data have sessions, which their programs can go on renewing. So a lock that was released after\n"+
+		terminal.Note(cmd, "Warning: the data have sessions, which their programs can go on renewing. "+
+			"So a lock that was released after\n"+
 			"these data were written can have two holders, whose fences both pass. Stop the programs that use locks and\n"+
 			"elections before you start the cluster. To end the sessions instead, use `coordd rebuild` without --keep-leases.")
 	}

@@ -26,10 +26,10 @@ func warnOfClock(cmd *cobra.Command, newest time.Time) {
 		return
 	}
 	cmd.SetContext(context.WithValue(cmd.Context(), clockDoubted{}, true))
-	terminal.Warn(cmd, doubt.Error()+", the newest one in these data.\n"+
+	terminal.Note(cmd, "Warning: %v, the newest one in these data.\n"+
 		"If this machine's clock is wrong, correct it before you rebuild, and before you start a restored member:\n"+
 		"revisions and fencing tokens follow from it. If a rebuild has finished already, rebuild again, and name its source\n"+
-		"with --use. Also repeat a command that has a relative time in --at.")
+		"with --use. Also repeat a command that has a relative time in --at.", doubt)
 }
 
 // warnOfClockInSources is like warnOfClock, for all sources of a rebuild.

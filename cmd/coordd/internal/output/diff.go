@@ -105,7 +105,7 @@ func omitted(mark string, n int) string { return fmt.Sprintf("%s ... (%d more li
 // excerpt returns up to maxWidth bytes of a line from an offset, escaped.
 func excerpt(line string, from int) string {
 	from, to := runeStart(line, from), runeStart(line, min(from+maxWidth, len(line)))
-	text := keytext.Printable(line[from:to])
+	text := keytext.Value(line[from:to])
 	if from > 0 {
 		text = "..." + text
 	}

@@ -1,5 +1,8 @@
 // Package output prints the results of commands. A command describes its result as a [View], which has one form for
 // each format of --write-out, and passes it to a [Printer].
+//
+// Names are passed as they are, and [Lines] makes them printable. The exceptions are values, JSON and protobuf, and
+// the output of a command with the annotation [RawInPipes] unless it goes to a terminal.
 package output
 
 import (
@@ -33,7 +36,11 @@ type Printer struct {
 	Out, ErrOut io.Writer
 	Format      string
 	hex         bool
+	raw         bool // names are not made printable
 }
+
+// RawInPipes is the annotation of a command whose output scripts for etcd read byte for byte.
+const RawInPipes = "raw in pipes"
 
 // Formats are the values of --write-out.
 var Formats = []string{"simple", "json", "fields", "table", "protobuf"}
@@ -58,10 +65,37 @@ type Response interface {
 type Lines struct {
 	strings.Builder
 	Hex bool
+	raw bool
 }
 
-// Line adds a line.
-func (l *Lines) Line(format string, args ...any) { fmt.Fprintf(l, format+"\n", args...) }
+// Line adds a line, in which the arguments are printable.
+func (l *Lines) Line(format string, args ...any) {
+	if l.raw {
+		l.Verbatim(fmt.Sprintf(format, args...))
+		return
+	}
+	l.Verbatim(keytext.Sprintf(format, args...))
+}
+
+// Verbatim adds a text as it is, and a line break. It is for values, and for lines that are printable already.
+func (l *Lines) Verbatim(text string) {
+	l.WriteString(text)
+	l.WriteByte('\n')
+}
+
+// cells returns the rows as they will be shown, so that their widths can be measured.
+func (l *Lines) cells(rows [][]string) [][]string {
+	if l.raw {
+		return rows
+	}
+	shown := make([][]string, len(rows))
+	for i, row := range rows {
+		for _, cell := range row {
+			shown[i] = append(shown[i], keytext.Printable(cell))
+		}
+	}
+	return shown
+}
 
 // Rows adds a line for each row, with commas between its cells.
 func (l *Lines) Rows(rows ...[]string) {
@@ -73,7 +107,7 @@ func (l *Lines) Rows(rows ...[]string) {
 // Columns adds a line for each row, with aligned cells.
 func (l *Lines) Columns(rows [][]string) {
 	table := tabwriter.NewWriter(l, 0, 0, 2, ' ', 0)
-	for _, row := range rows {
+	for _, row := range l.cells(rows) {
 		_, _ = fmt.Fprintln(table, strings.Join(row, "\t")) // writes to memory
 	}
 	_ = table.Flush() // likewise
@@ -111,14 +145,14 @@ func (p *Printer) Show(v View) error {
 	if m, ok := v.Message.(Response); ok {
 		HideLeader(m.GetHeader())
 	}
-	w := &Lines{Hex: p.hex}
+	w := &Lines{Hex: p.hex, raw: p.raw}
 	switch {
 	case p.Format == "json" && v.JSON != nil:
 		b, err := json.Marshal(v.JSON)
 		if err != nil {
 			return fmt.Errorf("cannot encode the response as JSON: %w", err)
 		}
-		w.Line("%s", b)
+		w.Verbatim(string(b))
 	case p.Format == "protobuf" && v.Message != nil:
 		b, err := proto.Marshal(v.Message)
 		if err != nil {
@@ -126,7 +160,7 @@ func (p *Printer) Show(v View) error {
 		}
 		w.Write(b)
 	case p.Format == "table" && v.Table != nil:
-		drawTable(w, v.Table)
+		drawTable(w, w.cells(v.Table))
 	case p.Format == "fields" && v.Fields != nil:
 		v.Fields(w)
 	case p.Format == "simple" && v.Simple != nil:
@@ -134,12 +168,7 @@ func (p *Printer) Show(v View) error {
 	default:
 		return exit.Errorf(exit.Feature, "%s not supported as output format", p.Format)
 	}
-	return p.Write(w.String())
-}
-
-// Write writes a text, whatever the format is.
-func (p *Printer) Write(text string) error {
-	if _, err := io.WriteString(p.Out, text); err != nil {
+	if _, err := io.WriteString(p.Out, w.String()); err != nil {
 		return exit.Errorf(exit.IO, "cannot write the output: %w", err)
 	}
 	return nil
@@ -181,7 +210,7 @@ func (l *Lines) KV(kv *kvpb.KeyValue, valueOnly bool) {
 	if !valueOnly {
 		l.Line("%s", l.Text(kv.GetKey()))
 	}
-	l.Line("%s", l.Text(kv.GetValue()))
+	l.Verbatim(l.Text(kv.GetValue()))
 }
 
 // drawTable adds a table. The first row is the head.
@@ -220,11 +249,13 @@ func drawTable(w *Lines, rows [][]string) {
 
 // Printer returns the printer of a command.
 func (f *Flags) Printer(cmd *cobra.Command) *Printer {
+	_, raw := cmd.Annotations[RawInPipes]
 	return &Printer{
 		Out:    cmd.OutOrStdout(),
 		ErrOut: cmd.ErrOrStderr(),
 		Format: f.Format,
 		hex:    f.Hex,
+		raw:    raw && !isTerminal(cmd.OutOrStdout()),
 	}
 }
 
@@ -254,7 +285,12 @@ func (f *Flags) TextOrJSON() error {
 
 // Print writes what fill adds, whatever the format is.
 func (p *Printer) Print(fill func(w *Lines)) error {
-	return (&Printer{Out: p.Out, Format: "simple", hex: p.hex}).Show(View{Simple: fill})
+	return (&Printer{Out: p.Out, Format: "simple", hex: p.hex, raw: p.raw}).Show(View{Simple: fill})
+}
+
+// Line writes what [Lines.Line] adds, whatever the format is.
+func (p *Printer) Line(format string, args ...any) error {
+	return p.Print(func(w *Lines) { w.Line(format, args...) })
 }
 
 // Key returns a key as a word without control characters.
@@ -266,8 +302,10 @@ func (l *Lines) Key(key []byte) string {
 }
 
 // Attended reports whether hints go to a terminal, and not to a log or the mail of cron.
-func (p *Printer) Attended() bool {
-	out, ok := interrupt.Unwrap(p.ErrOut).(*os.File)
+func (p *Printer) Attended() bool { return isTerminal(p.ErrOut) }
+
+func isTerminal(w io.Writer) bool {
+	out, ok := interrupt.Unwrap(w).(*os.File)
 	return ok && term.IsTerminal(int(out.Fd()))
 }
 
@@ -295,9 +333,14 @@ func (f *Flags) SimpleOrJSON() error {
 	return nil
 }
 
-// Hint writes a line for people.
+// Note writes a line to the standard error, in which the arguments are printable.
+func (p *Printer) Note(format string, args ...any) {
+	_, _ = fmt.Fprintln(p.ErrOut, keytext.Sprintf(format, args...)) // There is no other place to report an error.
+}
+
+// Hint writes a text for people. The names in it must be quoted.
 func (p *Printer) Hint(text string) {
 	if text != "" && p.Format == "simple" {
-		_, _ = fmt.Fprintln(p.ErrOut, text) // only information
+		p.Note("%s", keytext.Layout(text))
 	}
 }

@@ -17,7 +17,7 @@ func PlainLog(w io.Writer) io.Writer { return plainLog{w} }
 
 type plainLog struct{ out io.Writer }
 
-// Write implements [io.Writer]. A line that is not an object of JSON stays as it is.
+// Write implements [io.Writer]. A line that is not an object of JSON is only made printable.
 func (p plainLog) Write(lines []byte) (int, error) {
 	var text []byte
 	for line := range bytes.Lines(lines) {
@@ -33,14 +33,14 @@ func (p plainLog) Write(lines []byte) (int, error) {
 func plainLine(line []byte) []byte {
 	d := json.NewDecoder(bytes.NewReader(line))
 	if first, _ := d.Token(); first != json.Delim('{') {
-		return line
+		return []byte(keytext.Layout(line).String())
 	}
 	head, fields := map[any]string{}, ""
 	for d.More() {
 		name, _ := d.Token() // after an error, Decode fails, too
 		var raw json.RawMessage
 		if d.Decode(&raw) != nil {
-			return line
+			return []byte(keytext.Layout(line).String())
 		}
 		value := string(raw)
 		isText := json.Unmarshal(raw, &value) == nil

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
@@ -96,7 +97,7 @@ func awaitChange(f *os.File, before *term.State) {
 // ReadHidden reads a password from the terminal f, without showing it. After an interrupt, the terminal shows
 // again what is typed.
 func ReadHidden(cmd *cobra.Command, f *os.File, question string) (string, error) {
-	fmt.Fprint(cmd.ErrOrStderr(), question) // error ignored: the user would see that it is missing
+	fmt.Fprint(cmd.ErrOrStderr(), keytext.Printable(question)) // error ignored: the user would see that it is missing
 	before, err := term.GetState(int(f.Fd()))
 	if err != nil {
 		return "", exit.Errorf(exit.IO, "cannot read the password from the terminal: %w", err)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // ProgressPause is the time between two updates of a progress line.
@@ -83,14 +85,14 @@ func (p *Progress) End() {
 	}
 }
 
-// Note writes a line to the standard error.
+// Note writes a line to the standard error, in which the arguments are printable.
 func Note(cmd *cobra.Command, format string, args ...any) {
-	fmt.Fprintf(cmd.ErrOrStderr(), format+"\n", args...) // there is no other place to report an error
+	fmt.Fprintln(cmd.ErrOrStderr(), keytext.Sprintf(format, args...)) // there is no other place to report an error
 }
 
-// Warn writes a warning, unless it is empty.
+// Warn writes a warning as one printable line, unless it is empty.
 func Warn(c *cobra.Command, warning string) {
 	if warning != "" {
-		c.PrintErrln("Warning:", warning)
+		Note(c, "Warning: %s", warning)
 	}
 }

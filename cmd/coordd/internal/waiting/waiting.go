@@ -11,6 +11,8 @@ import (
 	"io"
 	"sync"
 	"time"
+
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 const (
@@ -85,5 +87,5 @@ func (n *notices) write(activity string) {
 	}
 	n.last = activity
 	n.written = time.Now()
-	fmt.Fprintf(n.out, "Still %s...\n", activity) // There is no other place to report it.
+	fmt.Fprintf(n.out, "Still %s...\n", keytext.Printable(activity)) // There is no other place to report it.
 }

@@ -12,11 +12,11 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
-	"unicode"
 
 	"github.com/minio/minio-go/v7"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // An error repeats up to maxReason characters of a server's reason, or maxPage of a foreign answer.
@@ -142,6 +142,5 @@ func excerpt(text string, limit int, secrets ...string) string {
 		}
 	}
 	text = signature.ReplaceAllString(fmt.Sprintf("%.*s", 10*limit, text), "***")
-	words := strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
-	return fmt.Sprintf("%.*s", limit, strings.Join(words, " "))
+	return fmt.Sprintf("%.*s", limit, keytext.Printable(strings.Join(strings.Fields(text), " ")))
 }
