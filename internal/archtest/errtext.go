@@ -22,6 +22,7 @@ var searchedAnyway = map[string][]string{
 		"certificate", "tls: bad record MAC",
 	},
 	"package flag has no value for this error":                     {"flag provided but not defined: -"},
+	"cobra has no value for this error":                            {"unknown command ", `\nDid you mean`},
 	"the commands have hints for the texts of gRPC and crypto/tls": {"h.text"},
 	"a text is shortened for people":                               {"line", `\n`, ": "},
 }

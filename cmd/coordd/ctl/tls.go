@@ -9,6 +9,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/transport"
@@ -90,7 +91,8 @@ func (cn *connection) adviseTLS(endpoint, text string) error {
 	case step != "":
 		return exit.Advise(err, step)
 	case cn.secret != nil:
-		step = "the command has used the secret in " + cn.secretFile + ": check --endpoints, and --secret-file or COORDD_SECRET_FILE"
+		step = "the command has used the secret in " + keytext.Printable(cn.secretFile) +
+			": check --endpoints, and --secret-file or COORDD_SECRET_FILE"
 		if id := secret.OtherEnd(err); id != "" {
 			step += ".\n  If you have replaced the secret in the member's file, it still accepts " + id +
 				" until it restarts: see `coordd secret status`"

@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 )
 
@@ -29,7 +30,7 @@ func AdviseFlag(f *pflag.FlagSet, command string, err error) error {
 	}
 	step := fmt.Sprintf("`%s --help` lists the flags", command)
 	if short != "" {
-		step = fmt.Sprintf("if -%s is an argument, write -- before it: %s ... -- -%s", short, command, short)
+		step = keytext.Sprintf("if -%s is an argument, write -- before it: %s ... -- -%s", short, command, short)
 	} else if f.Lookup("env-file") != nil && embed.Flags().Lookup(unknown.GetSpecifiedName()) != nil {
 		return exit.Advise(err, fmt.Sprintf("write the flags of the member last, after two dashes: %s ... -- --%s ...", command, unknown.GetSpecifiedName()))
 	}
