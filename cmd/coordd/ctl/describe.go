@@ -78,6 +78,9 @@ func (s *settings) describeAll(ctx context.Context, target time.Duration, wait f
 		defer c.Close() // always returns nil
 		go func() {
 			d, err := describe(asking, c, target)
+			if errors.Is(err, context.Canceled) && ctx.Err() == nil {
+				err = unanswered(err, time.Since(begin))
+			}
 			answers[i].Endpoint = endpoint
 			answers[i].Description = d
 			answers[i].Err = s.diagnosticError(err)
@@ -104,6 +107,16 @@ func (s *settings) describeAll(ctx context.Context, target time.Duration, wait f
 	return answers, nil
 }
 
+// unanswered returns the error of a call that describeAll has canceled, after it has waited for some time. It keeps
+// the reason of a failed attempt.
+func unanswered(err error, waited time.Duration) error {
+	silence := fmt.Sprintf("no answer within %v", waited.Round(100*time.Millisecond))
+	if call, ok := errors.AsType[*client.CallError](err); ok && call.Last != nil && status.Code(call.Last) != codes.Canceled {
+		return fmt.Errorf("%s: %w", silence, &client.CallError{Endpoint: call.Endpoint, Err: call.Last})
+	}
+	return errors.New(silence)
+}
+
 // undescribed returns the error for answers without a description. It is that of the first endpoint, with further
 // advice if there are several endpoints and none of them has answered.
 func undescribed(answers []doctor.Answer) error {
@@ -119,22 +132,21 @@ func undescribed(answers []doctor.Answer) error {
 const (
 	// leaderTimeout is the time for which summarize waits for an endpoint that sees a leader.
 	leaderTimeout = 1500 * time.Millisecond
-	// otherEndpointsTimeout is the time for which it then waits for the other endpoints, which may be of another
-	// cluster.
+	// otherEndpointsTimeout is the least time for which it then waits for the other endpoints.
 	otherEndpointsTimeout = 300 * time.Millisecond
 )
 
-// summarize returns the state of the cluster, and the endpoint that has described it. It prefers an
-// endpoint that sees a leader, because the others may be cut off. With a target, see describe, it
-// also waits for the reports that the first endpoint lacks.
+// summarize returns the state of the cluster, and the endpoint that has described it. It prefers an endpoint that sees
+// a leader, because the others may be cut off. With a target, see describe, it waits that long for each endpoint,
+// because just those members delay their connections that do not serve.
 func (s *settings) summarize(ctx context.Context, target time.Duration) (sum doctor.Summary, endpoint string, err error) {
-	deadline := time.Now().Add(leaderTimeout)
+	begin := time.Now()
 	answers, err := s.describeAll(ctx, target, func(d *coorddpb.DescribeResponse) time.Duration {
-		lacks := slices.ContainsFunc(d.Members, func(m *coorddpb.MemberDescription) bool { return m.Report == nil })
-		if doctor.Summarize(d).Condition == doctor.Unavailable || target > 0 && lacks {
-			return time.Until(deadline)
+		patience := target
+		if doctor.Summarize(d).Condition == doctor.Unavailable {
+			patience = max(patience, leaderTimeout)
 		}
-		return otherEndpointsTimeout
+		return max(patience-time.Since(begin), otherEndpointsTimeout)
 	})
 	if err != nil {
 		answers = nil

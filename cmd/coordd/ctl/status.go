@@ -32,6 +32,8 @@ func newStatus(s *settings) *cobra.Command {
 		Long: "Shows all members, how many failures the cluster tolerates, and which members may be restarted. One endpoint is enough,\n" +
 			"and no quorum is needed. The exit code is 0 if the cluster is healthy, 2 if it serves but needs attention, and 1 if\n" +
 			"it has no leader or no endpoint answers.\n\n" +
+			"It asks each endpoint. The standard error names those that fail, are quarantined or belong to another cluster, unless\n" +
+			"the table shows why. In JSON, all of them are in endpoints.\n\n" +
 			"In JSON, the findings are in degraded_by, and gray failures in faults and leader_moves. For a member that is behind,\n" +
 			"catch_up.phase is checking (the leader verifies its file), receiving or opening during a snapshot, entries afterwards,\n" +
 			"and waiting after a failed transfer. Go programs call Client.Describe.",
@@ -63,6 +65,11 @@ func newStatus(s *settings) *cobra.Command {
 // noteUrgent prints what needs an operator besides the state of the members. It uses the standard error, because scripts
 // search the standard output for words such as the names of members.
 func noteUrgent(cmd *cobra.Command, s doctor.Summary) {
+	for _, e := range s.Endpoints {
+		if e.Member == "" {
+			terminal.Note(cmd, "Endpoint:     %s %s", e.Endpoint, e.Trouble)
+		}
+	}
 	if len(s.Urgent) > 0 {
 		terminal.Note(cmd, "Urgent:       %s (see coordd doctor)", strings.Join(s.Urgent, ", "))
 	}

@@ -13,22 +13,40 @@ import (
 	"github.com/coordd/coordd/internal/test/testlong"
 )
 
-// A further endpoint changes the verdict of status only if it belongs to another cluster, and hardly delays it.
+// Status names each endpoint that is no working member. Only one of another cluster changes its exit code.
 func TestStatusWithOtherEndpoints(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.start("other", "other")
 		l.found("m1", "m2", "m3")
-		l.admit["other:2379"], l.admit["m3:2379"] = otherEndpointsTimeout/2, time.Hour
-		l.want("status --endpoints m1:2379,other:2379", 2, "is degraded", "Findings: different-clusters")
-		for _, endpoints := range []string{"gone:2379,m1:2379", "m3:2379,m2:2379"} {
+		l.start("lonely", "lonely", "absent1", "absent2")
+
+		// A member that does not serve delays its connections that long.
+		l.admit["other:2379"] = 1500 * time.Millisecond
+		l.admit["m3:2379"] = time.Hour
+		l.want("status --endpoints m1:2379,other:2379", 2, "is degraded", "3 of 3 work", "Findings: different-clusters",
+			"Endpoint: other:2379 serves another cluster")
+		l.want("status --endpoints other:2379,m1:2379", 2, "1 of 1 work", "Endpoint: m1:2379 serves another cluster")
+		for endpoint, trouble := range map[string]string{
+			"gone:2379":   "connection refused",
+			"m3:2379":     "no answer",
+			"lonely:2379": "waits: ",
+		} {
+			flags := "--endpoints " + endpoint + ",m1:2379"
 			begin := time.Now()
-			if l.want("status --endpoints "+endpoints, 0, "is healthy"); time.Since(begin) > time.Second {
-				l.t.Errorf("%s took %v", endpoints, time.Since(begin))
+			l.want("status "+flags, 0, "is healthy", "Endpoint: "+endpoint, trouble, "Urgent: endpoint-fails")
+			if took := time.Since(begin); took > 2*time.Second {
+				l.t.Errorf("%s took %v", flags, took)
 			}
-			l.findings("--endpoints "+endpoints, "endpoint-fails")
-			if out := l.want("status --endpoints "+endpoints, 0); strings.Contains(out, "endpoint-fails") {
-				l.t.Error(out)
-			}
+			l.want("status -w json "+flags, 0, `{"endpoint":"`+endpoint+`","cluster_id":"","member":"","trouble":"`,
+				`"member":"m1","trouble":""}`)
+			l.findings(flags, "endpoint-fails")
+		}
+
+		defer l.proxy("")()
+		l.stop("m2")
+		l.settle()
+		if out := l.want("status --endpoints m1:2379,m2:2379,proxy:2379", 2); strings.Contains(out, "ndpoint") {
+			l.t.Errorf("the table explains all endpoints: %s", out)
 		}
 	})
 }

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/coordd/coordd/api/coorddpb"
@@ -50,16 +49,16 @@ func waitStep(list []*member) Step {
 }
 
 // AddRefusals completes the descriptions of some answers with the reasons for which other endpoints
-// have refused to answer. They count for the members that advertise these endpoints.
+// have refused to answer. Each counts for the member that alone advertises its endpoint.
 func AddRefusals(answers []Answer) {
 	for _, refused := range answers {
 		reason, ok := errtext.RefusalReason(refused.Err)
+		if !ok {
+			continue
+		}
 		for _, a := range answers {
-			for _, m := range a.Description.GetMembers() {
-				if ok && m.Report == nil && m.Waiting == nil &&
-					slices.ContainsFunc(m.Member.GetClientURLs(), func(u string) bool { return hostPort(u) == hostPort(refused.Endpoint) }) {
-					m.Waiting = &coorddpb.Waiting{Reason: reason}
-				}
+			if m := newCluster(a.Description).advertiser(refused.Endpoint); m != nil && m.Report == nil && m.Waiting == nil {
+				m.Waiting = &coorddpb.Waiting{Reason: reason}
 			}
 		}
 	}

@@ -31,7 +31,7 @@ var Checks = []Check{
 		Name:       "endpoint-fails",
 		Severities: of(Urgent),
 		Section:    "commands.md#connection",
-		Meaning:    "An endpoint has an error, and no finding about its member explains that.",
+		Meaning:    "An endpoint has an error that no finding about its member explains, or it leads to a former member.",
 	},
 	{
 		Name:       "stands-aside",

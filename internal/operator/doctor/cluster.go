@@ -130,10 +130,19 @@ func (c *cluster) follows(m *member) bool {
 // lag returns the number of committed entries that m has not applied.
 func (c *cluster) lag(m *member) uint64 {
 	var newest uint64
-	for _, other := range c.members {
+	for _, other := range append(c.representatives(), m) {
 		newest = max(newest, other.now().GetCommitIndex(), other.now().GetAppliedIndex())
 	}
 	return newest - m.now().GetAppliedIndex()
+}
+
+// representatives returns the members whose data are those of the cluster. A quarantined member may have other data,
+// so it counts only if no other member has answered.
+func (c *cluster) representatives() []*member {
+	if found := c.those(func(m *member) bool { return m.Report != nil && m.Report.Aside == "" }); len(found) > 0 {
+		return found
+	}
+	return slices.Clone(c.members)
 }
 
 // trouble returns why m does not work, or "" if it does. A slow member works.

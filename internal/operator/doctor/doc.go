@@ -17,6 +17,7 @@
 //   - A cluster that serves is degraded if, and only if, a finding degrades it. A broken one always does.
 //   - A healthy cluster has no alarm, no [Fault], and no member with trouble. Each Fault is also a finding with the
 //     same sentences. A [Move] alone is only advice.
+//   - A [Summary] judges each endpoint. Its measurements describe one cluster, and come from no other one.
 //   - All texts in results are printable. Names, paths and errors from members cannot control a
 //     terminal, and they are quoted in commands.
 //

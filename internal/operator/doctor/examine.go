@@ -12,7 +12,6 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 )
@@ -80,7 +79,8 @@ type exam struct {
 
 // checks are all checks of one cluster. Findings of the same severity have this order.
 var checks = []func(*exam){
-	(*exam).sides, (*exam).copies, (*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).slowDNS, (*exam).slowMembers,
+	(*exam).sides, (*exam).copies, (*exam).strangers,
+	(*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).slowDNS, (*exam).slowMembers,
 	(*exam).progress, (*exam).rebuilds, (*exam).leftBehind, (*exam).voterCount, (*exam).timeouts, (*exam).priorities,
 	(*exam).disks, (*exam).returns, (*exam).space, (*exam).quotas, (*exam).history, (*exam).compactions,
 	(*exam).integrity, (*exam).backupSettings, (*exam).backups, (*exam).archive,
@@ -110,9 +110,12 @@ func Examine(answers []Answer, flags []string) []Finding {
 	e.slowOwnDNS(answers)
 	e.endpointCertificates(answers)
 	e.findings = visible(e.findings)
-	slices.SortStableFunc(e.findings, func(a, b Finding) int { return cmp.Compare(a.Severity.rank(), b.Severity.rank()) })
+	slices.SortStableFunc(e.findings, bySeverity)
 	return e.findings
 }
+
+// bySeverity orders findings, the most severe first.
+func bySeverity(a, b Finding) int { return cmp.Compare(a.Severity.rank(), b.Severity.rank()) }
 
 // adopt makes the cluster with these answers the subject of e.
 func (e *exam) adopt(side []Answer) {
@@ -127,7 +130,7 @@ func (e *exam) adopt(side []Answer) {
 // Such endpoints serve nobody, so they cannot split the writes of a client.
 func (e *exam) withoutQuarantined(sides [][]Answer) (rest [][]Answer) {
 	for _, side := range sides {
-		if len(sides) == 1 || slices.ContainsFunc(side, func(a Answer) bool { return newCluster(a.Description).self.Report.GetAside() == "" }) {
+		if len(sides) == 1 || !allQuarantined(side) {
 			rest = append(rest, side)
 			continue
 		}
@@ -135,9 +138,18 @@ func (e *exam) withoutQuarantined(sides [][]Answer) (rest [][]Answer) {
 		quarantined.adopt(side)
 		quarantined.sides()
 		quarantined.copies()
-		e.findings = append(e.findings, quarantined.findings...)
+		// Members of different clusters may have the same name.
+		where := fmt.Sprintf("Its cluster %s answers at %s.", quarantined.identity(), strings.Join(quarantined.endpoints, ", "))
+		for _, f := range quarantined.findings {
+			e.add(f.Check, f.Severity, paragraph(f.Seen, where), f.Means, f.Next...)
+		}
 	}
 	return rest
+}
+
+// allQuarantined reports whether each of some answers comes from a member that is quarantined.
+func allQuarantined(side []Answer) bool {
+	return !slices.ContainsFunc(side, func(a Answer) bool { return newCluster(a.Description).self.Report.GetAside() == "" })
 }
 
 // groupByCluster returns the answers with a description, in one list for each cluster.
@@ -193,7 +205,8 @@ func merge(answers []Answer) Answer {
 	for _, a := range answers {
 		other := newCluster(a.Description)
 		for _, m := range best.Description.Members {
-			if seen := other.byID(m.GetMember().GetID()); m.Report == nil && seen != nil {
+			// The report of a clone says nothing about the member whose data it has.
+			if seen := other.byID(m.GetMember().GetID()); m.Report == nil && seen != nil && seen.Report.GetOriginalUrl() == "" {
 				m.Report = seen.Report
 			}
 		}
@@ -222,42 +235,13 @@ func (e *exam) differentClusters(sides [][]Answer) {
 		for _, a := range side {
 			endpoints = append(endpoints, a.Endpoint)
 		}
-		c := newCluster(side[0].Description)
-		seen = append(seen, fmt.Sprintf("%s: cluster %x of origin %016x with %s, at revision %d",
-			strings.Join(endpoints, ", "), c.GetHeader().GetClusterId(), c.Origin, names(c.members), c.GetHeader().GetRevision()))
+		c := newCluster(merge(side).Description)
+		seen = append(seen, fmt.Sprintf("%s: cluster %s with %s, at revision %d",
+			strings.Join(endpoints, ", "), c.identity(), names(c.members), c.GetHeader().GetRevision()))
 		next = append(next, Step{"Examine the cluster of " + endpoints[0] + " alone:", e.at(endpoints, "doctor")})
 	}
 	e.add("different-clusters", Broken, "The endpoints belong to different clusters. "+strings.Join(seen, "; ")+".",
 		"A client with these endpoints spreads its writes over them, and a lock can have a holder in each.", next...)
-}
-
-// silentEndpoints reports the endpoints that have failed, unless their members have a finding.
-func (e *exam) silentEndpoints(answers []Answer) {
-	for _, a := range answers {
-		explains := func(m *member) bool {
-			silent := m.Report == nil || e.slowness(m) != "" && !aboutTLS(fmt.Sprint(a.Err))
-			return silent && slices.ContainsFunc(m.Member.GetClientURLs(), func(u string) bool { return hostPort(u) == hostPort(a.Endpoint) })
-		}
-		// A new member has not published its client URLs yet.
-		isNew := errtext.LacksUsers(a.Err)
-		catchesUp := isNew && slices.ContainsFunc(e.members, func(m *member) bool { return e.catchUp(m) != nil })
-		if a.Description == nil && !catchesUp && !slices.ContainsFunc(e.members, explains) {
-			advice := "Start its member, or remove it from the endpoints of your clients."
-			if e.unfinishedRebuild() != nil {
-				advice = "If its machine has not joined the rebuilt cluster yet, run `coordd rejoin` there before you start its member."
-			}
-			if isNew {
-				advice = "Its member runs. Wait until it has caught up, and ask the other members for its progress."
-			} else if a.Lookup.Unanswered && a.Lookup.Took >= nettimeout.Slow {
-				advice = "Its member may run. Fix DNS on this machine, or increase --command-timeout."
-			} else if aboutTLS(fmt.Sprint(a.Err)) {
-				advice = "Correct --cert-file and --trusted-ca-file of its member, or the certificates of this command (docs/tls.md)."
-			}
-			e.add("endpoint-fails", Urgent, fmt.Sprintf("The endpoint %s does not describe its cluster: %v.", a.Endpoint, a.Err),
-				"Clients may be unable to use it.",
-				Step{advice + " To try it alone:", e.at([]string{a.Endpoint}, "endpoint", "status")})
-		}
-	}
 }
 
 func (e *exam) add(check string, severity Severity, seen, means string, next ...Step) {

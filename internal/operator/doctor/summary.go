@@ -36,6 +36,8 @@ type Summary struct {
 	BackupFails []string `json:"backup_fails,omitempty"`  // members whose last attempt to save one has failed
 	Archive     *Archive `json:"archive,omitempty"`       // nil if no member has one
 	Members     []Member `json:"members"`
+	// Endpoints has the endpoints that were asked. All other fields describe one cluster, the one with ClusterID.
+	Endpoints []Endpoint `json:"endpoints,omitempty"`
 	// DegradedBy has the checks of the findings that degrade the cluster, the most severe first.
 	DegradedBy []string `json:"degraded_by,omitempty"`
 	// Urgent has the checks of the urgent findings that do not degrade the cluster yet.
@@ -83,20 +85,27 @@ func Summarize(d *coorddpb.DescribeResponse) Summary {
 	return s
 }
 
-// SummarizeAll returns the summary for the answers of some endpoints, and the endpoint whose view it has. Of several
-// clusters, it describes the first one with a leader. The condition follows from the findings of [Examine].
+// SummarizeAll returns the summary for the answers of some endpoints, and the endpoint whose view it has. The condition
+// follows from the findings of [Examine].
 func SummarizeAll(answers []Answer) (s Summary, endpoint string) {
-	for _, side := range groupByCluster(answers) {
-		if s.Leader == "" {
-			best := merge(side)
-			s, endpoint = figures(best.Description, answers), best.Endpoint
-		}
+	sides := groupByCluster(answers)
+	if len(sides) == 0 {
+		return Summary{Condition: Unavailable}, ""
 	}
-	for _, f := range Examine(answers, nil) {
-		// A summary waits only briefly for further endpoints, so their silence proves nothing.
-		if f.Check == "endpoint-fails" {
-			continue
-		}
+	own := mainSide(sides)
+	best := merge(own)
+	c := newCluster(best.Description)
+	c.markDisplaced(answers)
+	s = c.figures()
+	s.Endpoints = c.judgeEndpoints(answers, own)
+
+	found := Examine(answers, nil)
+	if slices.ContainsFunc(found, func(f Finding) bool { return f.Check == "different-clusters" }) {
+		// Examine has then looked into none of the clusters.
+		found = append(found, Examine(own, nil)...)
+		slices.SortStableFunc(found, bySeverity)
+	}
+	for _, f := range found {
 		if f.degrades() && !slices.Contains(s.DegradedBy, f.Check) {
 			s.DegradedBy = append(s.DegradedBy, f.Check)
 		}
@@ -112,19 +121,27 @@ func SummarizeAll(answers []Answer) (s Summary, endpoint string) {
 	default:
 		s.Condition = Healthy
 	}
-	return s, endpoint
+	return s, best.Endpoint
+}
+
+// mainSide returns the answers of the cluster that a summary describes: the first one that serves, or else the first
+// one that is not quarantined, or else the first one.
+func mainSide(sides [][]Answer) []Answer {
+	serves := func(side []Answer) bool { return newCluster(merge(side).Description).serves() }
+	if i := slices.IndexFunc(sides, serves); i >= 0 {
+		return sides[i]
+	}
+	return sides[max(slices.IndexFunc(sides, func(side []Answer) bool { return !allQuarantined(side) }), 0)]
 }
 
 // figures returns a summary without its condition.
-func figures(d *coorddpb.DescribeResponse, answers []Answer) Summary {
-	c := newCluster(d)
-	c.markDisplaced(answers)
+func (c *cluster) figures() Summary {
 	able := c.those(func(m *member) bool { return m.votes() && c.presentTrouble(m) == "" })
 	steady := slices.DeleteFunc(slices.Clone(able), (*member).flaps)
 	s := Summary{
-		ClusterID:    hex(d.GetHeader().GetClusterId()),
+		ClusterID:    hex(c.GetHeader().GetClusterId()),
 		SeenBy:       keytext.Printable(c.self.name),
-		FormatLevel:  d.GetFormatLevel(),
+		FormatLevel:  c.GetFormatLevel(),
 		Voters:       len(c.voters()),
 		Working:      len(steady),
 		Alarms:       c.alarms(),
@@ -153,9 +170,11 @@ func figures(d *coorddpb.DescribeResponse, answers []Answer) Summary {
 			s.WrongSettings = append(s.WrongSettings, row.Name)
 		}
 		s.Members = append(s.Members, row)
+	}
+	for _, m := range c.representatives() {
 		s.Revision = max(s.Revision, m.now().GetRevision())
 	}
-	for _, q := range d.GetQuotas() {
+	for _, q := range c.GetQuotas() {
 		if q.Fullness() >= 1 {
 			s.FullPrefixes = append(s.FullPrefixes, keytext.Key(q.Prefix))
 		}

@@ -195,7 +195,7 @@ func agree(t *testing.T, c doctor.Check, severity doctor.Severity, answers []doc
 
 	degrades := severity == doctor.Broken || severity == c.Degrades || c.Degrades == doctor.Advice
 	s := &examined.Summary
-	// status does not wait long for a second endpoint, which a busy machine may delay.
+	// status waits only two seconds for a second endpoint, which a busy machine may delay.
 	for try := 0; try == 0 || try < 20 && degrades && len(answers) > 1 && s.Condition == doctor.Healthy; try++ {
 		code = run(t, s, "status", endpoints)
 	}

@@ -1,0 +1,144 @@
+package doctor
+
+// This file judges the endpoints that were asked. An endpoint need not be a member: it may be a proxy or a load
+// balancer, belong to another cluster, or lead nowhere.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/base/nettimeout"
+)
+
+// Endpoint is the state of one endpoint that was asked.
+type Endpoint struct {
+	Endpoint  string `json:"endpoint"`
+	ClusterID string `json:"cluster_id"` // "" if it has not described a cluster
+	// Member is the name of the member in Summary.Members that has answered there, or whose trouble explains the
+	// silence. It is "" if there is none, and then only Trouble tells what is wrong.
+	Member  string `json:"member"`
+	Trouble string `json:"trouble"` // "" if it leads to a member of the cluster that works
+}
+
+// judgeEndpoints returns the state of each endpoint. own has the answers of the cluster c.
+func (c *cluster) judgeEndpoints(answers, own []Answer) (all []Endpoint) {
+	for _, a := range answers {
+		if a.Endpoint == "" { // the description is that of the own process
+			continue
+		}
+		row := Endpoint{Endpoint: keytext.Printable(a.Endpoint)}
+		if a.Description != nil {
+			row.ClusterID = hex(a.Description.GetHeader().GetClusterId())
+		}
+		isOwn := slices.ContainsFunc(own, func(b Answer) bool { return b.Description == a.Description })
+		m, trouble := c.judgeEndpoint(a, isOwn)
+		if m != nil {
+			row.Member = keytext.Printable(m.name)
+			trouble = cmp.Or(c.trouble(m), c.slowness(m))
+		}
+		row.Trouble = keytext.Printable(trouble)
+		all = append(all, row)
+	}
+	return all
+}
+
+// judgeEndpoint returns the member of c whose state is that of an endpoint, or else the trouble of the endpoint.
+func (c *cluster) judgeEndpoint(a Answer, isOwn bool) (_ *member, trouble string) {
+	if a.Description == nil {
+		if m := c.silentAt(a); m != nil {
+			return m, ""
+		}
+		if reason, ok := errtext.RefusalReason(a.Err); ok {
+			return nil, "waits: " + reason
+		}
+		return nil, fmt.Sprintf("fails: %v", a.Err)
+	}
+	view := newCluster(a.Description)
+	m := c.byID(view.self.id)
+	switch aside := view.self.Report.GetAside() != ""; {
+	case aside && (!isOwn || m == nil || m.Report.GetAside() == ""):
+		return nil, "stands aside, and serves nobody"
+	case !isOwn && view.serves():
+		return nil, "serves another cluster, " + view.identity()
+	case !isOwn:
+		return nil, "sees no leader of another cluster, " + view.identity()
+	case m == nil:
+		return nil, "answers as " + view.self.name + ", which is not among these members"
+	}
+	return m, ""
+}
+
+// identity returns the id of the cluster, and its origin, because restored clusters may have the same id.
+func (c *cluster) identity() string {
+	return fmt.Sprintf("%x of origin %016x", c.GetHeader().GetClusterId(), c.GetOrigin())
+}
+
+// advertiser returns the member that advertises an endpoint, or nil. It also returns nil for an address that several
+// members advertise, such as that of a load balancer, because its state says nothing about any one of them.
+func (c *cluster) advertiser(endpoint string) *member {
+	found := c.those(func(m *member) bool {
+		return slices.Contains(hostPorts(m.Member.GetClientURLs()), hostPort(endpoint))
+	})
+	if len(found) != 1 {
+		return nil
+	}
+	return found[0]
+}
+
+// silentAt returns the member whose trouble explains the error of an endpoint, or nil.
+func (c *cluster) silentAt(a Answer) *member {
+	m := c.advertiser(a.Endpoint)
+	if m != nil && (m.Report == nil || c.slowness(m) != "" && !aboutTLS(fmt.Sprint(a.Err))) {
+		return m
+	}
+	return nil
+}
+
+// silentEndpoints reports the endpoints that have failed, unless their members have a finding.
+func (e *exam) silentEndpoints(answers []Answer) {
+	for _, a := range answers {
+		// A new member has not published its client URLs yet.
+		isNew := errtext.LacksUsers(a.Err)
+		catchesUp := isNew && slices.ContainsFunc(e.members, func(m *member) bool { return e.catchUp(m) != nil })
+		if a.Description != nil || catchesUp || e.silentAt(a) != nil {
+			continue
+		}
+		advice := "Start its member, or remove it from the endpoints of your clients."
+		switch _, waits := errtext.RefusalReason(a.Err); {
+		case isNew:
+			advice = "Its member runs. Wait until it has caught up, and ask the other members for its progress."
+		case a.Lookup.Unanswered && a.Lookup.Took >= nettimeout.Slow:
+			advice = "Its member may run. Fix DNS on this machine, or increase --command-timeout."
+		case aboutTLS(fmt.Sprint(a.Err)):
+			advice = "Correct --cert-file and --trusted-ca-file of its member, " +
+				"or the certificates of this command (docs/tls.md)."
+		case e.unfinishedRebuild() != nil:
+			advice = "If its machine has not joined the rebuilt cluster yet, " +
+				"run `coordd rejoin` there before you start its member."
+		case waits:
+			advice = "Its member runs. If this lasts, fix the reason why it waits. Its log has the details."
+		}
+		e.add("endpoint-fails", Urgent, fmt.Sprintf("The endpoint %s does not describe its cluster: %v.", a.Endpoint, a.Err),
+			"Clients may be unable to use it.",
+			Step{advice + " To try it alone:", e.at([]string{a.Endpoint}, "endpoint", "status")})
+	}
+}
+
+// strangers reports the endpoints that answer for the cluster, but that it does not list, such as a member that was
+// removed while it was cut off. One that sees a leader may have joined only just now.
+func (e *exam) strangers() {
+	for _, a := range e.answers {
+		view := newCluster(a.Description)
+		if !e.serves() || e.byID(view.self.id) != nil || view.serves() || view.self.Report.GetAside() != "" {
+			continue
+		}
+		e.add("endpoint-fails", Urgent,
+			fmt.Sprintf("The endpoint %s answers as %s, which the cluster does not list.", a.Endpoint, view.self.name),
+			"It sees no leader, so clients cannot write there, and their serializable reads return old data.",
+			Step{"If that member was removed, stop it, and remove it from the endpoints of your clients. " +
+				"To see the members:", e.at([]string{merge(e.answers).Endpoint}, "member", "list")})
+	}
+}
