@@ -1,6 +1,10 @@
 package embed
 
 // This file announces the expiry of certificates. The log, the metric and the report for doctor use the same list.
+//
+// A generated certificate raises no alarm. Members never verify that of --peer-auto-tls. Clients verify that of
+// --auto-tls only if they use the certificate itself as their CA, which the member cannot see. Doctor reports it if its
+// own connection verifies it.
 
 import (
 	"cmp"
@@ -24,6 +28,8 @@ const (
 	useOutgoing certificateUse = "outgoing" // the member shows it instead when it connects to other members
 	useCA       certificateUse = "ca"       // a CA of these, or the last one of a CA file
 	useCallers  certificateUse = "callers"  // a client has connected with it
+
+	useGenerated certificateUse = "generated" // the member has generated it, and shows it to clients
 )
 
 // certificate is a certificate on which connections of the node depend.
@@ -71,13 +77,17 @@ func fileOf(cert *x509.Certificate, files ...certificateFile) string {
 func (s security) certificates(now time.Time) certificateSet {
 	var set certificateSet
 	var clientCAs, peerCAs certificateFile
-	if s.dialPeers != nil {
+	if s.dialPeers != nil && !s.peerFiles.generates() {
 		peerCAs = s.readFile(s.peerFiles.TrustedCAFile)
 		s.addPeerCertificates(&set, peerCAs)
 	}
 	if s.clients != nil {
 		clientCAs = s.readFile(s.clientFiles.TrustedCAFile)
-		if own := s.clients.Certificate(); own != nil {
+		switch own := s.clients.Certificate(); {
+		case own == nil:
+		case s.clientFiles.generates():
+			set = append(set, certificate{Certificate: own, use: useGenerated})
+		default:
 			sent := s.readFile(s.clientFiles.CertFile)
 			set = append(set, certificate{Certificate: own, use: useClients, file: sent.name})
 			cas := certexpiry.Served(own, sent.certs, slices.Concat(clientCAs.certs, peerCAs.certs))
@@ -173,15 +183,19 @@ func (s security) warnOfExpiry(now time.Time, lg *zap.Logger) {
 			continue
 		}
 		text := "a certificate expires soon or has expired: replace its file"
+		level := zap.WarnLevel
 		client := zap.Skip()
 		switch c.use {
+		case useGenerated:
+			level = zap.InfoLevel
+			text = "the certificate of --auto-tls expires soon or has expired, which affects only clients that verify it"
 		case useCA:
 			text = "a CA certificate expires soon or has expired, after which all certificates that it has issued are refused: replace it"
 		case useCallers:
 			text = "a client depends on a certificate that expires soon or has expired: renew it, and restart the client"
 			client = zap.String("client", c.client)
 		}
-		lg.Warn(text,
+		lg.Log(level, text,
 			zap.String("use", string(c.use)),
 			zap.String("file", c.file),
 			zap.Stringer("subject", c.Subject),

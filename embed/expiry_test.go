@@ -2,10 +2,13 @@ package embed
 
 import (
 	"maps"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
@@ -72,4 +75,34 @@ func TestExpiryOfCAsInBundle(t *testing.T) {
 	ofClient.Extend(400 * day)
 	unused.Trust(bundle, ofMember, ofClient, lasting)
 	expect(map[string]int{"clients": 365, "ca": 9})
+}
+
+func TestGeneratedCertificatesRaiseNoAlarm(t *testing.T) {
+	registry := prometheus.NewRegistry()
+	cfg := NewTestConfig(t.TempDir())
+	cfg.ListenClientURLs = []string{"https://127.0.0.1:0"}
+	cfg.ClientTLS.Auto = true
+	cfg.PeerTLS.Auto = true
+	cfg.Registerer = registry
+	n := start(t, cfg)
+
+	core, logs := observer.New(zap.InfoLevel)
+	n.tls.warnOfExpiry(time.Now().AddDate(2, 0, 0), zap.New(core))
+	if logs.Len() != 1 || logs.All()[0].Level != zap.InfoLevel {
+		t.Errorf("the log has %v", logs.All())
+	}
+	if reported := n.readTLS().Certificates; len(reported) > 0 {
+		t.Errorf("the report has %v", reported)
+	}
+	var uses []string
+	for _, f := range must.Get(registry.Gather())(t) {
+		if f.GetName() == "coordd_tls_certificate_expiry_timestamp_seconds" {
+			for _, m := range f.GetMetric() {
+				uses = append(uses, m.GetLabel()[0].GetValue())
+			}
+		}
+	}
+	if !slices.Equal(uses, []string{"generated"}) {
+		t.Errorf("the metric has %v", uses)
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -14,7 +13,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/disk/layout"
 )
 
 // addToReport adds the listeners and certificates to a report of the member.
@@ -97,6 +95,9 @@ func (n *Node) clientsPassAsMembers() bool {
 // describeCertificates adds the certificates on which connections depend to a report.
 func (n *Node) describeCertificates(s *coorddpb.Setup) {
 	for _, c := range n.tls.certificates(time.Now()) {
+		if c.use == useGenerated {
+			continue
+		}
 		described := &coorddpb.Certificate{
 			File:         c.file,
 			Subject:      c.Subject.String(),
@@ -111,10 +112,6 @@ func (n *Node) describeCertificates(s *coorddpb.Setup) {
 		}
 		described.Authority = c.use == useCA
 		described.Needed = true
-		if c.file == "" {
-			described.File = filepath.Join(n.cfg.Dir, layout.Fixtures)
-			described.Generated = true
-		}
 		s.Certificates = append(s.Certificates, described)
 	}
 }

@@ -45,7 +45,7 @@ func (c *Config) tlsFiles(kind string, o TLSOptions, urls []string, lg *zap.Logg
 			}
 		},
 	}
-	if o.Auto && o.CertFile == "" {
+	if o.generates() {
 		dir := filepath.Join(c.Dir, layout.Fixtures, kind)
 		own, err := transport.SelfSigned(dir, hosts(urls), time.Duration(c.SelfSignedYears)*365*24*time.Hour,
 			time.Now())
@@ -260,7 +260,7 @@ func (o TLSOptions) check(kind, prefix string, urls []string, hasSecret bool) er
 		return fmt.Errorf("allowed common names and allowed host names for %s certificates exclude each other: set only one of the two",
 			kind)
 	}
-	if kind == "peer" && o.Auto && o.CertFile == "" && (o.TrustedCAFile != "" || o.restricts()) {
+	if kind == "peer" && o.generates() && (o.TrustedCAFile != "" || o.restricts()) {
 		return errors.New("--peer-auto-tls encrypts, but members cannot check each other's generated certificates: remove the other --peer flags for certificates, or set --peer-cert-file and --peer-key-file instead")
 	}
 	secure := slices.IndexFunc(urls, isSecure)
@@ -281,6 +281,9 @@ func (o TLSOptions) check(kind, prefix string, urls []string, hasSecret bool) er
 	}
 	return nil
 }
+
+// generates reports whether the node uses a certificate that it has generated.
+func (o TLSOptions) generates() bool { return o.Auto && o.CertFile == "" }
 
 // restricts reports whether the options refuse connections of others.
 func (o TLSOptions) restricts() bool {

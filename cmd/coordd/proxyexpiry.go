@@ -17,12 +17,18 @@ import (
 // announce these, because they see only the certificate with which the proxy connects to them.
 func (o *grpcProxyFlags) warnOfExpiry(ctx context.Context, server *transport.ServerTLS, lg *zap.Logger) {
 	for ctx.Err() == nil {
-		for _, c := range o.neededCertificates(server.Certificate()) {
-			if time.Until(c.NotAfter) < certexpiry.Notice {
-				lg.Warn("clients of this proxy depend on a certificate that expires soon or has expired: replace it",
-					zap.Stringer("subject", c.Subject),
-					zap.Time("not-after", c.NotAfter))
+		own := server.Certificate()
+		for _, c := range o.neededCertificates(own) {
+			if time.Until(c.NotAfter) >= certexpiry.Notice {
+				continue
 			}
+			level := zap.WarnLevel
+			text := "clients of this proxy depend on a certificate that expires soon or has expired: replace it"
+			if c == own && o.clients.CertFile == "" {
+				level = zap.InfoLevel
+				text = "the certificate of --auto-tls expires soon or has expired, which affects only clients that verify it"
+			}
+			lg.Log(level, text, zap.Stringer("subject", c.Subject), zap.Time("not-after", c.NotAfter))
 		}
 		select {
 		case <-time.After(24 * time.Hour):

@@ -310,7 +310,7 @@ groups:
           summary: "{{ $labels.instance }}: the archive cannot be used, or has a fork or a gap."
           runbook_url: "docs/alerts.md#coorddarchivefails"
       - alert: CoorddCertificateExpires
-        expr: coordd_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: coordd_tls_certificate_expiry_timestamp_seconds{use!="generated"} - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the certificate for {{ $labels.use }} expires in {{ $value | humanizeDuration }}."

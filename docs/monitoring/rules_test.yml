@@ -470,6 +470,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'coordd_tls_certificate_expiry_timestamp_seconds{job="coordd", instance="a", use="clients"}', values: '1e9 86460x9'}
+      - {series: 'coordd_tls_certificate_expiry_timestamp_seconds{job="coordd", instance="b", use="generated"}', values: '0x10'}
     alert_rule_test:
       - {alertname: CoorddCertificateExpires, eval_time: 0m}
       - alertname: CoorddCertificateExpires

@@ -372,12 +372,8 @@ func TestDoctorCertificates(t *testing.T) {
 
 		_, err := transport.SelfSigned(l.path("m1/fixtures/peer"), []string{"localhost", "127.0.0.1", "::1", "m1"}, year, time.Now().Add(20*24*time.Hour-year))
 		must.OK(l.t, err)
-		auto := func(c *embed.Config) { c.PeerTLS.Auto = true }
-		l.restartAlone(auto)
-		generated := l.advised(l.findings("", "certificate-expires")[0], `after moving (\S+) away`)
-		must.OK(l.t, os.Rename(generated, l.path("away")))
-		l.restartAlone(auto)
-		l.findings("")
+		l.restartAlone(func(c *embed.Config) { c.PeerTLS.Auto = true })
+		l.findings("") // nobody verifies it
 	})
 }
 

@@ -1,10 +1,12 @@
 package doctor
 
 import (
+	"crypto/x509"
 	"errors"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
@@ -143,5 +145,24 @@ func TestQuarantinedClustersNameTheirEndpoints(t *testing.T) {
 	found := Examine(answers, nil)
 	if len(found) < 2 || !strings.HasSuffix(found[0].Seen, "at second.") || !strings.HasSuffix(found[1].Seen, "at third.") {
 		t.Errorf("got %+v", found)
+	}
+}
+
+// Releases before 0.9 report their generated certificates.
+func TestGeneratedCertificateCountsOnlyIfVerified(t *testing.T) {
+	at := time.UnixMilli(now)
+	for _, left := range []time.Duration{-time.Hour, time.Hour} {
+		cert := &x509.Certificate{NotAfter: at.Add(left)}
+		a := Answer{Endpoint: "m1", Description: healthy(3), Time: at}
+		a.Description.Members[0].Report.Setup.Certificates = []*coorddpb.Certificate{
+			{ExpiryUnixMs: cert.NotAfter.UnixMilli(), Generated: true, Needed: true},
+		}
+		if found, s := Examine([]Answer{a}, nil), Summarize(a.Description); len(found)+len(s.Faults) > 0 {
+			t.Errorf("got %+v and %+v", found, s)
+		}
+		a.Expiring = []*x509.Certificate{cert}
+		if found := Examine([]Answer{a}, nil); len(found) != 1 || found[0].Check != "certificate-expires" {
+			t.Errorf("with a connection that verifies it: %+v", found)
+		}
 	}
 }

@@ -25,11 +25,17 @@ type expiring struct {
 	files   []string
 }
 
+// certificates returns the certificates in the files of m. Releases before 0.9 also report those that the member has
+// generated. No member verifies them, and endpointCertificates finds them if doctor does.
+func (m *member) certificates() []*coorddpb.Certificate {
+	return slices.DeleteFunc(slices.Clone(m.Report.GetSetup().GetCertificates()), (*coorddpb.Certificate).GetGenerated)
+}
+
 // expiringCertificates returns the certificates in the files of members that expire. A CA appears once for all
 // members and files, because one rotation replaces it.
 func (c *cluster) expiringCertificates() (all []*expiring) {
 	for _, m := range c.members {
-		for _, cert := range m.Report.GetSetup().GetCertificates() {
+		for _, cert := range m.certificates() {
 			left := m.timeLeft(cert)
 			if left >= expiresSoon {
 				continue
@@ -50,7 +56,7 @@ func (x *expiring) covers(m *member, c *coorddpb.Certificate) bool {
 	if c.Subject != x.cert.Subject || c.ExpiryUnixMs != x.cert.ExpiryUnixMs {
 		return false
 	}
-	sharedCA := c.Authority && x.cert.Authority && !c.Generated
+	sharedCA := c.Authority && x.cert.Authority
 	return sharedCA || m == x.first && c.File == x.cert.File
 }
 
@@ -92,8 +98,6 @@ func (e *exam) certificates() {
 			Command: keytext.Command("openssl", "x509", "-noout", "-dates", "-in", x.cert.File),
 		}
 		switch {
-		case x.cert.Generated:
-			next = e.restart(x.members, "after moving "+x.cert.File+" away, so that it makes a new certificate")
 		case !x.needed:
 			severity = Advice
 			means = "Certificates of this CA are refused after that time. The file also has a newer CA, " +
@@ -161,13 +165,12 @@ func (e *exam) callerCertificates() {
 			"new one of the same subject, or for a day after the last connection."})
 }
 
-// endpointCertificates reports the certificates that only doctor's own connections show: those of a proxy, and roots
-// that only the clients have.
+// endpointCertificates reports the certificates that only doctor's own connections show: those of a proxy, those of
+// --auto-tls, and roots that only the clients have.
 func (e *exam) endpointCertificates(answers []Answer) {
 	var reported []*coorddpb.Certificate
 	for _, m := range e.members {
-		setup := m.Report.GetSetup()
-		reported = slices.Concat(reported, setup.GetCertificates(), setup.GetCallerCertificates())
+		reported = slices.Concat(reported, m.certificates(), m.Report.GetSetup().GetCallerCertificates())
 	}
 	for _, a := range answers {
 		for _, cert := range a.Expiring {
@@ -186,7 +189,8 @@ func (e *exam) endpointCertificates(answers []Answer) {
 				fmt.Sprintf("The connection to %s depends on the certificate %q, which expires in %s.", a.Endpoint, c.Subject, Span(left)),
 				"After that time, clients with the same CA file cannot connect there.",
 				Step{Text: "Replace it at the member or proxy with that address. If it is a root CA, " +
-					"first add the new one to the CA files of all clients (docs/tls.md#rotate-the-ca)."})
+					"first add the new one to the CA files of all clients (docs/tls.md#rotate-the-ca). " +
+					"If --auto-tls has generated it, see docs/tls.md#generated-certificates."})
 		}
 	}
 }
