@@ -36,14 +36,30 @@ func (s *settings) diagnosticError(err error) error {
 // deadline. A member that was slow to connect then waits less for the others. If the deadline passes
 // nevertheless, describe calls again without it.
 func describe(ctx context.Context, c *client.Client, target time.Duration) (*coorddpb.DescribeResponse, error) {
-	if target > 0 {
-		first, cancel := context.WithTimeout(ctx, target)
-		defer cancel()
-		if d, err := c.Describe(first, ""); err == nil || first.Err() == nil || ctx.Err() != nil {
-			return d, err
-		}
+	if target == 0 {
+		return c.Describe(ctx, "")
 	}
-	return c.Describe(ctx, "")
+	first, cancel := context.WithTimeout(ctx, target)
+	defer cancel()
+	d, late := c.Describe(first, "")
+	if late == nil || first.Err() == nil || ctx.Err() != nil {
+		return d, late
+	}
+	d, err := c.Describe(ctx, "")
+	if errors.Is(err, context.Canceled) && lastFailure(err) == nil {
+		return nil, late // which may say why the endpoint refuses
+	}
+	return d, err
+}
+
+// lastFailure returns the error of the last attempt of a call whose context has ended. It returns nil if that attempt
+// has only waited.
+func lastFailure(err error) error {
+	call, ok := errors.AsType[*client.CallError](err)
+	if !ok || status.Code(call.Last) == codes.Canceled || status.Code(call.Last) == codes.DeadlineExceeded {
+		return nil
+	}
+	return call.Last
 }
 
 // noteCertificates returns an option with which Describe adds the expiring certificates of the server to an answer.
@@ -78,7 +94,8 @@ func (s *settings) describeAll(ctx context.Context, target time.Duration, wait f
 		defer c.Close() // always returns nil
 		go func() {
 			d, err := describe(asking, c, target)
-			if errors.Is(err, context.Canceled) && ctx.Err() == nil {
+			ended := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+			if ended && asking.Err() == context.Canceled && ctx.Err() == nil {
 				err = unanswered(err, time.Since(begin))
 			}
 			answers[i].Endpoint = endpoint
@@ -111,8 +128,8 @@ func (s *settings) describeAll(ctx context.Context, target time.Duration, wait f
 // the reason of a failed attempt.
 func unanswered(err error, waited time.Duration) error {
 	silence := fmt.Sprintf("no answer within %v", waited.Round(100*time.Millisecond))
-	if call, ok := errors.AsType[*client.CallError](err); ok && call.Last != nil && status.Code(call.Last) != codes.Canceled {
-		return fmt.Errorf("%s: %w", silence, &client.CallError{Endpoint: call.Endpoint, Err: call.Last})
+	if last := lastFailure(err); last != nil {
+		return fmt.Errorf("%s: %w", silence, &client.CallError{Err: last})
 	}
 	return errors.New(silence)
 }

@@ -7,6 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/test/must"
@@ -18,7 +23,12 @@ func TestStatusWithOtherEndpoints(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.start("other", "other")
 		l.found("m1", "m2", "m3")
-		l.start("lonely", "lonely", "absent1", "absent2")
+		waiting := grpc.NewServer(grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error {
+			return status.Error(codes.Unavailable, errs.NotReady+"it needs two more members")
+		}))
+		defer waiting.Stop()
+		ln := must.Get(l.network.Listen("lonely:2379"))(l.t)
+		go func() { _ = waiting.Serve(ln) }() // ends with Stop
 
 		// A member that does not serve delays its connections that long.
 		l.admit["other:2379"] = 1500 * time.Millisecond
@@ -29,7 +39,7 @@ func TestStatusWithOtherEndpoints(t *testing.T) {
 		for endpoint, trouble := range map[string]string{
 			"gone:2379":   "connection refused",
 			"m3:2379":     "no answer",
-			"lonely:2379": "waits: ",
+			"lonely:2379": "waits: it needs two more members",
 		} {
 			flags := "--endpoints " + endpoint + ",m1:2379"
 			begin := time.Now()

@@ -64,7 +64,7 @@ func (c *cluster) judgeEndpoint(a Answer, isOwn bool) (_ *member, trouble string
 	case !isOwn && view.serves():
 		return nil, "serves another cluster, " + view.identity()
 	case !isOwn:
-		return nil, "sees no leader of another cluster, " + view.identity()
+		return nil, "belongs to another cluster without a leader, " + view.identity()
 	case m == nil:
 		return nil, "answers as " + view.self.name + ", which is not among these members"
 	}
@@ -73,6 +73,9 @@ func (c *cluster) judgeEndpoint(a Answer, isOwn bool) (_ *member, trouble string
 
 // identity returns the id of the cluster, and its origin, because restored clusters may have the same id.
 func (c *cluster) identity() string {
+	if c.GetOrigin() == 0 {
+		return hex(c.GetHeader().GetClusterId())
+	}
 	return fmt.Sprintf("%x of origin %016x", c.GetHeader().GetClusterId(), c.GetOrigin())
 }
 

@@ -91,7 +91,7 @@ func TestSummaryJudgesEndpoints(t *testing.T) {
 		"other cluster without a leader": {
 			first:      seenBy(1, 3, m3Down),
 			x:          Answer{Description: seenBy(1, 3, foreign, alone, ahead)},
-			trouble:    "sees no leader of another cluster, 8",
+			trouble:    "belongs to another cluster without a leader, 8",
 			degradedBy: "different-clusters member-down",
 			m3:         "does not answer",
 		},
