@@ -17,13 +17,14 @@ import (
 	"github.com/coordd/coordd/pkg/transport"
 )
 
-// tokenOf returns the token in the metadata of a call, or "".
+// tokenOf returns the token in the metadata of a call, or "". In either key, it may follow the scheme Bearer.
 func tokenOf(ctx context.Context) string {
-	if v := metadata.ValueFromIncomingContext(ctx, protocol.Token); len(v) > 0 && v[0] != "" {
-		return v[0]
-	}
-	if v := metadata.ValueFromIncomingContext(ctx, protocol.Authorization); len(v) > 0 {
-		const scheme = "Bearer " // in upper or lower case
+	const scheme = "Bearer " // in upper or lower case
+	for _, key := range [...]string{protocol.Token, protocol.Authorization} {
+		v := metadata.ValueFromIncomingContext(ctx, key)
+		if len(v) == 0 || v[0] == "" {
+			continue
+		}
 		if len(v[0]) > len(scheme) && strings.EqualFold(v[0][:len(scheme)], scheme) {
 			return v[0][len(scheme):]
 		}

@@ -27,6 +27,9 @@ func TestTokenOf(t *testing.T) {
 		{withMetadata("other", "x"), ""},
 		{withMetadata("token", "a"), "a"},
 		{withMetadata("token", "a", "token", "b"), "a"},
+		{withMetadata("token", "Bearer a"), "a"},
+		{withMetadata("token", "Bearer Bearer a"), "Bearer a"},
+		{withMetadata("token", "Bearer "), "Bearer "}, // an invalid token must not count as none
 		{withMetadata("authorization", "a"), "a"},
 		{withMetadata("authorization", "Bearer a"), "a"},
 		{withMetadata("authorization", "bearer a"), "a"},

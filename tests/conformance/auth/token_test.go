@@ -20,12 +20,17 @@ func TestTokenForms(t *testing.T) {
 	addUser(t, ctx(t), a, "u", "pw", perm{read, "k", ""})
 	enable(t, a)
 	token := login(t, a, "u", "pw")
-	for _, h := range [][2]string{{"token", token}, {"authorization", token}, {"authorization", "Bearer " + token}} {
+	for _, h := range [][2]string{
+		{"token", token},
+		{"token", "Bearer " + token},
+		{"authorization", token},
+		{"authorization", "Bearer " + token},
+	} {
 		if err := get(metadata.AppendToOutgoingContext(ctx(t), h[0], h[1]), a, "k", ""); err != nil {
 			t.Errorf("%v: %v", h, err)
 		}
 	}
-	for _, bad := range []string{"x", "nothing.1", "." + token, strings.ToUpper(token), strings.ToLower(token)} {
+	for _, bad := range []string{"x", "nothing.1", "." + token, "Bearer Bearer " + token, strings.ToUpper(token), strings.ToLower(token)} {
 		if bad == token { // its random letters can all have the same case
 			continue
 		}

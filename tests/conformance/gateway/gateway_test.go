@@ -360,7 +360,8 @@ func TestAuthorizationHeader(t *testing.T) {
 	}
 	headers := [][2]string{{"Authorization", token}, {"Authorization", "Bearer " + token}}
 	if !target.IsEtcd() { // etcd 3.7 ignores this header
-		headers = append(headers, [2]string{"Grpc-Metadata-Token", token})
+		headers = append(headers, [2]string{"Grpc-Metadata-Token", token},
+			[2]string{"Grpc-Metadata-Token", "Bearer " + token})
 	}
 	for _, h := range headers {
 		if code, msg := post(`{"key":"aw=="}`, h[0], h[1]); code != 200 {
