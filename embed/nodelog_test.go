@@ -51,6 +51,20 @@ func TestNodeLogDefaults(t *testing.T) {
 	}
 }
 
+// Only the address of its bytes tells a preset from the same text in an assignment.
+func TestNodeLogTellsPresetsFromChoices(t *testing.T) {
+	cfg := NewConfig()
+	copied := cfg.Log
+	if o := copied.forNode(cfg.workDir); o.Level != "warn" || o.Format != "console" {
+		t.Errorf("with a copy of the presets, the node uses %+v", o)
+	}
+	cfg.Log.Level = "info"
+	cfg.Log.Format = "json"
+	if o := cfg.Log.forNode(cfg.workDir); o.Level != "info" || o.Format != "json" {
+		t.Errorf("with the same texts, the node uses %+v", o)
+	}
+}
+
 func TestNodeLogWithOnlyALevel(t *testing.T) {
 	cfg := NewTestConfig(t.TempDir())
 	cfg.Log = LogOptions{Level: "info"}
