@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -50,6 +51,10 @@ type registerFirst struct {
 func (o registerFirst) RegisterFirst(server *grpc.Server) grpc.ServiceRegistrar {
 	h := o.host
 	h.cfg.Services(server, h.conn)
+	if !useHostCodecs(server) {
+		h.front.lg.Warn("with this version of gRPC, registered codecs do not apply to the unary methods of "+
+			"Config.Services: use the version in coordd's go.mod if you need them", zap.String("grpc", grpc.Version))
+	}
 	h.server = server
 	h.methods = map[string]bool{}
 	for service, info := range server.GetServiceInfo() {
@@ -87,6 +92,7 @@ func (h *hostServices) unary(ctx context.Context, req any, info *grpc.UnaryServe
 	}
 	const isStream = false
 	return h.call(ctx, isStream, func() (any, error) {
+		ctx := withPlainPeer(ctx)
 		if intercept := h.cfg.ServicesUnaryInterceptor; intercept != nil {
 			return intercept(ctx, req, info, next)
 		}
@@ -101,6 +107,7 @@ func (h *hostServices) stream(srv any, ss grpc.ServerStream, info *grpc.StreamSe
 	}
 	const isStream = true
 	_, err := h.call(ss.Context(), isStream, func() (any, error) {
+		ss := streamWithContext{withHostCodec(ss), withPlainPeer(ss.Context())}
 		if intercept := h.cfg.ServicesStreamInterceptor; intercept != nil {
 			return nil, intercept(srv, ss, info, next)
 		}

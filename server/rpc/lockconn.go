@@ -163,6 +163,9 @@ type trackedAddr struct {
 // Shared is for [connshare.FromContext].
 func (a trackedAddr) Shared() *connshare.Conn { return a.conn.shared }
 
+// Socket returns the address in its usual type, which the services of a program that embeds the member expect.
+func (a trackedAddr) Socket() net.Addr { return a.Addr }
+
 // close closes the connection.
 func (a trackedAddr) close() error { return a.conn.Close() }
 
