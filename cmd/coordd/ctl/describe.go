@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/internal/base/certexpiry"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/operator/doctor"
 )
@@ -134,11 +135,20 @@ func unanswered(err error, waited time.Duration) error {
 	return errors.New(silence)
 }
 
-// undescribed returns the error for answers without a description. It is that of the first endpoint, with further
-// advice if there are several endpoints and none of them has answered.
+// undescribed returns the error for answers without a description. It is that of the first endpoint. If a process has
+// answered at any endpoint, the advice has the errors that differ from it, and otherwise it says that none has.
 func undescribed(answers []doctor.Answer) error {
 	err := answers[0].Err
-	if len(answers) == 1 || lacksDNS(answers[0]) || slices.ContainsFunc(answers, answered) {
+	if len(answers) == 1 || lacksDNS(answers[0]) {
+		return err
+	}
+	if slices.ContainsFunc(answers, answered) {
+		cause := func(a doctor.Answer) string { return strings.ReplaceAll(a.Err.Error(), a.Endpoint, "") }
+		for _, a := range answers[1:] {
+			if cause(a) != cause(answers[0]) {
+				err = exit.AdviseFurther(err, keytext.Sprintf("%s fails too: %s", a.Endpoint, a.Err.Error()))
+			}
+		}
 		return err
 	}
 	return exit.AdviseFurther(err, fmt.Sprintf("none of the %d endpoints answers: check --endpoints. "+

@@ -37,6 +37,9 @@ func withDisasterSteps(err error, answers []doctor.Answer) error {
 
 // answered reports whether a process has answered at the endpoint, if only with an error.
 func answered(a doctor.Answer) bool {
+	if _, waits := errtext.RefusalReason(a.Err); waits { // the reason may quote the member's own failed connections
+		return true
+	}
 	return !errors.Is(a.Err, context.DeadlineExceeded) && !strings.Contains(fmt.Sprint(a.Err), "dial tcp")
 }
 

@@ -52,6 +52,9 @@ func TestStatusWithOtherEndpoints(t *testing.T) {
 			l.findings(flags, "endpoint-fails")
 		}
 
+		l.want("status --endpoints gone:2379,lonely:2379", 1,
+			"connection refused", "lonely:2379 fails too", "it needs two more members")
+
 		defer l.proxy("")()
 		l.stop("m2")
 		l.settle()
