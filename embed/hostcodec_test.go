@@ -72,11 +72,6 @@ type renamedCodec struct {
 
 func (c renamedCodec) Name() string { return c.name }
 
-func init() {
-	encoding.RegisterCodec(jsonCodec{})
-	encoding.RegisterCodecV2(markedCodec{"test-marked"})
-}
-
 // observeCall returns what a handler sees of its call, without what differs between any two servers.
 func observeCall(ctx context.Context, question string) (*wrapperspb.StringValue, error) {
 	p, _ := peer.FromContext(ctx)
@@ -238,6 +233,8 @@ func plainAndMember(t *testing.T, scheme string) (plain, member *grpc.ClientConn
 }
 
 func TestServicesAsOnPlainGRPCServer(t *testing.T) {
+	encoding.RegisterCodec(jsonCodec{})
+	encoding.RegisterCodecV2(markedCodec{"test-marked"})
 	standard := encoding.GetCodecV2("proto")
 	calls := map[string]observedCall{
 		"ordinary":            {},
@@ -268,10 +265,10 @@ func TestServicesAsOnPlainGRPCServer(t *testing.T) {
 
 // The codec of a program may replace that of gRPC, but not that of the member.
 func TestServicesWithReplacedGRPCCodec(t *testing.T) {
-	plain, member := plainAndMember(t, "http")
 	standard := encoding.GetCodecV2("proto")
 	encoding.RegisterCodecV2(markedCodec{"proto"})
-	defer encoding.RegisterCodecV2(standard)
+	t.Cleanup(func() { encoding.RegisterCodecV2(standard) })
+	plain, member := plainAndMember(t, "http")
 	for _, method := range []string{"Unary", "Stream"} {
 		c := observedCall{question: "q"}
 		if got, want := c.run(t, member, method), c.run(t, plain, method); got != want {
