@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/disk/datafile"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -35,7 +36,7 @@ func openOwn(ctx context.Context, d datadir.Dir, lock func(datadir.Dir) (io.Clos
 	log, err := wal.Read(vfs.OS(), d.WALDir())
 	if err != nil {
 		return nil, fmt.Errorf("%w; to give up the writes that are only in this WAL, "+
-			"run coordd snapshot restore %s --skip-hash-check", err, d.Data())
+			"run coordd snapshot restore %s", err, keytext.WithFlags(d.Data(), "--skip-hash-check"))
 	}
 	path, err := datafile.Find(ctx, d.Data(), log.Start)
 	if err != nil {

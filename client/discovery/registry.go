@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
@@ -77,7 +78,8 @@ func (r *Registration) size(ctx context.Context) (int, error) {
 		return 0, fmt.Errorf("cannot read the size of the new cluster with the token %q: %w", r.Token, err)
 	}
 	if len(resp.Kvs) == 0 {
-		return 0, fmt.Errorf("the discovery service has no size for the token %q: store it there, for example with coordd put %s 3", r.Token, key)
+		return 0, fmt.Errorf("the discovery service has no size for the token %q: store it there, for example with coordd put %s",
+			r.Token, keytext.Operands(key, "3"))
 	}
 	size, err := strconv.Atoi(string(resp.Kvs[0].Value))
 	if err != nil || size <= 0 {

@@ -342,7 +342,7 @@ var only = []edge{
 	},
 	{
 		from: []string{"client"},
-		to:   []string{"api", "pkg", "client", "internal/base/batch", "internal/base/errtext", "internal/services/groupkeys", "internal/services/keyspace", "internal/services/period", "internal/base/nettimeout", "internal/base/workdir", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"},
+		to:   []string{"api", "pkg", "client", "internal/base/batch", "internal/base/errtext", "internal/base/keytext", "internal/services/groupkeys", "internal/services/keyspace", "internal/services/period", "internal/base/nettimeout", "internal/base/workdir", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"},
 		why:  "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server",
 	},
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -143,7 +144,7 @@ func Delete(ctx context.Context, c *client.Client, prefix string, limit time.Dur
 			return err
 		})
 		if err != nil {
-			return fmt.Errorf("cannot delete the keys of the test; delete them with `del --prefix %s`: %w", prefix, err)
+			return fmt.Errorf("cannot delete the keys of the test; delete them with `del --prefix %s`: %w", keytext.Operands(prefix), err)
 		}
 	}
 	return nil

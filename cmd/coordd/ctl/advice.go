@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/local"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/pkg/transport"
@@ -115,12 +116,14 @@ func (cn *connection) advise(err error) error {
 	case !errors.Is(err, errs.ErrPermissionDenied):
 		return err
 	case cn.user != "":
-		return exit.Advise(err, fmt.Sprintf("user %q has no role that permits this: see `user get %s --detail`", cn.user, cn.user))
+		return exit.Advise(err, fmt.Sprintf("user %q has no role that permits this: see `user get %s`",
+			cn.user, keytext.WithFlags(cn.user, "--detail")))
 	case cn.token != "":
 		return exit.Advise(err, "the user of the token has no role that permits this, or does not exist")
 	case cn.credentials != "": // On an open connection, the member refuses revoked credentials with the same error.
-		return exit.Advise(err, fmt.Sprintf("user %q has no role that permits this: see `user get %[1]s --detail`. "+
-			"Or its --credentials were revoked while this command ran", cn.commonName()))
+		return exit.Advise(err, fmt.Sprintf("user %q has no role that permits this: see `user get %s`. "+
+			"Or its --credentials were revoked while this command ran",
+			cn.commonName(), keytext.WithFlags(cn.commonName(), "--detail")))
 	case cn.cert != "":
 		return exit.Advise(err, fmt.Sprintf("--cert names the user %q, who has no role that permits this, or does not exist: grant a role, or set --user", cn.commonName()))
 	}

@@ -95,7 +95,7 @@ func (s *settings) offerCopy(cmd *cobra.Command, served *frozen.Copy) error {
 		JSON: served,
 		Simple: func(w *output.Lines) {
 			w.Line("Serving a read-only copy at revision %d. Try in another terminal:", served.Revision)
-			w.Line("  coordd ls --endpoints %s --secret-file %s", served.Endpoint, keytext.Command(served.SecretFile))
+			w.Line("  coordd ls %s", keytext.Command("--endpoints", served.Endpoint, "--secret-file", served.SecretFile))
 			w.Line("Interrupt with ^C to stop, and to remove the copy.")
 		},
 	})

@@ -22,6 +22,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/pkg/backoff"
 )
@@ -125,7 +126,7 @@ func (f *loadFlags) clear(cmd *cobra.Command, c *client.Client, keys int, limit 
 	err := bench.Delete(context.WithoutCancel(cmd.Context()), c, f.prefix, limit, func(n int64) { shown.Update(n, int64(keys)) })
 	shown.End()
 	if err != nil && failed != nil {
-		cmd.PrintErrf("Keys of the check remain: delete them with `del --prefix %s`\n", f.prefix)
+		cmd.PrintErrf("Keys of the check remain: delete them with `del --prefix %s`\n", keytext.Operands(f.prefix))
 	}
 	return cmp.Or(failed, err)
 }

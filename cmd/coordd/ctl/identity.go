@@ -11,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/secret"
 )
 
@@ -86,7 +87,8 @@ func (cn *connection) askPassword(cmd *cobra.Command, prefix string) (err error)
 		return err
 	}
 	if cn.password, err = terminal.ReadLine(cmd); err == nil && cn.password == "" {
-		return exit.Errorf(exit.Arguments, "no password for user %[1]q: set %[2]spassword, or %[2]suser %[1]s:PASSWORD", cn.user, prefix)
+		return exit.Errorf(exit.Arguments, "no password for user %q: set %spassword, or %s",
+			cn.user, prefix, keytext.Command(prefix+"user", cn.user+":PASSWORD"))
 	}
 	return err
 }

@@ -206,8 +206,8 @@ func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Clien
 		defer func() { closeSession(session, p, err) }()
 	}
 	if errors.Is(err, concurrency.ErrLocked) {
-		return lockBusy, exit.OrInterrupted(ctx, fmt.Errorf("others hold the lock %q: `%s` shows them",
-			name, keytext.Command("coordd", "locks", name+"/")))
+		return lockBusy, exit.OrInterrupted(ctx, fmt.Errorf("others hold the lock %q: `coordd locks %s` shows them",
+			name, keytext.Operands(name+"/")))
 	} else if err != nil {
 		return lockFailed, exit.OrInterrupted(ctx, lost(err))
 	}
@@ -366,7 +366,7 @@ func newLockList(s *settings) *cobra.Command {
 					return err
 				}
 				if name := strings.TrimRight(args[0], "/"); len(r.Holders) == 0 && name != args[0] && name != "" {
-					p.Hint("A slash at the end is part of the name. For the lock without it, write: " + keytext.Command("lock", "list", name))
+					p.Hint("A slash at the end is part of the name. For the lock without it, write: lock list " + keytext.Operands(name))
 				}
 				return nil
 			})

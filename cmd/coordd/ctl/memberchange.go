@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 func newMemberAdd(s *settings) *cobra.Command {
@@ -94,9 +95,9 @@ func memberAddView(r *rpcpb.MemberAddResponse, name string, learner, hex bool) o
 		}
 		list(name, r.Member)
 		w.Line("")
-		w.Line("ETCD_NAME=%q", name)
-		w.Line("ETCD_INITIAL_CLUSTER=%q", strings.Join(initial, ","))
-		w.Line("ETCD_INITIAL_ADVERTISE_PEER_URLS=%q", strings.Join(r.Member.GetPeerURLs(), ","))
+		w.Line("%s", keytext.Variable("ETCD_NAME", name))
+		w.Line("%s", keytext.Variable("ETCD_INITIAL_CLUSTER", strings.Join(initial, ",")))
+		w.Line("%s", keytext.Variable("ETCD_INITIAL_ADVERTISE_PEER_URLS", strings.Join(r.Member.GetPeerURLs(), ",")))
 		w.Line("ETCD_INITIAL_CLUSTER_STATE=\"existing\"")
 	}
 	return v

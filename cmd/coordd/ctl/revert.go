@@ -463,9 +463,5 @@ func (r *reverting) line(base int64, edits ...string) string {
 			flags = append(flags, "--"+f.Name+"="+value)
 		}
 	})
-	words, key := strings.Fields(r.cmd.CommandPath()), r.argument
-	if strings.HasPrefix(key, "-") {
-		return keytext.Command(slices.Concat(words, flags, added, []string{"--", key})...)
-	}
-	return keytext.Command(slices.Concat(words, []string{key}, flags, added)...)
+	return r.cmd.CommandPath() + " " + keytext.WithFlags(r.argument, slices.Concat(flags, added)...)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/ops"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 func newRole(s *settings) *cobra.Command {
@@ -150,7 +151,8 @@ func newRoleGrant(s *settings) *cobra.Command {
 					cmd.PrintErrln(`This permits only the key "\x00". For all keys, use --prefix ""`)
 				}
 				if start := strings.TrimSuffix(key, "*"); len(args) == 3 && !f.prefix && !f.fromKey && (start != key || strings.HasSuffix(key, "/")) {
-					fmt.Fprintf(p.ErrOut, "This permits only the key %q. For all keys that begin with %q, use --prefix %q\n", key, start, start) // error ignored: only advice
+					fmt.Fprintf(p.ErrOut, "This permits only the key %q. For all keys that begin with %q, use --prefix %s\n",
+						key, start, keytext.Operands(start)) // error ignored: only advice
 				}
 				return p.Show(output.Done(r, "Role %s updated", args[0]))
 			})

@@ -59,7 +59,11 @@ func (s *settings) hintAtPatterns(cmd *cobra.Command, args []string) {
 			continue
 		}
 		start := key[:at[0]]
-		step := "For all keys that begin with the text before it, write: " + keytext.Command(append([]string{start}, flag...)...)
+		words := keytext.Command(start) // it replaces the pattern in its place
+		if flag != nil {
+			words = keytext.WithFlags(start, flag...)
+		}
+		step := "For all keys that begin with the text before it, write: " + words
 		if start != strings.TrimRight(key, "*") { // that prefix would select more than the pattern, also for del
 			step = "To see the keys that begin with the text before it, run: " + keytext.Command("coordd", "ls", "--", start)
 		}

@@ -197,8 +197,8 @@ func (c *Catalog) period(ctx context.Context, t Target) (*Period, error) {
 
 // undecided returns an error that names the lines among which an operator must choose, and the command.
 func (c *Catalog) undecided(problem string, lines []*Period) error {
-	return fmt.Errorf("%w; `coordd backup choose %s --position POSITION` records which timeline a restore uses, and deletes nothing",
-		c.refusal(problem, lines), keytext.Command(cmp.Or(c.URL, "URL")))
+	return fmt.Errorf("%w; `coordd backup choose %s` records which timeline a restore uses, and deletes nothing",
+		c.refusal(problem, lines), keytext.WithFlags(cmp.Or(c.URL, "URL"), "--position", "POSITION"))
 }
 
 // cluster returns the cluster of an origin, or nil.

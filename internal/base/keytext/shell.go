@@ -1,7 +1,7 @@
 package keytext
 
 // This file is the only place that quotes for shells. Every name, key, path or URL in a command that the product
-// suggests goes through Command or Operands.
+// suggests goes through Command, or through one of the functions that call it.
 
 import (
 	"fmt"
@@ -34,6 +34,23 @@ func Operands(words ...string) string {
 		return "-- " + Command(words...)
 	}
 	return Command(words...)
+}
+
+// WithFlags is [Operands] for one argument and the last flags. The flags follow the argument, unless it begins with a dash.
+func WithFlags(operand string, flags ...string) string {
+	if strings.HasPrefix(operand, "-") {
+		return Command(slices.Concat(flags, []string{"--", operand})...)
+	}
+	return Command(slices.Concat([]string{operand}, flags)...)
+}
+
+// Variable returns the line NAME="value" for a shell or an environment file. A value for which double quotes are not
+// enough is quoted by [Command].
+func Variable(name, value string) string {
+	if Printable(value) != value || strings.Contains(value, "!") { // an interactive shell expands ! in double quotes
+		return name + "=" + Command(value)
+	}
+	return name + `="` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`").Replace(value) + `"`
 }
 
 // refuseNUL is an expansion that fails. With \000, the shell would cut the word, and the command would act on another name.

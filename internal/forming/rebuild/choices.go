@@ -23,7 +23,7 @@ func waysAround(s *Source, newest, all []*Source) keytext.Layout {
 		latest := s.timelines[max(len(s.timelines)-maxTimelines, 0):]
 		steps = append(steps,
 			"Choose a state of the archive, and give up the writes that it lacks:"+string(listChoices(latest, all)),
-			fmt.Sprintf("`coordd backup open %s --position POSITION` shows the keys of each", keytext.Command(s.Path)))
+			fmt.Sprintf("`coordd backup open %s` shows the keys of each", keytext.WithFlags(s.Path, "--position", "POSITION")))
 	case s.needsBase():
 		steps = append(steps, fmt.Sprintf("Its WAL is intact, so all its writes can be kept. That takes intact data of this "+
 			"cluster that reach entry %d: copy the directory of another member or a snapshot to this machine, and add --from. "+

@@ -121,7 +121,7 @@ func (f facts) behind(floor uint64) string {
 
 // overrule returns the command that overrules a decision, for a shell.
 func (f facts) overrule() string {
-	return "coordd overrule --data-dir " + keytext.Command(f.dir)
+	return "`coordd overrule --data-dir " + keytext.Command(f.dir) + "`"
 }
 
 // rejoin returns the command that replaces this member by a new one, as part of a sentence.

@@ -299,7 +299,7 @@ func (u *catchUp) waitsForElection() *obstacle {
 		cure = "repair the other voters, and then move the leadership to one of them"
 	}
 	if to := u.c.nextLeader(); to != nil {
-		cure = "run coordd move-leader " + to.argument()
+		cure = "run `coordd move-leader " + keytext.Operands(to.argument()) + "`"
 	}
 	return &obstacle{"member-behind", u.m.name + " gets no entries.",
 		fmt.Sprintf("If its log says that its files are an old copy, it needs a new leader: %s. "+

@@ -7,6 +7,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // outdatedExpect reports an --expect that was not raised when the cluster grew. An even number of voters may be a
@@ -77,7 +78,7 @@ func SettingsAfter(before *coorddpb.DescribeResponse, after []*rpcpb.Member, new
 	}
 	var flags []string
 	if newJoin {
-		flags = append(flags, "--join "+strings.Join(join, ",")+" on all members")
+		flags = append(flags, keytext.Command("--join", strings.Join(join, ","))+" on all members")
 	}
 	if newExpect {
 		flags = append(flags, fmt.Sprintf("--expect %d on all voters", len(join)))

@@ -30,7 +30,7 @@ func (e *exam) quarantineSteps(m *member) []Step {
 	}
 	next := []Step{
 		{Text: "Either cluster can be the right one. Compare their members and their keys. " +
-			"When " + m.name + " is stopped, `" + keytext.Command("coordd", "backup", "open", m.dataDir()) +
+			"When " + m.name + " is stopped, `coordd backup open " + keytext.Operands(m.dataDir()) +
 			"` serves a copy of its keys (docs/split.md#split-brain)."},
 		e.rejoinStep("To keep the other cluster,", m),
 	}

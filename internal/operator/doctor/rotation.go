@@ -319,12 +319,12 @@ func (r *Rotation) judgeProgress(e *exam) {
 			Step{Text: "Members see only credentials that have connected. Renew those of any program that is not " +
 				"listed, and update other copies of the secret file, and the ca.pem of the clients of proxies."},
 			Step{"Then remove the old secret, copy the file to all members, and repeat this command:",
-				keytext.Command("coordd", "secret", "remove", e.secretFile(), r.Secrets[0])})
+				"coordd secret remove " + keytext.Operands(e.secretFile(), r.Secrets[0])})
 	default:
 		r.conclude(StageOneSecret, "Every member has answered, and accepts only the secret "+r.newest()+".",
 			Step{Text: "If you have just removed a secret, renew all credentials once more, those of proxies first. " +
 				"Until then, their ca.pem trusts servers with the old secret, which this command cannot check."},
-			Step{"To begin a rotation:", keytext.Command("coordd", "secret", "add", e.secretFile())})
+			Step{"To begin a rotation:", "coordd secret add " + keytext.Operands(e.secretFile())})
 	}
 	if users := r.users(func(u SecretUser) bool { return u.LockedOut }); users != "" {
 		r.Next = slices.Insert(r.Next, 0, Step{Text: "These users have last connected with a removed secret, and are " +

@@ -88,7 +88,7 @@ func (e *exam) space() {
 	full := e.those(func(m *member) bool { return m.Report.GetFullDisk() != "" })
 	for _, m := range full {
 		room := Step{"Make room on that disk, without touching the data directory:",
-			keytext.Command("df", "-h", m.dataDir())}
+			"df -h " + keytext.Operands(m.dataDir())}
 		e.add("disk-full", Broken, fmt.Sprintf("On %s, %s", m.name, sentence(m.Report.FullDisk))+m.oldFiles(), "The cluster refuses writes that need space. Deletions work while they fit.",
 			m.withOldFiles(append(e.compact(room), e.awaitWrites()...)...)...)
 	}
@@ -146,7 +146,7 @@ func (e *exam) freeSpace() {
 		if s.GetDiskBytes() == 0 || m.Report.FullDisk != "" {
 			continue
 		}
-		room := Step{"Make room on that disk, or enlarge it:", keytext.Command("df", "-h", m.dataDir())}
+		room := Step{"Make room on that disk, or enlarge it:", "df -h " + keytext.Operands(m.dataDir())}
 		switch growth := s.QuotaBytes - s.FileBytes; {
 		case m.crowdedOut():
 			e.add("disk-full", Broken, fmt.Sprintf("The disk of %s is full: %s are free.", m.name, size(s.FreeBytes))+m.oldFiles(),

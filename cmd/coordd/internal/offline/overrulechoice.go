@@ -114,7 +114,7 @@ func (c *archivedChoice) undo() string {
 	if strings.HasPrefix(location, "s3://") { // it lacks the parameters of the bucket
 		location = "BACKUP_URL"
 	}
-	return keytext.Command("coordd", "backup", "choose", location, "--position", position)
+	return "coordd backup choose " + keytext.WithFlags(location, "--position", position)
 }
 
 // lastChange returns the remark about the last change of a cluster, or "" if its time is unknown.

@@ -304,7 +304,7 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 	w.Line("Stop lock holders that do not use fencing tokens before you start the member.")
 	if v.flags.dryRun {
 		w.Line("\nNothing was changed. To go on, stop all members, and repeat the command here without --dry-run "+
-			"(in a script: --yes --on %s).", p.Name)
+			"(in a script: --yes --on %s).", keytext.Command(p.Name))
 	}
 }
 
@@ -363,5 +363,5 @@ func printCopyBack(w *output.Lines, kept string) {
 	w.Line("  coordd revert '' --prefix --only-missing --from-snapshot %s", keytext.Command(kept))
 	w.Line("Add your usual --endpoints and credentials. The list includes keys that were deleted on purpose.")
 	w.Line("It copies no deletions, users, roles, quotas or leases. To look at those:")
-	w.Line("  coordd backup open %s", keytext.Command(kept))
+	w.Line("  coordd backup open %s", keytext.Operands(kept))
 }

@@ -198,12 +198,12 @@ func noteIgnoredArchive(cmd *cobra.Command, d datadir.Dir, index uint64) {
 
 // adviseStart prints the steps after a recovery.
 func adviseStart(w *output.Lines, d datadir.Dir, self *member.Member, elsewhere bool) {
-	dirs := "--data-dir " + d.Root
+	dirs := keytext.Command("--data-dir", d.Root)
 	if d.WAL != "" {
-		dirs += " --wal-dir " + d.WAL
+		dirs += " --wal-dir " + keytext.Command(d.WAL)
 	}
 	w.Line("Start this member with %s --initial-advertise-peer-urls %s, "+
-		"in place of its earlier directories and peer URLs if those differ", dirs, strings.Join(self.PeerURLs, ","))
+		"in place of its earlier directories and peer URLs if those differ", dirs, keytext.Command(strings.Join(self.PeerURLs, ",")))
 	if elsewhere {
 		w.Line("No old member had this address, so this is a separate copy. If it replaces the old cluster, keep the old members from starting")
 	} else {

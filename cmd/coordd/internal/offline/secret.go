@@ -66,7 +66,7 @@ func (s *Settings) noteNext(cmd *cobra.Command, format string, args ...any) {
 // NewestID returns the id of the secret that issues credentials.
 func NewestID(set *secret.Set) string { return set.IDs()[len(set.IDs())-1] }
 
-func statusCommand(file string) string { return keytext.Command("coordd", "secret", "status", file) }
+func statusCommand(file string) string { return "coordd secret status " + keytext.Operands(file) }
 
 func newSecretNew(s *Settings) *cobra.Command {
 	return s.onSecrets(&cobra.Command{

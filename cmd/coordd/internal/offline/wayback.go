@@ -92,7 +92,7 @@ func etcdRestores(file string, voters []*member.Member) (commands []string) {
 	}
 	slices.Sort(cluster)
 	for i, m := range voters {
-		commands = append(commands, keytext.Command("etcdutl", "snapshot", "restore", file,
+		commands = append(commands, "etcdutl snapshot restore "+keytext.WithFlags(file,
 			"--data-dir", "/var/lib/etcd",
 			"--name", names[i],
 			"--initial-advertise-peer-urls", strings.Join(m.PeerURLs, ","),
