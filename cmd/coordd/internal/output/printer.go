@@ -259,22 +259,6 @@ func (f *Flags) Printer(cmd *cobra.Command) *Printer {
 	}
 }
 
-// textWidth is the width at which texts are wrapped.
-const textWidth = 100
-
-// Wrapped adds a text after a label, with further lines below its beginning.
-func (l *Lines) Wrapped(label, text string) {
-	line := label
-	for word := range strings.FieldsSeq(text) {
-		if len(line) > len(label) && len(line)+len(word) > textWidth {
-			l.Line("%s", strings.TrimRight(line, " "))
-			line = strings.Repeat(" ", len(label))
-		}
-		line += word + " "
-	}
-	l.Line("%s", strings.TrimRight(line, " "))
-}
-
 // TextOrJSON returns an error unless the format is simple or json.
 func (f *Flags) TextOrJSON() error {
 	if f.Format != "simple" && f.Format != "json" {
