@@ -12,15 +12,11 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 )
 
-const (
-	// completionTime is the longest time that the shell waits for values from the cluster.
-	completionTime = 2 * time.Second
-	// maxCompletions is the maximum number of values that the shell gets.
-	maxCompletions = 500
-)
+// completionTime is the longest time that the shell waits for values from the cluster.
+const completionTime = 2 * time.Second
 
-// values returns values of a cluster for the shell, each with a description after a tab.
-type values func(ctx context.Context, c *client.Client) ([]string, error)
+// values returns values of a cluster for the shell.
+type values func(ctx context.Context, c *client.Client) ([]candidate, error)
 
 // completions returns the values for the arguments of commands, by the path of the command and the
 // position of the argument. nil stands for files. Other arguments are not completed.
@@ -81,14 +77,14 @@ func (s *settings) complete(c *cobra.Command, path string) {
 
 // completeWith returns a function that completes each argument with its values.
 func (s *settings) completeWith(of ...values) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		switch {
 		case len(args) >= len(of):
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		case of[len(args)] == nil:
 			return nil, cobra.ShellCompDirectiveDefault
 		}
-		return s.ask(cmd, of[len(args)]), cobra.ShellCompDirectiveNoFileComp
+		return s.ask(cmd, of[len(args)], typed), cobra.ShellCompDirectiveNoFileComp
 	}
 }
 
@@ -98,13 +94,16 @@ func (s *settings) completeEndpoints(cmd *cobra.Command, _ []string, typed strin
 	if strings.Contains(typed, ",") {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	return s.ask(cmd, clientURLs), cobra.ShellCompDirectiveNoFileComp
+	return s.ask(cmd, clientURLs, typed), cobra.ShellCompDirectiveNoFileComp
 }
 
 // ask returns values of the cluster, or nothing if it does not answer: a shell cannot report errors.
-func (s *settings) ask(cmd *cobra.Command, list values) []string {
+func (s *settings) ask(cmd *cobra.Command, list values, typed string) []cobra.Completion {
 	if s.fromEnvironment(cmd.Flags()) != nil || s.readIdentity("--") != nil {
 		return nil
+	}
+	if s.password == "" && s.token == "" { // as in askPassword, but a completion cannot ask
+		s.user, s.password, _ = strings.Cut(s.user, ":")
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), completionTime)
 	defer cancel()
@@ -117,49 +116,49 @@ func (s *settings) ask(cmd *cobra.Command, list values) []string {
 	if err != nil {
 		return nil
 	}
-	return all[:min(len(all), maxCompletions)]
+	return offer(all, typed)
 }
 
-func memberIDs(ctx context.Context, c *client.Client) ([]string, error) {
+func memberIDs(ctx context.Context, c *client.Client) ([]candidate, error) {
 	r, err := c.MemberList(ctx, client.FromOneMember())
-	var all []string
+	var all []candidate
 	for _, m := range r.GetMembers() {
-		all = append(all, fmt.Sprintf("%x\t%s", m.ID, m.Name))
+		all = append(all, candidate{fmt.Sprintf("%x", m.ID), m.Name})
 	}
 	return all, err
 }
 
-func clientURLs(ctx context.Context, c *client.Client) ([]string, error) {
+func clientURLs(ctx context.Context, c *client.Client) ([]candidate, error) {
 	r, err := c.MemberList(ctx, client.FromOneMember())
-	var all []string
+	var all []candidate
 	for _, m := range r.GetMembers() {
 		for _, url := range m.ClientURLs {
-			all = append(all, url+"\t"+m.Name)
+			all = append(all, candidate{url, m.Name})
 		}
 	}
 	return all, err
 }
 
-func leaseIDs(ctx context.Context, c *client.Client) ([]string, error) {
+func leaseIDs(ctx context.Context, c *client.Client) ([]candidate, error) {
 	r, err := c.Leases(ctx)
-	var all []string
+	var all []candidate
 	for _, l := range r.GetLeases() {
-		all = append(all, fmt.Sprintf("%016x", l.ID))
+		all = append(all, candidate{value: fmt.Sprintf("%016x", l.ID)})
 	}
 	return all, err
 }
 
-func userNames(ctx context.Context, c *client.Client) ([]string, error) {
+func userNames(ctx context.Context, c *client.Client) ([]candidate, error) {
 	r, err := c.Users().List(ctx)
-	return r.GetUsers(), err
+	return candidates(r.GetUsers()...), err
 }
 
-func roleNames(ctx context.Context, c *client.Client) ([]string, error) {
+func roleNames(ctx context.Context, c *client.Client) ([]candidate, error) {
 	r, err := c.Users().Roles(ctx)
-	return r.GetRoles(), err
+	return candidates(r.GetRoles()...), err
 }
 
 // permissions returns the kinds of permissions. It does not need the cluster.
-func permissions(context.Context, *client.Client) ([]string, error) {
-	return []string{"read", "write", "readwrite"}, nil
+func permissions(context.Context, *client.Client) ([]candidate, error) {
+	return candidates("read", "write", "readwrite"), nil
 }

@@ -19,7 +19,7 @@ func NewCompletion(program string) *cobra.Command {
 		Use:   "completion [bash|zsh|fish|powershell]",
 		Short: "Print a script that completes commands in a shell",
 		Long: strings.ReplaceAll(`Prints a script with which the shell completes commands, flags, output formats, and the members, users, roles and
-leases of the cluster.
+leases of the cluster. Names that contain quotes, control characters or other syntax of a shell are not offered.
 
   bash   in ~/.bashrc: source <(NAME completion bash)
   zsh    NAME completion zsh > "${fpath[1]}/_NAME"
@@ -36,22 +36,44 @@ Then start a new shell.`, "NAME", program),
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			root, out := cmd.Root(), cmd.OutOrStdout()
-			switch args[0] {
-			case "zsh":
-				return root.GenZshCompletion(out)
-			case "fish":
-				return root.GenFishCompletion(out, true)
-			case "powershell":
-				return root.GenPowerShellCompletionWithDesc(out)
+			script, err := completionScript(cmd.Root(), args[0], program)
+			if err == nil {
+				_, err = io.WriteString(cmd.OutOrStdout(), script)
 			}
-			if err := root.GenBashCompletionV2(out, true); err != nil {
-				return err
-			}
-			_, err := io.WriteString(out, strings.ReplaceAll(bashWords, "NAME", program))
 			return err
 		},
 	}
+}
+
+// completionScript returns cobra's script for a shell, with the corrections below.
+func completionScript(root *cobra.Command, shell, program string) (string, error) {
+	var b strings.Builder
+	var err error
+	switch shell {
+	case "bash":
+		err = root.GenBashCompletionV2(&b, true)
+		b.WriteString(strings.ReplaceAll(bashWords, "NAME", program))
+	case "zsh":
+		err = root.GenZshCompletion(&b)
+	case "fish":
+		err = root.GenFishCompletion(&b, true)
+	default:
+		err = root.GenPowerShellCompletionWithDesc(&b)
+	}
+	return strings.NewReplacer(scriptFixes[shell]...).Replace(b.String()), err
+}
+
+// scriptFixes are pairs of a text in cobra's script and its replacement. The scripts evaluate the command line, so
+// they must keep the quotes of a name that is already on it. They also take a name such as a-b=c for a flag.
+var scriptFixes = map[string][]string{
+	"zsh": {
+		`"${=words[1,CURRENT]}"`, `"${(@)words[1,CURRENT]}"`,
+		`=~ '-.*='`, `=~ '^-[[:alnum:]-]+='`,
+	},
+	"fish": {
+		`(commandline -opc)`, `(commandline -opc | string escape)`,
+		`-- '-.*='`, `-- '^-[[:alnum:]-]+='`,
+	},
 }
 
 // bashWords replaces a function of the script for bash that needs the package bash-completion. Both
