@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -61,7 +62,7 @@ func (c Config) restoreAdvice() string {
 	case c.Backup.Dir != "":
 		source, use = "the newest file in "+c.Backup.Dir, "snapshot"
 	}
-	return fmt.Sprintf("restore the cluster from %s with `coordd rebuild --use %s` (docs/backup.md)", source, use)
+	return fmt.Sprintf("restore the cluster from %s with `coordd rebuild --use %s` (docs/backup.md)", source, keytext.Command(use))
 }
 
 // backupAttempt is the outcome of saving a backup.

@@ -18,6 +18,7 @@
 //	used      other packages use what a package exports
 //	frozen    packages that programs should not import say so, and export no new names
 //	errtext   errors are recognized by their text only beside its definition
+//	shell     only package keytext quotes for shells, and suggested commands use it
 //	examples  examples import no internal package
 //	modules   package embed imports no module that a node does not need
 //	guard     the memory map of the data file is read only under pages.Guard

@@ -7,7 +7,7 @@ type rule func(t *Tree, report func(Finding))
 func rules() []rule {
 	return []rule{
 		layersRule, pureRule, libraryRule, initRule, globalsRule, docsRule,
-		sizeRule(longFunctions), namesRule, sleepRule, marksRule, pathsRule, examplesRule, errtextRule,
+		sizeRule(longFunctions), namesRule, sleepRule, marksRule, pathsRule, examplesRule, errtextRule, shellRule,
 	}
 }
 
