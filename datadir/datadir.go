@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/nosync"
@@ -68,10 +67,10 @@ func (d Dir) Make() error {
 		return err
 	}
 	for _, dir := range []string{d.Snap(), d.WALDir()} {
-		if _, err := os.Stat(dir); err != nil && !absent(err) && !errors.Is(err, os.ErrPermission) {
+		if _, err := os.Stat(dir); err != nil && !layout.Absent(err) && !errors.Is(err, os.ErrPermission) {
 			return fmt.Errorf("cannot read the data directory: %w; check that path and its disk", err)
 		}
-		if err := makeDir(nosync.OS(d.FS), dir); errors.Is(err, os.ErrPermission) && exists(d.Member()) {
+		if err := makeDir(nosync.OS(d.FS), dir); errors.Is(err, os.ErrPermission) && layout.MayExist(d.Member()) {
 			return d.notOwner(err)
 		} else if err != nil {
 			return fmt.Errorf("cannot create the data directory: %w; choose another one with --data-dir, or allow this user to write there", err)
@@ -93,14 +92,14 @@ func (d Dir) notOwner(err error) error {
 // checkComplete returns an error if the member is missing because its creation was interrupted.
 func (d Dir) checkComplete() error {
 	switch {
-	case d.incomplete || exists(d.Member()):
+	case d.incomplete || layout.MayExist(d.Member()):
 		return nil
-	case exists(filepath.Join(d.Root, layout.NewMember, layout.Member)):
+	case layout.MayExist(filepath.Join(d.Root, layout.NewMember, layout.Member)):
 		return fmt.Errorf("`coordd rebuild` or `coordd rejoin` has not finished in data directory %s: "+
 			"if it was interrupted, repeat that command", d.Root)
-	case exists(d.Old()) && d.interrupted():
+	case layout.MayExist(d.Old()) && d.interrupted():
 		return fmt.Errorf("a recovery of data directory %s was interrupted: repeat it, or rename %s to %s to return to the old files", d.Root, d.Old(), layout.Member)
-	case exists(d.Old()):
+	case layout.MayExist(d.Old()):
 		return fmt.Errorf("data directory %s has only outdated files, which a recovery has kept in %s; the newer ones were deleted since: move the old files away, or rename them to %s if you need that data",
 			d.Root, d.Old(), layout.Member)
 	case d.interrupted():
@@ -111,17 +110,7 @@ func (d Dir) checkComplete() error {
 
 // interrupted reports whether there is a member that Restore or Replace has not completed. They keep its
 // directory until the last step.
-func (d Dir) interrupted() bool { return exists(filepath.Join(d.Root, layout.NewMember)) }
-
-// exists reports whether there is a file or directory with this name, or this user cannot tell. In the second case,
-// the next use of the name returns the reason.
-func exists(path string) bool {
-	_, err := os.Lstat(path)
-	return !absent(err)
-}
-
-// absent reports whether an error of Stat shows that there is no such file.
-func absent(err error) bool { return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) }
+func (d Dir) interrupted() bool { return layout.MayExist(filepath.Join(d.Root, layout.NewMember)) }
 
 // makeDir creates a directory with its missing parents, and makes the names of all new directories
 // durable. The WAL syncs only its own directory and the parent. A power cut could remove a higher

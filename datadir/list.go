@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"syscall"
 
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )
@@ -17,7 +17,7 @@ func (d Dir) List(dir string) ([]string, error) {
 	switch {
 	case err == nil:
 		return names, nil
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+	case layout.Absent(err):
 		return nil, nil
 	case errors.Is(err, fs.ErrPermission):
 		return nil, d.notOwner(err)

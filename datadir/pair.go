@@ -45,7 +45,7 @@ func (d Dir) writePair(text string, o wal.Options, dirs ...string) error {
 
 // CheckPair returns an error if the WAL was created for another data directory. It changes nothing.
 func (d Dir) CheckPair() error {
-	if !exists(d.Data()) {
+	if !layout.MayExist(d.Data()) {
 		return nil // the caller reports that
 	}
 	own, err1 := d.readPair(d.Member())

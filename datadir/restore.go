@@ -44,7 +44,7 @@ func (d Dir) Replace(describe func(dir string) (New, error), o Options) error {
 	if d.WAL != "" {
 		return fmt.Errorf("cannot replace the member in %s, because its WAL is in %s; choose new directories for both", d.Root, d.WAL)
 	}
-	if exists(d.Old()) {
+	if layout.MayExist(d.Old()) {
 		return fmt.Errorf("%s has the files of an earlier member; move it to another place", d.Old())
 	}
 	return d.createAside(describe, o, func() error { return d.fs().Rename(d.Member(), d.Old()) })
@@ -56,7 +56,7 @@ func (d Dir) Old() string { return filepath.Join(d.Root, layout.OldMember) }
 // Undo returns to the old member if a crash has interrupted Replace. It refuses if Replace was complete and
 // somebody has deleted the new member since. Then the old data is outdated.
 func (d Dir) Undo() error {
-	if exists(d.Member()) || !exists(d.Old()) {
+	if layout.MayExist(d.Member()) || !layout.MayExist(d.Old()) {
 		return nil
 	}
 	if !d.interrupted() {
@@ -71,7 +71,7 @@ func (d Dir) Undo() error {
 // Clean deletes what an interrupted Restore or Replace has left beside a complete member, whose lock the
 // caller has. It can be as large as the data file.
 func (d Dir) Clean() error {
-	if !exists(d.Member()) || !d.interrupted() {
+	if !layout.MayExist(d.Member()) || !d.interrupted() {
 		return nil
 	}
 	temp := d

@@ -127,9 +127,9 @@ func replacedFiles(before string, kept []string) string {
 func earlierFiles(d datadir.Dir, recorded string) string {
 	path := filepath.Join(d.Root, filepath.Base(recorded))
 	switch {
-	case recorded != "" && exists(path):
+	case recorded != "" && layout.MayExist(path):
 		return path
-	case !exists(d.Member()) && exists(d.Old()):
+	case !layout.MayExist(d.Member()) && layout.MayExist(d.Old()):
 		return d.Old()
 	}
 	return ""

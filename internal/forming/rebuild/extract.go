@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -28,7 +29,7 @@ func Extract(ctx context.Context, e Extraction, path string) error {
 	r.Progress = e.Progress
 	// The separate WAL of kept files has the same dated name, within the member's --wal-dir.
 	kept := filepath.Join(e.From.WAL, filepath.Base(absolute(e.From.Root)))
-	if e.From.WAL != "" && exists(kept) {
+	if e.From.WAL != "" && layout.MayExist(kept) {
 		e.From.WAL = kept
 	}
 	defer func() {

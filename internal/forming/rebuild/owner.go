@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -27,7 +28,7 @@ func ownerOf(d datadir.Dir) owner {
 		return owner{}
 	}
 	nearest := d.Root
-	for !exists(nearest) && nearest != filepath.Dir(nearest) {
+	for !layout.MayExist(nearest) && nearest != filepath.Dir(nearest) {
 		nearest = filepath.Dir(nearest)
 	}
 	for _, path := range []string{d.Member(), nearest, d.WAL} {
@@ -46,7 +47,7 @@ func ownerOf(d datadir.Dir) owner {
 func GiveToOwner(d datadir.Dir) error {
 	o := ownerOf(d)
 	// A member with --join creates its WAL at its first start.
-	if err := o.give(d.Root, d.Member()); err != nil || !exists(d.WAL) {
+	if err := o.give(d.Root, d.Member()); err != nil || !layout.MayExist(d.WAL) {
 		return err
 	}
 	wal := absolute(d.WAL)
@@ -112,8 +113,8 @@ func (o owner) firstWritable(path string) (first string, found bool) {
 
 // makeDir durably creates a directory and its missing parents for the owner.
 func (o owner) makeDir(files vfs.FS, dir string) error {
-	if exists(dir) {
-		return nil
+	if found, err := layout.Exists(dir); found || err != nil {
+		return err
 	}
 	parent := filepath.Dir(dir)
 	if err := o.makeDir(files, parent); err != nil {

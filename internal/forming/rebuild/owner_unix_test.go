@@ -75,7 +75,7 @@ func TestNewFilesGetTheOwner(t *testing.T) {
 			must.Get(Rebuild(t.Context(), machineAt(d, nil), Options{Use: d.Root, Force: true}))(t)
 			checkOwner(t, d.Member(), service)
 			checkOwner(t, d.WAL, service)
-			if exists(filepath.Join(d.Root, layout.NewMember)) {
+			if layout.MayExist(filepath.Join(d.Root, layout.NewMember)) {
 				t.Error("the staged directory is left")
 			}
 		})

@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/disk/fstab"
+	"github.com/coordd/coordd/internal/disk/layout"
 )
 
 // listSources adds all sources but the member's own, and finds the one that the operator has chosen.
@@ -94,7 +95,8 @@ func (m *Machine) readOther(ctx context.Context, d datadir.Dir) (*Source, error)
 	d.FS = m.Dir.FS
 	// The separate WAL of this member's kept files has the same dated name.
 	keptWAL := filepath.Join(m.Dir.WALDir(), filepath.Base(d.Root))
-	if d.WAL == "" && filepath.Dir(d.Root) == m.Dir.Root && exists(keptWAL) {
+	keptHere := filepath.Dir(d.Root) == m.Dir.Root
+	if d.WAL == "" && m.Dir.WAL != "" && keptHere && layout.MayExist(keptWAL) {
 		d.WAL = keptWAL
 	}
 	return readDirectory(ctx, d.Source())

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -59,15 +60,18 @@ func newSwap(d datadir.Dir, command string, now time.Time) *swap {
 	_ = os.SameFile(s.old, s.old)
 	dated := layout.KeptPrefix + command + "-" + now.UTC().Format("20060102T150405Z")
 	s.Kept = dated
-	for n := 2; exists(filepath.Join(d.Root, s.Kept)) || exists(filepath.Join(d.WALDir(), s.Kept)); n++ {
+	for n := 2; s.keptNameUsed(); n++ {
 		s.Kept = fmt.Sprint(dated, "-", n)
 	}
 	return s
 }
 
-func exists(path string) bool {
-	_, err := os.Lstat(path)
-	return err == nil
+// keptNameUsed reports whether the dated name is known to be in use. In doubt it returns false, because all other names
+// would be as doubtful. The swap then fails in checkLinks, or at its first rename.
+func (s *swap) keptNameUsed() bool {
+	inRoot, _ := layout.Exists(filepath.Join(s.dir.Root, s.Kept))
+	inWAL, _ := layout.Exists(filepath.Join(s.dir.WALDir(), s.Kept))
+	return inRoot || inWAL
 }
 
 // keptPaths returns the directories that will have the old files.
@@ -87,7 +91,7 @@ func listKept(d datadir.Dir) (paths []string) {
 	entries, _ := os.ReadDir(d.Root)
 	for _, e := range entries {
 		kept := datadir.Dir{Root: filepath.Join(d.Root, e.Name())}
-		if strings.HasPrefix(e.Name(), layout.KeptPrefix) && exists(kept.Source().Data()) {
+		if strings.HasPrefix(e.Name(), layout.KeptPrefix) && layout.MayExist(kept.Source().Data()) {
 			paths = append(paths, kept.Root)
 		}
 	}
@@ -185,12 +189,8 @@ func (s *swap) stage(build func(staged datadir.Dir) error) error {
 	if err := s.giveStaged(); err != nil {
 		return err
 	}
-	for _, name := range layout.Rebuild.Names(layout.InMember, layout.Carried) {
-		if exists(filepath.Join(s.dir.Member(), name)) {
-			if err := os.WriteFile(filepath.Join(s.staged.Member(), name), nil, 0o600); err != nil {
-				return err
-			}
-		}
+	if err := layout.Rebuild.Carry(s.dir.Member(), s.staged.Member()); err != nil {
+		return err
 	}
 	// A later command can keep the new member from starting only if its lock exists.
 	if err := os.WriteFile(filepath.Join(s.staged.Member(), layout.Lock), nil, 0o600); err != nil {
@@ -239,7 +239,7 @@ func (s *swap) discard() error {
 	if err := vfs.OS().SyncDir(s.staged.Root); err != nil {
 		return err
 	}
-	if exists(s.WAL) {
+	if layout.MayExist(s.WAL) {
 		if err := s.discardWAL(); err != nil {
 			return err
 		}
@@ -262,18 +262,24 @@ func (s *swap) discardWAL() error {
 // resume finishes a swap that was interrupted after its first move, and reports whether there was one.
 func resume(d datadir.Dir, dryRun bool) (bool, error) {
 	s := newSwap(d, "", time.Time{})
-	if s.old != nil && !dryRun && exists(s.staged.Root) && !exists(s.staged.Member()) && s.checkLinks() == nil {
-		// The interruption came after the last move. What is left has no data, so a failure does not matter.
-		_ = s.locked(s.remove)
-	}
-	if s.old != nil || !exists(s.staged.Member()) {
+	if s.old != nil {
+		// If the interruption came after the last move, what is left has no data, so a failure does not matter.
+		leftOver := layout.MayExist(s.staged.Root) && !layout.MayExist(s.staged.Member())
+		if leftOver && !dryRun && s.checkLinks() == nil {
+			_ = s.locked(s.remove)
+		}
 		return false, nil
 	}
-	path := filepath.Join(s.staged.Root, layout.JournalWALKept)
-	walKept := exists(path)
-	if !walKept {
-		path = filepath.Join(s.staged.Root, layout.Journal)
+	staged, err := d.List(s.staged.Root)
+	if err != nil || !slices.Contains(staged, layout.Member) {
+		return false, err
 	}
+	path := filepath.Join(s.staged.Root, layout.Journal)
+	walKept := slices.Contains(staged, layout.JournalWALKept)
+	if walKept {
+		path = filepath.Join(s.staged.Root, layout.JournalWALKept)
+	}
+	hasWAL, walErr := layout.Exists(s.staged.WAL)
 	j, found, err := statefile.Read[journal](d.FS, path)
 	switch {
 	case err != nil:
@@ -283,7 +289,10 @@ func resume(d datadir.Dir, dryRun bool) (bool, error) {
 		return false, nil
 	case j.WAL != d.WAL:
 		return false, fmt.Errorf("an interrupted command has used --wal-dir %q: repeat it with the same settings", j.WAL)
-	case d.WAL != "" && !exists(s.staged.WAL):
+	case walErr != nil:
+		return false, fmt.Errorf("cannot read the WAL that an interrupted command has created: %w; "+
+			"check its disk, keep all files, and repeat the command", walErr)
+	case d.WAL != "" && !hasWAL:
 		// To go on would record that the old WAL has moved, and the new one would overwrite it later.
 		return false, fmt.Errorf("%s, which an interrupted command has created, is missing: mount the disk of the WAL, "+
 			"and repeat the command; if that disk is lost, rename %s to %s first",
@@ -298,7 +307,9 @@ func resume(d datadir.Dir, dryRun bool) (bool, error) {
 	// The directory member is missing, and the data directory may be a mount point of root.
 	s.owner = cmp.Or(ownerOf(datadir.Dir{Root: s.staged.Root}), s.owner)
 	return true, s.locked(func() error {
-		if !exists(path) {
+		if found, err := layout.Exists(path); err != nil {
+			return err
+		} else if !found {
 			return s.changedMeanwhile()
 		}
 		return s.finish(walKept)
@@ -355,7 +366,7 @@ func (s *swap) renameMember(from, to string) error {
 // moveFiles durably moves the files of one directory to another, which must exist if there are any.
 func moveFiles(files vfs.FS, from, to string) error {
 	names, err := filesIn(from)
-	if err != nil || len(names) == 0 && !exists(to) {
+	if err != nil || len(names) == 0 && !layout.MayExist(to) {
 		return err
 	}
 	for _, name := range names {

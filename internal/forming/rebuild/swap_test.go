@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/test/must"
@@ -211,7 +212,7 @@ func TestResumeWaitsForTheDiskOfTheWAL(t *testing.T) {
 	old := filesBelow(t, d.WAL)
 	plan := new(vfs.Plan)
 	plan.Add(vfs.Fault{Op: vfs.OpSyncDir, Hook: func(vfs.Op, string) {
-		if !exists(d.Member()) && !exists(d.WAL+".away") {
+		if !layout.MayExist(d.Member()) && !layout.MayExist(d.WAL+".away") {
 			must.OK(t, os.Rename(d.WAL, d.WAL+".away"))
 		}
 	}})
