@@ -33,7 +33,8 @@ func (d Dir) RestoreWith(describe func(dir string) (New, error), o Options) erro
 }
 
 // Replace is like RestoreWith, but the new member takes the place of a stopped one. The caller has the
-// lock of that member. Its files are moved to the directory Old, which must not exist.
+// lock of that member. Its files are moved to the directory Old, which must not exist. If it has needed a secret,
+// the new member does, too.
 //
 // After an error, the old member is unchanged. After a crash, either the old or the new member is
 // complete, or Make refuses the data directory until [Dir.Undo] is called.
@@ -47,7 +48,13 @@ func (d Dir) Replace(describe func(dir string) (New, error), o Options) error {
 	if layout.MayExist(d.Old()) {
 		return fmt.Errorf("%s has the files of an earlier member; move it to another place", d.Old())
 	}
-	return d.createAside(describe, o, func() error { return d.fs().Rename(d.Member(), d.Old()) })
+	withMarkers := func(dir string) (New, error) {
+		if err := layout.Recover.Carry(d.Member(), dir); err != nil {
+			return New{}, fmt.Errorf("cannot create the data directory: %w", err)
+		}
+		return describe(dir)
+	}
+	return d.createAside(withMarkers, o, func() error { return d.fs().Rename(d.Member(), d.Old()) })
 }
 
 // Old returns the directory to which Replace moves the files of the old member.

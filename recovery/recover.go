@@ -6,10 +6,13 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/diskfull"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/ask"
 	heritage "github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
@@ -99,8 +102,29 @@ type Recovery struct {
 }
 
 // Run creates the new cluster. self is its member, with the name that the old one had. If ctx ends before the new
-// member is complete, nothing has changed, except that the held WAL segments in To are deleted to make room.
+// member is complete, or if Run refuses, nothing has changed.
+//
+// The exception is a full disk. Run then deletes the held WAL segments in To, as a running member would, and tries once
+// more, so it may call the functions of Lowering twice. Otherwise it deletes them when the new member is complete.
 func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err error) {
+	r, self, err = c.attempt(ctx)
+	if diskfull.Is(err) && makeRoom(c.To) {
+		return c.attempt(ctx)
+	}
+	return r, self, err
+}
+
+// replace is [datadir.Dir.Replace] for To, whose lock the caller has. It then deletes the old held segments.
+func (c *Recovery) replace(describe func(dir string) (datadir.New, error), o datadir.Options) error {
+	if err := c.To.Replace(describe, o); err != nil {
+		return err
+	}
+	deleteHeld(filepath.Join(c.To.Old(), layout.WAL))
+	return nil
+}
+
+// attempt is Run without the second try.
+func (c *Recovery) attempt(ctx context.Context) (r Report, self member.Member, err error) {
 	port, err := portWith(c.SecretFile)
 	if err != nil {
 		return r, self, err
@@ -119,12 +143,12 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 	}
 	switch {
 	case mistake != nil && mistake.replaced:
-		if create = c.To.Replace; len(dirs) == 0 {
+		if create = c.replace; len(dirs) == 0 {
 			return r, self, errors.New("name the data directories from before the restore with --from")
 		}
 	case wal.Exists(vfs.OS(), c.To.WALDir()):
 		dirs = append([]datadir.Dir{c.To}, dirs...)
-		create = c.To.Replace
+		create = c.replace
 	}
 	if len(dirs) == 0 {
 		return r, self, errNoWAL(c.To)
@@ -141,9 +165,6 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 	}
 	err = with(dirs, open, func(members []*source) error {
 		return create(func(dir string) (n datadir.New, err error) {
-			if wal.Exists(vfs.OS(), c.To.WALDir()) { // the old member is locked
-				_ = wal.DeleteHeld(vfs.OS(), c.To.WALDir()) // the space may be enough in spite of an error
-			}
 			data, err := build(ctx, members, dir)
 			if err != nil {
 				return n, err

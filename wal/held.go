@@ -208,6 +208,8 @@ func (l *Log) yieldSpace() {
 }
 
 // DeleteHeld deletes the held segments of the WAL in dir, which must not be open.
+//
+// Deprecated: coordd no longer uses it.
 func DeleteHeld(fs vfs.FS, dir string) error {
 	names, err := fs.List(dir)
 	for _, name := range names {

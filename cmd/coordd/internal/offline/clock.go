@@ -142,15 +142,23 @@ func (c *clockFlag) lowering() datadir.Lowering {
 	return datadir.Lowering{
 		KeepLevel: c.keepLevel,
 		Removed: func(q *coorddpb.Quota) {
-			c.removed = append(c.removed, quotaCommand(q))
+			c.removed = appendNew(c.removed, quotaCommand(q))
 		},
 		Shared: func(user string, limit int64) {
-			c.shared = append(c.shared, keytext.Command("coordd", "lease", "isolate", "--leases", strconv.FormatInt(limit, 10), "--", user))
+			c.shared = appendNew(c.shared, keytext.Command("coordd", "lease", "isolate", "--leases", strconv.FormatInt(limit, 10), "--", user))
 		},
 		Revoked: func(user string) {
-			c.revoked = append(c.revoked, user)
+			c.revoked = appendNew(c.revoked, user)
 		},
 	}
+}
+
+// appendNew appends a text unless the list has it. A recovery that tries again on a full disk reports each text twice.
+func appendNew(list []string, text string) []string {
+	if slices.Contains(list, text) {
+		return list
+	}
+	return append(list, text)
 }
 
 // quotaCommand returns the command that creates a quota.
