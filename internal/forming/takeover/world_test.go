@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -213,7 +214,7 @@ func (m *machine) step() (err error) {
 		return err
 	}
 	for path := range m.disk.dirty {
-		if !strings.HasSuffix(path, tempSuffix) && (path != m.dir.copy() || m.taker.self.Load().Choice != nil) {
+		if !strings.HasSuffix(path, statefile.TempSuffix) && (path != m.dir.copy() || m.taker.self.Load().Choice != nil) {
 			m.w.t.Fatalf("%s is not durable in stage %d", path, m.stage())
 		}
 	}
