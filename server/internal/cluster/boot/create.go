@@ -20,27 +20,25 @@ import (
 
 // create creates a new member: a founder of a new cluster, or one that joins a running cluster. If
 // this start is interrupted, the next one calls create again.
-func (s *Storage) create(ctx context.Context, cfg Config, how Action) (err error) {
-	if err := endRestore(cfg.Dir, false); err != nil {
-		return err
-	}
-	planted, err := readSeed(cfg)
-	if err != nil {
-		return err
+func (s *Storage) create(ctx context.Context, cfg Config, p Plan) (err error) {
+	if p.DiscardRestore {
+		if err := discardRestore(cfg.Dir); err != nil {
+			return err
+		}
 	}
 	// The cluster would replace this member as soon as it asks to join, although only its WAL may be elsewhere.
-	if err := cfg.Dir.CheckUnused(); err != nil && planted.Name == "" {
+	if err := cfg.Dir.CheckUnused(); err != nil && p.Seed.Name == "" {
 		return err
 	}
-	if planted.Rejoin != nil {
-		cfg, how = rejoining(cfg, planted.Rejoin)
+	if p.Seed.Rejoin != nil {
+		cfg = rejoining(cfg, p.Action, p.Seed.Rejoin)
 	}
 	seeds := newSeeder(cfg)
 	defer seeds.discard()
 	var n datadir.New
-	switch how {
+	switch p.Action {
 	case form:
-		n, err = former(ctx, cfg, seeds, planted)
+		n, err = former(ctx, cfg, seeds, p.Seed)
 	case found:
 		n, err = datadir.ParseFounder(cfg.Name, cfg.InitialCluster, cfg.ClusterToken, cfg.PeerURLs)
 		if err == nil && cfg.Restore != nil {
@@ -49,7 +47,7 @@ func (s *Storage) create(ctx context.Context, cfg Config, how Action) (err error
 	case join:
 		n, err = joiner(ctx, cfg)
 	default:
-		err = fmt.Errorf("boot: unknown action %q", how)
+		err = fmt.Errorf("boot: unknown action %q", p.Action)
 	}
 	if err != nil {
 		return err

@@ -3,13 +3,13 @@
 //
 // A start has three steps:
 //
-//  1. [Inspect] reads the [Facts]: which files the directory has. It changes nothing.
+//  1. [Inspect] reads the [Facts]: which files the directory has, and what its seed says. It changes nothing.
 //  2. [Choose] derives a [Plan] from the facts and the flags, or refuses. It does no I/O.
 //  3. [Run] carries out the plan. It takes the lock of the directory, and checks the facts again.
 //
-// The facts are names only, since another process may use the files until Run has the lock. Run
-// checks the contents: that the WAL and the data file belong together, and that a new member
-// replaces no data.
+// Another process may use the files until Run has the lock. So the facts are only names, and the seed, which is
+// replaced as a whole. Run checks the other contents: that the WAL and the data file belong together, and that a new
+// member replaces no data.
 //
 // # Invariants
 //

@@ -11,7 +11,10 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
@@ -26,28 +29,28 @@ var plans = []struct {
 	files, flags string
 	want         Plan // the zero value for a refusal
 }{
-	{"....", ".j?", Plan{form, ""}},
-	{"....", "..n", Plan{found, ""}},
-	{"....", "...", Plan{join, ""}},
-	{"...F", ".j?", Plan{form, forceRearm}},
-	{"...F", "..n", Plan{found, forceRearm}},
-	{"...F", "...", Plan{join, forceRearm}},
+	{"....", ".j?", Plan{Action: form}},
+	{"....", "..n", Plan{Action: found}},
+	{"....", "...", Plan{Action: join}},
+	{"...F", ".j?", Plan{Action: form, Force: forceRearm}},
+	{"...F", "..n", Plan{Action: found, Force: forceRearm}},
+	{"...F", "...", Plan{Action: join, Force: forceRearm}},
 	{"...?", "f??", Plan{}},
 
-	{"W?..", ".??", Plan{reopen, ""}},
-	{"W?.F", ".??", Plan{reopen, forceRearm}},
-	{"W?..", "f??", Plan{reopen, forceNow}},
-	{"W?.F", "f??", Plan{reopen, forceIgnore}},
+	{"W?..", ".??", Plan{Action: reopen}},
+	{"W?.F", ".??", Plan{Action: reopen, Force: forceRearm}},
+	{"W?..", "f??", Plan{Action: reopen, Force: forceNow}},
+	{"W?.F", "f??", Plan{Action: reopen, Force: forceIgnore}},
 
-	{".E..", ".??", Plan{takeOver, ""}},
-	{".E.F", ".??", Plan{takeOver, forceRearm}},
-	{".E..", "f??", Plan{takeOver, forceNow}},
-	{".E.F", "f??", Plan{takeOver, forceIgnore}},
+	{".E..", ".??", Plan{Action: takeOver}},
+	{".E.F", ".??", Plan{Action: takeOver, Force: forceRearm}},
+	{".E..", "f??", Plan{Action: takeOver, Force: forceNow}},
+	{".E.F", "f??", Plan{Action: takeOver, Force: forceIgnore}},
 
-	{"??T.", ".??", Plan{takeOver, ""}},
-	{"??TF", ".??", Plan{takeOver, forceRearm}},
-	{"??T.", "f??", Plan{takeOver, forceNow}},
-	{"??TF", "f??", Plan{takeOver, forceIgnore}},
+	{"??T.", ".??", Plan{Action: takeOver}},
+	{"??TF", ".??", Plan{Action: takeOver, Force: forceRearm}},
+	{"??T.", "f??", Plan{Action: takeOver, Force: forceNow}},
+	{"??TF", "f??", Plan{Action: takeOver, Force: forceIgnore}},
 }
 
 // subsets returns all ways to replace letters by dots.
@@ -109,6 +112,53 @@ func TestEveryCombination(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// A seed and the mark of a restore count only if the start creates a member.
+func TestPlanWithSeed(t *testing.T) {
+	t.Parallel()
+	data := restored.Seed{Name: "state"}
+	added := restored.Seed{Rejoin: &restored.Rejoin{Added: true}}
+	asks := restored.Seed{Rejoin: new(restored.Rejoin)}
+	damage := errors.New("damaged")
+	static := Config{NewCluster: true}
+	joins := Config{NewCluster: true, Join: []string{"a:1"}}
+	expects := Config{NewCluster: true, Join: joins.Join, Expect: 3}
+	for i, c := range []struct {
+		facts Facts
+		cfg   Config
+		want  Plan // the zero value for a refusal
+	}{
+		{Facts{Seed: data}, expects, Plan{Action: form, Seed: data}},
+		{Facts{Seed: data}, joins, Plan{}},
+		{Facts{Seed: data}, static, Plan{}},
+		{Facts{Seed: added}, static, Plan{Action: join, Seed: added}},
+		{Facts{Seed: added}, expects, Plan{Action: form, Seed: added}},
+		{Facts{Seed: asks}, static, Plan{Action: form, Seed: asks}},
+		{Facts{Seed: asks}, Config{}, Plan{Action: form, Seed: asks}},
+		{Facts{Seed: asks}, Config{ForceNewCluster: true}, Plan{}},
+		{Facts{SeedError: damage}, expects, Plan{}},
+		{Facts{Restoring: true}, static, Plan{Action: found, DiscardRestore: true}},
+		{Facts{Restoring: true, WAL: true}, static, Plan{Action: reopen}},
+		{Facts{Restoring: true, Return: true, SeedError: damage}, static, Plan{Action: reopen}},
+		{Facts{EtcdWAL: true, Seed: data}, static, Plan{Action: takeOver}},
+	} {
+		if got, err := Choose(c.facts, c.cfg); got != c.want || (err != nil) != (got == Plan{}) {
+			t.Errorf("row %d: got %+v, %v; want %+v", i, got, err, c.want)
+		}
+	}
+}
+
+// The command rejoin prepares the directory after the plan was chosen. The old plan would bootstrap a cluster.
+func TestSeedAppearsBeforeTheLock(t *testing.T) {
+	t.Parallel()
+	cfg := founder(t)
+	p := must.Get(choose(cfg))(t)
+	seed := restored.Seed{Rejoin: &restored.Rejoin{Cluster: 1}}
+	must.OK(t, cfg.Dir.Make(), statefile.Write(cfg.Dir.FS, filepath.Join(cfg.Dir.Member(), layout.Seed), seed))
+	if _, err := Run(t.Context(), cfg, p); err == nil || !strings.Contains(err.Error(), "another process has changed") {
+		t.Error(err)
 	}
 }
 

@@ -14,18 +14,18 @@ import (
 	"github.com/coordd/coordd/member"
 )
 
-// rejoining returns the configuration and the action with which a member can only join the recorded cluster.
-func rejoining(cfg Config, record *restored.Rejoin) (Config, Action) {
+// rejoining returns the configuration with which an action can only join the recorded cluster.
+func rejoining(cfg Config, how Action, record *restored.Rejoin) Config {
 	cfg.Network = oneCluster{cfg.Network, record}
 	cfg.Expect = 0
 	cfg.Restore = nil
 	cfg.Replica = record.Replica
-	if record.Added && len(cfg.Join) == 0 {
+	if how == join {
 		cfg.InitialCluster = "cluster=" + strings.Join(record.PeerURLs, ",cluster=")
-		return cfg, join
+		return cfg
 	}
 	cfg.Join = slices.Concat(cfg.Join, record.PeerURLs)
-	return cfg, form
+	return cfg
 }
 
 // oneCluster is a network in which the answers of other clusters than the recorded one are errors.

@@ -29,7 +29,7 @@ func TestRejoinOnlyTheRecordedCluster(t *testing.T) {
 		{cluster: 1, origin: 3}: false,
 		{cluster: 3, origin: 2}: false,
 	} {
-		cfg, _ := rejoining(Config{Network: network}, &restored.Rejoin{Cluster: 1, Origin: 2})
+		cfg := rejoining(Config{Network: network}, form, &restored.Rejoin{Cluster: 1, Origin: 2})
 		if _, err := cfg.Network.Join(t.Context(), "http://leader:2380", nil); (err == nil) != want {
 			t.Errorf("%+v: got %v", network, err)
 		}

@@ -119,20 +119,22 @@ func (c *seeder) restore(ctx context.Context, n *datadir.New, agreed restored.Ag
 	return errors.Join(mark.Close(), c.Dir.FS.SyncDir(c.Dir.Member()))
 }
 
-// endRestore removes restoringFile, if it exists. If the member has no WAL, it first removes the data file of that
-// interrupted restore.
-func endRestore(d datadir.Dir, hasWAL bool) error {
-	if names, err := d.List(d.Member()); err != nil || !slices.Contains(names, restoringFile) {
+// discardRestore removes the data file of an interrupted restore, and then restoringFile. The member has no WAL.
+func discardRestore(d datadir.Dir) error {
+	pos, err := backend.PositionOf(d.Data())
+	if err == nil && pos.Index <= raftnode.FoundingIndex { // release 0.4 may have run here without removing the mark
+		err = errors.Join(os.Remove(d.Data()), nosync.OS(d.FS).SyncDir(d.Snap()))
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if !hasWAL {
-		pos, err := backend.PositionOf(d.Data())
-		if err == nil && pos.Index <= raftnode.FoundingIndex { // release 0.4 may have run here without removing the mark
-			err = errors.Join(os.Remove(d.Data()), nosync.OS(d.FS).SyncDir(d.Snap()))
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
+	return endRestore(d)
+}
+
+// endRestore removes restoringFile, if it exists.
+func endRestore(d datadir.Dir) error {
+	if names, err := d.List(d.Member()); err != nil || !slices.Contains(names, restoringFile) {
+		return err
 	}
 	return errors.Join(d.FS.Remove(filepath.Join(d.Member(), restoringFile)), d.FS.SyncDir(d.Member()))
 }

@@ -2,7 +2,6 @@ package boot
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -17,22 +16,6 @@ import (
 
 // seedData returns the name that restored data have from the founding until the member has a WAL.
 func seedData(d datadir.Dir) string { return filepath.Join(d.Snap(), layout.SeedData) }
-
-// readSeed returns the seed that a restore has left in a directory without a WAL, or the zero value.
-func readSeed(cfg Config) (restored.Seed, error) {
-	d := cfg.Dir
-	seed, err := restored.ReadSeed(d.FS, d.Member())
-	switch {
-	case err != nil:
-		return seed, fmt.Errorf("cannot use the restored data in %s: %w; run `coordd rejoin` if the cluster serves, and otherwise `coordd rebuild`", d.Member(), err)
-	case seed.Name == "":
-		return seed, nil
-	case len(cfg.Join) == 0 || cfg.Expect == 0:
-		return seed, fmt.Errorf("the data in %s were restored for an initial member with --join and --expect: start it with these settings, "+
-			"or restore again with `coordd rebuild --use SOURCE` and the settings of this member", d.Member())
-	}
-	return seed, nil
-}
 
 // plant lets a founder begin with a copy of the restored data. An interrupted start needs the original again. Until now
 // that was the data file, so that a release without seeds does not start empty.

@@ -20,12 +20,12 @@ func TestInterruptedStartKeepsRestoredData(t *testing.T) {
 		return m.Close()
 	}}, datadir.Options{}))
 	restored := must.Get(os.ReadFile(d.Data()))(t)
-	if _, err := readSeed(Config{Dir: d}); err == nil {
+	if _, err := choose(Config{Dir: d}); err == nil {
 		t.Error("a member without --join accepts the data")
 	}
 	for range 2 {
 		var n datadir.New
-		seed := must.Get(readSeed(Config{Dir: d, Join: []string{"a:1"}, Expect: 1}))(t)
+		seed := must.Get(choose(Config{Dir: d, Join: []string{"a:1"}, Expect: 1}))(t).Seed
 		if _, err := os.Stat(d.Data()); err != nil {
 			t.Fatalf("while the member waits for the others, an earlier release would start empty: %v", err)
 		}
@@ -38,7 +38,7 @@ func TestInterruptedStartKeepsRestoredData(t *testing.T) {
 		must.OK(t, os.WriteFile(d.Data(), []byte("changed by the founding"), 0o600))
 	}
 	must.OK(t, dropSeed(d))
-	if seed := must.Get(readSeed(Config{Dir: d}))(t); seed.Name != "" || len(must.Get(os.ReadDir(d.Snap()))(t)) != 1 {
+	if seed := must.Get(Inspect(d))(t).Seed; seed.Name != "" || len(must.Get(os.ReadDir(d.Snap()))(t)) != 1 {
 		t.Errorf("the seed %+v or its data remain", seed)
 	}
 }

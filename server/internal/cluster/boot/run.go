@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"go.uber.org/zap"
 
@@ -20,7 +21,7 @@ func Run(ctx context.Context, cfg Config, p Plan) (*Storage, error) {
 		if err := takeOverEtcd(ctx, cfg); err != nil {
 			return nil, err
 		}
-		p.Action = reopen
+		p.Action = reopen // what remains of the plan
 	}
 	s := &Storage{Dir: cfg.Dir.Member()}
 	err := s.claim(cfg, p)
@@ -45,7 +46,11 @@ func (s *Storage) claim(cfg Config, p Plan) (err error) {
 	if err != nil {
 		return err
 	}
-	if now, _ := Choose(facts, cfg); now != p { // a refusal differs from every plan
+	now, err := Choose(facts, cfg)
+	if err != nil {
+		return err
+	}
+	if !reflect.DeepEqual(now, p) {
 		return fmt.Errorf("another process has changed data directory %s during the start of this member; start it again", cfg.Dir.Root)
 	}
 	return cfg.Dir.Clean()
@@ -64,12 +69,12 @@ func (s *Storage) open(ctx context.Context, cfg Config, p Plan) (err error) {
 	if p.Action == reopen {
 		err = s.reopenOrReturn(ctx, cfg, p)
 	} else {
-		err = s.create(ctx, cfg, p.Action)
+		err = s.create(ctx, cfg, p)
 	}
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(endRestore(cfg.Dir, true), dropSeed(cfg.Dir)); err != nil {
+	if err := errors.Join(endRestore(cfg.Dir), dropSeed(cfg.Dir)); err != nil {
 		return err
 	}
 	if err := s.force(ctx, cfg, p.Force); err != nil {

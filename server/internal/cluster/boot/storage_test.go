@@ -33,13 +33,18 @@ func founder(t *testing.T) Config {
 	}
 }
 
-// start takes all steps of a start.
-func start(t *testing.T, cfg Config) (*Storage, error) {
+// choose returns the plan for the directory.
+func choose(cfg Config) (Plan, error) {
 	facts, err := Inspect(cfg.Dir)
 	if err != nil {
-		return nil, err
+		return Plan{}, err
 	}
-	p, err := Choose(facts, cfg)
+	return Choose(facts, cfg)
+}
+
+// start takes all steps of a start.
+func start(t *testing.T, cfg Config) (*Storage, error) {
+	p, err := choose(cfg)
 	if err != nil {
 		return nil, err
 	}

@@ -66,7 +66,7 @@ func archiveMutations() []Mutation {
 			`		if survivor != "" {`,
 			`		if survivor == "nobody" {`},
 		{"drill-careless-refuse-an-interrupted-restore", "server/internal/cluster/boot/create.go",
-			"endRestore(cfg.Dir, false)",
-			"endRestore(cfg.Dir, true)"},
+			"discardRestore(cfg.Dir)",
+			"endRestore(cfg.Dir)"},
 	}
 }

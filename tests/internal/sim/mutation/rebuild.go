@@ -92,9 +92,9 @@ func rebuildMutations() []Mutation {
 		{"drill-rebuild-rejoin-promotes-a-replica", rebuildDir + "rejoin.go",
 			" || r.wasReplica(a.cluster)",
 			""},
-		{"drill-rebuild-rejoin-record-is-ignored", "server/internal/cluster/boot/create.go",
-			"if planted.Rejoin != nil {",
-			"if false && planted.Rejoin != nil {"},
+		{"drill-rebuild-rejoin-record-is-ignored", "server/internal/cluster/boot/plan.go",
+			"p.Seed = f.Seed",
+			"p.Seed = f.Seed\n\t\tp.Seed.Rejoin = nil"},
 	}
 }
 
