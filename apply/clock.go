@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/member"
 )
@@ -28,9 +29,6 @@ const (
 // first revision of its successor, at level 1. At higher levels it applies only to data that are ahead of
 // the clocks. It would move the successor ahead of its clock, and the next restore would repeat revisions.
 const minRaise = 1 << 40
-
-// firstLongRevision is the lowest revision of 16 digits. It lies between the clocks from 2001 until 2508.
-const firstLongRevision = 1e15
 
 // At returns the value of the clock at a time.
 func (c Clock) At(now time.Time) int64 {
@@ -89,13 +87,13 @@ func (m *Machine) SetClockKeepingLevel(c Clock) error {
 		return m.SetClock(c)
 	}
 	rev := m.KV.Revision()
-	if err := c.check(rev); err != nil || c != LongClock || rev >= firstLongRevision {
+	if err := c.check(rev); err != nil || c != LongClock || rev >= protocol.FirstLongRevision {
 		return err
 	}
-	if err := m.KV.Raise(firstLongRevision); err != nil {
+	if err := m.KV.Raise(protocol.FirstLongRevision); err != nil {
 		return err
 	}
-	m.tables.raised(firstLongRevision)
+	m.tables.raised(protocol.FirstLongRevision)
 	return nil
 }
 

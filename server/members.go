@@ -49,7 +49,7 @@ func (n *Node) newMembership(peers Transport, admitter *admission.Controller) *m
 		Version:    n.cfg.release().Release(),
 		State:      n.data.Members,
 		Begun:      n.data.Applied().Wait(raftnode.FoundingIndex + 1),
-		Log:        publishingLog{replicatedLog{n}},
+		Log:        replicatedLog{n},
 		Peers:      peers,
 		Timeout:    n.cfg.requestTimeout(),
 		Pause:      n.cfg.Tick,

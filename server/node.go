@@ -108,6 +108,7 @@ var (
 	_ compat.Node        = (*Node)(nil)
 	_ compat.Owners      = (*Leases)(nil)
 	_ compat.Generations = (*Leases)(nil)
+	_ compat.Restored    = replicatedLog{}
 	_ compat.Passwords   = (*access.Access)(nil)
 	_ compat.Transport   = (*peer.Transport)(nil)
 )

@@ -3,10 +3,8 @@ package server
 // This file lets a restored cluster begin above the revisions and the terms of all earlier ones.
 
 import (
-	"context"
 	"time"
 
-	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/forming/sessions"
 )
@@ -19,14 +17,7 @@ func (n *Node) firstTerm() uint64 {
 	return restored.FirstTerm(time.Now())
 }
 
-// publishingLog is the log through which a member publishes itself, and the first version of its cluster.
-type publishingLog struct{ replicatedLog }
-
-// Propose completes the first version with the revision at which a restored cluster continues. Package membership does
-// not know whether the restore has raised the revision already.
-func (l publishingLog) Propose(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error) {
-	if first := r.GetClusterVersionSet(); first.GetRevision() != 0 {
-		first.Revision = sessions.FirstRevision(l.data.File(), l.data.Members().Level(), l.data.Revision(), time.Now())
-	}
-	return l.replicatedLog.Propose(ctx, r)
+// FirstRevision implements compat.Restored.
+func (l replicatedLog) FirstRevision() int64 {
+	return sessions.FirstRevision(l.data.File(), l.data.Members().Level(), l.data.Revision(), time.Now())
 }

@@ -39,6 +39,7 @@ import (
 	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/server/internal/request/compat"
 )
 
 // Log is the replicated log of the cluster.
@@ -265,8 +266,13 @@ func (m *Membership) Publish(ctx context.Context) error {
 	return nil
 }
 
-// firstRevision returns the revision at which the cluster continues if it is a successor.
+// firstRevision returns the revision at which the cluster continues if it is a successor. The log of a member
+// decides that, because only its data show whether a restore has raised the revision already. The rest is for the logs
+// of other programs.
 func (m *Membership) firstRevision() int64 {
+	if log, ok := m.Log.(compat.Restored); ok {
+		return log.FirstRevision()
+	}
 	if m.Revision == nil {
 		return UnusedRevision(time.Now())
 	}

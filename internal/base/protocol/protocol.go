@@ -16,6 +16,10 @@ const (
 	FromGateway   = "grpcgateway-accept" // the client certificate is that of a gateway, and names no user
 )
 
+// FirstLongRevision is the lowest revision of 16 digits. It lies between the two revision clocks of package apply from
+// 2001 until 2508.
+const FirstLongRevision = 1e15
+
 // Limits of a call.
 const (
 	DefaultRequestBytes = 1536 << 10

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -17,9 +18,6 @@ const (
 	recordKey    = "sessionsEnded"
 	recordFormat = "%d %d"
 )
-
-// firstLongRevision is the lowest revision of 16 digits.
-const firstLongRevision = 1e15
 
 // raise raises the revision as the start of a restored cluster would. It returns the revision before that. The times of
 // the revisions stay until the start, which compares them with its clock.
@@ -65,7 +63,8 @@ func Found(file File, revision int64) int64 {
 func FirstRevision(file File, level member.Level, revision int64, now time.Time) int64 {
 	found := Found(file, revision)
 	first := apply.FirstRevision(level, found, now)
-	clockWentBack := found != revision && revision < firstLongRevision && first >= firstLongRevision
+	gainsDigits := revision < protocol.FirstLongRevision && first >= protocol.FirstLongRevision
+	clockWentBack := found != revision && gainsDigits
 	if clockWentBack {
 		return revision + 1
 	}

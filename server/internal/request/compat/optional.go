@@ -37,6 +37,12 @@ type Generations interface {
 	LeaseGeneration(id int64) uint64
 }
 
+// Restored extends membership.Log.
+type Restored interface {
+	// FirstRevision returns the revision at which the cluster continues if it is a successor.
+	FirstRevision() int64
+}
+
 // Passwords extends rpc.Credentials.
 type Passwords interface {
 	CallerByPassword(ctx context.Context, name, password string) (*auth.Caller, error)
