@@ -180,7 +180,7 @@ var afterStop = []nameRow{
 	{fails, "secret list DIR/missing"},
 	{fails, "secret status DIR/missing"},
 	{fails, "manual -- commands#NAME"},
-	{goesOn, "cluster --size 1 --base-port PORT --data-dir DIR/cluster"},
+	{fails, "cluster --size 1 --base-port PORT --data-dir DIR/dump"},
 	{fails, "cluster chaos --data-dir DIR/cluster"},
 	{fails, "cluster kill m1 --data-dir DIR/cluster"},
 	{fails, "cluster pause m1 --data-dir DIR/cluster"},
@@ -238,9 +238,15 @@ func runNameRows(t *testing.T, terminal bool) {
 	held.wait(t, oddWord, 1, done)
 
 	port := testport.Reserve(t, 3)
-	words := strings.NewReplacer("NAME", oddText, "KEY", key, "DIR", dir, "URL", url, "POINT", archive.Position{Origin: 1, Index: 1, Print: 1}.String(),
-
-		"PORT", fmt.Sprint(port), "PEER", fmt.Sprint("http://127.0.0.1:", port+2))
+	words := strings.NewReplacer(
+		"NAME", oddText,
+		"KEY", key,
+		"DIR", dir,
+		"URL", url,
+		"POINT", archive.Position{Origin: 1, Index: 1, Print: 1}.String(),
+		"PORT", fmt.Sprint(port),
+		"PEER", fmt.Sprint("http://127.0.0.1:", port+2),
+	)
 	runAll := func(rows []nameRow) {
 		for _, row := range rows {
 			row.check(t, words, terminal)
@@ -250,6 +256,9 @@ func runNameRows(t *testing.T, terminal bool) {
 	release()
 	stop()
 	runAll(afterStop)
+	if !testing.Short() { // The cluster waits for 5 s, because the test has reserved its port.
+		runAll([]nameRow{{goesOn, "cluster --size 1 --base-port PORT --data-dir DIR/cluster"}})
+	}
 	if text := log.String(); controls(text) || !strings.Contains(text, oddWord) {
 		t.Errorf("the log of the member does not show its name as text: %q", text)
 	}
