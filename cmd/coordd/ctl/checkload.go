@@ -147,7 +147,8 @@ func (s *settings) judge(cmd *cobra.Command, results []result) error {
 	w := cmd.OutOrStdout()
 	for _, r := range results {
 		good = good && r.good
-		fmt.Fprintf(w, "%s: %s\n", word[r.good], keytext.Printable(r.text)) // error ignored: the exit code has the result, too
+		// An error is ignored, because the exit code has the result, too.
+		fmt.Fprintf(w, "%s: %s\n", word[r.good], keytext.Printable(r.text))
 	}
 	if len(results) > 1 {
 		fmt.Fprintln(w, word[good]) // error ignored: the exit code has the result, too

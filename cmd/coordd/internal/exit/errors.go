@@ -115,7 +115,8 @@ func explain(err error, text string, show func(string) string) (_ string, steps 
 		// This keeps the text around the error, which describes the call.
 		text = strings.Replace(text, show(call.Error()), show(Reason(call.Err)), 1)
 		if call.Last != nil {
-			steps = append(steps, show(fmt.Sprintf("the last attempt, at %s, failed: %s", call.Endpoint, Reason(call.Last))))
+			last := fmt.Sprintf("the last attempt, at %s, failed: %s", call.Endpoint, Reason(call.Last))
+			steps = append(steps, show(last))
 		} else if call.Endpoint != "" {
 			steps = append(steps, atEndpoint+show(call.Endpoint))
 		}

@@ -87,7 +87,8 @@ func Examine(ctx context.Context, d datadir.Dir) (Directory, error) {
 	_, noData := os.Stat(d.Data())
 	hasWAL := wal.Exists(vfs.OS(), d.WALDir())
 	if noData != nil && (!hasWAL || !errors.Is(noData, fs.ErrNotExist)) {
-		return Directory{}, keytext.Errorf("cannot find a member in %s: %w; use the --data-dir and the user of the member, and check that its disk is mounted.\n"+
+		return Directory{}, keytext.Errorf("cannot find a member in %s: %w; "+
+			"use the --data-dir and the user of the member, and check that its disk is mounted.\n"+
 			"If its data are lost, run `coordd rejoin` here. If most members have lost theirs, see `coordd rebuild --help`", d.Root, noData)
 	}
 	lock, err := d.LockToRead()
