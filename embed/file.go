@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"reflect"
 	"regexp"
 	"slices"
@@ -21,6 +20,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/base/userfile"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
@@ -56,7 +56,7 @@ func (l *loader) readFile(vars []variable) error {
 		}
 	}
 	l.reset()
-	data, err := os.ReadFile(spelling.Home(l.file))
+	data, err := userfile.Read(spelling.Home(l.file))
 	if err != nil {
 		return fmt.Errorf("configuration file: %w: check --config-file", err)
 	}

@@ -18,6 +18,7 @@ var layers = []layer{
 	{"pkg", 0, "building blocks that do not depend on coordd"},
 	{"internal/base/wakeup", 0, "wakes a goroutine that waits for work"},
 	{"internal/base/workdir", 0, "keeps paths at their files when the working directory changes, and resolves links"},
+	{"internal/base/userfile", 0, "reads the files that users name, up to a limit"},
 	{"internal/base/certexpiry", 0, "the certificates on which connections depend"},
 	{"internal/base/web", 0, "rules that the HTTP handlers of members and proxies share"},
 	{"internal/base/profiles", 0, "Go's profiles over HTTP, without the default mux"},
@@ -142,6 +143,12 @@ var alsoAllowed = []edge{
 		to:    []string{"internal/base/workdir"},
 		exact: true,
 		why:   "they use the paths of certificates and sockets again later",
+	},
+	{
+		from:  []string{"pkg/transport", "pkg/usertext"},
+		to:    []string{"internal/base/userfile"},
+		exact: true,
+		why:   "they read certificates and keys that users name",
 	},
 	{
 		from:  []string{"internal/base/errtext"},
@@ -337,7 +344,7 @@ var never = []edge{
 var only = []edge{
 	{
 		from: []string{"pkg"},
-		to:   []string{"pkg", "internal/base/nettimeout", "internal/base/workdir", "internal/base/syserr", "internal/disk/osfile"},
+		to:   []string{"pkg", "internal/base/nettimeout", "internal/base/userfile", "internal/base/workdir", "internal/base/syserr", "internal/disk/osfile"},
 		why:  "pkg does not depend on coordd, so other programs can use it; these internal packages need only the standard library and x/sys",
 	},
 	{

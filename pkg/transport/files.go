@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coordd/coordd/internal/base/userfile"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
@@ -49,7 +50,7 @@ func (c *cached[T]) load() (T, error) {
 	c.mu.Lock()
 	first := c.contents == nil
 	changed, err := c.refreshLocked()
-	for try := 0; first && err != nil && !errors.Is(err, fs.ErrNotExist) && try < 4; try++ {
+	for try := 0; first && mayBeHalfWritten(err) && try < 4; try++ {
 		time.Sleep(25 * time.Millisecond) // the files may be in the middle of a replacement
 		changed, err = c.refreshLocked()
 	}
@@ -68,6 +69,11 @@ func (c *cached[T]) load() (T, error) {
 		c.report(c.files, err)
 	}
 	return value, nil
+}
+
+// mayBeHalfWritten reports whether the end of a replacement could fix an error.
+func mayBeHalfWritten(err error) bool {
+	return err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, userfile.ErrTooLarge)
 }
 
 // refreshLocked reads the files, and parses them if they have changed. After an error, the value

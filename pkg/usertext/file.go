@@ -5,6 +5,7 @@ import (
 	"os"
 	"sync"
 
+	"github.com/coordd/coordd/internal/base/userfile"
 	"github.com/coordd/coordd/internal/base/workdir"
 )
 
@@ -17,13 +18,13 @@ type Files struct {
 	pipes sync.Map // by name, a function that returns the content
 }
 
-// Read is like os.ReadFile. The caller must not change the result.
+// Read is like os.ReadFile, but refuses more than 64 MiB. The caller must not change the result.
 func (f *Files) Read(name string) ([]byte, error) {
 	name = f.path(name)
 	if !IsPipe(name) {
-		return os.ReadFile(name)
+		return userfile.Read(name)
 	}
-	read, _ := f.pipes.LoadOrStore(name, sync.OnceValues(func() ([]byte, error) { return os.ReadFile(name) }))
+	read, _ := f.pipes.LoadOrStore(name, sync.OnceValues(func() ([]byte, error) { return userfile.Read(name) }))
 	return read.(func() ([]byte, error))()
 }
 

@@ -11,11 +11,11 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 
 	"github.com/golang-jwt/jwt/v5"
 
+	"github.com/coordd/coordd/internal/base/userfile"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
@@ -38,7 +38,7 @@ func readKeys(o jwtOptions, old *keys) (*keys, error) {
 			continue
 		}
 		var err error
-		if k.files[i], err = os.ReadFile(name); err != nil {
+		if k.files[i], err = userfile.Read(name); err != nil {
 			return nil, fmt.Errorf("auth: missing key data: %w", err)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/base/userfile"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/usertext"
 )
@@ -106,12 +107,16 @@ func newPut(s *settings) *cobra.Command {
 	return c
 }
 
+// maxInputBytes is the limit for a value or a transaction on the standard input. It is the maximum of
+// --max-request-bytes.
+const maxInputBytes = 128 << 20
+
 // readValue reads a value from the standard input. An empty one is an error, because put k $UNSET would otherwise
 // overwrite the key.
 func readValue(cmd *cobra.Command) (_ string, err error) {
 	var value []byte
 	if terminal.Stdin(cmd) == nil {
-		if value, err = io.ReadAll(terminal.NewInput(cmd)); err != nil {
+		if value, err = userfile.ReadAll(terminal.NewInput(cmd), maxInputBytes); err != nil {
 			return "", exit.Errorf(exit.IO, "cannot read the standard input: %w", err)
 		}
 	}
@@ -286,7 +291,8 @@ these commands. Write words with spaces or line breaks in quotes.`,
 			if interactive {
 				prompt = cmd.OutOrStdout()
 			}
-			conditions, then, otherwise, err := ops.ReadTxn(usertext.NewReader(terminal.NewInput(cmd)), prompt)
+			in := userfile.Limit(terminal.NewInput(cmd), maxInputBytes)
+			conditions, then, otherwise, err := ops.ReadTxn(usertext.NewReader(in), prompt)
 			if err != nil {
 				return exit.OrInterrupted(cmd.Context(), err)
 			}

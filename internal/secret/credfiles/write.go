@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/coordd/coordd/internal/base/userfile"
 	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/disk/atomicfile"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -18,7 +19,7 @@ func read(path string) ([]byte, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file, so it cannot be replaced", path)
 	}
-	return os.ReadFile(path)
+	return userfile.Read(path)
 }
 
 // replace changes the content of a file in one step. mode applies only if the file is new.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,12 +12,13 @@ import (
 
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/internal/base/userfile"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // readEnvFile returns the variables of a file, and warns about the lines that may not mean what they look like.
 func readEnvFile(cmd *cobra.Command, path string) ([]string, error) {
-	content, err := os.ReadFile(path)
+	content, err := userfile.Read(path)
 	if err != nil {
 		return nil, exit.OfFile(err)
 	}

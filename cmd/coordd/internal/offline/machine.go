@@ -28,6 +28,7 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/internal/base/userfile"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/ownurls"
 	"github.com/coordd/coordd/internal/forming/rebuild"
@@ -102,7 +103,7 @@ func (o *machineFlags) useUnit(cmd *cobra.Command, args []string) (bool, error) 
 	if !named && (o.settings.given(cmd, flags) || o.dir != "" && filepath.Clean(o.dir) != unitDataDir) {
 		return false, nil
 	}
-	content, err := os.ReadFile(unitEnvFile)
+	content, err := userfile.Read(unitEnvFile)
 	if errors.Is(err, os.ErrNotExist) {
 		return false, nil
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/internal/base/userfile"
 )
 
 // script reads a transaction line by line.
@@ -60,6 +61,9 @@ func readPart[T any](s *script, title string, q quoting, parse func(line string)
 	for {
 		begin := s.at + 1
 		text, err := s.next(q)
+		if errors.Is(err, userfile.ErrTooLarge) {
+			return nil, exit.Errorf(exit.IO, "cannot read the standard input: %w", err)
+		}
 		if err != nil && s.at >= begin {
 			return nil, exit.Errorf(exit.Input, "the quote in line %d has no end: %w", begin, err)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/base/userfile"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
@@ -59,9 +60,13 @@ func AskNewPassword(cmd *cobra.Command, user string, interactive bool) (string, 
 	return first, checkPassword(first, user)
 }
 
+// maxLineBytes is the limit for a password or an answer.
+const maxLineBytes = 64 << 10
+
 // ReadLine returns the first line of the standard input. It leaves the rest to the command.
 func ReadLine(cmd *cobra.Command) (string, error) {
-	line, err := bufio.NewReader(usertext.NewReader(bytewise{NewInput(cmd)})).ReadString('\n')
+	in := userfile.Limit(bytewise{NewInput(cmd)}, maxLineBytes)
+	line, err := bufio.NewReader(usertext.NewReader(in)).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return "", exit.OrInterrupted(cmd.Context(), exit.Errorf(exit.IO, "cannot read the password from the standard input: %w", err))
 	}

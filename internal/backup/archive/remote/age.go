@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"filippo.io/age"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/userfile"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
@@ -44,7 +44,7 @@ func (Driver) Decrypter(identityFile string) (archive.Decrypt, error) {
 	if strings.Contains(strings.ToUpper(identityFile), "AGE-SECRET-KEY-") {
 		return nil, errors.New("the identity must be in a file: name that file, not the key")
 	}
-	text, err := os.ReadFile(identityFile)
+	text, err := userfile.Read(identityFile)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the identity file: %w", err)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -13,12 +12,10 @@ import (
 	"unicode"
 
 	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/base/userfile"
 	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/pkg/usertext"
 )
-
-// maxProfileBytes is the size of the largest file with profiles.
-const maxProfileBytes = 16 << 20
 
 var (
 	lineEnd     = regexp.MustCompile(`\r\n?|\n`)
@@ -84,12 +81,7 @@ func readProfiles(dir workdir.Dir) (profiles, error) {
 // the next profile with its keys. It also takes some comments for values, and its errors quote secrets.
 func readSections(path string) (map[string]section, error) {
 	all := map[string]section{}
-	f, err := os.Open(path)
-	if err != nil {
-		return all, err
-	}
-	defer f.Close() // it was only read, so an error loses nothing
-	text, err := io.ReadAll(io.LimitReader(f, maxProfileBytes))
+	text, err := userfile.Read(path)
 	if err != nil {
 		return all, err
 	}

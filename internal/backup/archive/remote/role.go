@@ -12,6 +12,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/base/userfile"
 )
 
 // maxRoles is the length of the longest chain of roles.
@@ -47,7 +48,7 @@ func (s settings) webIdentity(p section) source {
 		id.RoleARN = cmp.Or(os.Getenv("AWS_ROLE_ARN"), p["role_arn"])
 		id.RoleSessionName = p["role_session_name"]
 		iam.Endpoint, _ = s.stsFor(id.RoleARN)
-		token, err := os.ReadFile(id.TokenFile) // without a file, the library would ask the metadata service
+		token, err := userfile.Read(id.TokenFile) // without a file, the library would ask the metadata service
 		if err != nil {
 			return credentials.Value{}, fmt.Errorf("cannot read the web identity token: %w", err)
 		}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 
 	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/internal/base/userfile"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
@@ -48,7 +49,7 @@ func publicAuthorities() *x509.CertPool {
 }
 
 func addAuthorities(pool *x509.CertPool, file string) error {
-	pem, err := os.ReadFile(file)
+	pem, err := userfile.Read(file)
 	if err != nil {
 		return fmt.Errorf("cannot read the server's CA file: %w", err)
 	}
