@@ -48,8 +48,7 @@ func TestStartWaitsOnlyAtKnownPorts(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			network := NewNetwork()
 			begin := time.Now()
-			ctx := memberconfig.NewContext(t.Context(), memberconfig.Config{NewPeerPorts: newPorts})
-			n := must.Get(server.Open(ctx, server.Config{
+			n := must.Get(server.Open(t.Context(), server.Config{
 				Name:               "m1",
 				DataDir:            t.TempDir(),
 				NewCluster:         true,
@@ -59,6 +58,7 @@ func TestStartWaitsOnlyAtKnownPorts(t *testing.T) {
 				PeerDialer:         network.Dial,
 				InitialTickAdvance: true,
 				UnsafeNoFsync:      true,
+				Internal:           memberconfig.Config{NewPeerPorts: newPorts},
 			}))(t)
 			<-n.Ready()
 			if took := time.Since(begin); (took < 300*time.Millisecond) != newPorts {

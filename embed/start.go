@@ -276,13 +276,10 @@ func (n *Node) openMember(ctx context.Context, tls security, guesser *ownaddr.Gu
 	if cfg.AutoCompaction, err = n.cfg.autoCompaction(); err != nil {
 		return nil, err
 	}
-	internal := memberconfig.FromContext(ctx)
-	internal.NewPeerPorts = n.listeners.newPeerPorts(n.cfg.AdvertisePeerURLs)
-	internal.Guesser = n.cfg.completeGuesser(guesser, tls)
-	if internal.Flags, err = copyFields[memberconfig.Flags](n.cfg); err != nil {
-		return nil, err
-	}
-	return server.Open(memberconfig.NewContext(ctx, internal), cfg)
+	cfg.Internal.Frozen = memberconfig.IsFrozen(ctx)
+	cfg.Internal.NewPeerPorts = n.listeners.newPeerPorts(n.cfg.AdvertisePeerURLs)
+	cfg.Internal.Guesser = n.cfg.completeGuesser(guesser, tls)
+	return server.Open(ctx, cfg)
 }
 
 // secure connects the TLS of the node with the member's users, files and reports.

@@ -3,9 +3,7 @@ package embed
 // This file translates a Config for the member, its services and the log.
 
 import (
-	"fmt"
 	"net"
-	"reflect"
 	"time"
 
 	"go.uber.org/zap"
@@ -16,7 +14,7 @@ import (
 	"github.com/coordd/coordd/server/rpc"
 )
 
-// serverConfig returns the released part of the member's configuration. New settings belong in [memberconfig.Flags].
+// serverConfig returns the member's configuration. New settings belong in its field Internal.
 func (n *Node) serverConfig() server.Config {
 	c := n.cfg
 	var peers []net.Listener
@@ -87,19 +85,6 @@ func (n *Node) serverConfig() server.Config {
 		Logger:                n.lg,
 		Registerer:            c.Registerer,
 	}
-}
-
-// copyFields returns a struct whose fields have the values of the fields of c with the same names.
-func copyFields[T any](c *Config) (to T, err error) {
-	for f, value := range reflect.ValueOf(&to).Elem().Fields() {
-		from := field(c, f.Name)
-		if !from.IsValid() || from.Type() != f.Type {
-			return to, fmt.Errorf("embed: %T.%s needs a field of Config with that name and the type %v",
-				to, f.Name, f.Type)
-		}
-		value.Set(from)
-	}
-	return to, nil
 }
 
 // servicesConfig returns the configuration of the gRPC services of m.

@@ -9,28 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/internal/forming/memberconfig"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
-func TestFlagsAreCopiedByName(t *testing.T) {
-	c := NewConfig()
-	c.MaxTxnOps = 7
-	got, err := copyFields[struct{ MaxTxnOps uint }](c)
-	if err != nil || got.MaxTxnOps != 7 {
-		t.Errorf("got %+v, %v", got, err)
-	}
-	if _, err := copyFields[struct{ MaxTxnOps int }](c); err == nil {
-		t.Error("a field of another type is accepted")
-	}
-	if _, err := copyFields[struct{ Unknown int }](c); err == nil {
-		t.Error("an unknown field is accepted")
-	}
-	must.Get(copyFields[memberconfig.Flags](c))(t)
-}
-
-// selectors returns the y of each x.y in the product code of the directories, and also "x.y" for each w.x.y. It omits
-// the files that only declare and check settings.
+// selectors returns the y of each x.y in the product code of the directories. It omits the files that only declare
+// and check settings.
 func selectors(t *testing.T, dirs ...string) map[string]bool {
 	names := map[string]bool{}
 	for _, dir := range dirs {
@@ -41,9 +24,6 @@ func selectors(t *testing.T, dirs ...string) map[string]bool {
 			for node := range ast.Preorder(must.Get(parser.ParseFile(token.NewFileSet(), path, nil, 0))(t)) {
 				if s, ok := node.(*ast.SelectorExpr); ok {
 					names[s.Sel.Name] = true
-					if outer, ok := s.X.(*ast.SelectorExpr); ok {
-						names[outer.Sel.Name+"."+s.Sel.Name] = true
-					}
 				}
 			}
 		}
@@ -53,15 +33,8 @@ func selectors(t *testing.T, dirs ...string) map[string]bool {
 
 // A flag that nothing reads would be accepted and ignored. The test compares names, not types.
 func TestEveryFlagIsRead(t *testing.T) {
-	inServer := selectors(t, "../server")
 	read := selectors(t, ".", "../cmd/coordd", "../cmd/coordd/tracing")
 	read["DiscoveryFallback"] = true // Validate accepts only one value
-	for f := range reflect.TypeFor[memberconfig.Flags]().Fields() {
-		read[f.Name] = true
-		if !inServer["internal."+f.Name] {
-			t.Errorf("memberconfig.Flags.%[1]s has no effect: use n.cfg.internal.%[1]s in package server", f.Name)
-		}
-	}
 	c := NewConfig()
 	paths := map[any]string{}
 	nameFields(reflect.ValueOf(c).Elem(), "Config", paths)
@@ -69,8 +42,7 @@ func TestEveryFlagIsRead(t *testing.T) {
 		path := paths[s.value.field]
 		name := path[strings.LastIndex(path, ".")+1:]
 		if !s.obsolete && s.idle == "" && !read[name] {
-			t.Errorf("%s has no effect: add %s to Flags in internal/forming/memberconfig, or use it in package embed",
-				s.name(), name)
+			t.Errorf("%s has no effect: pass %s to the member in translate.go, or use it in package embed", s.name(), name)
 		}
 	}
 }

@@ -38,8 +38,8 @@ func (n *Node) newAdmission() (*admission.Controller, error) {
 		Network:            c.network.infos,
 		LookupHost:         c.LookupHost,
 		Listeners:          c.network.relays,
-		Listens:            c.network.listens && !c.internal.NewPeerPorts,
-		Guesser:            c.internal.Guesser,
+		Listens:            c.network.listens && !c.Internal.NewPeerPorts,
+		Guesser:            c.Internal.Guesser,
 		Leader:             n.Leader,
 		Logger:             n.lg,
 	})

@@ -183,8 +183,8 @@ type Config struct {
 	Logger     *zap.Logger
 	Registerer prometheus.Registerer // nil = metrics are kept but not registered
 
-	// internal has the newer settings, because Config gets no more exported fields. Open takes it from its context.
-	internal memberconfig.Config
+	// Internal has the newer settings, because Config gets no more exported fields. Other programs leave it zero.
+	Internal memberconfig.Config
 
 	tuning tuning
 	// network reaches the other members. withNetwork sets it.

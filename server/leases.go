@@ -28,7 +28,7 @@ func (n *Node) newLessor(peers Transport) (*lessor.Lessor, error) {
 	if now == nil {
 		now = clock.New().Now
 	}
-	if n.cfg.internal.Frozen {
+	if n.cfg.Internal.Frozen {
 		start := now()
 		now = func() time.Duration { return start }
 	}

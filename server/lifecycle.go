@@ -11,7 +11,6 @@ import (
 
 	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/disk/nosync"
-	"github.com/coordd/coordd/internal/forming/memberconfig"
 	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/server/internal/observe/report"
 )
@@ -30,7 +29,6 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 
 	// 1. Complete the configuration. The network comes before the files, because a member without data gets its id
 	// by talking to the others.
-	cfg.internal = memberconfig.FromContext(ctx)
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
@@ -38,7 +36,7 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	cfg, disks := cfg.watchDisks()
 	cfg.FS = nosync.If(cfg.UnsafeNoFsync, cfg.FS) // the outermost wrapper, so that nosync.OS recognizes it
 	cfg = cfg.withNetwork()
-	ctx = ownaddr.NewContext(ctx, cfg.internal.Guesser) // for package founding
+	ctx = ownaddr.NewContext(ctx, cfg.Internal.Guesser) // for package founding
 
 	// 2. Lock and open the files, or create them, which may wait for other members. The parts need the ids and the
 	// state that are stored there.

@@ -122,7 +122,7 @@ func (n *Node) newProposer(
 		Gone:           admitter.Gone(),
 		Trusted:        n.data.Trusted,
 		Withdrawal:     withdrawal,
-		ReadOnly:       n.cfg.internal.Frozen,
+		ReadOnly:       n.cfg.Internal.Frozen,
 		NoRetry:        n.cfg.NoWriteRetry,
 		PriorityRevoke: n.cfg.PriorityRevoke,
 		Applied:        n.data.AppliedIndex,

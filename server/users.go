@@ -55,7 +55,7 @@ func (m accessMember) Applied() uint64 { return m.n.data.AppliedIndex() }
 
 // prepareCluster implements Config.FoundWithAuth.
 func (m accessMember) prepareCluster(ctx context.Context) error {
-	if !m.n.cfg.FoundWithAuth || m.n.cfg.internal.Frozen || m.n.data.Revision() > 1 {
+	if !m.n.cfg.FoundWithAuth || m.n.cfg.Internal.Frozen || m.n.data.Revision() > 1 {
 		return nil
 	}
 	return m.n.access.EnableFirst(ctx)

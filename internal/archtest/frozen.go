@@ -54,7 +54,7 @@ var frozenExports = map[string]int{
 	"raftnode":               119,
 	"recovery":               41,
 	"recovery/etcdwal":       23,
-	"server":                 200,
+	"server":                 201,
 	"server/access":          24,
 	"server/audit":           11,
 	"server/backup":          26,

@@ -80,7 +80,7 @@ func Serve(ctx context.Context, path string) (*Copy, error) {
 	if err := (datadir.Dir{Root: cfg.Dir}).Restore(founder, datadir.Options{}); err != nil {
 		return nil, err
 	}
-	node, err := embed.Start(memberconfig.NewContext(ctx, memberconfig.Config{Frozen: true}), cfg)
+	node, err := embed.Start(memberconfig.WithFrozen(ctx), cfg)
 	if err != nil {
 		return nil, err
 	}
