@@ -12,13 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"go.uber.org/zap"
-
 	"github.com/coordd/coordd/internal/base/spelling"
 )
 
 // adjust replaces empty values by the defaults, and values out of range by those with the nearest effect.
-func (l *loader) adjust() error {
+func (l *loader) adjust() (all remarks) {
 	c, d := l.Config, newServerConfig()
 	c.AutoCompactionMode = cmp.Or(c.AutoCompactionMode, d.AutoCompactionMode)
 	c.AutoCompactionRetention = cmp.Or(c.AutoCompactionRetention, d.AutoCompactionRetention)
@@ -98,13 +96,13 @@ func (l *loader) adjust() error {
 		if !a.when {
 			continue
 		}
-		v := byFlag(l.all, a.flag).value
-		l.note(zap.WarnLevel, fmt.Sprintf("--%s is %q; using %v, because %s", a.flag, v, a.use, a.reason))
-		if err := v.Set(fmt.Sprint(a.use)); err != nil {
-			return err
+		s := byFlag(l.all, a.flag)
+		all.add(warn(s.name(), fmt.Sprintf("%s is %q; using %v, because %s", s.name(), s.value, a.use, a.reason)))
+		if err := s.value.Set(fmt.Sprint(a.use)); err != nil {
+			return refuse(s.name(), "%w", err)
 		}
 	}
-	return nil
+	return all
 }
 
 // usedTokenOptions returns the value of --auth-token without the options that etcd ignores.
@@ -127,7 +125,7 @@ func usedTokenOptions(text string) string {
 
 // checkStray reports stray characters in the values that nothing else checks. It does not remove them, because
 // etcd may have created a directory with them. It refuses a new path, where the member would miss its data.
-func (l *loader) checkStray() error {
+func (l *loader) checkStray() (all remarks) {
 	paths := []string{"data-dir", "wal-dir", "backup-dir", "audit-log-path"}
 	texts := []string{"name", "initial-cluster-token", "discovery-token", "log-outputs", "cors", "host-whitelist"}
 	for _, name := range append(texts, paths...) {
@@ -142,9 +140,9 @@ func (l *loader) checkStray() error {
 			path, isPath = l.Config.resolved().Dir, true
 		}
 		if _, err := os.Stat(path); isPath && errors.Is(err, os.ErrNotExist) {
-			return fmt.Errorf("%s: correct the value, or create %q if you mean it", problem, path)
+			return refuse("--"+name, "%s: correct the value, or create %q if you mean it", problem, path)
 		}
-		l.note(zap.WarnLevel, problem)
+		all.add(warn("--"+name, problem))
 	}
-	return nil
+	return all
 }

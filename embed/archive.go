@@ -1,7 +1,6 @@
 package embed
 
 import (
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -39,37 +38,43 @@ type ArchiveDriver = archive.Driver
 func (o ArchiveOptions) restores() bool { return o.Restore || o.RestoreRequired }
 
 // checkArchive checks the settings of the archive. They may contain a secret by mistake, so no error repeats them.
-func (c *Config) checkArchive() error {
+func (c *Config) checkArchive() remarks {
 	o := c.Archive
 	if o.URL == "" {
 		if o.restores() || len(o.Recipients) > 0 || o.IdentityFile != "" {
-			return errors.New("--backup-restore, --backup-recipients and --backup-identity-file need --backup-url; they have no effect on --backup-dir")
+			return refuse("--backup-restore",
+				"--backup-restore, --backup-recipients and --backup-identity-file need --backup-url; they have no effect on --backup-dir")
 		}
 		return nil
 	}
 	l, err := archive.ParseLocation(o.URL)
 	if err != nil {
-		return fmt.Errorf("--backup-url: %w", err)
+		return refuse("--backup-url", "--backup-url: %w", err)
 	}
 	data, _ := filepath.Abs(c.Dir) // then the start fails anyway
 	if rel, err := filepath.Rel(data, l.Dir); err == nil && c.Dir != "" && filepath.IsLocal(rel) {
-		return errors.New("--backup-url is within the data directory, and would be lost with it: name a place on another disk")
+		return refuse("--backup-url",
+			"--backup-url is within the data directory, and would be lost with it: name a place on another disk")
 	}
 	listed, _ := member.ParseInitialCluster(c.InitialCluster, c.ClusterToken) // others check it
 	switch {
 	case o.Interval < 10*time.Millisecond || o.Interval > time.Hour:
-		return fmt.Errorf("--backup-upload-interval is %v: set it to a time from 10ms to 1h", o.Interval)
+		return refuse("--backup-upload-interval",
+			"--backup-upload-interval is %v: set it to a time from 10ms to 1h", o.Interval)
 	case o.Retention != 0 && o.Retention < time.Second:
-		return fmt.Errorf("--backup-retention is %v: set it to a time such as 7d, or to 0 to keep everything",
+		return refuse("--backup-retention",
+			"--backup-retention is %v: set it to a time such as 7d, or to 0 to keep everything",
 			o.Retention)
 	case slices.ContainsFunc(o.Recipients,
 		func(r string) bool { return !strings.HasPrefix(r, "age1") || strings.ContainsAny(r, " \n") }):
-		return errors.New("--backup-recipients must be age public keys, which begin with age1, separated by commas: " +
-			"`age-keygen -y FILE` prints the public key of an identity file")
+		return refuse("--backup-recipients",
+			"--backup-recipients must be age public keys, which begin with age1, separated by commas: "+
+				"`age-keygen -y FILE` prints the public key of an identity file")
 	case strings.Contains(strings.ToUpper(o.IdentityFile), "AGE-SECRET-KEY-"):
-		return errors.New("--backup-identity-file must name a file, not the key")
+		return refuse("--backup-identity-file", "--backup-identity-file must name a file, not the key")
 	case o.restores() && len(c.Join) == 0 && len(listed) > 1:
-		return errors.New("--backup-restore needs --join and --expect, which prove that no member has data: use them instead of --initial-cluster")
+		return refuse("--backup-restore",
+			"--backup-restore needs --join and --expect, which prove that no member has data: use them instead of --initial-cluster")
 	}
 	return nil
 }

@@ -35,10 +35,10 @@ const (
 func (l *loader) readFile(vars []variable) error {
 	for name := range l.given {
 		if name != configFile {
-			l.note(zap.WarnLevel,
+			l.remarks.add(warn("--"+name,
 				"ignored command-line flag in favor of config file",
 				zap.String("flag", "--"+name),
-				zap.String("config-file", l.file))
+				zap.String("config-file", l.file)))
 		}
 	}
 	for _, s := range l.all {
@@ -49,10 +49,10 @@ func (l *loader) readFile(vars []variable) error {
 	for _, v := range vars {
 		if v.name != "ETCD_CONFIG_FILE" && v.name != "COORDD_CONFIG_FILE" && !slices.Contains(envKnown, v.name) {
 			l.skip(v.name, v.text, besideFile)
-			l.note(zap.WarnLevel,
+			l.remarks.add(warn(v.name,
 				"ignored environment variable in favor of config file",
 				zap.String("environment-variable", v.name),
-				zap.String("config-file", l.file))
+				zap.String("config-file", l.file)))
 		}
 	}
 	l.reset()
@@ -60,9 +60,9 @@ func (l *loader) readFile(vars []variable) error {
 	if err != nil {
 		return fmt.Errorf("configuration file: %w: check --config-file", err)
 	}
-	l.note(zap.InfoLevel,
+	l.remarks.add(inform("--"+configFile,
 		"loaded configuration from a file, other configuration command line flags and environment variables will be ignored if provided",
-		zap.String("path", l.file))
+		zap.String("path", l.file)))
 	if err := l.decode(usertext.Decode(data)); err != nil {
 		return fmt.Errorf("configuration file %s: %w", l.file, err)
 	}
@@ -85,20 +85,18 @@ func (l *loader) decode(data []byte) error {
 		return err
 	}
 	if len(tree) == 0 {
-		l.note(zap.WarnLevel,
+		l.remarks.add(warn("--"+configFile,
 			"the configuration file has no settings; using the defaults",
-			zap.String("config-file", l.file))
+			zap.String("config-file", l.file)))
 	}
 	unknown := map[string]any{}
 	if err := l.walk("", tree, unknown); err != nil {
 		return err
 	}
 	for _, key := range slices.Sorted(maps.Keys(unknown)) {
-		if err := l.ignore(key, unknown[key]); err != nil {
-			return err
-		}
+		l.remarks.add(l.ignore(key, unknown[key]))
 	}
-	return nil
+	return l.remarks.err()
 }
 
 // withSyntaxAdvice adds the likely cause to an error of the YAML parser.
@@ -160,7 +158,7 @@ func (l *loader) checkDropped(data []byte) error {
 		if aboutTLS.MatchString(strings.ToLower(problem)) {
 			return errors.New(problem)
 		}
-		l.note(zap.WarnLevel, problem, zap.String("config-file", l.file))
+		l.remarks.add(warn("--"+configFile, problem, zap.String("config-file", l.file)))
 	}
 	return nil
 }
@@ -220,9 +218,9 @@ func (l *loader) walk(prefix string, block, unknown map[string]any) error {
 // checkNanoseconds warns of a duration whose number is so small that the user has probably meant another unit.
 func (l *loader) checkNanoseconds(key string, n json.Number) {
 	if d, err := n.Int64(); err == nil && d > 0 && time.Duration(d) < time.Millisecond {
-		l.note(zap.WarnLevel,
+		l.remarks.add(warn(key,
 			fmt.Sprintf("%s is %d nanoseconds: write a unit, as in %[2]ds or %[2]dms", key, d),
-			zap.String("config-file", l.file))
+			zap.String("config-file", l.file)))
 	}
 }
 

@@ -108,8 +108,8 @@ func (l *loader) debug(text string) error {
 
 func (l *loader) v2API(text string) error {
 	if on, err := strconv.ParseBool(text); on || err != nil {
-		l.note(zap.WarnLevel,
-			"the configuration enables etcd's v2 API, which coordd does not serve: switch its clients to the v3 API")
+		l.remarks.add(warn("--enable-v2",
+			"the configuration enables etcd's v2 API, which coordd does not serve: switch its clients to the v3 API"))
 	}
 	return nil
 }
@@ -138,7 +138,7 @@ func (f formerFlag) setting() *setting {
 }
 
 // translateFormer applies the former flags that have a value.
-func (l *loader) translateFormer() error {
+func (l *loader) translateFormer() remarks {
 	for _, f := range formerFlags(l.all) {
 		text := byFlag(l.all, f.name).value.String()
 		if text == "" {
@@ -146,16 +146,16 @@ func (l *loader) translateFormer() error {
 		}
 		if f.apply != nil {
 			if err := f.apply(l, text); err != nil {
-				return fmt.Errorf("--%s is %q: %w", f.name, text, err)
+				return refuse("--"+f.name, "--%s is %q: %w", f.name, text, err)
 			}
 		}
 		if f.successor == "" {
-			l.note(zap.InfoLevel, "ignored a flag of an earlier etcd", zap.String("flag", "--"+f.name))
+			l.remarks.add(inform("--"+f.name, "ignored a flag of an earlier etcd", zap.String("flag", "--"+f.name)))
 		} else {
-			l.note(zap.InfoLevel,
+			l.remarks.add(inform("--"+f.name,
 				"used a flag of an earlier etcd",
 				zap.String("flag", "--"+f.name),
-				zap.String("successor", f.successor))
+				zap.String("successor", f.successor)))
 		}
 	}
 	return nil

@@ -1,7 +1,6 @@
 package embed
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -129,14 +128,15 @@ func registerGates(to prometheus.Registerer, settings string) error {
 	return to.Register(enabled)
 }
 
-// checkGates returns an error if settings are invalid or exclude each other.
-func checkGates(s string) error {
+// checkGates refuses settings that are invalid or exclude each other.
+func checkGates(s string) remarks {
 	g, err := parseGates(s)
 	if err != nil {
-		return fmt.Errorf("--feature-gates: %w", err)
+		return refuse("--feature-gates", "--feature-gates: %w", err)
 	}
 	if namesGate(s, leaseCheckpointPersist, true) && !g.Enabled(leaseCheckpoint) {
-		return errors.New("--feature-gates: LeaseCheckpointPersist needs LeaseCheckpoint: set both to the same value")
+		return refuse("--feature-gates",
+			"--feature-gates: LeaseCheckpointPersist needs LeaseCheckpoint: set both to the same value")
 	}
 	return nil
 }

@@ -133,7 +133,7 @@ func (c *Config) featureConditions() []condition {
 
 // ignoredFields returns a warning for each field that the user has set in c, and that has no effect. c must not be
 // resolved, because that sets fields, too.
-func (c *Config) ignoredFields() []string {
+func (c *Config) ignoredFields() (all remarks) {
 	c, _ = c.mergeGroups() // Validate has reported the error
 	conditions := c.resolved().conditions()
 	paths := map[any]string{}
@@ -145,7 +145,6 @@ func (c *Config) ignoredFields() []string {
 		}
 	}
 	defaults := []*Config{NewConfig(), newServerConfig()}
-	var warnings []string
 	for _, name := range paths {
 		path := strings.TrimPrefix(name, "Config.")
 		i := slices.IndexFunc(conditions, func(d condition) bool { return d.ignored && d.covers(path) })
@@ -156,10 +155,10 @@ func (c *Config) ignoredFields() []string {
 			name = flag
 		}
 		text := fmt.Sprintf("%s has no effect: %s", name, conditions[i].reason)
-		warnings = append(warnings, text+c.inGo(text))
+		all.add(warn(name, text+c.inGo(text)))
 	}
-	slices.Sort(warnings)
-	return warnings
+	slices.SortFunc(all, func(a, b *remark) int { return strings.Compare(a.text, b.text) })
+	return all
 }
 
 // asksFor reports whether the field with a path is neither empty nor at one of its defaults.

@@ -120,14 +120,14 @@ func TestIgnoredFields(t *testing.T) {
 		{"TracingAddress", values{"TracingAddress": "a"}, values{"Tracing": true}},
 	} {
 		c := NewTestConfig(t.TempDir())
-		warningsWith := func(v values) []string {
+		warningsWith := func(v values) remarks {
 			for path, value := range v {
 				f := field(c, strings.Split(path, ".")...)
 				f.Set(reflect.ValueOf(value).Convert(f.Type()))
 			}
 			return c.ignoredFields()
 		}
-		if got := warningsWith(row.set); len(got) != 1 || !strings.Contains(got[0], "Config."+row.path) {
+		if got := warningsWith(row.set); len(got) != 1 || !strings.Contains(got[0].text, "Config."+row.path) {
 			t.Errorf("%s: got the warnings %q", row.path, got)
 		}
 		if got := warningsWith(row.fix); len(got) > 0 {

@@ -91,27 +91,25 @@ func Load(args, environ []string) (*Loaded, error) {
 		return nil, err
 	}
 	if l.Version {
-		return &l.Loaded, nil
+		return l.result(), nil
 	}
 	env := variables(environ)
 	if err := l.environment(env); err != nil {
 		return nil, err
 	}
-	steps := []func() error{l.translateFormer, l.adjust, l.expandHome, l.checkStray, l.secureDefaults, l.finish}
-	for _, step := range steps {
-		if err := step(); err != nil {
-			for _, warning := range l.repeats { // a dropped value may be the cause, and no log will have the notes
-				err = fmt.Errorf("%w; %s", err, warning)
-			}
-			return nil, err
+	l.remarks.run(l.translateFormer, l.adjust, l.expandHome, l.checkStray, l.secureDefaults, l.finish)
+	if err := l.remarks.err(); err != nil {
+		for _, repeated := range l.repeats { // a dropped value may be the cause, and no log will have the notes
+			err = fmt.Errorf("%w; %s", err, repeated)
 		}
+		return nil, err
 	}
 	l.watchEnvironment(environ)
 	l.warnOfRootPassword(environ)
 	l.Config.unused = l.unused
 	l.LogFormatSet = l.given["log-format"]
 	l.Config.fillGroups()
-	return &l.Loaded, nil
+	return l.result(), nil
 }
 
 // Flags returns the flags of the command coordd with their defaults, for example to complete them in a
@@ -130,10 +128,11 @@ func Flags() *flag.FlagSet {
 // loader collects the settings for Load.
 type loader struct {
 	Loaded
-	all    []*setting
-	file   string
-	given  map[string]bool // names of the flags that were set by the command line, a variable or the file
-	unused []unusedInput
+	all     []*setting
+	file    string
+	given   map[string]bool // names of the flags that were set by the command line, a variable or the file
+	unused  []unusedInput
+	remarks remarks
 
 	repeats       []string    // warnings about repeated flags
 	ignoredSecret unusedInput // zero if there is none
@@ -151,8 +150,10 @@ func (l *loader) reset() {
 	}
 }
 
-func (l *loader) note(level zapcore.Level, text string, fields ...zap.Field) {
-	l.Notes = append(l.Notes, Note{level, text, fields})
+// result returns what the loader has collected.
+func (l *loader) result() *Loaded {
+	l.Notes = l.remarks.notes()
+	return &l.Loaded
 }
 
 // flags returns the flags of all settings, and those that are no settings.
@@ -185,7 +186,8 @@ func (l *loader) parse(args []string) error {
 	}
 	fs.Visit(func(f *flag.Flag) { l.given[f.Name] = true })
 	if l.given["config"] {
-		l.note(zap.WarnLevel, "--config is ignored, as in etcd: to read a file with settings, use --config-file")
+		l.remarks.add(warn("--config",
+			"--config is ignored, as in etcd: to read a file with settings, use --config-file"))
 	}
 	return nil
 }
@@ -239,8 +241,9 @@ func (l *loader) environment(vars []variable) error {
 func (l *loader) warnOfRootPassword(environ []string) {
 	for _, v := range variables(environ) {
 		if strings.HasSuffix(strings.TrimSuffix(v.name, "_FILE"), "_ROOT_PASSWORD") {
-			l.note(zap.WarnLevel, v.name+" does not turn authentication on: until it is on, every client can read and "+
-				"change all data; run coordd auth enable --add-root --user root (docs/rbac.md#enable-authentication)")
+			l.remarks.add(warn(v.name,
+				v.name+" does not turn authentication on: until it is on, every client can read and "+
+					"change all data; run coordd auth enable --add-root --user root (docs/rbac.md#enable-authentication)"))
 		}
 	}
 }
@@ -250,7 +253,7 @@ func (l *loader) warnOfRootPassword(environ []string) {
 func (l *loader) variable(v variable, from map[string]variable) error {
 	s := l.named(v.name)
 	if s == nil {
-		l.note(zap.WarnLevel, "unrecognized environment variable", zap.String("environment-variable", v.name))
+		l.remarks.add(warn(v.name, "unrecognized environment variable", zap.String("environment-variable", v.name)))
 		l.skip(v.name, v.text, "is an unknown variable")
 		return nil
 	}
@@ -262,7 +265,7 @@ func (l *loader) variable(v variable, from map[string]variable) error {
 	}
 	if l.given[s.flag] && v.name == secretVariable {
 		if spelling.Home(v.text) != spelling.Home(l.Config.SecretFile) {
-			l.note(zap.WarnLevel, "ignored "+v.name+" in favor of --secret-file")
+			l.remarks.add(warn(v.name, "ignored "+v.name+" in favor of --secret-file"))
 		}
 		return nil
 	}
@@ -278,10 +281,10 @@ func (l *loader) variable(v variable, from map[string]variable) error {
 	if strings.Contains(s.flag, "password") || secret.CheckPath(text) != nil {
 		text = "(hidden)"
 	}
-	l.note(zap.InfoLevel,
+	l.remarks.add(inform(v.name,
 		"recognized and used environment variable",
 		zap.String("variable-name", v.name),
-		zap.String("variable-value", text))
+		zap.String("variable-value", text)))
 	return nil
 }
 
@@ -298,14 +301,15 @@ func (l *loader) named(name string) *setting {
 }
 
 // finish checks the rules that depend on which flags were set, and validates the configuration.
-func (l *loader) finish() error {
+func (l *loader) finish() remarks {
 	c := l.Config
 	if l.given["listen-client-urls"] && !l.given["advertise-client-urls"] &&
 		(len(c.Join) > 0 || c.Expect != 0 || l.file != "") {
 		// With --join, all members can have the same flags. In a file, etcd does not require the key.
 		c.AdvertiseClientURLs, c.derivedClientURLs = c.derive(nil, nil, c.ListenClientURLs)
 	} else if l.given["listen-client-urls"] && !l.given["advertise-client-urls"] {
-		return errors.New("--advertise-client-urls is required when --listen-client-urls is set explicitly: set it to the URLs at which clients reach this member")
+		return refuse("--advertise-client-urls",
+			"--advertise-client-urls is required when --listen-client-urls is set explicitly: set it to the URLs at which clients reach this member")
 	}
 	if c.InitialCluster == DefaultName+"="+DefaultPeerURL && (c.Name != DefaultName || l.file != "" && c.discovers()) {
 		c.InitialCluster = "" // etcd's default, which packages write out
@@ -318,10 +322,12 @@ func (l *loader) finish() error {
 		}
 	}
 	if ways > 1 {
-		return errors.New(`multiple discovery or bootstrap flags are set. Choose one of "initial-cluster", "join", "discovery-endpoints" or "discovery-srv"`)
+		return refuse("--initial-cluster",
+			`multiple discovery or bootstrap flags are set. Choose one of "initial-cluster", "join", "discovery-endpoints" or "discovery-srv"`)
 	}
 	if (c.Discovery.Token != "") != (len(c.Discovery.Endpoints) > 0) {
-		return errors.New("both --discovery-token and --discovery-endpoints must be set: set both or neither")
+		return refuse("--discovery-token",
+			"both --discovery-token and --discovery-endpoints must be set: set both or neither")
 	}
 	follows := c.InitialCluster == "" ||
 		slices.ContainsFunc(c.ListenPeerURLs, listensAtAll) && !strings.Contains(c.InitialCluster, DefaultPeerURL) &&
@@ -331,7 +337,8 @@ func (l *loader) finish() error {
 		c.AdvertisePeerURLs, c.derivedPeerURLs = c.derive(nil, nil, c.ListenPeerURLs)
 	}
 	if c.Dir == "" {
-		l.note(zap.InfoLevel, "'data-dir' was empty; using default", zap.String("data-dir", c.resolved().Dir))
+		l.remarks.add(inform("--data-dir",
+			"'data-dir' was empty; using default", zap.String("data-dir", c.resolved().Dir)))
 	}
 	return c.validate()
 }

@@ -19,25 +19,26 @@ import (
 )
 
 // check returns an error if NewLogger does not support the options. It opens nothing.
-func (o LogOptions) check() error {
+func (o LogOptions) check() remarks {
 	if o.Logger != "" && o.Logger != "zap" {
-		return fmt.Errorf("unknown logger option %q: set --logger to zap", o.Logger)
+		return refuse("--logger", "unknown logger option %q: set --logger to zap", o.Logger)
 	}
 	if o.Format != "" && o.Format != "json" && o.Format != "console" {
-		return fmt.Errorf("unknown log format: %s: set --log-format to json or console", o.Format)
+		return refuse("--log-format", "unknown log format: %s: set --log-format to json or console", o.Format)
 	}
 	if _, err := zapcore.ParseLevel(o.Level); err != nil {
-		return fmt.Errorf("--log-level is %q: set it to debug, info, warn, error, panic or fatal", o.Level)
+		return refuse("--log-level", "--log-level is %q: set it to debug, info, warn, error, panic or fatal", o.Level)
 	}
 	if !o.Rotation {
 		return nil
 	}
 	if len(slices.DeleteFunc(slices.Clone(o.Outputs), isStream)) != 1 {
-		return errors.New("--enable-log-rotation needs exactly one file: set --log-outputs to its path")
+		return refuse("--enable-log-rotation",
+			"--enable-log-rotation needs exactly one file: set --log-outputs to its path")
 	}
 	var l lumberjack.Logger
 	if err := json.Unmarshal([]byte(o.Rotate), &l); err != nil {
-		return fmt.Errorf("--log-rotation-config-json is invalid: %w", err)
+		return refuse("--log-rotation-config-json", "--log-rotation-config-json is invalid: %w", err)
 	}
 	return nil
 }
@@ -55,7 +56,7 @@ func isStream(output string) bool {
 // most, and closes them. With rotation, a goroutine that compresses and removes old files stays
 // behind.
 func NewLogger(o LogOptions, stdout, stderr io.Writer) (*zap.Logger, func() error, error) {
-	if err := o.check(); err != nil {
+	if err := o.check().err(); err != nil {
 		return nil, nil, err
 	}
 	level, _ := zapcore.ParseLevel(o.Level) // check has parsed it

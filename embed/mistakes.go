@@ -1,64 +1,71 @@
 package embed
 
 // This file finds settings that are valid, but evidently miss their purpose. Validate accepts them, because an upgrade
-// must not stop a member that has served. The values may contain secrets, so no error repeats one.
+// must not stop a member that has served. The values may contain secrets, so no remark repeats one.
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/spelling"
 )
 
-// mistakes returns the values for server.Config.Mistakes and server.ArchiveConfig.Withhold. a is the member's archive,
-// or nil.
-func (c *Config) mistakes(a *archive.Archive) (all []error, withhold error) {
-	all = append(c.lostSettings(), placeMistake("--backup-dir", c.Backup.Dir, true))
+// mistakes returns all mistakes. a is the member's archive, or nil.
+func (c *Config) mistakes(a *archive.Archive) (all remarks) {
+	all.add(c.lostSettings())
+	all.add(placeMistake("--backup-dir", c.Backup.Dir, true))
 	if a != nil {
-		encryption := c.encryptionMistake()
-		if a.Encrypt == nil {
-			withhold = encryption
-		}
 		scheme, _, _ := strings.Cut(strings.ToLower(c.Archive.URL), ":")
-		all = append(all, encryption, c.Archive.identityMistake(a),
-			placeMistake("--backup-url", c.Archive.URL, scheme != "s3" && scheme != "file"))
+		all.add(c.encryptionMistake())
+		all.add(c.Archive.identityMistake(a))
+		all.add(placeMistake("--backup-url", c.Archive.URL, scheme != "s3" && scheme != "file"))
 	}
-	return slices.DeleteFunc(all, func(err error) bool { return err == nil }), withhold
+	return all
 }
 
-// encryptionMistake returns an error if the archive is not encrypted, or not for all keys, as the user has meant it.
-func (c *Config) encryptionMistake() error {
-	const cure = "set backup-recipients once, to all public keys, separated by commas"
-	plain := len(c.Archive.Recipients) == 0
-	switch u, lost := c.lostRecipients(); {
-	case lost && plain:
-		return fmt.Errorf("%s %s, so the archive would not be encrypted: %s; for a readable archive, remove the setting",
-			u.name, u.why, cure)
-	case lost:
-		return fmt.Errorf("%s %s, so one of its keys cannot decrypt the archive: %s, and remove the other setting",
-			u.name, u.why, cure)
-	case plain && c.Archive.IdentityFile != "":
-		return errors.New("--backup-identity-file only decrypts, so the archive would not be encrypted: " +
-			"set --backup-recipients to the output of `age-keygen -y FILE`; for a readable archive, remove --backup-identity-file")
+// withhold returns the value for server.ArchiveConfig.Withhold: the mistake by which a would be readable, or nil.
+func withhold(a *archive.Archive, mistakes remarks) error {
+	for _, r := range mistakes {
+		if r.setting == "--"+recipientsFlag && a.Encrypt == nil {
+			return r
+		}
 	}
 	return nil
 }
 
-// identityMistake returns an error if the member is to restore an archive that it cannot decrypt.
-func (o ArchiveOptions) identityMistake(a *archive.Archive) error {
+// encryptionMistake returns a mistake if the archive is not encrypted, or not for all keys, as the user has meant it.
+func (c *Config) encryptionMistake() remarks {
+	const cure = "set backup-recipients once, to all public keys, separated by commas"
+	plain := len(c.Archive.Recipients) == 0
+	switch u, lost := c.lostRecipients(); {
+	case lost && plain:
+		return mistaken("--"+recipientsFlag,
+			"%s %s, so the archive would not be encrypted: %s; for a readable archive, remove the setting",
+			u.name, u.why, cure)
+	case lost:
+		return mistaken("--"+recipientsFlag,
+			"%s %s, so one of its keys cannot decrypt the archive: %s, and remove the other setting",
+			u.name, u.why, cure)
+	case plain && c.Archive.IdentityFile != "":
+		return mistaken("--"+recipientsFlag,
+			"--backup-identity-file only decrypts, so the archive would not be encrypted: "+
+				"set --backup-recipients to the output of `age-keygen -y FILE`; for a readable archive, remove --backup-identity-file")
+	}
+	return nil
+}
+
+// identityMistake returns a mistake if the member is to restore an archive that it cannot decrypt.
+func (o ArchiveOptions) identityMistake(a *archive.Archive) remarks {
 	const problem = "--backup-restore cannot decrypt what this member archives"
 	switch {
 	case !o.restores() || a.Encrypt == nil:
 		return nil
 	case a.Decrypt == nil:
-		return errors.New(problem +
+		return mistaken("--backup-identity-file", problem+
 			": set --backup-identity-file to a file with the identity of one of the --backup-recipients")
 	case !decryptsItself(a):
-		return errors.New(problem +
+		return mistaken("--backup-identity-file", problem+
 			": add the identity of one of the --backup-recipients to the file of --backup-identity-file")
 	}
 	return nil
@@ -75,14 +82,15 @@ func decryptsItself(a *archive.Archive) bool {
 	return err == nil
 }
 
-// placeMistake returns an error if backups would go to another place than the user has meant.
-func placeMistake(flag, place string, isPath bool) error {
+// placeMistake returns a mistake if backups would go to another place than the user has meant.
+func placeMistake(flag, place string, isPath bool) remarks {
 	if spelling.HasPlaceholder(place) {
-		return fmt.Errorf("%s contains a variable that was not expanded: write its value", flag)
+		return mistaken(flag, "%s contains a variable that was not expanded: write its value", flag)
 	}
 	if looks := spelling.NotLocal(place); looks != "" && isPath {
-		return fmt.Errorf("%s looks like %s, but is taken as a local directory: write the path of a mounted volume, "+
-			"or use --backup-url s3://BUCKET/PREFIX; if you mean that directory, begin it with ./", flag, looks)
+		return mistaken(flag,
+			"%s looks like %s, but is taken as a local directory: write the path of a mounted volume, "+
+				"or use --backup-url s3://BUCKET/PREFIX; if you mean that directory, begin it with ./", flag, looks)
 	}
 	return nil
 }

@@ -36,10 +36,12 @@ func wantMistakes(t *testing.T, withheld bool, wanted map[string]string) {
 		c.Archive.Driver = remote.Driver{}
 		opened, err := c.Archive.open(zap.NewNop())
 		wantNoError(t, err, text)
-		all, withhold := c.mistakes(opened.Archive)
+		found := c.mistakes(opened.Archive)
+		all := found.mistakes()
+		reason := withhold(opened.Archive, found)
 		got := fmt.Sprint(all)
-		if len(all) != min(len(want), 1) || !strings.Contains(got, want) || (withhold != nil) != withheld {
-			t.Errorf("%q: got %s, withheld: %v; want %q", text, got, withhold, want)
+		if len(all) != min(len(want), 1) || !strings.Contains(got, want) || (reason != nil) != withheld {
+			t.Errorf("%q: got %s, withheld: %v; want %q", text, got, reason, want)
 		}
 		if strings.Contains(strings.ToLower(got), "secret") {
 			t.Errorf("%q: %s repeats a secret", text, got)

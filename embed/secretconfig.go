@@ -4,8 +4,6 @@ package embed
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"net/netip"
 	"net/url"
 	"os"
@@ -84,16 +82,18 @@ func (u unusedInput) namesSecret() bool {
 }
 
 // secureDefaults replaces the default URLs of the command if it has a secret.
-func (l *loader) secureDefaults() error {
+func (l *loader) secureDefaults() remarks {
 	c := l.Config
 	if !c.hasSecret() {
 		if u := l.ignoredSecret; u.name != "" {
-			return fmt.Errorf("%s %s, so this member would be open to everybody: name the file of the secret in --secret-file, "+
-				"or in the key secret-file if there is a configuration file; to run without a secret, remove %[1]s",
+			return refuse(u.name,
+				"%s %s, so this member would be open to everybody: name the file of the secret in --secret-file, "+
+					"or in the key secret-file if there is a configuration file; to run without a secret, remove %[1]s",
 				u.name, u.why)
 		}
 		if l.given["secret-file"] && l.file == "" {
-			return errors.New("--secret-file is empty, so this member would be open to everybody: name the file, or remove the flag")
+			return refuse("--secret-file",
+				"--secret-file is empty, so this member would be open to everybody: name the file, or remove the flag")
 		}
 		return nil
 	}
@@ -114,7 +114,7 @@ func (l *loader) secureDefaults() error {
 	}
 	if fill("listen-peer-urls", &c.ListenPeerURLs, c.joinedPeerURL()) && c.ListenPeerURLs[0] == joinedClientURL &&
 		!l.given["listen-client-urls"] {
-		return errors.New("--join has the client port, 2379: use the peer port, 2380")
+		return refuse("--join", "--join has the client port, 2379: use the peer port, 2380")
 	}
 	if fill("listen-client-urls", &c.ListenClientURLs, joinedClientURL) { // otherwise, members may share the machine
 		fill("listen-metrics-urls", &c.ListenMetricsURLs, joinedMetricsURL)
@@ -126,22 +126,24 @@ func (l *loader) secureDefaults() error {
 }
 
 // checkSecret refuses settings that would undo the protection of a secret.
-func (c *Config) checkSecret() error {
+func (c *Config) checkSecret() remarks {
 	switch {
 	case !c.hasSecret() && len(c.TLSSANs) > 0:
-		return errors.New("--tls-san has no effect without --secret-file: add that flag, or remove this one")
+		return refuse("--tls-san", "--tls-san has no effect without --secret-file: add that flag, or remove this one")
 	case !c.hasSecret():
 		return nil
 	case c.SecretFile != "" && c.Secret != nil:
-		return errors.New("embed: both Config.Secret and Config.SecretFile are set: set one of them")
+		return refuse("Config.Secret", "embed: both Config.Secret and Config.SecretFile are set: set one of them")
 	case c.ClientTLS.Auto || c.PeerTLS.Auto:
-		return errors.New("--secret-file replaces --auto-tls and --peer-auto-tls, which verify nobody: remove these, and restart all members together")
+		return refuse("--secret-file",
+			"--secret-file replaces --auto-tls and --peer-auto-tls, which verify nobody: remove these, and restart all members together")
 	case c.PeerTLS.CertFile != "" && c.PeerTLS.TrustedCAFile == "":
-		return errors.New("with --secret-file, --peer-cert-file needs --peer-trusted-ca-file: set that, or remove all --peer flags for certificates")
+		return refuse("--peer-cert-file",
+			"with --secret-file, --peer-cert-file needs --peer-trusted-ca-file: set that, or remove all --peer flags for certificates")
 	}
 	for _, host := range c.TLSSANs {
 		if err := secret.CheckHost(host); err != nil {
-			return fmt.Errorf("--tls-san: %w", err)
+			return refuse("--tls-san", "--tls-san: %w", err)
 		}
 	}
 	for _, l := range []struct {
@@ -153,7 +155,7 @@ func (c *Config) checkSecret() error {
 		{"--listen-client-http-urls", c.ListenClientHTTPURLs},
 	} {
 		if len(l.urls) > 0 && !slices.ContainsFunc(l.urls, isSecure) {
-			return fmt.Errorf("%s has %s, but a member with a secret needs TLS: write https; "+
+			return refuse(l.flag, "%s has %s, but a member with a secret needs TLS: write https; "+
 				"if the cluster runs without TLS so far, follow docs/secret.md#move-a-cluster-to-a-secret",
 				l.flag, l.urls[0])
 		}

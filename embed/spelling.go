@@ -6,8 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"go.uber.org/zap"
-
 	"github.com/coordd/coordd/internal/base/spelling"
 )
 
@@ -56,9 +54,9 @@ func (l *loader) watchRepeats(fs *flag.FlagSet) {
 		if !ok || v.kind != kindList && v.kind != kindText {
 			return
 		}
-		warning := spelling.Repeated(f.Name)
+		repeated := spelling.Repeated(f.Name)
 		if v.kind == kindList || f.Name == "initial-cluster" {
-			warning += ": write it once, with commas between the values"
+			repeated += ": write it once, with commas between the values"
 		}
 		var before []string
 		watched := *v
@@ -66,9 +64,9 @@ func (l *loader) watchRepeats(fs *flag.FlagSet) {
 			err := v.set(text)
 			now := split(v.String())
 			dropped := slices.ContainsFunc(before, func(item string) bool { return !slices.Contains(now, item) })
-			if before = now; dropped && !slices.Contains(l.repeats, warning) {
-				l.repeats = append(l.repeats, warning)
-				l.note(zap.WarnLevel, warning)
+			if before = now; dropped && !slices.Contains(l.repeats, repeated) {
+				l.repeats = append(l.repeats, repeated)
+				l.remarks.add(warn("--"+f.Name, repeated))
 			}
 			return err
 		}
@@ -77,7 +75,7 @@ func (l *loader) watchRepeats(fs *flag.FlagSet) {
 }
 
 // expandHome replaces the ~ at the beginning of paths.
-func (l *loader) expandHome() error {
+func (l *loader) expandHome() remarks {
 	for _, s := range l.all {
 		last := s.flag[strings.LastIndexByte(s.flag, '-')+1:]
 		if p, ok := s.value.field.(*string); ok &&

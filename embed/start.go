@@ -128,10 +128,8 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 			n.release()
 		}
 	}()
-	Log(n.lg, n.cfg.warnings())
-	for _, text := range cfg.ignoredFields() {
-		n.lg.Warn(text)
-	}
+	Log(n.lg, n.cfg.warnings().notes())
+	Log(n.lg, cfg.ignoredFields().notes())
 	if !n.cfg.UnsafeNoFsync {
 		thisPlatform.warn(n.lg)
 	}
@@ -265,7 +263,9 @@ func (n *Node) openMember(ctx context.Context, tls security, guesser *ownaddr.Gu
 	if cfg.Archive, err = n.cfg.Archive.open(n.lg); err != nil {
 		return nil, err
 	}
-	cfg.Mistakes, cfg.Archive.Withhold = n.typed.mistakes(cfg.Archive.Archive)
+	found := n.typed.mistakes(cfg.Archive.Archive)
+	cfg.Mistakes = found.mistakes()
+	cfg.Archive.Withhold = withhold(cfg.Archive.Archive, found)
 	if err := tls.registerExpiry(n.cfg.Registerer); err != nil {
 		return nil, err
 	}

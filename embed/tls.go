@@ -210,73 +210,87 @@ func logRejections(kind string, lg *zap.Logger) func(transport.Rejection) {
 }
 
 // checkTLS checks the settings for TLS.
-func (c *Config) checkTLS() error {
+func (c *Config) checkTLS() remarks {
 	least, most := c.TLSMinVersion, c.TLSMaxVersion
 	if _, err := transport.ParseVersion(least); err != nil {
-		return fmt.Errorf("unexpected TLS version %q: set --tls-min-version to TLS1.2 or TLS1.3", least)
+		return refuse("--tls-min-version",
+			"unexpected TLS version %q: set --tls-min-version to TLS1.2 or TLS1.3", least)
 	}
 	if _, err := transport.ParseVersion(most); err != nil {
-		return fmt.Errorf("unexpected TLS version %q: set --tls-max-version to TLS1.2 or TLS1.3", most)
+		return refuse("--tls-max-version", "unexpected TLS version %q: set --tls-max-version to TLS1.2 or TLS1.3", most)
 	}
 	if most != "" && most < least {
-		return fmt.Errorf("--tls-min-version %s is above --tls-max-version %s: decrease the minimum or increase the maximum",
+		return refuse("--tls-min-version",
+			"--tls-min-version %s is above --tls-max-version %s: decrease the minimum or increase the maximum",
 			least, most)
 	}
 	for _, name := range c.CipherSuites {
 		if _, err := transport.ParseCipherSuites([]string{name}); err != nil {
-			return fmt.Errorf("unexpected TLS cipher suite %q: set --cipher-suites to names from Go's package crypto/tls",
+			return refuse("--cipher-suites",
+				"unexpected TLS cipher suite %q: set --cipher-suites to names from Go's package crypto/tls",
 				name)
 		}
 	}
 	if len(c.CipherSuites) > 0 && least == "TLS1.3" {
-		return errors.New("--cipher-suites has no effect with TLS 1.3: remove it, or set --tls-min-version to TLS1.2")
+		return refuse("--cipher-suites",
+			"--cipher-suites has no effect with TLS 1.3: remove it, or set --tls-min-version to TLS1.2")
 	}
 	if (c.ClientTLS.Auto || c.PeerTLS.Auto) && (c.SelfSignedYears == 0 || c.SelfSignedYears > 100) {
-		return fmt.Errorf("--self-signed-cert-validity is %d: set it to a number of years from 1 to 100",
+		return refuse("--self-signed-cert-validity",
+			"--self-signed-cert-validity is %d: set it to a number of years from 1 to 100",
 			c.SelfSignedYears)
 	}
 	if c.HTTPCertAuth && !c.ClientTLS.ClientCertAuth && !c.hasSecret() {
-		return errors.New("--http-cert-auth has no effect, because certificates name no users: add --client-cert-auth, or remove it")
+		return refuse("--http-cert-auth",
+			"--http-cert-auth has no effect, because certificates name no users: add --client-cert-auth, or remove it")
 	}
 	clients := slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs, c.ListenMetricsURLs)
-	if err := c.ClientTLS.check("client", "--", clients, c.hasSecret()); err != nil {
-		return err
+	if r := c.ClientTLS.check("client", "--", clients, c.hasSecret()); r != nil {
+		return r
 	}
 	return c.PeerTLS.check("peer", "--peer-", slices.Concat(c.ListenPeerURLs, c.AdvertisePeerURLs), c.hasSecret())
 }
 
 // check checks the options for the listeners of one kind. The names of their flags begin with
 // prefix.
-func (o TLSOptions) check(kind, prefix string, urls []string, hasSecret bool) error {
+func (o TLSOptions) check(kind, prefix string, urls []string, hasSecret bool) remarks {
 	clientPrefix := prefix + "client-" // of --client-cert-auth and --peer-client-cert-auth
+	allowedHostnames := "--" + kind + "-cert-allowed-hostname"
 	switch {
 	case (o.CertFile == "") != (o.KeyFile == ""):
-		return fmt.Errorf("%[1]scert-file is %[2]q and %[1]skey-file is %[3]q: a certificate needs its key, so set both or neither",
+		return refuse(prefix+"cert-file",
+			"%[1]scert-file is %[2]q and %[1]skey-file is %[3]q: a certificate needs its key, so set both or neither",
 			prefix, o.CertFile, o.KeyFile)
 	case (o.ClientCertFile == "") != (o.ClientKeyFile == ""):
-		return fmt.Errorf("%[1]scert-file is %[2]q and %[1]skey-file is %[3]q: a certificate needs its key, so set both or neither",
+		return refuse(clientPrefix+"cert-file",
+			"%[1]scert-file is %[2]q and %[1]skey-file is %[3]q: a certificate needs its key, so set both or neither",
 			clientPrefix, o.ClientCertFile, o.ClientKeyFile)
 	case len(o.AllowedCNs) > 0 && len(o.AllowedHostnames) > 0:
-		return fmt.Errorf("allowed common names and allowed host names for %s certificates exclude each other: set only one of the two",
+		return refuse(allowedHostnames,
+			"allowed common names and allowed host names for %s certificates exclude each other: set only one of the two",
 			kind)
 	}
 	if kind == "peer" && o.generates() && (o.TrustedCAFile != "" || o.restricts()) {
-		return errors.New("--peer-auto-tls encrypts, but members cannot check each other's generated certificates: remove the other --peer flags for certificates, or set --peer-cert-file and --peer-key-file instead")
+		return refuse("--peer-auto-tls",
+			"--peer-auto-tls encrypts, but members cannot check each other's generated certificates: remove the other --peer flags for certificates, or set --peer-cert-file and --peer-key-file instead")
 	}
 	secure := slices.IndexFunc(urls, isSecure)
 	if secure >= 0 && o.CertFile == "" && !o.Auto && !hasSecret {
-		return fmt.Errorf("TLS key/cert (%[1]scert-file, %[1]skey-file) must be provided for %[2]s url %[3]s with HTTPS scheme: set them, set --secret-file or %[1]sauto-tls, or use http",
+		return refuse(prefix+"cert-file",
+			"TLS key/cert (%[1]scert-file, %[1]skey-file) must be provided for %[2]s url %[3]s with HTTPS scheme: set them, set --secret-file or %[1]sauto-tls, or use http",
 			prefix, kind, urls[secure])
 	}
 	if secure < 0 && o.restricts() && len(urls) > 0 {
-		return fmt.Errorf("%scert-auth and the other rules for %s certificates protect nothing, because no URL has TLS: use https instead of http in %s",
+		return refuse(clientPrefix+"cert-auth",
+			"%scert-auth and the other rules for %s certificates protect nothing, because no URL has TLS: use https instead of http in %s",
 			clientPrefix, kind, urls[0])
 	}
 	if hasSecret {
 		o.ClientCertAuth = false // the secret is its authority; the other rules do not apply to its certificates
 	}
 	if o.restricts() && o.TrustedCAFile == "" && len(urls) > 0 {
-		return fmt.Errorf("%scert-auth and the other rules for %s certificates need a CA, because every public CA issues certificates to strangers: set %strusted-ca-file",
+		return refuse(prefix+"trusted-ca-file",
+			"%scert-auth and the other rules for %s certificates need a CA, because every public CA issues certificates to strangers: set %strusted-ca-file",
 			clientPrefix, kind, prefix)
 	}
 	return nil
@@ -288,42 +302,4 @@ func (o TLSOptions) generates() bool { return o.Auto && o.CertFile == "" }
 // restricts reports whether the options refuse connections of others.
 func (o TLSOptions) restricts() bool {
 	return o.ClientCertAuth || o.CRLFile != "" || len(o.AllowedCNs)+len(o.AllowedHostnames) > 0
-}
-
-// tlsWarnings returns warnings about URLs without TLS beside settings for TLS.
-func (c *Config) tlsWarnings() []string {
-	var all []string
-	for _, l := range []struct {
-		prefix           string
-		o                TLSOptions
-		urls, advertised []string
-	}{
-		{"--", c.ClientTLS, slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs), c.AdvertiseClientURLs},
-		{"--peer-", c.PeerTLS, c.ListenPeerURLs, c.AdvertisePeerURLs},
-	} {
-		onlyTLS := len(l.urls) > 0 && !slices.ContainsFunc(l.urls, func(u string) bool { return !isSecure(u) })
-		for _, u := range l.advertised {
-			if onlyTLS && !isSecure(u) {
-				all = append(all, fmt.Sprintf("this member advertises %s, but listens only with TLS: advertise https, unless a proxy adds TLS",
-					u))
-			}
-		}
-		if l.o.Auto && l.o.CertFile != "" {
-			all = append(all, fmt.Sprintf("%[1]sauto-tls has no effect, because %[1]scert-file is set", l.prefix))
-		}
-		if l.prefix == "--peer-" && l.o.CertFile != "" && l.o.TrustedCAFile == "" {
-			all = append(all,
-				"everybody who reaches this member can join its cluster and change its data: set --peer-trusted-ca-file to accept only members with your certificates")
-		}
-		for _, u := range l.urls {
-			if !isSecure(u) && l.o.used() {
-				all = append(all, fmt.Sprintf("%s has no TLS, although %scert-file or a similar flag is set: use https to encrypt its connections and to check certificates",
-					u, l.prefix))
-			} else if !isSecure(u) && c.hasSecret() {
-				all = append(all,
-					u+" has no TLS, so the secret does not protect it: remove this URL when nobody needs it")
-			}
-		}
-	}
-	return all
 }

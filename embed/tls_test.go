@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"net/http"
@@ -57,7 +58,7 @@ func TestTLSSettings(t *testing.T) {
 			t.Errorf("%s: %v", args, err)
 			continue
 		}
-		if got := strings.Join(l.Config.tlsWarnings(), "\n"); (got == "") != (warning == "") || !strings.Contains(got, warning) {
+		if got := l.Config.tlsWarnings(); (got == nil) != (warning == "") || !strings.Contains(fmt.Sprint(got), warning) {
 			t.Errorf("%s: warnings %q, want %q", args, got, warning)
 		}
 	}

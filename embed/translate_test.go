@@ -6,6 +6,7 @@ import (
 	"go/token"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,7 +19,7 @@ func selectors(t *testing.T, dirs ...string) map[string]bool {
 	names := map[string]bool{}
 	for _, dir := range dirs {
 		for _, path := range must.Get(filepath.Glob(filepath.Join(dir, "*.go")))(t) {
-			if strings.HasSuffix(path, "_test.go") || path == "table.go" || path == "validate.go" {
+			if strings.HasSuffix(path, "_test.go") || slices.Contains([]string{"table.go", "validate.go", "warnings.go"}, path) {
 				continue
 			}
 			for node := range ast.Preorder(must.Get(parser.ParseFile(token.NewFileSet(), path, nil, 0))(t)) {

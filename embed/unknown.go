@@ -4,7 +4,6 @@ package embed
 // But a member does not start if such a key asks for protection that the member would lack.
 
 import (
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -16,31 +15,27 @@ import (
 // aboutTLS matches keys that concern TLS, even if they are misspelled.
 var aboutTLS = regexp.MustCompile(`(^|[^a-z])(cert|tls|crl|cipher)|(client|peer).?(cert|transport)|transport.?sec|(ca|key).?file|trusted.?ca|allowed.?(cn|host)`)
 
-// ignore adds a warning about an unknown key. All known keys must have been applied.
-func (l *loader) ignore(key string, data any) error {
+// ignore returns a warning or a refusal for an unknown key. All known keys must have been applied.
+func (l *loader) ignore(key string, data any) (all remarks) {
 	if block, ok := data.(map[string]any); ok {
 		for _, k := range slices.Sorted(maps.Keys(block)) {
-			if err := l.ignore(key+"."+strings.ToLower(k), block[k]); err != nil {
-				return err
-			}
+			all.add(l.ignore(key+"."+strings.ToLower(k), block[k]))
 		}
-		return nil
+		return all
 	}
 	if aboutTLS.MatchString(key) && !isOff(data) {
 		const problem = "is unknown, and ignoring a TLS setting would not be safe"
 		switch s := l.intended(key); {
 		case s == nil:
-			return fmt.Errorf("%s %s: correct or remove it", key, problem)
+			return refuse(key, "%s %s: correct or remove it", key, problem)
 		case !l.inEffect(s, data):
-			return fmt.Errorf("%s %s: write it as %s, or remove it", key, problem, s.place())
+			return refuse(key, "%s %s: write it as %s, or remove it", key, problem, s.place())
 		}
 	}
 	l.skip(key, data, "is an unknown key in the configuration file")
-	l.note(zap.WarnLevel,
-		"ignored unknown key in config file",
+	return warn(key, "ignored unknown key in config file",
 		zap.String("key", key),
 		zap.String("config-file", l.file))
-	return nil
 }
 
 // intended returns the setting that an unknown key probably means, or nil.

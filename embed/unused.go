@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"go.uber.org/zap"
-
 	"github.com/coordd/coordd/internal/base/spelling"
 )
 
@@ -65,7 +63,7 @@ func (l *loader) watchEnvironment(environ []string) {
 // warnOfEmptyRecipients adds a warning about an empty variable or key. It is no mistake, because templates write the
 // default that way.
 func (l *loader) warnOfEmptyRecipients(name string) {
-	l.note(zap.WarnLevel, name+" is empty, and so encrypts nothing: set it to age public keys, or remove it")
+	l.remarks.add(warn(name, name+" is empty, and so encrypts nothing: set it to age public keys, or remove it"))
 }
 
 // watchRecipients records a list of recipients that is empty, or that a later one replaces.
@@ -135,9 +133,9 @@ func (c *Config) lostRecipients() (_ unusedInput, found bool) {
 	return unusedInput{}, false
 }
 
-// lostSettings returns an error for each other setting of backups that has its default, although an input asks for
+// lostSettings returns a mistake for each other setting of backups that has its default, although an input asks for
 // another value.
-func (c *Config) lostSettings() (mistakes []error) {
+func (c *Config) lostSettings() (all remarks) {
 	actual, scratch := settings(c), settings(newServerConfig())
 	readAsTyped(scratch)
 	for i, s := range scratch {
@@ -147,10 +145,10 @@ func (c *Config) lostSettings() (mistakes []error) {
 		}
 		for _, u := range c.unused {
 			if u.means(s) && (s.value.Set(u.text) != nil || s.value.String() != standard) {
-				mistakes = append(mistakes, fmt.Errorf("%s %s, so %s has its default: correct or remove it",
+				all.add(mistaken(s.name(), "%s %s, so %s has its default: correct or remove it",
 					u.name, u.why, s.flag))
 			}
 		}
 	}
-	return mistakes
+	return all
 }

@@ -2,16 +2,12 @@ package embed
 
 import (
 	"errors"
-	"fmt"
 	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
-
-	"go.uber.org/zap"
-	"go.uber.org/zap/zapcore"
 
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/ownurls"
@@ -27,28 +23,38 @@ func (c *Config) Validate() error {
 	if err != nil {
 		return err
 	}
-	if c.Name == "" && c.Heartbeat == 0 && c.ElectionTimeout == 0 {
-		return errors.New("embed: the configuration lacks its defaults: create it with NewConfig, and then set fields")
-	}
-	if c.Tracing && c.Trace == nil {
-		return errors.New("embed: Config.Tracing is for the command coordd: set Config.Trace instead, which gets all calls")
-	}
-	if !metricsPrefix.MatchString(c.GRPCMetricsPrefix) {
-		return fmt.Errorf("embed: Config.GRPCMetricsPrefix is %q, which is not a valid start of a metric name: "+
-			`use letters, digits and underscores, as in "coordd_"`, c.GRPCMetricsPrefix)
-	}
-	if err := c.checkHandlers(); err != nil {
+	if err := c.checkGoFields().err(); err != nil {
 		return err
 	}
-	return c.withFields(c.validate())
+	return c.withFields(c.validate().err())
+}
+
+// checkGoFields checks what only a program can get wrong.
+func (c *Config) checkGoFields() remarks {
+	switch {
+	case c.Name == "" && c.Heartbeat == 0 && c.ElectionTimeout == 0:
+		return refuse("Config",
+			"embed: the configuration lacks its defaults: create it with NewConfig, and then set fields")
+	case c.Tracing && c.Trace == nil:
+		return refuse("Config.Tracing",
+			"embed: Config.Tracing is for the command coordd: set Config.Trace instead, which gets all calls")
+	case !metricsPrefix.MatchString(c.GRPCMetricsPrefix):
+		return refuse("Config.GRPCMetricsPrefix",
+			"embed: Config.GRPCMetricsPrefix is %q, which is not a valid start of a metric name: "+
+				`use letters, digits and underscores, as in "coordd_"`, c.GRPCMetricsPrefix)
+	}
+	if err := c.checkHandlers(); err != nil {
+		return refuse("Config.Handlers", "%w", err)
+	}
+	return nil
 }
 
 // validate is Validate for the command, whose users know only the flags.
-func (c *Config) validate() error {
+func (c *Config) validate() (all remarks) {
 	r := c.resolved()
 	r.Dir = c.workDir.Abs(r.Dir) // after AwaitSpace
 	r.WALDir = c.workDir.Abs(r.WALDir)
-	for _, check := range []func() error{
+	all.run(
 		r.checkTimes,
 		r.checkLimits,
 		r.checkURLs,
@@ -58,12 +64,8 @@ func (c *Config) validate() error {
 		r.checkTLS,
 		r.Log.check,
 		r.checkCluster,
-	} {
-		if err := check(); err != nil {
-			return err
-		}
-	}
-	return nil
+	)
+	return all
 }
 
 // maxElection is the maximum election timeout.
@@ -78,70 +80,82 @@ const minProgress = 100 * time.Millisecond
 const largestRequest = 128 << 20
 
 // checkTimes checks the timeouts and intervals.
-func (c *Config) checkTimes() error {
+func (c *Config) checkTimes() remarks {
 	hb, el := c.Heartbeat.Milliseconds(), c.ElectionTimeout.Milliseconds()
 	switch {
 	case hb == 0 && c.Heartbeat > 0:
-		return fmt.Errorf("--heartbeat-interval is only %v: write a duration such as 100*time.Millisecond", c.Heartbeat)
+		return refuse("--heartbeat-interval",
+			"--heartbeat-interval is only %v: write a duration such as 100*time.Millisecond", c.Heartbeat)
 	case el == 0 && c.ElectionTimeout > 0:
-		return fmt.Errorf("--election-timeout is only %v: write a duration such as time.Second", c.ElectionTimeout)
+		return refuse("--election-timeout",
+			"--election-timeout is only %v: write a duration such as time.Second", c.ElectionTimeout)
 	case hb <= 0:
-		return fmt.Errorf("--heartbeat-interval must be >0, but is %d: the default is 100", hb)
+		return refuse("--heartbeat-interval", "--heartbeat-interval must be >0, but is %d: the default is 100", hb)
 	case el <= 0:
-		return fmt.Errorf("--election-timeout must be >0, but is %d: the default is 1000", el)
+		return refuse("--election-timeout", "--election-timeout must be >0, but is %d: the default is 1000", el)
 	case 5*hb > el:
-		return fmt.Errorf("--election-timeout[%dms] should be at least as 5 times as --heartbeat-interval[%dms]: increase the timeout or decrease the interval",
+		return refuse("--election-timeout",
+			"--election-timeout[%dms] should be at least as 5 times as --heartbeat-interval[%dms]: increase the timeout or decrease the interval",
 			el, hb)
 	case c.ElectionTimeout > maxElection:
-		return fmt.Errorf("--election-timeout[%dms] is too long: set it to %d or less", el, maxElection.Milliseconds())
+		return refuse("--election-timeout",
+			"--election-timeout[%dms] is too long: set it to %d or less", el, maxElection.Milliseconds())
 	case c.DowngradeCheckTime <= 0:
-		return fmt.Errorf("--downgrade-check-time must be >0, but is %v: the default is 5s", c.DowngradeCheckTime)
+		return refuse("--downgrade-check-time",
+			"--downgrade-check-time must be >0, but is %v: the default is 5s", c.DowngradeCheckTime)
 	case c.WatchProgressInterval != 0 && c.WatchProgressInterval < minProgress:
-		return fmt.Errorf("--watch-progress-notify-interval is %v: set it to at least 100ms, or to 0 for the default of 10m",
+		return refuse("--watch-progress-notify-interval",
+			"--watch-progress-notify-interval is %v: set it to at least 100ms, or to 0 for the default of 10m",
 			c.WatchProgressInterval)
 	}
 	return nil
 }
 
 // checkLimits checks the name and the numbers.
-func (c *Config) checkLimits() error {
+func (c *Config) checkLimits() remarks {
 	switch {
 	case c.Name == "":
-		return errors.New("--name is empty: set it to a name that is unique in the cluster")
+		return refuse("--name", "--name is empty: set it to a name that is unique in the cluster")
 	case strings.ContainsAny(c.Name, "=,"):
-		return fmt.Errorf("--name is %q: choose a name without commas and equals signs, which have a meaning in --initial-cluster",
+		return refuse("--name",
+			"--name is %q: choose a name without commas and equals signs, which have a meaning in --initial-cluster",
 			c.Name)
 	case c.MaxTxnOps == 0:
-		return errors.New("--max-txn-ops is 0: set it to at least 1")
+		return refuse("--max-txn-ops", "--max-txn-ops is 0: set it to at least 1")
 	case c.MemoryBytes < 0:
-		return fmt.Errorf("--max-memory-bytes is %d: set it to a size such as 512MiB, or omit it", c.MemoryBytes)
+		return refuse("--max-memory-bytes",
+			"--max-memory-bytes is %d: set it to a size such as 512MiB, or omit it", c.MemoryBytes)
 	case c.MaxAllResponseBytes < c.MaxResponseBytes:
-		return fmt.Errorf("--max-all-response-bytes is %d: set it to at least --max-response-bytes, which is %d",
+		return refuse("--max-all-response-bytes",
+			"--max-all-response-bytes is %d: set it to at least --max-response-bytes, which is %d",
 			c.MaxAllResponseBytes, c.MaxResponseBytes)
 	case c.MaxClientCalls == 0:
-		return errors.New("--max-client-calls is 0: set it to at least 1")
+		return refuse("--max-client-calls", "--max-client-calls is 0: set it to at least 1")
 	case c.MaxRequestBytes == 0 || c.MaxRequestBytes > largestRequest:
-		return fmt.Errorf("--max-request-bytes is %d: set it to a number from 1 to %d",
+		return refuse("--max-request-bytes", "--max-request-bytes is %d: set it to a number from 1 to %d",
 			c.MaxRequestBytes, largestRequest)
 	case c.Console != "" && !slices.Contains(consoleModes, c.Console):
-		return fmt.Errorf("--console is %q: set it to read-write, read-only or disabled", c.Console)
+		return refuse("--console", "--console is %q: set it to read-write, read-only or disabled", c.Console)
 	case c.MaxLearners < 0:
-		return fmt.Errorf("--max-learners is %d: set it to 0 or more", c.MaxLearners)
+		return refuse("--max-learners", "--max-learners is %d: set it to 0 or more", c.MaxLearners)
 	case member.Level(c.MaxFormatLevel) > member.MaxLevel:
-		return fmt.Errorf("--max-format-level is %d: set it to a level from 1 to %d, or to 0 for the newest",
+		return refuse("--max-format-level",
+			"--max-format-level is %d: set it to a level from 1 to %d, or to 0 for the newest",
 			c.MaxFormatLevel, member.MaxLevel)
 	case c.BatchInterval < 0:
-		return fmt.Errorf("--backend-batch-interval is %v: set it to 0 or more", c.BatchInterval)
+		return refuse("--backend-batch-interval",
+			"--backend-batch-interval is %v: set it to 0 or more", c.BatchInterval)
 	case c.BatchOps < 0:
-		return fmt.Errorf("--backend-batch-limit is %d: set it to 0 or more", c.BatchOps)
+		return refuse("--backend-batch-limit", "--backend-batch-limit is %d: set it to 0 or more", c.BatchOps)
 	case c.CompactionBatch < 0:
-		return fmt.Errorf("--compaction-batch-limit is %d: set it to 0 or more", c.CompactionBatch)
+		return refuse("--compaction-batch-limit",
+			"--compaction-batch-limit is %d: set it to 0 or more", c.CompactionBatch)
 	}
 	return nil
 }
 
 // checkURLs checks all URLs, including those that were not parsed from flags.
-func (c *Config) checkURLs() error {
+func (c *Config) checkURLs() remarks {
 	for _, l := range []struct {
 		flag string
 		urls []string
@@ -153,10 +167,10 @@ func (c *Config) checkURLs() error {
 	} {
 		for _, u := range l.urls {
 			if err := checkURL(u); err != nil {
-				return fmt.Errorf("%s: %w", l.flag, err)
+				return refuse(l.flag, "%s: %w", l.flag, err)
 			}
 			if _, _, _, err := transport.Address(u); err != nil {
-				return fmt.Errorf("%s: %w", l.flag, err)
+				return refuse(l.flag, "%s: %w", l.flag, err)
 			}
 		}
 	}
@@ -166,10 +180,10 @@ func (c *Config) checkURLs() error {
 	}{{"--initial-advertise-peer-urls", c.AdvertisePeerURLs}, {"--advertise-client-urls", c.AdvertiseClientURLs}} {
 		for _, raw := range l.urls {
 			if err := checkURL(raw); err != nil {
-				return fmt.Errorf("%s: %w", l.flag, err)
+				return refuse(l.flag, "%s: %w", l.flag, err)
 			}
 			if u, err := url.Parse(raw); err == nil && strings.HasPrefix(u.Scheme, "http") && u.Hostname() == "" {
-				return fmt.Errorf("%s: unexpected empty host (%s): add the host name or address of this member",
+				return refuse(l.flag, "%s: unexpected empty host (%s): add the host name or address of this member",
 					l.flag, raw)
 			}
 		}
@@ -178,25 +192,28 @@ func (c *Config) checkURLs() error {
 }
 
 // checkMaintenance checks the settings for compaction, tracing and features.
-func (c *Config) checkMaintenance() error {
+func (c *Config) checkMaintenance() remarks {
 	if _, err := c.autoCompaction(); err != nil {
-		return err
+		return refuse("--auto-compaction-retention", "%w", err)
 	}
 	if c.CompactHashCheckTime <= 0 {
-		return fmt.Errorf("--compact-hash-check-time must be >0, but is %v: the default is 1m", c.CompactHashCheckTime)
+		return refuse("--compact-hash-check-time",
+			"--compact-hash-check-time must be >0, but is %v: the default is 1m", c.CompactHashCheckTime)
 	}
 	if c.Backup.Interval < time.Second {
-		return fmt.Errorf("--backup-interval is %v: set it to at least 1s, or omit --backup-dir for no backups",
+		return refuse("--backup-interval",
+			"--backup-interval is %v: set it to at least 1s, or omit --backup-dir for no backups",
 			c.Backup.Interval)
 	}
 	if c.Backup.Keep < 1 || c.Backup.Keep > 1_000_000 {
-		return fmt.Errorf("--backup-keep is %d: set it to a number from 1 to 1000000", c.Backup.Keep)
+		return refuse("--backup-keep", "--backup-keep is %d: set it to a number from 1 to 1000000", c.Backup.Keep)
 	}
-	if err := c.checkArchive(); err != nil {
-		return err
+	if r := c.checkArchive(); r != nil {
+		return r
 	}
 	if c.TracingSamplingRate < 0 || c.TracingSamplingRate > 1_000_000 {
-		return fmt.Errorf("--distributed-tracing-sampling-rate is %d: set it to a number from 0 to 1000000",
+		return refuse("--distributed-tracing-sampling-rate",
+			"--distributed-tracing-sampling-rate is %d: set it to a number from 0 to 1000000",
 			c.TracingSamplingRate)
 	}
 	return checkGates(c.FeatureGates)
@@ -206,18 +223,19 @@ func (c *Config) checkMaintenance() error {
 const maxTokenTTL = 1_000_000_000
 
 // checkAuth checks the settings for authentication and discovery.
-func (c *Config) checkAuth() error {
+func (c *Config) checkAuth() remarks {
 	if err := access.CheckTokens(c.AuthToken); err != nil {
-		return fmt.Errorf("--auth-token is %q: %w", c.AuthToken, err)
+		return refuse("--auth-token", "--auth-token is %q: %w", c.AuthToken, err)
 	}
 	if c.AuthTokenTTL > maxTokenTTL {
-		return fmt.Errorf("--auth-token-ttl is %d: set it to a number of seconds up to %d", c.AuthTokenTTL, maxTokenTTL)
+		return refuse("--auth-token-ttl",
+			"--auth-token-ttl is %d: set it to a number of seconds up to %d", c.AuthTokenTTL, maxTokenTTL)
 	}
 	if c.BcryptCost < 4 || c.BcryptCost > 31 {
-		return fmt.Errorf("--bcrypt-cost is %d: set it to a number from 4 to 31", c.BcryptCost)
+		return refuse("--bcrypt-cost", "--bcrypt-cost is %d: set it to a number from 4 to 31", c.BcryptCost)
 	}
 	if c.DiscoveryFallback == "proxy" {
-		return errors.New("--discovery-fallback=proxy is not supported: set it to exit")
+		return refuse("--discovery-fallback", "--discovery-fallback=proxy is not supported: set it to exit")
 	}
 	return nil
 }
@@ -227,70 +245,15 @@ func isSecure(u string) bool {
 	return strings.HasPrefix(u, "https:") || strings.HasPrefix(u, "unixs:")
 }
 
-// maxTestedQuota is the quota that docs/install.md#sizing plans for the most data that were measured under load, 20 GB.
-const maxTestedQuota = 40 << 30
-
-// tinyQuota is about the size of an empty data file. A lower quota has probably lost its unit. It is accepted, because
-// tests use it to raise the alarm.
-const tinyQuota = 16 << 10
-
-// warnings returns warnings about settings that are ignored or not recommended.
-func (c *Config) warnings() []Note {
-	var notes []Note
-	warn := func(text string) { notes = append(notes, Note{zapcore.WarnLevel, text, nil}) }
-	for _, s := range c.idleSettings() {
-		warn(s.message())
-	}
-	for _, text := range c.tlsWarnings() {
-		warn(text)
-	}
-	if c.MaxRequestBytes > 10<<20 {
-		notes = append(notes, Note{
-			zapcore.WarnLevel,
-			"--max-request-bytes is above the recommended limit",
-			[]zap.Field{zap.Uint("max-request-bytes", c.MaxRequestBytes), zap.Uint("recommended", 10<<20)},
-		})
-	}
-	if 0 < c.QuotaBytes && c.QuotaBytes < tinyQuota {
-		warn(fmt.Sprintf("--quota-backend-bytes is only %d bytes, so the cluster will refuse writes: add a unit, as in 8GiB",
-			c.QuotaBytes))
-	}
-	if r := c.Archive.Retention; c.Archive.URL != "" && 0 < r && r < time.Hour {
-		warn(fmt.Sprintf("--backup-retention is only %v, and older states are deleted: m stands for minutes, so write months as days, as in 90d",
-			r))
-	}
-	if c.QuotaBytes > maxTestedQuota {
-		notes = append(notes, Note{
-			zapcore.WarnLevel,
-			"--quota-backend-bytes is above the recommended limit: coordd was measured with up to 20 GB of data",
-			[]zap.Field{zap.Int64("quota-backend-bytes", c.QuotaBytes), zap.Int64("recommended", maxTestedQuota)},
-		})
-	}
-	for _, f := range idleGates(c.FeatureGates) {
-		warn("--feature-gates: " + string(f) +
-			" has no effect, because coordd always has or never has this feature of etcd")
-	}
-	if c.Tracing && c.TracingSamplingRate == 0 {
-		warn("--distributed-tracing-sampling-rate is 0: only calls that belong to a sampled trace of the client are exported")
-	}
-	if c.servesProfiles() && !c.Pprof && len(c.ListenClientURLs)+len(c.ListenClientHTTPURLs) > 0 {
-		warn("--log-level debug also serves profiles under /debug/pprof/ on the client port, without a login: " +
-			"choose another level if strangers reach that port, or set --enable-pprof if you want the profiles")
-	}
-	if c.UnsafeNoFsync && c.Logger != nil { // a program without a logger sets it for tests
-		warn("--unsafe-no-fsync is set: a power failure loses acknowledged writes")
-	}
-	return notes
-}
-
 // checkCluster checks that the initial cluster contains this member. A member with data ignores
 // these settings, so checkCluster does not check them then.
-func (c *Config) checkCluster() error {
+func (c *Config) checkCluster() remarks {
 	switch {
 	case c.Replica && c.Expect != 0:
-		return errors.New("a read replica cannot bootstrap a cluster: remove --expect, and keep the addresses of the voters in --join")
+		return refuse("--expect",
+			"a read replica cannot bootstrap a cluster: remove --expect, and keep the addresses of the voters in --join")
 	case c.Replica && len(c.Join) == 0 && !c.hasWAL():
-		return errors.New("--replica needs --join: set it to the peer addresses of the voters; " +
+		return refuse("--replica", "--replica needs --join: set it to the peer addresses of the voters; "+
 			"a member that was added by \"coordd member add --replica\" needs neither flag")
 	case len(c.Join) > 0 || c.Expect != 0:
 		return c.checkJoin()
@@ -303,56 +266,64 @@ func (c *Config) checkCluster() error {
 	}
 	members, err := member.ParseInitialCluster(c.InitialCluster, c.ClusterToken)
 	if err != nil {
-		return fmt.Errorf("--initial-cluster: %w", err)
+		return refuse("--initial-cluster", "--initial-cluster: %w", err)
 	}
 	i := slices.IndexFunc(members, func(m member.Member) bool { return m.Name == c.Name })
 	if i < 0 {
-		return fmt.Errorf("couldn't find local name %q in the initial cluster configuration: add it to --initial-cluster=%s, or correct --name",
+		return refuse("--name",
+			"couldn't find local name %q in the initial cluster configuration: add it to --initial-cluster=%s, or correct --name",
 			c.Name, c.InitialCluster)
 	}
 	advertised, err := member.ParsePeerURLs(c.AdvertisePeerURLs)
 	if err != nil {
-		return fmt.Errorf("--initial-advertise-peer-urls: %w", err)
+		return refuse("--initial-advertise-peer-urls", "--initial-advertise-peer-urls: %w", err)
 	}
 	if slices.Equal(c.AdvertisePeerURLs, []string{inProcessURL}) && len(members) > 1 {
-		return fmt.Errorf("the other members in --initial-cluster could not reach this one: set --listen-peer-urls to %s",
+		return refuse("--listen-peer-urls",
+			"the other members in --initial-cluster could not reach this one: set --listen-peer-urls to %s",
 			strings.Join(members[i].PeerURLs, ","))
 	}
 	if !ownurls.MayMatch(advertised, members[i].PeerURLs) { // Start resolves the names
-		return fmt.Errorf("--initial-cluster has %s=%s but --initial-advertise-peer-urls is %s: make them the same",
+		return refuse("--initial-cluster",
+			"--initial-cluster has %s=%s but --initial-advertise-peer-urls is %s: make them the same",
 			c.Name, strings.Join(members[i].PeerURLs, ","), strings.Join(advertised, ","))
 	}
 	return nil
 }
 
 // checkDiscovery checks the settings of a member that finds the others with DNS or a discovery service.
-func (c *Config) checkDiscovery() error {
+func (c *Config) checkDiscovery() remarks {
 	d := c.Discovery
 	switch {
 	case c.InitialCluster != "" || c.DiscoverySRV != "" && len(d.Endpoints) > 0:
-		return errors.New("multiple discovery or bootstrap flags are set: choose one of --initial-cluster, --discovery-endpoints and --discovery-srv")
+		return refuse("--initial-cluster",
+			"multiple discovery or bootstrap flags are set: choose one of --initial-cluster, --discovery-endpoints and --discovery-srv")
 	case len(d.Endpoints) > 0 && d.Token == "":
-		return errors.New("--discovery-endpoints needs --discovery-token: set it to the same new text for all members")
+		return refuse("--discovery-endpoints",
+			"--discovery-endpoints needs --discovery-token: set it to the same new text for all members")
 	case min(d.DialTimeout, d.RequestTimeout, d.KeepAliveTime, d.KeepAliveTimeout) <= 0:
-		return errors.New("the timeouts for the discovery service must be >0: correct --discovery-dial-timeout, --discovery-request-timeout, --discovery-keepalive-time or --discovery-keepalive-timeout")
+		return refuse("--discovery-dial-timeout",
+			"the timeouts for the discovery service must be >0: correct --discovery-dial-timeout, --discovery-request-timeout, --discovery-keepalive-time or --discovery-keepalive-timeout")
 	case slices.Equal(c.AdvertisePeerURLs, []string{inProcessURL}):
-		return errors.New("the other members could not reach this one: set --listen-peer-urls")
+		return refuse("--listen-peer-urls", "the other members could not reach this one: set --listen-peer-urls")
 	}
 	return nil
 }
 
 // checkJoin checks the settings of a member that finds or founds its cluster.
-func (c *Config) checkJoin() error {
+func (c *Config) checkJoin() remarks {
 	if err := founding.CheckJoin(c.Join); err != nil {
-		return fmt.Errorf("--join: %w", err)
+		return refuse("--join", "--join: %w", err)
 	}
 	switch {
 	case c.Expect < 0 || c.Expect > founding.MaxMembers:
-		return fmt.Errorf("--expect is %d: set it to the number of members of the new cluster, such as 3", c.Expect)
+		return refuse("--expect",
+			"--expect is %d: set it to the number of members of the new cluster, such as 3", c.Expect)
 	case len(c.Join) == 0:
-		return errors.New("--expect needs --join: set it to the addresses of all members")
+		return refuse("--expect", "--expect needs --join: set it to the addresses of all members")
 	case slices.Equal(c.AdvertisePeerURLs, []string{inProcessURL}):
-		return errors.New("the other members in --join could not reach this one: set --listen-peer-urls")
+		return refuse("--listen-peer-urls",
+			"the other members in --join could not reach this one: set --listen-peer-urls")
 	}
 	return nil
 }
