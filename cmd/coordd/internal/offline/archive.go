@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -16,6 +17,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
+	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/backup/archive/remote"
 	"github.com/coordd/coordd/internal/backup/replay"
@@ -46,6 +48,7 @@ func (*positionFlag) Type() string { return "string" }
 // ArchiveFlags are the flags of commands that read an archive.
 type ArchiveFlags struct {
 	identity string
+	driver   archive.Driver // that of the member, or nil
 	position positionFlag
 	force    bool
 	Fallback bool // an earlier snapshot replaces a damaged one
@@ -59,6 +62,27 @@ func (o *ArchiveFlags) Register(f *pflag.FlagSet) {
 		"with --at or --rev, it selects the restore window")
 }
 
+// complete adds the settings of a member. The flags take precedence.
+func (o *ArchiveFlags) complete(own embed.ArchiveOptions) {
+	o.identity = cmp.Or(o.identity, own.IdentityFile)
+	o.driver = own.Driver
+}
+
+// open returns the archive at a URL. It makes no request.
+func (o *ArchiveFlags) open(cmd *cobra.Command, url string) (*archive.Archive, error) {
+	access := archive.Access{
+		URL:          spelling.Home(url),
+		IdentityFile: spelling.Home(o.identity),
+		Command:      true,
+		Warn:         func(err error) { terminal.Warn(cmd, err.Error()+".") },
+	}
+	a, err := access.Open(cmp.Or[archive.Driver](o.driver, remote.Driver{}))
+	if err != nil {
+		return nil, exit.With(exit.Arguments, err)
+	}
+	return a, nil
+}
+
 // load lists the archive at a URL. Once the store has answered, the command outlasts its faults.
 func (o *ArchiveFlags) load(cmd *cobra.Command, url string) (*archive.Catalog, error) {
 	if url == "" {
@@ -66,10 +90,9 @@ func (o *ArchiveFlags) load(cmd *cobra.Command, url string) (*archive.Catalog, e
 			"or set the variable that should have it, such as COORDD_BACKUP_URL")
 	}
 	defer waiting.Begin(cmd.Context(), "listing the archive")()
-	access := archive.Access{URL: spelling.Home(url), IdentityFile: spelling.Home(o.identity), Command: true, Warn: storeWarnings(cmd)}
-	a, err := access.Open(remote.Driver{})
+	a, err := o.open(cmd, url)
 	if err != nil {
-		return nil, exit.With(exit.Arguments, err)
+		return nil, err
 	}
 	if _, err := a.Origins(cmd.Context()); err != nil { // a wrong URL fails soon
 		return nil, archiveError(cmd, err)
@@ -80,11 +103,6 @@ func (o *ArchiveFlags) load(cmd *cobra.Command, url string) (*archive.Catalog, e
 	}))
 	catalog, err := a.Load(cmd.Context())
 	return catalog, archiveError(cmd, err)
-}
-
-// storeWarnings returns the [archive.Access.Warn] of a command.
-func storeWarnings(cmd *cobra.Command) func(error) {
-	return func(err error) { terminal.Warn(cmd, err.Error()+".") }
 }
 
 // Choose lists the archive at a URL, and returns the plan for the flags.

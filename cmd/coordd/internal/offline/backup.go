@@ -213,7 +213,7 @@ func restoreSource(cmd *cobra.Command, args []string, settings *memberSettings, 
 	}
 	if own != nil {
 		url = own.Archive.URL
-		from.identity = cmp.Or(from.identity, own.Archive.IdentityFile)
+		from.complete(own.Archive)
 	}
 	if args, _ = cliargs.SplitMemberFlags(cmd, args); len(args) > 0 {
 		return own, args[0], nil

@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/backup/archive/remote"
 )
 
 // memberSettings are the flags by which a command reads the settings of a member, as the server does.
@@ -50,36 +51,61 @@ func (o *memberSettings) load(cmd *cobra.Command, args []string) (*embed.Config,
 	if !o.given(cmd, flags) {
 		return nil, nil
 	}
-	environ := os.Environ()
-	if cmd.Flags().Changed("env-file") {
-		var err error
-		if environ, err = readEnvFile(cmd, o.envFile); err != nil {
-			return nil, err
-		}
+	start, err := o.invocation(cmd, flags)
+	if err != nil {
+		return nil, err
 	}
-	if name := cmd.Flags().Lookup("name"); name.Changed { // a unit may set it, and the server checks it against --initial-cluster
-		environ = slices.DeleteFunc(environ, func(v string) bool { return strings.HasPrefix(v, "ETCD_NAME=") || strings.HasPrefix(v, "COORDD_NAME=") })
-		flags = append(slices.Clone(flags), "--name="+name.Value.String())
-	}
-	if cmd.Flags().Changed("config-file") {
-		if o.configFile == "" {
-			return nil, exit.Errorf(exit.Arguments, "--config-file is empty: name the configuration file of the member")
-		}
-		if !cmd.Flags().Changed("env-file") && !o.fromEnv { // the variable is meant for commands, not for the member
-			environ = slices.DeleteFunc(environ, func(v string) bool {
-				return strings.HasPrefix(v, "COORDD_SECRET_FILE=")
-			})
-		}
-		flags = append([]string{"--config-file=" + o.configFile}, flags...)
-	}
-	loaded, err := embed.Load(flags, environ)
+	return start.load()
+}
+
+// invocation is the input with which a member starts.
+type invocation struct {
+	args    []string // without the name of the program
+	environ []string // in the form of os.Environ
+}
+
+// load returns the settings that the member takes from its input. It changes nothing in this process.
+func (in invocation) load() (*embed.Config, error) {
+	loaded, err := embed.Load(in.args, in.environ)
 	if err != nil {
 		return nil, exit.Errorf(exit.Arguments, "in the settings of the member: %w", err)
 	}
-	for _, v := range environ {
-		if name, value, _ := strings.Cut(v, "="); strings.HasPrefix(name, "AWS_") { // for the bucket of the archive
-			_ = os.Setenv(name, value) // fails only for a zero byte
+	loaded.Config.Archive.Driver = remote.Driver{Environ: in.environ}
+	return loaded.Config, nil
+}
+
+// unset removes variables.
+func (in *invocation) unset(names ...string) {
+	in.environ = slices.DeleteFunc(in.environ, func(v string) bool {
+		name, _, _ := strings.Cut(v, "=")
+		return slices.Contains(names, name)
+	})
+}
+
+// invocation returns the input of the member that the command line describes. flags are the arguments after --.
+func (o *memberSettings) invocation(cmd *cobra.Command, flags []string) (in invocation, err error) {
+	in = invocation{args: slices.Clone(flags), environ: os.Environ()}
+	hasEnvFile := cmd.Flags().Changed("env-file")
+	if hasEnvFile {
+		if in.environ, err = readEnvFile(cmd, o.envFile); err != nil {
+			return in, err
 		}
 	}
-	return loaded.Config, nil
+	// A unit may set the name, and the server checks it against --initial-cluster.
+	if name := cmd.Flags().Lookup("name"); name.Changed {
+		in.unset("ETCD_NAME", "COORDD_NAME")
+		in.args = append(in.args, "--name="+name.Value.String())
+	}
+	if !cmd.Flags().Changed("config-file") {
+		return in, nil
+	}
+	if o.configFile == "" {
+		return in, exit.Errorf(exit.Arguments, "--config-file is empty: name the configuration file of the member")
+	}
+	if !hasEnvFile && !o.fromEnv {
+		// The variable is meant for commands, not for the member.
+		in.unset("COORDD_SECRET_FILE")
+	}
+	in.args = append([]string{"--config-file=" + o.configFile}, in.args...)
+	return in, nil
 }

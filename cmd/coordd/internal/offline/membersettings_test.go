@@ -105,3 +105,22 @@ func TestRestoreTakesSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestVariablesOfTheMemberReachOnlyItsArchive(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("AWS_CA_BUNDLE", "of-the-shell")
+	must.OK(t, os.WriteFile("env", []byte("COORDD_BACKUP_URL=s3://backups/c\nAWS_CA_BUNDLE=of-the-member"), 0o600))
+	var to restoreFlags
+	var from ArchiveFlags
+	cmd := new(cobra.Command)
+	to.register(cmd.Flags())
+	must.OK(t, cmd.ParseFlags([]string{"--env-file=env"}))
+	_, url, err := restoreSource(cmd, nil, &to.settings, &from)
+	must.OK(t, err)
+	if _, err := from.open(cmd, url); err == nil || !strings.Contains(err.Error(), "of-the-member") {
+		t.Errorf("got %v, want an error about the member's CA file", err)
+	}
+	if got := os.Getenv("AWS_CA_BUNDLE"); got != "of-the-shell" {
+		t.Errorf("the variable of the process is %q", got)
+	}
+}

@@ -16,7 +16,6 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/backup/archive/remote"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/forming/rebuild"
@@ -122,14 +121,9 @@ func (o *rebuildFlags) resolve(cmd *cobra.Command, c *embed.Config) (err error) 
 		return err
 	}
 	if url != "" {
-		access := archive.Access{
-			URL:          spelling.Home(url),
-			IdentityFile: spelling.Home(cmp.Or(o.archive.identity, c.Archive.IdentityFile)),
-			Command:      true,
-			Warn:         storeWarnings(cmd),
-		}
-		if r.Archive, err = access.Open(remote.Driver{}); err != nil {
-			return exit.With(exit.Arguments, err)
+		o.archive.complete(c.Archive)
+		if r.Archive, err = o.archive.open(cmd, url); err != nil {
+			return err
 		}
 	}
 	return o.at.Excludes("rev", r.Target.Revision)

@@ -31,6 +31,7 @@ type server struct {
 	objects  map[string][]byte // by path
 	parts    []byte
 	requests []*http.Request
+	environ  []string // Driver.Environ
 	// fault may answer a request first.
 	fault func(*http.Request) *http.Response
 }
@@ -64,7 +65,7 @@ func (s *server) tryOpen(url string) (*archive.Archive, error) {
 	if err != nil {
 		return nil, err
 	}
-	settings, err := resolve(l)
+	settings, err := resolve(l, newEnvironment(s.environ))
 	must.OK(s.t, err)
 	store, err := settings.open(s, s)
 	return &archive.Archive{Store: store, Location: l.String()}, err
