@@ -56,7 +56,7 @@ func (l *loader) readFile(vars []variable) error {
 		}
 	}
 	l.reset()
-	data, err := userfile.Read(spelling.Home(l.file))
+	data, err := userfile.Read(spelling.HomeIn(l.environ, l.file))
 	if err != nil {
 		return fmt.Errorf("configuration file: %w: check --config-file", err)
 	}

@@ -77,7 +77,8 @@ type Loaded struct {
 // COORDD_. Load returns an error if both set the same flag, except that --secret-file takes precedence
 // over COORDD_SECRET_FILE. With --config-file or the variable ETCD_CONFIG_FILE, all settings come from
 // that file instead. Settings that are not set have the defaults of the command, which, unlike those of
-// [NewConfig], include listeners. Load also accepts the flags of etcd 3.4 to 3.6.
+// [NewConfig], include listeners. Load also accepts the flags of etcd 3.4 to 3.6. A path that begins with ~/ is in the
+// home directory that environ names, or else in that of this process.
 //
 // The error is flag.ErrHelp for the flag --help, and a *UsageError for flags that cannot be parsed.
 // All errors name the flag, the variable, or the key in the file.
@@ -85,7 +86,7 @@ func Load(args, environ []string) (*Loaded, error) {
 	if err := secret.CheckPath(strings.Join(args, " ")); err != nil { // the command logs its arguments
 		return nil, err
 	}
-	l := &loader{}
+	l := &loader{environ: environ}
 	l.reset()
 	if err := l.parse(args); err != nil {
 		return nil, err
@@ -104,8 +105,8 @@ func Load(args, environ []string) (*Loaded, error) {
 		}
 		return nil, err
 	}
-	l.watchEnvironment(environ)
-	l.warnOfRootPassword(environ)
+	l.watchEnvironment()
+	l.warnOfRootPassword()
 	l.Config.unused = l.unused
 	l.LogFormatSet = l.given["log-format"]
 	l.Config.fillGroups()
@@ -128,6 +129,7 @@ func Flags() *flag.FlagSet {
 // loader collects the settings for Load.
 type loader struct {
 	Loaded
+	environ []string
 	all     []*setting
 	file    string
 	given   map[string]bool // names of the flags that were set by the command line, a variable or the file
@@ -238,8 +240,8 @@ func (l *loader) environment(vars []variable) error {
 
 // warnOfRootPassword adds a warning about the variables with which Bitnami's image of etcd turns
 // authentication on. They stop nothing, because a script around the member may use them.
-func (l *loader) warnOfRootPassword(environ []string) {
-	for _, v := range variables(environ) {
+func (l *loader) warnOfRootPassword() {
+	for _, v := range variables(l.environ) {
 		if strings.HasSuffix(strings.TrimSuffix(v.name, "_FILE"), "_ROOT_PASSWORD") {
 			l.remarks.add(warn(v.name,
 				v.name+" does not turn authentication on: until it is on, every client can read and "+
@@ -264,7 +266,7 @@ func (l *loader) variable(v variable, from map[string]variable) error {
 		return nil
 	}
 	if l.given[s.flag] && v.name == secretVariable {
-		if spelling.Home(v.text) != spelling.Home(l.Config.SecretFile) {
+		if spelling.HomeIn(l.environ, v.text) != spelling.HomeIn(l.environ, l.Config.SecretFile) {
 			l.remarks.add(warn(v.name, "ignored "+v.name+" in favor of --secret-file"))
 		}
 		return nil

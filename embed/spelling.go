@@ -80,7 +80,7 @@ func (l *loader) expandHome() remarks {
 		last := s.flag[strings.LastIndexByte(s.flag, '-')+1:]
 		if p, ok := s.value.field.(*string); ok &&
 			(last == "dir" || last == "file" || last == "path" || s.flag == "backup-url") {
-			*p = spelling.Home(*p)
+			*p = spelling.HomeIn(l.environ, *p)
 		}
 	}
 	return nil

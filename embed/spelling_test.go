@@ -34,3 +34,12 @@ func TestValuesAsTyped(t *testing.T) {
 		t.Errorf("an ambiguous unit: %v", err)
 	}
 }
+
+// A command that loads a member's settings may run as another user.
+func TestHomeComesFromGivenVariables(t *testing.T) {
+	home := t.TempDir()
+	l, err := Load([]string{"--data-dir=~/data"}, []string{"HOME=" + home, "USERPROFILE=" + home})
+	if err != nil || l.Config.Dir != filepath.Join(home, "data") {
+		t.Errorf("got %+v, %v", l, err)
+	}
+}

@@ -46,8 +46,8 @@ func (l *loader) skip(name string, data any, why string) {
 }
 
 // watchEnvironment finds the variables for recipients that are empty, or whose prefix is misspelled.
-func (l *loader) watchEnvironment(environ []string) {
-	for _, e := range environ {
+func (l *loader) watchEnvironment() {
+	for _, e := range l.environ {
 		name, text, _ := strings.Cut(e, "=")
 		resembles := func(prefix string) bool { return spelling.Resembles(name, prefix+recipientsFlag) }
 		switch {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 )
@@ -27,10 +28,22 @@ func missing(path string) bool {
 // Home replaces the ~ in ~/path by the home directory, which shells do not do in --flag=~/path. It keeps a path
 // that exists as it is written, because an earlier run may have put its data there. It also keeps a new path in a
 // directory that exists as it is written.
-func Home(path string) string {
+func Home(path string) string { return HomeIn(nil, path) }
+
+// HomeIn is [Home] for a process with the given variables. If they name no home directory, that of this process counts.
+func HomeIn(environ []string, path string) string {
+	variable := "HOME="
+	if runtime.GOOS == "windows" {
+		variable = "USERPROFILE="
+	}
+	home, _ := os.UserHomeDir()
+	for _, v := range environ {
+		if dir, ok := strings.CutPrefix(v, variable); ok && dir != "" {
+			home = dir
+		}
+	}
 	rest, found := strings.CutPrefix(filepath.ToSlash(path), "~/")
-	home, err := os.UserHomeDir()
-	if !found || err != nil || !missing(path) {
+	if !found || home == "" || !missing(path) {
 		return path
 	}
 	expanded := filepath.Join(home, rest)
