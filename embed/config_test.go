@@ -378,6 +378,7 @@ func TestFileErrors(t *testing.T) {
 		"name: [":                           file,
 		"- a":                               "does not consist of lines such as name: value",
 		"max-txn-ops: many":                 "max-txn-ops: it must be a whole number",
+		"max-txn-ops: '010'":                "max-txn-ops: it must be a whole number",
 		"pre-vote: 'true'":                  "pre-vote: it must be true or false",
 		"pre-vote: 1":                       "pre-vote: it must be true or false, not 1",
 		"listen-client-urls: 17":            "listen-client-urls",

@@ -43,3 +43,11 @@ func TestHomeComesFromGivenVariables(t *testing.T) {
 		t.Errorf("got %+v, %v", l, err)
 	}
 }
+
+// Templates put all values in quotes.
+func TestNumbersInQuotes(t *testing.T) {
+	l, err := loadText(t, "election-timeout: '2000'\nquota-backend-bytes: \"-1\"")
+	if err != nil || l.Config.ElectionTimeout != 2*time.Second || l.Config.QuotaBytes != -1 {
+		t.Errorf("got %+v, %v", l, err)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -67,12 +68,15 @@ func (v *value) suggest(of ...string) *value {
 	return v
 }
 
+// decimal matches the numbers that mean the same with and without quotes.
+var decimal = regexp.MustCompile(`^(0|-?[1-9][0-9]*)$`)
+
 // setFile sets the field to data from the configuration file.
 func (v *value) setFile(data any) error {
 	switch data := data.(type) {
 	case string:
 		hasUnit := strings.TrimRightFunc(data, unicode.IsLetter) != data
-		if v.kind == kindBool || v.kind == kindNumber && !hasUnit {
+		if v.kind == kindBool || v.kind == kindNumber && !hasUnit && !decimal.MatchString(data) {
 			return fmt.Errorf("it must be %s, not the text %q", v.kind, data)
 		}
 		return v.set(data)
