@@ -40,7 +40,7 @@ func TestEndlessFilesAreRefused(t *testing.T) {
 		"MEMBER --auth-token=jwt,sign-method=HS256,priv-key=/dev/zero": "64 MiB",
 		"MEMBER --backup-url=archive --backup-identity-file=/dev/zero": "64 MiB",
 		"PROXY --cacert=/dev/zero":                                     "64 MiB",
-		"PROXY --resolver-prefix=p --resolver-user=u --advertise-client-url=a:1 " +
+		"PROXY --resolver-prefix=p --resolver-ttl=5 --resolver-user=u --advertise-client-url=a:1 " +
 			"--resolver-password-file=/dev/zero": "64 MiB",
 		"GET --secret-file=/dev/zero":            "64 MiB",
 		"GET --cacert=/dev/zero":                 "64 MiB",

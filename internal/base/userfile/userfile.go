@@ -15,9 +15,9 @@ import (
 	"os"
 )
 
-// MaxBytes is the limit of [Read]. The largest files are revocation lists, and this is enough for a million
+// maxBytes is the limit of [Read]. The largest files are revocation lists, and this is enough for a million
 // certificates in one.
-const MaxBytes = 64 << 20
+const maxBytes = 64 << 20
 
 // ErrTooLarge is wrapped by the error of an input that exceeds its limit.
 var ErrTooLarge = errors.New("the input exceeds the limit")
@@ -31,7 +31,7 @@ func tooLarge(limit int64) error {
 	return fmt.Errorf("%w of %s, so it is probably the wrong file", ErrTooLarge, size)
 }
 
-// Read is like os.ReadFile, but refuses more than MaxBytes. Each error is an [*fs.PathError].
+// Read is like os.ReadFile, but refuses more than 64 MiB. Each error is an [*fs.PathError].
 func Read(name string) ([]byte, error) {
 	f, err := os.Open(name)
 	if err != nil {
@@ -39,7 +39,7 @@ func Read(name string) ([]byte, error) {
 	}
 	// The file is only read, so an error loses nothing.
 	defer f.Close()
-	content, err := ReadAll(f, MaxBytes)
+	content, err := ReadAll(f, maxBytes)
 	if errors.Is(err, ErrTooLarge) {
 		return nil, &fs.PathError{Op: "read", Path: name, Err: err}
 	}

@@ -42,7 +42,7 @@ func TestErrorsNameTheFile(t *testing.T) {
 		}
 	}
 	check(fs.ErrNotExist, "")
-	if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, MaxBytes+1)); err != nil {
+	if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, maxBytes+1)); err != nil {
 		t.Fatal(err)
 	}
 	check(ErrTooLarge, "64 MiB")
