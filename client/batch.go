@@ -68,12 +68,12 @@ func (c *Client) batchStream(e *endpoint) *batchStream {
 
 // runBatches opens a stream of batches, and receives its answers until it ends.
 func (c *Client) runBatches(e *endpoint) {
-	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(c.ctx, protocol.APIVersion, apiVersion))
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(metadata.AppendToOutgoingContext(c.ctx, protocol.APIVersion, apiVersion))
+	defer cancel(nil)
 	stream, err := services.NewCallsClient(e.conn).Batch(ctx)
 	var first *coorddpb.BatchResponse
 	if err == nil {
-		timeout := time.AfterFunc(c.opts.dialTimeout, cancel) // a proxy may hold back the messages of a stream
+		timeout := time.AfterFunc(c.opts.dialTimeout, func() { cancel(nil) }) // a proxy may hold back the messages of a stream
 		first, err = stream.Recv()
 		timeout.Stop()
 	}
@@ -104,7 +104,8 @@ func (c *Client) runBatches(e *endpoint) {
 		return
 	}
 	c.start(func() { s.send(ctx) }) // if the client is closed, ctx has ended
-	if err = s.receive(); cut(err) {
+	defer c.guard(ctx, e, 0, s.sentry(cancel))()
+	if err = s.receive(); cut(err) && !moved(ctx) {
 		b.mu.Lock()
 		b.since = time.Now().Add(offerAge)
 		b.mu.Unlock()
@@ -139,6 +140,7 @@ type batchStream struct {
 	canceled []uint64
 	alarm    *batch.Alarm[*batchCall]
 	retired  bool // it takes no further calls
+	heard    bool // a message has arrived since the sentry last looked
 }
 
 // batchCall is a call that has no answer yet.
@@ -329,6 +331,7 @@ func (s *batchStream) receive() error {
 			return err
 		}
 		s.mu.Lock()
+		s.heard = true
 		for _, a := range m.GetAnswers() {
 			if c := s.open[a.GetId()]; c != nil && c.sent {
 				delete(s.open, a.GetId())
@@ -341,6 +344,21 @@ func (s *batchStream) receive() error {
 		}
 		s.mu.Unlock()
 	}
+}
+
+// sentry returns the sentry of the stream. When that ends it, its calls are sent again as plain ones.
+func (s *batchStream) sentry(end func(error)) sentry {
+	var since time.Time // of the last look at which the member owed nothing
+	left := func(context.Context) time.Duration {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.heard || len(s.open) == 0 || since.IsZero() {
+			s.heard = false
+			since = time.Now()
+		}
+		return min(checkTimeout-time.Since(since), checkTimeout/4)
+	}
+	return sentry{cheap: true, left: left, end: end}
 }
 
 // end ends the calls of a stream that has ended with an error.

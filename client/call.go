@@ -105,6 +105,7 @@ func (c *Client) invoke(ctx context.Context, k call, req, resp any) error {
 		c.pool.release(e)
 		if a.err == nil {
 			c.outage.answered()
+			e.members.note(resp)
 			return nil
 		}
 		if ended(ctx) {

@@ -46,12 +46,29 @@ import (
 // A single response may also get lost. So an attempt that can be repeated ends after
 // [RetryPolicy].PerTry. Pings close a dead connection that has calls in flight ([WithKeepAlive]).
 //
+// # Load balancers
+//
+// An endpoint may be a load balancer that routes each call, so that one stream hangs while others work. When an answer
+// is overdue, the client sends a probe to the same endpoint. If that is served and the endpoint leads to several members,
+// the client replaces the stream or repeats the call. An answer is overdue
+//
+//   - for a renewal, after a third of the TTL, but after 0.5 to 3 s
+//   - for a watch stream, 3 s after the client has asked it for a sign of life, which it does after 10 s of silence
+//   - for a stream of batches, after 2 s
+//   - for a small read or write, after [RetryPolicy].PerTry
+//   - for a scan, and for other repeatable calls without a deadline, after eight times as long
+//   - for [Client.Lock] with a lease, when a read shows that the wait is over; the client looks every 10 s
+//
+// Snapshots and writes that could run twice stay at their member. So does [Client.Lock] without a lease, or where
+// writes cannot be sent again.
+//
 // # Goroutines
 //
 // [Client.Close] waits for all goroutines of the client. These are:
 //
 //   - a sender and a receiver for the watch stream while there are watchers, for the keepalive stream while there are
 //     leases, and for each stream of batches
+//   - one that looks for silence, for each of those streams and for each late call
 //   - two for each endpoint that is being checked
 //   - up to two for each request of [Client.Lock]
 //   - one for [WithAutoSync]

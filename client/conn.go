@@ -28,7 +28,8 @@ import (
 // Calls that may safely run twice are repeated like those of the client. Others are sent at most once. If no endpoint
 // can be reached, the error is that of errs.ErrUnreachable, and the call may be repeated. The context
 // of a stream must end after its last use, which releases the stream. A stream ends with the code Unavailable when
-// its endpoint is removed or does not respond. Streams of watches and renewals also end when it is slow.
+// its endpoint is removed or does not respond. Streams of watches and renewals also end when it is slow. Behind a
+// load balancer, a Hold stream also ends when its member owes a message and another one serves.
 //
 // A member releases the lock of a Hold stream that this client ends for such a reason. A stream that only follows a
 // key releases nothing.
@@ -147,12 +148,18 @@ type poolStream struct {
 	e      *endpoint
 	ctx    context.Context
 	cancel context.CancelCauseFunc
+	hold   holdState
 }
 
 // RecvMsg receives a message from the server.
 func (s *poolStream) RecvMsg(m any) error {
+	if hold, ok := m.(*coorddpb.HoldResponse); ok {
+		defer s.guardHold()()
+		defer s.hold.set(hold)
+	}
 	err := s.ClientStream.RecvMsg(m)
 	if err == nil {
+		s.e.members.note(m)
 		return nil
 	}
 	err = s.p.failed(s.ctx, s.e, err)

@@ -171,9 +171,21 @@ func (p *pool) probeOnce(ctx context.Context, e *endpoint, linearizable bool) he
 // apply all committed entries. A probe has no token: coordd and etcd refuse a stranger only after
 // that wait, but an expired token may be refused at once.
 func (c *Client) probe(ctx context.Context, e *endpoint, linearizable bool) health {
+	_, err := c.sendProbe(ctx, e, linearizable)
+	return healthOf(ctx, err)
+}
+
+// sendProbe sends a probe, and returns the id of the member that has responded, or 0.
+func (c *Client) sendProbe(ctx context.Context, e *endpoint, linearizable bool) (member uint64, _ error) {
 	ctx, _ = c.outgoing(ctx, call{anonymous: true, local: !linearizable}) // only a login can fail
 	req, resp := &rpcpb.MemberListRequest{Linearizable: linearizable}, new(rpcpb.MemberListResponse)
 	err := e.conn.Invoke(ctx, services.Cluster_MemberList_FullMethodName, req, resp, grpc.WaitForReady(true))
+	e.members.note(resp)
+	return resp.GetHeader().GetMemberId(), err
+}
+
+// healthOf returns the result of a probe from its context and its error.
+func healthOf(ctx context.Context, err error) health {
 	if passed(ctx) {
 		return silent
 	}

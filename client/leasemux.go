@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -214,7 +215,7 @@ func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 	}
 	g := &grpc.GenericClientStream[rpcpb.LeaseKeepAliveRequest, rpcpb.LeaseKeepAliveResponse]{ClientStream: s.ClientStream}
 	m.resetSent()
-	ended, from := make(chan error, 1), new(renewalStream)
+	ended, from := make(chan error, 2), new(renewalStream) // for the receiver and the sentry
 	var receiver sync.WaitGroup
 	receiver.Go(func() {
 		for {
@@ -224,10 +225,18 @@ func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 				return
 			}
 			m.c.outage.answered()
+			s.e.members.note(resp)
 			m.receive(from, resp)
 		}
 	})
+	left := func(context.Context) time.Duration { return m.untilStall(from) }
+	stop := m.c.guard(s.ctx, s.e, shortestStall, sentry{cheap: true, left: left, end: func(cause error) {
+		ended <- cause
+		_ = backoff.Sleep(s.ctx, longestStall)
+		s.cancel(cause) // in case that flow control blocks the sender
+	}})
 	err = m.send(g, ended, s.cancel)
+	stop()
 	answered = m.leave(from)
 	// If all members are slow, the next stream answers no sooner. So a late response still counts.
 	lingers := errors.Is(err, errSilent)
@@ -251,6 +260,22 @@ func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 		m.failed(s.e, attempt{err: err, token: s.token})
 	}
 	return s.e, answered, err
+}
+
+// untilStall returns the time until a response can be overdue, for the sentry of a stream. A stream that has never
+// answered gets less time, because a load balancer may have led it to the member that the client has just left.
+func (m *leaseMux) untilStall(s *renewalStream) time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now, left := time.Now(), unknownStall // that of a lease which is added now
+	for _, r := range m.leases {
+		stall := r.stall()
+		if !s.answered {
+			stall = min(stall, probeTimeout)
+		}
+		left = min(left, cmp.Or(r.sent, r.due).Add(stall).Sub(now))
+	}
+	return left
 }
 
 // renewalStream is the state of one stream. leaseMux.mu guards it.
@@ -316,7 +341,7 @@ func (m *leaseMux) send(g *grpc.GenericClientStream[rpcpb.LeaseKeepAliveRequest,
 }
 
 // collect returns the leases to renew now, and the time until the next call, which is 0 if no
-// leases are left. It returns errSilent if the stream is dead.
+// leases are left. It returns errSilent if the stream has stalled and there is another endpoint, which needs no witness.
 func (m *leaseMux) collect(now time.Time) (ids []int64, next time.Duration, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

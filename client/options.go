@@ -169,6 +169,8 @@ func WithDialTimeout(d time.Duration) Option {
 // WithKeepAlive sets when to ping a connection that has calls in flight but receives nothing, and
 // how long to wait for the response before closing the connection. gRPC raises an interval below 10
 // s to 10 s. The defaults are [DefaultKeepAliveTime] and [DefaultKeepAliveTimeout].
+//
+// A load balancer may answer pings itself, so the client also checks silent watches and waits for locks at this interval.
 func WithKeepAlive(interval, timeout time.Duration) Option {
 	return func(o *options) error {
 		if err := positive(&o.keepAliveTime, interval, "WithKeepAlive"); err != nil {
@@ -210,7 +212,10 @@ func WithRetry(p RetryPolicy) Option {
 // waits in silence. With one second, even a watch of keys that rarely change leaves a silent member
 // within two seconds. A check is one small read. The default is a minute, and 15 s for locks, so
 // that thousands of idle clients cost little. A client with one endpoint makes no checks.
-// Every client replaces a watch stream that has not responded for 80 s.
+//
+// Every client also asks a watch stream for a sign of life when it has been silent for this interval, or for that of
+// [WithKeepAlive] if that is shorter. Behind a load balancer, a stream without an answer is replaced 3 s later.
+// Any stream is replaced after 80 s without a response.
 func WithIdleChecks(interval time.Duration) Option {
 	return func(o *options) error { return positive(&o.idleChecks, interval, "WithIdleChecks") }
 }

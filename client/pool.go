@@ -29,6 +29,7 @@ type endpoint struct {
 
 	offer   atomic.Pointer[offer] // nil if unknown
 	batcher batcher
+	members members
 
 	// pool.mu guards the fields below.
 
@@ -111,6 +112,8 @@ func (p *pool) set(names []string) error {
 // newEndpoint returns an endpoint that is not in the pool.
 func (p *pool) newEndpoint(name string, conn grpc.ClientConnInterface) *endpoint {
 	e := &endpoint{name: name, conn: conn}
+	e.members.witness = make(chan witness, 1)
+	e.members.witness <- witness{}
 	e.ctx, e.remove = context.WithCancel(p.ctx)
 	return e
 }

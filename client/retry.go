@@ -25,7 +25,8 @@ type RetryPolicy struct {
 	Max time.Duration
 	// PerTry is the time limit of one attempt, if the call can be repeated and there are several
 	// endpoints. It doubles after each round over all endpoints, so that slow responses arrive in
-	// the end. It is eight times as long while second attempts exceed a tenth of the calls.
+	// the end. It is eight times as long while second attempts exceed a tenth of the calls. With one
+	// endpoint, it applies only if that is a load balancer; see [Client].
 	PerTry time.Duration
 	// MaxAttempts is the maximum number of attempts. 0 means that only the context limits them.
 	MaxAttempts int

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -33,6 +35,8 @@ type Scan struct {
 	done   bool
 	paged  bool // read pages, because the server does not support RangeStream
 	token  string
+	// awaited is the time since which the scan has waited for the server. It is nil while the caller handles pairs.
+	awaited atomic.Pointer[time.Time]
 }
 
 // Scan starts to read keys in their order, all at the revision of WithRev or the current one. It
@@ -94,7 +98,7 @@ func (s *Scan) All() iter.Seq2[*kvpb.KeyValue, error] {
 			first := string(s.req.Key)
 			e, err := s.c.pool.connected(s.ctx, avoid)
 			if err == nil {
-				err = s.from(e, yield)
+				err = s.from(e, s.c.opts.retry.perTry(failures, s.c.pool.size())*largeFactor, yield)
 				s.c.pool.release(e)
 			}
 			if err == nil {
@@ -114,13 +118,21 @@ func (s *Scan) All() iter.Seq2[*kvpb.KeyValue, error] {
 	}
 }
 
-// from reads from one endpoint until the end, an error, or the end of the iteration.
-func (s *Scan) from(e *endpoint, yield func(*kvpb.KeyValue, error) bool) error {
-	if s.paged {
-		return s.page(e, yield)
-	}
+// from reads from one endpoint until the end, an error, or the end of the iteration. A response is overdue after
+// patience.
+func (s *Scan) from(e *endpoint, patience time.Duration, yield func(*kvpb.KeyValue, error) bool) error {
 	ctx, cancel := context.WithCancelCause(s.ctx)
 	defer cancel(nil)
+	s.awaited.Store(new(time.Now()))
+	defer s.c.guard(ctx, e, patience, sentry{end: cancel, left: func(context.Context) time.Duration {
+		if since := s.awaited.Load(); since != nil {
+			return patience - time.Since(*since)
+		}
+		return patience
+	}})()
+	if s.paged {
+		return s.page(ctx, e, yield)
+	}
 	defer s.c.pool.leave(e, s.c.pool.track(e, ifFailed, s.c.opts.idleChecks, cancel), false)
 	ctx, err := s.c.outgoing(ctx, call{local: s.req.Serializable})
 	if err != nil {
@@ -156,13 +168,13 @@ func (s *Scan) from(e *endpoint, yield func(*kvpb.KeyValue, error) bool) error {
 }
 
 // page reads one page.
-func (s *Scan) page(e *endpoint, yield func(*kvpb.KeyValue, error) bool) error {
+func (s *Scan) page(ctx context.Context, e *endpoint, yield func(*kvpb.KeyValue, error) bool) error {
 	s.req.Limit = scanPage
 	if s.left > 0 {
 		s.req.Limit = min(s.left, scanPage)
 	}
 	resp := new(rpcpb.RangeResponse)
-	a := s.c.try(s.ctx, e, rangeCall(s.req), s.req, resp)
+	a := s.c.try(ctx, e, rangeCall(s.req), s.req, resp)
 	s.token = a.token
 	if a.err != nil {
 		return a.err
@@ -176,6 +188,8 @@ func (s *Scan) page(e *endpoint, yield func(*kvpb.KeyValue, error) bool) error {
 
 // take yields pairs and records the next key to read. It reports whether the iteration continues.
 func (s *Scan) take(kvs []*kvpb.KeyValue, yield func(*kvpb.KeyValue, error) bool) bool {
+	s.awaited.Store(nil)
+	defer func() { s.awaited.Store(new(time.Now())) }()
 	limited := s.left > 0
 	for _, kv := range kvs {
 		// The next possible key is this one followed by a zero byte.

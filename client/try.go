@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/coordd/coordd/internal/base/batch"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -17,6 +18,12 @@ const lingerTime = 10 * time.Second
 // errMoved is the error of an attempt that the pool has ended.
 var errMoved = status.Error(codes.Unavailable, "the endpoint did not respond in time, but another one does")
 
+// errAbandoned is the error of an attempt that its sentry has ended.
+var errAbandoned = status.Error(codes.Unavailable, "a member behind the endpoint did not respond in time, but another one does")
+
+// largeFactor multiplies RetryPolicy.PerTry for a sentry whose work may take long at a healthy member.
+const largeFactor = 8
+
 // limit is the context and the time limit of an attempt. A call in a batch needs no timer of its
 // own, so a context with the limit is made only on demand.
 type limit struct {
@@ -25,10 +32,15 @@ type limit struct {
 	cancel context.CancelFunc // nil unless ctx has the limit
 	pool   *pool
 	wait   *wait // nil if the pool does not know of the attempt
+	// guard, if set, returns a context that a sentry may end, in place of a time limit.
+	guard func(context.Context) (context.Context, context.CancelFunc)
 }
 
 // context returns a context that ends at the limit, or with a move. The owner must call release.
 func (l *limit) context() context.Context {
+	if l.cancel == nil && l.guard != nil {
+		l.ctx, l.cancel = l.guard(l.ctx)
+	}
 	if l.cancel == nil && !l.until.IsZero() {
 		ctx, cancel := context.WithDeadline(l.ctx, l.until)
 		l.ctx = ctx
@@ -63,7 +75,7 @@ func (c *Client) try(ctx context.Context, e *endpoint, k call, req, resp any) at
 func (c *Client) tryNext(ctx context.Context, e *endpoint, k call, req, resp any, failures int) attempt {
 	n := c.pool.size()
 	if n < 2 {
-		return c.try(ctx, e, k, req, resp)
+		return c.tryAlone(ctx, e, k, req, resp, failures)
 	}
 	last := failures+1 == c.opts.retry.MaxAttempts
 	moves, bound := c.terms(k, req, failures, n)
@@ -85,6 +97,58 @@ func (c *Client) tryNext(ctx context.Context, e *endpoint, k call, req, resp any
 		return c.tryWaiting(ctx, e, k, req, resp, c.opts.retry.perTry(failures, n))
 	}
 	return c.watched(ctx, e, moves, bound, !k.local, func(l *limit) attempt { return c.send(l, e, k, req, resp) })
+}
+
+// tryAlone is tryNext at the only endpoint. An attempt has no time limit there, but one that can be repeated has a sentry.
+func (c *Client) tryAlone(ctx context.Context, e *endpoint, k call, req, resp any, failures int) attempt {
+	if failures+1 == c.opts.retry.MaxAttempts || e.dialled == nil {
+		return c.try(ctx, e, k, req, resp)
+	}
+	if k.waits && k.idempotent && withLease(req) != nil {
+		return c.tryWaiting(ctx, e, k, req, resp, 0)
+	}
+	_, patience := c.terms(k, req, failures, 1)
+	if _, kv := batch.MethodOf(k.method); k.stream == nil && !(kv && small(req, true)) {
+		patience *= largeFactor
+		if _, limited := ctx.Deadline(); limited { // a second attempt may not have enough time left
+			patience = 0
+		}
+	}
+	if k.write != nil {
+		prepare := func(l *limit) attempt { return attempt{err: c.prepare(l, e, k.write)} }
+		if o := e.offer.Load(); o != nil && time.Now().Before(o.until) {
+			c.setID(k.write, o)
+		} else if a := c.guarded(ctx, e, patience, prepare); a.err != nil {
+			return a
+		}
+		if k.write.id == nil {
+			patience = 0 // it cannot be repeated
+		}
+	}
+	return c.guarded(ctx, e, patience, func(l *limit) attempt { return c.send(l, e, k, req, resp) })
+}
+
+// guarded runs send with a sentry, for which the response is overdue after patience. With 0, it never is.
+func (c *Client) guarded(ctx context.Context, e *endpoint, patience time.Duration, send func(*limit) attempt) attempt {
+	l := &limit{ctx: ctx}
+	defer l.release()
+	if patience > 0 {
+		l.guard = func(ctx context.Context) (context.Context, context.CancelFunc) {
+			ctx, cancel := context.WithCancelCause(ctx)
+			stop := c.guard(ctx, e, patience, sentry{end: cancel, left: overdue})
+			return ctx, func() {
+				stop()
+				cancel(nil)
+			}
+		}
+	}
+	a := send(l)
+	a.connects = true
+	if a.err != nil && ctx.Err() == nil && moved(l.ctx) && interrupted(a.err) {
+		a.err = errAbandoned
+		c.pool.budget.charge()
+	}
+	return a
 }
 
 // terms returns when the attempt after a number of failures moves, and its time limit or 0.
@@ -154,11 +218,12 @@ func interrupted(err error) bool {
 //
 // etcd also deletes an adopted key, whose owner may hold the lock by then. So unless an offer proves
 // that the member is coordd, the request moves only if it must, and ends before the next one begins.
-// bound is the time limit for getting the offer.
+// bound is the time limit for getting the offer, or 0 if there is no other endpoint to move to.
 func (c *Client) tryWaiting(ctx context.Context, e *endpoint, k call, req, resp any, bound time.Duration) attempt {
 	// Without a lease, the next request has another key, and would wait behind this one.
 	moves, lingers := ifFailed, false
-	if r, ok := req.(interface{ GetLease() int64 }); ok && r.GetLease() != 0 {
+	r := withLease(req)
+	if r != nil && bound > 0 {
 		ask := func(l *limit) attempt {
 			o, err := offerOf(l, e)
 			lingers = err == nil && o.origin != 0
@@ -194,12 +259,20 @@ func (c *Client) tryWaiting(ctx context.Context, e *endpoint, k call, req, resp 
 		cancel()
 		return attempt{err: ErrClosed}
 	}
+	abandoned := make(chan struct{})
+	if r != nil && k.idempotent {
+		defer c.guard(ctx, e, c.opts.keepAliveTime, c.lockSentry(e, k, r, func(error) { close(abandoned) }))()
+	}
+	failure := errMoved
 	select {
 	case a := <-done:
 		proto.Reset(resp.(proto.Message))
 		proto.Merge(resp.(proto.Message), out)
 		return a
 	case <-w.wake:
+	case <-abandoned:
+		failure = errAbandoned
+		lingers = true // the sentry has seen an offer
 	}
 	linger := func() {
 		_ = backoff.Sleep(ctx, lingerTime) // ends early with the request
@@ -208,5 +281,5 @@ func (c *Client) tryWaiting(ctx context.Context, e *endpoint, k call, req, resp 
 	if !lingers || !c.start(linger) {
 		cancel()
 	}
-	return attempt{err: errMoved, sent: true, connects: true}
+	return attempt{err: failure, sent: true, connects: true}
 }

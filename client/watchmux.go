@@ -53,7 +53,7 @@ type watchMux struct {
 	sess     *watchSession // nil between streams
 	// failure is the error of the last stream, until a server responds.
 	failure *CallError
-	// silences counts the streams that were given up since the last event or progress notification.
+	// silences counts the streams that were given up since the last event, progress notification or sign of life.
 	silences int
 }
 
@@ -219,6 +219,7 @@ func (m *watchMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 	g := &grpc.GenericClientStream[rpcpb.WatchRequest, rpcpb.WatchResponse]{ClientStream: s.ClientStream}
 	sess := newWatchSession(m, s.cancel)
 	m.attach(sess)
+	defer m.c.guard(s.ctx, s.e, pingTimeout, sess.sentry())()
 	var sender sync.WaitGroup
 	sender.Go(func() { m.send(s.ctx, g, sess, s.e) })
 	for {
@@ -228,6 +229,7 @@ func (m *watchMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 		}
 		answered = true
 		m.c.outage.answered()
+		s.e.members.note(resp)
 		if len(resp.Events) > 0 {
 			m.c.pool.heard(s.e, s.wait)
 		}
@@ -286,7 +288,7 @@ const (
 	// notification. So the next revision of a watch without events stays ahead of compaction,
 	// whatever interval the server uses.
 	watchProgress = time.Minute
-	// watchSilence is the time without responses, despite that request, after which a stream is replaced.
+	// watchSilence is the time without responses, despite that request, after which a stream is always replaced.
 	watchSilence = watchProgress + 4*watchTick
 )
 

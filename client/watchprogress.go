@@ -19,7 +19,7 @@ func (s *watchSession) refreshQuiet(now time.Time) (probe bool) {
 	if !s.hasQuietWatch(now) {
 		return false
 	}
-	silent := len(s.creating) == 0 && now.Sub(s.heard) >= watchProgress
+	silent := !s.createsWatch() && now.Sub(s.heard) >= watchProgress
 	if !silent && !s.ordered {
 		if now.Sub(s.probed) < watchProgress {
 			return false
@@ -32,6 +32,11 @@ func (s *watchSession) refreshQuiet(now time.Time) (probe bool) {
 		s.requestProgress()
 	}
 	return false
+}
+
+// createsWatch reports whether a watcher waits for the response to its create.
+func (s *watchSession) createsWatch() bool {
+	return slices.ContainsFunc(s.creating, func(c creation) bool { return c.w != nil })
 }
 
 // hasQuietWatch reports whether a watch has received nothing for watchProgress.

@@ -32,17 +32,18 @@ type watchSession struct {
 	// number of the request to which the last answer belongs.
 	requests, answers int
 	out               []*rpcpb.WatchRequest
-	heard             time.Time // time of the last response, or of the start
+	heard             time.Time // time of the last response for a watcher, or of the start
 	progress          time.Time // time of the last progress request
 	// ordered means that the server is known to answer a progress request only after all earlier events.
 	ordered bool
 	probed  time.Time // time of the last attempt to find that out
+	pulse
 }
 
 // creation is a create without a response.
 type creation struct {
 	id int64
-	w  *Watcher
+	w  *Watcher // nil for createNothing
 	at time.Time
 }
 
@@ -56,6 +57,7 @@ func newWatchSession(m *watchMux, cancel context.CancelCauseFunc) *watchSession 
 		asked:    map[*Watcher]struct{}{},
 		heard:    now,
 		progress: now,
+		pulse:    pulse{alive: now},
 	}
 }
 
@@ -94,12 +96,14 @@ func (s *watchSession) cancelWatch(w *Watcher) {
 // requestProgress requests a progress notification for all watches.
 func (s *watchSession) requestProgress() {
 	s.requests++
+	s.pinged = false
 	s.push(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_ProgressRequest{ProgressRequest: new(rpcpb.WatchProgressRequest)}})
 }
 
 // handle handles a response of the server.
 func (s *watchSession) handle(resp *rpcpb.WatchResponse) {
-	s.heard = time.Now()
+	s.alive = time.Now()
+	s.questions = 0
 	if !resp.Created {
 		s.m.silences = 0
 	}
@@ -113,6 +117,7 @@ func (s *watchSession) handle(resp *rpcpb.WatchResponse) {
 	case resp.WatchId == -1 && len(resp.Events) == 0:
 		s.handleAnswer(resp)
 	default:
+		s.heard = s.alive
 		w := s.live[resp.WatchId]
 		switch {
 		case w == nil: // ended or full; the cancel request was sent
@@ -144,6 +149,12 @@ func (s *watchSession) handleAnswer(resp *rpcpb.WatchResponse) {
 			s.answers = max(s.answers, w.requests+1)
 		}
 	}
+	if s.pinged && len(s.asked) == 0 {
+		s.pinged = false
+		return
+	}
+	s.pinged = false
+	s.heard = s.alive
 	for _, w := range s.live {
 		if s.answers > w.requests {
 			s.handleProgress(w, resp)
@@ -171,7 +182,12 @@ func (s *watchSession) handleCreated(resp *rpcpb.WatchResponse) {
 	w := s.creating[i].w
 	s.creating = slices.Delete(s.creating, i, i+1)
 	failed := resp.Canceled || resp.WatchId == -1
-	if w.state == watchEnded {
+	if w == nil {
+		s.m.silences = 0
+	} else {
+		s.heard = s.alive
+	}
+	if w == nil || w.state == watchEnded {
 		if !failed {
 			s.push(cancelRequest(resp.WatchId))
 		}
@@ -214,19 +230,9 @@ func (s *watchSession) handleCanceled(w *Watcher, resp *rpcpb.WatchResponse) {
 	}
 }
 
-// stopIfSilent ends a stream that does not respond, so that its watches resume on a new one. Pings and checks of the
-// endpoint cannot find such a stream behind a proxy like nginx, which answers them although the stream's member has
-// vanished. The limit doubles each time, because the member may only be slow.
-func (s *watchSession) stopIfSilent(now time.Time) {
-	if now.Sub(s.heard) >= watchSilence<<s.m.silences {
-		s.m.silences++
-		s.stop(errSilent)
-	}
-}
-
 // overdue reports whether the response to a create is overdue, so that the stream may be dead.
 func (s *watchSession) overdue(now time.Time) bool {
-	return len(s.creating) > 0 && now.Sub(s.creating[0].at) >= watchTick && now.Sub(s.heard) >= watchTick
+	return len(s.creating) > 0 && now.Sub(s.creating[0].at) >= watchTick && now.Sub(s.alive) >= watchTick
 }
 
 func cancelRequest(id int64) *rpcpb.WatchRequest {

@@ -1,0 +1,141 @@
+package client
+
+// This file finds streams and calls that are stuck at one member behind an endpoint. The endpoint may be a load balancer
+// that routes each call, and answers pings itself. The checks of health.go then reach the other members, and find nothing.
+//
+// So each stream or call has a sentry, which knows when an answer is overdue. That alone proves nothing, because the only
+// member or the whole cluster may be slow. The sentry then asks for a witness: a new call at the same endpoint. If that
+// is served, and may have reached another member, the sentry ends the work, and its owner repeats it.
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/internal/base/slowness"
+	"github.com/coordd/coordd/pkg/backoff"
+)
+
+// witnessAge is the time for which the sentries of an endpoint share a witness, so that late calls add little load.
+const witnessAge = 500 * time.Millisecond
+
+// sentry ends a stream or a call whose member has fallen silent.
+type sentry struct {
+	// left returns the time until the next call of left, or at most 0 while an answer is overdue. It may ask the member for
+	// a sign of life.
+	left func(ctx context.Context) time.Duration
+	// cheap means that a replacement loses no work, so the endpoint need not be known to have several members.
+	cheap bool
+	// end ends the work.
+	end func(cause error)
+}
+
+// overdue is sentry.left for work whose answer is overdue when the delay of guard has passed.
+func overdue(context.Context) time.Duration { return 0 }
+
+// guard runs a sentry for work at an endpoint, after a delay, until ctx ends or the returned function is called.
+func (c *Client) guard(ctx context.Context, e *endpoint, delay time.Duration, s sentry) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	timer := time.AfterFunc(delay, func() { // most calls end before, and need no goroutine
+		c.start(func() {
+			defer context.AfterFunc(c.ctx, cancel)()
+			if c.awaitSilence(ctx, e, s) {
+				c.opts.log.Debug("replacing a silent stream or call")
+				s.end(errSilent)
+			}
+		})
+	})
+	return func() {
+		timer.Stop()
+		cancel()
+	}
+}
+
+// awaitSilence waits until the work of a sentry should be replaced. It reports false if ctx ends first.
+func (c *Client) awaitSilence(ctx context.Context, e *endpoint, s sentry) bool {
+	for pause := probeFirst; ctx.Err() == nil; {
+		wait := s.left(ctx)
+		if wait > 0 {
+			pause = probeFirst
+		} else if c.promisesMore(ctx, e, s.cheap) {
+			// The witness may only mean that a stall of the whole cluster, or of this process, has just ended.
+			if backoff.Sleep(ctx, slowness.ProbeMargin) == nil && s.left(ctx) <= 0 {
+				return true
+			}
+		} else {
+			wait = pause
+			pause = min(2*pause, checkTimeout)
+		}
+		_ = backoff.Sleep(ctx, wait) // the loop ends with ctx
+	}
+	return false
+}
+
+// promisesMore reports whether an endpoint serves new calls, and may lead them to another member than earlier ones.
+func (c *Client) promisesMore(ctx context.Context, e *endpoint, cheap bool) bool {
+	unknown := e.members.first.Load() == 0
+	w := c.witness(ctx, e)
+	return w.served && (e.members.several.Load() || cheap && (unknown || w.member == 0))
+}
+
+// witness is the result of a probe for sentries.
+type witness struct {
+	served bool
+	member uint64 // 0 if the response names none, as a refusal does
+	ended  time.Time
+}
+
+// witness probes an endpoint, unless that has just been done. The probe has the token, because a refusal names no member.
+func (c *Client) witness(ctx context.Context, e *endpoint) witness {
+	var w witness
+	select {
+	case w = <-e.members.witness:
+		defer func() { e.members.witness <- w }()
+	case <-ctx.Done():
+		return w
+	}
+	if time.Since(w.ended) < witnessAge {
+		return w
+	}
+	if c.tokens != nil {
+		if token := c.tokens.value.Load(); token != nil && *token != "" {
+			ctx = metadata.AppendToOutgoingContext(ctx, protocol.Token, *token)
+		}
+	}
+	limited, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	if member, err := c.sendProbe(limited, e, true); ctx.Err() == nil {
+		routed := status.Code(err) != codes.Unimplemented // otherwise a proxy has answered
+		w = witness{routed && healthOf(limited, err) == healthy, member, time.Now()}
+	}
+	return w
+}
+
+// members is what responses have shown of the members behind an endpoint.
+type members struct {
+	first   atomic.Uint64 // the id of the first member that has responded, or 0
+	several atomic.Bool   // another one has responded, too
+	// witness holds the last witness. A sentry takes it out while it probes.
+	witness chan witness
+}
+
+// note records the member that a response names, if any.
+func (m *members) note(resp any) {
+	r, ok := resp.(interface{ GetHeader() *rpcpb.ResponseHeader })
+	if !ok || m.several.Load() {
+		return
+	}
+	id := r.GetHeader().GetMemberId()
+	if id == 0 || m.first.Load() == id {
+		return
+	}
+	if m.first.CompareAndSwap(0, id); m.first.Load() != id {
+		m.several.Store(true)
+	}
+}
