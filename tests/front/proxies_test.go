@@ -113,13 +113,46 @@ func TestNginx(t *testing.T) {
 	must.OK(t, os.WriteFile(dir+"/main.conf", []byte(`daemon off; master_process off; pid pid; events {} http { access_log off;
 		client_body_temp_path t1; proxy_temp_path t2; fastcgi_temp_path t3; uwsgi_temp_path t4; scgi_temp_path t5; include `+included+"; }"), 0o600))
 	launch(t, nginx, "-p", dir, "-c", "main.conf", "-e", "stderr")
-	certificate, err := tls.LoadX509KeyPair(pair.CertFile, pair.KeyFile)
+	use(t, c, "https://"+address, clientTLS(t, ca, pair.CertFile, pair.KeyFile))
+}
+
+// clientTLS returns the settings of a client that trusts a CA, and has a certificate.
+func clientTLS(t *testing.T, ca *testcert.Authority, certFile, keyFile string) *tls.Config {
+	certificate, err := tls.LoadX509KeyPair(certFile, keyFile)
 	must.OK(t, err)
 	authority, err := os.ReadFile(ca.File)
 	must.OK(t, err)
 	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{certificate}}
 	config.RootCAs.AppendCertsFromPEM(authority)
-	use(t, c, "https://"+address, config)
+	return config
+}
+
+func TestHAProxyInModeHTTP(t *testing.T) {
+	t.Parallel()
+	haproxy, c, ca, dir := testprog.Debian(t, "haproxy", "haproxy"), cluster.New(t, 3), testcert.New(t), t.TempDir()
+	pair, address := ca.Issue(dir, "proxy", "127.0.0.1"), fmt.Sprint("127.0.0.1:", cluster.FreePorts(t, 1)[0])
+	both := append(must.Get(os.ReadFile(pair.CertFile))(t), must.Get(os.ReadFile(pair.KeyFile))(t)...)
+	must.OK(t, os.WriteFile(dir+"/proxy.pem", both, 0o600))
+	launch(t, haproxy, "-db", "-n", "1000", "-f", example(t, "haproxy-http.cfg", c, "bind :2379", "bind "+address, " port 2381", "",
+		"/etc/coordd/proxy.pem", dir+"/proxy.pem", "/etc/coordd/ca.crt", ca.File))
+	use(t, c, "https://"+address, clientTLS(t, ca, pair.CertFile, pair.KeyFile))
+}
+
+// A load balancer that uses HTTP/2 for everything sends such requests, and several over one connection.
+func TestHTTPOverHTTP2IsToldToUseHTTP1(t *testing.T) {
+	t.Parallel()
+	url := cluster.New(t, 1).Members[0].ClientURL
+	transport := &http.Transport{Protocols: new(http.Protocols)}
+	transport.Protocols.SetUnencryptedHTTP2(true)
+	defer transport.CloseIdleConnections()
+	for _, path := range []string{"/v1/kv/a", "/readyz", "/v3/kv/range"} {
+		request := must.Get(http.NewRequestWithContext(limited(t), http.MethodGet, url+path, nil))(t)
+		response := must.Get(transport.RoundTrip(request))(t)
+		must.OK(t, response.Body.Close())
+		if response.StatusCode != http.StatusUnsupportedMediaType || !strings.Contains(response.Header.Get("Coordd-Hint"), "use HTTP/1.1") {
+			t.Errorf("%s: got %s with the headers %v", path, response.Status, response.Header)
+		}
+	}
 }
 
 func TestHAProxy(t *testing.T) {

@@ -24,6 +24,8 @@ type Config struct {
 	// certificates of the test's CA, and advertise their host names.
 	Secret bool
 	IPv6   bool
+	// Balancer adds a route through a proxy that routes each call. It cannot be used with Secret.
+	Balancer bool
 	// InMemory keeps the data of all members in memory, so that a busy disk is no further fault.
 	InMemory bool
 	// Survivor keeps the first member running. Faults still pause it, slow it down and cut it off.
@@ -77,6 +79,9 @@ func Deploy(t *testing.T, config Config) *Deployment {
 	} else {
 		d.ca = testcert.New(t)
 	}
+	if d.Balancer {
+		kinds = append(kinds, balancer)
+	}
 	d.startMembers()
 	d.issueCredentials()
 	d.addRoute("direct", clientMachine, d.Site.Cluster.Endpoints()...)
@@ -125,7 +130,7 @@ func (d *Deployment) securityFlags(m *cluster.Member) []string {
 		"--name", m.Name,
 		"--listen-peer-urls", "https://" + all + ":2380",
 		"--initial-advertise-peer-urls", m.PeerURL,
-		"--listen-client-urls", "https://" + all + ":2379,http://" + all + ":2379", // nginx calls without TLS
+		"--listen-client-urls", "https://" + all + ":2379,http://" + all + ":2379", // nginx and the balancer use no TLS
 		"--advertise-client-urls", m.ClientURL,
 		"--listen-metrics-urls", "http://" + all + ":2381",
 		"--cert-file", pair.CertFile, "--key-file", pair.KeyFile,

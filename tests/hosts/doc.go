@@ -5,7 +5,7 @@
 // network, and the kernel removes all processes, mounts and devices when the test ends. The test then
 // combines four parts, of which only the first is needed by the others:
 //
-//   - [Deploy] starts three members, two name servers and two proxies.
+//   - [Deploy] starts three members, two name servers and two or three proxies.
 //   - [StartLoad] starts clients, which record what they observe.
 //   - Each of [Faults] disturbs the deployment for a while ([Deployment.Endure]).
 //   - [Deployment.AwaitService] checks that service has resumed, and [Load.Check] checks the records.

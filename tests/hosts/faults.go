@@ -33,6 +33,9 @@ func Faults(c Config) []Fault {
 		{Name: "cut-routes", Inject: cutRoutes},
 		{Name: "mixed", Inject: mixed},
 	})
+	if c.Balancer {
+		all = append(all, Fault{Name: "hang-behind-balancer", Inject: hangBehindBalancer})
+	}
 	if c.IPv6 {
 		all = append(all, Fault{Name: "temporary-addresses", Inject: replaceTemporaryAddresses})
 	}

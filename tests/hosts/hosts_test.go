@@ -38,8 +38,8 @@ func TestMain(m *testing.M) {
 
 // A short run injects faults only into the main deployments.
 var (
-	mainConfigs  = []hosts.Config{{}, {Secret: true, IPv6: true}}
-	otherConfigs = []hosts.Config{{IPv6: true}, {Secret: true}}
+	mainConfigs  = []hosts.Config{{Balancer: true}, {Secret: true, IPv6: true}}
+	otherConfigs = []hosts.Config{{Balancer: true, IPv6: true}, {Secret: true}}
 )
 
 // TestStart checks that the other deployments serve. With certificates, a member is rejected if it connects
@@ -101,7 +101,7 @@ func selectFaults(t *testing.T, config hosts.Config) []hosts.Fault {
 		return !pattern.MatchString(f.Name) || f.Extra && *durationFlag == 0
 	})
 	if len(all) == 0 {
-		t.Fatalf("no fault of this run matches -faults %s; some faults need -duration or IPv6", pattern)
+		t.Fatalf("no fault of this run matches -faults %s; some faults need -duration, IPv6 or certificates", pattern)
 	}
 	return all
 }

@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -31,6 +32,8 @@ var (
 	nginx   = proxyKind{"nginx", configureNginx, syscall.SIGHUP, "start worker process "}
 	haproxy = proxyKind{"haproxy", configureHAProxy, syscall.SIGUSR2, "Loading success"}
 	gateway = proxyKind{"gateway", configureGateway, 0, "ready to proxy"}
+	// balancer is HAProxy in mode http, which routes each call.
+	balancer = proxyKind{"balancer", configureBalancer, syscall.SIGUSR2, "Loading success"}
 )
 
 // proxy is a running proxy on a machine of its own.
@@ -159,8 +162,25 @@ func configureNginx(p *proxy) ([]string, error) {
 
 func configureHAProxy(p *proxy) ([]string, error) {
 	path, err := p.copyExample("haproxy.cfg", "bind :2379", "bind "+p.d.network.wildcard()+":2379")
+	return haproxyCommand(path), err
+}
+
+// configureBalancer keeps the streams of a member that is not ready open, as many load balancers do.
+func configureBalancer(p *proxy) ([]string, error) {
+	cert, certErr := os.ReadFile(p.dir + "/cert.pem")
+	key, keyErr := os.ReadFile(p.dir + "/key.pem")
+	pairErr := os.WriteFile(p.dir+"/proxy.pem", append(cert, key...), 0o600)
+	path, err := p.copyExample("haproxy-http.cfg",
+		"bind :2379", "bind "+p.d.network.wildcard()+":2379",
+		"/etc/coordd/proxy.pem", p.dir+"/proxy.pem",
+		"/etc/coordd/ca.crt", p.d.ca.File,
+		"default-server on-marked-down shutdown-sessions", "")
+	return haproxyCommand(path), errors.Join(certErr, keyErr, pairErr, err)
+}
+
+func haproxyCommand(path string) []string {
 	// With -W, HAProxy has a master process, as in Debian's unit. Without -n, its memory grows with ulimit -n.
-	return []string{"haproxy", "-W", "-db", "-n", "1000", "-f", path}, err
+	return []string{"haproxy", "-W", "-db", "-n", "1000", "-f", path}
 }
 
 func configureGateway(p *proxy) ([]string, error) {
