@@ -168,7 +168,7 @@ var nameUses = map[string][]nameUse{
 		paste: `coordd rebuild --force HINT -- --name="${N/=}" --data-dir="$N.d" --initial-advertise-peer-urls=$PEER | grep ^Rebuilt`,
 	}},
 	"recover": {{
-		run:   `coordd snapshot save s.db; coordd snapshot restore s.db --data-dir old >log 2>&1
+		run: `coordd snapshot save s.db; coordd snapshot restore s.db --data-dir old >log 2>&1
 			coordd recover --force --from old --data-dir "$N"`,
 		hint:  `Start this member with (.*), in place`,
 		paste: `set -- HINT; test -d "$2/member"`,
