@@ -29,7 +29,8 @@ func TestBearerInToken(t *testing.T) {
 	must.Get(auth.AuthEnable(ctx, new(rpcpb.AuthEnableRequest)))(t)
 	token := must.Get(auth.Authenticate(ctx, &rpcpb.AuthenticateRequest{Name: "root", Password: "pw"}))(t).Token
 
-	for name, options := range map[string][]grpc.DialOption{"member": {grpc.WithContextDialer(n.Dialer())}, "proxy": nil} {
+	routes := map[string][]grpc.DialOption{"member": {grpc.WithContextDialer(n.Dialer())}, "proxy": nil}
+	for name, options := range routes {
 		options = append(options, grpc.WithTransportCredentials(insecure.NewCredentials()))
 		conn := must.Get(grpc.NewClient("passthrough:///"+serve(t, []*embed.Node{n}, nil), options...))(t)
 		defer conn.Close()
@@ -39,7 +40,8 @@ func TestBearerInToken(t *testing.T) {
 
 		kv := services.NewKVClient(conn)
 		must.Get(kv.Put(bearer, &rpcpb.PutRequest{Key: key}))(t)
-		if _, err := kv.Range(with("Bearer x"), &rpcpb.RangeRequest{Key: key}); status.Code(err) != codes.Unauthenticated {
+		_, err := kv.Range(with("Bearer x"), &rpcpb.RangeRequest{Key: key})
+		if status.Code(err) != codes.Unauthenticated {
 			t.Errorf("%s: a wrong token gets %v", name, err)
 		}
 

@@ -124,7 +124,8 @@ func (e *exam) silentEndpoints(answers []Answer) {
 		case waits:
 			advice = "Its member runs. If this lasts, fix the reason why it waits. Its log has the details."
 		}
-		e.add("endpoint-fails", Urgent, fmt.Sprintf("The endpoint %s does not describe its cluster: %v.", a.Endpoint, a.Err),
+		e.add("endpoint-fails", Urgent,
+			fmt.Sprintf("The endpoint %s does not describe its cluster: %v.", a.Endpoint, a.Err),
 			"Clients may be unable to use it.",
 			Step{advice + " To try it alone:", e.at([]string{a.Endpoint}, "endpoint", "status")})
 	}

@@ -117,7 +117,8 @@ func TestSummaryJudgesEndpoints(t *testing.T) {
 				AddRefusals(answers)
 				s, _ := SummarizeAll(answers)
 				x := s.Endpoints[position]
-				if x.Member != c.member || !strings.HasPrefix(x.Trouble, c.trouble) || (x.Trouble == "") != (c.trouble == "") {
+				if x.Member != c.member || !strings.HasPrefix(x.Trouble, c.trouble) ||
+					(x.Trouble == "") != (c.trouble == "") {
 					t.Errorf("the endpoint is %+v", x)
 				}
 				if s.ClusterID != "7" || s.Revision != 50 || s.Members[0].Lag != 0 || s.Members[2].Trouble != c.m3 {
@@ -143,7 +144,8 @@ func TestQuarantinedClustersNameTheirEndpoints(t *testing.T) {
 		answers = append(answers, Answer{Endpoint: endpoint, Description: d})
 	}
 	found := Examine(answers, nil)
-	if len(found) < 2 || !strings.HasSuffix(found[0].Seen, "at second.") || !strings.HasSuffix(found[1].Seen, "at third.") {
+	if len(found) < 2 || !strings.HasSuffix(found[0].Seen, "at second.") ||
+		!strings.HasSuffix(found[1].Seen, "at third.") {
 		t.Errorf("got %+v", found)
 	}
 }
