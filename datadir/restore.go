@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/internal/disk/scratch"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
@@ -118,6 +119,8 @@ func (d Dir) createAside(describe func(dir string) (New, error), o Options, make
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
+	forget := scratch.Track(temp.Member())
+	defer forget()
 	if _, err := restored.TakeRecoveryMark(temp.Member()); err != nil {
 		return fmt.Errorf("cannot delete what an earlier attempt has left: %w", err)
 	}
@@ -128,6 +131,8 @@ func (d Dir) createAside(describe func(dir string) (New, error), o Options, make
 	if err != nil {
 		return errors.Join(err, os.RemoveAll(temp.Member()))
 	}
+	// The member is complete. From here on, Undo needs its files as the evidence of an interruption.
+	forget()
 	if err = makeRoom(); err == nil {
 		err = d.fs().Rename(temp.Member(), d.Member())
 	}

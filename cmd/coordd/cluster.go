@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/chaos"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/fatal"
 	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/cmd/coordd/internal/local"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
@@ -93,6 +94,7 @@ To move the WALs, stop the cluster, move each coordd-data/mN/member/wal to DIR/m
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, flags []string) error {
 			defer interrupt.Postpone(cmd.Context())() // as for every member
+			fatal.Disable()
 			return local.RunMember(cmd.Context(), flags)
 		},
 	})

@@ -14,8 +14,8 @@
 //
 // Function main handles what concerns the process. The first SIGINT, SIGTERM or SIGHUP ends a
 // context, and the second one ends the process at once. Package interrupt ends a command that
-// blocks. Function run does everything else. Its arguments include the environment and the output
-// streams, so tests can call it.
+// blocks, and package fatal removes temporary copies of data before any abrupt end. Function run does
+// everything else. Its arguments include the environment and the output streams, so tests can call it.
 //
 // One goroutine sends the messages to systemd. A member is ready when it serves clients, so one that
 // stands aside stays "activating". Each new status extends TimeoutStartSec to five minutes.

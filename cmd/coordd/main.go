@@ -16,6 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/coordd/coordd/cmd/coordd/ctl"
+	"github.com/coordd/coordd/cmd/coordd/internal/fatal"
 	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/cmd/coordd/internal/job"
 	"github.com/coordd/coordd/cmd/coordd/internal/manual"
@@ -45,6 +46,7 @@ const (
 
 func main() {
 	job.Guard()
+	fatal.Watch()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	interruptIgnored := signal.Ignored(syscall.SIGINT) // a shell script starts background commands like this
 	signals := make(chan os.Signal, 1)
@@ -61,14 +63,18 @@ func main() {
 		cancel(s)
 		for begin := time.Now(); time.Since(begin) < sameSignalTime; s = next() {
 		}
+		fatal.Clean()
 		os.Exit(dieBy(s, 0))
 	}()
 	limited := interrupt.WithLimit(ctx, func() {
 		cause := context.Cause(ctx)
+		fatal.Clean()
 		fail(os.Stderr, fmt.Errorf("%w, but did not stop within %v; exiting without cleanup", cause, interrupt.Limit))
 		os.Exit(dieBy(cause, interruptedCode))
 	})
 	code := run(withNotices(limited), os.Args, os.Environ(), os.Stdout, os.Stderr)
+	// Work that the command has abandoned may still have a copy.
+	fatal.Clean()
 	switch code {
 	case endedBySignal:
 		code = dieBy(context.Cause(ctx), 0)
@@ -88,7 +94,7 @@ func withNotices(ctx context.Context) context.Context {
 	if name, _ := splitProgram(os.Args); !onTerminal && (name == "etcdctl" || name == "etcdutl") {
 		return ctx
 	}
-	return waiting.WithNotices(ctx, os.Stderr, onTerminal)
+	return waiting.WithNotices(ctx, interrupt.Writer(ctx, os.Stderr), onTerminal)
 }
 
 // signalError is the cause of a context that a signal has ended.
@@ -109,26 +115,15 @@ func dieBy(cause error, survived int) int {
 	if !errors.As(cause, &s) || os.Getpid() == 1 || runtime.GOOS == "windows" {
 		return survived
 	}
-	code := 128 + int(s.signal) // as a shell reports a death by signal
 	if s.harmless {
-		return code
+		return 128 + int(s.signal) // as a shell reports a death by signal
 	}
-	signal.Reset(s.signal)
-	self, err := os.FindProcess(os.Getpid())
-	if err != nil || self.Signal(s.signal) != nil {
-		return code
-	}
-	time.Sleep(time.Second) // the signal normally ends the process here
-	return code
+	return fatal.Raise(s.signal)
 }
 
 // surviveClosedPipes makes writes to a standard stream that nobody can read any more return an
 // error, instead of killing the process, until the returned function is called.
-func surviveClosedPipes() (stop func()) {
-	discard := make(chan os.Signal, 1)
-	signal.Notify(discard, syscall.SIGPIPE)
-	return func() { signal.Stop(discard) }
-}
+func surviveClosedPipes() (stop func()) { return fatal.Claim(syscall.SIGPIPE) }
 
 // run runs the program with its arguments, of which the first is the name that it was called by,
 // and its environment. It returns the exit code, endedBySignal or interrupted.

@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/checks"
 	"github.com/coordd/coordd/cmd/coordd/ctl"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
+	"github.com/coordd/coordd/cmd/coordd/internal/fatal"
 	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	tty "github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/cmd/coordd/tracing"
@@ -62,6 +63,7 @@ func serve(ctx context.Context, name string, args, environ []string, stdout, std
 		return fail(stderr, err)
 	}
 	defer surviveClosedPipes()()
+	fatal.Disable()
 	loaded.Config.Logger = lg
 	loaded.Config.ConsoleHandler = console.Handler
 	loaded.Config.Checks = checks.Metrics

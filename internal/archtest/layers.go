@@ -33,6 +33,7 @@ var layers = []layer{
 	{"internal/base/syserr", 0, "recognizes errors of the system by their Unix names"},
 	{"internal/disk/osfile", 0, "opens, renames and replaces files that are in use, also on Windows"},
 	{"internal/disk/layout", 0, "the files of a data directory, and what each swap does with them"},
+	{"internal/disk/scratch", 0, "the temporary copies of data that a program removes before an abrupt end"},
 	{"internal/disk/diskfull", 0, "recognizes the errors of a full disk"},
 	{"internal/disk/watchdog", 0, "abandons an operation on a disk or store that hangs"},
 	{"internal/disk/pace", 1, "the limits of bulk work, which yields to the WAL"},

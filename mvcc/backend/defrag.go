@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/internal/disk/nosync"
 	"github.com/coordd/coordd/internal/disk/osfile"
 	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/internal/disk/scratch"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -97,6 +98,7 @@ func (d *defragmenter) run(ctx context.Context, hooks Sweep) error {
 	if err := d.b.CheckLeaves(ctx); err != nil {
 		return err
 	}
+	defer scratch.Track(d.b.path + copySuffix)()
 	c, err := d.newCopy()
 	if err != nil {
 		return err

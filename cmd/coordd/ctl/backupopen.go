@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/fatal"
 	"github.com/coordd/coordd/cmd/coordd/internal/frozen"
 	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/cmd/coordd/internal/job"
@@ -76,16 +77,17 @@ func newBackupOpen(s *settings) *cobra.Command {
 	return c
 }
 
-// catchFatalSignals lets a command remove its files after the signals that the program does not handle otherwise.
-// Until stop is called, SIGQUIT interrupts the command, and a write to a closed pipe returns an error.
+// catchFatalSignals lets the command below backup open end in an orderly way. Until stop is called, SIGQUIT interrupts
+// that command, and a write to a closed pipe returns an error.
 func catchFatalSignals(cmd *cobra.Command) (stop func()) {
 	ctx, cancel := signal.NotifyContext(cmd.Context(), syscall.SIGQUIT)
+	releaseQuit := fatal.Claim(syscall.SIGQUIT)
+	releasePipe := fatal.Claim(syscall.SIGPIPE)
 	cmd.SetContext(ctx)
-	discard := make(chan os.Signal, 1)
-	signal.Notify(discard, syscall.SIGPIPE)
 	return func() {
-		signal.Stop(discard)
 		cancel()
+		releasePipe()
+		releaseQuit()
 	}
 }
 

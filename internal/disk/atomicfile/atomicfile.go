@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/coordd/coordd/internal/disk/osfile"
+	"github.com/coordd/coordd/internal/disk/scratch"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -15,6 +16,7 @@ import (
 // renames temp to path, and syncs the directory of path. If a step up to the rename fails, Replace closes and deletes
 // temp, and the file at path is unchanged.
 func Replace(path string, temp *os.File, fill func() error, check func(temp string) error) error {
+	defer scratch.Track(temp.Name())()
 	err := fill()
 	if err == nil {
 		err = temp.Sync()

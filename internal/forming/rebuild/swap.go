@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/diskfull"
 	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/internal/disk/scratch"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -196,7 +197,7 @@ func (s *swap) stage(build func(staged datadir.Dir) error) error {
 	if err := os.WriteFile(filepath.Join(s.staged.Member(), layout.Lock), nil, 0o600); err != nil {
 		return err
 	}
-	if err := build(s.staged); err != nil {
+	if err := s.fill(build); err != nil {
 		return err
 	}
 	if names, _ := filesIn(s.WAL); len(names) > 0 {
@@ -208,6 +209,13 @@ func (s *swap) stage(build func(staged datadir.Dir) error) error {
 		return err
 	}
 	return statefile.Write(s.dir.FS, filepath.Join(s.staged.Root, layout.Journal), s.journal)
+}
+
+// fill calls build. If a signal ends the process meanwhile, the staged files are removed. That must be ruled out before
+// the journal calls them complete.
+func (s *swap) fill(build func(staged datadir.Dir) error) error {
+	defer scratch.TrackFunc(func() error { return s.owner.act(s.remove) })()
+	return build(s.staged)
 }
 
 // giveStaged gives the new files to the owner, for systems on which owner.act creates them as root.

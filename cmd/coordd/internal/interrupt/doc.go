@@ -5,7 +5,8 @@
 //
 //   - [Writer] abandons a write that blocks. The command gets an error, and still cleans up.
 //   - [WithLimit] reports a command that does not end in time, for example because it reads a hanging file. The
-//     program then ends without a cleanup. Work that needs longer, and has its own limits, calls [Postpone].
+//     program then removes only its temporary copies of data. Work that needs longer, and has its own limits, calls
+//     [Postpone].
 //
 // An abandoned write keeps its goroutine until the program ends. Each Writer has at most one.
 package interrupt

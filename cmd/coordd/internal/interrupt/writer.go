@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/fatal"
 )
 
 const (
@@ -72,6 +73,7 @@ func (w *writer) writeLocked(piece []byte) (int, error) {
 	go func() {
 		var err error
 		n, err = w.to.Write(w.buffer)
+		fatal.AfterWrite(w.to, err)
 		done <- err
 	}()
 	select {

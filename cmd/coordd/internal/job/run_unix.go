@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/coordd/coordd/cmd/coordd/internal/fatal"
 )
 
 // Run runs c as a job, which is asked to end when ctx ends, and killed when held ends. It waits for processes that
@@ -30,6 +32,7 @@ func Run(ctx, held context.Context, c *exec.Cmd, limits Limits) (r Result, err e
 		s.NoSIGINT = startedWithoutSIGINT
 		signal.Reset(syscall.SIGINT, syscall.SIGQUIT) // the command decides what ^C and ^\ mean
 		signal.Notify(relayed, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGWINCH, syscall.SIGCONT)
+		defer fatal.Adopt(syscall.SIGINT, syscall.SIGQUIT)
 		restore := tty.saveModes(c)
 		defer func() {
 			// Go cannot restore the default of SIGTTOU. With a handler, a write from the background could spin.

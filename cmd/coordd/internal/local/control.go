@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/scratch"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -129,14 +130,21 @@ func Do(ctx context.Context, dir string, q Request) (r Reply, err error) {
 // these directories, and waits until they serve. The text of the reply says where their former data are.
 func (c Cluster) Restore(ctx context.Context, create func(datadir.Dir) error) (Reply, error) {
 	staged := "restore-" + rand.Text()[:8] + ".part"
-	defer os.RemoveAll(filepath.Join(c.Dir, staged))                   // error ignored: only a leftover
-	defer os.RemoveAll(filepath.Join(cmp.Or(c.WALDir, c.Dir), staged)) // error ignored: only a leftover
+	remove := func() error {
+		wals := cmp.Or(c.WALDir, c.Dir)
+		return errors.Join(os.RemoveAll(filepath.Join(c.Dir, staged)), os.RemoveAll(filepath.Join(wals, staged)))
+	}
+	forget := scratch.TrackFunc(remove)
+	defer forget()
+	defer remove() // error ignored: only a leftover
 	for i := range c.Size {
 		if err := create(c.dataDir(i, staged)); err != nil {
 			return Reply{}, err
 		}
 	}
-	return Do(context.WithoutCancel(ctx), c.Dir, Request{Staged: staged, Early: true}) // The files must stay until the reply.
+	// The files must stay until the reply, because the supervisor moves them into place even if this process ends.
+	forget()
+	return Do(context.WithoutCancel(ctx), c.Dir, Request{Staged: staged, Early: true})
 }
 
 // Client returns a client of the members with the indexes from first to last. With a secret, its user is root.

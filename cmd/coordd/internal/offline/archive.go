@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"syscall"
 	"time"
@@ -23,6 +22,7 @@ import (
 	"github.com/coordd/coordd/internal/backup/replay"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/base/syserr"
+	"github.com/coordd/coordd/internal/disk/scratch"
 )
 
 // positionFlag is the value of --position.
@@ -169,11 +169,11 @@ func (o *ArchiveFlags) Build(cmd *cobra.Command, a *archive.Archive, plan archiv
 
 // inScratch calls f with a path in a new temporary directory in parent, and deletes that afterwards.
 func inScratch(parent string, f func(path string) error) error {
-	dir, err := os.MkdirTemp(parent, "coordd-replay.*.part")
+	dir, remove, err := scratch.Dir(parent, "coordd-replay.*.part")
 	if err != nil {
 		return exit.OfFile(fmt.Errorf("cannot create a temporary directory: %w", err))
 	}
-	defer os.RemoveAll(dir) // error ignored: the result does not depend on it
+	defer remove()
 	if err = f(filepath.Join(dir, "db")); syserr.Is(err, syscall.ENOSPC) && parent == "" {
 		return exit.Advise(err, "set TMPDIR to a directory that has room for the data")
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/scratch"
 	"github.com/coordd/coordd/recovery"
 	"github.com/coordd/coordd/snapshot"
 )
@@ -60,28 +61,28 @@ func (e *ForEtcd) Write(ctx context.Context, cmd *cobra.Command, path string, cr
 	if !IsStream(path) {
 		parent = filepath.Dir(path)
 	}
-	dir, err := os.MkdirTemp(parent, "coordd-snapshot.*.part")
+	dir, remove, err := scratch.Dir(parent, "coordd-snapshot.*.part")
 	if err != nil {
 		return exit.OfFile(fmt.Errorf("cannot create a temporary directory for %s: %w", path, err))
 	}
-	defer os.RemoveAll(dir) // error ignored: the result does not depend on it
-	scratch := filepath.Join(dir, "db")
-	if err := create(scratch); err != nil {
+	defer remove()
+	plain := filepath.Join(dir, "db")
+	if err := create(plain); err != nil {
 		return err
 	}
-	convert := func(w io.Writer) error { return cmp.Or(e.convert(ctx, cmd, w, scratch), context.Cause(ctx)) }
+	convert := func(w io.Writer) error { return cmp.Or(e.convert(ctx, cmd, w, plain), context.Cause(ctx)) }
 	if err := WriteSnapshot(cmd, path, convert); err != nil {
 		return exit.OfFile(err)
 	}
-	noteEtcdRestore(cmd, scratch, path)
+	noteEtcdRestore(cmd, plain, path)
 	return nil
 }
 
-// convert writes the snapshot for the data file at scratch, which it changes.
-func (e *ForEtcd) convert(ctx context.Context, cmd *cobra.Command, w io.Writer, scratch string) error {
-	err := e.release.Convert(ctx, w, scratch)
+// convert writes the snapshot for the data file at plain, which it changes.
+func (e *ForEtcd) convert(ctx context.Context, cmd *cobra.Command, w io.Writer, plain string) error {
+	err := e.release.Convert(ctx, w, plain)
 	if err == nil {
-		warnOfLockout(cmd, scratch)
+		warnOfLockout(cmd, plain)
 	}
 	return err
 }

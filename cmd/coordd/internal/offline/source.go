@@ -52,7 +52,7 @@ func (o *SourceFlags) Copy(cmd *cobra.Command, source string, use func(path stri
 		if err != nil {
 			return err
 		}
-		// A second signal ends the process at once, so the removal cannot wait for a slow use.
+		// A supervisor sends SIGKILL soon after its first signal, so the removal cannot wait for a slow use.
 		stop := context.AfterFunc(cmd.Context(), func() { _ = os.RemoveAll(filepath.Dir(path)) })
 		defer stop()
 		if err := o.write(cmd, source, path); err != nil {

@@ -24,6 +24,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/coordd/coordd/internal/disk/scratch"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -95,11 +96,10 @@ func Snapshot(ctx context.Context, path string, o Options) (plain string, remove
 	if kind == other || kind == dataFile {
 		return path, func() {}, nil
 	}
-	dir, err := os.MkdirTemp(o.Dir, "coordd-snapshot.*.part")
+	dir, remove, err := scratch.Dir(o.Dir, "coordd-snapshot.*.part")
 	if err != nil {
 		return "", nil, &SpaceError{err}
 	}
-	remove = func() { _ = os.RemoveAll(dir) } // the result does not depend on it
 	u := &unpacker{Options: o, ctx: ctx, to: filepath.Join(dir, "db")}
 	if kind == inZip {
 		err = u.zip(f, info.Size())
