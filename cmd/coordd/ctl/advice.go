@@ -11,7 +11,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/local"
@@ -128,6 +130,43 @@ func (cn *connection) advise(err error) error {
 		return exit.Advise(err, fmt.Sprintf("--cert names the user %q, who has no role that permits this, or does not exist: grant a role, or set --user", cn.commonName()))
 	}
 	return err
+}
+
+// placeDoctor adds where doctor works, if an error advises that command at an endpoint whose namespace refuses it.
+func (cn *connection) placeDoctor(ctx context.Context, err error) error {
+	// An endpoint that has not responded would only delay the error.
+	if err == nil || errors.Is(err, context.DeadlineExceeded) && !answeredLastAttempt(err) {
+		return err
+	}
+	_, steps := exit.Explain(err)
+	if !strings.Contains(strings.Join(steps, " "), "`doctor`") || !cn.hasNamespace(ctx) {
+		return err
+	}
+	return exit.AdviseFurther(err, "this endpoint has a namespace, which hides the cluster: "+
+		"run `doctor` with the client URL of a member in --endpoints, or tell the cluster's operator")
+}
+
+// answeredLastAttempt reports whether a call has timed out after an error of a member or a proxy.
+func answeredLastAttempt(err error) bool {
+	call, ok := errors.AsType[*client.CallError](err)
+	if !ok || call.Last == nil {
+		return false
+	}
+	known, _ := errtext.Classify(errtext.Message(call.Last))
+	return known != nil
+}
+
+// hasNamespace reports whether an endpoint proves to have a namespace. It does not log in, so it needs no leader.
+func (cn *connection) hasNamespace(ctx context.Context) bool {
+	c, err := cn.connectWithoutLogin(cn.endpoints)
+	if err != nil {
+		return false
+	}
+	defer c.Close() // always returns nil
+	ctx, cancel := context.WithTimeout(ctx, min(cn.dialTimeout, cn.commandTimeout))
+	defer cancel()
+	_, err = services.NewQuotasClient(c.Conn()).List(ctx, &coorddpb.ListQuotasRequest{Serializable: true})
+	return errtext.RefusedByNamespace(err)
 }
 
 // commonName returns the common name in --cert, or "" if it cannot be read.

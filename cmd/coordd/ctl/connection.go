@@ -119,6 +119,17 @@ func (cn *connection) connect(endpoints ...string) (*client.Client, error) {
 
 // connectWith returns a client of the given endpoints, with more options than those from the flags.
 func (cn *connection) connectWith(endpoints []string, more ...client.Option) (*client.Client, error) {
+	var login []client.Option
+	if cn.token != "" {
+		login = append(login, client.WithToken(cn.fixedToken()))
+	} else if cn.user != "" {
+		login = append(login, client.WithCredentials(cn.user, cn.password))
+	}
+	return cn.connectWithoutLogin(endpoints, append(login, more...)...)
+}
+
+// connectWithoutLogin is like connectWith, but ignores --user and --auth-jwt-token.
+func (cn *connection) connectWithoutLogin(endpoints []string, more ...client.Option) (*client.Client, error) {
 	opts := []client.Option{
 		client.WithDialTimeout(cn.dialTimeout), client.WithHTTPProxy(http.ProxyFromEnvironment),
 		client.WithKeepAlive(cn.keepAlive, cn.keepAliveWait),
@@ -139,12 +150,6 @@ func (cn *connection) connectWith(endpoints []string, more ...client.Option) (*c
 	}
 	if tls != nil {
 		opts = append(opts, tls)
-	}
-	if cn.user != "" && cn.token == "" {
-		opts = append(opts, client.WithCredentials(cn.user, cn.password))
-	}
-	if cn.token != "" {
-		opts = append(opts, client.WithToken(cn.fixedToken()))
 	}
 	if endpoints, err = spelling.Endpoints(endpoints); err != nil {
 		return nil, exit.With(exit.Arguments, err)

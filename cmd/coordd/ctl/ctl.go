@@ -272,5 +272,6 @@ func (s *settings) with(cmd *cobra.Command, do func(ctx context.Context, c *clie
 		return err
 	}
 	defer c.Close() // always returns nil
-	return s.advise(s.suspectQuorum(do(cmd.Context(), c, s.Printer(cmd))))
+	err = do(cmd.Context(), c, s.Printer(cmd))
+	return s.placeDoctor(cmd.Context(), s.advise(s.suspectQuorum(err)))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -11,6 +12,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/internal/test/must"
@@ -215,6 +218,65 @@ func TestDumpAndLoadWithoutAuthStatus(t *testing.T) {
 	for _, line := range []string{"load - --yes --delete-extra", "dump c/"} {
 		if out, code := run(line); code != 0 || !strings.Contains(out, "c/a") || !strings.Contains(out, "no route") {
 			t.Errorf("%s: exit %d: %s", line, code, out)
+		}
+	}
+}
+
+// Each command that an error advises to a tenant works for that tenant, at a member and in a namespace.
+func TestAdviceWorksForTenant(t *testing.T) {
+	quoted := regexp.MustCompile("`([^`]+)`")
+	arguments := map[string]string{"lease grant": " 600", "lease revoke": " LEASE"}
+	for _, prefix := range []string{"", "/tenants/"} {
+		tl := newTool(t)
+		run := tl.behindProxy(prefix, false)
+		own := strings.TrimPrefix("/tenants/alice/", prefix)
+		var lease string
+		works := func(line string) {
+			t.Helper()
+			out, code := run(strings.ReplaceAll(line, "LEASE", lease))
+			if code != 0 {
+				t.Fatalf("in %q, %s: exit %d: %s", prefix, line, code, out)
+			}
+			if strings.HasPrefix(line, "lease grant") {
+				lease = strings.Fields(out)[1]
+			}
+		}
+		const alice = " --user alice:p"
+		works("user add root:p")
+		works("auth enable")
+		works("tenant add alice:p --keys 1 --leases 1 --user root:p --endpoints member:1")
+		works("put " + own + "a 1" + alice)
+		works("lease grant 600" + alice)
+		for _, line := range []string{
+			"get bob/k", "put " + own + "b 1", "lease grant 600", "lease revoke 1234", "get " + own + " --rev 999",
+		} {
+			out, code := run(line + alice)
+			if code == 0 {
+				t.Fatalf("%s has succeeded", line)
+			}
+			for _, advised := range quoted.FindAllStringSubmatch(out, -1) {
+				works(advised[1] + arguments[advised[1]] + alice)
+			}
+		}
+	}
+}
+
+func TestErrorSaysWhereDoctorWorks(t *testing.T) {
+	// The login fails, as it does without a leader.
+	full := func(
+		ctx context.Context, method string, req, resp any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
+		opts ...grpc.CallOption,
+	) error {
+		if strings.HasSuffix(method, "/Authenticate") {
+			return grpcerr.ToStatus(errs.ErrNoSpace)
+		}
+		return invoke(ctx, method, req, resp, conn, opts...)
+	}
+	for prefix, want := range map[string]bool{"": false, "shop/": true} {
+		run := newTool(t).behindProxy(prefix, false, client.WithGRPC(grpc.WithChainUnaryInterceptor(full)))
+		out, _ := run("put k v --user u:p --dial-timeout 1m")
+		if !strings.Contains(out, "`doctor`") || strings.Contains(out, "client URL of a member") != want {
+			t.Errorf("in %q: %s", prefix, out)
 		}
 	}
 }

@@ -377,9 +377,10 @@ func (r *reverting) stopped(ctx context.Context, plan *revert.Plan, err error) e
 	text, steps := exit.Explain(r.s.advise(err))
 	steps = slices.DeleteFunc(steps, func(s string) bool { return s == exit.UnknownOutcomeStep }) // continuing finds that out
 	if r.report.file == nil && errors.Is(err, errs.ErrPrefixQuota) {
-		steps = []string{"raise the limit with `quota set`: a compaction would remove the old state"}
+		steps = []string{"let root raise the limit with `quota set` at a member: a compaction would remove the old state"}
 	} else if r.report.file == nil && errors.Is(err, errs.ErrNoSpace) {
-		steps = []string{"the data quota is reached, or a disk is full: see `alarm list`. A compaction removes the old state, so run `snapshot save` first, for --from-snapshot"}
+		steps = []string{"the data quota is reached, or a disk is full: see `alarm list`. " +
+			"A compaction removes the old state, so root should run `snapshot save` first, for --from-snapshot"}
 	}
 	return exit.Advise(errors.New(text), strings.Join(append(steps, done+"; "+next), "\n  "))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/internal/base/errtext"
 )
 
 const root = "root" // the name of the user and of the role that may do everything
@@ -261,10 +262,11 @@ func newUserGet(s *settings) *cobra.Command {
 }
 
 // hasCredentials reports whether a user has credentials that are not revoked. It reports false if the
-// server has no such call, or refuses it.
+// server has no such call, or if it or a namespace refuses the call.
 func hasCredentials(ctx context.Context, c *client.Client, user string) (bool, error) {
 	generation, err := c.Users().Generation(ctx, user)
-	if errors.Is(err, errs.ErrCredentialsUnsupported) || errors.Is(err, errs.ErrPermissionDenied) {
+	if errors.Is(err, errs.ErrCredentialsUnsupported) || errors.Is(err, errs.ErrPermissionDenied) ||
+		errtext.RefusedByNamespace(err) {
 		return false, nil
 	}
 	return generation != "", err

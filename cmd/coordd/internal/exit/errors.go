@@ -245,9 +245,9 @@ var hints = []struct {
 	err  error
 	step string
 }{
-	{errs.ErrPrefixQuota, "`quota list` shows the usage; a deletion frees keys at once, and their bytes with the next `compaction`"},
-	{errs.ErrNoSpace, "the data quota is reached, or a disk is full: `compaction --now` frees the history and " +
-		"deleted keys; if you have just compacted, wait a few seconds and retry; `doctor` has the commands"},
+	{errs.ErrPrefixQuota, "a deletion frees keys at once, and their bytes with the next compaction"},
+	{errs.ErrNoSpace, "the data quota is reached, or a disk is full: as root, `compaction --now` frees the history " +
+		"and deleted keys; if you have just compacted, wait a few seconds and retry; `doctor` has the commands"},
 	{errs.ErrTimeTooEarly, "times begin with the first write after a restore or an upgrade, and compactions remove old ones: use a later time, or a revision"},
 	{errs.ErrTimeAmbiguous, "`history --to-rev` shows the changes up to each of them"},
 	{errs.ErrCompacted, "the revision is compacted: use a newer one; the current one is in `endpoint status -w json`"},
@@ -260,7 +260,7 @@ var hints = []struct {
 	{errs.ErrDuplicateKey, "a transaction can write each key only once: remove one of the operations"},
 	{errs.ErrTooManyRequests, "the members have more requests than they can process: try again later"},
 	{errs.ErrLeaseNotFound, "the lease has expired or was revoked: `lease list` prints the others, and `lease grant` creates one"},
-	{errs.ErrTooManyLeases, "`lease owners` shows the limit, and `lease list` the leases"},
+	{errs.ErrTooManyLeases, "`lease list` prints the leases, and `lease revoke` ends one"},
 	{errs.ErrLeaseTTLTooLarge, "use at most 9000000000 seconds"},
 
 	{errs.ErrNoLeader, "the member has no leader: check with `doctor` that a majority runs"},
@@ -276,7 +276,8 @@ var hints = []struct {
 	{errs.ErrStopped, "the member is stopping: set --endpoints to another one"},
 	{errs.ErrNotSupportedForLearner, "the endpoint is a learner: set --endpoints to a voting member"},
 	{errs.ErrNotCapable, "the cluster has the version of its oldest member, which lacks this: see `doctor`"},
-	{errs.ErrCorrupt, "members have different data: `doctor` has the next steps, and `endpoint hashkv --cluster` compares them"},
+	{errs.ErrCorrupt, "members have different data: `doctor` has the next steps, and root can compare them with " +
+		"`endpoint hashkv --cluster`"},
 	{errs.ErrDiverged, "a write may still be applied by the other members, so read its key before you repeat it; set --endpoints to all members, or wait until `alarm list` no longer has this one"},
 
 	{errs.ErrMemberBadURLs, "write each of --peer-urls as http://HOST:PORT or https://HOST:PORT"},
