@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -65,4 +66,16 @@ func (cn *connection) viewOf(
 		terminal.Warn(cmd, fmt.Sprintf("cannot find out whether the endpoint has a namespace: %q.", exit.Reason(err)))
 	}
 	return view
+}
+
+// lacksRoot reports whether authentication is enabled, and the user is not known to have the role root.
+func (cn *connection) lacksRoot(ctx context.Context, c *client.Client) bool {
+	ctx, cancel := cn.callContext(ctx)
+	defer cancel()
+	if status, err := c.Users().Status(ctx); err == nil && !status.Enabled || cn.userName() == root {
+		return false
+	}
+	// After an error, the user has no known roles.
+	user, _ := c.Users().Get(ctx, cn.userName())
+	return !slices.Contains(user.GetRoles(), root)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
@@ -238,6 +239,7 @@ func (r *reverting) run(ctx context.Context, c *client.Client, p *output.Printer
 	r.report.DryRun = r.dryRun
 	r.request.DryRun = r.dryRun
 	r.report.since = r.request.Base
+	r.report.leasesHidden = sync.OnceValue(func() bool { return r.s.lacksRoot(ctx, c) })
 	if r.request.Snapshot != nil {
 		var err error
 		if r.report.OtherCluster, err = r.request.Snapshot.Foreign(ctx, r.request.Keys); err != nil {

@@ -192,6 +192,36 @@ func TestRevertExplainsClaims(t *testing.T) {
 	tl.expect("put k/claim REVOKE --lease "+id, 0)
 	tl.expect("del k/claim", 0)
 	const line = "revert k/ --prefix --rev 2 --yes"
-	tl.expect(line, 0, "leave   k/claim  (has a lease, and may be a claim; see --include-locks)")
-	tl.expect(line+" --include-locks", 0, "create  k/claim  (has a lease, and may be a claim)")
+	out := tl.expect(line, 0, "leave   k/claim  (has a lease, and may be a claim; see --include-locks)",
+		"Left out: 1 key (has a lease, and may be a claim).")
+	out += tl.expect(line+" --include-locks", 0, "create  k/claim  (has a lease, and may be a claim)",
+		"include 1 key that may be claims")
+	if strings.Contains(out, "election") {
+		t.Errorf("a claim is called a lock: %s", out)
+	}
+}
+
+// Only a user from whom isolation can hide a lease is referred to root.
+func TestRevertRefersToRoot(t *testing.T) {
+	tl := newTool(t)
+	tl.expect("put k/a 1 --ttl 1h", 0)
+	tl.expect("del k/a", 0)
+	check := func(login string, want bool) {
+		t.Helper()
+		out := tl.expect("revert k/ --prefix --rev 2 --include-locks --yes"+login, 0, "Left out: 1 key (lease has ended)")
+		if strings.Contains(out, "Root can revert") != want {
+			t.Errorf("with %q: %s", login, out)
+		}
+	}
+	check("", false)
+	for _, line := range []string{
+		"user add root:p", "user grant-role root root", "user add admin:p", "user grant-role admin root",
+		"user add app:p", "role add app", "user grant-role app app", "role grant-permission app readwrite k/ --prefix",
+		"auth enable",
+	} {
+		tl.expect(line, 0)
+	}
+	check(" --user root:p", false)
+	check(" --user admin:p", false)
+	check(" --user app:p", true)
 }

@@ -31,6 +31,11 @@ type revertReport struct {
 	limit int
 	shown map[revert.Action]int
 
+	// claims counts the keys that may be claims, but are no part of a lock or an election.
+	claims struct{ left, changed int64 }
+	// leasesHidden reports whether isolation can hide leases from the user.
+	leasesHidden func() bool
+
 	uncopied uncopied
 }
 
@@ -106,6 +111,12 @@ func (r *revertReport) observer(progress *terminal.Progress) revert.Observer {
 		Progress: progress.Update,
 		Found: func(d revert.Difference) error {
 			r.uncopied.note(d)
+			certain := revert.IsOwnerKey(d.Old) || revert.IsOwnerKey(d.Now)
+			if !certain && d.Action == revert.Lock {
+				r.claims.left++
+			} else if !certain && d.OfLock {
+				r.claims.changed++
+			}
 			if r.shown[d.Action]++; r.limit > 0 && r.shown[d.Action] > r.limit {
 				r.More = true
 				return nil
@@ -116,7 +127,6 @@ func (r *revertReport) observer(progress *terminal.Progress) revert.Observer {
 			}
 			progress.End()
 			return r.p.Print(func(w *output.Lines) {
-				certain := revert.IsOwnerKey(d.Old) || revert.IsOwnerKey(d.Now)
 				if d.Action == revert.Lock && !certain {
 					w.Line("leave   %s  (%s; see --include-locks)", w.Key(d.Key), mayBeClaim)
 					return
@@ -158,10 +168,14 @@ func (r *revertReport) preview(plan *revert.Plan) error {
 		if r.file != nil && !r.file.DeleteExtra {
 			w.Line("Keys that the file lacks stay, unless you add --delete-extra.")
 		}
-		if plan.Locks > 0 {
+		if locks := plan.Locks - r.claims.changed; locks > 0 {
 			w.Line("The changes include %s of locks or elections. A deleted one lets a second holder in, "+
 				"and a created one blocks the lock: without --include-locks, such keys are left.",
-				keyCount(plan.Locks))
+				keyCount(locks))
+		}
+		if r.claims.changed > 0 {
+			w.Line("The changes include %s that may be claims, as of jobs or shards. Their owners would not notice "+
+				"the change: without --include-locks, such keys are left.", keyCount(r.claims.changed))
 		}
 		if plan.Leased > 0 {
 			w.Line("The changes include %s with a lease. The owner of the lease may not expect that: %s leaves such keys.",
@@ -184,12 +198,20 @@ func (r *revertReport) left(w *output.Lines, plan *revert.Plan) {
 	for _, a := range []revert.Action{
 		revert.Conflict, revert.LeaseEnded, revert.TooLarge, revert.Lock, revert.Leased, revert.Kept,
 	} {
-		if n := plan.Counts[a]; n > 0 {
+		n := plan.Counts[a]
+		if a == revert.Lock {
+			n -= r.claims.left
+		}
+		if n > 0 {
 			w.Line("Left out: %s (%s).", keyCount(n), r.reason(a))
 		}
 	}
-	if plan.Counts[revert.LeaseEnded] > 0 {
-		w.Line("A lease also looks ended if isolation hides it from this user. Root can revert the keys of such leases.")
+	if r.claims.left > 0 {
+		w.Line("Left out: %s (%s).", keyCount(r.claims.left), mayBeClaim)
+	}
+	if plan.Counts[revert.LeaseEnded] > 0 && r.leasesHidden() {
+		w.Line("A lease also looks ended if isolation hides it from this user. " +
+			"Root can revert the keys of such a lease, but not keys that had a TTL.")
 	}
 }
 

@@ -22,7 +22,7 @@ const changes = ["delete", "create", "update"];
 /** The reasons for leaving a key. @type {[Action, string][]} */
 const reasons = [
   ["conflict", "changed again"], ["lease_ended", "the lease of the old version has ended, or is hidden from you"], ["too_large", "too large for a request"],
-  ["lock", "part of a lock or an election"], ["leased", "has or had a lease"],
+  ["lock", "part of a lock or an election, or may be a claim, such as that of a job"], ["leased", "has or had a lease"],
 ];
 
 const modes = ["Only this revision", "This and all later ones"];
