@@ -259,7 +259,7 @@ var hints = []struct {
 	{errs.ErrTooManyOps, "split the transaction, or raise the flag --max-txn-ops of the members, which is 128 by default"},
 	{errs.ErrDuplicateKey, "a transaction can write each key only once: remove one of the operations"},
 	{errs.ErrTooManyRequests, "the members have more requests than they can process: try again later"},
-	{errs.ErrLeaseNotFound, "the lease has expired or was revoked: `lease list` prints the others, and `lease grant` creates one"},
+	{errs.ErrLeaseNotFound, "the lease has expired or was revoked: `lease grant` creates a new one"},
 	{errs.ErrTooManyLeases, "`lease list` prints the leases, and `lease revoke` ends one"},
 	{errs.ErrLeaseTTLTooLarge, "use at most 9000000000 seconds"},
 
