@@ -267,6 +267,13 @@ func cliDumpAndLoad(x *cell) {
 	x.wantStored("app/", "app/a=1 app/b=2 app/copy/a=1 app/copy/b=2")
 
 	foreign := "coordd dump v1 prefix app/\n# coordd namespace \"elsewhere/\"\napp/z = 1\nend of dump\n"
+	if x.full("") != "" {
+		c := x.command()
+		must.OK(x, c.execute(x.ctx, "load - --yes --delete-extra\n"+foreign))
+		x.wantText(c.stderr.String(), "Warning", "elsewhere/")
+		x.wantStored("app/", "app/z=1")
+		return
+	}
 	x.cliFails("load - --yes --delete-extra\n"+foreign, "elsewhere/")
 	equal(x, len(x.stored("app/")), 4)
 }
@@ -274,7 +281,9 @@ func cliDumpAndLoad(x *cell) {
 func cliForbiddenDump(x *cell) {
 	x.seed("app/a=1")
 	x.restrict("app/empty/")
-	x.cliFails("dump app/", "permission")
+	x.cliFails("dump app/a", "permission")
+	// The user cannot know whether the rest of the prefix has keys, so the empty dump names its range.
+	x.wantText(x.cli("dump app/"), "only range \"app/empty/\" \"app/empty0\"\nend of dump\n")
 }
 
 // revertMistake makes a mistake, and undoes it with the flags that name the old state.
