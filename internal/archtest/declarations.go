@@ -24,12 +24,17 @@ func initRule(t *Tree, report func(Finding)) {
 	}
 }
 
+// processWide are packages whose state belongs to the whole process, with the reason.
+var processWide = map[string]string{
+	"internal/disk/scratch": "a signal ends all users of the package, and released functions cannot take a further argument",
+}
+
 // globalsRule reports package variables without an initial value, because they wait for an
 // assignment. Exceptions are variables of commands, which the linker may set, variables with the
 // directive go:embed, and arrays, which may be tables of zeros.
 func globalsRule(t *Tree, report func(Finding)) {
 	for _, f := range t.files {
-		if l, _ := layerOf(f.dir); !t.product(f) || f.generated || l.n >= toolsLayer {
+		if l, _ := layerOf(f.dir); !t.product(f) || f.generated || l.n >= toolsLayer || processWide[f.dir] != "" {
 			continue
 		}
 		for _, d := range f.syntax.Decls {
