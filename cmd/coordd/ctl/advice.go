@@ -132,18 +132,16 @@ func (cn *connection) advise(err error) error {
 	return err
 }
 
-// placeDoctor adds where doctor works, if an error advises that command at an endpoint whose namespace refuses it.
-func (cn *connection) placeDoctor(ctx context.Context, err error) error {
+// fitToNamespace changes advice that names a command which the namespace of the endpoint refuses.
+func (cn *connection) fitToNamespace(ctx context.Context, err error) error {
 	// An endpoint that has not responded would only delay the error.
 	if err == nil || errors.Is(err, context.DeadlineExceeded) && !answeredLastAttempt(err) {
 		return err
 	}
-	_, steps := exit.Explain(err)
-	if !strings.Contains(strings.Join(steps, " "), "`doctor`") || !cn.hasNamespace(ctx) {
-		return err
+	if fitted := exit.ForNamespace(err); fitted != nil && cn.hasNamespace(ctx) {
+		return fitted
 	}
-	return exit.AdviseFurther(err, "this endpoint has a namespace, which hides the cluster: "+
-		"run `doctor` with the client URL of a member in --endpoints, or tell the cluster's operator")
+	return err
 }
 
 // answeredLastAttempt reports whether a call has timed out after an error of a member or a proxy.

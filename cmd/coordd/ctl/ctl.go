@@ -273,5 +273,5 @@ func (s *settings) with(cmd *cobra.Command, do func(ctx context.Context, c *clie
 	}
 	defer c.Close() // always returns nil
 	err = do(cmd.Context(), c, s.Printer(cmd))
-	return s.placeDoctor(cmd.Context(), s.advise(s.suspectQuorum(err)))
+	return s.fitToNamespace(cmd.Context(), s.advise(s.suspectQuorum(err)))
 }

@@ -225,20 +225,16 @@ func TestDumpAndLoadWithoutAuthStatus(t *testing.T) {
 // Each command that an error advises to a tenant works for that tenant, at a member and in a namespace.
 func TestAdviceWorksForTenant(t *testing.T) {
 	quoted := regexp.MustCompile("`([^`]+)`")
-	arguments := map[string]string{"lease grant": " 600", "lease revoke": " LEASE"}
+	arguments := map[string]string{"lease grant": " 600"}
 	for _, prefix := range []string{"", "/tenants/"} {
 		tl := newTool(t)
 		run := tl.behindProxy(prefix, false)
 		own := strings.TrimPrefix("/tenants/alice/", prefix)
-		var lease string
 		works := func(line string) {
 			t.Helper()
-			out, code := run(strings.ReplaceAll(line, "LEASE", lease))
+			out, code := run(line)
 			if code != 0 {
 				t.Fatalf("in %q, %s: exit %d: %s", prefix, line, code, out)
-			}
-			if strings.HasPrefix(line, "lease grant") {
-				lease = strings.Fields(out)[1]
 			}
 		}
 		const alice = " --user alice:p"
@@ -246,9 +242,9 @@ func TestAdviceWorksForTenant(t *testing.T) {
 		works("auth enable")
 		works("tenant add alice:p --keys 1 --leases 1 --user root:p --endpoints member:1")
 		works("put " + own + "a 1" + alice)
-		works("lease grant 600" + alice)
+		// The advice for the missing lease grants the only one that the tenant may have.
 		for _, line := range []string{
-			"get bob/k", "put " + own + "b 1", "lease grant 600", "lease revoke 1234", "get " + own + " --rev 999",
+			"get bob/k", "put " + own + "b 1", "lease revoke 1234", "lease grant 600", "get " + own + " --rev 999",
 		} {
 			out, code := run(line + alice)
 			if code == 0 {

@@ -134,15 +134,19 @@ func explain(err error, text string, show func(string) string) (_ string, steps 
 
 // AdviseFurther is like Advise, but keeps the step that the error has already.
 func AdviseFurther(err error, step string) error {
-	call, _ := errors.AsType[*client.CallError](err)
-	first := advice(err, call)
-	if advised, ok := errors.AsType[*Advised](err); ok {
-		first = advised.Step
-	}
-	if first != "" {
+	if first := stepOf(err); first != "" {
 		step = first + "\n  " + step
 	}
 	return Advise(err, step)
+}
+
+// stepOf returns the next step that an error has, or "".
+func stepOf(err error) string {
+	if advised, ok := errors.AsType[*Advised](err); ok {
+		return advised.Step
+	}
+	call, _ := errors.AsType[*client.CallError](err)
+	return advice(err, call)
 }
 
 // advice returns the next step after an error, or "" if there is none. call may be nil.
@@ -245,7 +249,7 @@ var hints = []struct {
 	err  error
 	step string
 }{
-	{errs.ErrPrefixQuota, "a deletion frees keys at once, and their bytes with the next compaction"},
+	{errs.ErrPrefixQuota, quotaListStep + "a deletion frees keys at once, and their bytes with the next compaction"},
 	{errs.ErrNoSpace, "the data quota is reached, or a disk is full: as root, `compaction --now` frees the history " +
 		"and deleted keys; if you have just compacted, wait a few seconds and retry; `doctor` has the commands"},
 	{errs.ErrTimeTooEarly, "times begin with the first write after a restore or an upgrade, and compactions remove old ones: use a later time, or a revision"},
@@ -260,7 +264,7 @@ var hints = []struct {
 	{errs.ErrDuplicateKey, "a transaction can write each key only once: remove one of the operations"},
 	{errs.ErrTooManyRequests, "the members have more requests than they can process: try again later"},
 	{errs.ErrLeaseNotFound, "the lease has expired or was revoked: `lease grant` creates a new one"},
-	{errs.ErrTooManyLeases, "`lease list` prints the leases, and `lease revoke` ends one"},
+	{errs.ErrTooManyLeases, leaseOwnersStep},
 	{errs.ErrLeaseTTLTooLarge, "use at most 9000000000 seconds"},
 
 	{errs.ErrNoLeader, "the member has no leader: check with `doctor` that a majority runs"},
