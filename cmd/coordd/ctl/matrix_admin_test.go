@@ -86,6 +86,8 @@ func activity(x *cell) {
 
 func hash(x *cell) {
 	rev := must.Get(x.c.Put(x.ctx, "app/a", "1"))(x).Header.Revision
+	// A hash is local, and a read replica can apply a write before the leader does.
+	must.Get(x.outside.Get(x.ctx, "app/a"))(x)
 	equal(x, must.Get(x.c.HashKV(x.ctx, "", rev))(x).Hash, must.Get(x.outside.HashKV(x.ctx, "", rev))(x).Hash)
 	before := must.Get(x.c.Hash(x.ctx, ""))(x).Hash
 	must.Get(x.c.Put(x.ctx, "app/a", "2"))(x)
