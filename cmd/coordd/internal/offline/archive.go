@@ -48,7 +48,6 @@ func (*positionFlag) Type() string { return "string" }
 // ArchiveFlags are the flags of commands that read an archive.
 type ArchiveFlags struct {
 	identity string
-	driver   archive.Driver // that of the member, or nil
 	position positionFlag
 	force    bool
 	Fallback bool // an earlier snapshot replaces a damaged one
@@ -65,7 +64,6 @@ func (o *ArchiveFlags) Register(f *pflag.FlagSet) {
 // complete adds the settings of a member. The flags take precedence.
 func (o *ArchiveFlags) complete(own embed.ArchiveOptions) {
 	o.identity = cmp.Or(o.identity, own.IdentityFile)
-	o.driver = own.Driver
 }
 
 // open returns the archive at a URL. It makes no request.
@@ -76,7 +74,7 @@ func (o *ArchiveFlags) open(cmd *cobra.Command, url string) (*archive.Archive, e
 		Command:      true,
 		Warn:         func(err error) { terminal.Warn(cmd, err.Error()+".") },
 	}
-	a, err := access.Open(cmp.Or[archive.Driver](o.driver, remote.Driver{}))
+	a, err := access.Open(remote.Driver{})
 	if err != nil {
 		return nil, exit.With(exit.Arguments, err)
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/backup/archive/remote"
 )
 
 // memberSettings are the flags by which a command reads the settings of a member, as the server does.
@@ -55,6 +54,7 @@ func (o *memberSettings) load(cmd *cobra.Command, args []string) (*embed.Config,
 	if err != nil {
 		return nil, err
 	}
+	start.exportForBucket()
 	return start.load()
 }
 
@@ -70,8 +70,18 @@ func (in invocation) load() (*embed.Config, error) {
 	if err != nil {
 		return nil, exit.Errorf(exit.Arguments, "in the settings of the member: %w", err)
 	}
-	loaded.Config.Archive.Driver = remote.Driver{Environ: in.environ}
 	return loaded.Config, nil
+}
+
+// exportForBucket gives this process the member's variables for S3. They cannot be passed in another way, because the
+// S3 library prefers the variables of the process to its own fields, and so does a credential_process that it starts.
+func (in invocation) exportForBucket() {
+	for _, v := range in.environ {
+		if name, value, _ := strings.Cut(v, "="); strings.HasPrefix(name, "AWS_") {
+			// This fails only for a zero byte.
+			_ = os.Setenv(name, value)
+		}
+	}
 }
 
 // unset removes variables.

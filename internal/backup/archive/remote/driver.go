@@ -44,6 +44,7 @@ import (
 	"crypto/x509"
 	"net/http"
 	"net/url"
+	"os"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
@@ -56,15 +57,11 @@ import (
 )
 
 // Driver implements [archive.Driver].
-type Driver struct {
-	// Environ has variables in the form of os.Environ. Those that begin with AWS_ replace the variables of the process.
-	// A command sets it to reach a bucket as a member does.
-	Environ []string
-}
+type Driver struct{}
 
 // Bucket implements [archive.Driver].
-func (d Driver) Bucket(l archive.Location) (archive.Store, error) {
-	s, err := resolve(l, newEnvironment(d.Environ))
+func (Driver) Bucket(l archive.Location) (archive.Store, error) {
+	s, err := resolve(l)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +82,6 @@ func (d Driver) Bucket(l archive.Location) (archive.Store, error) {
 // settings are a location whose empty fields have their values from the environment and the profile.
 type settings struct {
 	archive.Location
-	env           environment
 	workDir       workdir.Dir // where the relative paths of files with keys begin
 	server        *url.URL
 	dualStack     bool   // use those names of AWS that also have IPv6 addresses
@@ -94,31 +90,30 @@ type settings struct {
 	sts           string // URL of the server for roles; "" = it follows from the role
 }
 
-func resolve(l archive.Location, env environment) (s settings, err error) {
+func resolve(l archive.Location) (s settings, err error) {
 	dir := workdir.Current()
-	files, _ := readProfiles(dir, env) // only keys from a profile need readable files
-	p := files.profile(env.profileName())
-	if env.get("AWS_PROFILE") == "" && (settings{Location: l, env: env}).ambientSource() != nil {
+	files, _ := readProfiles(dir) // only keys from a profile need readable files
+	p := files.profile(profileName())
+	if os.Getenv("AWS_PROFILE") == "" && (settings{Location: l}).ambientSource() != nil {
 		p = nil // the default profile may describe another server than the one for these keys
 	}
-	profileS3, profileSTS := files.endpoints(p, env)
-	l.Endpoint = cmp.Or(l.Endpoint, env.get("AWS_ENDPOINT_URL_S3"), env.get("AWS_ENDPOINT_URL"), profileS3)
-	l.Region = cmp.Or(l.Region, env.get("AWS_REGION"), env.get("AWS_DEFAULT_REGION"))
-	l.CA = cmp.Or(l.CA, env.get("AWS_CA_BUNDLE"))
+	profileS3, profileSTS := files.endpoints(p)
+	l.Endpoint = cmp.Or(l.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), profileS3)
+	l.Region = cmp.Or(l.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
+	l.CA = cmp.Or(l.CA, os.Getenv("AWS_CA_BUNDLE"))
 	if l.Endpoint == profileS3 {
 		l.Addressing = cmp.Or(l.Addressing, p["s3.addressing_style"])
 	}
 	s = settings{
 		Location:      l,
-		env:           env,
 		workDir:       dir,
 		profileRegion: p["region"],
 		profileCA:     spelling.Home(p["ca_bundle"]),
 		dualStack:     strings.Contains(l.Endpoint, "dualstack."),
-		sts:           cmp.Or(env.get("AWS_ENDPOINT_URL_STS"), profileSTS),
+		sts:           cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), profileSTS),
 	}
 	if l.Endpoint == "" {
-		s.dualStack = !strings.EqualFold(cmp.Or(env.get("AWS_USE_DUALSTACK_ENDPOINT"), p["use_dualstack_endpoint"]), "false")
+		s.dualStack = !strings.EqualFold(cmp.Or(os.Getenv("AWS_USE_DUALSTACK_ENDPOINT"), p["use_dualstack_endpoint"]), "false")
 	}
 	s.server, err = archive.ParseEndpoint(cmp.Or(l.Endpoint, "https://s3.amazonaws.com"))
 	return s, err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -89,10 +90,10 @@ func fixed(keys credentials.Value) source {
 
 // source chooses between the cloud, the environment and the profile.
 func (s settings) source() (source, error) {
-	files, err := readProfiles(s.workDir, s.env)
+	files, err := readProfiles(s.workDir)
 	if get := s.ambientSource(); get != nil {
 		// The role of a named profile may build on these keys.
-		p := files.profile(s.env.get("AWS_PROFILE"))
+		p := files.profile(os.Getenv("AWS_PROFILE"))
 		if from := p["credential_source"]; p.hasRole() && from != "" && strings.EqualFold(from, "Environment") != s.IAM {
 			return s.assumeRole(p, get), nil
 		}
@@ -101,22 +102,16 @@ func (s settings) source() (source, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.profileSource(files, s.env.profileName(), maxRoles)
+	return s.profileSource(files, profileName(), maxRoles)
 }
 
 // ambientSource returns the keys of the cloud or the environment, or nil if there are none.
 func (s settings) ambientSource() source {
-	keys := credentials.Value{
-		AccessKeyID:     cmp.Or(s.env.get("AWS_ACCESS_KEY_ID"), s.env.get("AWS_ACCESS_KEY")),
-		SecretAccessKey: cmp.Or(s.env.get("AWS_SECRET_ACCESS_KEY"), s.env.get("AWS_SECRET_KEY")),
-		SessionToken:    s.env.get("AWS_SESSION_TOKEN"),
-		SignerType:      credentials.SignatureV4,
-	}
-	switch {
-	case s.IAM && s.env.get("AWS_WEB_IDENTITY_TOKEN_FILE") != "":
+	switch keys, _ := new(credentials.EnvAWS).RetrieveWithCredContext(nil); { // never fails
+	case s.IAM && os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "":
 		return s.webIdentity(nil)
 	case s.IAM:
-		return s.fromCloud
+		return new(credentials.IAM).RetrieveWithCredContext
 	case complete(keys):
 		return fixed(keys)
 	}
@@ -133,13 +128,10 @@ func (s settings) profileSource(files profiles, name string, roles int) (source,
 		SignerType:      credentials.SignatureV4,
 	}
 	var own source
-	switch command := strings.Fields(p["credential_process"]); {
-	case complete(keys):
+	if complete(keys) {
 		own = fixed(keys)
-	case p["sso_role_name"] != "":
-		own = s.singleSignOn(files, name)
-	case len(command) > 0:
-		own = s.fromProgram(command)
+	} else if p["credential_process"] != "" || p["sso_role_name"] != "" {
+		own = (&credentials.FileAWSCredentials{Profile: name}).RetrieveWithCredContext
 	}
 	role := p.hasRole()
 	switch parent := p["source_profile"]; {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"os"
 	"regexp"
 	"strings"
 	"unicode"
@@ -32,18 +33,15 @@ type profiles struct {
 	sections map[string]section // by names like "profile default" or "services local"
 	// paths names the files in messages.
 	paths string
-	// configPath is the file of the settings. signOns has the other file for each profile whose sso_role_name is there.
-	configPath string
-	signOns    map[string]string
 }
 
-func (e environment) profileName() string { return cmp.Or(e.get("AWS_PROFILE"), "default") }
+func profileName() string { return cmp.Or(os.Getenv("AWS_PROFILE"), "default") }
 
 func (p profiles) profile(name string) section { return p.sections["profile "+name] }
 
 // endpoints returns the URLs of the servers that a profile names. Each may be empty.
-func (p profiles) endpoints(profile section, env environment) (s3, sts string) {
-	if strings.EqualFold(cmp.Or(env.get("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), profile["ignore_configured_endpoint_urls"]), "true") {
+func (p profiles) endpoints(profile section) (s3, sts string) {
+	if strings.EqualFold(cmp.Or(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), profile["ignore_configured_endpoint_urls"]), "true") {
 		return "", ""
 	}
 	services := p.sections["services "+profile["services"]]
@@ -54,12 +52,11 @@ func (p profiles) endpoints(profile section, env environment) (s3, sts string) {
 func (s section) hasRole() bool { return s["role_arn"] != "" && s["mfa_serial"] == "" }
 
 // readProfiles reads the shared files, which may be missing. With an error, it returns what it could read.
-func readProfiles(dir workdir.Dir, env environment) (profiles, error) {
-	configPath := dir.Abs(spelling.Home(cmp.Or(env.get("AWS_CONFIG_FILE"), "~/.aws/config")))
-	keysPath := dir.Abs(spelling.Home(cmp.Or(env.get("AWS_SHARED_CREDENTIALS_FILE"), "~/.aws/credentials")))
+func readProfiles(dir workdir.Dir) (profiles, error) {
+	configPath := dir.Abs(spelling.Home(cmp.Or(os.Getenv("AWS_CONFIG_FILE"), "~/.aws/config")))
+	keysPath := dir.Abs(spelling.Home(cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), "~/.aws/credentials")))
 	config, configErr := readSections(configPath)
 	keys, keysErr := readSections(keysPath)
-	all := profiles{sections: config, configPath: configPath, signOns: map[string]string{}}
 	if errors.Is(configErr, fs.ErrNotExist) {
 		configPath, configErr = configPath+" (missing)", nil
 	}
@@ -74,12 +71,8 @@ func readProfiles(dir workdir.Dir, env environment) (profiles, error) {
 		maps.Copy(merged, config["profile "+name])
 		maps.Copy(merged, settings)
 		config["profile "+name] = merged
-		if settings["sso_role_name"] != "" {
-			all.signOns[name] = keysPath
-		}
 	}
-	all.paths = keysPath + " or " + configPath
-	return all, cmp.Or(keysErr, configErr)
+	return profiles{config, keysPath + " or " + configPath}, cmp.Or(keysErr, configErr)
 }
 
 // readSections reads a file in the INI format of AWS. The map is never nil.

@@ -3,6 +3,7 @@ package remote
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -22,7 +23,7 @@ var awsRole = regexp.MustCompile(`^arn:aws[a-z-]*:iam::\d{12}:`)
 
 // stsFor returns the URL of the server that issues the keys of a role, and the region for its signatures.
 func (s settings) stsFor(role string) (endpoint, region string) {
-	region = cmp.Or(s.env.get("AWS_REGION"), s.Region, s.profileRegion)
+	region = cmp.Or(os.Getenv("AWS_REGION"), s.Region, s.profileRegion)
 	switch {
 	case s.sts != "":
 		endpoint = s.sts
@@ -41,14 +42,11 @@ func (s settings) stsFor(role string) (endpoint, region string) {
 // webIdentity exchanges a token for keys. The environment overrides the profile, which may be nil.
 func (s settings) webIdentity(p section) source {
 	return func(c *credentials.CredContext) (credentials.Value, error) {
-		if err := s.env.checkIAM(); err != nil {
-			return credentials.Value{}, err
-		}
 		var iam credentials.IAM
 		id := &iam.EKSIdentity
-		id.TokenFile = cmp.Or(s.env.get("AWS_WEB_IDENTITY_TOKEN_FILE"), s.workDir.Abs(spelling.Home(p["web_identity_token_file"])))
-		id.RoleARN = cmp.Or(s.env.get("AWS_ROLE_ARN"), p["role_arn"])
-		id.RoleSessionName = cmp.Or(s.env.get("AWS_ROLE_SESSION_NAME"), p["role_session_name"])
+		id.TokenFile = cmp.Or(os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), s.workDir.Abs(spelling.Home(p["web_identity_token_file"])))
+		id.RoleARN = cmp.Or(os.Getenv("AWS_ROLE_ARN"), p["role_arn"])
+		id.RoleSessionName = p["role_session_name"]
 		iam.Endpoint, _ = s.stsFor(id.RoleARN)
 		token, err := userfile.Read(id.TokenFile) // without a file, the library would ask the metadata service
 		if err != nil {

@@ -31,7 +31,6 @@ type server struct {
 	objects  map[string][]byte // by path
 	parts    []byte
 	requests []*http.Request
-	environ  []string // Driver.Environ
 	// fault may answer a request first.
 	fault func(*http.Request) *http.Response
 }
@@ -65,7 +64,7 @@ func (s *server) tryOpen(url string) (*archive.Archive, error) {
 	if err != nil {
 		return nil, err
 	}
-	settings, err := resolve(l, newEnvironment(s.environ))
+	settings, err := resolve(l)
 	must.OK(s.t, err)
 	store, err := settings.open(s, s)
 	return &archive.Archive{Store: store, Location: l.String()}, err
