@@ -3,8 +3,10 @@ package keytext
 // This file escapes texts for terminals.
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"reflect"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -114,18 +116,25 @@ func ErrorText(err error) string {
 	case interface{ Unwrap() []error }:
 		causes = e.Unwrap()
 	}
-	text := Printable(err.Error())
-	var raw, shown []string
+	var shown []string
 	for _, cause := range causes {
-		if cause != nil {
-			lines := ErrorText(cause)
-			text = strings.Replace(text, Printable(cause.Error()), lines, 1)
-			raw = append(raw, cause.Error())
-			shown = append(shown, lines)
-		}
+		shown = append(shown, ErrorText(cause))
 	}
-	if err.Error() == strings.Join(raw, "\n") {
+	if reflect.TypeOf(err) == joined { // Its method Error would copy the texts of nested joins again at each level.
 		return strings.Join(shown, "\n")
+	}
+	raw := err.Error()
+	if kept := strings.Count(strings.Join(shown, ""), "\n"); kept > 0 && kept == strings.Count(raw, "\n") {
+		return Layout(raw).String() // All line breaks are those of the causes, even if err has edited their texts.
+	}
+	text := Printable(raw)
+	for i, cause := range causes {
+		if cause != nil {
+			text = strings.Replace(text, Printable(cause.Error()), shown[i], 1)
+		}
 	}
 	return text
 }
+
+// joined is the type of the results of [errors.Join].
+var joined = reflect.TypeOf(errors.Join(io.EOF))

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strings"
 	"testing"
 	"time"
 )
@@ -54,5 +55,43 @@ func TestErrorText(t *testing.T) {
 		if got := ErrorText(err); got != want || !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+// edited is an error that changes the text of its cause.
+type edited struct {
+	error
+	from, to string
+}
+
+func (e edited) Error() string { return strings.ReplaceAll(e.error.Error(), e.from, e.to) }
+func (e edited) Unwrap() error { return e.error }
+
+func TestErrorTextOfEditedCause(t *testing.T) {
+	both := errors.Join(errors.New("in temp"), errors.New("other"))
+	for name, want := range map[string]string{"file\x1b": "in file\\x1b\nother", "a\nb": `in a\nb\nother`} {
+		if got := ErrorText(edited{both, "temp", name}); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+// counted is an error that counts the requests for its text.
+type counted struct{ calls int }
+
+func (c *counted) Error() string {
+	c.calls++
+	return "x"
+}
+
+func TestErrorTextOfNestedJoins(t *testing.T) {
+	const n = 200
+	var all error
+	each := new(counted)
+	for range n {
+		all = errors.Join(all, each)
+	}
+	if got := ErrorText(all); got+"\n" != strings.Repeat("x\n", n) || each.calls > 2*n {
+		t.Errorf("got %q after %d calls of Error", got, each.calls)
 	}
 }
