@@ -19,6 +19,7 @@ import (
 	yamlv2 "go.yaml.in/yaml/v2"
 	"sigs.k8s.io/yaml"
 
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/base/userfile"
 	"github.com/coordd/coordd/pkg/usertext"
@@ -146,7 +147,8 @@ func (l *loader) checkDropped(data []byte) error {
 		if err := d.Decode(&later); errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
-			return fmt.Errorf("%w: check the indentation", err)
+			// The parser puts each mistake on a line of its own.
+			return keytext.Errorf("%s: check the indentation", keytext.Layout(err.Error()))
 		}
 		for _, item := range later {
 			l.skip(fmt.Sprint(item.Key), item.Value, "is below a line --- in the configuration file")

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -119,5 +120,16 @@ func TestVariablesOfTheMemberReachItsArchive(t *testing.T) {
 	must.OK(t, err)
 	if _, err := from.open(cmd, url); err == nil || !strings.Contains(err.Error(), "of-the-member") {
 		t.Errorf("got %v, want an error about the member's CA file", err)
+	}
+}
+
+func TestErrorOfYAMLKeepsItsLines(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "coordd.yaml")
+	if err := os.WriteFile(file, []byte("name: a\n---\n- x\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, err := invocation{args: []string{"--config-file", file}}.load()
+	if got := keytext.ErrorText(err); !strings.Contains(got, "errors:\n  line 3: ") {
+		t.Errorf("got %q", got)
 	}
 }
