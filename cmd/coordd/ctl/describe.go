@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/internal/base/certexpiry"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/operator/doctor"
@@ -146,7 +147,8 @@ func undescribed(answers []doctor.Answer) error {
 		cause := func(a doctor.Answer) string { return strings.ReplaceAll(a.Err.Error(), a.Endpoint, "") }
 		for _, a := range answers[1:] {
 			if cause(a) != cause(answers[0]) {
-				err = exit.AdviseFurther(err, keytext.Sprintf("%s fails too: %s", a.Endpoint, a.Err.Error()))
+				step := keytext.Sprintf("%s fails too: %s", a.Endpoint, errtext.OneLine(a.Err.Error()))
+				err = exit.AdviseFurther(err, step)
 			}
 		}
 		return err

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/internal/disk/layout"
 )
@@ -152,7 +153,7 @@ func (r *rebuilding) addArchive(ctx context.Context) (*Source, error) {
 		s.fail(err)
 		s.openEnded = true
 	case err != nil:
-		s.Problem = err.Error()
+		s.Problem = errtext.OneLine(err.Error())
 		s.openEnded = true
 	}
 	r.sources = append(r.sources, s)

@@ -78,7 +78,7 @@ func (a *Advised) Unwrap() error { return a.error }
 // WriteTersely writes the line with the error. If that hides why a connection has failed, or that a write may have
 // taken effect, a log line in JSON comes first. etcdctl writes such lines, too.
 func WriteTersely(w io.Writer, err error) {
-	text, steps := explain(err, keytext.ErrorText(err), keytext.Printable)
+	text, steps := explain(err, keytext.ErrorText, keytext.Printable)
 	if call, ok := errors.AsType[*client.CallError](err); ok && call.Last != nil || errors.Is(err, client.ErrUnknownOutcome) {
 		_ = json.NewEncoder(w).Encode(map[string]string{"level": "warn", "msg": strings.Join(steps, "; ")}) // as below
 	}
@@ -87,7 +87,7 @@ func WriteTersely(w io.Writer, err error) {
 
 // Write writes a line with the text of an error between two others, followed by lines with advice. All are printable.
 func Write(w io.Writer, before string, err error, after string) {
-	text, steps := explain(err, keytext.ErrorText(err), keytext.Printable)
+	text, steps := explain(err, keytext.ErrorText, keytext.Printable)
 	text = keytext.Printable(before) + text + after
 	steps = slices.DeleteFunc(steps, func(s string) bool {
 		endpoint, found := strings.CutPrefix(s, atEndpoint)
@@ -105,15 +105,16 @@ const atEndpoint = "at endpoint "
 
 // Explain returns the text of an error, as etcdctl prints it, and advice for the user.
 func Explain(err error) (text string, steps []string) {
-	return explain(err, err.Error(), func(s string) string { return s })
+	return explain(err, error.Error, func(s string) string { return s })
 }
 
-// explain is like Explain, given the text of err. show converts the parts that come from a server in the same way.
-func explain(err error, text string, show func(string) string) (_ string, steps []string) {
+// explain is like Explain, but takes the texts of errors from textOf. show converts the parts that come from a server.
+func explain(err error, textOf func(error) string, show func(string) string) (text string, steps []string) {
+	text = textOf(err)
 	var call *client.CallError
 	if errors.As(err, &call) {
 		// This keeps the text around the error, which describes the call.
-		text = strings.Replace(text, show(call.Error()), show(Reason(call.Err)), 1)
+		text = strings.Replace(text, textOf(call), show(Reason(call.Err)), 1)
 		if call.Last != nil {
 			last := fmt.Sprintf("the last attempt, at %s, failed: %s", call.Endpoint, Reason(call.Last))
 			steps = append(steps, show(last))
@@ -215,11 +216,11 @@ var connectionHints = []struct{ text, step string }{
 
 const silentServer = "it accepted the connection, but did not answer within --dial-timeout"
 
-// Reason returns the message of an error without the texts that gRPC adds around the cause.
+// Reason returns the message of an error in one line, without the texts that gRPC adds around the cause.
 func Reason(err error) string {
 	text := errtext.Message(err)
 	if errtext.QuotesRefusal(err) {
-		return text // it may quote the error of a connection between members
+		return errtext.OneLine(text) // it may quote the error of a connection between members
 	}
 	if _, quoted, found := strings.Cut(text, "connection error: desc = "); found {
 		if cause, err := strconv.Unquote(quoted); err == nil {
@@ -236,7 +237,7 @@ func Reason(err error) string {
 	for _, prefix := range []string{"transport: Error while dialing: ", "transport: authentication handshake failed: "} {
 		text = strings.TrimPrefix(text, prefix)
 	}
-	return text
+	return errtext.OneLine(text)
 }
 
 const (

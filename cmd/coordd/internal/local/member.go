@@ -52,7 +52,8 @@ func RunMember(ctx context.Context, flags []string) error {
 	}()
 	err := runNode(ctx, flags, started)
 	if err != nil {
-		last := state{Failure: "has stopped: " + err.Error(), Ends: true, Removed: errtext.WasRemoved(err)}
+		failure := "has stopped: " + errtext.OneLine(err.Error())
+		last := state{Failure: failure, Ends: true, Removed: errtext.WasRemoved(err)}
 		_ = json.NewEncoder(os.Stdout).Encode(last) // as above
 	}
 	return err
@@ -102,7 +103,7 @@ func observe(ctx context.Context, started chan *embed.Node) (s state) {
 	case node := <-started:
 		started <- node // for the next question
 		if err := node.WaitReady(ctx); errors.Is(err, embed.ErrAside) {
-			return state{Failure: "does not serve: " + err.Error()}
+			return state{Failure: "does not serve: " + errtext.OneLine(err.Error())}
 		}
 		list, _ := node.Client().MemberList(ctx) // After an error, the list is empty.
 		for _, m := range list.GetMembers() {

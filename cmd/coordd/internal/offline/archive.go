@@ -72,7 +72,7 @@ func (o *ArchiveFlags) open(cmd *cobra.Command, url string) (*archive.Archive, e
 		URL:          spelling.Home(url),
 		IdentityFile: spelling.Home(o.identity),
 		Command:      true,
-		Warn:         func(err error) { terminal.Warn(cmd, err.Error()+".") },
+		Warn:         func(err error) { terminal.Note(cmd, "Warning: %v.", err) },
 	}
 	a, err := access.Open(remote.Driver{})
 	if err != nil {

@@ -131,7 +131,8 @@ func (o *restoreFlags) restoring(cmd *cobra.Command, c *embed.Config) (r snapsho
 func (o *restoreFlags) finish(cmd *cobra.Command, d datadir.Dir, made datadir.New) {
 	o.clock.note(cmd, d)
 	if err := rebuild.GiveToOwner(d); err != nil {
-		terminal.Warn(cmd, "the new files still belong to root: "+err.Error()+". Give them to the member's user with chown -R")
+		terminal.Note(cmd, "Warning: the new files still belong to root: %v. "+
+			"Give them to the member's user with chown -R", err)
 	}
 	if len(made.Members) == 1 && o.cluster == "" && o.founders == 0 {
 		terminal.Note(cmd, "Note: this is a cluster of one member, whatever its flags at the start. "+
