@@ -166,9 +166,12 @@ func WithDialTimeout(d time.Duration) Option {
 	return func(o *options) error { return positive(&o.dialTimeout, d, "WithDialTimeout") }
 }
 
+// shortestKeepAlive is the shortest interval of pings that gRPC allows.
+const shortestKeepAlive = 10 * time.Second
+
 // WithKeepAlive sets when to ping a connection that has calls in flight but receives nothing, and
-// how long to wait for the response before closing the connection. gRPC raises an interval below 10
-// s to 10 s. The defaults are [DefaultKeepAliveTime] and [DefaultKeepAliveTimeout].
+// how long to wait for the response before closing the connection. An interval below 10 s is
+// raised to 10 s. The defaults are [DefaultKeepAliveTime] and [DefaultKeepAliveTimeout].
 //
 // A load balancer may answer pings itself, so the client also checks silent watches and waits for locks at this interval.
 func WithKeepAlive(interval, timeout time.Duration) Option {
@@ -176,6 +179,7 @@ func WithKeepAlive(interval, timeout time.Duration) Option {
 		if err := positive(&o.keepAliveTime, interval, "WithKeepAlive"); err != nil {
 			return err
 		}
+		o.keepAliveTime = max(o.keepAliveTime, shortestKeepAlive)
 		return positive(&o.keepAliveTimeout, timeout, "WithKeepAlive")
 	}
 }
