@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
@@ -31,12 +32,13 @@ func withLease(req any) queued {
 // So its answer is overdue if other calls show that it has no reason to wait.
 func (c *Client) lockSentry(e *endpoint, k call, r queued, end func(error)) sentry {
 	due := false // the last look has found no reason to wait
+	q := &queueLook{c: c, e: e, k: k, r: r}
 	left := func(ctx context.Context) time.Duration {
 		if !e.members.several.Load() && c.pool.size() < 2 { // otherwise the checks of the pool find the members
 			c.witness(ctx, e)
 		}
 		wasDue := due
-		switch due = e.members.several.Load() && c.waitIsOver(ctx, e, k, r); {
+		switch due = e.members.several.Load() && q.waitIsOver(ctx); {
 		case !due:
 			return c.opts.keepAliveTime
 		case !wasDue:
@@ -47,31 +49,78 @@ func (c *Client) lockSentry(e *endpoint, k call, r queued, end func(error)) sent
 	return sentry{left: left, end: end}
 }
 
+// waitersPerLook is the number of waiters that a look may read on average.
+const waitersPerLook = 8
+
+// queueLook has the reads with which the sentry of a request looks at its queue.
+//
+// Only a list of the whole queue shows who holds the lock. In a long queue, a look first reads the key just ahead
+// instead. While that exists, an exclusive lock cannot be held. Other locks can, so lists only become rarer.
+type queueLook struct {
+	c *Client
+	e *endpoint
+	k call
+	r queued
+
+	ahead *kvpb.KeyValue // the key just ahead at the last list, or nil
+	skips int64          // the number of looks that need no list while ahead exists
+}
+
 // waitIsOver reports whether the lease of a request certainly holds the lock, or has no key in its queue. It reports false
 // unless an offer proves that a second request would keep the key; see tryWaiting.
-func (c *Client) waitIsOver(ctx context.Context, e *endpoint, k call, r queued) bool {
+func (q *queueLook) waitIsOver(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	if o, err := offerOf(&limit{ctx: ctx}, e); err != nil || o.origin == 0 {
+	if o, err := offerOf(&limit{ctx: ctx}, q.e); err != nil || o.origin == 0 {
 		return false
 	}
-	ask := func(method string, req, resp any) bool {
-		a := c.try(ctx, e, call{method: method, idempotent: true, bare: k.bare}, req, resp)
-		if a.err != nil && c.decide(k, a).newToken && !k.bare {
-			c.tokens.expire(a.token)
+	prefix := string(q.r.GetName()) + "/"
+	own, ok := q.first(ctx, newRange(fmt.Sprintf("%s%x", prefix, q.r.GetLease()), nil))
+	if own == nil {
+		return ok
+	}
+	if q.skips--; q.skips >= 0 && q.ahead != nil {
+		kv, ok := q.first(ctx, &rpcpb.RangeRequest{Key: q.ahead.Key})
+		if !ok || kv.GetCreateRevision() == q.ahead.CreateRevision {
+			return false
 		}
-		return a.err == nil
-	}
-	key, own := fmt.Appendf(nil, "%s/%x", r.GetName(), r.GetLease()), new(rpcpb.RangeResponse)
-	if !ask(services.KV_Range_FullMethodName, &rpcpb.RangeRequest{Key: key, CountOnly: true}, own) {
-		return false
-	}
-	if own.Count == 0 {
-		return true
 	}
 	list := new(coorddpb.ListLocksResponse)
-	return ask(services.Locks_List_FullMethodName, &coorddpb.ListLocksRequest{Name: r.GetName(), Limit: 1}, list) &&
-		slices.ContainsFunc(list.Holders, func(h *coorddpb.LockEntry) bool { return h.GetLease() == r.GetLease() })
+	request := &coorddpb.ListLocksRequest{Name: q.r.GetName(), Limit: 1, MaxHolders: 1}
+	if !q.ask(ctx, services.Locks_List_FullMethodName, request, list) {
+		return false
+	}
+	if len(list.Waiters) == 0 || list.Waiters[0].FencingToken > own.CreateRevision { // no key overtakes another
+		return true
+	}
+	if q.skips = list.Waiting / waitersPerLook; q.skips > 0 {
+		last := newRange(prefix, []GetOption{WithPrefix()})
+		last.MaxCreateRevision = own.CreateRevision - 1
+		last.SortTarget = SortByCreateRevision
+		last.SortOrder = SortDescend
+		q.ahead, _ = q.first(ctx, last)
+	}
+	return false
+}
+
+// first returns the first key of a read without its value, or nil. ok is false after an error.
+func (q *queueLook) first(ctx context.Context, req *rpcpb.RangeRequest) (_ *kvpb.KeyValue, ok bool) {
+	req.Limit = 1
+	req.KeysOnly = true
+	resp := new(rpcpb.RangeResponse)
+	if ok = q.ask(ctx, services.KV_Range_FullMethodName, req, resp); !ok || len(resp.Kvs) == 0 {
+		return nil, ok
+	}
+	return resp.Kvs[0], true
+}
+
+// ask sends a read once, and reports whether it has succeeded.
+func (q *queueLook) ask(ctx context.Context, method string, req, resp any) bool {
+	a := q.c.try(ctx, q.e, call{method: method, idempotent: true, bare: q.k.bare}, req, resp)
+	if a.err != nil && q.c.decide(q.k, a).newToken && !q.k.bare {
+		q.c.tokens.expire(a.token)
+	}
+	return a.err == nil
 }
 
 // holdState is what the last message of a Hold stream has said.
