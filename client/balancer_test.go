@@ -136,7 +136,9 @@ func (b *balancer) relay(_ any, in grpc.ServerStream) error {
 	}()
 	err = pass(out.RecvMsg, func(m any) error {
 		if method != services.Cluster_MemberList_FullMethodName {
-			_ = backoff.Sleep(ctx, time.Duration(b.delay.Load()))
+			if err := backoff.Sleep(ctx, time.Duration(b.delay.Load())); err != nil {
+				return status.FromContextError(err).Err()
+			}
 		}
 		return in.SendMsg(m)
 	})
@@ -382,6 +384,144 @@ func TestOnlyMemberKeepsItsWorkIfSlow(t *testing.T) {
 				b.t.Errorf("%d calls of %s, want 1", got, method)
 			}
 		}
+	})
+}
+
+// All members answer probes at once, and all else late. Nothing takes longer than its first request.
+func TestSlowMembersKeepTheirWorkBehindBalancer(t *testing.T) {
+	type prepare func(b *balancer, c *client.Client) (work func(ctx context.Context) error)
+	write := func(before int) prepare {
+		return func(b *balancer, c *client.Client) func(context.Context) error {
+			for range before {
+				b.put(c, "n")
+				time.Sleep(10 * ms)
+			}
+			return func(ctx context.Context) error {
+				_, err := c.Put(ctx, "n", "v")
+				if got := must.Get(b.direct.Get(b.t.Context(), "n"))(b.t).Kvs[0].Version; got != int64(before)+1 {
+					b.t.Errorf("%d writes ran %d times", before+1, got)
+				}
+				return err
+			}
+		}
+	}
+	for name, prepare := range map[string]prepare{
+		"write": write(1),
+		"batch": write(40),
+		"read": func(_ *balancer, c *client.Client) func(context.Context) error {
+			return func(ctx context.Context) error {
+				_, err := c.Get(ctx, "k")
+				return err
+			}
+		},
+		"watch": func(_ *balancer, c *client.Client) func(context.Context) error {
+			return func(ctx context.Context) error {
+				_, err := c.Watch(ctx, "k", client.WithCreatedNotify()).Next(ctx)
+				return err
+			}
+		},
+		"scan": func(b *balancer, c *client.Client) func(context.Context) error {
+			b.put(c, "k")
+			scan := must.Get(c.Scan(deadline(b.t, 21*time.Second), "k"))(b.t)
+			return func(context.Context) error {
+				for _, err := range scan.All() {
+					return err
+				}
+				return io.EOF
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBalancer(t, func(b *balancer) {
+				c := b.rotatingClient(1)
+				work := prepare(b, c)
+				b.delay.Store(int64(20 * time.Second))
+				must.OK(b.t, work(deadline(b.t, 21*time.Second)))
+			})
+		})
+	}
+}
+
+// rotatingClient makes the balancer use all members, and returns a client that has seen several.
+func (b *balancer) rotatingClient(endpoints int, opts ...client.Option) *client.Client {
+	b.rotates.Store(true)
+	c := b.client(endpoints, opts...)
+	for range 6 {
+		must.Get(c.MemberList(b.t.Context()))(b.t)
+	}
+	return c
+}
+
+func TestLeaseOutlivesSlowMembersBehindBalancer(t *testing.T) {
+	for delay, endpoints := range map[time.Duration]int{5 * time.Second: 2, 6 * time.Second: 1, 14 * time.Second: 1} {
+		t.Run(delay.String(), func(t *testing.T) {
+			withBalancer(t, func(b *balancer) {
+				c, ctx := b.rotatingClient(endpoints), b.t.Context()
+				id := must.Get(c.Grant(ctx, 30))(b.t).ID
+				keeper := c.KeepAlive(ctx, client.LeaseID(id), client.EndWhenUnconfirmed(30*time.Second))
+				<-keeper.Renewed()
+				b.delay.Store(int64(delay))
+				time.Sleep(90 * time.Second)
+				must.OK(b.t, keeper.Err())
+			})
+		})
+	}
+}
+
+// A second request would create a second session.
+func TestSlowTryLockIsSentOnce(t *testing.T) {
+	withBalancer(t, func(b *balancer) {
+		c := b.rotatingClient(1)
+		b.delay.Store(int64(20 * time.Second))
+		r := must.Get(c.Lock(b.t.Context(), &lockpb.LockRequest{Name: []byte("m"), Try: true}))(b.t)
+		if got := b.count(services.Lock_Lock_FullMethodName); got != 1 || !r.Acquired {
+			b.t.Errorf("%d requests, and the response %v", got, r)
+		}
+	})
+}
+
+func TestSemaphoreLeavesHungMemberBehindBalancer(t *testing.T) {
+	behindBalancers(t, func(b *balancer, c *client.Client) {
+		release := b.occupy()
+		s := must.Get(concurrency.NewSession(b.t.Context(), c))(b.t)
+		defer s.Close()
+		m, done := concurrency.NewSemaphore(s, "m", 1), make(chan error, 1)
+		ctx := deadline(b.t, time.Minute)
+		go func() { done <- m.Lock(ctx) }()
+		time.Sleep(time.Second)
+		b.hang()
+		release()
+		must.OK(b.t, <-done)
+		time.Sleep(20 * time.Second) // the first request ends
+		must.OK(b.t, m.Unlock(b.t.Context()))
+	})
+}
+
+// A waiter lists a long queue rarely, and still notices its turn at the next look.
+func TestWaiterInLongQueueBehindBalancer(t *testing.T) {
+	withBalancer(t, func(b *balancer) {
+		c, ctx := b.rotatingClient(1, client.WithKeepAlive(ms, time.Minute)), b.t.Context()
+		b.rotates.Store(false)
+		release := b.occupy()
+		request, done := &lockpb.LockRequest{Name: []byte("m"), Lease: b.grant(c)}, make(chan error, 1)
+		limited := deadline(b.t, 90*time.Second)
+		go func() {
+			_, err := c.Lock(limited, request)
+			done <- err
+		}()
+		time.Sleep(time.Second)
+		for range 100 {
+			id := b.grant(b.direct)
+			must.Get(b.direct.Put(ctx, fmt.Sprintf("m/%x", id), "", client.WithLease(client.LeaseID(id))))(b.t)
+		}
+		time.Sleep(time.Minute)
+		lists, reads := b.count(services.Locks_List_FullMethodName), b.count(services.KV_Range_FullMethodName)
+		if lists != 1 || reads > 14 {
+			b.t.Errorf("the waiter has listed the queue %d times, and made %d reads", lists, reads)
+		}
+		b.hang()
+		release()
+		must.OK(b.t, <-done)
 	})
 }
 

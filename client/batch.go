@@ -82,6 +82,7 @@ func (c *Client) runBatches(e *endpoint) {
 		of:     b,
 		stream: stream,
 		wake:   make(chan struct{}, 1),
+		late:   make(chan struct{}),
 		open:   map[uint64]*batchCall{},
 	}
 	s.alarm = batch.NewAlarm(&s.mu, s.open)
@@ -128,6 +129,9 @@ type batchStream struct {
 	of     *batcher
 	stream services.Calls_BatchClient
 	wake   chan struct{} // holds a token if the sender has something to do
+	late   chan struct{} // closed when the sentry has found the stream silent
+	// callers counts the calls whose callers still wait.
+	callers sync.WaitGroup
 
 	smallAnswers bool // the member keeps large responses out of the stream
 	proxied      bool // the stream ends after batch.StreamBytes
@@ -150,6 +154,8 @@ type batchCall struct {
 	sent  bool
 	until time.Time // limit of the attempt, or zero
 	done  chan bool // gets true when answer or err is set, and false at until or with a move
+	// guard, if set, starts the sentry of the call, and returns the context which that ends.
+	guard func() context.Context
 	// answer is that of the member. err is that of the stream. Both are nil if the call has changed nothing.
 	answer *coorddpb.BatchAnswer
 	err    error
@@ -195,13 +201,9 @@ func (s *batchStream) invoke(ctx context.Context, c *batchCall, resp any) (sent 
 	if ctx.Err() != nil || !s.enqueue(c) {
 		return false, errNotBatched
 	}
-	select {
-	case inTime := <-c.done:
-		if !inTime {
-			return s.cancel(c), status.FromContextError(context.DeadlineExceeded).Err()
-		}
-	case <-ctx.Done():
-		return s.cancel(c), status.FromContextError(ctx.Err()).Err()
+	defer s.callers.Done()
+	if err := s.await(ctx, c); err != nil {
+		return s.cancel(c), status.FromContextError(err).Err()
 	}
 	switch code := codes.Code(c.answer.GetCode()); {
 	case c.err != nil:
@@ -220,6 +222,27 @@ func (s *batchStream) invoke(ctx context.Context, c *batchCall, resp any) (sent 
 	return true, nil
 }
 
+// await waits for the answer to a call, or the end of the stream. Its errors are those of a context.
+func (s *batchStream) await(ctx context.Context, c *batchCall) error {
+	var late <-chan struct{}
+	if c.guard != nil {
+		late = s.late
+	}
+	for {
+		select {
+		case inTime := <-c.done:
+			if !inTime {
+				return context.DeadlineExceeded
+			}
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-late:
+			ctx, late = c.guard(), nil
+		}
+	}
+}
+
 func (s *batchStream) enqueue(c *batchCall) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -227,6 +250,7 @@ func (s *batchStream) enqueue(c *batchCall) bool {
 		return false
 	}
 	s.last++
+	s.callers.Add(1)
 	c.Id, s.open[s.last], s.queue = s.last, c, append(s.queue, c)
 	s.alarm.Add(c)
 	if s.bytes += len(c.Request) + len(c.token) + callBytes; s.proxied && s.bytes >= batch.StreamBytes {
@@ -346,7 +370,8 @@ func (s *batchStream) receive() error {
 	}
 }
 
-// sentry returns the sentry of the stream. When that ends it, its calls are sent again as plain ones.
+// sentry returns the sentry of the stream. The member may only be slow, so a silent stream takes no further calls, but
+// stays open for those that wait. Each of them then has its own sentry, or a time limit.
 func (s *batchStream) sentry(end func(error)) sentry {
 	var since time.Time // of the last look at which the member owed nothing
 	left := func(context.Context) time.Duration {
@@ -358,7 +383,12 @@ func (s *batchStream) sentry(end func(error)) sentry {
 		}
 		return min(checkTimeout-time.Since(since), checkTimeout/4)
 	}
-	return sentry{cheap: true, left: left, end: end}
+	return sentry{cheap: true, left: left, end: func(cause error) {
+		s.retire()
+		close(s.late)
+		s.callers.Wait()
+		end(cause)
+	}}
 }
 
 // end ends the calls of a stream that has ended with an error.

@@ -49,8 +49,9 @@ import (
 // # Load balancers
 //
 // An endpoint may be a load balancer that routes each call, so that one stream hangs while others work. When an answer
-// is overdue, the client sends a probe to the same endpoint. If that is served and the endpoint leads to several members,
-// the client replaces the stream or repeats the call. An answer is overdue
+// is overdue and the endpoint leads to several members, the client sends a request of the same kind as a new call, and
+// keeps the first one open. Only if the new one is answered first does the client replace the stream, or use that
+// answer for the call. So nothing is given up when all members are slow. An answer is overdue
 //
 //   - for a renewal, after a third of the TTL, but after 0.5 to 3 s
 //   - for a watch stream, 3 s after the client has asked it for a sign of life, which it does after 10 s of silence
@@ -59,8 +60,11 @@ import (
 //   - for a scan, and for other repeatable calls without a deadline, after eight times as long
 //   - for [Client.Lock] with a lease, when a read shows that the wait is over; the client looks every 10 s
 //
-// Snapshots and writes that could run twice stay at their member. So does [Client.Lock] without a lease, or where
-// writes cannot be sent again.
+// In a queue of 8 or more waiters, most looks only check that the key just ahead still exists. So the waiter for a
+// shared lock or a semaphore with a limit above 1 may notice its turn 10 s later for each 8 waiters.
+//
+// Snapshots and writes that could run twice stay at their member. So does [Client.Lock] without a lease, with Try, or
+// where writes cannot be sent again.
 //
 // # Goroutines
 //

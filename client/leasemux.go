@@ -230,7 +230,8 @@ func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 		}
 	})
 	left := func(context.Context) time.Duration { return m.untilStall(from) }
-	stop := m.c.guard(s.ctx, s.e, shortestStall, sentry{cheap: true, left: left, end: func(cause error) {
+	trial := func(ctx context.Context) bool { return m.trial(ctx, s.e) }
+	stop := m.c.guard(s.ctx, s.e, shortestStall, sentry{cheap: true, left: left, trial: trial, end: func(cause error) {
 		ended <- cause
 		_ = backoff.Sleep(s.ctx, longestStall)
 		s.cancel(cause) // in case that flow control blocks the sender
@@ -276,6 +277,22 @@ func (m *leaseMux) untilStall(s *renewalStream) time.Duration {
 		left = min(left, cmp.Or(r.sent, r.due).Add(stall).Sub(now))
 	}
 	return left
+}
+
+// trial renews the lease that has waited longest over a new stream, and reports whether that is answered.
+func (m *leaseMux) trial(ctx context.Context, e *endpoint) bool {
+	var oldest renewal
+	m.mu.Lock()
+	for _, r := range m.leases {
+		earlier := cmp.Or(r.sent, r.due).Before(cmp.Or(oldest.sent, oldest.due))
+		if len(r.keepers) > 0 && (oldest.keepers == nil || earlier) {
+			oldest = *r
+		}
+	}
+	m.mu.Unlock()
+	k, req := call{method: services.Lease_LeaseKeepAlive_FullMethodName}, &rpcpb.LeaseKeepAliveRequest{ID: oldest.id}
+	return oldest.keepers != nil &&
+		m.c.streamTrial(ctx, e, k, &services.Lease_ServiceDesc.Streams[0], req, new(rpcpb.LeaseKeepAliveResponse))
 }
 
 // renewalStream is the state of one stream. leaseMux.mu guards it.

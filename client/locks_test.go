@@ -185,6 +185,26 @@ func TestLockAtEtcdHasOneRequest(t *testing.T) {
 	})
 }
 
+// A request that has begun at the only endpoint does not know whether that is etcd.
+func TestLockStaysWhenEndpointsAreAdded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, "a", "b")
+		var asked atomic.Int64
+		n.at("a").onLock = queue(&asked, nil)
+		n.at("b").onLock = queue(&asked, nil)
+		n.at("a").onMemberList = lag
+		c := n.client([]string{"a"})
+		go func() { _, _ = c.Lock(t.Context(), &lockpb.LockRequest{Name: []byte("m"), Lease: 7}) }()
+		time.Sleep(time.Second)
+		must.OK(t, c.SetEndpoints("a", "b"))
+		c.Watch(t.Context(), "k")
+		time.Sleep(5 * time.Minute)
+		if got := asked.Load(); got != 1 {
+			t.Errorf("asked %d times, want 1", got)
+		}
+	})
+}
+
 func TestSnapshotStaysAtLaggingMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, "a", "b")

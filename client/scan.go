@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -124,12 +125,7 @@ func (s *Scan) from(e *endpoint, patience time.Duration, yield func(*kvpb.KeyVal
 	ctx, cancel := context.WithCancelCause(s.ctx)
 	defer cancel(nil)
 	s.awaited.Store(new(time.Now()))
-	defer s.c.guard(ctx, e, patience, sentry{end: cancel, left: func(context.Context) time.Duration {
-		if since := s.awaited.Load(); since != nil {
-			return patience - time.Since(*since)
-		}
-		return patience
-	}})()
+	defer s.c.guard(ctx, e, patience, s.sentry(e, patience, cancel))()
 	if s.paged {
 		return s.page(ctx, e, yield)
 	}
@@ -164,6 +160,25 @@ func (s *Scan) from(e *endpoint, patience time.Duration, yield func(*kvpb.KeyVal
 		if !s.take(m.GetRangeResponse().GetKvs(), yield) {
 			return nil
 		}
+	}
+}
+
+// sentry returns the sentry of the reads from an endpoint. Its trial reads one key.
+func (s *Scan) sentry(e *endpoint, patience time.Duration, end func(error)) sentry {
+	next := &rpcpb.RangeRequest{Key: slices.Clone(s.req.Key), Serializable: s.req.Serializable, CountOnly: true}
+	return sentry{
+		left: func(context.Context) time.Duration {
+			if since := s.awaited.Load(); since != nil {
+				return patience - time.Since(*since)
+			}
+			return patience
+		},
+		trial: func(ctx context.Context) bool {
+			ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+			defer cancel()
+			return s.c.answered(s.c.try(ctx, e, rangeCall(next), next, new(rpcpb.RangeResponse)))
+		},
+		end: end,
 	}
 }
 

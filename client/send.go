@@ -89,6 +89,9 @@ func (c *Client) sendBatched(l *limit, e *endpoint, k call, id *coorddpb.WriteID
 		BatchCall: coorddpb.BatchCall{Method: method, RequireLeader: !k.local, Write: id},
 		until:     l.until,
 	}
+	if l.guard != nil {
+		call.guard = l.context
+	}
 	if l.wait != nil {
 		call.done = l.wait.wake
 	}

@@ -5,13 +5,16 @@ package client
 //
 // So each stream or call has a sentry, which knows when an answer is overdue. That alone proves nothing, because the only
 // member or the whole cluster may be slow. The sentry then asks for a witness: a new call at the same endpoint. If that
-// is served, and may have reached another member, the sentry ends the work, and its owner repeats it.
+// is served, and may have reached another member, the sentry makes a trial: it sends a request of the same kind, while
+// the first one stays open. Only if the trial is answered first does the sentry end the work. So no work is lost when
+// all members are slow.
 
 import (
 	"context"
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -32,6 +35,8 @@ type sentry struct {
 	left func(ctx context.Context) time.Duration
 	// cheap means that a replacement loses no work, so the endpoint need not be known to have several members.
 	cheap bool
+	// trial, if set, sends a request like the overdue one as a new call, and reports whether that is answered in time.
+	trial func(ctx context.Context) bool
 	// end ends the work.
 	end func(cause error)
 }
@@ -61,20 +66,61 @@ func (c *Client) guard(ctx context.Context, e *endpoint, delay time.Duration, s 
 func (c *Client) awaitSilence(ctx context.Context, e *endpoint, s sentry) bool {
 	for pause := probeFirst; ctx.Err() == nil; {
 		wait := s.left(ctx)
+		begin := time.Now()
 		if wait > 0 {
 			pause = probeFirst
-		} else if c.promisesMore(ctx, e, s.cheap) {
+		} else if c.findsBetter(ctx, e, s) {
 			// The witness may only mean that a stall of the whole cluster, or of this process, has just ended.
 			if backoff.Sleep(ctx, slowness.ProbeMargin) == nil && s.left(ctx) <= 0 {
 				return true
 			}
 		} else {
-			wait = pause
+			wait = pause - time.Since(begin)
 			pause = min(2*pause, checkTimeout)
 		}
 		_ = backoff.Sleep(ctx, wait) // the loop ends with ctx
 	}
 	return false
+}
+
+// findsBetter reports whether a new call at an endpoint does better than the overdue work of a sentry.
+func (c *Client) findsBetter(ctx context.Context, e *endpoint, s sentry) bool {
+	switch {
+	case s.trial == nil:
+		return c.promisesMore(ctx, e, s.cheap)
+	case s.cheap && e.members.several.Load():
+		// After a witness and a trial, round robin over three members would lead the new stream back to the first one.
+		return s.trial(ctx)
+	}
+	return c.promisesMore(ctx, e, s.cheap) && s.trial(ctx)
+}
+
+// streamTrial sends one request over a new stream, and reports whether it is answered within probeTimeout.
+func (c *Client) streamTrial(ctx context.Context, e *endpoint, k call, d *grpc.StreamDesc, req, resp any) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	ctx, err := c.outgoing(ctx, k)
+	if err != nil {
+		return false
+	}
+	s, err := e.conn.NewStream(ctx, d, k.method)
+	if err != nil {
+		return false
+	}
+	if e.dialled != nil {
+		_ = s.Context() // see openStream
+	}
+	_ = s.SendMsg(req) // RecvMsg returns the error of the stream
+	return c.answered(attempt{err: s.RecvMsg(resp), sent: true})
+}
+
+// answered reports whether a trial has got a response, or an error that a second one would also get.
+func (c *Client) answered(a attempt) bool {
+	if a.err == nil {
+		return true
+	}
+	v := c.decide(call{idempotent: true}, a)
+	return !interrupted(a.err) && !v.retry && !v.elsewhere
 }
 
 // promisesMore reports whether an endpoint serves new calls, and may lead them to another member than earlier ones.

@@ -104,51 +104,30 @@ func (c *Client) tryAlone(ctx context.Context, e *endpoint, k call, req, resp an
 	if failures+1 == c.opts.retry.MaxAttempts || e.dialled == nil {
 		return c.try(ctx, e, k, req, resp)
 	}
-	if k.waits && k.idempotent && withLease(req) != nil {
+	if k.waits && withLease(req) != nil {
 		return c.tryWaiting(ctx, e, k, req, resp, 0)
+	}
+	if _, locks := req.(queued); locks { // a second request would have another session, or endanger the key at etcd
+		return c.try(ctx, e, k, req, resp)
 	}
 	_, patience := c.terms(k, req, failures, 1)
 	if _, kv := batch.MethodOf(k.method); k.stream == nil && !(kv && small(req, true)) {
 		patience *= largeFactor
-		if _, limited := ctx.Deadline(); limited { // a second attempt may not have enough time left
+		if _, limited := ctx.Deadline(); limited { // it ends anyway, and may be too expensive to run twice
 			patience = 0
 		}
 	}
 	if k.write != nil {
-		prepare := func(l *limit) attempt { return attempt{err: c.prepare(l, e, k.write)} }
 		if o := e.offer.Load(); o != nil && time.Now().Before(o.until) {
 			c.setID(k.write, o)
-		} else if a := c.guarded(ctx, e, patience, prepare); a.err != nil {
+		} else if a := c.prepareGuarded(ctx, e, k.write, patience); a.err != nil {
 			return a
 		}
 		if k.write.id == nil {
 			patience = 0 // it cannot be repeated
 		}
 	}
-	return c.guarded(ctx, e, patience, func(l *limit) attempt { return c.send(l, e, k, req, resp) })
-}
-
-// guarded runs send with a sentry, for which the response is overdue after patience. With 0, it never is.
-func (c *Client) guarded(ctx context.Context, e *endpoint, patience time.Duration, send func(*limit) attempt) attempt {
-	l := &limit{ctx: ctx}
-	defer l.release()
-	if patience > 0 {
-		l.guard = func(ctx context.Context) (context.Context, context.CancelFunc) {
-			ctx, cancel := context.WithCancelCause(ctx)
-			stop := c.guard(ctx, e, patience, sentry{end: cancel, left: overdue})
-			return ctx, func() {
-				stop()
-				cancel(nil)
-			}
-		}
-	}
-	a := send(l)
-	a.connects = true
-	if a.err != nil && ctx.Err() == nil && moved(l.ctx) && interrupted(a.err) {
-		a.err = errAbandoned
-		c.pool.budget.charge()
-	}
-	return a
+	return c.sendGuarded(ctx, e, k, req, resp, patience)
 }
 
 // terms returns when the attempt after a number of failures moves, and its time limit or 0.
@@ -223,7 +202,9 @@ func (c *Client) tryWaiting(ctx context.Context, e *endpoint, k call, req, resp 
 	// Without a lease, the next request has another key, and would wait behind this one.
 	moves, lingers := ifFailed, false
 	r := withLease(req)
-	if r != nil && bound > 0 {
+	if bound == 0 { // endpoints may be added later, but there is no offer
+		moves = never
+	} else if r != nil {
 		ask := func(l *limit) attempt {
 			o, err := offerOf(l, e)
 			lingers = err == nil && o.origin != 0
@@ -260,7 +241,7 @@ func (c *Client) tryWaiting(ctx context.Context, e *endpoint, k call, req, resp 
 		return attempt{err: ErrClosed}
 	}
 	abandoned := make(chan struct{})
-	if r != nil && k.idempotent {
+	if r != nil {
 		defer c.guard(ctx, e, c.opts.keepAliveTime, c.lockSentry(e, k, r, func(error) { close(abandoned) }))()
 	}
 	failure := errMoved

@@ -72,6 +72,8 @@ type WatchResponse struct {
 	Revision int64
 	// Created is set in the notification of WithCreatedNotify.
 	Created bool
+	// Requested is set in a progress notification that answers [Watcher.RequestProgress] of any watcher of the stream.
+	Requested bool
 	// Header is the header from the server. Its revision may be higher than that of the events.
 	Header *rpcpb.ResponseHeader
 }
@@ -279,18 +281,18 @@ func (w *Watcher) created(h *rpcpb.ResponseHeader) {
 	}
 }
 
-// progressed records that the server has sent all events up to the revision of a header. requested
-// reports whether the user asked for the notification.
-func (w *Watcher) progressed(h *rpcpb.ResponseHeader, requested bool) {
+// progressed records that the server has sent all events up to the revision of a header. asked reports whether the user
+// of this watcher asked for the notification, and requested whether that of any watcher did.
+func (w *Watcher) progressed(h *rpcpb.ResponseHeader, asked, requested bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.partial) > 0 || w.full {
 		return
 	}
 	w.next = max(w.next, h.GetRevision()+1)
-	if (requested || w.cfg.progress) && h.GetRevision() >= w.cfg.rev {
+	if (asked || w.cfg.progress) && h.GetRevision() >= w.cfg.rev {
 		// The gRPC proxy of release 0.8 can name a revision before events that it has sent.
-		w.pushLocked(&WatchResponse{Revision: w.next - 1, Header: h})
+		w.pushLocked(&WatchResponse{Revision: w.next - 1, Requested: requested, Header: h})
 	}
 }
 

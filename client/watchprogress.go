@@ -30,6 +30,7 @@ func (s *watchSession) refreshQuiet(now time.Time) (probe bool) {
 	if s.heard.After(s.progress) || now.Sub(s.progress) >= watchProgress {
 		s.progress = now
 		s.requestProgress()
+		s.refreshed = true
 	}
 	return false
 }

@@ -34,6 +34,7 @@ type watchSession struct {
 	out               []*rpcpb.WatchRequest
 	heard             time.Time // time of the last response for a watcher, or of the start
 	progress          time.Time // time of the last progress request
+	refreshed         bool      // the last progress request is that of refreshQuiet
 	// ordered means that the server is known to answer a progress request only after all earlier events.
 	ordered bool
 	probed  time.Time // time of the last attempt to find that out
@@ -97,6 +98,7 @@ func (s *watchSession) cancelWatch(w *Watcher) {
 func (s *watchSession) requestProgress() {
 	s.requests++
 	s.pinged = false
+	s.refreshed = false
 	s.push(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_ProgressRequest{ProgressRequest: new(rpcpb.WatchProgressRequest)}})
 }
 
@@ -167,7 +169,7 @@ func (s *watchSession) handleProgress(w *Watcher, resp *rpcpb.WatchResponse) {
 	_, asked := s.asked[w]
 	delete(s.asked, w)
 	w.heard = s.heard
-	w.progressed(resp.Header, asked)
+	w.progressed(resp.Header, asked, asked || resp.WatchId == -1 && !s.refreshed)
 }
 
 // handleCreated handles the response to a create.
@@ -184,6 +186,8 @@ func (s *watchSession) handleCreated(resp *rpcpb.WatchResponse) {
 	failed := resp.Canceled || resp.WatchId == -1
 	if w == nil {
 		s.m.silences = 0
+		err := cancelError(resp.CancelReason)
+		s.unwelcome = refusesToken(err) || err == errs.ErrPermissionDenied
 	} else {
 		s.heard = s.alive
 	}
@@ -219,8 +223,7 @@ func (s *watchSession) handleCanceled(w *Watcher, resp *rpcpb.WatchResponse) {
 	switch known, _ := err.(*errs.Error); {
 	case known == nil:
 		s.m.endLocked(w, fmt.Errorf("client: server canceled the watch: %s", errtext.Message(err)))
-	case s.m.c.tokens != nil && s.m.c.tokens.renewable() && w.relogin < maxRenewals &&
-		(known == errs.ErrInvalidAuthToken || known == errs.ErrAuthOldRevision || known == errs.ErrUserEmpty):
+	case s.m.c.tokens != nil && s.m.c.tokens.renewable() && w.relogin < maxRenewals && refusesToken(known):
 		w.relogin++
 		s.stop(errRelogin)
 	case known.Kind() == errs.Unavailable:
@@ -228,6 +231,11 @@ func (s *watchSession) handleCanceled(w *Watcher, resp *rpcpb.WatchResponse) {
 	default:
 		s.m.endLocked(w, known)
 	}
+}
+
+// refusesToken reports whether a server has refused a create because of the token of its stream.
+func refusesToken(err error) bool {
+	return err == errs.ErrInvalidAuthToken || err == errs.ErrAuthOldRevision || err == errs.ErrUserEmpty
 }
 
 // overdue reports whether the response to a create is overdue, so that the stream may be dead.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
 )
 
 // pulse is the state of the questions with which a quiet watch stream is told from a dead one.
@@ -18,19 +19,28 @@ type pulse struct {
 	// pinged means that the last progress request is a ping without an answer. Watchers must not get that answer: nobody
 	// has asked for it, and an old etcd may send it ahead of events.
 	pinged bool
+	// unwelcome means that the server has refused createNothing because of the credentials, which it logs as a failure.
+	// It is not sent again, and an ignored ping proves nothing. So stopIfSilent is left to end a dead stream.
+	unwelcome bool
 }
 
 // pingTimeout is the time after which a second question follows a ping.
 const pingTimeout = time.Second
 
-// sentry returns the sentry of the stream.
-func (s *watchSession) sentry() sentry {
+// sentry returns the sentry of the stream, which is the call k at an endpoint.
+func (s *watchSession) sentry(e *endpoint, k call) sentry {
 	return sentry{
 		cheap: true,
 		left: func(context.Context) time.Duration {
 			s.m.mu.Lock()
 			defer s.m.mu.Unlock()
 			return s.question(time.Now())
+		},
+		trial: func(ctx context.Context) bool {
+			s.m.mu.Lock()
+			req := s.m.emptyCreate(1)
+			s.m.mu.Unlock()
+			return s.m.c.streamTrial(ctx, e, k, &services.Watch_ServiceDesc.Streams[0], req, new(rpcpb.WatchResponse))
 		},
 		end: func(cause error) {
 			s.m.mu.Lock()
@@ -61,27 +71,38 @@ func (s *watchSession) question(now time.Time) time.Duration {
 		s.pinged = true
 		s.questions = 1
 		s.deadline = now.Add(pingTimeout)
+	case s.unwelcome && len(s.creating) == 0:
+		return quiet
 	default:
-		s.createNothing()
+		// An open create is a question already. etcd's gRPC proxy would refuse a second one before it confirms the
+		// first, and a refusal has no id.
+		if len(s.creating) == 0 {
+			s.createNothing()
+		}
 		s.questions = 2
 		s.deadline = now.Add(checkTimeout << s.m.silences)
 	}
 	return min(s.deadline.Sub(now), s.m.c.opts.quietTime())
 }
 
-// createNothing requests a watch of an empty range. Its key is that of a watcher, which the user may read.
+// createNothing requests a watch of an empty range.
 func (s *watchSession) createNothing() {
+	s.lastID++
+	s.creating = append(s.creating, creation{id: s.lastID, at: time.Now()})
+	s.push(s.m.emptyCreate(s.lastID))
+}
+
+// emptyCreate returns the request for a watch of an empty range. Its key is that of a watcher, which the user may read.
+func (m *watchMux) emptyCreate(id int64) *rpcpb.WatchRequest {
 	key := []byte{1}
-	for w := range s.m.watchers {
+	for w := range m.watchers {
 		if len(w.cfg.key) > 0 && string(w.cfg.key) != "\x00" { // as the end of a range, these have other meanings
 			key = w.cfg.key
 			break
 		}
 	}
-	s.lastID++
-	s.creating = append(s.creating, creation{id: s.lastID, at: time.Now()})
-	create := &rpcpb.WatchCreateRequest{Key: key, RangeEnd: key, WatchId: s.lastID}
-	s.push(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}})
+	create := &rpcpb.WatchCreateRequest{Key: key, RangeEnd: key, WatchId: id}
+	return &rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}
 }
 
 // stopIfSilent ends a stream that has not responded for very long, even without a witness. Behind a proxy, the stream may

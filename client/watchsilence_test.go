@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
@@ -74,15 +76,8 @@ func TestSilentWatchBehindProxy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				proxy, listener := &livingProxy{upstreams: test.upstreams}, bufconn.Listen(1<<16)
-				server := grpc.NewServer(grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second}))
-				services.RegisterWatchServer(server, proxy)
-				go func() { _ = server.Serve(listener) }()
-				defer server.Stop()
-				c := must.Get(New([]string{"proxy:2379"}, WithDialer(func(ctx context.Context, _, _ string) (net.Conn, error) {
-					return listener.DialContext(ctx)
-				})))(t)
-				defer c.Close()
+				proxy := &livingProxy{upstreams: test.upstreams}
+				c := watchClient(t, proxy)
 				ctx, cancel := context.WithTimeout(t.Context(), test.wait)
 				defer cancel()
 				if _, err := c.Watch(t.Context(), "k").Next(ctx); (err == nil) != test.event {
@@ -94,4 +89,57 @@ func TestSilentWatchBehindProxy(t *testing.T) {
 			})
 		})
 	}
+}
+
+// watchClient returns a client of a server that has only the service Watch.
+func watchClient(t *testing.T, proxy services.WatchServer) *Client {
+	listener := bufconn.Listen(1 << 16)
+	server := grpc.NewServer(grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second}))
+	services.RegisterWatchServer(server, proxy)
+	go func() { _ = server.Serve(listener) }()
+	t.Cleanup(server.Stop)
+	c := must.Get(New([]string{"proxy:2379"}, WithDialer(func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return listener.DialContext(ctx)
+	})))(t)
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// refusingProxy ignores pings, refuses empty ranges at once, and confirms other creates after 3 s.
+type refusingProxy struct {
+	services.UnimplementedWatchServer
+	refusals atomic.Int32
+}
+
+func (p *refusingProxy) Watch(stream grpc.BidiStreamingServer[rpcpb.WatchRequest, rpcpb.WatchResponse]) error {
+	for {
+		request, err := stream.Recv()
+		if err != nil {
+			return err
+		}
+		switch create := request.GetCreateRequest(); {
+		case create == nil:
+		case len(create.RangeEnd) > 0:
+			p.refusals.Add(1)
+			reason := grpcerr.ToStatus(errs.ErrInvalidAuthToken).Error()
+			_ = stream.Send(&rpcpb.WatchResponse{WatchId: -1, Created: true, Canceled: true, CancelReason: reason})
+		default:
+			time.AfterFunc(3*time.Second, func() {
+				_ = stream.Send(&rpcpb.WatchResponse{Header: &rpcpb.ResponseHeader{Revision: 1}, Created: true})
+			})
+		}
+	}
+}
+
+// The refusal of a question does not reach a watcher, and an expired token is shown only once.
+func TestRefusedQuestionOfWatchStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		proxy := new(refusingProxy)
+		w := watchClient(t, proxy).Watch(t.Context(), "k", WithCreatedNotify())
+		must.Get(w.Next(t.Context()))(t)
+		time.Sleep(time.Minute)
+		if got := proxy.refusals.Load(); got != 1 {
+			t.Errorf("the server has refused %d requests, want 1", got)
+		}
+	})
 }
