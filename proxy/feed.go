@@ -416,7 +416,7 @@ func (h *hub) publish(f *feed, r *client.WatchResponse) {
 	f.header = r.Header
 	b := &batch{
 		events: r.Events,
-		asked:  f.asking,
+		asked:  f.asking || r.Requested, // the answer to another feed of the caller arrives here, too
 		to:     max(r.Revision, f.tail.to),
 		end:    f.tail.end + size,
 	}

@@ -203,3 +203,29 @@ func TestProgressAtLateFeed(t *testing.T) {
 		t.Errorf("response %v", r)
 	}
 }
+
+// The answer to a request for progress reaches all feeds of the caller, but not the watchers of other streams.
+func TestRequestedProgressIsNotPeriodic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := testHub(t)
+		open := func(key string) scripted {
+			s := scripted{testStream(h), t}
+			t.Cleanup(func() { h.drop(s.stream) })
+			a, err := s.create(t.Context(), caller{}, &rpcpb.WatchCreateRequest{Key: []byte(key), ProgressNotify: true})
+			must.OK(t, err)
+			s.begin(a.w)
+			return s
+		}
+		pinging, other := open("a"), open("b")
+		h.askProgress(pinging.stream)
+		pinging.expect(watch.NoID, 1, 0, 0)
+		synctest.Wait()
+		if got := h.take(other.watchers[0]); len(got) > 0 {
+			t.Errorf("a watcher of another stream has got %v", got)
+		}
+		time.Sleep(70 * time.Second)
+		if got := h.take(other.watchers[0]); len(got) != 1 {
+			t.Errorf("a quiet watcher has got %v, want a periodic notice", got)
+		}
+	})
+}
