@@ -46,8 +46,8 @@ type balancer struct {
 	mu     sync.Mutex
 	total  int
 	calls  map[string]int // by method
-	stray  string         // the next two calls of this method go to the first member, even if that hangs
-	strays int
+	stray  string         // the next calls of this method go to the first member, even if that hangs
+	strays int            // the number of those calls
 }
 
 const checkDelay = 3 * time.Second
@@ -91,8 +91,8 @@ func (b *balancer) route(method string) int {
 	defer b.mu.Unlock()
 	b.calls[method]++
 	b.total++
-	if method == b.stray && b.strays < 2 {
-		b.strays++
+	if method == b.stray && b.strays > 0 {
+		b.strays--
 		return 0
 	}
 	if b.rotates.Load() {
@@ -183,21 +183,6 @@ func TestSessionOutlivesHungMemberBehindBalancer(t *testing.T) {
 		s := must.Get(concurrency.NewSession(b.t.Context(), c))(b.t)
 		defer s.Close()
 		time.Sleep(3 * time.Second) // shortly before the next renewal
-		b.hang()
-		time.Sleep(30 * time.Second)
-		must.OK(b.t, s.Err())
-	})
-}
-
-// The balancer has not noticed the fault yet, and leads two replacements of the stream to the same member.
-func TestSessionOutlivesStrayStreams(t *testing.T) {
-	withBalancer(t, func(b *balancer) {
-		s := must.Get(concurrency.NewSession(b.t.Context(), b.client(1)))(b.t)
-		defer s.Close()
-		time.Sleep(3 * time.Second)
-		b.mu.Lock()
-		b.stray = services.Lease_LeaseKeepAlive_FullMethodName
-		b.mu.Unlock()
 		b.hang()
 		time.Sleep(30 * time.Second)
 		must.OK(b.t, s.Err())
@@ -375,11 +360,7 @@ func TestOnlyMemberKeepsItsWorkIfSlow(t *testing.T) {
 		must.Get(c.Get(ctx, "k"))(b.t)
 		time.Sleep(time.Minute)
 		must.OK(b.t, keeper.Err())
-		for _, method := range []string{
-			services.Watch_Watch_FullMethodName,
-			services.Lease_LeaseKeepAlive_FullMethodName,
-			services.KV_Range_FullMethodName,
-		} {
+		for _, method := range []string{services.Watch_Watch_FullMethodName, services.KV_Range_FullMethodName} {
 			if got := b.count(method); got != 1 {
 				b.t.Errorf("%d calls of %s, want 1", got, method)
 			}

@@ -73,6 +73,7 @@ import (
 //   - a sender and a receiver for the watch stream while there are watchers, for the keepalive stream while there are
 //     leases, and for each stream of batches
 //   - one that looks for silence, for each of those streams and for each late call
+//   - up to ten for further keepalive streams, while a renewal is overdue
 //   - two for each endpoint that is being checked
 //   - up to two for each request of [Client.Lock]
 //   - one for [WithAutoSync]

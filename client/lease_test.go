@@ -238,16 +238,16 @@ func TestKeepAliveReopened(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ttl, delay = 10 * time.Second, 7 * time.Second
 		n := newNetwork(t, "a")
+		var answered atomic.Bool
 		n.at("a").onKeepAlive = func(g grpc.BidiStreamingServer[rpcpb.LeaseKeepAliveRequest, rpcpb.LeaseKeepAliveResponse]) error {
-			for answered := false; ; {
+			for {
 				r, err := g.Recv()
 				if err != nil {
 					return err
 				}
-				if r.ID != 1 || answered { // the lease is renewed only once
+				if r.ID != 1 || answered.Swap(true) { // the lease is renewed only once
 					continue
 				}
-				answered = true
 				time.Sleep(delay)
 				if err := g.Send(&rpcpb.LeaseKeepAliveResponse{ID: 1, TTL: int64(ttl / time.Second)}); err != nil {
 					return err

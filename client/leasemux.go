@@ -57,10 +57,12 @@ func (r *renewal) stall() time.Duration {
 
 // leaseMux keeps all leases of a client alive over one stream. While there are leases, the
 // goroutine of run opens the stream and sends, and another one receives. A stalled stream keeps
-// its receiver for longestStall.
+// its receiver for longestStall. A third goroutine opens rivals for it (leaserival.go).
 type leaseMux struct {
 	c    *Client
 	wake chan struct{} // wakes the sender
+	// winner is the rival that becomes the next stream, or nil. It belongs to the goroutine of run.
+	winner *muxStream
 
 	mu      sync.Mutex
 	closed  bool
@@ -159,12 +161,17 @@ func (m *leaseMux) run() {
 		m.mu.Lock()
 		if m.unusedLocked() || m.closed {
 			m.running = false
+			unused := m.winner
+			m.winner = nil
 			m.mu.Unlock()
+			if unused != nil {
+				unused.close()
+			}
 			return
 		}
 		m.mu.Unlock()
 		e, answered, err := m.serve(avoid)
-		if err == nil {
+		if err == nil || m.winner != nil {
 			continue
 		}
 		avoid = e
@@ -204,7 +211,11 @@ func (m *leaseMux) pause(d time.Duration) {
 // serve runs one stream. It returns the endpoint, whether the server sent any response, and the
 // error that ended the stream, or nil if no leases are left.
 func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error) {
-	s, err := m.c.openStream(avoid, call{method: services.Lease_LeaseKeepAlive_FullMethodName}, &services.Lease_ServiceDesc.Streams[0], 0)
+	s := m.winner
+	m.winner = nil
+	if s == nil {
+		s, err = m.c.openStream(avoid, renewalCall, renewalDesc, 0)
+	}
 	if s == nil {
 		return nil, false, err
 	}
@@ -215,7 +226,7 @@ func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 	}
 	g := &grpc.GenericClientStream[rpcpb.LeaseKeepAliveRequest, rpcpb.LeaseKeepAliveResponse]{ClientStream: s.ClientStream}
 	m.resetSent()
-	ended, from := make(chan error, 2), new(renewalStream) // for the receiver and the sentry
+	ended, from := make(chan error, 2), new(renewalStream) // for the receiver and the contest
 	var receiver sync.WaitGroup
 	receiver.Go(func() {
 		for {
@@ -229,15 +240,22 @@ func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 			m.receive(from, resp)
 		}
 	})
-	left := func(context.Context) time.Duration { return m.untilStall(from) }
-	trial := func(ctx context.Context) bool { return m.trial(ctx, s.e) }
-	stop := m.c.guard(s.ctx, s.e, shortestStall, sentry{cheap: true, left: left, trial: trial, end: func(cause error) {
-		ended <- cause
-		_ = backoff.Sleep(s.ctx, longestStall)
-		s.cancel(cause) // in case that flow control blocks the sender
-	}})
+	contested, stop := context.WithCancel(s.ctx)
+	var rivals sync.WaitGroup
+	rivals.Go(func() {
+		var decided bool
+		if m.winner, decided = m.contest(contested, s.e, from); !decided {
+			return
+		}
+		ended <- errSilent
+		// Flow control may block the sender.
+		if backoff.Sleep(contested, shortestStall) == nil {
+			s.cancel(errSilent)
+		}
+	})
 	err = m.send(g, ended, s.cancel)
 	stop()
+	rivals.Wait()
 	answered = m.leave(from)
 	// If all members are slow, the next stream answers no sooner. So a late response still counts.
 	lingers := errors.Is(err, errSilent)
@@ -254,6 +272,7 @@ func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 	}
 	switch {
 	case err == nil:
+	case m.winner != nil && m.winner.e == s.e: // the endpoint works
 	case lingers:
 		m.c.pool.setAside(s.e, err)
 	case moved(s.ctx):
@@ -263,8 +282,8 @@ func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 	return s.e, answered, err
 }
 
-// untilStall returns the time until a response can be overdue, for the sentry of a stream. A stream that has never
-// answered gets less time, because a load balancer may have led it to the member that the client has just left.
+// untilStall returns the time until a response can be overdue. A stream that has never answered gets less time,
+// because a load balancer may have led it to the member that the client has just left.
 func (m *leaseMux) untilStall(s *renewalStream) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -277,22 +296,6 @@ func (m *leaseMux) untilStall(s *renewalStream) time.Duration {
 		left = min(left, cmp.Or(r.sent, r.due).Add(stall).Sub(now))
 	}
 	return left
-}
-
-// trial renews the lease that has waited longest over a new stream, and reports whether that is answered.
-func (m *leaseMux) trial(ctx context.Context, e *endpoint) bool {
-	var oldest renewal
-	m.mu.Lock()
-	for _, r := range m.leases {
-		earlier := cmp.Or(r.sent, r.due).Before(cmp.Or(oldest.sent, oldest.due))
-		if len(r.keepers) > 0 && (oldest.keepers == nil || earlier) {
-			oldest = *r
-		}
-	}
-	m.mu.Unlock()
-	k, req := call{method: services.Lease_LeaseKeepAlive_FullMethodName}, &rpcpb.LeaseKeepAliveRequest{ID: oldest.id}
-	return oldest.keepers != nil &&
-		m.c.streamTrial(ctx, e, k, &services.Lease_ServiceDesc.Streams[0], req, new(rpcpb.LeaseKeepAliveResponse))
 }
 
 // renewalStream is the state of one stream. leaseMux.mu guards it.
