@@ -27,11 +27,20 @@ import (
 
 // diagnosticError returns the error of a call of the service Diagnostics, with advice.
 func (s *settings) diagnosticError(err error) error {
-	if status.Code(err) == codes.Unimplemented {
-		return exit.Advise(errors.New("the server does not describe its cluster: it is a peer port, etcd, an older release of coordd, or a proxy with a namespace"),
-			"use the client URL of a current member, or `endpoint status --cluster`")
+	if status.Code(err) != codes.Unimplemented {
+		return s.advise(err)
 	}
-	return s.advise(err)
+	cause := doctor.ErrNoDiagnostics
+	step := "use the client URL of a current member, or `endpoint status --cluster`"
+	switch {
+	case errtext.RefusedByNamespace(err):
+		cause = doctor.ErrNamespace
+		step = "a namespace hides the cluster: for this command, set --endpoints to the client URL of a member"
+	case strings.Contains(errtext.Message(err), exit.HTTPNotFound):
+		cause = doctor.ErrNoGRPC
+		step = exit.NoGRPCStep
+	}
+	return exit.Advise(fmt.Errorf("the server does not describe its cluster: %w", cause), step)
 }
 
 // describe returns the description by the endpoint of c. If target is not 0, the first call has that

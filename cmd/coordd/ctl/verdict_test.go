@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"encoding/json"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -112,5 +113,50 @@ func TestRoutineCausesNoFindings(t *testing.T) {
 		}
 		l.start("m4", "m1", "m2", "m3", "m4")
 		watch(all + ",m4:2379")
+	})
+}
+
+// An endpoint that answers without the diagnostics is not down, so its clients are not told to drop it.
+func TestEndpointsWithoutDiagnostics(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1", "m2", "m3")
+		defer l.proxy("app/")()
+
+		other := grpc.NewServer()
+		defer other.Stop()
+		otherPort := must.Get(l.network.Listen("other:2379"))(l.t)
+		go func() { _ = other.Serve(otherPort) }() // ends with Stop
+
+		// This is how a load balancer answers that passes gRPC to the members over HTTP/1.1.
+		balancer := &http.Server{Handler: http.NotFoundHandler(), Protocols: new(http.Protocols)}
+		balancer.Protocols.SetUnencryptedHTTP2(true)
+		defer balancer.Close()
+		balancerPort := must.Get(l.network.Listen("balancer:2379"))(l.t)
+		go func() { _ = balancer.Serve(balancerPort) }() // ends with Close
+
+		for _, c := range []struct {
+			endpoint   string
+			severity   doctor.Severity
+			seen, step string
+		}{
+			{"proxy:2379", doctor.Advice, "a proxy with a namespace", "Keep it in the endpoints of its clients"},
+			{"other:2379", doctor.Urgent, "a peer port, etcd", "use the member's client URL"},
+			{"balancer:2379", doctor.Urgent, "HTTP status 404", "use HTTP/2 to the members"},
+		} {
+			flags := "--endpoints " + c.endpoint + ",m1:2379"
+			f := l.findings(flags, "endpoint-fails")[0]
+			if f.Severity != c.severity || !strings.Contains(f.Seen, c.seen) ||
+				strings.Count(f.Seen, "does not describe") > 1 || !strings.Contains(f.Next[0].Text, c.step) {
+				l.t.Errorf("%s: got %+v", c.endpoint, f)
+			}
+			out := l.want("status "+flags, 0, "is healthy", c.seen)
+			if strings.Contains(out, "Urgent") != (c.severity == doctor.Urgent) {
+				l.t.Errorf("%s: got %s", c.endpoint, out)
+			}
+		}
+		l.follow(l.findings("--endpoints proxy:2379,m1:2379", "endpoint-fails")[0], "endpoint health")
+		for _, command := range []string{"status", "doctor", "get a", "put a b"} {
+			l.want(command+" --endpoints balancer:2379", 1, "may not use HTTP/2 to the members")
+		}
 	})
 }

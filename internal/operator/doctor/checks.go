@@ -29,9 +29,10 @@ var Checks = []Check{
 	},
 	{
 		Name:       "endpoint-fails",
-		Severities: of(Urgent),
+		Severities: of(Urgent, Advice),
 		Section:    "commands.md#connection",
-		Meaning:    "An endpoint has an error that no finding about its member explains, or it leads to a former member.",
+		Meaning: "An endpoint has an error that no finding about its member explains, or it leads to a former " +
+			"member. It is advice for a proxy with a namespace, which cannot be examined.",
 	},
 	{
 		Name:       "stands-aside",

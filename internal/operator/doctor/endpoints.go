@@ -5,12 +5,20 @@ package doctor
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
+)
+
+// These errors are the reasons why an endpoint that answers does not offer the diagnostics. Answer.Err may wrap them.
+var (
+	ErrNamespace     = errors.New("it is a proxy with a namespace")
+	ErrNoDiagnostics = errors.New("it is a peer port, etcd, or an older release of coordd")
+	ErrNoGRPC        = errors.New("it answers gRPC calls with HTTP status 404")
 )
 
 // Endpoint is the state of one endpoint that was asked.
@@ -53,6 +61,9 @@ func (c *cluster) judgeEndpoint(a Answer, isOwn bool) (_ *member, trouble string
 		}
 		if reason, ok := errtext.RefusalReason(a.Err); ok {
 			return nil, "waits: " + reason
+		}
+		if errors.Is(a.Err, ErrNamespace) {
+			return nil, "is not checked: " + ErrNamespace.Error()
 		}
 		return nil, fmt.Sprintf("fails: %v", a.Err)
 	}
@@ -109,8 +120,21 @@ func (e *exam) silentEndpoints(answers []Answer) {
 		if a.Description != nil || catchesUp || e.silentAt(a) != nil {
 			continue
 		}
+		if errors.Is(a.Err, ErrNamespace) {
+			e.namespaceProxy(a.Endpoint)
+			continue
+		}
+		cause := a.Err
 		advice := "Start its member, or remove it from the endpoints of your clients."
 		switch _, waits := errtext.RefusalReason(a.Err); {
+		case errors.Is(a.Err, ErrNoDiagnostics):
+			cause = ErrNoDiagnostics
+			advice = "A server answers there. If this is a peer port, use the member's client URL instead. " +
+				"If the server belongs to this cluster and serves its clients, omit it only from this command."
+		case errors.Is(a.Err, ErrNoGRPC):
+			cause = ErrNoGRPC
+			advice = "If it is a load balancer, let it use HTTP/2 to the members for gRPC " +
+				"(docs/clients.md#load-balancers-that-route-each-call). Otherwise check the address."
 		case isNew:
 			advice = "Its member runs. Wait until it has caught up, and ask the other members for its progress."
 		case a.Lookup.Unanswered && a.Lookup.Took >= nettimeout.Slow:
@@ -125,10 +149,20 @@ func (e *exam) silentEndpoints(answers []Answer) {
 			advice = "Its member runs. If this lasts, fix the reason why it waits. Its log has the details."
 		}
 		e.add("endpoint-fails", Urgent,
-			fmt.Sprintf("The endpoint %s does not describe its cluster: %v.", a.Endpoint, a.Err),
+			fmt.Sprintf("The endpoint %s does not describe its cluster: %v.", a.Endpoint, cause),
 			"Clients may be unable to use it.",
 			Step{advice + " To try it alone:", e.at([]string{a.Endpoint}, "endpoint", "status")})
 	}
+}
+
+// namespaceProxy reports an endpoint that cannot be examined. That is only advice, because a namespace hides the
+// cluster on purpose.
+func (e *exam) namespaceProxy(endpoint string) {
+	e.add("endpoint-fails", Advice,
+		fmt.Sprintf("The endpoint %s was not examined: %v.", endpoint, ErrNamespace),
+		"It answers, but a namespace hides the cluster, so it is unknown which members it leads to.",
+		Step{"Keep it in the endpoints of its clients, and omit it from those of `doctor` and `status`. " +
+			"To check that it serves:", e.at([]string{endpoint}, "endpoint", "health")})
 }
 
 // strangers reports the endpoints that answer for the cluster, but that it does not list, such as a member that was

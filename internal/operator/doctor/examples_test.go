@@ -5,7 +5,11 @@ import (
 	"slices"
 	"testing"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/errtext"
 )
 
 // keep gets each description that healthy returns. Tests change it afterwards.
@@ -103,5 +107,11 @@ func AllAnswers(t *testing.T) (all [][]Answer) {
 	}
 	one, other := healthy(3), healthy(4)
 	other.Header.ClusterId++
-	return slices.Concat(all, [][]Answer{{{Description: one}, {Description: other}}, {{Description: one}, {Err: errors.New("no")}}})
+	// Examine needs the first error, and the CLI gets the second one from a server.
+	inNamespace := errors.Join(ErrNamespace, status.Error(codes.Unimplemented, errtext.NotInNamespace))
+	return slices.Concat(all, [][]Answer{
+		{{Description: one}, {Description: other}},
+		{{Description: one}, {Err: errors.New("no")}},
+		{{Description: one}, {Err: inNamespace}},
+	})
 }

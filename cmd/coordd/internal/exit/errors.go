@@ -190,11 +190,21 @@ const UnknownOutcomeStep = "the write may or may not have taken effect: read the
 
 const noServerStep = "no server listens at this address: check --endpoints, and that the member runs"
 
+const (
+	// HTTPNotFound is gRPC's text for the answer of a member to a call that has reached it over HTTP/1.1. The status
+	// code does not tell that answer from a missing method.
+	HTTPNotFound = "unexpected HTTP status code received from server: 404"
+	// NoGRPCStep is the advice after that answer.
+	NoGRPCStep = "a load balancer or proxy in between may not use HTTP/2 to the members, which gRPC needs " +
+		"(docs/clients.md#load-balancers-that-route-each-call); if there is none, check --endpoints"
+)
+
 // connectionHints has advice for connections that failed with an error that contains the text. The
 // texts are those of gRPC and of crypto/tls.
 var connectionHints = []struct{ text, step string }{
 	{"unknown service ", "the endpoint does not serve clients, so it may be the peer URL of a member: set --endpoints to its client URL, whose port is 2379 by default"},
 	{"looked like an HTTP/1.1 header", "the endpoint serves only HTTP/1.1, so it may be for metrics: set --endpoints to the client URL of a member, whose port is 2379 by default"},
+	{HTTPNotFound, NoGRPCStep},
 	{"connection refused", noServerStep},
 	// These are the texts of Windows and of Wine for the same error.
 	{"actively refused", noServerStep},
