@@ -11,16 +11,17 @@ import (
 	"bufio"
 	"bytes"
 	"io"
-	"regexp"
+	"slices"
 	"strings"
+	"unicode"
 
-	"golang.org/x/text/encoding/unicode"
+	utf "golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
 
 // Decode returns content without a byte order mark. If the mark is that of UTF-16, it returns UTF-8.
 func Decode(content []byte) []byte {
-	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
+	text, _, err := transform.Bytes(utf.BOMOverride(transform.Nop), content)
 	if err != nil {
 		return content
 	}
@@ -45,28 +46,46 @@ func (r *reader) Read(p []byte) (int, error) {
 		}
 		r.text = r.source
 		if first[0] == 0xef || first[0] >= 0xfe { // the decoder waits for three bytes
-			r.text = transform.NewReader(r.source, unicode.BOMOverride(transform.Nop))
+			r.text = transform.NewReader(r.source, utf.BOMOverride(transform.Nop))
 		}
 	}
 	return r.text.Read(p)
 }
 
-var (
-	// lineBreak matches a line end of any system with the invisible characters around it.
-	lineBreak = regexp.MustCompile(`[\t\p{Z}\p{Cf}]*(^|\r\n|\r|\n|$)[\t\p{Z}\p{Cf}\x1a]*`)
-	// joint matches the place where cat has joined two PEM files, of which the first has no final line end.
-	joint = regexp.MustCompile(`-----[\t\p{Z}\p{Cf}]*-----BEGIN `)
-)
+// pemBegin begins the first line of a PEM block.
+const pemBegin = "-----BEGIN "
 
 // PEM returns content in the form that package encoding/pem needs, which silently skips blocks that are indented
 // or follow a byte order mark. Content without a PEM block, such as DER or a secret, is returned unchanged.
 func PEM(content []byte) []byte {
 	text := Decode(content)
-	if !bytes.Contains(text, []byte("-----BEGIN ")) {
+	if !bytes.Contains(text, []byte(pemBegin)) {
 		return content
 	}
-	return lineBreak.ReplaceAll(joint.ReplaceAll(text, []byte("-----\n-----BEGIN ")), []byte("\n"))
+	// Regular expressions would need a minute for a large file that was named by mistake.
+	text = bytes.ReplaceAll(separateBlocks(text), []byte("\r\n"), []byte("\n"))
+	text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+	clean := make([]byte, 0, len(text)+1)
+	for line := range bytes.SplitSeq(text, []byte("\n")) {
+		clean = append(clean, bytes.TrimFunc(line, invisible)...)
+		clean = append(clean, '\n')
+	}
+	return clean
 }
+
+// separateBlocks adds a line end where cat has joined two PEM files, of which the first has no final one.
+func separateBlocks(text []byte) []byte {
+	parts := bytes.Split(text, []byte(pemBegin))
+	for i, part := range parts[:len(parts)-1] {
+		if bytes.HasSuffix(bytes.TrimRightFunc(part, invisible), []byte("-----")) {
+			parts[i] = append(slices.Clip(part), '\n')
+		}
+	}
+	return bytes.Join(parts, []byte(pemBegin))
+}
+
+// invisible reports whether r is a blank, a byte order mark or the like, or the end-of-file mark of DOS.
+func invisible(r rune) bool { return r == '\t' || r == '\x1a' || unicode.In(r, unicode.Z, unicode.Cf) }
 
 // List returns the items of a list without the spaces around them, and without empty items.
 func List(items []string) []string {

@@ -28,6 +28,7 @@ func TestPEM(t *testing.T) {
 	const block = "-----BEGIN X-----\nQQ==\n-----END X-----"
 	const two = block + "\n" + block
 	for _, in := range []string{
+		block + " \ufeff" + block, two + "\r\n\x1a",
 		two, block + block, "\ufeff" + block + "\n\ufeff" + block, strings.ReplaceAll(two, "\n", "\r"), " " + strings.ReplaceAll(two, "\n", " \r\n\u00a0\t"),
 	} {
 		if got := string(PEM([]byte(in))); strings.Trim(got, "\n") != two {
@@ -36,5 +37,22 @@ func TestPEM(t *testing.T) {
 	}
 	if binary := "\xff\xfe \r\n"; string(PEM([]byte(binary))) != binary {
 		t.Error("content without a block was changed")
+	}
+}
+
+// With quadratic time, these inputs would take hours.
+func TestPEMOfLargeInput(t *testing.T) {
+	const n = 1 << 20
+	for filler, want := range map[string]string{
+		" ":             "",
+		"-":             strings.Repeat("-", n),
+		"\xff":          strings.Repeat("\xff", n),
+		" \r":           strings.Repeat("\n", n),
+		pemBegin + "X ": strings.TrimSpace(strings.Repeat(pemBegin+"X ", n)),
+	} {
+		const head = pemBegin + "X-----\n"
+		if got := PEM([]byte(head + strings.Repeat(filler, n))); string(got) != head+want+"\n" {
+			t.Errorf("%q: got %.60q", filler, got)
+		}
 	}
 }
