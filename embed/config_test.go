@@ -377,6 +377,11 @@ func TestFileErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"name: [":                           file,
 		"- a":                               "does not consist of lines such as name: value",
+		"name:a":                            "with a space after the colon",
+		"\x7fELF\x00\n\u00a0":               "it is a binary file",
+		"ETCD_NAME=a\nETCD_DATA_DIR=d\n":    "a file of environment variables, not YAML",
+		"# m1\n\nexport A=b\n# c\nD=e\n":    "a file of environment variables, not YAML",
+		"name: [\nA=b":                      "yaml: line",
 		"max-txn-ops: many":                 "max-txn-ops: it must be a whole number",
 		"max-txn-ops: '010'":                "max-txn-ops: it must be a whole number",
 		"pre-vote: 'true'":                  "pre-vote: it must be true or false",

@@ -74,13 +74,17 @@ func (l *loader) readFile(vars []variable) error {
 func (l *loader) decode(data []byte) error {
 	text, err := yaml.YAMLToJSON(data)
 	if err != nil {
+		if wrong := checkKindOfFile(data); wrong != nil {
+			return wrong
+		}
 		return withSyntaxAdvice(err, data)
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber() // large numbers would lose digits as float64
 	var tree map[string]any
-	if err := d.Decode(&tree); err != nil {
-		return fmt.Errorf("it does not consist of lines such as name: value: %w", err)
+	if d.Decode(&tree) != nil { // the text is valid JSON, but no object
+		return cmp.Or(checkKindOfFile(data),
+			errors.New(`it does not consist of lines such as name: value, with a space after the colon`))
 	}
 	if err := cmp.Or(l.checkDropped(data), l.checkNumbers(data, tree)); err != nil {
 		return err
@@ -98,6 +102,22 @@ func (l *loader) decode(data []byte) error {
 		l.remarks.add(l.ignore(key, unknown[key]))
 	}
 	return l.remarks.err()
+}
+
+// beginsWithVariable matches a text whose first line, apart from comments, sets an environment variable.
+var beginsWithVariable = regexp.MustCompile(`^(\s*#.*\n)*\s*(export +)?[A-Z][A-Z0-9_]*=`)
+
+// checkKindOfFile returns an error if a file that could not be decoded is not meant to be YAML.
+func checkKindOfFile(data []byte) error {
+	switch {
+	case bytes.IndexByte(data, 0) >= 0:
+		return errors.New("it is a binary file: set --config-file to a YAML file in UTF-8")
+	case beginsWithVariable.Match(data):
+		return errors.New("it looks like a file of environment variables, not YAML: instead of --config-file, " +
+			"load it into the member's environment, as with EnvironmentFile= of systemd; " +
+			"commands such as `coordd rebuild` take it with --env-file")
+	}
+	return nil
 }
 
 // withSyntaxAdvice adds the likely cause to an error of the YAML parser.
