@@ -234,6 +234,17 @@ func TestTextOfOneKeyIsLimited(t *testing.T) {
 	}
 }
 
+func TestBinaryInputIsRefusedAtOnce(t *testing.T) {
+	zeros := strings.Repeat("\x00", 8*bufferBytes)
+	for start, line := range map[string]string{"": "line 1: ", head + "k/a = ": "line 2: ", "[\n": "line 2: "} {
+		var done int64
+		_, err := Read(strings.NewReader(start+zeros), Options{}, func(n int64) { done = n })
+		if !errors.Is(err, errEncoding) || !strings.HasPrefix(err.Error(), line) || done > 2*bufferBytes {
+			t.Errorf("%q: got %v after %d bytes", start, err, done)
+		}
+	}
+}
+
 // Any input survives as a key and a value. What Read accepts of it survives another dump.
 func FuzzRead(f *testing.F) {
 	for _, text := range []string{sample, consul, etcd} {

@@ -38,6 +38,11 @@ func (in *input) Read(p []byte) (int, error) {
 	if in.inLine = end < 0; !in.inLine {
 		b = b[:end+1]
 	}
+	// No format has a NUL. Waiting for the end of the line would collect up to maxText bytes of a binary file.
+	if bytes.IndexByte(b, 0) >= 0 {
+		in.inLine = true // the next read fails in the same line
+		return 0, errEncoding
+	}
 	in.used += len(b)
 	return in.text.Discard(copy(p, b))
 }
