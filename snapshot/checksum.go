@@ -65,6 +65,11 @@ type source struct {
 	sum  []byte // the checksum after the data, nil if there is none
 }
 
+// notRegular returns the error for a directory, a device or a pipe in place of a snapshot.
+func notRegular(path string) error {
+	return fmt.Errorf("%s is not a regular file: name the file of a snapshot", path)
+}
+
 // openSource opens the file at path and reads its checksum.
 func openSource(path string) (*source, error) {
 	f, err := os.Open(path)
@@ -75,7 +80,7 @@ func openSource(path string) (*source, error) {
 	info, err := f.Stat()
 	if err == nil && !info.Mode().IsRegular() {
 		_ = f.Close() // only read
-		return nil, fmt.Errorf("%s is not a regular file: name the file of a snapshot", path)
+		return nil, notRegular(path)
 	}
 	if err == nil {
 		if s.size = info.Size(); s.size%sector == sha256.Size {

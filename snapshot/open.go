@@ -35,6 +35,8 @@ func open(path string, timeout time.Duration, hooks backend.Sweep) (*File, error
 	ofMember := err == nil && info.IsDir()
 	if ofMember {
 		path = datadir.Dir{Root: path}.Data()
+	} else if err == nil && !info.Mode().IsRegular() {
+		return nil, notRegular(path)
 	}
 	o := backend.Options{
 		ReadOnly:    true,

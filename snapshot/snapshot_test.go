@@ -116,6 +116,15 @@ func TestCompressed(t *testing.T) {
 	}
 }
 
+func TestDeviceIsNoSnapshot(t *testing.T) {
+	_, opened := Open(os.DevNull, time.Second)
+	for _, err := range []error{Verify(os.DevNull, nil), opened} {
+		if err == nil || !strings.Contains(err.Error(), "name the file of a snapshot") {
+			t.Error(err)
+		}
+	}
+}
+
 // A flipped bit at any place of a snapshot is found, and such a snapshot is not restored.
 func TestDamage(t *testing.T) {
 	path := save(t, 300)
