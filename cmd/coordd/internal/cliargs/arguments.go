@@ -20,6 +20,10 @@ import (
 
 // AdviseFlag adds the next step to an error of parsing the flags of a command.
 func AdviseFlag(f *pflag.FlagSet, command string, err error) error {
+	if bare, ok := errors.AsType[*pflag.ValueRequiredError](err); ok && bare.GetSpecifiedShortnames() != "" {
+		step := fmt.Sprintf("-%s stands for --%s, which needs a value", bare.GetFlag().Shorthand, bare.GetFlag().Name)
+		return exit.Advise(err, step+"\n  "+dashesStep(command, bare.GetSpecifiedShortnames()))
+	}
 	var unknown *pflag.NotExistError
 	if !errors.As(err, &unknown) {
 		return err
@@ -30,7 +34,7 @@ func AdviseFlag(f *pflag.FlagSet, command string, err error) error {
 	}
 	step := fmt.Sprintf("`%s --help` lists the flags", command)
 	if short != "" {
-		step = keytext.Sprintf("if -%s is an argument, write -- before it: %s ... -- -%s", short, command, short)
+		step = dashesStep(command, short)
 	} else if f.Lookup("env-file") != nil && embed.Flags().Lookup(unknown.GetSpecifiedName()) != nil {
 		return exit.Advise(err, fmt.Sprintf("write the flags of the member last, after two dashes: %s ... -- --%s ...", command, unknown.GetSpecifiedName()))
 	}
@@ -38,6 +42,11 @@ func AdviseFlag(f *pflag.FlagSet, command string, err error) error {
 		step = question + "\n  " + step
 	}
 	return exit.Advise(err, step)
+}
+
+// dashesStep returns the advice for an argument that was taken for the short flags in short.
+func dashesStep(command, short string) string {
+	return keytext.Sprintf("if -%s is an argument, write -- before it: %s ... -- -%s", short, command, short)
 }
 
 // habits maps flags of other programs to the flags that do the same here. The first one that a command has applies.
