@@ -15,7 +15,8 @@ var searchedAnyway = map[string][]string{
 	"gRPC and protojson have no values for these errors": {
 		"trying to send message larger", "message larger", "larger than max", "unknown service", "while dialing",
 		"connection error: desc = ", "error reading server preface: ", "invalid value for bytes",
-		"dial tcp", // gRPC keeps only the text of a net.OpError
+		"dial tcp",          // gRPC keeps only the text of a net.OpError
+		"exit.HTTPNotFound", // gRPC reports that status as Unimplemented
 	},
 	"crypto/tls has no values for these errors, or gRPC drops them": {
 		"signed by unknown authority", "expired", "x509: ", "remote error: tls: ", "didn't provide a certificate",
