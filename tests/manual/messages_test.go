@@ -10,7 +10,12 @@ import (
 )
 
 // foreignMessages are printed by coordd, but come from gRPC, Go's library or the kernel.
-var foreignMessages = []string{"address already in use", "x509: certificate is valid for"}
+var foreignMessages = []string{
+	"address already in use",
+	"x509: certificate is valid for",
+	"invalid gRPC request content-type",
+	"404 (Not Found)",
+}
 
 // People search the manual for the text of an error. So each message in the first column of a table of messages must be
 // one that the product prints.
