@@ -361,7 +361,8 @@ func (m *leaseMux) send(g *grpc.GenericClientStream[rpcpb.LeaseKeepAliveRequest,
 }
 
 // collect returns the leases to renew now, and the time until the next call, which is 0 if no
-// leases are left. It returns errSilent if the stream has stalled and there is another endpoint, which needs no witness.
+// leases are left. It returns errSilent if the stream has stalled and there is another endpoint, which needs no
+// witness.
 func (m *leaseMux) collect(now time.Time) (ids []int64, next time.Duration, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

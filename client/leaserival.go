@@ -3,9 +3,9 @@ package client
 // This file replaces a keepalive stream that hangs behind a load balancer.
 //
 // A lease has only a few seconds left when its renewal is overdue, and the balancer may still lead each new call to the
-// member that hangs. That is too little time for the steps of a sentry, each of which can go astray. So the client opens
-// rivals in quick succession: further streams that renew one lease. The first rival that answers becomes the stream.
-// A member that is only slow answers the older request first, and so keeps its stream.
+// member that hangs. That is too little time for the steps of a sentry, each of which can go astray. So the client
+// opens rivals in quick succession: further streams that renew one lease. The first rival that answers becomes the
+// stream. A member that is only slow answers the older request first, and so keeps its stream.
 
 import (
 	"cmp"

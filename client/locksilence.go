@@ -66,8 +66,8 @@ type queueLook struct {
 	skips int64          // the number of looks that need no list while ahead exists
 }
 
-// waitIsOver reports whether the lease of a request certainly holds the lock, or has no key in its queue. It reports false
-// unless an offer proves that a second request would keep the key; see tryWaiting.
+// waitIsOver reports whether the lease of a request certainly holds the lock, or has no key in its queue. It reports
+// false unless an offer proves that a second request would keep the key; see tryWaiting.
 func (q *queueLook) waitIsOver(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -136,8 +136,8 @@ func (h *holdState) set(m *coorddpb.HoldResponse) {
 	h.promised = time.Duration(m.GetRemainingTtlMs()) * time.Millisecond
 }
 
-// guardHold runs a sentry for the next message of a Hold stream. The end of the stream may release the lock, so a holder
-// keeps it for all the time that was promised.
+// guardHold runs a sentry for the next message of a Hold stream. The end of the stream may release the lock, so a
+// holder keeps it for all the time that was promised.
 func (s *poolStream) guardHold() (stop func()) {
 	c, late := s.p.c, sentry{left: overdue, end: s.cancel}
 	switch {

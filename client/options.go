@@ -173,7 +173,8 @@ const shortestKeepAlive = 10 * time.Second
 // how long to wait for the response before closing the connection. An interval below 10 s is
 // raised to 10 s. The defaults are [DefaultKeepAliveTime] and [DefaultKeepAliveTimeout].
 //
-// A load balancer may answer pings itself, so the client also checks silent watches and waits for locks at this interval.
+// A load balancer may answer pings itself, so the client also checks silent watches and waits for locks at this
+// interval.
 func WithKeepAlive(interval, timeout time.Duration) Option {
 	return func(o *options) error {
 		if err := positive(&o.keepAliveTime, interval, "WithKeepAlive"); err != nil {

@@ -1,13 +1,14 @@
 package client
 
-// This file finds streams and calls that are stuck at one member behind an endpoint. The endpoint may be a load balancer
-// that routes each call, and answers pings itself. The checks of health.go then reach the other members, and find nothing.
+// This file finds streams and calls that are stuck at one member behind an endpoint. The endpoint may be a load
+// balancer that routes each call, and answers pings itself. The checks of health.go then reach the other members, and
+// find nothing.
 //
-// So each stream or call has a sentry, which knows when an answer is overdue. That alone proves nothing, because the only
-// member or the whole cluster may be slow. The sentry then asks for a witness: a new call at the same endpoint. If that
-// is served, and may have reached another member, the sentry makes a trial: it sends a request of the same kind, while
-// the first one stays open. Only if the trial is answered first does the sentry end the work. So no work is lost when
-// all members are slow.
+// So each stream or call has a sentry, which knows when an answer is overdue. That alone proves nothing, because the
+// only member or the whole cluster may be slow. The sentry then asks for a witness: a new call at the same endpoint. If
+// that is served, and may have reached another member, the sentry makes a trial: it sends a request of the same kind,
+// while the first one stays open. Only if the trial is answered first does the sentry end the work. So no work is lost
+// when all members are slow.
 
 import (
 	"context"
@@ -30,8 +31,8 @@ const witnessAge = 500 * time.Millisecond
 
 // sentry ends a stream or a call whose member has fallen silent.
 type sentry struct {
-	// left returns the time until the next call of left, or at most 0 while an answer is overdue. It may ask the member for
-	// a sign of life.
+	// left returns the time until the next call of left, or at most 0 while an answer is overdue. It may ask the member
+	// for a sign of life.
 	left func(ctx context.Context) time.Duration
 	// cheap means that a replacement loses no work, so the endpoint need not be known to have several members.
 	cheap bool
@@ -137,7 +138,8 @@ type witness struct {
 	ended  time.Time
 }
 
-// witness probes an endpoint, unless that has just been done. The probe has the token, because a refusal names no member.
+// witness probes an endpoint, unless that has just been done. The probe has the token, because a refusal names no
+// member.
 func (c *Client) witness(ctx context.Context, e *endpoint) witness {
 	var w witness
 	select {

@@ -99,7 +99,8 @@ func (c *Client) tryNext(ctx context.Context, e *endpoint, k call, req, resp any
 	return c.watched(ctx, e, moves, bound, !k.local, func(l *limit) attempt { return c.send(l, e, k, req, resp) })
 }
 
-// tryAlone is tryNext at the only endpoint. An attempt has no time limit there, but one that can be repeated has a sentry.
+// tryAlone is tryNext at the only endpoint. An attempt has no time limit there, but one that can be repeated has a
+// sentry.
 func (c *Client) tryAlone(ctx context.Context, e *endpoint, k call, req, resp any, failures int) attempt {
 	if failures+1 == c.opts.retry.MaxAttempts || e.dialled == nil {
 		return c.try(ctx, e, k, req, resp)

@@ -11,7 +11,8 @@ import (
 // pulse is the state of the questions with which a quiet watch stream is told from a dead one.
 //
 // The first question is a ping: a progress request, which costs least. But a healthy server ignores that while a watch
-// is behind or begins in the future. So the second question is a create with an empty range, which every server refuses.
+// is behind or begins in the future. So the second question is a create with an empty range, which every server
+// refuses.
 type pulse struct {
 	alive     time.Time // time of the last response of any kind, or of the start
 	questions int       // number of questions since then
@@ -54,8 +55,8 @@ func (s *watchSession) sentry(e *endpoint, k call) sentry {
 // quietTime returns the time without responses after which a watch stream gets a question.
 func (o *options) quietTime() time.Duration { return min(o.idleChecks, o.keepAliveTime) }
 
-// question asks a quiet stream for a sign of life, and returns the time until the next step. That is at most 0 while the
-// last answer is overdue. The limit doubles with each silent stream, because a large response may be on its way.
+// question asks a quiet stream for a sign of life, and returns the time until the next step. That is at most 0 while
+// the last answer is overdue. The limit doubles with each silent stream, because a large response may be on its way.
 func (s *watchSession) question(now time.Time) time.Duration {
 	quiet := s.m.c.opts.quietTime()
 	if s.createsWatch() { // a load balancer may have led a new stream to the same member
@@ -105,8 +106,8 @@ func (m *watchMux) emptyCreate(id int64) *rpcpb.WatchRequest {
 	return &rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}
 }
 
-// stopIfSilent ends a stream that has not responded for very long, even without a witness. Behind a proxy, the stream may
-// be dead although its member serves again. The limit doubles each time, because the member may only be slow.
+// stopIfSilent ends a stream that has not responded for very long, even without a witness. Behind a proxy, the stream
+// may be dead although its member serves again. The limit doubles each time, because the member may only be slow.
 func (s *watchSession) stopIfSilent(now time.Time) {
 	if now.Sub(s.alive) >= watchSilence<<s.m.silences {
 		s.m.silences++

@@ -1,7 +1,7 @@
 package embed
 
-// This file has the one form in which settings are judged. A check returns remarks, and neither logs nor stops anything.
-// The severity of a remark decides what happens. The checks run at four moments:
+// This file has the one form in which settings are judged. A check returns remarks, and neither logs nor stops
+// anything. The severity of a remark decides what happens. The checks run at four moments:
 //
 //	in Load                       adjust.go and unknown.go, which concern only settings that people type
 //	in Load and Validate          validate.go

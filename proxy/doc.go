@@ -33,8 +33,8 @@
 //
 // A watcher gets every event from its next revision on, once and in order, and all events of a revision together. A
 // new watcher without a start revision begins after the revision of the answer to its request. No answer has an
-// older revision than the proxy has seen before. Clients resume after the revision of a progress notice. So each watcher
-// that a notice concerns has got all its events up to that revision and no later one, and does not begin later.
+// older revision than the proxy has seen before. Clients resume after the revision of a progress notice. So each
+// watcher that a notice concerns has got all its events up to that revision and no later one, and does not begin later.
 //
 // Revisions only grow, unless the members start again without data or with those of a backup. A linearizable read shows
 // that. Then the proxy ends the streams of all watchers, and forgets what it knows (restart.go).

@@ -46,8 +46,8 @@ func (f *founder) differs(s seed) bool {
 	return f.Seeded && (s.name != f.seed.name || s.doubt != f.seed.doubt)
 }
 
-// agreement returns the seed for a new record. The founders end the sessions of the archive only if all of them have the
-// same rules for that. Otherwise their data would differ.
+// agreement returns the seed for a new record. The founders end the sessions of the archive only if all of them have
+// the same rules for that. Otherwise their data would differ.
 func (f *founder) agreement(members []candidate) string {
 	otherRules := func(s sight) bool {
 		founds := slices.ContainsFunc(members, func(c candidate) bool { return c.ID == s.answer.Member.ID })

@@ -236,7 +236,8 @@ func (c *queueCopy) reset(kvs []*kvpb.KeyValue, rev int64) {
 }
 
 // sendDeleted tells the subscriptions of a key that was created before a revision that the key was
-// deleted. how.waited says that the copy has missed no event, so that a subscription knows whether the key was a holder.
+// deleted. how.waited says that the copy has missed no event, so that a subscription knows whether the key was a
+// holder.
 func (c *queueCopy) sendDeleted(key string, before int64, how update) {
 	for _, sub := range c.subs[key] {
 		if sub.create < before {

@@ -90,10 +90,10 @@
 // delay. An Unlock ends the guard at once, and so does the deletion of a key that is known never to have been a holder.
 // No other end of a call or a stream does, unless no caller can have known of the key.
 //
-// The guard belongs to the owner key, not to a call. A later call with a delay writes the guard's key once more, and its
-// member keeps the guard as well. Each member then waits for half of the guard's TTL, which is the longest delay that
-// such a call may ask for. A guard cannot be added to an existing key, because it would not have the position of that key.
-// So a call is refused if the guard is missing or too short, also if it has ended while the call waited.
+// The guard belongs to the owner key, not to a call. A later call with a delay writes the guard's key once more, and
+// its member keeps the guard as well. Each member then waits for half of the guard's TTL, which is the longest delay
+// that such a call may ask for. A guard cannot be added to an existing key, because it would not have the position of
+// that key. So a call is refused if the guard is missing or too short, also if it has ended while the call waited.
 //
 // The member of a stream that follows a key keeps the guard, too, if the caller may renew its lease. That stream writes
 // nothing. It is refused if the guard has ended before the stream could report that the lock is held.
@@ -147,8 +147,8 @@
 // # Goroutines and locks
 //
 // The dispatcher runs while there are copies, and ends with the hub. Each renewal and each revoke
-// of a session runs in a goroutine for one call of the store. Each guard has one goroutine at each member that keeps it.
-// [Service.Close] waits for all of them.
+// of a session runs in a goroutine for one call of the store. Each guard has one goroutine at each member that keeps
+// it. [Service.Close] waits for all of them.
 //
 // Service.mu guards the copies, their subscriptions, the dispatcher and the sessions. It is held
 // for a time in proportion to the number of holders, or to the length of the queue while Hold

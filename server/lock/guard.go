@@ -126,7 +126,8 @@ func (s *Service) shareGuard(ctx context.Context, k *ownerKey, g *guard) error {
 }
 
 // followGuard makes this member keep the guard of an owner key that a stream follows, if the key has one. It returns
-// errs.ErrLockDelay if the guard has ended. If the caller may not renew the guard, the stream only checks it (checkGuard).
+// errs.ErrLockDelay if the guard has ended. If the caller may not renew the guard, the stream only checks it
+// (checkGuard).
 func (s *Service) followGuard(ctx context.Context, k *ownerKey, owner *kvpb.KeyValue) error {
 	id := parseMode(owner.GetValue()).guard
 	if id == 0 {
@@ -183,8 +184,9 @@ type keeper struct {
 	sub   *subscription // to the owner key; nil while the queue is not watched
 }
 
-// keepGuard starts a goroutine that ends the guard of k, if there is one, a delay after the owner key was deleted. Unlock
-// ends the guard earlier. create is the create revision of both keys, or 0 if their write has an unknown outcome.
+// keepGuard starts a goroutine that ends the guard of k, if there is one, a delay after the owner key was deleted.
+// Unlock ends the guard earlier. create is the create revision of both keys, or 0 if their write has an unknown
+// outcome.
 func (s *Service) keepGuard(k *ownerKey, create int64) {
 	if k.guard == nil {
 		return

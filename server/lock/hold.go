@@ -252,7 +252,8 @@ func (h *holdStream) refresh(ctx context.Context) coorddpb.HoldReason {
 	return reason
 }
 
-// askExpiry updates the remaining TTL with an answer of the leader. It returns a reason if it finds that the lock is lost.
+// askExpiry updates the remaining TTL with an answer of the leader. It returns a reason if it finds that the lock is
+// lost.
 func (h *holdStream) askExpiry(ctx context.Context) (coorddpb.HoldReason, error) {
 	// Whoever may read the key may follow it, even if its lease is isolated.
 	expires, _, err := h.s.askExpiry(auth.AsMember(ctx), &h.key)

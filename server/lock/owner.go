@@ -218,10 +218,10 @@ func (k *ownerKey) leaveToLease() {
 	}
 }
 
-// deleteUnused deletes the key that a call has written, unless another call has written it since. It calls deleted if it
-// knows that it has deleted the key. The context of the caller may have ended. deleteUnused tries until the key is
-// deleted or cleanupTimeout has passed. If the member refuses requests, or the cluster does because of the alarm CORRUPT,
-// the caller must not wait, so a goroutine tries until that ends. Such a member admits no new waiters.
+// deleteUnused deletes the key that a call has written, unless another call has written it since. It calls deleted if
+// it knows that it has deleted the key. The context of the caller may have ended. deleteUnused tries until the key is
+// deleted or cleanupTimeout has passed. If the member refuses requests, or the cluster does because of the alarm
+// CORRUPT, the caller must not wait, so a goroutine tries until that ends. Such a member admits no new waiters.
 func (s *Service) deleteUnused(k *ownerKey, deleted func()) {
 	remove := func(ctx context.Context) error {
 		resp, err := s.store.Txn(ctx, &rpcpb.TxnRequest{

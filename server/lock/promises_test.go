@@ -118,7 +118,8 @@ func (r *record) answer(c *callRecord, token, remainingMs int64, holds bool) {
 	})
 }
 
-// lost notes that a stream has reported a loss. That may release the lock only after the time that the stream has promised.
+// lost notes that a stream has reported a loss. That may release the lock only after the time that the stream has
+// promised.
 func (r *record) lost(c *callRecord) {
 	r.note(func(now time.Duration) {
 		if now >= c.until {

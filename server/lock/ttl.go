@@ -99,8 +99,8 @@ func (s *Service) expiry(ctx context.Context, k *ownerKey) (time.Time, error) {
 // askExpiry asks the leader until when the lease of an owner key lives, and for its granted TTL. It returns
 // errs.ErrLeaseNotFound if no lease has the id, and errs.ErrSessionExpired if the key was deleted.
 //
-// The leader answers for whichever lease has the id now. That is the lease of the key only if the key still exists after
-// the answer. This member may be behind, so the read is linearizable.
+// The leader answers for whichever lease has the id now. That is the lease of the key only if the key still exists
+// after the answer. This member may be behind, so the read is linearizable.
 func (s *Service) askExpiry(ctx context.Context, k *ownerKey) (expires time.Time, granted time.Duration, err error) {
 	expires, granted, _, err = s.askLease(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: k.lease})
 	if err != nil {

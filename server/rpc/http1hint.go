@@ -29,7 +29,8 @@ const (
 type http1Hint struct {
 	held []byte // the start of a frame that cannot be judged yet; gRPC writes the rest at once
 	skip int    // length of the missing payload of a frame without headers
-	// decoder follows the header blocks from the first refusal on, since later ones only refer to it. Until then it is nil.
+	// decoder follows the header blocks from the first refusal on, since later ones only refer to it. Until then it is
+	// nil.
 	decoder *hpack.Decoder
 	refused bool // the current header block has the status 415
 }
@@ -84,7 +85,8 @@ func (h *http1Hint) endsRefusal(frame []byte) bool {
 	return refused
 }
 
-// startDecoder starts to decode in the middle of a connection. Empty entries stand for those of the table that it has missed.
+// startDecoder starts to decode in the middle of a connection. Empty entries stand for those of the table that it has
+// missed.
 func (h *http1Hint) startDecoder() {
 	h.decoder = hpack.NewDecoder(headerTableBytes, func(f hpack.HeaderField) {
 		h.refused = h.refused || f.Name == ":status" && f.Value == "415"

@@ -32,7 +32,8 @@ type rebuiltAnswers struct {
 	Kept []string
 }
 
-// command runs a command of a program with the settings of a member. The peer URLs are relative to the working directory.
+// command runs a command of a program with the settings of a member. The peer URLs are relative to the working
+// directory.
 func (f *rebuiltFolder) command(program string, m *cluster.Member, args ...string) (string, error) {
 	return output(f.sockets, program, slices.Concat(args, []string{"--yes", "--"}, m.Args())...)
 }

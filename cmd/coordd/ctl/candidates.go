@@ -30,8 +30,8 @@ func candidates(values ...string) (all []candidate) {
 	return all
 }
 
-// offer returns the completions for a word that begins with typed. The shell selects among them by its own rules. A name
-// with spaces is offered only as the single match, which every script quotes.
+// offer returns the completions for a word that begins with typed. The shell selects among them by its own rules. A
+// name with spaces is offered only as the single match, which every script quotes.
 func offer(all []candidate, typed string) (lines []cobra.Completion) {
 	all = slices.DeleteFunc(all, func(c candidate) bool { return !plainWords(c.value) })
 	// With two equal values, bash would insert the common beginning of their descriptions, too.

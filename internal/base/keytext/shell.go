@@ -36,7 +36,8 @@ func Operands(words ...string) string {
 	return Command(words...)
 }
 
-// WithFlags is [Operands] for one argument and the last flags. The flags follow the argument, unless it begins with a dash.
+// WithFlags is [Operands] for one argument and the last flags. The flags follow the argument, unless it begins with a
+// dash.
 func WithFlags(operand string, flags ...string) string {
 	if strings.HasPrefix(operand, "-") {
 		return Command(slices.Concat(flags, []string{"--", operand})...)
@@ -53,7 +54,8 @@ func Variable(name, value string) string {
 	return name + `="` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`").Replace(value) + `"`
 }
 
-// refuseNUL is an expansion that fails. With \000, the shell would cut the word, and the command would act on another name.
+// refuseNUL is an expansion that fails. With \000, the shell would cut the word, and the command would act on another
+// name.
 const refuseNUL = `"${NUL?an argument cannot contain this byte}"`
 
 // shellWord returns s as one word for a shell.
@@ -81,8 +83,8 @@ func shellWord(s string) string {
 	return "$'" + b.String() + "'"
 }
 
-// singleQuoted returns s in single quotes. Within them, fish takes \\ and \' for escapes, so the first backslash of such a
-// pair goes outside the quotes. Windows has no fish, but paths such as \\host\share.
+// singleQuoted returns s in single quotes. Within them, fish takes \\ and \' for escapes, so the first backslash of
+// such a pair goes outside the quotes. Windows has no fish, but paths such as \\host\share.
 func singleQuoted(s string) string {
 	var b strings.Builder
 	for i, c := range []byte(s) {

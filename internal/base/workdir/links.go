@@ -10,9 +10,9 @@ import (
 // maxLinks is the number of symbolic links that Linux follows in one path.
 const maxLinks = 40
 
-// Real is like [Follow] for an absolute path whose last parts may be missing. It cleans the path first, as filepath.Join
-// does for each file below it. Missing directories and dangling links stay in the result. A relative path is returned
-// unchanged.
+// Real is like [Follow] for an absolute path whose last parts may be missing. It cleans the path first, as
+// filepath.Join does for each file below it. Missing directories and dangling links stay in the result. A relative path
+// is returned unchanged.
 func Real(path string) string {
 	if !filepath.IsAbs(path) {
 		return path

@@ -8,7 +8,8 @@
 // # Invariant
 //
 // Once Abandon has begun, every call that tracks or forgets a copy blocks forever. So an owner that forgets its copy
-// before it renames it never publishes a half-removed directory, and it never reports the errors that the removal causes.
+// before it renames it never publishes a half-removed directory, and it never reports the errors that the removal
+// causes.
 //
 // Any goroutine may call the functions. One mutex guards all state, and Abandon never releases it.
 package scratch

@@ -12,8 +12,8 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
-// The record is a row in the bucket of the cluster, which all releases ignore if they do not know it. It has the revision
-// that End has found, and the one that it has left. So it has no meaning once the revision has changed.
+// The record is a row in the bucket of the cluster, which all releases ignore if they do not know it. It has the
+// revision that End has found, and the one that it has left. So it has no meaning once the revision has changed.
 const (
 	recordKey    = "sessionsEnded"
 	recordFormat = "%d %d"

@@ -29,5 +29,6 @@ func (r Request) isClaim(kv *kvpb.KeyValue) bool {
 	return protocol.MayBeClaim(append([]byte("/"), kv.GetKey()...), kv.GetValue(), kv.GetLease())
 }
 
-// IsOwnerKey reports whether kv has the form of a key in the queue of a lock or an election. Guards have this form, too.
+// IsOwnerKey reports whether kv has the form of a key in the queue of a lock or an election. Guards have this form,
+// too.
 func IsOwnerKey(kv *kvpb.KeyValue) bool { return protocol.IsOwnerKey(kv.GetKey(), kv.GetLease()) }

@@ -11,9 +11,9 @@ import (
 // Skew is the difference between two clocks that does not count as a contradiction.
 const Skew = time.Minute
 
-// Doubt returns an error if the time of a clock contradicts an earlier one that was stored: if it lies before that time,
-// or more than pause after it. Either time may be the wrong one, and a long pause may be real, so this proves nothing.
-// The zero time contradicts no clock.
+// Doubt returns an error if the time of a clock contradicts an earlier one that was stored: if it lies before that
+// time, or more than pause after it. Either time may be the wrong one, and a long pause may be real, so this proves
+// nothing. The zero time contradicts no clock.
 func Doubt(stored, clock time.Time, pause time.Duration) error {
 	var relation string
 	switch step := clock.Round(0).Sub(stored); {

@@ -56,7 +56,8 @@ func (s *session) cure(was progress, loss error) {
 	}
 }
 
-// recurringLoss returns an error while a good check proves little, because the store has lost objects again after a cure.
+// recurringLoss returns an error while a good check proves little, because the store has lost objects again after a
+// cure.
 func (a *Archiver) recurringLoss() error {
 	var c cures
 	a.locked(func() { c = a.cures })

@@ -48,9 +48,9 @@
 //
 // The leader deletes only what its clock calls older than the retention. As in automatic compaction, that is enough if
 // most of several voters agree about the time. But all of them may be wrong together, so the clock must also not have
-// jumped during the session, nor contradict the times of the bases. Even then, a pause between bases adds at most two days
-// to their age, so a smaller error costs at most that much of the retention (expiry.go). A clock that is behind a base
-// causes a warning, and so does a long pause that holds back a deletion.
+// jumped during the session, nor contradict the times of the bases. Even then, a pause between bases adds at most two
+// days to their age, so a smaller error costs at most that much of the retention (expiry.go). A clock that is behind a
+// base causes a warning, and so does a long pause that holds back a deletion.
 //
 // Otherwise the leader also needs a proof of the age: it must have run for the retention since it applied the entry of
 // a base. Each member counts its uptime on the monotonic clock, and keeps the sum in a file (uptime.go). So a cluster

@@ -68,8 +68,8 @@ func (u uptime) aged(origin uint64, age time.Duration) uint64 {
 	return 0
 }
 
-// countUptime keeps a.uptime and its file up to date, until ctx ends. If the file is lost or outdated, entries only seem
-// younger than they are.
+// countUptime keeps a.uptime and its file up to date, until ctx ends. If the file is lost or outdated, entries only
+// seem younger than they are.
 func (a *Archiver) countUptime(ctx context.Context) {
 	if a.Policy.Retention == 0 {
 		return

@@ -61,7 +61,8 @@ func (shards) serve(t *testing.T, s *Scenario, instance string) {
 	s.awaitWrite(t, instance, func(w span) bool { return w.program == instance })
 }
 
-// start leaves no shard on its way from one instance to another, since such a shard would be free in the restored state.
+// start leaves no shard on its way from one instance to another, since such a shard would be free in the restored
+// state.
 func (g shards) start(t *testing.T, s *Scenario) {
 	g.serve(t, s, instances[0])
 	g.serve(t, s, instances[1])
@@ -81,7 +82,8 @@ func (shards) resume(t *testing.T, s *Scenario) {
 	}
 }
 
-// finishedJob is a worker that finishes its job in the lost writes, and keeps its session. The job returns with its claim.
+// finishedJob is a worker that finishes its job in the lost writes, and keeps its session. The job returns with its
+// claim.
 type finishedJob struct{ claimed atomic.Bool }
 
 const finishedKey = "finished-job.done"

@@ -148,8 +148,8 @@ func (s *Scenario) AwaitResumed(t *testing.T) {
 	t.Logf("all programs have resumed %v after the disaster", time.Since(s.destroyed).Round(time.Second))
 }
 
-// AwaitOverlap is the opposite of AwaitResumed, for a cluster that has kept its leases. It waits until the old fences of
-// each claim have passed, and until the programs of etcd's package have got their old keys again, and have
+// AwaitOverlap is the opposite of AwaitResumed, for a cluster that has kept its leases. It waits until the old fences
+// of each claim have passed, and until the programs of etcd's package have got their old keys again, and have
 // written beside the next holder.
 func (s *Scenario) AwaitOverlap(t *testing.T) {
 	var want []Violation

@@ -244,8 +244,8 @@ const years = 8 * 365 * 24 * time.Hour
 // bootAhead restarts all members with clocks that are years ahead of the stored times. The retention must not delete
 // more than it would without that step.
 //
-// Members compare their clocks by the time of the process. So they agree with each other only if the run has begun years
-// behind that time.
+// Members compare their clocks by the time of the process. So they agree with each other only if the run has begun
+// years behind that time.
 func (u *archiving) bootAhead() {
 	u.changeFor(retained)
 	u.crash(u.all()...)

@@ -195,9 +195,10 @@
 //   - In the end, all machines form one cluster in their old roles, and its archive needs no choice. A write is
 //     missing only if the disaster has left no copy, or if the operator has given it up (checkEnd).
 //
-// In a tenth drill, [Sessions], programs keep running while their cluster is lost and restored in one of sessionStories.
-// They take locks with transactions and through the lock service, claim a job, and fence their writes. They open a new
-// session only when a renewal reports the end of the old one. Other leases cover each kind of TTL and key (fixtures).
+// In a tenth drill, [Sessions], programs keep running while their cluster is lost and restored in one of
+// sessionStories. They take locks with transactions and through the lock service, claim a job, and fence their writes.
+// They open a new session only when a renewal reports the end of the old one. Other leases cover each kind of TTL and
+// key (fixtures).
 //
 //   - Before the programs reach it, each initial member has exactly the state that a model derives from the source
 //     (stage.ended). After --keep-leases, recover, --force-new-cluster or the restore of a snapshot, it has the source.

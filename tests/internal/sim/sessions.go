@@ -64,7 +64,8 @@ type outliver struct {
 	firstLevel bool
 }
 
-// Sessions runs the drill of programs that outlive their cluster for a seed. It must be called in a testing/synctest bubble.
+// Sessions runs the drill of programs that outlive their cluster for a seed. It must be called in a testing/synctest
+// bubble.
 func Sessions(seed uint64, dir string) *Result {
 	skipToPresent()
 	rng := rand.New(rand.NewPCG(seed, 37))
@@ -271,7 +272,8 @@ func (u *outliver) elect() {
 	}
 }
 
-// restoreSnapshotTwice restores one snapshot on new disks at the same addresses, and does so again after some elections.
+// restoreSnapshotTwice restores one snapshot on new disks at the same addresses, and does so again after some
+// elections.
 func (u *outliver) restoreSnapshotTwice() {
 	x := u.production
 	u.save(x)

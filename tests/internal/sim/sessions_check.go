@@ -50,7 +50,8 @@ var fixtures = []struct {
 	{"third in a semaphore", 100, []string{"app/pool/#"}, lockpb.ModeMark + " limit=2"},
 }
 
-// placeFixtures writes the fixtures in a random order, two keys with a TTL, and a quota that counts all keys of the drill.
+// placeFixtures writes the fixtures in a random order, two keys with a TTL, and a quota that counts all keys of the
+// drill.
 func (u *outliver) placeFixtures() {
 	asRoot := func(what string, f func(context.Context, *server.Node) error) {
 		u.insist(what, func(ctx context.Context, n *server.Node) error {

@@ -6,8 +6,8 @@
 //   - The program decides to end, as after a second SIGINT. It calls [Clean] first.
 //   - A signal such as SIGQUIT makes Go print its stacks and exit with 2. This package catches the signal, calls Clean,
 //     and raises the signal again.
-//   - A write to a closed standard output or error kills the process by SIGPIPE. Sockets cause that signal, too, so this
-//     package discards it. The write then fails, and its caller passes the error to [AfterWrite].
+//   - A write to a closed standard output or error kills the process by SIGPIPE. Sockets cause that signal, too, so
+//     this package discards it. The write then fails, and its caller passes the error to [AfterWrite].
 //
 // The signals are caught only while a copy exists. At all other times, SIGQUIT works even if the process is stuck.
 // One goroutine receives them, and ends with the process.

@@ -1,7 +1,7 @@
 package mutation
 
-// promiseMutations returns bugs in the remaining TTL and the lock delay that the lock service promises. They need reused
-// lease ids or repeated calls, so the tests of their packages find them.
+// promiseMutations returns bugs in the remaining TTL and the lock delay that the lock service promises. They need
+// reused lease ids or repeated calls, so the tests of their packages find them.
 func promiseMutations() []Mutation {
 	const dir = "server/lock/"
 	return []Mutation{

@@ -1,7 +1,7 @@
 package mutation
 
-// sessionMutations returns bugs in the end of the sessions, and in the first term of a restored cluster. The drills must
-// find each of them.
+// sessionMutations returns bugs in the end of the sessions, and in the first term of a restored cluster. The drills
+// must find each of them.
 func sessionMutations() []Mutation {
 	const dir = "internal/forming/sessions/"
 	return []Mutation{
