@@ -286,8 +286,8 @@ func TestUnknownGRPCServerIsLeftAlone(t *testing.T) {
 		&struct{}{},
 		&struct{ services []int }{},
 		&struct{ services map[string]int }{map[string]int{"s": 1}},
-		&struct{ services map[string]*split }{map[string]*split{"s": {nil, nil}}},
-		&struct{ services map[string]*retyped }{map[string]*retyped{"s": {nil}}},
+		&struct{ services map[string]*split }{map[string]*split{"s": {streams: nil, methods: nil}}},
+		&struct{ services map[string]*retyped }{map[string]*retyped{"s": {streams: nil}}},
 	} {
 		if tables, ok := methodTables(reflect.ValueOf(server)); ok || tables != nil {
 			t.Errorf("%T is recognized", server)
