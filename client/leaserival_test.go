@@ -3,6 +3,7 @@ package client_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coordd/coordd/api/services"
@@ -18,7 +19,8 @@ func TestSessionOutlivesStrayRivals(t *testing.T) {
 			withBalancer(t, func(b *balancer) {
 				s := must.Get(concurrency.NewSession(b.t.Context(), b.client(1), concurrency.WithTTL(10*time.Second)))(b.t)
 				defer s.Close()
-				time.Sleep(3 * time.Second)
+				time.Sleep(3 * time.Second) // shortly before the next renewal
+				synctest.Wait()
 				b.mu.Lock()
 				b.stray, b.strays = services.Lease_LeaseKeepAlive_FullMethodName, strays
 				b.mu.Unlock()
