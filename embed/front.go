@@ -48,7 +48,7 @@ type front struct {
 	reason atomic.Value
 	// member is nil until attach sets it.
 	member  atomic.Pointer[server.Node]
-	started chan struct{} // closed when the member is ready or stands aside, see endStart
+	started chan struct{} // closed when the member is ready or is quarantined, see endStart
 	// usable ends when the calls of the program need not wait any more: with started, or earlier in beginSetup.
 	usable     context.Context
 	makeUsable func()

@@ -90,7 +90,7 @@ type Node struct {
 
 // Ready returns a channel that is closed when this member has joined its cluster, knows a leader
 // and serves its listeners. If the node ends before that, the channel is never closed, so wait for
-// Done, too. It also stays open while the member stands aside. WaitReady reports both.
+// Done, too. It also stays open while the member is quarantined. WaitReady reports both.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
 // Done returns a channel that is closed when the node has ended completely, after Close or because
@@ -113,7 +113,7 @@ func (n *Node) Err() error {
 var ErrAside = errors.New("stands aside")
 
 // WaitReady waits until the node is ready, as described at Ready. It returns an error if the node
-// has ended, or if ctx ends first. While the member stands aside, it returns at once with [ErrAside] and the reason.
+// has ended, or if ctx ends first. While the member is quarantined, it returns at once with [ErrAside] and the reason.
 // A node becomes ready only once, so WaitReady does not show a later loss of the quorum.
 func (n *Node) WaitReady(ctx context.Context) error {
 	for {

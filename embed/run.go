@@ -48,7 +48,7 @@ func nameLoop(name string) {
 	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("loop", name)))
 }
 
-// awaitReady waits until the member is ready or ends. Clients do not wait for a member that stands aside.
+// awaitReady waits until the member is ready or ends. Clients do not wait for a member that is quarantined.
 func (n *Node) awaitReady() {
 	for {
 		s, changed := n.member.FollowHealth()

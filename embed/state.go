@@ -8,7 +8,7 @@ import (
 // State describes whether a member serves clients. See Config.OnState.
 type State struct {
 	Reason string // why the member serves no keys, or "" if it does
-	Aside  bool   // the member stands aside, see ErrAside
+	Aside  bool   // the member is quarantined, see ErrAside
 }
 
 // state returns the state of the member, which may not exist yet. If it does, the channel is closed when its state may

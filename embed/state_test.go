@@ -31,8 +31,8 @@ func TestOnState(t *testing.T) {
 	})
 }
 
-// A member that begins to stand aside ends the waits of its program and of its clients.
-func TestAsideEndsWaits(t *testing.T) {
+// A member that becomes quarantined ends the waits of its program and of its clients.
+func TestQuarantineEndsWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network, dirs := NewNetwork(), []string{t.TempDir(), t.TempDir()}
 		first, second := start(t, memberConfig(t, network, dirs[0], 0)), start(t, memberConfig(t, network, dirs[1], 1))

@@ -26,7 +26,7 @@ func TestDiverged(t *testing.T) {
 	}
 }
 
-func TestMemberAsideIsNoQuorum(t *testing.T) {
+func TestQuarantinedMemberIsNoQuorum(t *testing.T) {
 	quarantined, record := stopped(t, founding(t, "m2").Self, 0), []byte(`{"floor":9}`)
 	if err := os.WriteFile(filepath.Join(quarantined.Member(), "standing"), fmt.Appendf(nil, "%08x %s\n", crc32.ChecksumIEEE(record), record), 0o600); err != nil {
 		t.Fatal(err)

@@ -37,7 +37,7 @@ func (p places) majority(voters []*member.Member) bool {
 // change in a log can be in that state, because a leader proposes one at a time.
 func checkQuorum(ctx context.Context, port *ask.Port, sources []*source, d *data) error {
 	sources = slices.DeleteFunc(slices.Clone(sources), func(s *source) bool {
-		return splitbrain.HeldBack(vfs.OS(), s.files)
+		return splitbrain.Barred(vfs.OS(), s.files)
 	})
 	electors := d.electors(sources)
 	voters := d.Voters

@@ -53,7 +53,7 @@ func (n *Node) newFailover(admitter *admission.Controller, r *registry) *admissi
 }
 
 // ownCluster is a Transport whose Info fails if a member of another cluster with the same id answers, so that its state
-// is not taken for that of our member. If one of the two stands aside, its report says so.
+// is not taken for that of our member. If one of the two is quarantined, its report says so.
 type ownCluster struct {
 	Transport
 	admitter *admission.Controller

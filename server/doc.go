@@ -83,7 +83,7 @@
 // A member without data may be new, or it may have lost its files. In the second case it must not
 // vote again. So it asks the other members before its Raft runs, see package internal/forming/splitbrain.
 //
-// The same package lets a member stand aside if another cluster has taken its place, or if it is a copy.
+// The same package quarantines a member if another cluster has taken its place, or if it is a copy.
 //
 // # Snapshots
 //

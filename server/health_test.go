@@ -103,8 +103,8 @@ func wantAlarm(t *testing.T, n *Node, typ rpcpb.AlarmType) {
 	}
 }
 
-// A member may stand aside before and after it was ready. Then no path leads to its data.
-func TestAnswersAside(t *testing.T) {
+// A member may be quarantined before and after it was ready. Then no path leads to its data.
+func TestAnswersWhileQuarantined(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const reason = "another cluster serves"

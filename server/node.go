@@ -141,7 +141,7 @@ func (n *Node) ID() uint64 { return n.id }
 // ClusterID returns the id of the cluster.
 func (n *Node) ClusterID() uint64 { return n.clusterID }
 
-// Leader returns the id of the current leader, or 0 if there is none. A member that stands aside, or that the others
+// Leader returns the id of the current leader, or 0 if there is none. A member that is quarantined, or that the others
 // have relieved because its disk hangs, knows none.
 func (n *Node) Leader() uint64 {
 	if n.presence().Withdrawn() != "" {

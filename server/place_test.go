@@ -87,7 +87,7 @@ func (c *cluster) has(i int, key string) {
 	}
 }
 
-// aside waits until member i stands aside for a reason with the given parts.
+// quarantined waits until member i is quarantined for a reason with the given parts.
 func (c *cluster) quarantined(i int, parts ...string) {
 	c.t.Helper()
 	c.eventually(fmt.Sprintf("m%d stands aside", i+1), func() error {
@@ -149,7 +149,7 @@ func (c *cluster) foundAlone() (grow func()) {
 	}
 }
 
-func TestWipedFounderStandsAside(t *testing.T) {
+func TestWipedFounderIsQuarantined(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
@@ -327,8 +327,8 @@ func (c *cluster) restore(i int, file, members string) error {
 	return err
 }
 
-// The lost members boot again. They stand aside, also later while the successor is down, until one is overruled.
-func TestOldMembersYieldToSuccessor(t *testing.T) {
+// The lost members boot again. They are quarantined, also later while the successor is down, until one is overruled.
+func TestOldMembersAreQuarantinedForSuccessor(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
 	for name, succeed := range successors() {
@@ -474,7 +474,7 @@ func TestChangedAddresses(t *testing.T) {
 }
 
 // Two operators recover the same cluster on two of its machines.
-func TestSecondSuccessorStandsAside(t *testing.T) {
+func TestSecondSuccessorIsQuarantined(t *testing.T) {
 	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		c.run().write(0, "old")

@@ -584,7 +584,7 @@ type MemberReport struct {
 	Term uint64 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
 	// absent is the reason why the member serves no keys.
 	Absent string `protobuf:"bytes,7,opt,name=absent,proto3" json:"absent,omitempty"`
-	// aside is the reason why it stands aside.
+	// aside is the reason why it is quarantined.
 	Aside string `protobuf:"bytes,8,opt,name=aside,proto3" json:"aside,omitempty"`
 	// split describes two clusters that have both served.
 	Split string `protobuf:"bytes,9,opt,name=split,proto3" json:"split,omitempty"`
@@ -594,12 +594,12 @@ type MemberReport struct {
 	FullDisk string `protobuf:"bytes,11,opt,name=full_disk,json=fullDisk,proto3" json:"full_disk,omitempty"`
 	// damage describes damage in its data that no other member repairs.
 	Damage string `protobuf:"bytes,12,opt,name=damage,proto3" json:"damage,omitempty"`
-	// original_url is set if the member stands aside because it is a copy. It is the peer URL at which
+	// original_url is set if the member is quarantined because it is a copy. It is the peer URL at which
 	// the original has answered.
 	OriginalUrl string `protobuf:"bytes,40,opt,name=original_url,json=originalUrl,proto3" json:"original_url,omitempty"`
 	// copies contains the other processes with its member id that it has met, the latest first.
 	Copies []*MemberCopy `protobuf:"bytes,41,rep,name=copies,proto3" json:"copies,omitempty"`
-	// contested describes another cluster that claims the place of its own, while neither has yielded
+	// contested describes another cluster that claims the place of its own, while neither is quarantined
 	// and at most one serves.
 	Contested string `protobuf:"bytes,42,opt,name=contested,proto3" json:"contested,omitempty"`
 	// repairing is true while it replaces its data by those of the leader.
@@ -1961,7 +1961,7 @@ type MemberCopy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// peer_urls contains the peer URLs in its settings.
 	PeerUrls []string `protobuf:"bytes,1,rep,name=peer_urls,json=peerUrls,proto3" json:"peer_urls,omitempty"`
-	// data_dir is its data directory. It is empty unless the process stands aside as a copy.
+	// data_dir is its data directory. It is empty unless the process is quarantined as a copy.
 	DataDir string `protobuf:"bytes,2,opt,name=data_dir,json=dataDir,proto3" json:"data_dir,omitempty"`
 	// runs is true if it has answered the member's last question.
 	Runs bool `protobuf:"varint,3,opt,name=runs,proto3" json:"runs,omitempty"`

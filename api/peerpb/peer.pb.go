@@ -706,13 +706,13 @@ type InfoResponse struct {
 	Unused bool `protobuf:"varint,20,opt,name=unused,proto3" json:"unused,omitempty"`
 	// idle is true if no key has changed since the member became ready.
 	Idle bool `protobuf:"varint,21,opt,name=idle,proto3" json:"idle,omitempty"`
-	// served is true if the member has been ready since its start, and does not stand aside.
+	// served is true if the member has been ready since its start, and is not quarantined.
 	Served bool `protobuf:"varint,22,opt,name=served,proto3" json:"served,omitempty"`
-	// aside is true if the member stands aside.
+	// aside is true if the member is quarantined.
 	Aside bool `protobuf:"varint,23,opt,name=aside,proto3" json:"aside,omitempty"`
 	// split is true if the member knows that another cluster serves beside its own.
 	Split bool `protobuf:"varint,24,opt,name=split,proto3" json:"split,omitempty"`
-	// overruled contains the clusters to which its cluster does not yield, by order of an operator.
+	// overruled contains the clusters for which its cluster is not quarantined, by order of an operator.
 	Overruled []*Side `protobuf:"bytes,25,rep,name=overruled,proto3" json:"overruled,omitempty"`
 	// probed contains the processes that have answered the calls for InfoRequest.probe.
 	Probed []uint64 `protobuf:"fixed64,26,rep,packed,name=probed,proto3" json:"probed,omitempty"`
@@ -721,7 +721,7 @@ type InfoResponse struct {
 	Takeover []byte `protobuf:"bytes,27,opt,name=takeover,proto3" json:"takeover,omitempty"`
 	// report is what the member says about itself, if the request asks for it.
 	Report *coorddpb.MemberReport `protobuf:"bytes,28,opt,name=report,proto3" json:"report,omitempty"`
-	// copy is true if the member stands aside because its data directory is a copy of that of another
+	// copy is true if the member is quarantined because its data directory is a copy of that of another
 	// process. copy_dir is that directory then.
 	Copy    bool   `protobuf:"varint,29,opt,name=copy,proto3" json:"copy,omitempty"`
 	CopyDir string `protobuf:"bytes,30,opt,name=copy_dir,json=copyDir,proto3" json:"copy_dir,omitempty"`

@@ -971,7 +971,7 @@ const (
 // Diagnostics shows what a cluster does.
 type DiagnosticsClient interface {
 	// Describe returns the state of all members. It waits at most a second for the others. A member
-	// answers also without a quorum, with a hanging disk, and while it stands aside.
+	// answers also without a quorum, with a hanging disk, and while it is quarantined.
 	Describe(ctx context.Context, in *coorddpb.DescribeRequest, opts ...grpc.CallOption) (*coorddpb.DescribeResponse, error)
 	// Activity counts the calls at this member for some time. It needs the role root.
 	Activity(ctx context.Context, in *coorddpb.ActivityRequest, opts ...grpc.CallOption) (*coorddpb.ActivityResponse, error)
@@ -1012,7 +1012,7 @@ func (c *diagnosticsClient) Activity(ctx context.Context, in *coorddpb.ActivityR
 // Diagnostics shows what a cluster does.
 type DiagnosticsServer interface {
 	// Describe returns the state of all members. It waits at most a second for the others. A member
-	// answers also without a quorum, with a hanging disk, and while it stands aside.
+	// answers also without a quorum, with a hanging disk, and while it is quarantined.
 	Describe(context.Context, *coorddpb.DescribeRequest) (*coorddpb.DescribeResponse, error)
 	// Activity counts the calls at this member for some time. It needs the role root.
 	Activity(context.Context, *coorddpb.ActivityRequest) (*coorddpb.ActivityResponse, error)

@@ -18,7 +18,7 @@
 // everything else. Its arguments include the environment and the output streams, so tests can call it.
 //
 // One goroutine sends the messages to systemd. A member is ready when it serves clients, so one that
-// stands aside stays "activating". Each new status extends TimeoutStartSec to five minutes.
+// is quarantined stays "activating". Each new status extends TimeoutStartSec to five minutes.
 //
 // The files of a member's settings may have a byte order mark, UTF-16 or Windows line ends, and may be pipes.
 //

@@ -33,7 +33,7 @@ func notifySystemd(ctx context.Context, lg *zap.Logger) func(embed.State) {
 		for {
 			select {
 			case s := <-states:
-				// A wait without progress runs into the timeout of the unit. A member that stands aside must keep
+				// A wait without progress runs into the timeout of the unit. A member that is quarantined must keep
 				// running for the operator.
 				message := notification(s)
 				if message == last && !s.Aside {

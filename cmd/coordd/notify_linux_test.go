@@ -67,7 +67,7 @@ func TestSystemdWaiting(t *testing.T) {
 	}
 }
 
-// Only progress and standing aside extend the timeout.
+// Only progress and a quarantine extend the timeout.
 func TestSystemdExtensions(t *testing.T) {
 	until := fakeSystemd(t)
 	notify := notifySystemd(t.Context(), zap.NewNop())

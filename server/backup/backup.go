@@ -39,7 +39,7 @@
 // # Failed attempts
 //
 // An attempt fails after a minute without progress. With a full disk, the member tries again within ten minutes. It
-// saves nothing while it stands aside, has damaged data, or has had no leader since its start. An attempt also
+// saves nothing while it is quarantined, has damaged data, or has had no leader since its start. An attempt also
 // fails while /etc/fstab lists a volume for the directory that is not mounted.
 package backup
 

@@ -118,7 +118,7 @@
 //
 // The holder of a Hold stream sees its end, but that news needs time to arrive. So the end of a stream
 // releases a lock only if the client has caused it (package hangup). The service does not list the
-// other ends. Among them are a stop, a suspended hub (a repair, a hanging disk, standing aside), lost
+// other ends. Among them are a stop, a suspended hub (a repair, a hanging disk, a quarantine), lost
 // permissions, a missing leader, and each connection that the member closes.
 //
 // After such an end, the key stays until its lease ends or its owner unlocks it, as after a crash of

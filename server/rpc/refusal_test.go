@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/server/internal/health"
 )
 
-// quarantinedNode is a member that stands aside when a test says so.
+// quarantinedNode is a member that is quarantined when a test says so.
 type quarantinedNode struct {
 	Node
 	quarantined atomic.Bool

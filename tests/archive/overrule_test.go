@@ -10,7 +10,8 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// afterDrill returns a cluster whose members stand aside, because a drill has had their addresses and the archive dir.
+// afterDrill returns a cluster whose members are quarantined, because a drill has had their addresses and the archive
+// dir.
 // It also returns the last position of the drill.
 func afterDrill(t *testing.T, size int, dir string) (c *cluster.Cluster, drill string) {
 	c = cluster.New(t, size, "--backup-url", dir)

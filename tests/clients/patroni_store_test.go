@@ -154,7 +154,7 @@ func TestPatroniStore(t *testing.T) {
 			store.Start(t)
 		}()
 		awaitAnswer(t, m, "/v3/kv/range", "k", "this member is not ready")
-		if aside := m.Metrics(t)["coordd_stands_aside"].GetMetric(); len(aside) != 1 || aside[0].GetGauge().GetValue() != 1 {
+		if quarantined := m.Metrics(t)["coordd_stands_aside"].GetMetric(); len(quarantined) != 1 || quarantined[0].GetGauge().GetValue() != 1 {
 			t.Fatal("the member refuses for another reason")
 		}
 		primary.survives(t, m)

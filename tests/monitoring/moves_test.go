@@ -53,7 +53,7 @@ var still = map[string]string{
 	"coordd_client_calls_refused_total":                     "see TestClientCalls in package server/rpc",
 	"coordd_disk_hangs":                                     "see TestHangingDisk in package server",
 	"coordd_refuses_when_slow":                              "see TestAnswersOfSlowMember in package server",
-	"coordd_stands_aside":                                   "see TestAnswersAside in package server",
+	"coordd_stands_aside":                                   "see TestAnswersWhileQuarantined in package server",
 	"coordd_leader_moves_total":                             "see TestSymptomMetrics in package server",
 	"coordd_symptom":                                        "see TestSymptomMetrics in package server",
 	"coordd_symptom_delay_seconds":                          "see TestSymptomMetrics in package server",

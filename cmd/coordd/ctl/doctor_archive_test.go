@@ -27,12 +27,12 @@ func TestDoctorLateDisk(t *testing.T) {
 		must.OK(l.t, os.Rename(l.path("first"), l.path("m1")))
 		l.found("m1")
 
-		aside := l.findings("", "stands-aside")[0]
-		if last := aside.Next[len(aside.Next)-1]; !strings.HasPrefix(last.Text, "Only if") || !strings.Contains(last.Command, "overrule") {
+		quarantined := l.findings("", "stands-aside")[0]
+		if last := quarantined.Next[len(quarantined.Next)-1]; !strings.HasPrefix(last.Text, "Only if") || !strings.Contains(last.Command, "overrule") {
 			l.t.Errorf("the last step is %q", last)
 		}
-		l.follow(aside, "backup list")
-		l.advised(aside, "(start the members with empty data directories)")
+		l.follow(quarantined, "backup list")
+		l.advised(quarantined, "(start the members with empty data directories)")
 		l.stop("m1")
 		must.OK(l.t, os.Rename(l.path("m1"), l.path("first")))
 		l.found("m1")

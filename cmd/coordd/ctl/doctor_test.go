@@ -117,16 +117,16 @@ func TestDoctorOverrule(t *testing.T) {
 		l.findings("--data-dir "+l.path("m2"), "held-back")
 		l.start("m2")
 		l.settle()
-		aside := l.findings("--endpoints m2:2379", "stands-aside", "stands-aside")[0]
-		if !strings.Contains(aside.Next[0].Text, "it has the later writes, so keep it") ||
-			!strings.Contains(aside.Next[0].Command, "coordd rejoin --data-dir "+l.path("m2")) ||
-			!strings.HasPrefix(aside.Next[len(aside.Next)-1].Text, "Only if") {
-			l.t.Errorf("the steps are %q", aside.Next)
+		quarantined := l.findings("--endpoints m2:2379", "stands-aside", "stands-aside")[0]
+		if !strings.Contains(quarantined.Next[0].Text, "it has the later writes, so keep it") ||
+			!strings.Contains(quarantined.Next[0].Command, "coordd rejoin --data-dir "+l.path("m2")) ||
+			!strings.HasPrefix(quarantined.Next[len(quarantined.Next)-1].Text, "Only if") {
+			l.t.Errorf("the steps are %q", quarantined.Next)
 		}
 		l.want("snapshot save "+l.path("other.db"), 0)
 		l.stop("m1")
-		l.follow(aside, "overrule --dry-run")
-		l.follow(aside, "overrule --data-dir")
+		l.follow(quarantined, "overrule --dry-run")
+		l.follow(quarantined, "overrule --data-dir")
 		l.settle()
 		l.follow(l.findings("--endpoints m2:2379", "member-down")[0], "member remove")
 		l.rejoin("m1", "m2", "m3")

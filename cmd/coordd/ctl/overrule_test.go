@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/internal/test/must"
 )
 
-// The command leaves its order only for a member that stands aside. Package server tests the effect.
+// The command leaves its order only for a member that is quarantined. Package server tests the effect.
 func TestOverrule(t *testing.T) {
 	tl := newTool(t)
 	must.OK(t, tl.node.Close())

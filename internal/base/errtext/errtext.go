@@ -69,21 +69,21 @@ func LacksTLS(text string) bool { return strings.Contains(text, RequiresTLS) }
 // WaitsForLevel reports whether the problem of an archive is the format level of the cluster.
 func WaitsForLevel(problem string) bool { return strings.Contains(problem, ArchiveWaits) }
 
-// NamesNotedSuccessor reports whether a member stands aside, or has the alarm SPLIT, because of a restored cluster that
+// NamesNotedSuccessor reports whether a member is quarantined, or has the alarm SPLIT, because of a restored cluster that
 // only its archive shows.
 func NamesNotedSuccessor(reason string) bool { return strings.Contains(reason, NotedSuccessor) }
 
 // NamesLaterCluster reports whether a member warns of a restored cluster at other addresses, which its archive shows.
 func NamesLaterCluster(reason string) bool { return strings.Contains(reason, LaterCluster) }
 
-// NamesRunningSuccessor reports whether a member stands aside because a cluster that was restored from its own has
+// NamesRunningSuccessor reports whether a member is quarantined because a cluster that was restored from its own has
 // answered.
 func NamesRunningSuccessor(reason string) bool { return strings.Contains(reason, RunningSuccessor) }
 
-// NamesPredecessor reports whether a member stands aside for the cluster from which its own was restored.
+// NamesPredecessor reports whether a member is quarantined for the cluster from which its own was restored.
 func NamesPredecessor(reason string) bool { return strings.Contains(reason, Predecessor) }
 
-// NamesGivenUp reports whether a member stands aside for a cluster that the rebuild of its own was meant to replace.
+// NamesGivenUp reports whether a member is quarantined for a cluster that the rebuild of its own was meant to replace.
 func NamesGivenUp(reason string) bool { return strings.Contains(reason, GivenUp) }
 
 // NamesNamesake reports whether a member has the alarm SPLIT because of an unrelated cluster, which may be a separate

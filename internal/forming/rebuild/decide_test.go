@@ -138,8 +138,8 @@ func TestGuards(t *testing.T) {
 	stranger := peer{serves: true, listed: true, peerInfo: &peerpb.InfoResponse{ClusterId: 5, Origin: 5}}
 	lonely := peer{peerInfo: successor(oldOrigin, nil).peerInfo}
 	lonely.peerInfo.AppliedIndex = 5
-	aside := survivor(2, 1, false)
-	aside.peerInfo.Aside = true
+	quarantined := survivor(2, 1, false)
+	quarantined.peerInfo.Aside = true
 	wiped := func(f *facts) { *f.own = Source{Empty: true} }
 	inherits := func(f *facts) {
 		f.own.record.Predecessor = &peerpb.Predecessor{Origin: newOrigin}
@@ -165,7 +165,7 @@ func TestGuards(t *testing.T) {
 		"majority of disks":      {has(dir(2, "1")), guardQuorum, ""},
 		"copy of this member":    {has(dir(1, "1")), "", ""},
 		"damaged voter":          {has(dir(2, "1", damaged)), "", ""},
-		"quarantined voter":      {has(dir(2, "1", func(s *Source) { s.heldBack = true })), "", ""},
+		"quarantined voter":      {has(dir(2, "1", func(s *Source) { s.barred = true })), "", ""},
 		"newer read replica":     {runs(survivor(4, 3, false)), guardNewer, guardNewer},
 		"newer WAL elsewhere":    {runs(waitsWithDamage(3, 1)), guardNewer, guardNewer},
 		"equal WAL elsewhere":    {runs(waitsWithDamage(2, 1)), "", ""},
@@ -175,7 +175,7 @@ func TestGuards(t *testing.T) {
 		"old copy of survivor":   {both(both(wiped, has(dir(2, "1"))), runs(survivor(2, 5, false))), guardNewer, guardNewer},
 		"successor survives":     {both(both(wiped, has(backup(Snapshot, "1"))), runs(lonely)), guardNewer, guardNewer},
 		"has met a successor":    {func(f *facts) { f.own.record.QuarantineReason = "it stands aside" }, guardRebuilt, ""},
-		"other has met one":      {runs(aside), guardRebuilt, ""},
+		"other has met one":      {runs(quarantined), guardRebuilt, ""},
 		"alarm":                  {uses(dir(2, "11", alarmed)), "", ""},
 		"alarm and removed":      {uses(dir(4, "11", alarmed)), guardRemoved, ""},
 		"change is unfinished":   {both(changing, has(dir(2, "1"))), "", ""},
@@ -249,7 +249,7 @@ func TestRejoinNamesFallingFencingTokens(t *testing.T) {
 }
 
 // The usual advice, to rebuild first, would lead in a circle.
-func TestRejoinNamesARebuiltMemberThatStandsAside(t *testing.T) {
+func TestRejoinNamesARebuiltMemberThatIsQuarantined(t *testing.T) {
 	rebuilt := successor(oldOrigin, nil)
 	rebuilt.serves = false
 	rebuilt.peerInfo.Aside = true

@@ -316,7 +316,7 @@ func (f *facts) objectToQuorum(chosen *Source) []objection {
 		}
 	}
 	for _, s := range f.sources {
-		if s.id != 0 && s.Problem == "" && !s.heldBack && sameCluster(s, chosen) {
+		if s.id != 0 && s.Problem == "" && !s.barred && sameCluster(s, chosen) {
 			available[s.id] = "the member in " + s.Path
 			complete = complete || s.covers(chosen)
 			settled = settled || s.covers(chosen) && s.electors == nil && s.self() != nil && s.self().Voter()

@@ -44,9 +44,9 @@ func readDirectory(ctx context.Context, d datadir.Dir) (*Source, error) {
 		s.Empty = true
 		return s, nil
 	}
-	// A damaged record shows nothing, and holds its member back.
+	// A damaged record shows nothing, and bars its member from leading.
 	s.record, _ = splitbrain.Recall(d.FS, d.Member())
-	s.heldBack = splitbrain.HeldBack(d.FS, d.Member())
+	s.barred = splitbrain.Barred(d.FS, d.Member())
 	s.Origin = s.record.Origin
 	s.id = member.ID(s.record.Member)
 	s.cluster = member.ID(s.record.Cluster)

@@ -59,7 +59,7 @@ func salvaged(damaged, base *Source) *Source {
 		Time:      damaged.Time,
 		Base:      base,
 		original:  damaged,
-		heldBack:  true,
+		barred:    true,
 		id:        damaged.id,
 		cluster:   damaged.cluster,
 		committed: damaged.committed,

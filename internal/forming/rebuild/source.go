@@ -63,8 +63,8 @@ type Source struct {
 	// alarms has the members for which the alarm CORRUPT is active, where 0 stands for an unknown one. Each value is
 	// the field Until of apply.Alarm, which is 0 if a client has raised the alarm.
 	alarms map[member.ID]uint64
-	// heldBack is set for a member that would not vote.
-	heldBack    bool
+	// barred is set for a member that would not lead, see [splitbrain.Barred].
+	barred      bool
 	id, cluster member.ID
 	committed   uint64
 	// wal has the entries of the WAL. log has the same ones, unless they do not fit the data file.

@@ -46,8 +46,8 @@ type Omitted struct {
 	To       time.Time `json:"to,omitzero"` // the time of the last change
 }
 
-// restoredConflict returns the origin of the restored or recovered cluster to which the member has yielded, or 0. It
-// also returns 0 for a copy, whose order concerns no conflicting cluster.
+// restoredConflict returns the origin of the restored or recovered cluster for which the member is quarantined, or 0.
+// It also returns 0 for a copy, whose order concerns no conflicting cluster.
 func (r record) restoredConflict() uint64 {
 	if r.Original != "" || r.Conflict == nil || r.Conflict.Info.Predecessor == nil {
 		return 0

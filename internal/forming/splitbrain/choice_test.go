@@ -84,7 +84,7 @@ func TestChoiceOutlastsRestartsUntilItIsSettled(t *testing.T) {
 }
 
 func TestNoChoiceWhileTheSuccessorHasALeader(t *testing.T) {
-	for _, phase := range []string{"led", "leaderless", "aside"} {
+	for _, phase := range []string{"led", "leaderless", "quarantined"} {
 		synctest.Test(t, func(t *testing.T) {
 			files := vfs.NewMem()
 			must.OK(t, store(files, "/", record{Conflict: conflictFrom(70)}))

@@ -35,7 +35,7 @@ var rules = []rule{
 	{"chosen", func(c contest) bool { return c.overrules(c.other.id) }, contest.continues},
 
 	// The disks of our side are late, and a successor has served in their place. It may be down now.
-	{"address taken", func(c contest) bool { return c.them.Noted && c.starting() && !c.outlived() }, contest.yields},
+	{"address taken", func(c contest) bool { return c.them.Noted && c.starting() && !c.outlived() }, contest.quarantines},
 
 	// Our side has served beside that successor. It may be a drill, so it must not stop ours.
 	{"address shared", func(c contest) bool { return c.them.Noted }, contest.alarms},
@@ -44,18 +44,18 @@ var rules = []rule{
 	{"unwritten", func(c contest) bool {
 		return (c.empty || stale(c.self, c.them.Info, c.other.id)) &&
 			(c.starting() || c.otherServes() || c.other.quorum(takesPart))
-	}, contest.yields},
+	}, contest.quarantines},
 
 	// The other cluster sits at so many of our addresses that our side cannot have a quorum.
 	{"outnumbered", func(c contest) bool {
 		ours := voters(c.self)
 		return c.otherServes() && !c.own.has(hasLeader) && 2*c.other.count(ours, occupies) >= len(ours)
-	}, contest.yields},
+	}, contest.quarantines},
 
 	// Our side has begun in the place of a few members of the other cluster, which works without them.
-	{"intruder", func(c contest) bool { return c.otherServes() && intrudes(c.self, c.them.Info, c.other.id) }, contest.yields},
+	{"intruder", func(c contest) bool { return c.otherServes() && intrudes(c.self, c.them.Info, c.other.id) }, contest.quarantines},
 
-	// The other cluster yields by the rule "unwritten".
+	// The other cluster is quarantined by the rule "unwritten".
 	{"other unwritten", func(c contest) bool {
 		return !c.other.has(used) && c.own.has(used) || stale(c.them.Info, c.self, c.other.id)
 	}, contest.warns},
@@ -67,13 +67,13 @@ var rules = []rule{
 	}, contest.continues},
 
 	// No client depends on our side yet.
-	{"starts late", func(c contest) bool { return c.starting() && (c.otherServes() || c.successor()) }, contest.yields},
+	{"starts late", func(c contest) bool { return c.starting() && (c.otherServes() || c.successor()) }, contest.quarantines},
 
 	// An operator has replaced our side, which has not worked since. During the alarm, an election must not choose
 	// a side.
 	{"replaced", func(c contest) bool {
 		return c.otherServes() && c.successor() && !c.own.works() && !c.own.has(func(a answer) bool { return a.Info.Split })
-	}, contest.yields},
+	}, contest.quarantines},
 
 	// Of two sides that start together, one waits.
 	{"start together", func(c contest) bool {
@@ -133,8 +133,8 @@ func (c contest) alarms() decision {
 	return decision{split: c.sharedWith(c.them)}
 }
 
-func (c contest) yields() decision {
-	return decision{verdict: Quarantine, conflict: &c.them, reason: c.yielded(c.them, c.other.id)}
+func (c contest) quarantines() decision {
+	return decision{verdict: Quarantine, conflict: &c.them, reason: c.quarantinedFor(c.them, c.other.id)}
 }
 
 // warns lets our side serve, with a warning in the log but without the alarm.
@@ -209,7 +209,7 @@ func (f facts) overruledBy(a answer) bool {
 	})
 }
 
-// remembered decides whether this member stays quarantined for the other cluster to which it has yielded.
+// remembered decides whether this member stays quarantined for the conflicting cluster in its record.
 func (f facts) remembered(own clusterView) decision {
 	id, _ := f.sideOf(f.conflict.Info)
 	theirs := voters(f.conflict.Info)
@@ -222,7 +222,7 @@ func (f facts) remembered(own clusterView) decision {
 	case !f.evidence(*f.conflict) && own.has(used):
 	case (own.has(served) || own.has(hasLeader)) && f.against(own, conflictingCluster{id, clusterView{*f.conflict}}).verdict != Quarantine: // our side has not just started
 	default:
-		return decision{verdict: Quarantine, conflict: f.conflict, reason: f.yielded(*f.conflict, id)}
+		return decision{verdict: Quarantine, conflict: f.conflict, reason: f.quarantinedFor(*f.conflict, id)}
 	}
 	return decision{}
 }

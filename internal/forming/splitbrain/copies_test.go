@@ -30,8 +30,8 @@ func TestWhichTwinIsTheCopy(t *testing.T) {
 		change(&f)
 		return f
 	}
-	held := duplicateAt(1, "good", "aside")
-	held.Info.Copy = true
+	quarantined := duplicateAt(1, "good", "quarantined")
+	quarantined.Info.Copy = true
 	moved := answerOf(2, "good", "led", true) // it knows that member 1 has moved to machine 4
 	moved.Info.Changes++
 	moved.Info.Members[0].PeerURLs = []string{urlOf(4)}
@@ -59,7 +59,7 @@ func TestWhichTwinIsTheCopy(t *testing.T) {
 		"the clone has taken its place":   {at(1, moved, duplicateAt(4, "good", "led")), 4},
 		"the moved member is down":        {at(1, moved, silent), 0},
 		"the chosen duplicate is down":    {with(at(1, moved, silent), func(f *facts) { f.duplicates = []duplicate{{URLs: []string{urlOf(4)}}} }), 4},
-		"a copy at the stored address":    {at(4, held), 0},
+		"a copy at the stored address":    {at(4, quarantined), 0},
 		"wiped machine at the address":    {at(4, duplicateAt(1, "wiped", "starting")), 0},
 		"other origin at the address":     {at(4, refounded), 0},
 		"members swap their addresses":    {at(2, answer{URL: urlOf(1), Known: true, Info: infoOf(2, "good", "led")}), 0},
@@ -79,7 +79,7 @@ func TestWhichTwinIsTheCopy(t *testing.T) {
 func TestTwinsAreBounded(t *testing.T) {
 	f := factsOf(1, "good", "led")
 	for machine := range uint64(2 * maxDuplicates) {
-		f.answers = []answer{duplicateAt(10+machine, "good", "aside")}
+		f.answers = []answer{duplicateAt(10+machine, "good", "quarantined")}
 		var answering int
 		if f.duplicates, answering = f.updateDuplicates(time.Now()); answering != 1 || f.duplicates[0].URLs[0] != urlOf(10+machine) {
 			t.Fatalf("%d answer, of %v", answering, f.duplicates)
@@ -111,7 +111,7 @@ func TestTwinIsStoredBeforeItIsReported(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		go func() { _ = det.conclude([]answer{duplicateAt(4, "good", "aside")}) }() // an error leaves no duplicate
+		go func() { _ = det.conclude([]answer{duplicateAt(4, "good", "quarantined")}) }() // an error leaves no duplicate
 		if synctest.Wait(); len(det.Copies()) != 0 {
 			t.Errorf("reported before it is stored: %v", det.Copies())
 		}

@@ -29,7 +29,7 @@ type facts struct {
 	fresh      bool // the member had no log at its start, and has not taken part since
 	ownID      bool // its id was made together with its directory, so it cannot have taken part with other files
 	floor      uint64
-	conflict   *answer // the conflicting cluster to which it has yielded before
+	conflict   *answer // the conflicting cluster for which it was quarantined before
 	copyOf     string  // where it has met its original before
 	presumed   bool    // see facts.original
 	duplicates []duplicate

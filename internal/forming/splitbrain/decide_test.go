@@ -26,7 +26,7 @@ func listOf(machines ...uint64) (members []*rpcpb.Member) {
 // The disks that a machine can have, and the phases of its member.
 var (
 	disks  = []string{"good", "lagging", "forked", "sole copy", "sole fork", "wiped", "wiped sole", "refounded", "successor", "unrelated", "remover"}
-	phases = []string{"starting", "leaderless", "led", "aside"}
+	phases = []string{"starting", "leaderless", "led", "quarantined"}
 )
 
 // infoOf returns the peer info of a machine. The good cluster has the machines 1 to 3.
@@ -34,7 +34,7 @@ func infoOf(machine uint64, disk, phase string) *peerInfo {
 	c := &peerInfo{
 		ClusterId: 7, Origin: 70, MemberId: machine, Process: machine, PeerUrls: []string{urlOf(machine)}, Members: listOf(1, 2, 3),
 		Changes: 4, Revision: 50, AppliedIndex: 20, Spans: []*peerpb.Span{{Term: 2, First: 2, Last: 20}},
-		Served: phase == "leaderless" || phase == "led", Aside: phase == "aside",
+		Served: phase == "leaderless" || phase == "led", Aside: phase == "quarantined",
 	}
 	if c.Idle = !c.Served; phase == "led" {
 		c.Leader = machine
@@ -200,7 +200,7 @@ func TestVerdicts(t *testing.T) {
 		"removed, but needed":            {f: factsOf(1, "good", "leaderless", at(2, "remover", "leaderless")), want: Serve},
 		"old member boots":               {f: factsOf(1, "good", "starting", at(2, "successor", "starting"), at(3, "good", "starting")), want: Quarantine},
 		"successor boots with them":      {f: factsOf(1, "successor", "starting", at(2, "good", "starting"), at(3, "good", "starting")), want: Wait},
-		"they have yielded":              {f: factsOf(1, "successor", "starting", at(2, "good", "aside"), at(3, "good", "starting")), want: Serve},
+		"they are quarantined":           {f: factsOf(1, "successor", "starting", at(2, "good", "quarantined"), at(3, "good", "starting")), want: Serve},
 		"they have a leader":             {f: factsOf(1, "successor", "starting", at(2, "good", "led")), want: Quarantine},
 		"election beside successor":      {f: factsOf(1, "good", "leaderless", at(2, "successor", "led"), at(3, "good", "leaderless")), want: Serve, split: true},
 		"restart during a split":         {f: factsOf(1, "good", "starting", at(2, "refounded", "led"), at(3, "good", "leaderless")), want: Serve, split: true},

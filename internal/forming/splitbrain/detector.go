@@ -172,8 +172,8 @@ func (det *Detector) SplitNamesake() bool {
 // SplitNoted reports whether the result of Split rests only on a note in the archive.
 func (det *Detector) SplitNoted() bool { return det.state.Load().onlyNoted }
 
-// Contested returns a description of both sides while a conflicting cluster is active, but has neither made this
-// member yield nor raised the alarm. Without a leader, it also describes a successor at other addresses. Otherwise it
+// Contested returns a description of both sides while a conflicting cluster is active, but has neither quarantined
+// this member nor raised the alarm. Without a leader, it also describes a successor at other addresses. Otherwise it
 // returns "".
 func (det *Detector) Contested() string {
 	if s := det.state.Load(); s.contested && s.verdict != Quarantine && s.split == "" {
@@ -487,7 +487,7 @@ func (det *Detector) overrulePending() bool {
 // applyOverrule carries out an order of Overrule, and reports whether it has done so. It deletes the order first, so
 // that it never applies to a later conflicting cluster.
 func (det *Detector) applyOverrule() bool {
-	if det.admitted && !det.rec.holdsBack() || !det.overrulePending() {
+	if det.admitted && !det.rec.barred() || !det.overrulePending() {
 		return false
 	}
 	if err := det.o.FS.Remove(filepath.Join(det.o.Dir, overruleFile)); err != nil {

@@ -75,7 +75,7 @@ func TestHeldUntilOverruled(t *testing.T) {
 			}
 			life(infoOf(2, disks[1], "led"), Serve)
 			life(nil, Serve)
-			if _, err := Overrule(files, "/member"); !errors.Is(err, ErrNotHeld) {
+			if _, err := Overrule(files, "/member"); !errors.Is(err, ErrNotBarred) {
 				t.Errorf("the second order: %v", err)
 			}
 		})

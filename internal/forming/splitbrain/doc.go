@@ -51,11 +51,13 @@
 //     a caller in whose cluster we are an intruder.
 //   - Floor: the highest index that other members of our side had committed when this member started. With a shorter
 //     log, the member votes but does not campaign.
+//   - Barred: a member that must not lead, because it is quarantined or has a floor. [Overrule] ends either.
 //
 // # Invariants
 //
-//   - A side that has a leader and has acknowledged writes since its start never yields, unless it is an intruder.
-//   - A side that can have a quorum and has writes never yields to an intruder.
+//   - A side that has a leader and has acknowledged writes since its start is never quarantined, unless it is an
+//     intruder.
+//   - A side that can have a quorum and has writes is never quarantined for an intruder.
 //   - A former address or a name alone makes no conflict, because both are reused. An address is ours while our members
 //     or our settings list it.
 //   - A namesake raises the alarm SPLIT while both clusters serve. It changes no verdict and no peer info.
@@ -63,13 +65,13 @@
 //   - A directory that has met its original is a copy until an operator overrules that. It sends and receives no
 //     messages of Raft, and its peer info counts for no decision of others.
 //   - A member stores a duplicate before it reports it, so it remembers each duplicate that an operator has seen.
-//   - An answer that is no evidence holds back only a cluster that clients have never changed.
+//   - An answer that is no evidence quarantines only a cluster that clients have never changed.
 //   - A member is removed only if members of its side list its id among the removed ones.
 //   - A conflicting cluster has a leader only if it has confirmed that with its quorum during the question.
 //   - A member answers questions before it asks its own. So of two sides that start together and know the
 //     other's addresses, at least one sees the other.
 //   - A cluster that starts looks into its archive first, for at most archiveWait.
-//   - Silence ends nothing. The peer info of the conflicting cluster to which a member has yielded is stored, and
+//   - Silence ends nothing. The peer info of the conflicting cluster for which a member is quarantined is stored, and
 //     counts as an answer in each later decision.
 //   - No verdict changes the WAL or the data file.
 //

@@ -34,7 +34,7 @@ func TestOverruleOfARivalKeepsTheFloor(t *testing.T) {
 			}
 
 			must.Get(Overrule(files, "/member"))(t)
-			if !HeldBack(files, "/member") {
+			if !Barred(files, "/member") {
 				t.Error("the pending order hides the floor")
 			}
 			meet(t, files, nil, Join)

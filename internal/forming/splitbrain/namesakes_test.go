@@ -71,7 +71,7 @@ func TestNamesakeThatCalls(t *testing.T) {
 	}
 }
 
-// The alarm in a peer info keeps a replaced cluster from yielding, so a namesake must not put it there. Nor may a
+// The alarm in a peer info keeps a replaced cluster out of quarantine, so a namesake must not put it there. Nor may a
 // namesake make the alarm for a conflicting cluster look harmless.
 func TestNamesakeBesideARival(t *testing.T) {
 	det := &Detector{o: Options{Self: func() *peerInfo { return infoOf(1, "good", "led") }}}

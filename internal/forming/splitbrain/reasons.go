@@ -59,7 +59,7 @@ func (f facts) sharedWith(a answer) string {
 		"stop it, and follow docs/split.md#old-disks-return. If that cluster was only a drill, stop it, and choose the timeline of this one with coordd backup choose"
 }
 
-func (f facts) yielded(a answer, id sideID) string {
+func (f facts) quarantinedFor(a answer, id sideID) string {
 	if a.Noted {
 		return fmt.Sprintf("%s. This member keeps its files. Compare both with coordd backup list. If clients have used the later cluster, "+
 			"go on with its data, which a volume at %s may hide now (docs/split.md#old-disks-return). "+

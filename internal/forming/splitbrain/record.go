@@ -26,7 +26,7 @@ const (
 // record is what a member remembers across restarts.
 type record struct {
 	Predecessor *peerpb.Predecessor `json:"predecessor,omitempty"`
-	Conflict    *answer             `json:"rival,omitempty"` // the conflicting cluster to which this member has yielded
+	Conflict    *answer             `json:"rival,omitempty"` // the conflicting cluster for which this member is quarantined
 	Floor       uint64              `json:"floor,omitempty"`
 	Reason      string              `json:"reason,omitempty"` // explains Original, Conflict or Floor
 	Overruled   []sideID            `json:"overruled,omitempty"`
@@ -47,8 +47,8 @@ func (r record) Check() error {
 	return nil
 }
 
-// holdsBack reports whether the record holds its member back.
-func (r record) holdsBack() bool { return r.quarantined() || r.Floor != 0 }
+// barred reports whether the record bars its member from leading, by a quarantine or a floor.
+func (r record) barred() bool { return r.quarantined() || r.Floor != 0 }
 
 // quarantined reports whether the record quarantines its member. An order of Overrule then leaves the floor alone.
 func (r record) quarantined() bool { return r.Original != "" || r.Conflict != nil }
@@ -130,14 +130,14 @@ func Diverged(files vfs.FS, a, b string) (term uint64, err error) {
 	return 0, errors.Join(errA, errB)
 }
 
-// ErrNotHeld is returned by Overrule for a member that nothing holds back.
-var ErrNotHeld = errors.New("the member does not stand aside")
+// ErrNotBarred is returned by Overrule for a member that is not quarantined and has no floor.
+var ErrNotBarred = errors.New("the member does not stand aside")
 
 // Overrule orders the member with the directory dir to take part in its cluster, and returns the reason why it did
 // not. A running member follows the order within seconds, and any other at its next start. Against a successor, the
 // order becomes a [Choice].
 func Overrule(files vfs.FS, dir string) (reason string, err error) {
-	r, reason, err := loadHeld(files, dir)
+	r, reason, err := loadBarred(files, dir)
 	if err != nil {
 		return "", err
 	}
@@ -147,19 +147,19 @@ func Overrule(files vfs.FS, dir string) (reason string, err error) {
 	return reason, createEmpty(files, dir, overruleFile)
 }
 
-// WhyHeld returns what [Overrule] would return, and changes nothing.
-func WhyHeld(files vfs.FS, dir string) (reason string, err error) {
-	_, reason, err = loadHeld(files, dir)
+// WhyBarred returns what [Overrule] would return, and changes nothing.
+func WhyBarred(files vfs.FS, dir string) (reason string, err error) {
+	_, reason, err = loadBarred(files, dir)
 	return reason, err
 }
 
-// loadHeld returns the record in dir and the reason why it holds its member back, or [ErrNotHeld].
-func loadHeld(files vfs.FS, dir string) (r record, reason string, err error) {
+// loadBarred returns the record in dir and the reason why it bars its member, or [ErrNotBarred].
+func loadBarred(files vfs.FS, dir string) (r record, reason string, err error) {
 	if r, err = load(files, dir); err != nil {
 		return r, "", err
 	}
-	if !r.holdsBack() {
-		return r, "", ErrNotHeld
+	if !r.barred() {
+		return r, "", ErrNotBarred
 	}
 	// Only the first sentence is the reason. The rest is advice.
 	reason, _, _ = strings.Cut(r.Reason, ". ")
@@ -199,12 +199,12 @@ func Succeeds(files vfs.FS, dir string, origin uint64) (bool, error) {
 	return origin != 0 && r.Predecessor.GetOrigin() == origin, err
 }
 
-// HeldBack reports whether the record in dir keeps its member from voting or from leading. So does a record that
-// cannot be read.
-func HeldBack(files vfs.FS, dir string) bool {
+// Barred reports whether the record in dir bars its member from leading, by a quarantine or a floor. So does a
+// record that cannot be read.
+func Barred(files vfs.FS, dir string) bool {
 	r, err := load(files, dir)
 	if _, missing := files.Stat(filepath.Join(dir, overruleFile)); err == nil && missing == nil {
 		return r.quarantined() && r.Floor != 0
 	}
-	return err != nil || r.holdsBack()
+	return err != nil || r.barred()
 }

@@ -48,7 +48,7 @@ func TestSuccessorsElsewhere(t *testing.T) {
 	}
 }
 
-// A member waits for its archive only for a while. Once it has yielded, it does not need the archive to stay aside.
+// A member waits for its archive only for a while. Once it is quarantined, it stays so without the archive.
 func TestStartWithArchive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		files, late := vfs.NewMem(), []Successor{{Origin: 84, Here: true}}

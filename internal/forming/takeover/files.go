@@ -223,7 +223,7 @@ func (d dir) installed() error {
 	return d.FS.SyncDir(d.Snap())
 }
 
-// beginStanding records the predecessor, so that its members stand aside if they boot.
+// beginStanding records the predecessor, so that its members are quarantined if they boot.
 func (d dir) beginStanding(c *choice) error {
 	if c == nil || c.Predecessor == 0 {
 		return splitbrain.Begin(d.FS, d.Member(), 0, nil, nil, false)

@@ -31,7 +31,7 @@ type member struct {
 	*coorddpb.MemberDescription
 	id   uint64
 	name string // its id if it has none, or if another member has the same
-	// displaced reports whether it has no report, and a process with other data stands aside at its address.
+	// displaced reports whether it has no report, and a process with other data is quarantined at its address.
 	displaced bool
 }
 

@@ -45,7 +45,7 @@ func healthy(n int) *coorddpb.DescribeResponse {
 }
 
 // A snapshot was restored as a cluster of one member on several machines, so they all have the same ids.
-func TestCopyThatStandsAside(t *testing.T) {
+func TestQuarantinedCopy(t *testing.T) {
 	quarantined := healthy(1)
 	quarantined.Members[0].Report.Aside = "another one serves"
 	for _, answers := range [][]Answer{

@@ -69,8 +69,8 @@ func (c *cluster) judgeEndpoint(a Answer, isOwn bool) (_ *member, trouble string
 	}
 	view := newCluster(a.Description)
 	m := c.byID(view.self.id)
-	switch aside := view.self.Report.GetAside() != ""; {
-	case aside && (!isOwn || m == nil || m.Report.GetAside() == ""):
+	switch quarantined := view.self.Report.GetAside() != ""; {
+	case quarantined && (!isOwn || m == nil || m.Report.GetAside() == ""):
 		return nil, "stands aside, and serves nobody"
 	case !isOwn && view.serves():
 		return nil, "serves another cluster, " + view.identity()

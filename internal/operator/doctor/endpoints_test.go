@@ -34,7 +34,7 @@ func TestSummaryJudgesEndpoints(t *testing.T) {
 			s.AppliedIndex = 9000
 		}
 	}
-	aside := func(d *description) { newCluster(d).self.Report.Aside = "another one serves" }
+	quarantined := func(d *description) { newCluster(d).self.Report.Aside = "another one serves" }
 	clone := func(d *description) { newCluster(d).self.Report.OriginalUrl = "http://m3:2380" }
 	alone := func(d *description) {
 		for _, m := range d.Members {
@@ -62,20 +62,20 @@ func TestSummaryJudgesEndpoints(t *testing.T) {
 		"member": {first: seenBy(1, 3), x: Answer{Description: seenBy(2, 3)}, member: "m2"},
 		"quarantined cluster": {
 			first:      seenBy(1, 3),
-			x:          Answer{Description: seenBy(1, 1, foreign, aside, ahead)},
+			x:          Answer{Description: seenBy(1, 1, foreign, quarantined, ahead)},
 			trouble:    "stands aside",
 			degradedBy: "stands-aside",
 		},
 		"quarantined cluster, and no leader": {
 			first:      seenBy(1, 3, alone),
-			x:          Answer{Description: seenBy(1, 1, foreign, aside, ahead)},
+			x:          Answer{Description: seenBy(1, 1, foreign, quarantined, ahead)},
 			trouble:    "stands aside",
 			degradedBy: "stands-aside",
 			m3:         "does not answer",
 		},
 		"quarantined member": {
 			first:      seenBy(1, 3, m3Down),
-			x:          Answer{Description: seenBy(3, 3, alone, aside, ahead)},
+			x:          Answer{Description: seenBy(3, 3, alone, quarantined, ahead)},
 			member:     "m3",
 			trouble:    "stands aside",
 			degradedBy: "stands-aside",
@@ -83,7 +83,7 @@ func TestSummaryJudgesEndpoints(t *testing.T) {
 		},
 		"clone of a member that is down": {
 			first:      seenBy(1, 3, m3Down),
-			x:          Answer{Description: seenBy(3, 3, alone, aside, clone, ahead)},
+			x:          Answer{Description: seenBy(3, 3, alone, quarantined, clone, ahead)},
 			trouble:    "stands aside",
 			degradedBy: "member-copied member-down",
 			m3:         "does not answer",

@@ -78,7 +78,7 @@ func (e *exam) leadership() {
 }
 
 // notReplacedYet returns the step that must precede the advice to start or to recover members. Members that were away
-// during a restore at other addresses do not stand aside, and their reports do not show the restored cluster.
+// during a restore at other addresses are not quarantined, and their reports do not show the restored cluster.
 func notReplacedYet(left []*member) Step {
 	const text = "Before you start or rebuild anything, check that nobody has rebuilt or restored this cluster " +
 		"already, perhaps at other addresses. Ask the other operators, and check which endpoints the clients use. " +

@@ -155,7 +155,7 @@ func TestSteps(t *testing.T) {
 	}
 }
 
-// An endpoint of another cluster splits the writes of a client only if it does not stand aside.
+// An endpoint of another cluster splits the writes of a client only if it is not quarantined.
 func TestOldDiskAmongTheEndpoints(t *testing.T) {
 	old := healthy(1)
 	old.Header.ClusterId, old.Origin = 8, 0xab

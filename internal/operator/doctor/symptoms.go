@@ -85,7 +85,7 @@ func (s symptom) evidence() string {
 	return "a write to the disk of " + s.at.name + " did not finish"
 }
 
-// fitness returns the comparison of the voters by m, or nil. A member that stands aside may
+// fitness returns the comparison of the voters by m, or nil. A member that is quarantined may
 // describe another cluster.
 func (m *member) fitness() *coorddpb.Fitness {
 	if m.Report.GetAside() != "" {

@@ -123,7 +123,7 @@
 //
 //   - Sides that reach each other never serve as two clusters. If both have served while they were apart, they raise
 //     the alarm (checkSides).
-//   - No member of a healthy majority stops or stands aside, and nobody is told that it was removed (drill.check).
+//   - No member of a healthy majority stops or is quarantined, and nobody is told that it was removed (drill.check).
 //   - A copy that has met its original neither serves nor sends a message of Raft (drill.keepCopiesOut).
 //   - Each acknowledged write is on some disk in the end (checkCopies).
 //
@@ -174,7 +174,8 @@
 // An eighth drill, [Innocent], is the counterpart of the careless operators. Its operator draws only operations that
 // the manual allows, over three generations of production: restore, recover, add replicas, replace and move members,
 // restart all, run restore drills, and refresh staging. Drills and unrelated clusters take freed addresses and the same
-// names. After each step, every member of every cluster serves, none stands aside, and none has the alarm SPLIT. In the
+// names. After each step, every member of every cluster serves, none is quarantined, and none has the alarm SPLIT.
+// In the
 // end, each archive can be restored without a choice. The operator keeps these limits:
 //
 //   - An address is freed when no running cluster lists it in its members or settings. Only a namesake takes the

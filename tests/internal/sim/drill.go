@@ -43,15 +43,15 @@ type drill struct {
 	early  diskCopy // of the first member, before the cluster has grown
 
 	// The mistake sets what the checks expect.
-	healthy  []*member     // must never stand aside, and must serve in the end
+	healthy  []*member     // must never be quarantined, and must serve in the end
 	maySplit bool          // two sides have served while they could not reach each other
 	since    time.Duration // the cluster may lack writes that began earlier
 
-	keys  atomic.Int64 // number of the last key
-	think atomic.Int64 // pause of a writer, in nanoseconds
-	book  sync.Mutex   // guards the fields below
-	acked []acked
-	aside map[*member]string // members that were seen to stand aside, with the reason
+	keys        atomic.Int64 // number of the last key
+	think       atomic.Int64 // pause of a writer, in nanoseconds
+	book        sync.Mutex   // guards the fields below
+	acked       []acked
+	quarantined map[*member]string // members that were seen to be quarantined, with the reason
 }
 
 // Drill runs the drill of a seed, with its files in dir. It must be called in a testing/synctest bubble. Successive
@@ -66,7 +66,7 @@ func Drill(seed uint64, dir string) *Result {
 		return &Result{Violations: []Violation{{What: err.Error()}}, Report: err.Error()}
 	}
 	mistake, round := mistakes[seed%uint64(len(mistakes))], seed/uint64(len(mistakes))
-	d := &drill{cluster: c, dir: dir, rng: rng, way: ways[round/2%4], hidden: round%2 == 1, users: round%3 != 0, aside: map[*member]string{}}
+	d := &drill{cluster: c, dir: dir, rng: rng, way: ways[round/2%4], hidden: round%2 == 1, users: round%3 != 0, quarantined: map[*member]string{}}
 	c.network.certified = rng.IntN(2) == 0
 	d.holds = rng.IntN(2) == 0
 	d.think.Store(int64(400 * time.Millisecond))

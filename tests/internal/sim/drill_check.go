@@ -31,14 +31,14 @@ func (m *member) serving() (*server.Node, context.Context) {
 	return nil, nil
 }
 
-// keepWriting writes through one member, and notes if it stands aside.
+// keepWriting writes through one member, and notes if it is quarantined.
 func (d *drill) keepWriting(m *member) {
 	for d.stop.Err() == nil {
 		d.put(m)
 		if n := m.running(); n != nil {
 			if why := n.Health().Aside; why != "" {
 				d.book.Lock()
-				d.aside[m] = why
+				d.quarantined[m] = why
 				d.book.Unlock()
 			}
 		}
@@ -94,7 +94,7 @@ func (d *drill) check() {
 	d.stopNow()
 	d.book.Lock()
 	for _, m := range d.healthy {
-		if why := d.aside[m]; why != "" {
+		if why := d.quarantined[m]; why != "" {
 			d.violate("%s belongs to a healthy majority, but has stood aside: %s", m.name, why)
 		}
 	}

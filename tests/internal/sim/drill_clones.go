@@ -109,16 +109,16 @@ func (d *drill) takeOverAndBack(c clone) {
 	}
 	d.crash(c.member)
 	var err error
-	d.await(time.Second, func() bool { // a member stands aside at once, and stores that afterwards
+	d.await(time.Second, func() bool { // a member is quarantined at once, and stores that afterwards
 		c.of.set(func() { _, err = decision.Overrule(c.of.mem, c.of.memberDir()) })
-		return !errors.Is(err, decision.ErrNotHeld)
+		return !errors.Is(err, decision.ErrNotBarred)
 	})
 	d.must(err)
 	if d.awaitServing(healthy...) && !d.await(recovery, func() bool { return d.listedAt(c.of.url) }) {
 		d.violate("%s was chosen, but has not stored its address again", c.name)
 	}
 	d.book.Lock()
-	delete(d.aside, c.of)
+	delete(d.quarantined, c.of)
 	d.book.Unlock()
 	// The copy has met its original, so it must not use the next absence.
 	d.crash(c.of)

@@ -109,7 +109,7 @@ func (d *drill) wiped() {
 }
 
 // founderFirst cuts the power of all members. The first one boots alone with wrong files, and takes writes if it has
-// founded the cluster alone. The others must serve their data, and it must yield to them.
+// founded the cluster alone. The others must serve their data, and it must be quarantined.
 func (d *drill) founderFirst() {
 	m := d.all()[0]
 	d.crash(d.all()...)
@@ -133,7 +133,7 @@ func (d *drill) founderFirst() {
 		return
 	}
 	if d.await(recovery, func() bool { n := m.running(); return n == nil || n.Health().Aside != "" }) {
-		d.reached(intruderYields)
+		d.reached(intruderQuarantined)
 	} else {
 		d.violate("%s still serves a cluster of its own beside the majority", m.name)
 	}

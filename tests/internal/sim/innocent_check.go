@@ -20,7 +20,7 @@ func (u *innocent) check() bool {
 	return !u.await(time.Second, u.alarmed) && !u.failed()
 }
 
-// alarmed records a violation if a member stands aside or has the alarm SPLIT, and reports whether one does.
+// alarmed records a violation if a member is quarantined or has the alarm SPLIT, and reports whether one does.
 func (u *innocent) alarmed() bool {
 	for _, x := range u.running {
 		for _, h := range x.hosts {

@@ -32,7 +32,7 @@ func (u *careless) rebuild() {
 func (u *innocent) reuseEarly(x *installation, lost *host, remove func()) {
 	u.announce(x, "gets a namesake of %s", lost.title)
 	rest := slices.DeleteFunc(x.members(), func(m *member) bool { return m == lost.member })
-	// An empty cluster would yield to callers without a leader.
+	// An empty cluster would be quarantined for callers without a leader.
 	u.awaitServing(rest...)
 	neighbour := u.startNamesake(lost.title, lost.url)
 	u.awaitNamesakeAlarm(true, rest...)

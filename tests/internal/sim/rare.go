@@ -21,7 +21,7 @@ const (
 	splitAlarm
 	onlyCopyKept
 	successorWithUsers
-	intruderYields
+	intruderQuarantined
 	copyHeld
 	copyTookOver
 	quickElection
@@ -81,7 +81,7 @@ var combinationNames = [combinations]string{
 	splitAlarm:           "two clusters with the alarm",
 	onlyCopyKept:         "write that only one disk has",
 	successorWithUsers:   "successor with authentication",
-	intruderYields:       "written founder yields to the majority",
+	intruderQuarantined:  "written founder yields to the majority",
 	copyHeld:             "copy waits while its original is down",
 	copyTookOver:         "copy starts first, and is undone",
 	quickElection:        "quick election",

@@ -207,7 +207,7 @@ func (in *inspection) judge(walErr, dataErr error) {
 	case walErr != nil:
 		in.add("wal-damaged", doctor.Broken, "The WAL is damaged or incomplete: "+errtext.WithoutReplacement(walErr).Error(), "The member cannot use these files.", replace, rescue)
 	}
-	if splitbrain.HeldBack(vfs.OS(), in.dir.Member()) {
+	if splitbrain.Barred(vfs.OS(), in.dir.Member()) {
 		in.add("held-back", doctor.Urgent, "The member stands aside because it has met another cluster, or it must "+
 			"not lead because it lacks committed entries.",
 			"That still holds after its next start. Its files may have the only copy of some writes.",

@@ -29,7 +29,7 @@ type state struct {
 	Serves  bool // It is a voter, and has served a linearizable read since the question.
 	Leads   bool
 	Voters  int    // This is the number of voters in its cluster, if it serves.
-	Failure string // This says why it stands aside or has ended by itself, or is "".
+	Failure string // This says why it is quarantined or has ended by itself, or is "".
 	Ends    bool   // This is its last message, and no answer.
 	Removed bool   // It ends because it is no member any more.
 }

@@ -147,7 +147,7 @@ func (s *supervisor) start(i int) error {
 	return nil
 }
 
-// failure returns the error for member i, which has ended or stands aside.
+// failure returns the error for member i, which has ended or is quarantined.
 func (s *supervisor) failure(i int, m state) error {
 	if m.Removed {
 		return fmt.Errorf("member %s was removed from the cluster; to add it again, run %s, and then start it",
@@ -185,7 +185,7 @@ func (s *supervisor) states() []state {
 	return each(s.members, func(p *process) state { return p.state(s.ctx) })
 }
 
-// await waits until the chosen members serve. It fails if one of them has ended or stands aside. It returns early if
+// await waits until the chosen members serve. It fails if one of them has ended or is quarantined. It returns early if
 // they cannot serve, because no majority runs. It releases the mutex in between.
 func (s *supervisor) await(ctx context.Context, chosen func(int, state) bool) error {
 	for ; ctx.Err() == nil; s.sleep(pollPause) {

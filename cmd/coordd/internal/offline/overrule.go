@@ -55,10 +55,10 @@ func NewOverrule(s *Settings) *cobra.Command {
 		}
 		overrule := splitbrain.Overrule
 		if *dryRun {
-			overrule = splitbrain.WhyHeld
+			overrule = splitbrain.WhyBarred
 		}
 		reason, err := overrule(vfs.OS(), dir.Member())
-		if errors.Is(err, splitbrain.ErrNotHeld) {
+		if errors.Is(err, splitbrain.ErrNotBarred) {
 			return fmt.Errorf("nothing to overrule in %s: %w; if it has the alarm SPLIT, stop the other cluster, and if they share an archive, "+
 				"record your choice with coordd backup choose (docs/split.md#the-alarm-split); otherwise run coordd doctor", dir.Root, err)
 		}
@@ -67,12 +67,12 @@ func NewOverrule(s *Settings) *cobra.Command {
 		}
 		if *dryRun {
 			preview := overrulePreview{
-				dir:       dir.Root,
-				reason:    reason,
-				isCopy:    isCopy,
-				aside:     floorKept,
-				floor:     floor,
-				successor: successor,
+				dir:         dir.Root,
+				reason:      reason,
+				isCopy:      isCopy,
+				quarantined: floorKept,
+				floor:       floor,
+				successor:   successor,
 			}
 			return s.Printer(cmd).Show(preview.view())
 		}

@@ -11,7 +11,7 @@ import (
 type overrulePreview struct {
 	dir, reason string
 	isCopy      bool
-	aside       bool   // whether the member is quarantined
+	quarantined bool   // whether the member is quarantined
 	floor       uint64 // the last committed entry for which it waits, or 0
 	successor   uint64 // the origin of a cluster that may have been restored from its own, or 0
 }
@@ -22,12 +22,12 @@ func (p overrulePreview) effects() (all []string) {
 	case p.isCopy:
 		all = append(all, "This copy would take the place of its original. Stop the original first, and disable its "+
 			"service. Keep the other members running, because only they have the later writes.")
-	case p.aside:
+	case p.quarantined:
 		all = append(all, "This member's cluster would serve again, without any write that only the other cluster has. "+
 			"This command does not check that the other cluster is stopped. Save a snapshot of it, and stop all its "+
 			"members first, or both clusters accept writes.")
 	}
-	if p.aside && !p.isCopy && !errtext.NamesPredecessor(p.reason) {
+	if p.quarantined && !p.isCopy && !errtext.NamesPredecessor(p.reason) {
 		all = append(all, "If the other cluster was restored from this one and clients have used it, revisions and "+
 			"fencing tokens would fall. In that case, follow docs/undo.md#undo-a-restore instead.")
 	}
@@ -36,7 +36,7 @@ func (p overrulePreview) effects() (all []string) {
 			"be recorded there, and a restore would omit all writes to that cluster.", p.successor))
 	}
 	switch {
-	case p.floor != 0 && p.aside:
+	case p.floor != 0 && p.quarantined:
 		all = append(all, fmt.Sprintf("The member would still wait for a leader with the entries up to %d, "+
 			"so start the other members of its cluster.", p.floor))
 	case p.floor != 0:

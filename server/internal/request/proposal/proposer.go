@@ -315,7 +315,7 @@ func (w *Pending) Wait(ctx context.Context) (any, error) {
 }
 
 // recall returns the refusal of a withdrawn member if Raft has not seen the request, so that the client can repeat it
-// elsewhere. Otherwise the request goes on waiting for a hanging disk, but not at a member that stands aside.
+// elsewhere. Otherwise the request goes on waiting for a hanging disk, but not at a member that is quarantined.
 func (w *Pending) recall() error {
 	switch refusal := w.Withdrawal.Err(); {
 	case refusal != nil && w.Raft.Recall(w.proposal):
