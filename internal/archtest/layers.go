@@ -50,6 +50,7 @@ var layers = []layer{
 	{"internal/base/batch", 2, "what clients and members share about batches of calls"},
 	{"internal/secret/credfiles", 2, "writes the file with the secrets, and folders with credentials"},
 	{"internal/base/connshare", 2, "divides the connections of a member among its clients"},
+	{"internal/forming/lineage", 2, "how two clusters are related"},
 	{"internal/operator/doctor", 2, "conclusions from descriptions of a cluster"},
 	{"internal/operator/locklist", 2, "lists of locks for the commands and the console"},
 	{"internal/operator/keytree", 2, "keys as folders, for the commands and the console"},

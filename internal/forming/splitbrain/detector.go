@@ -18,6 +18,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -137,7 +138,7 @@ func New(o Options) (*Detector, error) {
 	det.Commit(o.Committed)
 	det.o.Committed = nil
 	// The record may come from another copy of the directory than the WAL.
-	if own := det.list(); !slices.ContainsFunc(rec.Spans, func(s span) bool { return slices.ContainsFunc(own, s.contradicts) }) {
+	if own := det.list(); !slices.ContainsFunc(rec.Spans, func(s span) bool { return slices.ContainsFunc(own, s.Contradicts) }) {
 		det.learn(rec.Spans, det.tip().Last)
 	}
 	first := decision{verdict: Wait, reason: "it asks the other members to which cluster they belong"}
@@ -384,7 +385,7 @@ func (det *Detector) learnFromOwnSide(f facts) {
 		if c.Origin != f.self.Origin {
 			continue
 		}
-		det.complete(spansOf(c))
+		det.complete(lineage.SpansOf(c))
 		if det.rec.Predecessor == nil {
 			det.rec.Predecessor = c.Predecessor
 		}

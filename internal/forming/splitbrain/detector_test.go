@@ -203,7 +203,7 @@ func TestCallersAndOrdersAreBounded(t *testing.T) {
 // Whatever decode accepts is stored again without a change.
 func FuzzRecord(f *testing.F) {
 	conflict := answerOf(2, "successor", "led", true)
-	valid, _ := record{Conflict: &conflict, Predecessor: conflict.Info.Predecessor, Spans: []span{{2, 2, 9, 3, 77}}}.encode()
+	valid, _ := record{Conflict: &conflict, Predecessor: conflict.Info.Predecessor, Spans: []span{{Term: 2, First: 2, Last: 9, Sample: 3, Sum: 77}}}.encode()
 	f.Add(valid)
 	f.Add(valid[:len(valid)/2])
 	f.Fuzz(func(t *testing.T, data []byte) {

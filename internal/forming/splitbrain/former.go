@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -67,10 +68,10 @@ func (f Former) CheckSameSide(c *peerpb.InfoResponse) error {
 
 // Contradicts reports whether two members of one origin have committed different entries.
 func (f Former) Contradicts(other Former) bool {
-	return slices.ContainsFunc(other.spans, func(s span) bool { return slices.ContainsFunc(f.spans, s.contradicts) })
+	return slices.ContainsFunc(other.spans, func(s span) bool { return slices.ContainsFunc(f.spans, s.Contradicts) })
 }
 
 // ContradictsCard is like Contradicts for a running member.
 func (f Former) ContradictsCard(c *peerpb.InfoResponse) bool {
-	return f.Contradicts(Former{spans: spansOf(c)})
+	return f.Contradicts(Former{spans: lineage.SpansOf(c)})
 }

@@ -9,50 +9,18 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/forming/lineage"
 )
 
 // maxSpans is the number of terms that a History keeps. The oldest are dropped.
-const maxSpans = 256
+const maxSpans = lineage.MaxSpans
 
-// span describes committed entries of one term, see peerpb.Span.
-type span struct {
-	Term   uint64 `json:"term"`
-	First  uint64 `json:"first"`
-	Last   uint64 `json:"last"`
-	Sample uint64 `json:"sample,omitempty"`
-	Sum    uint32 `json:"sum,omitempty"`
-}
-
-// contradicts reports whether no log can contain both spans. Terms never fall within a log. A term can have two
-// leaders if a voter has returned from an old copy, and then the samples differ: each request has a unique id.
-func (s span) contradicts(o span) bool {
-	switch {
-	case s.Term < o.Term:
-		return s.Last >= o.First
-	case s.Term > o.Term:
-		return o.Last >= s.First
-	}
-	return s.Sample != 0 && s.Sample == o.Sample && s.Sum != o.Sum
-}
-
-func spansOf(c *peerInfo) []span {
-	all := c.Spans[max(0, len(c.Spans)-maxSpans):]
-	spans := make([]span, len(all))
-	for i, s := range all {
-		spans[i] = span{s.GetTerm(), s.GetFirst(), s.GetLast(), s.GetSample(), s.GetSum()}
-	}
-	return spans
-}
+// span describes committed entries of one term.
+type span = lineage.Span
 
 // forkOf returns the first term in which other has committed entries that contradict those of own, or 0.
 func forkOf(own, other *peerInfo) uint64 {
-	ours := spansOf(own)
-	for _, s := range spansOf(other) {
-		if slices.ContainsFunc(ours, s.contradicts) {
-			return s.Term
-		}
-	}
-	return 0
+	return lineage.ForkTerm(lineage.SpansOf(own), lineage.SpansOf(other))
 }
 
 // committed returns the highest index that a member knows to be committed.
@@ -153,7 +121,7 @@ func (h *History) refutes(index, term uint64) bool {
 	if tip := h.tipLocked(); term == 0 || term == tip.Term && index >= tip.First {
 		return false
 	}
-	return slices.ContainsFunc(h.spans, span{Term: term, First: index, Last: index}.contradicts)
+	return slices.ContainsFunc(h.spans, span{Term: term, First: index, Last: index}.Contradicts)
 }
 
 func (h *History) list() []span {

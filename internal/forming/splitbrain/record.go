@@ -123,7 +123,7 @@ func Diverged(files vfs.FS, a, b string) (term uint64, err error) {
 	first, errA := load(files, a)
 	second, errB := load(files, b)
 	for _, s := range second.Spans {
-		if slices.ContainsFunc(first.Spans, s.contradicts) {
+		if slices.ContainsFunc(first.Spans, s.Contradicts) {
 			return s.Term, nil
 		}
 	}

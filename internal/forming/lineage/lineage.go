@@ -1,0 +1,145 @@
+// Package lineage says how two clusters are related. A [Cluster] describes one as a running member, a directory, a
+// snapshot or an archive shows it, and [Relate] compares two of these records. Whoever decides whether data may be given
+// up asks this package, and compares no ids itself.
+//
+// # Terms
+//
+//   - Id: the cluster id. With etcd's flags it follows from the settings, so a cluster that begins anew has it again.
+//   - Origin: a random number that a cluster gets with its first entries. It names one Raft log, so positions are
+//     comparable only within it. Data of format level 1 have none.
+//   - Predecessor: the cluster with whose data another one has begun. A record names only the last one.
+//
+// Names, addresses, revisions and times are no part of a relation: they are reused, raised or set wrongly.
+//
+// The package does no I/O, and has no goroutines and no locks.
+package lineage
+
+import (
+	"slices"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
+)
+
+// Cluster is what one witness shows of a cluster. A field is zero if the witness does not show it.
+type Cluster struct {
+	ID     uint64
+	Origin uint64
+	// Spans describes the committed entries.
+	Spans []Span
+	// Predecessor is the origin of the predecessor.
+	Predecessor uint64
+	// GivenUp has the origins of the clusters that an operator has given up for this one.
+	GivenUp []uint64
+
+	// Witness is the member whose data these are. Members are the ids of the members, and Former those of the
+	// predecessor's. These three stand in for origins that are missing.
+	Witness         uint64
+	Members, Former []uint64
+}
+
+// Of returns the cluster of a running member. A nil peer info gives the zero value, which is related to nothing.
+func Of(info *peerpb.InfoResponse) Cluster {
+	c := Cluster{
+		ID:      info.GetClusterId(),
+		Origin:  info.GetOrigin(),
+		Spans:   SpansOf(info),
+		Witness: info.GetMemberId(),
+		Members: idsOf(info.GetMembers()),
+	}
+	return c.After(info.GetPredecessor())
+}
+
+// After returns c with a predecessor, which may be nil.
+func (c Cluster) After(p *peerpb.Predecessor) Cluster {
+	c.Predecessor = p.GetOrigin()
+	c.GivenUp = p.GetRebuild().GetGivenUp()
+	c.Former = idsOf(p.GetMembers())
+	return c
+}
+
+func idsOf(members []*rpcpb.Member) (ids []uint64) {
+	for _, m := range members {
+		ids = append(ids, m.GetID())
+	}
+	return ids
+}
+
+// Relation is what one cluster is to another.
+type Relation string
+
+// The relations.
+const (
+	// Same is one Raft log, of which both may have seen different lengths.
+	Same Relation = "same"
+	// Fork is one origin with different committed entries, as after voters have returned from old copies.
+	Fork Relation = "fork"
+	// Successor has begun with data of the other cluster, and Predecessor is the reverse.
+	Successor   Relation = "successor"
+	Predecessor Relation = "predecessor"
+	// SameID is one id, with an origin on only one side. That is a member that has not got the first entries of its
+	// cluster yet, or a cluster that has begun anew.
+	SameID Relation = "same-id"
+	// Sibling has the same predecessor.
+	Sibling Relation = "sibling"
+	// Unrelated means that the records show no relation. A successor's successor looks so, too.
+	Unrelated Relation = "unrelated"
+)
+
+// Relate returns what a is to b.
+func Relate(a, b Cluster) Relation {
+	switch {
+	case oneOrigin(a, b) && ForkTerm(a.Spans, b.Spans) != 0:
+		return Fork
+	case oneOrigin(a, b):
+		return Same
+	case succeeds(a, b):
+		return Successor
+	case succeeds(b, a):
+		return Predecessor
+	case a.ID != 0 && a.ID == b.ID && (a.Origin == 0 || b.Origin == 0):
+		return SameID
+	case onePredecessor(a, b):
+		return Sibling
+	}
+	return Unrelated
+}
+
+// OneOrigin reports whether the relation is Same or Fork. Only then do the positions of both refer to one log.
+func (r Relation) OneOrigin() bool { return r == Same || r == Fork }
+
+// Replaces reports whether an operator has made c to take the place of another cluster: from its data, or by giving
+// it up.
+func (c Cluster) Replaces(other Cluster) bool {
+	return Relate(c, other) == Successor || c.GaveUp(other)
+}
+
+// GaveUp reports whether an operator has chosen the data of c over those of another cluster.
+func (c Cluster) GaveUp(other Cluster) bool {
+	return other.Origin != 0 && slices.Contains(c.GivenUp, other.Origin)
+}
+
+// oneOrigin reports whether both have the same origin. If neither has one, their ids decide.
+func oneOrigin(a, b Cluster) bool {
+	if a.ID != 0 && b.ID != 0 {
+		return a.ID == b.ID && a.Origin == b.Origin
+	}
+	return a.Origin != 0 && a.Origin == b.Origin
+}
+
+// succeeds reports whether a has begun with data of b. Without origins, the proof is that a member of b belonged to
+// the predecessor of a, and does not belong to a.
+func succeeds(a, b Cluster) bool {
+	if a.Predecessor != 0 && b.Origin != 0 {
+		return a.Predecessor == b.Origin && a.Origin != b.Origin
+	}
+	return slices.Contains(a.Former, b.Witness) && !slices.Contains(a.Members, b.Witness)
+}
+
+// onePredecessor reports whether both have begun with data of a third cluster.
+func onePredecessor(a, b Cluster) bool {
+	if a.Predecessor != 0 || b.Predecessor != 0 {
+		return a.Predecessor == b.Predecessor
+	}
+	return slices.ContainsFunc(a.Former, func(id uint64) bool { return slices.Contains(b.Former, id) })
+}

@@ -1,0 +1,68 @@
+package lineage
+
+import (
+	"testing"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
+)
+
+func TestRelate(t *testing.T) {
+	type c = Cluster
+	log := []Span{{Term: 2, First: 1, Last: 9}}
+	ids := func(all ...uint64) []uint64 { return all }
+	reverse := map[Relation]Relation{Successor: Predecessor, Predecessor: Successor}
+	for name, r := range map[string]struct {
+		a, b Cluster
+		want Relation
+	}{
+		"nothing is known":      {c{}, c{}, Unrelated},
+		"two members":           {c{ID: 1, Origin: 7}, c{ID: 1, Origin: 7}, Same},
+		"member and snapshot":   {c{ID: 1, Origin: 7}, c{Origin: 7}, Same},
+		"members of level 1":    {c{ID: 1}, c{ID: 1}, Same},
+		"snapshot of level 1":   {c{ID: 1}, c{}, Unrelated},
+		"longer log":            {c{Origin: 7, Spans: log}, c{Origin: 7, Spans: []Span{{Term: 3, First: 10, Last: 12}}}, Same},
+		"other entries":         {c{Origin: 7, Spans: log}, c{Origin: 7, Spans: []Span{{Term: 3, First: 9, Last: 12}}}, Fork},
+		"wiped and begun anew":  {c{ID: 1, Origin: 7}, c{ID: 1, Origin: 8}, Unrelated},
+		"no first entry yet":    {c{ID: 1, Origin: 7}, c{ID: 1}, SameID},
+		"origin of another id":  {c{ID: 1, Origin: 7}, c{ID: 2, Origin: 7}, Unrelated},
+		"rebuilt":               {c{ID: 2, Origin: 8, Predecessor: 7}, c{ID: 1, Origin: 7}, Successor},
+		"restored with its id":  {c{ID: 1, Origin: 8, Predecessor: 7}, c{ID: 1, Origin: 7}, Successor},
+		"restored, not started": {c{ID: 1, Predecessor: 7}, c{ID: 1, Origin: 7}, Successor},
+		"rebuilt twice":         {c{Origin: 9, Predecessor: 8}, c{Origin: 7}, Unrelated},
+		"two rebuilds":          {c{Origin: 8, Predecessor: 7}, c{Origin: 9, Predecessor: 7}, Sibling},
+		"copies of two others":  {c{Origin: 8, Predecessor: 7}, c{Origin: 9, Predecessor: 6}, Unrelated},
+		"from level 1":          {c{ID: 2, Origin: 8, Former: ids(4, 5)}, c{ID: 1, Witness: 5}, Successor},
+		"its own member":        {c{ID: 2, Origin: 8, Former: ids(5), Members: ids(5)}, c{ID: 1, Witness: 5}, Unrelated},
+		"twice from level 1":    {c{Origin: 8, Former: ids(4, 5)}, c{Origin: 9, Former: ids(5)}, Sibling},
+	} {
+		if got := Relate(r.a, r.b); got != r.want {
+			t.Errorf("%s: got %s, want %s", name, got, r.want)
+		}
+		want, differs := reverse[r.want]
+		if !differs {
+			want = r.want
+		}
+		if got := Relate(r.b, r.a); got != want {
+			t.Errorf("%s, reversed: got %s, want %s", name, got, want)
+		}
+	}
+}
+
+// An undo returns to the data of 7, and gives up the first rebuild 8.
+func TestUndoReplacesBothClusters(t *testing.T) {
+	undone := Of(&peerpb.InfoResponse{ClusterId: 3, Origin: 9, Predecessor: &peerpb.Predecessor{
+		Origin:  7,
+		Members: []*rpcpb.Member{{ID: 1}},
+		Rebuild: &coorddpb.Rebuild{GivenUp: []uint64{8}},
+	}})
+	for origin, want := range map[uint64]bool{7: true, 8: true, 6: false, 9: false, 0: false} {
+		if got := undone.Replaces(Cluster{Origin: origin}); got != want {
+			t.Errorf("origin %d: got %t", origin, got)
+		}
+	}
+	if got := Relate(Of(nil), undone); got != Unrelated {
+		t.Errorf("without a peer info: got %s", got)
+	}
+}
