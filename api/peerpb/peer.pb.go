@@ -80,7 +80,7 @@ func (x FoundRequest_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FoundRequest_Step.Descriptor instead.
 func (FoundRequest_Step) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{18, 0}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{19, 0}
 }
 
 // Verdict is the outcome of a record.
@@ -133,7 +133,7 @@ func (x FoundRequest_Verdict) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FoundRequest_Verdict.Descriptor instead.
 func (FoundRequest_Verdict) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{18, 1}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{19, 1}
 }
 
 // SnapshotHeader is the first part of a snapshot.
@@ -729,7 +729,9 @@ type InfoResponse struct {
 	Priority int64 `protobuf:"varint,31,opt,name=priority,proto3" json:"priority,omitempty"`
 	// fit is true if the member serves, has no trouble with its disk or its data, and is connected to a
 	// majority of the voters.
-	Fit           bool `protobuf:"varint,32,opt,name=fit,proto3" json:"fit,omitempty"`
+	Fit bool `protobuf:"varint,32,opt,name=fit,proto3" json:"fit,omitempty"`
+	// contents tells people which cluster this is. It decides nothing. Release 0.8 does not set it.
+	Contents      *Contents `protobuf:"bytes,33,opt,name=contents,proto3" json:"contents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -988,6 +990,86 @@ func (x *InfoResponse) GetFit() bool {
 	return false
 }
 
+func (x *InfoResponse) GetContents() *Contents {
+	if x != nil {
+		return x.Contents
+	}
+	return nil
+}
+
+// Contents describes the keys of a cluster. Times are in milliseconds since 1970, and 0 if they are unknown.
+type Contents struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// keys is the number of keys.
+	Keys int64 `protobuf:"varint,1,opt,name=keys,proto3" json:"keys,omitempty"`
+	// first_write_ms is the time of the oldest write that is still dated.
+	FirstWriteMs int64 `protobuf:"varint,2,opt,name=first_write_ms,json=firstWriteMs,proto3" json:"first_write_ms,omitempty"`
+	// began_empty is true if that write was the first one to an empty store.
+	BeganEmpty bool `protobuf:"varint,3,opt,name=began_empty,json=beganEmpty,proto3" json:"began_empty,omitempty"`
+	// last_write_ms is the time of the last write.
+	LastWriteMs   int64 `protobuf:"varint,4,opt,name=last_write_ms,json=lastWriteMs,proto3" json:"last_write_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Contents) Reset() {
+	*x = Contents{}
+	mi := &file_coordd_peer_peer_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Contents) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Contents) ProtoMessage() {}
+
+func (x *Contents) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_peer_peer_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Contents.ProtoReflect.Descriptor instead.
+func (*Contents) Descriptor() ([]byte, []int) {
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Contents) GetKeys() int64 {
+	if x != nil {
+		return x.Keys
+	}
+	return 0
+}
+
+func (x *Contents) GetFirstWriteMs() int64 {
+	if x != nil {
+		return x.FirstWriteMs
+	}
+	return 0
+}
+
+func (x *Contents) GetBeganEmpty() bool {
+	if x != nil {
+		return x.BeganEmpty
+	}
+	return false
+}
+
+func (x *Contents) GetLastWriteMs() int64 {
+	if x != nil {
+		return x.LastWriteMs
+	}
+	return 0
+}
+
 // Predecessor is a cluster whose data another one has begun with.
 type Predecessor struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1006,7 +1088,7 @@ type Predecessor struct {
 
 func (x *Predecessor) Reset() {
 	*x = Predecessor{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[9]
+	mi := &file_coordd_peer_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1018,7 +1100,7 @@ func (x *Predecessor) String() string {
 func (*Predecessor) ProtoMessage() {}
 
 func (x *Predecessor) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[9]
+	mi := &file_coordd_peer_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1031,7 +1113,7 @@ func (x *Predecessor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Predecessor.ProtoReflect.Descriptor instead.
 func (*Predecessor) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{9}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Predecessor) GetOrigin() uint64 {
@@ -1080,7 +1162,7 @@ type Span struct {
 
 func (x *Span) Reset() {
 	*x = Span{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[10]
+	mi := &file_coordd_peer_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1092,7 +1174,7 @@ func (x *Span) String() string {
 func (*Span) ProtoMessage() {}
 
 func (x *Span) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[10]
+	mi := &file_coordd_peer_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1105,7 +1187,7 @@ func (x *Span) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Span.ProtoReflect.Descriptor instead.
 func (*Span) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{10}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Span) GetTerm() uint64 {
@@ -1159,7 +1241,7 @@ type Side struct {
 
 func (x *Side) Reset() {
 	*x = Side{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[11]
+	mi := &file_coordd_peer_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1171,7 +1253,7 @@ func (x *Side) String() string {
 func (*Side) ProtoMessage() {}
 
 func (x *Side) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[11]
+	mi := &file_coordd_peer_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1184,7 +1266,7 @@ func (x *Side) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Side.ProtoReflect.Descriptor instead.
 func (*Side) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{11}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Side) GetClusterId() uint64 {
@@ -1222,7 +1304,7 @@ type WindowsRequest struct {
 
 func (x *WindowsRequest) Reset() {
 	*x = WindowsRequest{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[12]
+	mi := &file_coordd_peer_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1234,7 +1316,7 @@ func (x *WindowsRequest) String() string {
 func (*WindowsRequest) ProtoMessage() {}
 
 func (x *WindowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[12]
+	mi := &file_coordd_peer_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1247,7 +1329,7 @@ func (x *WindowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowsRequest.ProtoReflect.Descriptor instead.
 func (*WindowsRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{12}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WindowsRequest) GetAfter() uint64 {
@@ -1282,7 +1364,7 @@ type WindowsResponse struct {
 
 func (x *WindowsResponse) Reset() {
 	*x = WindowsResponse{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[13]
+	mi := &file_coordd_peer_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1294,7 +1376,7 @@ func (x *WindowsResponse) String() string {
 func (*WindowsResponse) ProtoMessage() {}
 
 func (x *WindowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[13]
+	mi := &file_coordd_peer_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1307,7 +1389,7 @@ func (x *WindowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowsResponse.ProtoReflect.Descriptor instead.
 func (*WindowsResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{13}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WindowsResponse) GetVersion() uint32 {
@@ -1354,7 +1436,7 @@ type Window struct {
 
 func (x *Window) Reset() {
 	*x = Window{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[14]
+	mi := &file_coordd_peer_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1366,7 +1448,7 @@ func (x *Window) String() string {
 func (*Window) ProtoMessage() {}
 
 func (x *Window) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[14]
+	mi := &file_coordd_peer_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1379,7 +1461,7 @@ func (x *Window) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Window.ProtoReflect.Descriptor instead.
 func (*Window) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{14}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Window) GetSince() uint64 {
@@ -1432,7 +1514,7 @@ type DataRequest struct {
 
 func (x *DataRequest) Reset() {
 	*x = DataRequest{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[15]
+	mi := &file_coordd_peer_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +1526,7 @@ func (x *DataRequest) String() string {
 func (*DataRequest) ProtoMessage() {}
 
 func (x *DataRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[15]
+	mi := &file_coordd_peer_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +1539,7 @@ func (x *DataRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataRequest.ProtoReflect.Descriptor instead.
 func (*DataRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{15}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DataRequest) GetApplied() uint64 {
@@ -1510,7 +1592,7 @@ type FoundingMember struct {
 
 func (x *FoundingMember) Reset() {
 	*x = FoundingMember{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[16]
+	mi := &file_coordd_peer_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1522,7 +1604,7 @@ func (x *FoundingMember) String() string {
 func (*FoundingMember) ProtoMessage() {}
 
 func (x *FoundingMember) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[16]
+	mi := &file_coordd_peer_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1535,7 +1617,7 @@ func (x *FoundingMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingMember.ProtoReflect.Descriptor instead.
 func (*FoundingMember) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{16}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FoundingMember) GetId() uint64 {
@@ -1574,7 +1656,7 @@ type FoundingRecord struct {
 
 func (x *FoundingRecord) Reset() {
 	*x = FoundingRecord{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[17]
+	mi := &file_coordd_peer_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1586,7 +1668,7 @@ func (x *FoundingRecord) String() string {
 func (*FoundingRecord) ProtoMessage() {}
 
 func (x *FoundingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[17]
+	mi := &file_coordd_peer_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1599,7 +1681,7 @@ func (x *FoundingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingRecord.ProtoReflect.Descriptor instead.
 func (*FoundingRecord) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{17}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FoundingRecord) GetClusterId() uint64 {
@@ -1645,7 +1727,7 @@ type FoundRequest struct {
 
 func (x *FoundRequest) Reset() {
 	*x = FoundRequest{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[18]
+	mi := &file_coordd_peer_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1657,7 +1739,7 @@ func (x *FoundRequest) String() string {
 func (*FoundRequest) ProtoMessage() {}
 
 func (x *FoundRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[18]
+	mi := &file_coordd_peer_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1670,7 +1752,7 @@ func (x *FoundRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundRequest.ProtoReflect.Descriptor instead.
 func (*FoundRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{18}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FoundRequest) GetRecord() *FoundingRecord {
@@ -1748,7 +1830,7 @@ type FoundResponse struct {
 
 func (x *FoundResponse) Reset() {
 	*x = FoundResponse{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[19]
+	mi := &file_coordd_peer_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1760,7 +1842,7 @@ func (x *FoundResponse) String() string {
 func (*FoundResponse) ProtoMessage() {}
 
 func (x *FoundResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[19]
+	mi := &file_coordd_peer_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1773,7 +1855,7 @@ func (x *FoundResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundResponse.ProtoReflect.Descriptor instead.
 func (*FoundResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{19}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FoundResponse) GetMember() *FoundingMember {
@@ -1897,7 +1979,7 @@ type FoundingSeed struct {
 
 func (x *FoundingSeed) Reset() {
 	*x = FoundingSeed{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[20]
+	mi := &file_coordd_peer_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1909,7 +1991,7 @@ func (x *FoundingSeed) String() string {
 func (*FoundingSeed) ProtoMessage() {}
 
 func (x *FoundingSeed) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[20]
+	mi := &file_coordd_peer_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1922,7 +2004,7 @@ func (x *FoundingSeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingSeed.ProtoReflect.Descriptor instead.
 func (*FoundingSeed) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{20}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FoundingSeed) GetName() string {
@@ -1968,7 +2050,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[21]
+	mi := &file_coordd_peer_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1980,7 +2062,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[21]
+	mi := &file_coordd_peer_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1993,7 +2075,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{21}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *JoinRequest) GetId() uint64 {
@@ -2044,7 +2126,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[22]
+	mi := &file_coordd_peer_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2056,7 +2138,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[22]
+	mi := &file_coordd_peer_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2069,7 +2151,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{22}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JoinResponse) GetClusterId() uint64 {
@@ -2120,7 +2202,7 @@ type Pulse struct {
 
 func (x *Pulse) Reset() {
 	*x = Pulse{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[23]
+	mi := &file_coordd_peer_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2214,7 @@ func (x *Pulse) String() string {
 func (*Pulse) ProtoMessage() {}
 
 func (x *Pulse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[23]
+	mi := &file_coordd_peer_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2227,7 @@ func (x *Pulse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pulse.ProtoReflect.Descriptor instead.
 func (*Pulse) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{23}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Pulse) GetSentUs() int64 {
@@ -2251,7 +2333,7 @@ type PulseLink struct {
 
 func (x *PulseLink) Reset() {
 	*x = PulseLink{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[24]
+	mi := &file_coordd_peer_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2263,7 +2345,7 @@ func (x *PulseLink) String() string {
 func (*PulseLink) ProtoMessage() {}
 
 func (x *PulseLink) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[24]
+	mi := &file_coordd_peer_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2276,7 +2358,7 @@ func (x *PulseLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PulseLink.ProtoReflect.Descriptor instead.
 func (*PulseLink) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{24}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PulseLink) GetTo() uint64 {
@@ -2350,7 +2432,7 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\tcaller_id\x18\x06 \x01(\x04R\bcallerId\x12\x1f\n" +
 	"\vcaller_urls\x18\a \x03(\tR\n" +
 	"callerUrls\x12\x18\n" +
-	"\aroutine\x18\b \x01(\bR\aroutine\"\xd4\a\n" +
+	"\aroutine\x18\b \x01(\bR\aroutine\"\x87\b\n" +
 	"\fInfoResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x1b\n" +
@@ -2387,7 +2469,14 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x04copy\x18\x1d \x01(\bR\x04copy\x12\x19\n" +
 	"\bcopy_dir\x18\x1e \x01(\tR\acopyDir\x12\x1a\n" +
 	"\bpriority\x18\x1f \x01(\x03R\bpriority\x12\x10\n" +
-	"\x03fit\x18  \x01(\bR\x03fit\"\xa3\x01\n" +
+	"\x03fit\x18  \x01(\bR\x03fit\x121\n" +
+	"\bcontents\x18! \x01(\v2\x15.coordd.peer.ContentsR\bcontents\"\x89\x01\n" +
+	"\bContents\x12\x12\n" +
+	"\x04keys\x18\x01 \x01(\x03R\x04keys\x12$\n" +
+	"\x0efirst_write_ms\x18\x02 \x01(\x03R\ffirstWriteMs\x12\x1f\n" +
+	"\vbegan_empty\x18\x03 \x01(\bR\n" +
+	"beganEmpty\x12\"\n" +
+	"\rlast_write_ms\x18\x04 \x01(\x03R\vlastWriteMs\"\xa3\x01\n" +
 	"\vPredecessor\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12,\n" +
 	"\amembers\x18\x02 \x03(\v2\x12.coordd.rpc.MemberR\amembers\x12\x1c\n" +
@@ -2518,7 +2607,7 @@ func file_coordd_peer_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_peer_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_coordd_peer_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_coordd_peer_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_coordd_peer_peer_proto_goTypes = []any{
 	(FoundRequest_Step)(0),         // 0: coordd.peer.FoundRequest.Step
 	(FoundRequest_Verdict)(0),      // 1: coordd.peer.FoundRequest.Verdict
@@ -2531,53 +2620,55 @@ var file_coordd_peer_peer_proto_goTypes = []any{
 	(*PromoteResponse)(nil),        // 8: coordd.peer.PromoteResponse
 	(*InfoRequest)(nil),            // 9: coordd.peer.InfoRequest
 	(*InfoResponse)(nil),           // 10: coordd.peer.InfoResponse
-	(*Predecessor)(nil),            // 11: coordd.peer.Predecessor
-	(*Span)(nil),                   // 12: coordd.peer.Span
-	(*Side)(nil),                   // 13: coordd.peer.Side
-	(*WindowsRequest)(nil),         // 14: coordd.peer.WindowsRequest
-	(*WindowsResponse)(nil),        // 15: coordd.peer.WindowsResponse
-	(*Window)(nil),                 // 16: coordd.peer.Window
-	(*DataRequest)(nil),            // 17: coordd.peer.DataRequest
-	(*FoundingMember)(nil),         // 18: coordd.peer.FoundingMember
-	(*FoundingRecord)(nil),         // 19: coordd.peer.FoundingRecord
-	(*FoundRequest)(nil),           // 20: coordd.peer.FoundRequest
-	(*FoundResponse)(nil),          // 21: coordd.peer.FoundResponse
-	(*FoundingSeed)(nil),           // 22: coordd.peer.FoundingSeed
-	(*JoinRequest)(nil),            // 23: coordd.peer.JoinRequest
-	(*JoinResponse)(nil),           // 24: coordd.peer.JoinResponse
-	(*Pulse)(nil),                  // 25: coordd.peer.Pulse
-	(*PulseLink)(nil),              // 26: coordd.peer.PulseLink
-	(*rpcpb.Member)(nil),           // 27: coordd.rpc.Member
-	(*coorddpb.MemberReport)(nil),  // 28: coordd.native.MemberReport
-	(*coorddpb.Rebuild)(nil),       // 29: coordd.native.Rebuild
-	(*coorddpb.LeaderMove)(nil),    // 30: coordd.native.LeaderMove
+	(*Contents)(nil),               // 11: coordd.peer.Contents
+	(*Predecessor)(nil),            // 12: coordd.peer.Predecessor
+	(*Span)(nil),                   // 13: coordd.peer.Span
+	(*Side)(nil),                   // 14: coordd.peer.Side
+	(*WindowsRequest)(nil),         // 15: coordd.peer.WindowsRequest
+	(*WindowsResponse)(nil),        // 16: coordd.peer.WindowsResponse
+	(*Window)(nil),                 // 17: coordd.peer.Window
+	(*DataRequest)(nil),            // 18: coordd.peer.DataRequest
+	(*FoundingMember)(nil),         // 19: coordd.peer.FoundingMember
+	(*FoundingRecord)(nil),         // 20: coordd.peer.FoundingRecord
+	(*FoundRequest)(nil),           // 21: coordd.peer.FoundRequest
+	(*FoundResponse)(nil),          // 22: coordd.peer.FoundResponse
+	(*FoundingSeed)(nil),           // 23: coordd.peer.FoundingSeed
+	(*JoinRequest)(nil),            // 24: coordd.peer.JoinRequest
+	(*JoinResponse)(nil),           // 25: coordd.peer.JoinResponse
+	(*Pulse)(nil),                  // 26: coordd.peer.Pulse
+	(*PulseLink)(nil),              // 27: coordd.peer.PulseLink
+	(*rpcpb.Member)(nil),           // 28: coordd.rpc.Member
+	(*coorddpb.MemberReport)(nil),  // 29: coordd.native.MemberReport
+	(*coorddpb.Rebuild)(nil),       // 30: coordd.native.Rebuild
+	(*coorddpb.LeaderMove)(nil),    // 31: coordd.native.LeaderMove
 }
 var file_coordd_peer_peer_proto_depIdxs = []int32{
 	2,  // 0: coordd.peer.SnapshotChunk.header:type_name -> coordd.peer.SnapshotHeader
-	27, // 1: coordd.peer.PromoteResponse.members:type_name -> coordd.rpc.Member
-	27, // 2: coordd.peer.InfoResponse.members:type_name -> coordd.rpc.Member
-	11, // 3: coordd.peer.InfoResponse.predecessor:type_name -> coordd.peer.Predecessor
-	12, // 4: coordd.peer.InfoResponse.spans:type_name -> coordd.peer.Span
-	13, // 5: coordd.peer.InfoResponse.overruled:type_name -> coordd.peer.Side
-	28, // 6: coordd.peer.InfoResponse.report:type_name -> coordd.native.MemberReport
-	27, // 7: coordd.peer.Predecessor.members:type_name -> coordd.rpc.Member
-	29, // 8: coordd.peer.Predecessor.rebuild:type_name -> coordd.native.Rebuild
-	16, // 9: coordd.peer.WindowsResponse.windows:type_name -> coordd.peer.Window
-	18, // 10: coordd.peer.FoundingRecord.members:type_name -> coordd.peer.FoundingMember
-	19, // 11: coordd.peer.FoundRequest.record:type_name -> coordd.peer.FoundingRecord
-	0,  // 12: coordd.peer.FoundRequest.step:type_name -> coordd.peer.FoundRequest.Step
-	1,  // 13: coordd.peer.FoundRequest.verdict:type_name -> coordd.peer.FoundRequest.Verdict
-	18, // 14: coordd.peer.FoundResponse.member:type_name -> coordd.peer.FoundingMember
-	1,  // 15: coordd.peer.FoundResponse.vote:type_name -> coordd.peer.FoundRequest.Verdict
-	22, // 16: coordd.peer.FoundResponse.seed:type_name -> coordd.peer.FoundingSeed
-	27, // 17: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
-	26, // 18: coordd.peer.Pulse.links:type_name -> coordd.peer.PulseLink
-	30, // 19: coordd.peer.Pulse.move:type_name -> coordd.native.LeaderMove
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	28, // 1: coordd.peer.PromoteResponse.members:type_name -> coordd.rpc.Member
+	28, // 2: coordd.peer.InfoResponse.members:type_name -> coordd.rpc.Member
+	12, // 3: coordd.peer.InfoResponse.predecessor:type_name -> coordd.peer.Predecessor
+	13, // 4: coordd.peer.InfoResponse.spans:type_name -> coordd.peer.Span
+	14, // 5: coordd.peer.InfoResponse.overruled:type_name -> coordd.peer.Side
+	29, // 6: coordd.peer.InfoResponse.report:type_name -> coordd.native.MemberReport
+	11, // 7: coordd.peer.InfoResponse.contents:type_name -> coordd.peer.Contents
+	28, // 8: coordd.peer.Predecessor.members:type_name -> coordd.rpc.Member
+	30, // 9: coordd.peer.Predecessor.rebuild:type_name -> coordd.native.Rebuild
+	17, // 10: coordd.peer.WindowsResponse.windows:type_name -> coordd.peer.Window
+	19, // 11: coordd.peer.FoundingRecord.members:type_name -> coordd.peer.FoundingMember
+	20, // 12: coordd.peer.FoundRequest.record:type_name -> coordd.peer.FoundingRecord
+	0,  // 13: coordd.peer.FoundRequest.step:type_name -> coordd.peer.FoundRequest.Step
+	1,  // 14: coordd.peer.FoundRequest.verdict:type_name -> coordd.peer.FoundRequest.Verdict
+	19, // 15: coordd.peer.FoundResponse.member:type_name -> coordd.peer.FoundingMember
+	1,  // 16: coordd.peer.FoundResponse.vote:type_name -> coordd.peer.FoundRequest.Verdict
+	23, // 17: coordd.peer.FoundResponse.seed:type_name -> coordd.peer.FoundingSeed
+	28, // 18: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
+	27, // 19: coordd.peer.Pulse.links:type_name -> coordd.peer.PulseLink
+	31, // 20: coordd.peer.Pulse.move:type_name -> coordd.native.LeaderMove
+	21, // [21:21] is the sub-list for method output_type
+	21, // [21:21] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_coordd_peer_peer_proto_init() }
@@ -2596,7 +2687,7 @@ func file_coordd_peer_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_peer_peer_proto_rawDesc), len(file_coordd_peer_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -54,6 +54,17 @@ func (v View) Time(revision int64) (unixMs int64, before bool) {
 	return v.marks.at(0).unixMs, true
 }
 
+// Extent returns the times of the oldest dated revision and of the current one, or 0 without a mark. whole reports
+// whether the oldest one is the first write to an empty store.
+func (v View) Extent() (firstMs, lastMs int64, whole bool) {
+	if v.n == 0 {
+		return 0, 0, false
+	}
+	const firstWrite = 2
+	first := v.marks.at(0)
+	return first.unixMs, v.marks.at(v.n - 1).unixMs, first.revision <= firstWrite
+}
+
 // namedCandidates is the number of revisions that the error for an ambiguous time names.
 const namedCandidates = 5
 

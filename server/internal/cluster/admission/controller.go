@@ -262,9 +262,21 @@ func (ac *Controller) peerInfo() *peerpb.InfoResponse {
 	for _, id := range set.RemovedIDs() {
 		c.Removed = append(c.Removed, uint64(id))
 	}
+	c.Contents = ac.contents()
 	c.Idle = ready == 0 || ready == c.Revision
 	c.Unused = !ac.written && c.AppliedIndex >= raftnode.FoundingIndex && c.Changes == 0 && c.Revision <= 1 &&
 		ac.o.Data.Leases().Len() == 0 && ac.o.Data.Users().Untouched()
+	return c
+}
+
+// contents describes the keys of this member. It returns nil if they cannot be counted.
+func (ac *Controller) contents() *peerpb.Contents {
+	keys, err := ac.o.Data.CountKeys()
+	if err != nil {
+		return nil
+	}
+	c := &peerpb.Contents{Keys: keys}
+	c.FirstWriteMs, c.LastWriteMs, c.BeganEmpty = ac.o.Data.Timeline().Extent()
 	return c
 }
 

@@ -1,0 +1,75 @@
+package lineage
+
+// This file describes clusters to people, who know their data by keys and times. Nothing here decides.
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/spelling"
+)
+
+// Profile is the one form in which a cluster or a source is shown. A field is zero if it is unknown.
+type Profile struct {
+	Contents *peerpb.Contents
+	// Revision stands in for contents that are unknown.
+	Revision int64
+	// Rebuilt is the time of the rebuild that has made the cluster.
+	Rebuilt time.Time
+}
+
+// ProfileOf returns the profile of the cluster of a running member.
+func ProfileOf(info *peerpb.InfoResponse) Profile {
+	return Profile{
+		Contents: info.GetContents(),
+		Revision: info.GetRevision(),
+		Rebuilt:  timeOf(info.GetPredecessor().GetRebuild().GetUnixMs()),
+	}
+}
+
+// BeganEmptyAfter reports whether the cluster of p has begun without data, and seems younger than another one. Every
+// cluster that was never restored has begun so, which is worth saying only of the younger one. Clocks may be wrong, so
+// this must not choose between them.
+func (p Profile) BeganEmptyAfter(other Profile) bool {
+	return p.Contents.GetBeganEmpty() && p.Contents.GetFirstWriteMs() > other.Contents.GetFirstWriteMs()
+}
+
+// String returns a text such as "50 keys, first written 2026-12-01 09:00:00 +01:00, last 2026-12-26 14:05:00 +01:00".
+func (p Profile) String() string {
+	var parts []string
+	switch c := p.Contents; {
+	case c.GetKeys() == 1:
+		parts = append(parts, "1 key")
+	case c != nil:
+		parts = append(parts, fmt.Sprint(c.Keys, " keys"))
+	case p.Revision > 0:
+		parts = append(parts, fmt.Sprint("revision ", p.Revision))
+	}
+	last := "last written "
+	switch first := timeOf(p.Contents.GetFirstWriteMs()); {
+	case !p.Rebuilt.IsZero():
+		parts = append(parts, "rebuilt "+format(p.Rebuilt))
+	case p.Contents.GetBeganEmpty():
+		parts = append(parts, "first written "+format(first))
+		last = "last "
+	}
+	if t := timeOf(p.Contents.GetLastWriteMs()); !t.IsZero() {
+		parts = append(parts, last+format(t))
+	}
+	if len(parts) == 0 {
+		return "contents unknown"
+	}
+	return strings.Join(parts, ", ")
+}
+
+// timeOf returns the zero time for 0.
+func timeOf(unixMs int64) time.Time {
+	if unixMs == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(unixMs)
+}
+
+func format(t time.Time) string { return t.Local().Format(spelling.TimeLayout) }

@@ -1,0 +1,33 @@
+package lineage
+
+import (
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/api/peerpb"
+)
+
+func TestProfile(t *testing.T) {
+	early, late := time.UnixMilli(1e12), time.UnixMilli(2e12)
+	whole := Profile{Contents: &peerpb.Contents{Keys: 50, FirstWriteMs: 1e12, LastWriteMs: 2e12, BeganEmpty: true}}
+	compacted := Profile{Contents: &peerpb.Contents{Keys: 1, FirstWriteMs: 1e12, LastWriteMs: 2e12}}
+	for want, p := range map[string]Profile{
+		"contents unknown":                    {},
+		"revision 7":                          {Revision: 7},
+		"0 keys, rebuilt " + format(early):    {Contents: &peerpb.Contents{}, Rebuilt: early},
+		"1 key, last written " + format(late): compacted,
+
+		"50 keys, first written " + format(early) + ", last " + format(late): whole,
+	} {
+		if got := p.String(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	wiped := Profile{Contents: &peerpb.Contents{Keys: 1, FirstWriteMs: 3e12, BeganEmpty: true}}
+	if !wiped.BeganEmptyAfter(whole) || !wiped.BeganEmptyAfter(compacted) {
+		t.Error("the wiped cluster is not named")
+	}
+	if whole.BeganEmptyAfter(wiped) || compacted.BeganEmptyAfter(Profile{}) {
+		t.Error("an old cluster is named")
+	}
+}
