@@ -39,7 +39,14 @@ type Former struct {
 	QuarantineReason string // why the member is quarantined, or ""
 	// Predecessor is the cluster whose place that of the member has taken, or nil.
 	Predecessor *peerpb.Predecessor
-	spans       []span
+	// Rival is the peer info of the cluster for which the member is quarantined, or nil.
+	Rival *peerpb.InfoResponse
+	spans []span
+}
+
+// Lineage returns the cluster as the record shows it.
+func (f Former) Lineage() lineage.Cluster {
+	return lineage.Cluster{ID: f.Cluster, Origin: f.Origin, Spans: f.spans}.After(f.Predecessor)
 }
 
 // Recall reads the record in a member's directory. The error for a damaged record wraps a statefile.Damage.
@@ -48,6 +55,9 @@ func Recall(files vfs.FS, dir string) (Former, error) {
 	f := Former{Identity: r.Self, Predecessor: r.Predecessor, spans: r.Spans}
 	if r.quarantined() {
 		f.QuarantineReason = "it stands aside: " + r.Reason
+	}
+	if r.Conflict != nil {
+		f.Rival = r.Conflict.Info
 	}
 	return f, err
 }
