@@ -65,7 +65,7 @@ func probe(ctx context.Context, port *ask.Port, members []*member.Member, newest
 		urls = append(urls, m.PeerURLs...)
 	}
 	answers := ask.All(ctx, answerTime, urls, func(ctx context.Context, peerURL string) (presence, error) {
-		return presenceAt(ctx, port, peerURL, newest)
+		return presenceAt(ctx, port, dial, peerURL, newest)
 	})
 	found := map[presence]places{unclear: {}, available: {}, ahead: {}}
 	for _, m := range members {
@@ -85,11 +85,11 @@ func probe(ctx context.Context, port *ask.Port, members []*member.Member, newest
 	return found
 }
 
-// presenceAt asks at one peer URL. The error is the reason for unclear.
-func presenceAt(ctx context.Context, port *ask.Port, peerURL string, newest *source) (presence, error) {
-	u, err := url.Parse(peerURL)
+// dial returns nil if a process accepts connections at an address.
+func dial(ctx context.Context, to ask.Address) error {
+	u, err := url.Parse(to.URL)
 	if err != nil {
-		return gone, nil
+		return err
 	}
 	network := "tcp"
 	if u.Scheme == "unix" || u.Scheme == "unixs" {
@@ -97,6 +97,21 @@ func presenceAt(ctx context.Context, port *ask.Port, peerURL string, newest *sou
 		u.Host += u.Path
 	}
 	conn, err := nettimeout.Dial(ctx, network, u.Host)
+	if err == nil {
+		_ = conn.Close() // nothing was sent
+	}
+	return err
+}
+
+// presenceAt asks at one peer URL. The error is the reason for unclear.
+func presenceAt(
+	ctx context.Context,
+	port ask.Network,
+	dial func(context.Context, ask.Address) error,
+	peerURL string,
+	newest *source,
+) (presence, error) {
+	err := dial(ctx, ask.Address{URL: peerURL})
 	if lookup, ok := errors.AsType[*net.DNSError](err); ok && lookup.IsTimeout {
 		// The silence of a name server says nothing about the member.
 		return unclear, fmt.Errorf("%w; %s", lookup, withoutDNS)
@@ -104,7 +119,6 @@ func presenceAt(ctx context.Context, port *ask.Port, peerURL string, newest *sou
 	if err != nil {
 		return gone, nil
 	}
-	_ = conn.Close() // nothing was sent
 	info, err := port.Info(ctx, ask.Address{URL: peerURL}, &peerpb.InfoRequest{})
 	if err != nil {
 		// A member without data answers only this question.

@@ -5,9 +5,11 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/internal/test/probecases"
 )
 
 // Members that need TLS may have lost their data. They prevent a recovery until they are stopped, but do not
@@ -68,5 +70,19 @@ func TestRecoveryWithoutDNS(t *testing.T) {
 	nettimeout.System = &nettimeout.Names{Resolver: hostsFile{listed: map[string]net.IP{"lost.test": net.IPv4(127, 0, 0, 1)}}}
 	if _, _, err := c.Run(t.Context()); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestProbeCases(t *testing.T) {
+	names := map[presence]string{gone: "gone", unclear: "unclear", available: "available", ahead: "ahead"}
+	for _, c := range probecases.All() {
+		synctest.Test(t, func(t *testing.T) {
+			newest := new(source)
+			newest.cluster = probecases.Cluster
+			got, reason := presenceAt(t.Context(), c.Peer, c.Peer.Dial, probecases.URL, newest)
+			if names[got] != c.Recover {
+				t.Errorf("%s: got %s (%v), want %s", c.Name, names[got], reason, c.Recover)
+			}
+		})
 	}
 }

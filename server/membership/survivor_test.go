@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/test/probecases"
 	"github.com/coordd/coordd/member"
 )
 
@@ -85,6 +87,27 @@ func TestSurvivorDuringElection(t *testing.T) {
 			}
 			if err := s.Check(t.Context()); (err != nil) != refused || time.Since(begin) > 4*time.Second {
 				t.Errorf("a leader after %v: %v after %v", elected, err, time.Since(begin))
+			}
+		})
+	}
+}
+
+func TestProbeCases(t *testing.T) {
+	for _, c := range probecases.All() {
+		synctest.Test(t, func(t *testing.T) {
+			s := &Survivor{
+				ID: 1, ClusterID: probecases.Cluster, ElectionTimeout: time.Second, Pause: time.Second / 10,
+				Members: []*member.Member{{ID: 1}, {ID: 2, PeerURLs: []string{probecases.URL}}},
+				Info: func(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
+					return c.Peer.Info(ctx, ask.Address{URL: url}, nil)
+				},
+			}
+			got := "goes on"
+			if s.Check(t.Context()) != nil {
+				got = "refuses"
+			}
+			if got != c.Force {
+				t.Errorf("%s: got %s, want %s", c.Name, got, c.Force)
 			}
 		})
 	}

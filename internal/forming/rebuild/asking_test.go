@@ -1,0 +1,42 @@
+package rebuild
+
+import (
+	"context"
+	"errors"
+	"net"
+	"testing"
+	"testing/synctest"
+
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/probecases"
+)
+
+func TestProbeCases(t *testing.T) {
+	for _, c := range probecases.All() {
+		synctest.Test(t, func(t *testing.T) {
+			m := Machine{
+				Addresses: []ask.Address{{URL: probecases.URL}},
+				Network:   c.Peer,
+				Listens: func(ctx context.Context, to ask.Address) bool {
+					err := c.Peer.Dial(ctx, to)
+					lookup, ok := errors.AsType[*net.DNSError](err)
+					return err == nil || ok && lookup.IsTimeout
+				},
+				Progress: func(string, int64, int64) {},
+			}
+			got := "runs"
+			switch peers := must.Get(m.askAll(t.Context(), nil))(t); {
+			case len(peers) == 0:
+				got = "gone"
+			case peers[0].unclear != "":
+				got = "unclear"
+			case peers[0].damaged:
+				got = "damaged"
+			}
+			if got != c.Rebuild {
+				t.Errorf("%s: got %s, want %s", c.Name, got, c.Rebuild)
+			}
+		})
+	}
+}
