@@ -111,9 +111,9 @@ func (m archivedMember) Space() (pinned, room int64) {
 	return m.n.data.File().Held(), m.n.space.Reserve.Scratch()
 }
 
-func (m archivedMember) Windows(after uint64) (list []archive.Window) {
+func (m archivedMember) ChecksumWindows(after uint64) (list []archive.ChecksumWindow) {
 	for _, w := range m.n.checker.Windows.Answer(&peerpb.WindowsRequest{After: after}).Windows {
-		list = append(list, archive.Window{Since: w.Since, Until: w.Until, Sum: w.Sum})
+		list = append(list, archive.ChecksumWindow{Since: w.Since, Until: w.Until, Sum: w.Sum})
 	}
 	return list
 }

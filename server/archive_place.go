@@ -37,12 +37,12 @@ func (p archivedPlace) AwaitChoice(ctx context.Context) (archiver.Choice, bool) 
 	return archiver.Choice{
 		Successor: c.Successor,
 		Time:      time.UnixMilli(c.UnixMs),
-		Settle: func(omitted []*archive.Period, declined string) {
+		Settle: func(omitted []*archive.Window, declined string) {
 			outcome := splitbrain.Outcome{Declined: declined}
-			for _, line := range omitted {
+			for _, w := range omitted {
 				outcome.Omitted = append(outcome.Omitted, splitbrain.Omitted{
-					Position: line.End().String(),
-					To:       line.Until().UTC(),
+					Position: w.End().String(),
+					To:       w.Until().UTC(),
 				})
 			}
 			detector.Settle(c, outcome)

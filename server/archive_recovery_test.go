@@ -133,9 +133,9 @@ func TestRecoveryAfterRestoreInTheArchive(t *testing.T) {
 				catalog := must.Get(restored.cfgs[0].Archive.Archive.Load(t.Context()))(t)
 				plan, err := catalog.Choose(t.Context(), archive.Target{})
 				if x.diverged && (err == nil || !strings.Contains(err.Error(), "coordd backup choose")) {
-					t.Errorf("a restore takes %v (%v), want a choice", plan.Base.At, err)
-				} else if !x.diverged && (err != nil || plan.Base.At.Origin != origin) {
-					t.Errorf("a restore takes %v (%v), want the origin %016x", plan.Base.At, err, origin)
+					t.Errorf("a restore takes %v (%v), want a choice", plan.Snapshot.At, err)
+				} else if !x.diverged && (err != nil || plan.Snapshot.At.Origin != origin) {
+					t.Errorf("a restore takes %v (%v), want the origin %016x", plan.Snapshot.At, err, origin)
 				}
 			})
 		})

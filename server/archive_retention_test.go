@@ -40,14 +40,14 @@ func newArchivingCluster(t *testing.T, m2, m3 time.Duration) archivingCluster {
 }
 
 // oldest waits until m1 has written a snapshot to the archive, and returns the oldest one.
-func (c archivingCluster) oldest() archive.Base {
+func (c archivingCluster) oldest() archive.Snapshot {
 	c.eventually("m1 archives", func() error {
 		if c.nodes[0].archiveReport().GetPosition() == "" {
 			return errors.New("it has no snapshot")
 		}
 		return nil
 	})
-	return must.Get(c.cfgs[0].Archive.Archive.Bases(c.t.Context(), c.nodes[0].Origin()))(c.t)[0]
+	return must.Get(c.cfgs[0].Archive.Archive.Snapshots(c.t.Context(), c.nodes[0].Origin()))(c.t)[0]
 }
 
 // deletesWithin writes for a time, and reports whether the oldest snapshot is gone then. The log must agree.

@@ -27,21 +27,21 @@ func TestLockedBucketWithBreakingDownloads(t *testing.T) {
 
 	b.cut.Store(5 << 20)
 	for _, size := range []uint64{100, 20 << 20} { // in one request, and in parts
-		data, base := make([]byte, size), archive.Base{At: archive.Position{Origin: 1, Index: size, Print: 1}}
+		data, snapshot := make([]byte, size), archive.Snapshot{At: archive.Position{Origin: 1, Index: size, Print: 1}}
 		_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 		for range 2 {
-			must.OK(t, a.WriteBase(ctx, base, int64(size), bytes.NewReader(data)))
+			must.OK(t, a.WriteSnapshot(ctx, snapshot, int64(size), bytes.NewReader(data)))
 		}
-		if bases, err := a.Bases(ctx, 1); err != nil || len(bases) != 1 {
-			t.Errorf("got the bases %v, %v", bases, err)
+		if snapshots, err := a.Snapshots(ctx, 1); err != nil || len(snapshots) != 1 {
+			t.Errorf("got the bases %v, %v", snapshots, err)
 		}
 		var got bytes.Buffer
-		must.OK(t, a.ReadBase(ctx, base, func(int64) (io.Writer, error) { return &got, nil }))
+		must.OK(t, a.ReadSnapshot(ctx, snapshot, func(int64) (io.Writer, error) { return &got, nil }))
 		if !bytes.Equal(got.Bytes(), data) {
 			t.Errorf("the %d bytes differ", size)
 		}
-		must.OK(t, a.Remove(ctx, base.Name()))
-		if err := a.ReadBase(ctx, base, nil); !archive.Vanished(err) {
+		must.OK(t, a.Remove(ctx, snapshot.Name()))
+		if err := a.ReadSnapshot(ctx, snapshot, nil); !archive.Vanished(err) {
 			t.Errorf("behind a delete marker: got %v", err)
 		}
 	}
@@ -56,17 +56,17 @@ func TestVersionedBucketListsPastDeleteMarkers(t *testing.T) {
 	a, err := archive.Access{URL: b.url}.Open(remote.Driver{})
 	must.OK(t, err)
 
-	var want []archive.Base
+	var want []archive.Snapshot
 	for index := range uint64(2200) {
-		base := archive.Base{At: archive.Position{Origin: 1, Index: index + 1, Print: 1}, Size: 1}
-		must.OK(t, a.Write(ctx, base.Name(), []byte{0}))
+		snapshot := archive.Snapshot{At: archive.Position{Origin: 1, Index: index + 1, Print: 1}, Size: 1}
+		must.OK(t, a.Write(ctx, snapshot.Name(), []byte{0}))
 		if index%1090 < 3 || index == 2199 {
-			want = append(want, base)
+			want = append(want, snapshot)
 		} else {
-			must.OK(t, a.Remove(ctx, base.Name()))
+			must.OK(t, a.Remove(ctx, snapshot.Name()))
 		}
 	}
-	if got, err := a.Bases(ctx, 1); err != nil || !slices.Equal(got, want) {
+	if got, err := a.Snapshots(ctx, 1); err != nil || !slices.Equal(got, want) {
 		t.Errorf("got the bases %v (%v), want %v", got, err, want)
 	}
 }

@@ -81,9 +81,9 @@ func (s side) logs(bounds ...uint64) (written []Log) {
 	return written
 }
 
-func (s side) base(index uint64) Base {
-	b := Base{At: s.at(index), Revision: int64(index), UnixMs: s.time(index).UnixMilli(), Parent: s.parent}
-	must.OK(s.t, s.a.WriteBase(s.t.Context(), b, 4, strings.NewReader("data")))
+func (s side) snapshot(index uint64) Snapshot {
+	b := Snapshot{At: s.at(index), Revision: int64(index), UnixMs: s.time(index).UnixMilli(), Parent: s.parent}
+	must.OK(s.t, s.a.WriteSnapshot(s.t.Context(), b, 4, strings.NewReader("data")))
 	return b
 }
 
@@ -97,28 +97,28 @@ func (s side) catalog() *Catalog {
 
 func (s side) choose(t Target) (Plan, error) { return s.catalog().Choose(s.t.Context(), t) }
 
-// want checks the base and the end for a target.
-func (s side) want(t Target, base, until uint64) {
+// want checks the snapshot and the end for a target.
+func (s side) want(t Target, snapshot, until uint64) {
 	s.t.Helper()
-	if p, err := s.choose(t); err != nil || p.Base.At != s.at(base) || p.Until != until {
-		s.t.Errorf("%+v: got the entries from %v to %d (%v), want from %v to %d", t, p.Base.At, p.Until, err, s.at(base), until)
+	if p, err := s.choose(t); err != nil || p.Snapshot.At != s.at(snapshot) || p.Until != until {
+		s.t.Errorf("%+v: got the entries from %v to %d (%v), want from %v to %d", t, p.Snapshot.At, p.Until, err, s.at(snapshot), until)
 	}
 }
 
-// A window that has only a base stands for a single moment. Any later time may lack changes that are in the gap, so it
-// is refused, and the error names the restore point of the base.
-func TestTimeAfterALoneBaseIsInTheGap(t *testing.T) {
+// A window that has only a snapshot stands for a single moment. Any later time may lack changes that are in the gap, so
+// it is refused, and the error names the restore point of the snapshot.
+func TestTimeAfterALoneSnapshotIsInTheGap(t *testing.T) {
 	for _, shift := range []time.Duration{0, time.Millisecond, 999 * time.Millisecond} {
 		s := newSide(t)
 		s.shift = shift
-		s.base(10)
-		s.base(20)
+		s.snapshot(10)
+		s.snapshot(20)
 		s.logs(20, 30)
-		periods := s.catalog().periods()
-		if len(periods) != 2 {
-			t.Fatalf("got %d periods", len(periods))
+		windows := s.catalog().windows()
+		if len(windows) != 2 {
+			t.Fatalf("got %d windows", len(windows))
 		}
-		lone, long := periods[0], periods[1]
+		lone, long := windows[0], windows[1]
 		s.want(Target{At: lone.Since()}, 10, 10)
 		_, err := s.choose(Target{At: lone.Since().Add(time.Millisecond)})
 		wantError(t, err, "in a gap")
@@ -138,8 +138,8 @@ func TestChoose(t *testing.T) {
 	s.logs(1, 5, 9, 20)
 	_, err = s.choose(Target{})
 	wantError(t, err, "snapshot is missing")
-	s.base(3)
-	s.base(12)
+	s.snapshot(3)
+	s.snapshot(12)
 	s.want(Target{}, 12, 20)
 	s.want(Target{At: s.time(11).Add(time.Second)}, 3, 11)
 	s.want(Target{At: s.time(13).Add(time.Second - time.Millisecond)}, 12, 12)
@@ -160,11 +160,11 @@ func TestChoose(t *testing.T) {
 func TestGap(t *testing.T) {
 	s := newSide(t)
 	lost := s.logs(1, 5, 9, 20, 30)[2]
-	s.base(3)
+	s.snapshot(3)
 	must.OK(t, os.Remove(s.path(lost.Name())))
 	_, err := s.choose(Target{})
 	wantError(t, err, "21 to 30 cannot be restored", "--position "+s.at(9).String())
-	s.base(25)
+	s.snapshot(25)
 	s.want(Target{}, 25, 30)
 	s.want(Target{At: s.time(9).Add(time.Second)}, 3, 9)
 	_, err = s.choose(Target{At: s.time(15)})
@@ -177,20 +177,20 @@ func TestFork(t *testing.T) {
 	b.name, b.shared = "b", 9
 	a.logs(1, 5, 9, 20, 30)
 	b.logs(9, 12, 15)
-	a.base(3)
-	b.base(11)
-	a.base(25)
+	a.snapshot(3)
+	b.snapshot(11)
+	a.snapshot(25)
 	for _, target := range []Target{{}, {At: a.time(13)}, {Revision: 13}} {
 		_, err := a.choose(target)
 		wantError(t, err, "fork", a.at(30).String(), b.at(15).String())
 	}
 	a.want(Target{Position: a.at(14)}, 3, 14)
 	b.want(Target{Position: b.at(15), At: b.time(13)}, 11, 12)
-	bases, err := a.a.Bases(t.Context(), a.origin)
+	snapshots, err := a.a.Snapshots(t.Context(), a.origin)
 	must.OK(t, err)
-	wantError(t, a.a.Expire(t.Context(), bases, bases[2], a.time(99)), "fork")
+	wantError(t, a.a.Expire(t.Context(), snapshots, snapshots[2], a.time(99)), "fork")
 	c := a.catalog()
-	if n, err := c.Discard(t.Context(), c.Clusters[0].Periods[0]); n != 3 || err != nil {
+	if n, err := c.Discard(t.Context(), c.Clusters[0].Windows[0]); n != 3 || err != nil {
 		t.Errorf("deleted %d objects: %v", n, err)
 	}
 	a.want(Target{}, 25, 30)
@@ -200,11 +200,11 @@ func TestFork(t *testing.T) {
 func TestSeveralClusters(t *testing.T) {
 	old := newSide(t)
 	old.logs(1, 10)
-	old.base(2)
+	old.snapshot(2)
 	next := old
 	next.origin, next.parent, next.shift = 8, old.origin, time.Hour
 	next.logs(1, 5)
-	next.base(2)
+	next.snapshot(2)
 	next.want(Target{}, 2, 5)
 	next.want(Target{At: next.time(4)}, 2, 3)
 	old.want(Target{At: old.time(50)}, 2, 10)
@@ -217,7 +217,7 @@ func TestSeveralClusters(t *testing.T) {
 	empty := old // founded without data, by mistake
 	empty.origin, empty.shift = 9, 2*time.Hour
 	empty.logs(1, 2)
-	empty.base(2)
+	empty.snapshot(2)
 	_, err = old.choose(Target{})
 	wantError(t, err, "several clusters", next.at(5).String(), empty.at(2).String())
 }
@@ -228,18 +228,18 @@ func TestOverlapsAndMerges(t *testing.T) {
 	for range 10 {
 		s, end := newSide(t), uint64(2)
 		s.logs(1, 2)
-		s.base(2)
-		ends, listings := []uint64{2}, []*Period(nil)
+		s.snapshot(2)
+		ends, listings := []uint64{2}, []*Window(nil)
 		for range 15 {
 			from := ends[len(ends)-1-rng.IntN(min(len(ends), 3))]
 			to := from + 1 + rng.Uint64N(6)
 			s.logs(from, to)
 			ends, end = append(ends, to), max(end, to)
-			periods := s.catalog().Clusters[0].Periods
-			if len(periods) != 1 || periods[0].First() != 1 || periods[0].End() != s.at(end) {
-				t.Fatalf("after the logs up to %v: %d periods, %+v", ends, len(periods), periods[0])
+			windows := s.catalog().Clusters[0].Windows
+			if len(windows) != 1 || windows[0].First() != 1 || windows[0].End() != s.at(end) {
+				t.Fatalf("after the logs up to %v: %d windows, %+v", ends, len(windows), windows[0])
 			}
-			if listings = append(listings, periods[0]); rng.IntN(3) == 0 {
+			if listings = append(listings, windows[0]); rng.IntN(3) == 0 {
 				if err := s.a.Merge(t.Context(), listings[rng.IntN(len(listings))]); !Vanished(err) {
 					must.OK(t, err)
 				}
@@ -252,16 +252,16 @@ func TestMergeKeepsEntries(t *testing.T) {
 	s := newSide(t)
 	s.logs(1, 2, 3, 5, 9)
 	s.logs(3, 4)
-	must.OK(t, s.a.Merge(t.Context(), s.catalog().Clusters[0].Periods[0]))
-	p := s.catalog().Clusters[0].Periods[0]
-	if len(p.Logs) != 1 || len(p.Spare) != 0 {
-		t.Fatalf("got %+v", p)
+	must.OK(t, s.a.Merge(t.Context(), s.catalog().Clusters[0].Windows[0]))
+	w := s.catalog().Clusters[0].Windows[0]
+	if len(w.Logs) != 1 || len(w.Spare) != 0 {
+		t.Fatalf("got %+v", w)
 	}
-	chunks, err := s.a.ReadLog(t.Context(), p.Logs[0], nil)
+	chunks, err := s.a.ReadLog(t.Context(), w.Logs[0], nil)
 	must.OK(t, err)
 	index := uint64(1)
 	for _, c := range chunks {
-		entries, err := s.a.Entries(p.Logs[0], c)
+		entries, err := s.a.Entries(w.Logs[0], c)
 		must.OK(t, err)
 		for _, e := range entries {
 			if index++; !bytes.Equal(e.Data, s.entry(index).Data) {
@@ -280,29 +280,29 @@ func TestRetention(t *testing.T) {
 	other.origin = 8
 	other.logs(1, 3)
 	s.logs(1, 5, 10, 15, 20, 30)
-	bases := []Base{s.base(2), s.base(10), s.base(17), s.base(25)}
-	if _, ok := Aged(bases, s.time(10), s.time(30)); ok {
-		t.Error("the first base is not needed for a time before the second one can be restored")
+	snapshots := []Snapshot{s.snapshot(2), s.snapshot(10), s.snapshot(17), s.snapshot(25)}
+	if _, ok := Aged(snapshots, s.time(10), s.time(30)); ok {
+		t.Error("the first snapshot is not needed for a time before the second one can be restored")
 	}
 	for name, wrong := range map[string]time.Time{"fallen": s.time(1), "future": s.time(1000)} {
-		odd := slices.Clone(bases)
+		odd := slices.Clone(snapshots)
 		odd[2].UnixMs = wrong.UnixMilli()
-		if keep, _ := Aged(odd, s.time(20), s.time(30)); keep != bases[1] {
+		if keep, _ := Aged(odd, s.time(20), s.time(30)); keep != snapshots[1] {
 			t.Errorf("with a %s time: keep %+v", name, keep)
 		}
 	}
-	keep, _ := Aged(bases, s.time(16), s.time(30))
+	keep, _ := Aged(snapshots, s.time(16), s.time(30))
 	whole, err := os.ReadFile(s.path(keep.Name()))
 	must.OK(t, errors.Join(err, os.Truncate(s.path(keep.Name()), 100)))
-	wantError(t, s.a.Expire(t.Context(), bases, keep, s.time(16)), "older objects are kept", keep.Name())
+	wantError(t, s.a.Expire(t.Context(), snapshots, keep, s.time(16)), "older objects are kept", keep.Name())
 	s.want(Target{Position: s.at(3)}, 2, 3)
 
-	must.OK(t, errors.Join(os.WriteFile(s.path(keep.Name()), whole, 0o600), s.a.Expire(t.Context(), bases, keep, s.time(16))))
+	must.OK(t, errors.Join(os.WriteFile(s.path(keep.Name()), whole, 0o600), s.a.Expire(t.Context(), snapshots, keep, s.time(16))))
 	s.want(Target{Position: s.at(30), At: s.time(16)}, 10, 15)
 	c := s.catalog()
 	if i := slices.IndexFunc(c.Clusters, func(c *Cluster) bool { return c.Origin == 7 }); len(c.Clusters) != 2 ||
-		c.Clusters[i].Periods[0].First() != 5 || len(c.Clusters[i].Periods[0].Bases) != 3 {
-		t.Errorf("got %d clusters, and %+v", len(c.Clusters), c.Clusters[i].Periods[0])
+		c.Clusters[i].Windows[0].First() != 5 || len(c.Clusters[i].Windows[0].Snapshots) != 3 {
+		t.Errorf("got %d clusters, and %+v", len(c.Clusters), c.Clusters[i].Windows[0])
 	}
 }
 
@@ -310,16 +310,16 @@ func TestWrongObjectsAreNamed(t *testing.T) {
 	s := newSide(t)
 	foreign := s
 	foreign.origin = 8
-	logs, base := s.logs(1, 3, 5), s.base(2)
+	logs, snapshot := s.logs(1, 3, 5), s.snapshot(2)
 	for name, c := range map[string]struct {
 		read   func() error
 		others []string
 	}{
 		logs[0].Name(): {func() error { _, err := s.a.ReadLog(t.Context(), logs[0], nil); return err },
-			[]string{logs[1].Name(), base.Name(), foreign.logs(1, 3)[0].Name(), s.logs(1, 4)[0].Name(), s.logs(1, 2)[0].Name()}},
-		base.Name(): {func() error {
-			return s.a.ReadBase(t.Context(), base, func(int64) (io.Writer, error) { return io.Discard, nil })
-		}, []string{logs[0].Name(), s.base(4).Name(), foreign.base(2).Name()}},
+			[]string{logs[1].Name(), snapshot.Name(), foreign.logs(1, 3)[0].Name(), s.logs(1, 4)[0].Name(), s.logs(1, 2)[0].Name()}},
+		snapshot.Name(): {func() error {
+			return s.a.ReadSnapshot(t.Context(), snapshot, func(int64) (io.Writer, error) { return io.Discard, nil })
+		}, []string{logs[0].Name(), s.snapshot(4).Name(), foreign.snapshot(2).Name()}},
 	} {
 		must.OK(t, c.read())
 		whole, err := os.ReadFile(s.path(name))
@@ -352,7 +352,7 @@ func (f failingImage) WriteTo(w io.Writer) (int64, error) {
 func TestFailedWritesLeaveNothing(t *testing.T) {
 	s := newSide(t)
 	for _, cause := range []error{io.EOF, io.ErrUnexpectedEOF, errors.New("damage")} {
-		if err := s.a.WriteBase(t.Context(), Base{At: s.at(1)}, 2<<20, failingImage{cause}); !errors.Is(err, cause) {
+		if err := s.a.WriteSnapshot(t.Context(), Snapshot{At: s.at(1)}, 2<<20, failingImage{cause}); !errors.Is(err, cause) {
 			t.Errorf("got %v, want %v", err, cause)
 		}
 	}
@@ -433,15 +433,15 @@ func TestDamagedLogAmongOthers(t *testing.T) {
 	s := newSide(t)
 	bad := s.logs(1, 2, 6, 7, 8)[1]
 	s.logs(2, 4) // only the contents of the damaged log could show that this one is no fork
-	s.base(2)
-	s.base(7)
+	s.snapshot(2)
+	s.snapshot(7)
 	must.OK(t, os.Truncate(s.path(bad.Name()), 50))
 	s.want(Target{}, 7, 8)
-	if d, ok := errors.AsType[DamagedLog](s.a.Merge(t.Context(), s.catalog().Clusters[0].Periods[0])); !ok || d.Log.To != bad.To {
+	if d, ok := errors.AsType[DamagedLog](s.a.Merge(t.Context(), s.catalog().Clusters[0].Windows[0])); !ok || d.Log.To != bad.To {
 		t.Errorf("got %v", d)
 	}
-	if p := s.catalog().Clusters[0].Periods[0]; len(p.Logs) != 3 || len(p.Spare) != 1 {
-		t.Errorf("after the merge: %+v", p)
+	if w := s.catalog().Clusters[0].Windows[0]; len(w.Logs) != 3 || len(w.Spare) != 1 {
+		t.Errorf("after the merge: %+v", w)
 	}
 }
 
@@ -455,7 +455,7 @@ func TestListingDuringAMerge(t *testing.T) {
 	var last Log
 	for o, err := range s.a.List(t.Context(), fmt.Sprintf("%016x/log/", s.origin), "") {
 		if must.OK(t, err); last == (Log{}) {
-			must.OK(t, s.a.Merge(t.Context(), &Period{Logs: parts}))
+			must.OK(t, s.a.Merge(t.Context(), &Window{Logs: parts}))
 		}
 		last, _ = parseLog(o)
 	}

@@ -39,9 +39,9 @@ func checksum(b []byte) uint32 { return crc32.ChecksumIEEE(b) }
 
 // Header is the part of a chunk that is never encrypted.
 type Header struct {
-	Encrypted bool  `json:"encrypted,omitempty"`
-	Base      *Base `json:"base,omitempty"`
-	DataBytes int64 `json:"dataBytes,omitempty"` // size of the data file in a base
+	Encrypted bool      `json:"encrypted,omitempty"`
+	Snapshot  *Snapshot `json:"base,omitempty"`
+	DataBytes int64     `json:"dataBytes,omitempty"` // size of the data file in a snapshot
 
 	// The fields below are those of a log.
 
@@ -52,9 +52,9 @@ type Header struct {
 	// LastWrite is an index after which no entry up to the end of the chunk is a write of a client. It is 0 for releases
 	// 0.4 and 0.5. See also [NoWrite].
 	LastWrite uint64 `json:"lastWrite,omitempty"`
-	// Windows are the leader's checksums of what entries have changed, computed as of WindowVersion.
-	Windows       []Window `json:"windows,omitempty"`
-	WindowVersion uint32   `json:"windowVersion,omitempty"`
+	// ChecksumWindows are the leader's checksums of what entries have changed, computed as of WindowVersion.
+	ChecksumWindows []ChecksumWindow `json:"windows,omitempty"`
+	WindowVersion   uint32           `json:"windowVersion,omitempty"`
 }
 
 // Mark is the time in front of an entry, see package internal/tables/timeline.
@@ -63,8 +63,8 @@ type Mark struct {
 	UnixMs int64  `json:"unixMs"`
 }
 
-// Window is a checksum of what the entries after Since have changed, up to Until.
-type Window struct {
+// ChecksumWindow is a checksum of what the entries after Since have changed, up to Until.
+type ChecksumWindow struct {
 	Since uint64 `json:"since"`
 	Until uint64 `json:"until"`
 	Sum   uint32 `json:"sum"`

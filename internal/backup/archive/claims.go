@@ -23,33 +23,33 @@ type Beginning struct {
 
 // NoteBeginning must be called before the first log of a cluster is written.
 //
-// A restored cluster takes the place of its parent and of the lines that came after the parent: a restore to a wrong
-// time, or an empty start by mistake. Older lines remain rivals. If the archive lacks the parent, the cluster takes the
-// place of the earlier copies instead.
+// A restored cluster takes the place of its parent and of the timelines that came after the parent: a restore to a
+// wrong time, or an empty start by mistake. Older timelines remain rivals. If the archive lacks the parent, the cluster
+// takes the place of the earlier copies instead.
 //
-// The operator of a recovery may not know of those lines. So they remain rivals of a recovered cluster, unless they
+// The operator of a recovery may not know of those timelines. So they remain rivals of a recovered cluster, unless they
 // have no data of their own.
 func (a *Archive) NoteBeginning(ctx context.Context, b Beginning) error {
 	c, err := a.Load(ctx)
 	if err != nil || len(c.Clusters) == 0 || c.cluster(b.Origin) != nil {
 		return err
 	}
-	var passed []*Period
+	var passed []*Window
 	from := c.cluster(b.Parent)
 	if from != nil {
-		var heirs []*Period
-		for p := from.last(); p != nil && !slices.Contains(heirs, p); p = c.next[p] {
-			heirs = append(heirs, p)
+		var heirs []*Window
+		for w := from.last(); w != nil && !slices.Contains(heirs, w); w = c.next[w] {
+			heirs = append(heirs, w)
 		}
-		passed = slices.DeleteFunc(c.ends(), func(p *Period) bool {
-			other := c.cluster(p.End().Origin)
-			return other != from && c.turn(other) <= c.turn(from) && !slices.Contains(heirs, p)
+		passed = slices.DeleteFunc(c.ends(), func(w *Window) bool {
+			other := c.cluster(w.End().Origin)
+			return other != from && c.turn(other) <= c.turn(from) && !slices.Contains(heirs, w)
 		})
 	} else if b.Parent != 0 {
 		passed = c.earlierCopies(b)
 	}
 	if b.Recovered {
-		passed = slices.DeleteFunc(passed, func(p *Period) bool { return c.hasOwnData(ctx, p, b.Parent) })
+		passed = slices.DeleteFunc(passed, func(w *Window) bool { return c.hasOwnData(ctx, w, b.Parent) })
 		if from != nil && !slices.Contains(passed, from.last()) { // it must still yield when the rival is deleted
 			passed = append(passed, from.last())
 		}
@@ -57,19 +57,20 @@ func (a *Archive) NoteBeginning(ctx context.Context, b Beginning) error {
 	return c.writeTurn(ctx, claim{kind: begins, at: Position{Origin: b.Origin}}, passed)
 }
 
-// hasOwnData reports whether a line may have data that the cluster parent has never had. It has none if it has begun
-// empty or with the data of parent, and no client has written to it. Only a base shows how a line has begun.
-func (c *Catalog) hasOwnData(ctx context.Context, p *Period, parent uint64) bool {
-	own := c.cluster(p.End().Origin)
+// hasOwnData reports whether a timeline may have data that the cluster parent has never had. It has none if it has
+// begun empty or with the data of parent, and no client has written to it. Only a snapshot shows how a timeline has
+// begun.
+func (c *Catalog) hasOwnData(ctx context.Context, w *Window, parent uint64) bool {
+	own := c.cluster(w.End().Origin)
 	if own.Origin == parent {
 		return false
 	}
-	if len(p.Bases) == 0 || c.lastWrite(ctx, p) != (write{NoWrite, true}) {
+	if len(w.Snapshots) == 0 || c.lastWrite(ctx, w) != (write{NoWrite, true}) {
 		return true
 	}
 	if own.Parent == 0 {
 		// The data of etcd have no origin, so only the revision tells them from an empty start.
-		return p.Bases[0].Revision > emptyRevision
+		return w.Snapshots[0].Revision > emptyRevision
 	}
 	return own.Parent != parent
 }
@@ -77,35 +78,36 @@ func (c *Catalog) hasOwnData(ctx context.Context, p *Period, parent uint64) bool
 // emptyRevision is the revision of a cluster that has never had a key.
 const emptyRevision = 1
 
-// lines returns the last period of each cluster, and the sides of forks.
-func (c *Catalog) lines() []*Period {
-	return slices.DeleteFunc(c.periods(), func(p *Period) bool { return !p.Fork && p != c.cluster(p.End().Origin).last() })
+// timelines returns the last window of each cluster, and the sides of forks.
+func (c *Catalog) timelines() []*Window {
+	return slices.DeleteFunc(c.windows(), func(w *Window) bool { return !w.Fork && w != c.cluster(w.End().Origin).last() })
 }
 
-// Prefer makes the line with a position the one that a restore without options takes. It returns the end of that line,
-// and deletes nothing.
+// Prefer makes the timeline with a position the one that a restore without options takes. It returns the end of that
+// timeline, and deletes nothing.
 func (c *Catalog) Prefer(ctx context.Context, at Position) (Position, error) {
-	lines := c.lines()
-	var found []*Period
-	for _, p := range lines {
-		if has, err := c.Has(ctx, p, at); err != nil {
+	timelines := c.timelines()
+	var found []*Window
+	for _, w := range timelines {
+		if has, err := c.Has(ctx, w, at); err != nil {
 			return Position{}, err
 		} else if has {
-			found = append(found, p)
+			found = append(found, w)
 		}
 	}
 	switch {
 	case len(found) != 1:
-		return Position{}, c.refusal(fmt.Sprintf("the restore point %v is not in the last restore window of exactly one timeline", at), lines)
-	case len(found[0].Bases) == 0:
-		return Position{}, c.baseless(found[0])
+		return Position{}, c.refusal(fmt.Sprintf("the restore point %v is not in the last restore window of exactly one timeline", at), timelines)
+	case len(found[0].Snapshots) == 0:
+		return Position{}, c.withoutSnapshot(found[0])
 	}
 	end := found[0].End()
-	return end, c.writeTurn(ctx, claim{kind: chosen, at: end}, slices.DeleteFunc(lines, func(p *Period) bool { return p == found[0] }))
+	return end, c.writeTurn(ctx, claim{kind: chosen, at: end}, slices.DeleteFunc(timelines, func(w *Window) bool { return w == found[0] }))
 }
 
-// writeTurn writes the claim of a winner, and then those of the lines that yield to it. So an interruption leaves rivals.
-func (c *Catalog) writeTurn(ctx context.Context, winner claim, losers []*Period) error {
+// writeTurn writes the claim of a winner, and then those of the timelines that yield to it. So an interruption leaves
+// rivals.
+func (c *Catalog) writeTurn(ctx context.Context, winner claim, losers []*Window) error {
 	winner.turn = c.nextTurn()
 	err := c.writeNote(ctx, winner.note())
 	for i := 0; i < len(losers) && err == nil; i++ {
@@ -118,25 +120,25 @@ func (c *Catalog) writeTurn(ctx context.Context, winner claim, losers []*Period)
 // write: release 0.6 assumes one before the first log, and so does a leader that lacks the first entries.
 const NoWrite = 1
 
-// write is the last write of a client in a period.
+// write is the last write of a client in a window.
 type write struct {
 	index uint64 // no later entry is one
 	exact bool   // it was not estimated from the marks of release 0.4 or 0.5
 }
 
-// LastWrite returns an index after which a period has no write of a client. It needs no identity.
-func (a *Archive) LastWrite(ctx context.Context, p *Period) uint64 { return a.lastWrite(ctx, p).index }
+// LastWrite returns an index after which a window has no write of a client. It needs no identity.
+func (a *Archive) LastWrite(ctx context.Context, w *Window) uint64 { return a.lastWrite(ctx, w).index }
 
-func (a *Archive) lastWrite(ctx context.Context, p *Period) write {
+func (a *Archive) lastWrite(ctx context.Context, w *Window) write {
 	// Only the last log and those with a time can show a write.
 	needless := func(l Log) bool {
-		return p.written.index != 0 || l.Latest == 0 && l.To != p.End()
+		return w.written.index != 0 || l.Latest == 0 && l.To != w.End()
 	}
-	for _, item := range slices.Backward(p.Logs) {
+	for _, item := range slices.Backward(w.Logs) {
 		if needless(item) {
 			continue
 		}
-		parts, err := a.unfold(ctx, p, item)
+		parts, err := a.unfold(ctx, w, item)
 		if err != nil {
 			return write{index: item.To.Index}
 		}
@@ -148,13 +150,13 @@ func (a *Archive) lastWrite(ctx context.Context, p *Period) write {
 			if err != nil {
 				return write{index: l.To.Index}
 			}
-			p.written = lastWriteIn(chunks)
+			w.written = lastWriteIn(chunks)
 		}
 	}
-	if p.written.index == 0 {
-		p.written.index = p.First()
+	if w.written.index == 0 {
+		w.written.index = w.First()
 	}
-	return p.written
+	return w.written
 }
 
 // lastWriteIn returns the last write that the chunks of a log show, or zero.

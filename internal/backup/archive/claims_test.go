@@ -8,56 +8,56 @@ import (
 )
 
 // recover is like begin, for a recovered cluster.
-func (s side) recover(origin, parent uint64) *line {
+func (s side) recover(origin, parent uint64) *leader {
 	s.origin, s.parent = origin, parent
 	must.OK(s.t, s.a.NoteBeginning(s.t.Context(), Beginning{Origin: origin, Parent: parent, Recovered: true}))
-	l := &line{s, 1, NoWrite}
-	l.add(false).base(2)
+	l := &leader{s, 1, NoWrite}
+	l.add(false).snapshot(2)
 	return l
 }
 
 // withoutParent is like begin, for a cluster that starts empty or with data of etcd.
-func (s side) withoutParent(origin uint64, revision int64) *line {
+func (s side) withoutParent(origin uint64, revision int64) *leader {
 	s.origin, s.parent = origin, 0
 	must.OK(s.t, s.a.NoteBeginning(s.t.Context(), Beginning{Origin: origin}))
-	l := (&line{s, 1, NoWrite}).add(false)
-	b := Base{At: l.position(), Revision: revision, UnixMs: s.time(l.end).UnixMilli()}
-	must.OK(s.t, s.a.WriteBase(s.t.Context(), b, 4, strings.NewReader("data")))
+	l := (&leader{s, 1, NoWrite}).add(false)
+	b := Snapshot{At: l.position(), Revision: revision, UnixMs: s.time(l.end).UnixMilli()}
+	must.OK(s.t, s.a.WriteSnapshot(s.t.Context(), b, 4, strings.NewReader("data")))
 	return l
 }
 
 func TestRecoveryReplacesNoWritesOfOtherSuccessors(t *testing.T) {
-	// Each case returns a line that has begun after the lost cluster, whose origin is 1.
+	// Each case returns a timeline that has begun after the lost cluster, whose origin is 1.
 	for name, x := range map[string]struct {
 		rival bool
-		begin func(s side, lost *line) *line
+		begin func(s side, lost *leader) *leader
 	}{
-		"a restore":                          {false, func(s side, _ *line) *line { return s.begin(2, 1, 0).add(false) }},
-		"a restore with a write":             {true, func(s side, _ *line) *line { return s.begin(2, 1, 0).add(true) }},
-		"a recovery":                         {false, func(s side, _ *line) *line { return s.recover(2, 1) }},
-		"a recovery with a write":            {true, func(s side, _ *line) *line { return s.recover(2, 1).add(true) }},
-		"an empty start":                     {false, func(s side, _ *line) *line { return s.withoutParent(2, 1) }},
-		"an empty start with a write":        {true, func(s side, _ *line) *line { return s.withoutParent(2, 1).add(true) }},
-		"a snapshot of etcd":                 {true, func(s side, _ *line) *line { return s.withoutParent(2, 1<<50) }},
-		"one key of etcd, with its revision": {true, func(s side, _ *line) *line { return s.withoutParent(2, 2) }},
-		"a corrected restore": {false, func(s side, _ *line) *line {
+		"a restore":                          {false, func(s side, _ *leader) *leader { return s.begin(2, 1, 0).add(false) }},
+		"a restore with a write":             {true, func(s side, _ *leader) *leader { return s.begin(2, 1, 0).add(true) }},
+		"a recovery":                         {false, func(s side, _ *leader) *leader { return s.recover(2, 1) }},
+		"a recovery with a write":            {true, func(s side, _ *leader) *leader { return s.recover(2, 1).add(true) }},
+		"an empty start":                     {false, func(s side, _ *leader) *leader { return s.withoutParent(2, 1) }},
+		"an empty start with a write":        {true, func(s side, _ *leader) *leader { return s.withoutParent(2, 1).add(true) }},
+		"a snapshot of etcd":                 {true, func(s side, _ *leader) *leader { return s.withoutParent(2, 1<<50) }},
+		"one key of etcd, with its revision": {true, func(s side, _ *leader) *leader { return s.withoutParent(2, 2) }},
+		"a corrected restore": {false, func(s side, _ *leader) *leader {
 			s.begin(2, 1, 0).add(true)
 			return s.begin(3, 1, 0)
 		}},
-		"a restore of a restore with a write": {true, func(s side, _ *line) *line {
+		"a restore of a restore with a write": {true, func(s side, _ *leader) *leader {
 			s.begin(2, 1, 0).add(true)
 			return s.begin(3, 2, 0)
 		}},
-		"a restore whose parent was deleted": {true, func(s side, lost *line) *line {
+		"a restore whose parent was deleted": {true, func(s side, lost *leader) *leader {
 			restored := s.begin(2, 1, 0).add(true)
 			lost.discard()
 			return restored
 		}},
-		"a restore that may have a write before its first log": {true, func(s side, _ *line) *line {
+		"a restore that may have a write before its first log": {true, func(s side, _ *leader) *leader {
 			s.origin, s.parent = 2, 1
 			must.OK(s.t, s.a.NoteBeginning(s.t.Context(), Beginning{Origin: 2, Parent: 1}))
-			l := &line{s, 5, 5}
-			l.add(false).base(l.end)
+			l := &leader{s, 5, 5}
+			l.add(false).snapshot(l.end)
 			return l
 		}},
 	} {

@@ -21,12 +21,12 @@ func TestTimeAfterARestoreWithAWrongClock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			old := newSide(t)
 			old.logs(1, 20)
-			old.base(2)
+			old.snapshot(2)
 			restored := old
 			restored.origin, restored.parent, restored.shift = 8, old.origin, x.shift
 			must.OK(t, old.a.NoteBeginning(t.Context(), Beginning{Origin: restored.origin, Parent: old.origin}))
 			restored.logs(30, 40)
-			restored.base(31)
+			restored.snapshot(31)
 			restored.shift = 0
 			restored.logs(40, 60)
 

@@ -30,23 +30,23 @@ func (c cutting) List(ctx context.Context, folder, after string) iter.Seq2[Objec
 	}
 }
 
-func TestRestoreListsAgainFromALaterBase(t *testing.T) {
+func TestRestoreListsAgainFromALaterSnapshot(t *testing.T) {
 	s := newSide(t)
 	logs := s.logs(1, 5, 10, 15, 20, 25, 30, 35, 40)
-	s.base(2)
-	s.base(17)
-	s.base(32)
+	s.snapshot(2)
+	s.snapshot(17)
+	s.snapshot(32)
 	s.a = &Archive{Store: cutting{Store: s.a.Store, lasts: map[string]bool{logs[1].Name(): true, logs[4].Name(): true}}}
 	s.want(Target{}, 32, 40)
 	s.want(Target{Position: s.at(24)}, 17, 24)
 }
 
-// A check lists from the newest base on, so it can reach logs that one listing from the beginning does not.
+// A check lists from the newest snapshot on, so it can reach logs that one listing from the beginning does not.
 func TestRestoreFindsWhatACheckFinds(t *testing.T) {
 	s := newSide(t)
 	s.logs(1, 5, 10, 15, 20, 25, 30)
-	s.base(2)
-	s.base(17)
+	s.snapshot(2)
+	s.snapshot(17)
 	s.a = &Archive{Store: cutting{Store: s.a.Store, most: 4}}
 	s.want(Target{}, 17, 30)
 }

@@ -10,40 +10,40 @@ import (
 // is older counts as late.
 const clockSlack = 10 * time.Second
 
-// order finds the period that follows each one. It reads a log only of a line that has grown since it was replaced, or
-// that has a fork. If that fails, the line remains a rival.
+// order finds the window that follows each one. It reads a log only of a timeline that has grown since it was replaced,
+// or that has a fork. If that fails, the timeline remains a rival.
 func (c *Catalog) order(ctx context.Context) {
-	c.next = map[*Period]*Period{}
+	c.next = map[*Window]*Window{}
 	for _, own := range c.Clusters {
-		for i, p := range own.Periods {
-			if i+1 < len(own.Periods) && !p.Fork {
-				c.next[p] = own.Periods[i+1]
-			} else if c.next[p] = c.nextByTime(ctx, own, p); c.next[p] == nil {
-				c.next[p] = c.nextByClaim(ctx, own, p)
+		for i, w := range own.Windows {
+			if i+1 < len(own.Windows) && !w.Fork {
+				c.next[w] = own.Windows[i+1]
+			} else if c.next[w] = c.nextByTime(ctx, own, w); c.next[w] == nil {
+				c.next[w] = c.nextByClaim(ctx, own, w)
 			}
 		}
 	}
 }
 
-// nextByClaim returns the first line to which the line p has yielded, and still yields.
-func (c *Catalog) nextByClaim(ctx context.Context, own *Cluster, p *Period) *Period {
+// nextByClaim returns the first timeline to which the timeline w has yielded, and still yields.
+func (c *Catalog) nextByClaim(ctx context.Context, own *Cluster, w *Window) *Window {
 	var won uint64
 	for _, x := range c.claims {
-		if x.kind == chosen && c.concerns(ctx, x, own, p) {
+		if x.kind == chosen && c.concerns(ctx, x, own, w) {
 			won = x.turn
 		}
 	}
 	for _, x := range c.claims {
 		winner := c.cluster(x.winner)
-		if x.kind != yields || x.turn <= won || winner == nil || !c.concerns(ctx, x, own, p) {
+		if x.kind != yields || x.turn <= won || winner == nil || !c.concerns(ctx, x, own, w) {
 			continue
 		}
 		choice, byHand := c.choiceOf(x)
-		if !byHand && c.objects(ctx, own, winner) || p.End().Index > x.at.Index && c.lastWrite(ctx, p).index > x.at.Index {
+		if !byHand && c.objects(ctx, own, winner) || w.End().Index > x.at.Index && c.lastWrite(ctx, w).index > x.at.Index {
 			continue
 		}
-		for _, next := range winner.Periods {
-			if winner != own || next != p && byHand && c.concerns(ctx, choice, own, next) {
+		for _, next := range winner.Windows {
+			if winner != own || next != w && byHand && c.concerns(ctx, choice, own, next) {
 				return next
 			}
 		}
@@ -51,12 +51,12 @@ func (c *Catalog) nextByClaim(ctx context.Context, own *Cluster, p *Period) *Per
 	return nil
 }
 
-// concerns reports whether a claim is about the line that ends with the period p of the cluster own.
-func (c *Catalog) concerns(ctx context.Context, x claim, own *Cluster, p *Period) bool {
+// concerns reports whether a claim is about the timeline that ends with the window w of the cluster own.
+func (c *Catalog) concerns(ctx context.Context, x claim, own *Cluster, w *Window) bool {
 	if x.at.Origin != own.Origin || !own.forked() {
 		return x.at.Origin == own.Origin
 	}
-	has, _ := c.Has(ctx, p, x.at) // without the claim, a restore asks
+	has, _ := c.Has(ctx, w, x.at) // without the claim, a restore asks
 	return has
 }
 
@@ -97,37 +97,37 @@ func (c *Catalog) turn(cluster *Cluster) (turn uint64) {
 	return turn
 }
 
-// periods returns the periods of all clusters.
-func (c *Catalog) periods() (all []*Period) {
+// windows returns the windows of all clusters.
+func (c *Catalog) windows() (all []*Window) {
 	for _, cluster := range c.Clusters {
-		all = append(all, cluster.Periods...)
+		all = append(all, cluster.Windows...)
 	}
 	return all
 }
 
-// ends returns the periods that no other one follows. Each has a newest state.
-func (c *Catalog) ends() []*Period {
-	return slices.DeleteFunc(c.periods(), func(p *Period) bool { return c.next[p] != nil })
+// ends returns the windows that no other one follows. Each has a newest state.
+func (c *Catalog) ends() []*Window {
+	return slices.DeleteFunc(c.windows(), func(w *Window) bool { return c.next[w] != nil })
 }
 
-// bridges returns the notes that keep the order of the other clusters when a period is deleted.
-func (c *Catalog) bridges(ctx context.Context, gone *Period) (notes []note) {
+// bridges returns the notes that keep the order of the other clusters when a window is deleted.
+func (c *Catalog) bridges(ctx context.Context, gone *Window) (notes []note) {
 	rest := &Catalog{Archive: c.Archive, notes: c.notes, claims: c.claims}
 	for _, cluster := range c.Clusters {
-		periods := slices.DeleteFunc(slices.Clone(cluster.Periods), func(p *Period) bool { return p == gone })
-		if len(periods) > 0 {
-			rest.Clusters = append(rest.Clusters, &Cluster{cluster.Origin, cluster.Parent, periods})
+		windows := slices.DeleteFunc(slices.Clone(cluster.Windows), func(w *Window) bool { return w == gone })
+		if len(windows) > 0 {
+			rest.Clusters = append(rest.Clusters, &Cluster{cluster.Origin, cluster.Parent, windows})
 		}
 	}
 	rest.order(ctx)
-	for _, p := range rest.ends() {
-		next := c.next[p]
+	for _, w := range rest.ends() {
+		next := c.next[w]
 		if next == gone {
 			next = c.next[gone]
 		}
-		if next != nil && next.End().Origin != p.End().Origin {
-			notes = append(notes, note{origin: p.End().Origin, kind: precedes, other: next.End().Origin},
-				claim{yields, p.End(), next.End().Origin, c.nextTurn()}.note())
+		if next != nil && next.End().Origin != w.End().Origin {
+			notes = append(notes, note{origin: w.End().Origin, kind: precedes, other: next.End().Origin},
+				claim{yields, w.End(), next.End().Origin, c.nextTurn()}.note())
 		}
 	}
 	return notes

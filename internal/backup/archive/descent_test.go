@@ -13,23 +13,23 @@ import (
 	"github.com/coordd/coordd/internal/test/testseed"
 )
 
-// line is a side that writes as a leader of this release does. Each of its logs has a time.
-type line struct {
+// leader is a side that writes a timeline as a leader of this release does. Each of its logs has a time.
+type leader struct {
 	side
 	end, wrote uint64
 }
 
 // begin returns a new cluster in the archive of s.
-func (s side) begin(origin, parent uint64, clock time.Duration) *line {
+func (s side) begin(origin, parent uint64, clock time.Duration) *leader {
 	s.origin, s.parent, s.shift = origin, parent, clock
 	must.OK(s.t, s.a.NoteBeginning(s.t.Context(), Beginning{Origin: origin, Parent: parent}))
-	l := &line{s, 1, 1}
-	l.add(false).base(2)
+	l := &leader{s, 1, 1}
+	l.add(false).snapshot(2)
 	return l
 }
 
 // add archives a write of a client, or an entry such as the expiry of a lease.
-func (l *line) add(byClient bool) *line {
+func (l *leader) add(byClient bool) *leader {
 	if l.end++; byClient {
 		l.wrote = l.end
 	}
@@ -39,23 +39,23 @@ func (l *line) add(byClient bool) *line {
 	return l
 }
 
-func (l *line) position() Position { return l.at(l.end) }
+func (l *leader) position() Position { return l.at(l.end) }
 
-func (l *line) prefer() {
+func (l *leader) prefer() {
 	l.t.Helper()
 	_, err := l.catalog().Prefer(l.t.Context(), l.position())
 	must.OK(l.t, err)
 }
 
-// wantNewest checks that a restore takes the only given line, or names all of them.
-func wantNewest(t *testing.T, lines ...*line) {
+// wantNewest checks that a restore takes the only given timeline, or names all of them.
+func wantNewest(t *testing.T, timelines ...*leader) {
 	t.Helper()
-	plan, err := lines[0].choose(Target{})
-	if len(lines) == 1 && (err != nil || plan.Period.End() != lines[0].position()) {
-		t.Fatalf("got %+v (%v), want %v", plan.Base.At, err, lines[0].position())
+	plan, err := timelines[0].choose(Target{})
+	if len(timelines) == 1 && (err != nil || plan.Window.End() != timelines[0].position()) {
+		t.Fatalf("got %+v (%v), want %v", plan.Snapshot.At, err, timelines[0].position())
 	}
-	for _, l := range lines {
-		if len(lines) > 1 {
+	for _, l := range timelines {
+		if len(timelines) > 1 {
 			wantError(t, err, "coordd backup choose", l.position().String())
 		}
 	}
@@ -67,7 +67,7 @@ func TestOnlyWritesOfClientsMakeARival(t *testing.T) {
 		old := s.begin(1, 0, 0).add(true)
 		restored := s.begin(2, 1, clock)
 		must.OK(t, s.a.NoteAlive(t.Context(), 1, 2))
-		old.add(false).add(false).base(old.end)
+		old.add(false).add(false).snapshot(old.end)
 		must.OK(t, s.a.Merge(t.Context(), old.catalog().cluster(1).last()))
 		wantNewest(t, restored)
 
@@ -82,7 +82,7 @@ func TestOnlyWritesOfClientsMakeARival(t *testing.T) {
 	}
 }
 
-func TestTimesFollowTheChosenLine(t *testing.T) {
+func TestTimesFollowTheChosenTimeline(t *testing.T) {
 	s, _, _ := surveyed(t)
 	first := s.begin(1, 0, 0).add(true)
 	production := s.begin(2, 1, time.Hour).add(true)
@@ -97,14 +97,14 @@ func TestTimesFollowTheChosenLine(t *testing.T) {
 func TestChoiceBetweenSidesOfAFork(t *testing.T) {
 	s, _, survey := surveyed(t)
 	a := s.begin(1, 0, 0).add(true)
-	b := &line{a.side, a.end, a.wrote}
+	b := &leader{a.side, a.end, a.wrote}
 	b.name, b.shared = "b", a.end
 	b.add(true)
 	_, err := a.add(true).add(true).catalog().Prefer(t.Context(), b.at(9))
 	wantError(t, err, a.position().String(), b.position().String())
 	_, err = a.catalog().Prefer(t.Context(), a.at(2))
 	wantError(t, err, "exactly one timeline")
-	for _, sides := range [][2]*line{{a, b}, {b, a}, {a, b}} {
+	for _, sides := range [][2]*leader{{a, b}, {b, a}, {a, b}} {
 		winner, loser := sides[0], sides[1]
 		winner.prefer()
 		winner.add(true).add(true).add(true)
@@ -129,9 +129,9 @@ func TestChoiceBetweenSidesOfAFork(t *testing.T) {
 func TestOnlyANoteMakesAGapAFork(t *testing.T) {
 	s, _, survey := surveyed(t)
 	early := s.begin(1, 0, 1000*time.Hour).add(true)
-	late := &line{early.side, 20, 20}
+	late := &leader{early.side, 20, 20}
 	late.shift = 0
-	late.add(true).base(late.end)
+	late.add(true).snapshot(late.end)
 	wantNewest(t, late)
 	must.OK(t, s.a.NoteFork(t.Context(), early.position(), survey.Check(t.Context(), early.position()).Beyond))
 	wantNewest(t, early.add(true), late.add(true))
@@ -145,9 +145,9 @@ func TestForkOfAnEarlierRelease(t *testing.T) {
 	late := early
 	early.shift = time.Hour
 	early.logs(1, 2, 3)
-	early.base(2)
+	early.snapshot(2)
 	late.logs(10, 11, 12)
-	late.base(11)
+	late.snapshot(11)
 	_, err := early.choose(Target{})
 	wantError(t, err, "has a fork")
 }
@@ -166,9 +166,9 @@ func TestPredecessorOfAnEarlierRelease(t *testing.T) {
 		wantError(t, err, "several clusters")
 	}
 	s, _, _ := surveyed(t)
-	first := &line{side: s.successor(), end: 5}
-	second := &line{side: first.successor(), end: 5}
-	for _, l := range []*line{first, second, first} {
+	first := &leader{side: s.successor(), end: 5}
+	second := &leader{side: first.successor(), end: 5}
+	for _, l := range []*leader{first, second, first} {
 		l.prefer()
 		wantNewest(t, l)
 	}
@@ -176,13 +176,13 @@ func TestPredecessorOfAnEarlierRelease(t *testing.T) {
 	wantNewest(t, s.begin(20, first.origin, 0))
 }
 
-// The model has no claims: it only remembers which lines compete.
+// The model has no claims: it only remembers which timelines compete.
 func TestNewestStateAgainstAModel(t *testing.T) {
 	rng := rand.New(rand.NewPCG(testseed.Or(t, 0), 1))
 	clock := func() time.Duration { return time.Duration(rng.IntN(2000)-1000) * time.Hour }
 	for range 10 {
 		s, _, _ := surveyed(t)
-		all := []*line{s.begin(1, 0, clock())}
+		all := []*leader{s.begin(1, 0, clock())}
 		rivals := slices.Clone(all)
 		for range 12 {
 			l := all[rng.IntN(len(all))]
@@ -197,10 +197,10 @@ func TestNewestStateAgainstAModel(t *testing.T) {
 					continue
 				}
 				all = append(all, s.begin(uint64(len(all)+1), l.origin, clock()))
-				rivals = append(slices.DeleteFunc(rivals, func(r *line) bool { return r.origin >= l.origin }), all[len(all)-1])
+				rivals = append(slices.DeleteFunc(rivals, func(r *leader) bool { return r.origin >= l.origin }), all[len(all)-1])
 			case 3:
 				l.prefer()
-				rivals = []*line{l}
+				rivals = []*leader{l}
 			case 4:
 				if l.add(true); !slices.Contains(rivals, l) {
 					rivals = append(rivals, l)

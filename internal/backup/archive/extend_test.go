@@ -7,20 +7,20 @@ import (
 	"github.com/coordd/coordd/internal/test/must"
 )
 
-func TestCheckListsFewOfManyBases(t *testing.T) {
+func TestCheckListsFewOfManySnapshots(t *testing.T) {
 	s, store, _ := surveyed(t)
 	for i := range uint64(5 * pageNames) {
-		store.objects[Base{At: s.at(i + 1)}.Name()] = []byte("x")
+		store.objects[Snapshot{At: s.at(i + 1)}.Name()] = []byte("x")
 	}
-	known := must.Get(s.a.Bases(t.Context(), s.origin))(t)
+	known := must.Get(s.a.Snapshots(t.Context(), s.origin))(t)
 	delete(store.objects, known[0].Name())
 	delete(store.objects, known[len(known)-1].Name())
-	s.base(6 * pageNames)
-	want := must.Get(s.a.Bases(t.Context(), s.origin))(t)
+	s.snapshot(6 * pageNames)
+	want := must.Get(s.a.Snapshots(t.Context(), s.origin))(t)
 	store.requests = 0
-	got := must.Get(s.a.basesAgain(t.Context(), s.origin, known))(t)
+	got := must.Get(s.a.snapshotsAgain(t.Context(), s.origin, known))(t)
 	if !slices.Equal(got, want) || store.requests != 2 {
-		t.Errorf("got %d of %d bases with %d requests", len(got), len(want), store.requests)
+		t.Errorf("got %d of %d snapshots with %d requests", len(got), len(want), store.requests)
 	}
 }
 
@@ -38,14 +38,14 @@ func TestCheckBesideAnOldFork(t *testing.T) {
 		"the other side writes a backlog": {func(_, other side, _ []Log) { other.logs(7, short) }, true},
 		"the other side goes on after a gap": {func(_, other side, _ []Log) {
 			other.logs(10, 11)
-			other.base(11)
+			other.snapshot(11)
 		}, true},
 		"the other side is deleted": {func(_, other side, _ []Log) {
 			c := other.catalog()
-			must.Get(c.Discard(other.t.Context(), c.periods()[0]))(other.t)
+			must.Get(c.Discard(other.t.Context(), c.windows()[0]))(other.t)
 		}, false},
 		"the chosen position is merged": {func(own, _ side, chosen []Log) {
-			must.OK(own.t, own.a.Merge(own.t.Context(), &Period{Logs: chosen}))
+			must.OK(own.t, own.a.Merge(own.t.Context(), &Window{Logs: chosen}))
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -54,7 +54,7 @@ func TestCheckBesideAnOldFork(t *testing.T) {
 			other.name = "other"
 			other.shared = 5
 			chosen := own.logs(1, 5, 9, 12, 15)[2:]
-			own.base(2)
+			own.snapshot(2)
 			// A spare log spans the end of the other side.
 			own.logs(6, 9)
 			other.logs(5, 7)
@@ -63,13 +63,13 @@ func TestCheckBesideAnOldFork(t *testing.T) {
 			for i := uint64(short); i < end; i += step {
 				store.objects[Log{From: own.at(i), To: own.at(i + step)}.Name()] = []byte("x")
 			}
-			own.base(end)
+			own.snapshot(end)
 			must.OK(t, survey.Check(t.Context(), own.at(end)).Problem)
 
 			own.logs(end, end+5)
-			own.base(end + 2)
+			own.snapshot(end + 2)
 			v := survey.Check(t.Context(), own.at(end+5))
-			if v.Problem != nil || v.Requests > 15 || len(v.Period.Bases) != 3 || v.Period.First() != 1 {
+			if v.Problem != nil || v.Requests > 15 || len(v.Window.Snapshots) != 3 || v.Window.First() != 1 {
 				t.Fatalf("got %+v", v)
 			}
 

@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// This file orders the clusters and periods that releases 0.4 and 0.5 have archived. Those releases write no claims and
+// This file orders the clusters and windows that releases 0.4 and 0.5 have archived. Those releases write no claims and
 // no notes of forks, so only times show the order.
 
-// nextByTime returns the first period of a cluster of release 0.4 or 0.5 that has taken the place of the line p. Those
-// releases have left nothing but times to show that p had ended.
-func (c *Catalog) nextByTime(ctx context.Context, own *Cluster, p *Period) *Period {
+// nextByTime returns the first window of a cluster of release 0.4 or 0.5 that has taken the place of the timeline w.
+// Those releases have left nothing but times to show that w had ended.
+func (c *Catalog) nextByTime(ctx context.Context, own *Cluster, w *Window) *Window {
 	for _, later := range c.Clusters {
 		reversed := slices.ContainsFunc(c.claims, func(x claim) bool { return x.at.Origin == later.Origin && x.winner == own.Origin })
-		if !reversed && c.replacesByTime(later, own) && p.endsBefore(later.Periods[0]) && !c.objects(ctx, own, later) {
-			return later.Periods[0]
+		if !reversed && c.replacesByTime(later, own) && w.endsBefore(later.Windows[0]) && !c.objects(ctx, own, later) {
+			return later.Windows[0]
 		}
 	}
 	return nil
@@ -28,15 +28,15 @@ func (c *Catalog) replacesByTime(later, old *Cluster) bool {
 		return false
 	}
 	parent := c.cluster(later.Parent)
-	between := parent != nil && c.turn(old) == 0 && parent.last().endsBefore(old.Periods[0]) && !later.Periods[0].begun().Before(old.Periods[0].begun())
+	between := parent != nil && c.turn(old) == 0 && parent.last().endsBefore(old.Windows[0]) && !later.Windows[0].begun().Before(old.Windows[0].begun())
 	return old == parent || between || c.noted(old, precedes, later)
 }
 
-// markForksByTime marks the periods of release 0.4 or 0.5 whose times contradict the order of their indexes. Those
+// markForksByTime marks the windows of release 0.4 or 0.5 whose times contradict the order of their indexes. Those
 // releases write no notes of forks.
-func (a *Archive) markForksByTime(ctx context.Context, periods []*Period) {
-	for i, early := range periods {
-		for _, late := range periods[i+1:] {
+func (a *Archive) markForksByTime(ctx context.Context, windows []*Window) {
+	for i, early := range windows {
+		for _, late := range windows[i+1:] {
 			if !early.endsBefore(late) && !a.lastWrite(ctx, early).exact {
 				early.Fork = true
 				late.Fork = true
@@ -45,6 +45,6 @@ func (a *Archive) markForksByTime(ctx context.Context, periods []*Period) {
 	}
 }
 
-func (p *Period) endsBefore(next *Period) bool {
-	return next.begun().IsZero() || !p.Until().After(next.begun().Add(clockSlack))
+func (w *Window) endsBefore(next *Window) bool {
+	return next.begun().IsZero() || !w.Until().After(next.begun().Add(clockSlack))
 }

@@ -40,8 +40,8 @@ func PositionOf(origin uint64, e *raftpb.Entry) Position {
 	return Position{origin, e.GetIndex(), max(binary.BigEndian.Uint32(h.Sum(nil)), 1)}
 }
 
-// Base is the name of a snapshot.
-type Base struct {
+// Snapshot is the name of an object with a data file. Such names lie in the folder "base".
+type Snapshot struct {
 	At Position `json:"at"`
 	// Revision and UnixMs were read just after the snapshot was opened. It has no later revision or write.
 	Revision int64 `json:"revision"`
@@ -54,20 +54,20 @@ type Base struct {
 	Size int64 `json:"-"`
 }
 
-const baseFormat = "%016x/base/%020d-%08x-%d-%d-%x-%x"
+const snapshotFormat = "%016x/base/%020d-%08x-%d-%d-%x-%x"
 
 // Name returns the name of the object.
-func (b Base) Name() string {
-	return fmt.Sprintf(baseFormat, b.At.Origin, b.At.Index, b.At.Print, b.Revision, b.UnixMs, b.Parent, b.Recipients)
+func (b Snapshot) Name() string {
+	return fmt.Sprintf(snapshotFormat, b.At.Origin, b.At.Index, b.At.Print, b.Revision, b.UnixMs, b.Parent, b.Recipients)
 }
 
-func parseBase(o Object) (b Base, ok bool) {
-	_, err := fmt.Sscanf(o.Name, baseFormat, &b.At.Origin, &b.At.Index, &b.At.Print, &b.Revision, &b.UnixMs, &b.Parent, &b.Recipients)
+func parseSnapshot(o Object) (b Snapshot, ok bool) {
+	_, err := fmt.Sscanf(o.Name, snapshotFormat, &b.At.Origin, &b.At.Index, &b.At.Print, &b.Revision, &b.UnixMs, &b.Parent, &b.Recipients)
 	b.Size = o.Size
 	return b, err == nil && b.Name() == o.Name
 }
 
-// Log is the name of the entries after From, up to To. In a [Period], it may also be a run, which
+// Log is the name of the entries after From, up to To. In a [Window], it may also be a run, which
 // stands for many objects and has no name.
 type Log struct {
 	From, To Position

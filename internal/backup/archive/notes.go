@@ -17,9 +17,9 @@ const (
 	outlives noteKind = "outlives"
 	// rivals: the cluster runs beside the cluster note.other, and has not merely booted for a moment.
 	rivals noteKind = "rivals"
-	// differs: the side that had the entry note.other does not lead to the period with the entry note.index.
+	// differs: the side that had the entry note.other does not lead to the window with the entry note.index.
 	differs noteKind = "differs"
-	// precedes: the cluster note.other has taken its place. The period that showed this was deleted.
+	// precedes: the cluster note.other has taken its place. The window that showed this was deleted.
 	precedes noteKind = "precedes"
 	// encrypts: logs up to the entry note.index, and later ones, may be for the recipients note.other.
 	encrypts noteKind = "encrypts"
@@ -28,13 +28,13 @@ const (
 
 	// begins: the cluster has begun to write to an archive that had others.
 	begins noteKind = "begins"
-	// chosen: an operator has chosen the line.
+	// chosen: an operator has chosen the timeline.
 	chosen noteKind = "chosen"
-	// yields: the line had this end when a restored cluster or a chosen line took its place.
+	// yields: the timeline had this end when a restored cluster or a chosen timeline took its place.
 	yields noteKind = "yields"
 )
 
-// note is a fact about a cluster that its bases and logs do not show. Its name has all of it.
+// note is a fact about a cluster that its snapshots and logs do not show. Its name has all of it.
 type note struct {
 	origin       uint64
 	kind         noteKind
@@ -101,12 +101,12 @@ func (a *Archive) NoteFork(ctx context.Context, own, later Position) error {
 	return a.writeNote(ctx, note{own.Origin, differs, own.Index, later.Index})
 }
 
-// NoteRecipients must be called before a leader adds logs to the period of the base b. If its recipients are not the
-// only ones since that base, it records them. applied is an entry of the leader's term.
+// NoteRecipients must be called before a leader adds logs to the window of the snapshot b. If its recipients are not
+// the only ones since that snapshot, it records them. applied is an entry of the leader's term.
 //
-// A leader may end before it has written a base for its recipients. The next one then learns from the note that its own
-// identity could not read all logs.
-func (a *Archive) NoteRecipients(ctx context.Context, b Base, applied uint64) error {
+// A leader may end before it has written a snapshot for its recipients. The next one then learns from the note that its
+// own identity could not read all logs.
+func (a *Archive) NoteRecipients(ctx context.Context, b Snapshot, applied uint64) error {
 	t, err := a.listTop(ctx)
 	if err != nil || onlyFor(a.Recipients, b, t.notes) {
 		return err
@@ -114,8 +114,8 @@ func (a *Archive) NoteRecipients(ctx context.Context, b Base, applied uint64) er
 	return a.writeNote(ctx, note{b.At.Origin, encrypts, uint64(a.Recipients), applied})
 }
 
-// onlyFor reports whether a base and all logs after it were written for the given recipients.
-func onlyFor(recipients uint32, b Base, notes []note) bool {
+// onlyFor reports whether a snapshot and all logs after it were written for the given recipients.
+func onlyFor(recipients uint32, b Snapshot, notes []note) bool {
 	return b.Recipients == recipients && !slices.ContainsFunc(notes, func(n note) bool {
 		return n.kind == encrypts && n.origin == b.At.Origin && n.index >= b.At.Index && n.other != uint64(recipients)
 	})
@@ -125,8 +125,8 @@ func onlyFor(recipients uint32, b Base, notes []note) bool {
 // higher than all before it.
 type claim struct {
 	kind   noteKind
-	at     Position // the end of the line that it is about; only the origin for begins
-	winner uint64   // the origin to which that line yields
+	at     Position // the end of the timeline that it is about; only the origin for begins
+	winner uint64   // the origin to which that timeline yields
 	turn   uint64
 }
 

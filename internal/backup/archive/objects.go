@@ -116,13 +116,13 @@ func (a *Archive) named(name string, err error) error {
 // Vanished reports whether an error is about an object that was deleted after it was listed.
 func Vanished(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 
-// WriteBase stores a data file. It stores nothing if image fails. It also succeeds if the store
+// WriteSnapshot stores a data file. It stores nothing if image fails. It also succeeds if the store
 // refuses to replace an intact copy.
-func (a *Archive) WriteBase(ctx context.Context, b Base, size int64, image io.WriterTo) error {
+func (a *Archive) WriteSnapshot(ctx context.Context, b Snapshot, size int64, image io.WriterTo) error {
 	r, w := io.Pipe()
 	written := make(chan error, 1)
 	go func() {
-		err := a.writeChunk(w, Header{Base: &b, DataBytes: size}, func(w io.Writer) error {
+		err := a.writeChunk(w, Header{Snapshot: &b, DataBytes: size}, func(w io.Writer) error {
 			_, err := image.WriteTo(w)
 			return err
 		})
@@ -136,21 +136,21 @@ func (a *Archive) WriteBase(ctx context.Context, b Base, size int64, image io.Wr
 	_ = r.Close() // returns nil
 	if failed := <-written; failed != nil && (err == nil || !errors.Is(failed, io.ErrClosedPipe)) {
 		err = failed
-	} else if errors.Is(err, fs.ErrPermission) && a.ReadBase(ctx, b, nil) == nil {
+	} else if errors.Is(err, fs.ErrPermission) && a.ReadSnapshot(ctx, b, nil) == nil {
 		err = nil
 	}
 	return a.named(b.Name(), err)
 }
 
-// ReadBase compares a base with its name and its checksum. Unless open is nil, it also writes the data file to the
-// writer that open returns for its size. That file is right only if ReadBase returns nil.
-func (a *Archive) ReadBase(ctx context.Context, b Base, open func(size int64) (io.Writer, error)) error {
+// ReadSnapshot compares a snapshot with its name and its checksum. Unless open is nil, it also writes the data file to
+// the writer that open returns for its size. That file is right only if ReadSnapshot returns nil.
+func (a *Archive) ReadSnapshot(ctx context.Context, b Snapshot, open func(size int64) (io.Writer, error)) error {
 	return a.read(ctx, b.Name(), func(in *bufio.Reader) error {
 		c, err := openChunk(in)
 		if err != nil {
 			return err
 		}
-		if c.Base == nil || c.Base.Name() != b.Name() {
+		if c.Snapshot == nil || c.Snapshot.Name() != b.Name() {
 			return damaged("it has the contents of another object")
 		}
 		if open == nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // overrule chooses the cluster of l over a successor.
-func (l *line) overrule(successor *line, decided Moment) ([]*Period, error) {
+func (l *leader) overrule(successor *leader, decided Moment) ([]*Window, error) {
 	return l.catalog().Overrule(l.t.Context(), l.origin, successor.origin, decided)
 }
 
@@ -38,13 +38,13 @@ func TestOverrule(t *testing.T) {
 }
 
 func TestOverruleDropsOnlyWhatTheOperatorHasMeant(t *testing.T) {
-	for want, meanwhile := range map[string]func(old, successor *line){
-		"has changed since":    func(_, successor *line) { successor.add(true) },
-		"has chosen the other": func(_, successor *line) { successor.prefer() },
-		"a third cluster":      func(_, successor *line) { successor.copyOf(3, successor.origin, "b") },
-		"no backups":           func(_, successor *line) { successor.discard() },
-		"a fork": func(old, _ *line) {
-			clone := &line{old.side, old.end, old.wrote}
+	for want, meanwhile := range map[string]func(old, successor *leader){
+		"has changed since":    func(_, successor *leader) { successor.add(true) },
+		"has chosen the other": func(_, successor *leader) { successor.prefer() },
+		"a third cluster":      func(_, successor *leader) { successor.copyOf(3, successor.origin, "b") },
+		"no backups":           func(_, successor *leader) { successor.discard() },
+		"a fork": func(old, _ *leader) {
+			clone := &leader{old.side, old.end, old.wrote}
 			clone.name, clone.shared = "clone", old.end
 			clone.add(true)
 			old.add(true)
@@ -86,13 +86,13 @@ func TestOverruleAfterTheClockHasGoneBack(t *testing.T) {
 	}
 }
 
-func TestOverruleWaitsForABase(t *testing.T) {
+func TestOverruleWaitsForASnapshot(t *testing.T) {
 	s, _, _ := surveyed(t)
 	old, successor := s.refresh(1, production, "a", Moment{}), s.copyOf(2, 1, "a")
 	if _, err := old.overrule(successor, Moment{}); err == nil || errors.As(err, new(Declined)) {
 		t.Fatalf("got %v, want an error that allows a retry", err)
 	}
-	old.base(2)
+	old.snapshot(2)
 	must.Get(old.overrule(successor, Moment{}))(t)
 	wantNewest(t, old)
 }

@@ -13,7 +13,7 @@ const ProbePrefix = "probe-"
 var (
 	// harmless matches what members, file systems and file managers put into a place that is otherwise empty.
 	harmless = regexp.MustCompile(`^(|` + ProbePrefix + `.*|\.parts|lost\+found|\.snapshots?|\.zfs|#recycle|@eaDir|\.DS_Store|\.(git)?keep)/?$`)
-	// objectLike matches the name of a base or a log, also within the temporary name that a copy gives it.
+	// objectLike matches the name of a snapshot or a log, also within the temporary name that a copy gives it.
 	objectLike = regexp.MustCompile(`^([0-9a-f]{16})/.*?(\d{20})-[0-9a-f]{8}-`)
 )
 
@@ -41,8 +41,8 @@ func (a *Archive) LoadWhole(ctx context.Context) (*Catalog, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range c.ends() {
-		if origin := p.End().Origin; furthest[origin].index > c.cluster(origin).last().End().Index {
+	for _, w := range c.ends() {
+		if origin := w.End().Origin; furthest[origin].index > c.cluster(origin).last().End().Index {
 			return nil, fmt.Errorf("%s has the unfinished file %q: complete the copy of the archive, or delete that file", a.Location, furthest[origin].name)
 		}
 	}
@@ -74,7 +74,7 @@ func (a *Archive) Prune(ctx context.Context, origins ...uint64) (failed error) {
 	return failed
 }
 
-// claimed returns the origin and the index in the name of a base or a log, also if that is a temporary name.
+// claimed returns the origin and the index in the name of a snapshot or a log, also if that is a temporary name.
 func claimed(name string) (at Position) {
 	// Nearly all names are those of logs, and the pattern is slow.
 	if l, ok := parseLog(Object{Name: name}); ok {

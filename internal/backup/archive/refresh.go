@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// earlierCopies returns the lines that a refresh replaces. A refresh is a restore from a cluster that has no backups in
-// this archive, as when staging gets the data of production.
+// earlierCopies returns the timelines that a refresh replaces. A refresh is a restore from a cluster that has no
+// backups in this archive, as when staging gets the data of production.
 //
-// An earlier copy was restored from the same cluster. Any other line may belong to a cluster whose URL the new one has
-// by mistake, or whose operator has restored the wrong snapshot. Equal addresses do not rule that out.
-func (c *Catalog) earlierCopies(b Beginning) []*Period {
-	return slices.DeleteFunc(c.ends(), func(p *Period) bool {
-		return c.source(p.End().Origin) != b.Parent || b.Began.precedes(p)
+// An earlier copy was restored from the same cluster. Any other timeline may belong to a cluster whose URL the new one
+// has by mistake, or whose operator has restored the wrong snapshot. Equal addresses do not rule that out.
+func (c *Catalog) earlierCopies(b Beginning) []*Window {
+	return slices.DeleteFunc(c.ends(), func(w *Window) bool {
+		return c.source(w.End().Origin) != b.Parent || b.Began.precedes(w)
 	})
 }
 
@@ -26,7 +26,7 @@ func (c *Catalog) source(origin uint64) uint64 {
 			break
 		}
 		noted, _ := Succession{served: servedOf(c.notes)}.noteOf(origin)
-		origin = cmp.Or(own.Parent, noted.other) // only a base names the parent
+		origin = cmp.Or(own.Parent, noted.other) // only a snapshot names the parent
 	}
 	return origin
 }
@@ -41,6 +41,6 @@ type Moment struct {
 // has gone back, nobody knows how much time has passed.
 func (m Moment) late() bool { return m.Ago > clockSlack || m.Ago < 0 }
 
-// precedes reports whether a line has changed after the moment. It compares the clocks of different machines only if
-// the moment is recorded late, so a prompt record does not depend on them.
-func (m Moment) precedes(p *Period) bool { return m.late() && p.LastChange().After(m.Time) }
+// precedes reports whether a timeline has changed after the moment. It compares the clocks of different machines only
+// if the moment is recorded late, so a prompt record does not depend on them.
+func (m Moment) precedes(w *Window) bool { return m.late() && w.LastChange().After(m.Time) }

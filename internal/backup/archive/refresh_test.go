@@ -10,25 +10,25 @@ import (
 // These clusters have archives of their own.
 const production, restoredProduction, stranger = 100, 101, 200
 
-// refresh returns a restored cluster at an address. It has a log, but no base yet.
-func (s side) refresh(origin, parent uint64, address string, began Moment) *line {
+// refresh returns a restored cluster at an address. It has a log, but no snapshot yet.
+func (s side) refresh(origin, parent uint64, address string, began Moment) *leader {
 	s.origin, s.parent = origin, parent
 	ctx, at := s.t.Context(), []string{address}
 	must.OK(s.t, must.Get(s.a.Succession(ctx))(s.t).NoteAddresses(ctx, origin, parent, at))
 	must.OK(s.t, s.a.NoteBeginning(ctx, Beginning{Origin: origin, Parent: parent, Began: began}))
-	return (&line{s, 1, 1}).add(false)
+	return (&leader{s, 1, 1}).add(false)
 }
 
-// copyOf is like refresh, for a cluster that reaches the archive at once, and writes its base.
-func (s side) copyOf(origin, parent uint64, address string) *line {
+// copyOf is like refresh, for a cluster that reaches the archive at once, and writes its snapshot.
+func (s side) copyOf(origin, parent uint64, address string) *leader {
 	l := s.refresh(origin, parent, address, Moment{})
-	l.base(2)
+	l.snapshot(2)
 	return l.add(true)
 }
 
 func TestRefreshReplacesEarlierCopies(t *testing.T) {
 	s, _, survey := surveyed(t)
-	var all []*line
+	var all []*leader
 	for i, night := range []struct {
 		parent  uint64
 		address string
@@ -43,7 +43,7 @@ func TestRefreshReplacesEarlierCopies(t *testing.T) {
 		wantNewest(t, l)
 		must.OK(t, survey.Check(t.Context(), l.position()).Problem)
 	}
-	s.refresh(8, production, "e", Moment{}) // it is killed before its first base
+	s.refresh(8, production, "e", Moment{}) // it is killed before its first snapshot
 	last := s.copyOf(9, production, "f")
 	for _, i := range []int{3, 0, 6} {
 		all[i].discard()
@@ -67,10 +67,10 @@ func TestCopiesThatServeSideBySide(t *testing.T) {
 }
 
 func TestRefreshLeavesOtherClustersAlone(t *testing.T) {
-	for name, other := range map[string]func(side) *line{
-		"was never restored":         func(s side) *line { return s.begin(1, 0, 0) },
-		"restored from that archive": func(s side) *line { return s.begin(1, 0, 0).copyOf(2, 1, "a") },
-		"copy of a third cluster":    func(s side) *line { return s.copyOf(1, stranger, "a") },
+	for name, other := range map[string]func(side) *leader{
+		"was never restored":         func(s side) *leader { return s.begin(1, 0, 0) },
+		"restored from that archive": func(s side) *leader { return s.begin(1, 0, 0).copyOf(2, 1, "a") },
+		"copy of a third cluster":    func(s side) *leader { return s.copyOf(1, stranger, "a") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, _, _ := surveyed(t)
@@ -126,7 +126,7 @@ func TestRefreshThatReachesTheArchiveLate(t *testing.T) {
 		s, _, _ := surveyed(t)
 		first := s.copyOf(1, production, "a")
 		second := s.refresh(2, production, "b", Moment{first.time(first.end).Add(x.afterLastWrite), time.Hour})
-		if second.base(2); x.rivals {
+		if second.snapshot(2); x.rivals {
 			wantNewest(t, first, second)
 		} else {
 			wantNewest(t, second)

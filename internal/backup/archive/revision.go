@@ -15,39 +15,39 @@ import (
 // leases has more than one.
 const maxEntryRevisions = 1000
 
-// periodOfRevision returns the period for a revision. Only a replay shows that it has the revision.
-func (c *Catalog) periodOfRevision(ctx context.Context, rev int64) (*Period, error) {
-	sole := len(c.periods()) == 1
-	var unread error // an unreadable period does not prevent the restore of another one
-	p, err := c.only(fmt.Sprintf("revision %d", rev), func(p, next *Period) bool {
+// windowOfRevision returns the window for a revision. Only a replay shows that it has the revision.
+func (c *Catalog) windowOfRevision(ctx context.Context, rev int64) (*Window, error) {
+	sole := len(c.windows()) == 1
+	var unread error // an unreadable window does not prevent the restore of another one
+	w, err := c.only(fmt.Sprintf("revision %d", rev), func(w, next *Window) bool {
 		switch {
-		case rev < p.Bases[0].Revision:
+		case rev < w.Snapshots[0].Revision:
 			return false
-		case next != nil && next.End().Origin == p.End().Origin && len(next.Bases) > 0 && rev >= next.Bases[0].Revision:
+		case next != nil && next.End().Origin == w.End().Origin && len(next.Snapshots) > 0 && rev >= next.Snapshots[0].Revision:
 			return false
 		case sole:
 			return true
 		}
-		reaches, err := c.mayReach(ctx, p, rev)
+		reaches, err := c.mayReach(ctx, w, rev)
 		unread = cmp.Or(unread, err)
 		return reaches
 	})
 	if err != nil && unread != nil {
 		return nil, fmt.Errorf("%w; without that log, %w", unread, err)
 	}
-	return p, err
+	return w, err
 }
 
-// mayReach reports whether the last revision of a period may be rev or a later one. The period must
-// have a base. If the number of entries does not decide, it reads the logs after the last base.
-func (a *Archive) mayReach(ctx context.Context, p *Period, rev int64) (bool, error) {
-	base := p.lastBase()
-	count := int64(p.End().Index - base.At.Index)
-	if rev > base.Revision+count*maxEntryRevisions {
+// mayReach reports whether the last revision of a window may be rev or a later one. The window must
+// have a snapshot. If the number of entries does not decide, it reads the logs after the last snapshot.
+func (a *Archive) mayReach(ctx context.Context, w *Window, rev int64) (bool, error) {
+	snapshot := w.lastSnapshot()
+	count := int64(w.End().Index - snapshot.At.Index)
+	if rev > snapshot.Revision+count*maxEntryRevisions {
 		return false, nil
 	}
-	most, counted := base.Revision+count, base.At.Index
-	for l, err := range a.Logs(ctx, p, counted+1, math.MaxUint64) {
+	most, counted := snapshot.Revision+count, snapshot.At.Index
+	for l, err := range a.Logs(ctx, w, counted+1, math.MaxUint64) {
 		if rev <= most {
 			break
 		}

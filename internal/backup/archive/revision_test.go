@@ -17,7 +17,7 @@ func TestRevisionsOfExpiriesCount(t *testing.T) {
 	b.name, b.shared = "b", 9
 	a.logs(1, 9, 30)
 	b.logs(9, 12)
-	a.base(3)
+	a.snapshot(3)
 	a.want(Target{Revision: 20}, 3, 30) // the other side of the fork is too short
 
 	data, err := (&requestpb.InternalRaftRequest{LeaseExpiry: &requestpb.LeaseExpiryRequest{Ids: make([]int64, maxEntryRevisions)}}).MarshalVT()

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// Kinship is how the cluster of another line is related to the one that checks the archive.
+// Kinship is how the cluster of another timeline is related to the one that checks the archive.
 type Kinship int
 
 // The kinds of kinship.
 const (
-	// Unordered means that the archive does not suggest which line to keep, as with the sides of a fork.
+	// Unordered means that the archive does not suggest which timeline to keep, as with the sides of a fork.
 	Unordered Kinship = iota
 	// Replacement means that the other cluster was restored in the place of this one.
 	Replacement
@@ -20,24 +20,24 @@ const (
 	Ignored
 )
 
-// Rival is another line that has a newest state.
+// Rival is another timeline that has a newest state.
 type Rival struct {
 	End        Position
 	LastChange time.Time
 	Kinship    Kinship
 }
 
-// rivalsOf returns the rivals of a period that can be restored, in the order in which they have begun. A long list
+// rivalsOf returns the rivals of a window that can be restored, in the order in which they have begun. A long list
 // keeps its beginning, because after many empty starts, the first rival has the data.
-func (c *Catalog) rivalsOf(own *Period) (all []Rival) {
-	for _, p := range c.ends() {
-		if p == own || len(p.Bases) == 0 {
+func (c *Catalog) rivalsOf(own *Window) (all []Rival) {
+	for _, w := range c.ends() {
+		if w == own || len(w.Snapshots) == 0 {
 			continue
 		}
 		all = append(all, Rival{
-			End:        p.End(),
-			LastChange: Later(p.Since(), p.LastChange()),
-			Kinship:    c.kinship(c.cluster(own.End().Origin), c.cluster(p.End().Origin)),
+			End:        w.End(),
+			LastChange: Later(w.Since(), w.LastChange()),
+			Kinship:    c.kinship(c.cluster(own.End().Origin), c.cluster(w.End().Origin)),
 		})
 	}
 	return all[:min(len(all), namedChoices)]

@@ -6,7 +6,7 @@ import (
 	"github.com/coordd/coordd/internal/test/must"
 )
 
-func rivalsOfLine(t *testing.T, l *line) []Rival {
+func rivalsOfTimeline(t *testing.T, l *leader) []Rival {
 	c, err := l.a.Load(t.Context())
 	must.OK(t, err)
 	return c.rivalsOf(c.cluster(l.origin).last())
@@ -15,12 +15,12 @@ func rivalsOfLine(t *testing.T, l *line) []Rival {
 func TestKinshipOfRivals(t *testing.T) {
 	for name, x := range map[string]struct {
 		ofLater, ofFirst Kinship
-		begin            func(s side) *line
+		begin            func(s side) *leader
 	}{
-		"a restore":      {Replacement, Replaced, func(s side) *line { return s.begin(2, 1, 0) }},
-		"an empty start": {Unordered, Ignored, func(s side) *line { return s.withoutParent(2, 1).add(true) }},
-		"a foreign copy": {Unordered, Unordered, func(s side) *line { return s.begin(2, 7, 0) }},
-		"two restores": {Replacement, Replaced, func(s side) *line {
+		"a restore":      {Replacement, Replaced, func(s side) *leader { return s.begin(2, 1, 0) }},
+		"an empty start": {Unordered, Ignored, func(s side) *leader { return s.withoutParent(2, 1).add(true) }},
+		"a foreign copy": {Unordered, Unordered, func(s side) *leader { return s.begin(2, 7, 0) }},
+		"two restores": {Replacement, Replaced, func(s side) *leader {
 			s.begin(2, 1, 0)
 			return s.begin(3, 2, 0)
 		}},
@@ -30,8 +30,8 @@ func TestKinshipOfRivals(t *testing.T) {
 			first := s.begin(1, 0, 0).add(true)
 			later := x.begin(s)
 			first.add(true)
-			want := func(own, other *line, kinship Kinship) {
-				if got := rivalsOfLine(t, own); len(got) != 1 || got[0].End != other.position() || got[0].Kinship != kinship {
+			want := func(own, other *leader, kinship Kinship) {
+				if got := rivalsOfTimeline(t, own); len(got) != 1 || got[0].End != other.position() || got[0].Kinship != kinship {
 					t.Errorf("the rivals of %d are %v, want %v with kinship %d", own.origin, got, other.position(), kinship)
 				}
 			}
@@ -43,11 +43,11 @@ func TestKinshipOfRivals(t *testing.T) {
 
 func TestRivalsAreBounded(t *testing.T) {
 	s, _, _ := surveyed(t)
-	var last *line
+	var last *leader
 	for i := range uint64(namedChoices + 3) {
 		last = s.withoutParent(i+1, 1)
 	}
-	if got := rivalsOfLine(t, last); len(got) != namedChoices || got[0].End.Origin != 1 {
+	if got := rivalsOfTimeline(t, last); len(got) != namedChoices || got[0].End.Origin != 1 {
 		t.Errorf("the rivals are %v", got)
 	}
 }

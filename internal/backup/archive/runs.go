@@ -37,12 +37,12 @@ func (l Log) objects() int32 { return max(l.run.objects, 1) }
 // stub reports whether a log, or any log of a run, is too short to be intact.
 func (l Log) stub() bool { return l.run.hasStub || l.Size < chunkEnd }
 
-// foldedLogs lists the logs of an origin that have an index from first to last, and folds them. bases are those
+// foldedLogs lists the logs of an origin that have an index from first to last, and folds them. snapshots are those
 // of the origin.
-func (a *Archive) foldedLogs(ctx context.Context, origin, first, last uint64, bases []Base) ([]Log, error) {
+func (a *Archive) foldedLogs(ctx context.Context, origin, first, last uint64, snapshots []Snapshot) ([]Log, error) {
 	c := collector{folding: cmp.Or(a.folding, defaultFolding), floor: max(first, 1) - 1}
 	reached := false
-	err := a.listLogsPast(ctx, origin, first, basesUpTo(bases, last), func(l Log) bool {
+	err := a.listLogsPast(ctx, origin, first, snapshotsUpTo(snapshots, last), func(l Log) bool {
 		if l.From.Index >= last {
 			return !reached
 		}

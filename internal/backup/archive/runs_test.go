@@ -53,7 +53,7 @@ func (r *randomArchive) history(s side, from uint64, count int) []uint64 {
 		to := from + 1 + r.Uint64N(3)
 		switch r.IntN(50) {
 		case 0: // a gap
-		case 1: // a leader begins a period
+		case 1: // a leader begins a window
 			r.write(s, Position{Origin: s.origin, Index: from}, to)
 		case 2: // an earlier leader has written less
 			r.write(s, s.at(from), to)
@@ -71,7 +71,7 @@ func (r *randomArchive) history(s side, from uint64, count int) []uint64 {
 			r.write(s, s.at(from), to)
 		}
 		if r.IntN(8) == 0 {
-			s.base(to - r.Uint64N(to-from))
+			s.snapshot(to - r.Uint64N(to-from))
 		}
 		from = to
 		ends = append(ends, to)
@@ -107,8 +107,8 @@ func eachRandomArchive(t *testing.T, f func(r *randomArchive)) {
 	var all, folded int32
 	for round := range uint64(40) {
 		r := newRandomArchive(t, rand.New(rand.NewPCG(seed, round)))
-		for _, p := range r.open(r.sizes).periods() {
-			for _, l := range p.Logs {
+		for _, w := range r.open(r.sizes).windows() {
+			for _, l := range w.Logs {
 				all += l.objects()
 				folded += l.run.objects
 			}
@@ -133,33 +133,33 @@ func deletedNames(c *Catalog) (names []string) {
 	return names
 }
 
-func allLogs(t testing.TB, c *Catalog, p *Period) (logs []Log) {
-	for l, err := range c.Logs(t.Context(), p, 0, math.MaxUint64) {
+func allLogs(t testing.TB, c *Catalog, w *Window) (logs []Log) {
+	for l, err := range c.Logs(t.Context(), w, 0, math.MaxUint64) {
 		must.OK(t, err)
 		logs = append(logs, l)
 	}
 	return logs
 }
 
-// answers returns what a catalog says of its periods and of many targets.
+// answers returns what a catalog says of its windows and of many targets.
 func (r *randomArchive) answers(c *Catalog) (all []string) {
 	ctx := r.t.Context()
-	for _, p := range c.periods() {
-		all = append(all, fmt.Sprintln(p.First(), p.End(), p.Fork, p.Bases, p.LastChange(), c.lastWrite(ctx, p)))
-		all = append(all, fmt.Sprint(allLogs(r.t, c, p)))
+	for _, w := range c.windows() {
+		all = append(all, fmt.Sprintln(w.First(), w.End(), w.Fork, w.Snapshots, w.LastChange(), c.lastWrite(ctx, w)))
+		all = append(all, fmt.Sprint(allLogs(r.t, c, w)))
 		// Without runs, a spare log that two sides share may count for only one of them.
-		if !p.Fork {
-			all = append(all, fmt.Sprint("size ", p.Size()))
+		if !w.Fork {
+			all = append(all, fmt.Sprint("size ", w.Size()))
 		}
 		survey := &Survey{Archive: c.Archive, Wait: time.Hour}
-		v := survey.Check(ctx, p.End())
+		v := survey.Check(ctx, w.End())
 		survey.Close()
 		all = append(all, fmt.Sprintln(v.Problem, v.Lost, v.Fork, v.Shared, v.Beyond))
 	}
 	for index := uint64(0); index < r.last+10; index += 5 {
 		for _, target := range []Target{{Position: r.at(index)}, {At: r.time(index)}, {Revision: int64(index)}} {
 			plan, err := c.Choose(ctx, target)
-			all = append(all, fmt.Sprintln(target, slices.Index(c.periods(), plan.Period), plan.Base, plan.Until, err))
+			all = append(all, fmt.Sprintln(target, slices.Index(c.windows(), plan.Window), plan.Snapshot, plan.Until, err))
 		}
 	}
 	return all
@@ -178,14 +178,14 @@ func TestRunsChangeNoAnswer(t *testing.T) {
 }
 
 // expired is the model of [Archive.Expire]. It returns the names to delete.
-func (r *randomArchive) expired(bases []Base, keep Base, cutoff time.Time) (names []string) {
-	for _, p := range must.Get(r.open(noFolding).Periods(r.t.Context(), Range{r.origin, 0, keep.At.Index}, bases))(r.t) {
-		if p.Fork {
+func (r *randomArchive) expired(snapshots []Snapshot, keep Snapshot, cutoff time.Time) (names []string) {
+	for _, w := range must.Get(r.open(noFolding).Windows(r.t.Context(), Range{r.origin, 0, keep.At.Index}, snapshots))(r.t) {
+		if w.Fork {
 			return nil
 		}
 	}
 	for name := range r.store.objects {
-		if b, ok := parseBase(Object{Name: name}); ok && b.At.Origin == r.origin && b.At.Index < keep.At.Index {
+		if b, ok := parseSnapshot(Object{Name: name}); ok && b.At.Origin == r.origin && b.At.Index < keep.At.Index {
 			names = append(names, name)
 		}
 		if l, ok := parseLog(Object{Name: name}); ok && l.To.Origin == r.origin && l.To.Index < keep.At.Index {
@@ -202,15 +202,15 @@ func (r *randomArchive) expired(bases []Base, keep Base, cutoff time.Time) (name
 func TestRunsExpireLikeTheModel(t *testing.T) {
 	deleted := 0
 	eachRandomArchive(t, func(r *randomArchive) {
-		bases := must.Get(r.a.Bases(t.Context(), r.origin))(t)
-		for _, keep := range bases {
+		snapshots := must.Get(r.a.Snapshots(t.Context(), r.origin))(t)
+		for _, keep := range snapshots {
 			cutoff := time.UnixMilli(keep.UnixMs).Add(time.Duration(r.IntN(400)-150) * time.Second)
 			c := r.open(r.sizes)
-			if err := c.Expire(t.Context(), bases, keep, cutoff); err != nil {
+			if err := c.Expire(t.Context(), snapshots, keep, cutoff); err != nil {
 				wantError(t, err, "has a fork")
 			}
 			got := deletedNames(c)
-			if want := r.expired(bases, keep, cutoff); !slices.Equal(got, want) {
+			if want := r.expired(snapshots, keep, cutoff); !slices.Equal(got, want) {
 				t.Errorf("before %v, deleted %q, want %q", keep.At, got, want)
 			}
 			deleted += len(got)
@@ -221,25 +221,25 @@ func TestRunsExpireLikeTheModel(t *testing.T) {
 	}
 }
 
-// ownNames is the model of [Catalog.Discard]. It returns the bases and logs that only p has. The
+// ownNames is the model of [Catalog.Discard]. It returns the snapshots and logs that only w has. The
 // value is false for a spare log of a fork, which a run may keep for the other side.
-func ownNames(c *Catalog, p *Period) map[string]bool {
-	namesOf := func(p *Period) map[string]bool {
+func ownNames(c *Catalog, w *Window) map[string]bool {
+	namesOf := func(w *Window) map[string]bool {
 		names := map[string]bool{}
-		for _, b := range p.Bases {
+		for _, b := range w.Snapshots {
 			names[b.Name()] = true
 		}
-		for _, l := range p.Logs {
+		for _, l := range w.Logs {
 			names[l.Name()] = true
 		}
-		for _, l := range p.Spare {
-			names[l.Name()] = !p.Fork
+		for _, l := range w.Spare {
+			names[l.Name()] = !w.Fork
 		}
 		return names
 	}
-	own := namesOf(p)
-	for _, other := range c.periods() {
-		if other == p {
+	own := namesOf(w)
+	for _, other := range c.windows() {
+		if other == w {
 			continue
 		}
 		for name := range namesOf(other) {
@@ -252,10 +252,10 @@ func ownNames(c *Catalog, p *Period) map[string]bool {
 func TestRunsAreDiscardedLikeTheModel(t *testing.T) {
 	eachRandomArchive(t, func(r *randomArchive) {
 		model := r.open(noFolding)
-		for i, p := range model.periods() {
+		for i, w := range model.windows() {
 			c := r.open(r.sizes)
-			want := ownNames(model, p)
-			count, err := c.Discard(t.Context(), c.periods()[i])
+			want := ownNames(model, w)
+			count, err := c.Discard(t.Context(), c.windows()[i])
 			if err != nil {
 				wantError(t, err, "no other restore window")
 				clear(want)
@@ -263,7 +263,7 @@ func TestRunsAreDiscardedLikeTheModel(t *testing.T) {
 			got := deletedNames(c)
 			maps.DeleteFunc(want, func(name string, certain bool) bool { return !certain && !slices.Contains(got, name) })
 			if count != len(got) || !slices.Equal(got, slices.Sorted(maps.Keys(want))) {
-				t.Errorf("period %d: counted %d, deleted %q, want %v", i, count, got, want)
+				t.Errorf("window %d: counted %d, deleted %q, want %v", i, count, got, want)
 			}
 		}
 	})
@@ -288,10 +288,10 @@ func TestMergingRunsLosesNoEntry(t *testing.T) {
 			return all
 		}
 		before := entries()
-		for _, p := range c.periods() {
-			must.OK(t, c.Merge(t.Context(), p))
-			for _, l := range p.Logs {
-				if l.isRun() && !p.Fork {
+		for _, w := range c.windows() {
+			must.OK(t, c.Merge(t.Context(), w))
+			for _, l := range w.Logs {
+				if l.isRun() && !w.Fork {
 					// All logs are small, so the run has become one object.
 					must.Get(c.ReadLog(t.Context(), l, nil))(t)
 				}
@@ -303,7 +303,7 @@ func TestMergingRunsLosesNoEntry(t *testing.T) {
 	})
 }
 
-// foldedSide returns a side with a base at 1, and a log for each entry up to 40.
+// foldedSide returns a side with a snapshot at 1, and a log for each entry up to 40.
 func foldedSide(t *testing.T) (side, *pagedStore, *Survey, []Log) {
 	s, store, survey := surveyed(t)
 	s.a.folding = folding{tail: 2, run: 10}
@@ -311,7 +311,7 @@ func foldedSide(t *testing.T) (side, *pagedStore, *Survey, []Log) {
 	for i := uint64(1); i < 40; i++ {
 		logs = append(logs, s.logs(i, i+1)...)
 	}
-	s.base(1)
+	s.snapshot(1)
 	return s, store, survey, logs
 }
 
@@ -321,7 +321,7 @@ func TestChangedRunIsNotDeleted(t *testing.T) {
 	s.name = "other side"
 	s.shared = 4
 	s.logs(4, 6)
-	if _, err := c.Discard(t.Context(), c.periods()[0]); !Vanished(err) {
+	if _, err := c.Discard(t.Context(), c.windows()[0]); !Vanished(err) {
 		t.Errorf("got %v", err)
 	}
 	for _, name := range deletedNames(c) {

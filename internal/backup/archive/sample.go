@@ -9,29 +9,29 @@ import (
 )
 
 const (
-	// smallBase is the size up to which a check reads a whole base, and not only its ends.
-	smallBase = 1 << 20
+	// smallSnapshot is the size up to which a check reads a whole snapshot, and not only its ends.
+	smallSnapshot = 1 << 20
 	// chunkEnd is the size of the empty frame and the checksum at the end of a chunk.
 	chunkEnd = 4 + sha256.Size
 )
 
 // sampler reads a few of the objects that a restore needs, and other ones each time.
 type sampler struct {
-	ended Base // the last one whose end was found
+	ended Snapshot // the last one whose end was found
 	// A pass reads the logs up to the index until, one for each check. It has read those up to done.
 	done, until uint64
 	// run has only the run that was unfolded last, so that each check need not list it again.
-	run *Period
+	run *Window
 }
 
-// read reads the last base of a period or its ends, the last log, and one of the logs between them.
-func (s *sampler) read(ctx context.Context, a *Archive, p *Period) error {
-	b := p.lastBase()
-	logs := p.LogsFrom(b.At.Index + 1)
-	if err := s.readBase(ctx, a, b); err != nil || len(logs) == 0 {
+// read reads the last snapshot of a window or its ends, the last log, and one of the logs between them.
+func (s *sampler) read(ctx context.Context, a *Archive, w *Window) error {
+	b := w.lastSnapshot()
+	logs := w.LogsFrom(b.At.Index + 1)
+	if err := s.readSnapshot(ctx, a, b); err != nil || len(logs) == 0 {
 		return err
 	}
-	newest, err := s.find(ctx, a, logs[len(logs)-1:], func(l Log) bool { return l.To == p.End() })
+	newest, err := s.find(ctx, a, logs[len(logs)-1:], func(l Log) bool { return l.To == w.End() })
 	if err != nil {
 		return err
 	}
@@ -53,9 +53,9 @@ func (s *sampler) read(ctx context.Context, a *Archive, p *Period) error {
 	return nil
 }
 
-// nextOfPass returns the log whose turn it is, among those after the index of a base.
-func (s *sampler) nextOfPass(ctx context.Context, a *Archive, logs []Log, base uint64) (Log, error) {
-	unread := func(l Log) bool { return l.To.Index > max(s.done, base) }
+// nextOfPass returns the log whose turn it is, among those after the index of a snapshot.
+func (s *sampler) nextOfPass(ctx context.Context, a *Archive, logs []Log, snapshot uint64) (Log, error) {
+	unread := func(l Log) bool { return l.To.Index > max(s.done, snapshot) }
 	next, err := s.find(ctx, a, logs, unread)
 	if err != nil || next != (Log{}) && next.To.Index <= s.until {
 		return next, err
@@ -75,7 +75,7 @@ func (s *sampler) find(ctx context.Context, a *Archive, logs []Log, fits func(Lo
 			return item, nil
 		}
 		if s.run == nil || s.run.Logs[0] != item {
-			s.run = &Period{Logs: []Log{item}}
+			s.run = &Window{Logs: []Log{item}}
 		}
 		parts, err := a.unfold(ctx, s.run, item)
 		if err != nil {
@@ -88,9 +88,9 @@ func (s *sampler) find(ctx context.Context, a *Archive, logs []Log, fits func(Lo
 	return Log{}, nil
 }
 
-func (s *sampler) readBase(ctx context.Context, a *Archive, b Base) error {
-	if b.Size <= smallBase {
-		return a.ReadBase(ctx, b, nil)
+func (s *sampler) readSnapshot(ctx context.Context, a *Archive, b Snapshot) error {
+	if b.Size <= smallSnapshot {
+		return a.ReadSnapshot(ctx, b, nil)
 	}
 	if b != s.ended {
 		dog := newWatchdog(ctx)
@@ -101,15 +101,15 @@ func (s *sampler) readBase(ctx context.Context, a *Archive, b Base) error {
 	}
 	return a.read(ctx, b.Name(), func(in *bufio.Reader) error {
 		c, err := openChunk(in)
-		if err == nil && (c.Base == nil || c.Base.Name() != b.Name()) {
+		if err == nil && (c.Snapshot == nil || c.Snapshot.Name() != b.Name()) {
 			return damaged("it has the contents of another object")
 		}
 		return err
 	})
 }
 
-// findEnd checks that a base has an empty frame before its checksum. A copy that was interrupted has none.
-func (a *Archive) findEnd(ctx context.Context, b Base) error {
+// findEnd checks that a snapshot has an empty frame before its checksum. A copy that was interrupted has none.
+func (a *Archive) findEnd(ctx context.Context, b Snapshot) error {
 	r, err := a.Get(ctx, b.Name())
 	if err != nil {
 		return err

@@ -19,8 +19,8 @@ import (
 
 const (
 	logsPerDay = 86_400
-	// baseEvery is the number of logs of 256 KiB after which a small cluster writes a base.
-	baseEvery = 256
+	// snapshotEvery is the number of logs of 256 KiB after which a small cluster writes a snapshot.
+	snapshotEvery = 256
 )
 
 // busyBucket is the archive of a cluster that has written a log each second. It computes its
@@ -47,9 +47,9 @@ func (b *busyBucket) nthLog(n int) Log {
 	return Log{From: b.at(index - 1), To: b.at(index), Earliest: ms, Latest: ms}
 }
 
-func (b *busyBucket) nthBase(n int) Base {
-	l := b.nthLog(n * baseEvery)
-	return Base{At: l.To, Revision: int64(l.To.Index), UnixMs: l.Latest}
+func (b *busyBucket) nthSnapshot(n int) Snapshot {
+	l := b.nthLog(n * snapshotEvery)
+	return Snapshot{At: l.To, Revision: int64(l.To.Index), UnixMs: l.Latest}
 }
 
 func (b *busyBucket) List(_ context.Context, folder, after string) iter.Seq2[Object, error] {
@@ -59,8 +59,8 @@ func (b *busyBucket) List(_ context.Context, folder, after string) iter.Seq2[Obj
 		count = b.count
 		name = func(n int) string { return b.nthLog(n).Name() }
 	} else if folder != "" {
-		count = b.count / baseEvery
-		name = func(n int) string { return b.nthBase(n).Name() }
+		count = b.count / snapshotEvery
+		name = func(n int) string { return b.nthSnapshot(n).Name() }
 	}
 	return func(yield func(Object, error) bool) {
 		first := sort.Search(count, func(n int) bool { return name(n) > after })
@@ -86,9 +86,9 @@ func (b *busyBucket) Get(_ context.Context, name string) (io.ReadCloser, error) 
 		_, object, err := b.a.EncodeLog(h, []*raftpb.Entry{b.entry(l.To.Index)})
 		return io.NopCloser(bytes.NewReader(object)), err
 	}
-	base, _ := parseBase(Object{Name: name})
+	snapshot, _ := parseSnapshot(Object{Name: name})
 	var object bytes.Buffer
-	err := b.a.writeChunk(&object, Header{Base: &base, DataBytes: 1}, func(w io.Writer) error {
+	err := b.a.writeChunk(&object, Header{Snapshot: &snapshot, DataBytes: 1}, func(w io.Writer) error {
 		_, err := w.Write([]byte{0})
 		return err
 	})
@@ -131,8 +131,8 @@ func (b *busyBucket) check(times int) {
 func (b *busyBucket) restore(target Target) {
 	c := must.Get(b.a.LoadWhole(b.t.Context()))(b.t)
 	plan := must.Get(c.Choose(b.t.Context(), target))(b.t)
-	end := plan.Base.At
-	for l, err := range c.Logs(b.t.Context(), plan.Period, end.Index+1, plan.Until) {
+	end := plan.Snapshot.At
+	for l, err := range c.Logs(b.t.Context(), plan.Window, end.Index+1, plan.Until) {
 		must.OK(b.t, err)
 		end = l.To
 	}
@@ -141,12 +141,12 @@ func (b *busyBucket) restore(target Target) {
 	}
 }
 
-// expire deletes all before the newest base, as after a drastic change of the retention.
+// expire deletes all before the newest snapshot, as after a drastic change of the retention.
 func (b *busyBucket) expire() {
-	bases := must.Get(b.a.Bases(b.t.Context(), b.origin))(b.t)
-	keep := bases[len(bases)-1]
-	must.OK(b.t, b.a.Expire(b.t.Context(), bases, keep, time.UnixMilli(keep.UnixMs)))
-	if want := (len(bases) - 1) * (baseEvery + 1); b.deleted != want {
+	snapshots := must.Get(b.a.Snapshots(b.t.Context(), b.origin))(b.t)
+	keep := snapshots[len(snapshots)-1]
+	must.OK(b.t, b.a.Expire(b.t.Context(), snapshots, keep, time.UnixMilli(keep.UnixMs)))
+	if want := (len(snapshots) - 1) * (snapshotEvery + 1); b.deleted != want {
 		b.t.Errorf("deleted %d objects, want %d", b.deleted, want)
 	}
 }

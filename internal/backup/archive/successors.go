@@ -10,8 +10,8 @@ import (
 )
 
 // servesAt begins the kind of a note which states that a restored cluster has had a voter at an address. A hash of the
-// address follows. note.other is the first cluster of its line, and note.index its generation: a number above those of
-// all clusters that have written such notes before. So these notes order clusters without a clock, and deleting the
+// address follows. note.other is the first one of its ancestors, and note.index its generation: a number above those
+// of all clusters that have written such notes before. So these notes order clusters without a clock, and deleting the
 // clusters in between changes nothing.
 const servesAt = "at-"
 

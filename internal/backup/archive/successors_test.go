@@ -54,7 +54,7 @@ func TestOldClusterDoesNotPassItsSuccessor(t *testing.T) {
 	list := func() Succession { return must.Get(s.a.Succession(t.Context()))(t) }
 	must.OK(t, list().NoteAddresses(t.Context(), 4, parent.origin, []string{"a"}))
 	s.begin(4, parent.origin, 0)
-	for _, old := range []*line{parent, sibling} {
+	for _, old := range []*leader{parent, sibling} {
 		must.OK(t, list().NoteAddresses(t.Context(), old.origin, first.origin, []string{"a"}))
 		if got := list().Successors(old.origin, []string{"a"}); !slices.Equal(got, []Successor{{Origin: 4, Here: true}}) {
 			t.Errorf("cluster %d has the successors %+v", old.origin, got)

@@ -11,13 +11,13 @@ import (
 const (
 	// spareRequests is what a check may spend, on average, on the parts of the archive that hardly change.
 	spareRequests = 4
-	// leastListing is the number of requests for a small cluster: one for its bases, and one for its logs.
+	// leastListing is the number of requests for a small cluster: one for its snapshots, and one for its logs.
 	leastListing = 2
 )
 
 // Survey checks an archive again and again, with few requests. One goroutine may use it, and must call Close.
 //
-// It lists the whole archive once. Then each check lists the top folder, and from their newest bases on, the
+// It lists the whole archive once. Then each check lists the top folder, and from their newest snapshots on, the
 // member's own cluster and those that change or compete with it. The rest is listed again in turns, within
 // spareRequests.
 type Survey struct {
@@ -37,7 +37,7 @@ type Survey struct {
 
 // listed is the result of listing a cluster.
 type listed struct {
-	*Cluster // may have no periods
+	*Cluster // may have no windows
 	err      error
 	requests int
 	// check is the number of the check in which the listing began.
@@ -52,7 +52,7 @@ func (s *Survey) Close() {
 	}
 }
 
-// catalog returns the catalog for a check of a position. Its periods may lack the logs before their last bases.
+// catalog returns the catalog for a check of a position. Its windows may lack the logs before their last snapshots.
 func (s *Survey) catalog(ctx context.Context, a *Archive, own Position) (*Catalog, error) {
 	t, err := a.listTop(ctx)
 	if err != nil {
@@ -99,7 +99,7 @@ func (s *Survey) store(l listed) error {
 		return l.err
 	}
 	old, ok := s.known[l.Origin]
-	l.restless = !ok && s.checks > 1 || ok && !slices.EqualFunc(old.Periods, l.Periods, func(a, b *Period) bool { return a.End() == b.End() })
+	l.restless = !ok && s.checks > 1 || ok && !slices.EqualFunc(old.Windows, l.Windows, func(a, b *Window) bool { return a.End() == b.End() })
 	s.known[l.Origin] = l
 	return nil
 }
@@ -139,17 +139,17 @@ func (s *Survey) beginTurn(ctx context.Context) bool {
 	return true
 }
 
-// extend lists the cluster of a position from its newest known base on. If that is not enough, it
+// extend lists the cluster of a position from its newest known snapshot on. If that is not enough, it
 // lists the whole cluster.
 func (s *Survey) extend(ctx context.Context, a *Archive, own Position) error {
 	known := s.known[own.Origin]
-	p, err := a.grown(ctx, known, own)
+	w, err := a.grown(ctx, known, own)
 	if err != nil {
 		return err
 	}
-	if p != nil {
-		known.restless = p.End() != known.last().End()
-		known.Periods[len(known.Periods)-1] = p
+	if w != nil {
+		known.restless = w.End() != known.last().End()
+		known.Windows[len(known.Windows)-1] = w
 		s.known[own.Origin] = known
 		return nil
 	}
@@ -160,8 +160,8 @@ func (s *Survey) extend(ctx context.Context, a *Archive, own Position) error {
 
 // keep marks the clusters that compete for the newest state, and drops the logs that no choice depends on.
 func (s *Survey) keep(c *Catalog) {
-	for _, p := range c.ends() {
-		l := s.known[p.End().Origin]
+	for _, w := range c.ends() {
+		l := s.known[w.End().Origin]
 		l.restless = true
 		s.known[l.Origin] = l
 	}
@@ -169,12 +169,12 @@ func (s *Survey) keep(c *Catalog) {
 		if cluster.forked() { // claims name its sides by positions
 			continue
 		}
-		for i, p := range cluster.Periods {
-			dated := max(len(p.Logs)-1, 0)
-			for dated > 0 && p.Logs[dated].Latest == 0 {
+		for i, w := range cluster.Windows {
+			dated := max(len(w.Logs)-1, 0)
+			for dated > 0 && w.Logs[dated].Latest == 0 {
 				dated--
 			}
-			cluster.Periods[i] = &Period{Bases: p.Bases, Logs: slices.Clone(p.Logs[dated:]), written: p.written}
+			cluster.Windows[i] = &Window{Snapshots: w.Snapshots, Logs: slices.Clone(w.Logs[dated:]), written: w.written}
 		}
 	}
 }

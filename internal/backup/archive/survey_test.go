@@ -94,7 +94,7 @@ func surveyed(t *testing.T) (side, *pagedStore, *Survey) {
 func (s side) successor() side {
 	s.origin, s.parent, s.shift = s.origin+1, s.origin, s.shift+time.Hour
 	s.logs(1, 5)
-	s.base(2)
+	s.snapshot(2)
 	return s
 }
 
@@ -110,28 +110,28 @@ func (s side) oldLogs(store *pagedStore, from, to uint64) (names []string) {
 func TestVerdict(t *testing.T) {
 	type objects = map[string][]byte
 	for name, c := range map[string]struct {
-		mistake func(s side, o objects, logs []Log, b Base)
+		mistake func(s side, o objects, logs []Log, b Snapshot)
 		want    string
 		lost    bool
 	}{
-		"emptied":        {func(_ side, o objects, _ []Log, _ Base) { clear(o) }, "nothing of this cluster", true},
-		"no base":        {func(_ side, o objects, _ []Log, b Base) { delete(o, b.Name()) }, "lacks the snapshot", true},
-		"no middle log":  {func(_ side, o objects, l []Log, _ Base) { delete(o, l[1].Name()) }, "some entries", true},
-		"no last log":    {func(_ side, o objects, l []Log, _ Base) { delete(o, l[2].Name()) }, "lacks the newest writes", true},
-		"damaged base":   {func(_ side, o objects, _ []Log, b Base) { o[b.Name()][len(o[b.Name()])-1]++ }, "is damaged", true},
-		"damaged middle": {func(_ side, o objects, l []Log, _ Base) { o[l[1].Name()][0]++ }, "is damaged", true},
-		"damaged last":   {func(_ side, o objects, l []Log, _ Base) { o[l[2].Name()][0]++ }, "is damaged", true},
-		"successor":      {func(s side, _ objects, _ []Log, _ Base) { s.successor() }, "another cluster has written", false},
-		"stranger":       {func(s side, _ objects, _ []Log, _ Base) { s.origin = 50; s.successor() }, "several clusters", false},
-		"fork":           {func(s side, _ objects, _ []Log, _ Base) { s.name, s.shared = "b", 5; s.logs(5, 7) }, "has a fork", false},
-		"new key":        {func(s side, _ objects, _ []Log, _ Base) { s.a.Recipients = 1 }, "--backup-recipients", false},
-		"logs for another key": {func(s side, _ objects, _ []Log, b Base) {
+		"emptied":        {func(_ side, o objects, _ []Log, _ Snapshot) { clear(o) }, "nothing of this cluster", true},
+		"no snapshot":        {func(_ side, o objects, _ []Log, b Snapshot) { delete(o, b.Name()) }, "lacks the snapshot", true},
+		"no middle log":  {func(_ side, o objects, l []Log, _ Snapshot) { delete(o, l[1].Name()) }, "some entries", true},
+		"no last log":    {func(_ side, o objects, l []Log, _ Snapshot) { delete(o, l[2].Name()) }, "lacks the newest writes", true},
+		"damaged snapshot":   {func(_ side, o objects, _ []Log, b Snapshot) { o[b.Name()][len(o[b.Name()])-1]++ }, "is damaged", true},
+		"damaged middle": {func(_ side, o objects, l []Log, _ Snapshot) { o[l[1].Name()][0]++ }, "is damaged", true},
+		"damaged last":   {func(_ side, o objects, l []Log, _ Snapshot) { o[l[2].Name()][0]++ }, "is damaged", true},
+		"successor":      {func(s side, _ objects, _ []Log, _ Snapshot) { s.successor() }, "another cluster has written", false},
+		"stranger":       {func(s side, _ objects, _ []Log, _ Snapshot) { s.origin = 50; s.successor() }, "several clusters", false},
+		"fork":           {func(s side, _ objects, _ []Log, _ Snapshot) { s.name, s.shared = "b", 5; s.logs(5, 7) }, "has a fork", false},
+		"new key":        {func(s side, _ objects, _ []Log, _ Snapshot) { s.a.Recipients = 1 }, "--backup-recipients", false},
+		"logs for another key": {func(s side, _ objects, _ []Log, b Snapshot) {
 			must.OK(s.t, (&Archive{Store: s.a.Store, Recipients: 1}).NoteRecipients(s.t.Context(), b, 9))
 		}, "--backup-recipients", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, store, survey := surveyed(t)
-			logs, b := s.logs(1, 5, 9, 20), s.base(3)
+			logs, b := s.logs(1, 5, 9, 20), s.snapshot(3)
 			must.OK(t, survey.Check(t.Context(), s.at(20)).Problem)
 			c.mistake(s, store.objects, logs, b)
 			for range 3 {
@@ -140,7 +140,7 @@ func TestVerdict(t *testing.T) {
 					t.Errorf("lost: %v", v.Lost)
 				}
 			}
-			if s.base(20); c.lost {
+			if s.snapshot(20); c.lost {
 				must.OK(t, survey.Check(t.Context(), s.at(20)).Problem)
 			}
 		})
@@ -155,22 +155,22 @@ func TestVerdictOfALargeArchive(t *testing.T) {
 	}
 	old := s.oldLogs(store, 5, 8000)
 	s.logs(8000, 8010, 8020, 8030)
-	s.base(8005)
+	s.snapshot(8005)
 	check := func(times int) (v Verdict) {
 		for range times {
 			v = survey.Check(t.Context(), s.at(8030))
 		}
 		return v
 	}
-	if v := check(1); v.Problem != nil || v.Period.Bases[0].At != s.at(2) {
+	if v := check(1); v.Problem != nil || v.Window.Snapshots[0].At != s.at(2) {
 		t.Fatalf("got %+v", v)
 	}
 	store.requests = 0
-	if v := check(30); store.requests > 30*CheckRequests || v.Problem != nil || v.Period.Bases[0].At != s.at(2) {
+	if v := check(30); store.requests > 30*CheckRequests || v.Problem != nil || v.Window.Snapshots[0].At != s.at(2) {
 		t.Errorf("30 checks have made %d requests: %+v", store.requests, v)
 	}
 	delete(store.objects, old[100])
-	if v := check(15); v.Problem != nil || v.Period.Bases[0].At != s.at(8005) {
+	if v := check(15); v.Problem != nil || v.Window.Snapshots[0].At != s.at(8005) {
 		t.Errorf("after the loss of an old log: %+v", v)
 	}
 	must.OK(t, s.a.NoteAlive(t.Context(), s.origin-5, s.origin-4))
@@ -182,7 +182,7 @@ func TestDeleteMarkersCount(t *testing.T) {
 	for _, name := range s.oldLogs(store, 1, 12_000) {
 		must.OK(t, store.Delete(t.Context(), name))
 	}
-	s.base(12_000)
+	s.snapshot(12_000)
 	store.requests = 0
 	for range 20 {
 		must.OK(t, survey.Check(t.Context(), s.at(12_000)).Problem)
@@ -196,7 +196,7 @@ func TestSlowListingDelaysNoVerdict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, store, survey := surveyed(t)
 		s.oldLogs(store, 1, 5000)
-		s.base(5000)
+		s.snapshot(5000)
 		store.page = 20 * time.Second
 		for i := range 10 {
 			began := time.Now()
@@ -244,20 +244,20 @@ func TestDeletionKeepsTheNewestState(t *testing.T) {
 	}
 }
 
-func TestVerdictOnALargeBaseWithoutItsEnd(t *testing.T) {
-	s, noise := newSide(t), make([]byte, 3*smallBase)
+func TestVerdictOnALargeSnapshotWithoutItsEnd(t *testing.T) {
+	s, noise := newSide(t), make([]byte, 3*smallSnapshot)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
-	b := Base{At: s.at(2)}
-	must.OK(t, s.a.WriteBase(t.Context(), b, int64(len(noise)), bytes.NewReader(noise)))
+	b := Snapshot{At: s.at(2)}
+	must.OK(t, s.a.WriteSnapshot(t.Context(), b, int64(len(noise)), bytes.NewReader(noise)))
 	must.OK(t, (&Survey{Archive: s.a}).Check(t.Context(), b.At).Problem)
-	must.OK(t, os.Truncate(s.path(b.Name()), 2*smallBase))
+	must.OK(t, os.Truncate(s.path(b.Name()), 2*smallSnapshot))
 	wantError(t, (&Survey{Archive: s.a}).Check(t.Context(), b.At).Lost, "its end is missing")
 }
 
 func TestLogsAreReadAgainUnderWrites(t *testing.T) {
 	s, store, survey := surveyed(t)
 	first := s.logs(1, 3, 4, 5)[0]
-	s.base(2)
+	s.snapshot(2)
 	for end := uint64(6); end < 30; end++ {
 		if s.logs(end-1, end); end == 12 {
 			store.objects[first.Name()][0]++
@@ -272,7 +272,7 @@ func TestLogsAreReadAgainUnderWrites(t *testing.T) {
 func TestCostBesideALargeStranger(t *testing.T) {
 	stranger, store, survey := surveyed(t)
 	stranger.oldLogs(store, 1, 12_000)
-	stranger.base(12_000)
+	stranger.snapshot(12_000)
 	s := side{t: t, a: stranger.a, origin: 50}.successor()
 	store.requests = 0
 	for range 20 {

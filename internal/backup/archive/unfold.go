@@ -15,21 +15,21 @@ import (
 // order. Each listing of a directory reads all its names, so there must be few.
 const unfoldAhead = 64
 
-// Logs returns the logs of a period that have the entries from first to last, and no runs. If the
-// objects of a run have changed since the period was listed, the error satisfies [Vanished].
-func (a *Archive) Logs(ctx context.Context, p *Period, first, last uint64) iter.Seq2[Log, error] {
-	return a.logsWhere(ctx, p, first, last, func(Log) bool { return true })
+// Logs returns the logs of a window that have the entries from first to last, and no runs. If the
+// objects of a run have changed since the window was listed, the error satisfies [Vanished].
+func (a *Archive) Logs(ctx context.Context, w *Window, first, last uint64) iter.Seq2[Log, error] {
+	return a.logsWhere(ctx, w, first, last, func(Log) bool { return true })
 }
 
 // logsWhere is like Logs, but unfolds only the runs for which wanted returns true at their turn.
 func (a *Archive) logsWhere(
-	ctx context.Context, p *Period, first, last uint64, wanted func(Log) bool,
+	ctx context.Context, w *Window, first, last uint64, wanted func(Log) bool,
 ) iter.Seq2[Log, error] {
 	return func(yield func(Log, error) bool) {
-		for _, item := range p.LogsBetween(first, last) {
+		for _, item := range w.LogsBetween(first, last) {
 			logs := []Log{item}
 			if item.isRun() && wanted(item) {
-				parts, err := a.unfold(ctx, p, item)
+				parts, err := a.unfold(ctx, w, item)
 				if err != nil {
 					yield(Log{}, err)
 					return
@@ -45,36 +45,36 @@ func (a *Archive) logsWhere(
 	}
 }
 
-// unfold returns the objects for which a log or a run of the period p stands.
-func (a *Archive) unfold(ctx context.Context, p *Period, item Log) (*Period, error) {
+// unfold returns the objects for which a log or a run of the window w stands.
+func (a *Archive) unfold(ctx context.Context, w *Window, item Log) (*Window, error) {
 	if !item.isRun() {
-		return &Period{Logs: []Log{item}}, nil
+		return &Window{Logs: []Log{item}}, nil
 	}
-	if p.unfolded[item] == nil {
-		runs := p.runsToList(item)
-		p.unfolded = map[Log]*Period{}
-		if err := a.listRuns(ctx, runs, p.unfolded); err != nil {
+	if w.unfolded[item] == nil {
+		runs := w.runsToList(item)
+		w.unfolded = map[Log]*Window{}
+		if err := a.listRuns(ctx, runs, w.unfolded); err != nil {
 			return nil, err
 		}
 	}
-	if parts := p.unfolded[item]; parts != nil {
+	if parts := w.unfolded[item]; parts != nil {
 		return parts, nil
 	}
 	return nil, changedRun{a.Location, item}
 }
 
 // runsToList returns the run r. If the run before it is unfolded, the next ones follow.
-func (p *Period) runsToList(r Log) []Log {
-	runs := slices.DeleteFunc(slices.Clone(p.Logs), func(l Log) bool { return !l.isRun() })
+func (w *Window) runsToList(r Log) []Log {
+	runs := slices.DeleteFunc(slices.Clone(w.Logs), func(l Log) bool { return !l.isRun() })
 	i := slices.Index(runs, r)
-	if i <= 0 || p.unfolded[runs[i-1]] == nil {
+	if i <= 0 || w.unfolded[runs[i-1]] == nil {
 		return []Log{r}
 	}
 	return runs[i:min(i+unfoldAhead, len(runs))]
 }
 
 // listRuns stores the objects of ascending runs in found. It stores nil for a run that has changed.
-func (a *Archive) listRuns(ctx context.Context, runs []Log, found map[Log]*Period) error {
+func (a *Archive) listRuns(ctx context.Context, runs []Log, found map[Log]*Window) error {
 	var logs []Log
 	err := a.listLogs(ctx, runs[0].To.Origin, runs[0].From.Index+1, func(l Log) bool {
 		for l.To.Index > runs[0].To.Index {
@@ -96,10 +96,10 @@ func (a *Archive) listRuns(ctx context.Context, runs []Log, found map[Log]*Perio
 	return err
 }
 
-// partsOf returns logs as a period, or nil unless they fold into exactly the run r.
-func partsOf(r Log, logs []Log) *Period {
+// partsOf returns logs as a window, or nil unless they fold into exactly the run r.
+func partsOf(r Log, logs []Log) *Window {
 	all := groups(logs)
-	parts := &Period{Logs: make([]Log, 0, len(all))}
+	parts := &Window{Logs: make([]Log, 0, len(all))}
 	again := Log{From: r.From, To: r.From}
 	for _, group := range all {
 		cover, ok := coverOf(group)
@@ -134,7 +134,7 @@ func (a *Archive) unfoldOverlapped(ctx context.Context, logs []Log) ([]Log, erro
 	if len(overlapped) == 0 {
 		return logs, nil
 	}
-	listing := &Period{Logs: logs}
+	listing := &Window{Logs: logs}
 	var all []Log
 	for _, l := range logs {
 		if !overlapped[l] {

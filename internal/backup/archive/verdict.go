@@ -15,20 +15,20 @@ const CheckRequests = 10
 type Verdict struct {
 	Problem error // why it would not, or nil
 
-	// Period has the position, or is nil. It may lack the logs before its last base.
-	Period *Period
-	// Mergeable has those logs of Period that no other side of a fork needs.
-	Mergeable *Period
-	// Beyond is the end of a later period of the same origin that is not known as a fork, or zero.
+	// Window has the position, or is nil. It may lack the logs before its last snapshot.
+	Window *Window
+	// Mergeable has those logs of Window that no other side of a fork needs.
+	Mergeable *Window
+	// Beyond is the end of a later window of the same origin that is not known as a fork, or zero.
 	Beyond Position
 	// Lost is set if objects that lead to the position are missing or damaged. OtherKey is set if some are for other
-	// recipients. A new base cures both.
+	// recipients. A new snapshot cures both.
 	Lost     error
 	OtherKey bool
 	Fork     bool // the cluster of the position has another side that has not yielded
 	Shared   bool // another cluster has a newest state
-	Plain    bool // a base of any cluster is not encrypted
-	// Rivals is empty unless Period can be restored.
+	Plain    bool // a snapshot of any cluster is not encrypted
+	// Rivals is empty unless Window can be restored.
 	Rivals []Rival
 	// Successors are the clusters that seem to take the place of that of the position, and lack [Archive.NoteAlive].
 	// Unopposed are those that lack [Archive.NoteRival].
@@ -63,9 +63,9 @@ func (s *Survey) Check(ctx context.Context, want Position) (v Verdict) {
 
 func (s *Survey) judge(ctx context.Context, c *Catalog, want Position) (v Verdict) {
 	own := c.cluster(want.Origin)
-	v.Shared = slices.ContainsFunc(c.ends(), func(p *Period) bool { return p.End().Origin != want.Origin })
-	for _, p := range c.periods() {
-		v.Plain = v.Plain || slices.ContainsFunc(p.Bases, func(b Base) bool { return b.Recipients == 0 })
+	v.Shared = slices.ContainsFunc(c.ends(), func(w *Window) bool { return w.End().Origin != want.Origin })
+	for _, w := range c.windows() {
+		v.Plain = v.Plain || slices.ContainsFunc(w.Snapshots, func(b Snapshot) bool { return b.Recipients == 0 })
 	}
 	if own == nil {
 		v.Lost = fmt.Errorf("%s has nothing of this cluster", c.Location)
@@ -80,42 +80,42 @@ func (s *Survey) judge(ctx context.Context, c *Catalog, want Position) (v Verdic
 			v.Unopposed = append(v.Unopposed, later.Origin)
 		}
 	}
-	for _, p := range own.Periods {
-		has, err := presumed(c.Has(ctx, p, want))
+	for _, w := range own.Windows {
+		has, err := presumed(c.Has(ctx, w, want))
 		if err != nil {
 			return Verdict{Problem: err}
 		}
 		if has || want.Print == 0 {
-			v.Period = p
+			v.Window = w
 		}
 	}
-	v.Fork = slices.ContainsFunc(own.Periods, func(p *Period) bool { return p.Fork && p != v.Period && c.next[p] == nil })
-	if c.running = v.Period; v.Period != nil {
-		if v.Mergeable = own.unshared(v.Period); v.Period != own.last() && !v.Period.Fork {
+	v.Fork = slices.ContainsFunc(own.Windows, func(w *Window) bool { return w.Fork && w != v.Window && c.next[w] == nil })
+	if c.running = v.Window; v.Window != nil {
+		if v.Mergeable = own.unshared(v.Window); v.Window != own.last() && !v.Window.Fork {
 			v.Beyond = own.last().End()
 		}
 	}
 	var unusable error
 	switch {
-	case v.Period == nil:
+	case v.Window == nil:
 		v.Lost = fmt.Errorf("%s lacks the newest writes, up to the restore point %v", c.Location, want)
-	case len(v.Period.Bases) == 0:
+	case len(v.Window.Snapshots) == 0:
 		v.Lost = fmt.Errorf("%s lacks the snapshot or some entries before the restore point %v", c.Location, want)
-	case !onlyFor(c.Recipients, v.Period.lastBase(), c.notes):
+	case !onlyFor(c.Recipients, v.Window.lastSnapshot(), c.notes):
 		v.OtherKey = true
 		unusable = errors.New("the newest state was not written for the --backup-recipients of this member")
 	default:
-		if unusable = s.sampler.read(ctx, c.Archive, v.Period); errors.Is(unusable, ErrDamaged) {
+		if unusable = s.sampler.read(ctx, c.Archive, v.Window); errors.Is(unusable, ErrDamaged) {
 			v.Lost = unusable
 		}
 	}
 	if v.Lost == nil {
-		v.Rivals = c.rivalsOf(v.Period)
+		v.Rivals = c.rivalsOf(v.Window)
 	}
 	plan, err := c.Choose(ctx, Target{})
-	if err == nil && plan.Period != v.Period {
-		lines := slices.DeleteFunc([]*Period{plan.Period, v.Period}, func(p *Period) bool { return p == nil })
-		err = c.undecided(fmt.Sprintf("a restore would choose the restore point %v, which another cluster has written", plan.Period.End()), lines)
+	if err == nil && plan.Window != v.Window {
+		timelines := slices.DeleteFunc([]*Window{plan.Window, v.Window}, func(w *Window) bool { return w == nil })
+		err = c.undecided(fmt.Sprintf("a restore would choose the restore point %v, which another cluster has written", plan.Window.End()), timelines)
 	}
 	if v.Problem = cmp.Or(v.Lost, err, unusable); v.Problem == nil {
 		v.EmptyOrigins = c.emptyOrigins
@@ -123,14 +123,14 @@ func (s *Survey) judge(ctx context.Context, c *Catalog, want Position) (v Verdic
 	return v
 }
 
-// unshared returns p without the logs that another side of a fork may need.
-func (c *Cluster) unshared(p *Period) *Period {
-	if !p.Fork {
-		return p
+// unshared returns w without the logs that another side of a fork may need.
+func (c *Cluster) unshared(w *Window) *Window {
+	if !w.Fork {
+		return w
 	}
-	logs := slices.Clone(p.Logs)
-	for _, other := range c.Periods {
-		logs = slices.DeleteFunc(logs, func(l Log) bool { return other != p && other.Fork && l.From.Index < other.End().Index })
+	logs := slices.Clone(w.Logs)
+	for _, other := range c.Windows {
+		logs = slices.DeleteFunc(logs, func(l Log) bool { return other != w && other.Fork && l.From.Index < other.End().Index })
 	}
-	return &Period{Logs: logs}
+	return &Window{Logs: logs}
 }

@@ -37,19 +37,19 @@ type download struct {
 	err    error
 }
 
-// readAhead returns the chunks of the needed logs of a period in order.
+// readAhead returns the chunks of the needed logs of a window in order.
 // Goroutines download several logs, and one decodes the next chunk.
 //
 // It returns each needed entry once, and decrypts only the chunks that have one. A merged log can have chunks for
 // other encryption recipients before and after the needed ones.
-func readAhead(ctx context.Context, a *archive.Archive, p *archive.Period, need indexRange) iter.Seq2[decodedChunk, error] {
+func readAhead(ctx context.Context, a *archive.Archive, w *archive.Window, need indexRange) iter.Seq2[decodedChunk, error] {
 	return func(yield func(decodedChunk, error) bool) {
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		budget, downloads := semaphore.NewWeighted(readAheadBytes), make(chan *download, readAheadLogs)
-		logs := a.Logs(ctx, p, need.after+1, need.until)
+		logs := a.Logs(ctx, w, need.after+1, need.until)
 		// unlisted may be read only after downloads is closed.
 		var unlisted error
 		wg.Go(func() {

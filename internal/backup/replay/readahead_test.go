@@ -58,7 +58,7 @@ func TestOnlyNeededChunksAreDecrypted(t *testing.T) {
 	} {
 		decrypted = 0
 		var entries, ends []uint64
-		for part, err := range readAhead(t.Context(), a, &archive.Period{Logs: logs}, c.need) {
+		for part, err := range readAhead(t.Context(), a, &archive.Window{Logs: logs}, c.need) {
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -1,17 +1,16 @@
 // Package replay implements point-in-time recovery: it computes the data file for a restore point of an archive. It
-// loads a base, and applies the entries after it as a member does.
+// loads a snapshot, and applies the entries after it as a member does.
 //
-// The terms are those of package archive: a base is a snapshot, a log holds Raft entries, a position is a restore
-// point, and a period is a restore window.
+// The terms are those of package archive.
 //
-// Equal positions give equal data, whichever base they begin with. So each initial member of a restored cluster can
-// replay for itself. A replay verifies three kinds of checksums: those in the base, that of each entry, and those that
-// the leader has computed of what the entries change. A replay up to a revision may end within an entry, see
+// Equal positions give equal data, whichever snapshot they begin with. So each initial member of a restored cluster can
+// replay for itself. A replay verifies three kinds of checksums: those in the snapshot, that of each entry, and those
+// that the leader has computed of what the entries change. A replay up to a revision may end within an entry, see
 // [State.Cut].
 //
 // Goroutines read and decode a few logs ahead of the replay. They have ended when a call returns. There are no locks.
 //
-// If a base is damaged, a restore falls back to the one before it. If a clock was set back, a time can fit several
+// If a snapshot is damaged, a restore falls back to the one before it. If a clock was set back, a time can fit several
 // states. Such a time is refused, and the error names their positions.
 package replay
 
@@ -56,7 +55,7 @@ type Options struct {
 	Progress func(s Stage, done, size int64)
 	// Differs is called with an error that wraps ErrDiffers, instead of ending the replay with it.
 	Differs func(error)
-	// Skipped is called with the error of a base that is damaged or gone. Build then tries the one before it.
+	// Skipped is called with the error of a snapshot that is damaged or gone. Build then tries the one before it.
 	Skipped func(error)
 }
 
@@ -97,10 +96,10 @@ type replayer struct {
 // Build writes the data file for a plan to path, which must not exist. The file is not flushed. After an error, it is
 // deleted.
 func Build(ctx context.Context, a *archive.Archive, plan archive.Plan, path string, o Options) (State, error) {
-	r, err := load(ctx, a, plan.Base, path, o)
-	for i := slices.Index(plan.Period.Bases, plan.Base) - 1; i >= 0 && o.Skipped != nil && isDamagedOrGone(err); i-- {
+	r, err := load(ctx, a, plan.Snapshot, path, o)
+	for i := slices.Index(plan.Window.Snapshots, plan.Snapshot) - 1; i >= 0 && o.Skipped != nil && isDamagedOrGone(err); i-- {
 		o.Skipped(err)
-		r, err = load(ctx, a, plan.Period.Bases[i], path, o)
+		r, err = load(ctx, a, plan.Window.Snapshots[i], path, o)
 	}
 	if err != nil {
 		return State{}, err
@@ -118,8 +117,8 @@ func isDamagedOrGone(err error) bool {
 	return errors.Is(err, archive.ErrDamaged) || errors.Is(err, snapshot.ErrDamaged) || archive.Vanished(err)
 }
 
-// load writes a base to path, checks it, and opens it.
-func load(ctx context.Context, a *archive.Archive, b archive.Base, path string, o Options) (_ *replayer, err error) {
+// load writes a snapshot to path, checks it, and opens it.
+func load(ctx context.Context, a *archive.Archive, b archive.Snapshot, path string, o Options) (_ *replayer, err error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, err
@@ -130,7 +129,7 @@ func load(ctx context.Context, a *archive.Archive, b archive.Base, path string, 
 			_ = os.Remove(path)
 		}
 	}()
-	err = a.ReadBase(ctx, b, func(size int64) (io.Writer, error) {
+	err = a.ReadSnapshot(ctx, b, func(size int64) (io.Writer, error) {
 		return &progressWriter{
 			to:     f,
 			size:   size,
@@ -175,13 +174,13 @@ func (c *progressWriter) Write(p []byte) (int, error) {
 
 // run applies the entries of a plan, and writes their effects to the file.
 func (r *replayer) run(ctx context.Context, plan archive.Plan) error {
-	for period := plan.Period; !r.done(plan); {
+	for window := plan.Window; !r.done(plan); {
 		before := r.last
-		err := r.applyLogs(ctx, period, plan)
+		err := r.applyLogs(ctx, window, plan)
 		if archive.Vanished(err) {
 			// A leader may have merged the log into a larger one, which a new listing shows.
-			if again := r.relist(ctx, plan); again != nil && (r.last != before || period == plan.Period) {
-				period = again
+			if again := r.relist(ctx, plan); again != nil && (r.last != before || window == plan.Window) {
+				window = again
 				continue
 			}
 		}
@@ -215,28 +214,28 @@ func (r *replayer) done(plan archive.Plan) bool {
 	return r.last.Index >= plan.Until || plan.Revision != 0 && r.m.KV.Revision() >= plan.Revision
 }
 
-// relist lists the archive again, and returns the period of a plan as it is now, or nil.
-func (r *replayer) relist(ctx context.Context, plan archive.Plan) *archive.Period {
+// relist lists the archive again, and returns the window of a plan as it is now, or nil.
+func (r *replayer) relist(ctx context.Context, plan archive.Plan) *archive.Window {
 	// If the listing fails, the caller reports the error that it already has.
-	periods, _ := r.a.Periods(ctx, archive.Range{Origin: r.last.Origin, First: r.last.Index}, nil)
-	for _, p := range periods {
-		if has, _ := r.a.Has(ctx, p, plan.Period.End()); has && p.First() <= r.last.Index {
-			return p
+	windows, _ := r.a.Windows(ctx, archive.Range{Origin: r.last.Origin, First: r.last.Index}, nil)
+	for _, w := range windows {
+		if has, _ := r.a.Has(ctx, w, plan.Window.End()); has && w.First() <= r.last.Index {
+			return w
 		}
 	}
 	return nil
 }
 
-// applyLogs applies the logs of a period until the plan is done.
-func (r *replayer) applyLogs(ctx context.Context, p *archive.Period, plan archive.Plan) error {
+// applyLogs applies the logs of a window until the plan is done.
+func (r *replayer) applyLogs(ctx context.Context, w *archive.Window, plan archive.Plan) error {
 	need := indexRange{r.last.Index, plan.Until}
 	// Runs can have more logs than the replay needs, so size is an upper bound.
 	var done, size int64
-	for _, l := range p.LogsBetween(need.after+1, need.until) {
+	for _, l := range w.LogsBetween(need.after+1, need.until) {
 		size += l.Size
 	}
 	report := r.progress(replaying)
-	for part, err := range readAhead(ctx, r.a, p, need) {
+	for part, err := range readAhead(ctx, r.a, w, need) {
 		if err != nil {
 			return err
 		}
@@ -301,11 +300,11 @@ func (r *replayer) apply(ctx context.Context, c decodedChunk, e *raftpb.Entry, u
 	if w == nil || c.WindowVersion != backend.WindowVersion {
 		return nil
 	}
-	i := slices.IndexFunc(c.Windows, func(x archive.Window) bool { return x.Since == w.Since && x.Until == w.Until })
+	i := slices.IndexFunc(c.ChecksumWindows, func(x archive.ChecksumWindow) bool { return x.Since == w.Since && x.Until == w.Until })
 	if i < 0 {
 		return nil
 	}
-	if r.state.Checksums++; c.Windows[i].Sum != w.Sum {
+	if r.state.Checksums++; c.ChecksumWindows[i].Sum != w.Sum {
 		return r.differs(fmt.Errorf("%w in the entries from %d to %d, in %s/%s", ErrDiffers, w.Since+1, w.Until, r.a.Location, c.log.Name()))
 	}
 	return nil

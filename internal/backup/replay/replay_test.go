@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/member"
 )
 
-// expiryArchive returns an archive whose base has three leases with a key each, at revision 4. Its
+// expiryArchive returns an archive whose snapshot has three leases with a key each, at revision 4. Its
 // only entry expires them.
 func expiryArchive(t *testing.T) *archive.Catalog {
 	const origin = 7
@@ -43,10 +43,10 @@ func expiryArchive(t *testing.T) *archive.Catalog {
 
 	a, err := archive.Access{URL: t.TempDir()}.Open(nil)
 	must.OK(t, err)
-	base := archive.Base{At: archive.PositionOf(origin, entries[len(entries)-1]), Revision: 4, UnixMs: 1}
-	must.OK(t, a.WriteBase(t.Context(), base, int64(file.Len()), &file))
+	snapshot := archive.Snapshot{At: archive.PositionOf(origin, entries[len(entries)-1]), Revision: 4, UnixMs: 1}
+	must.OK(t, a.WriteSnapshot(t.Context(), snapshot, int64(file.Len()), &file))
 	expiry := add(&requestpb.InternalRaftRequest{Header: &requestpb.RequestHeader{LeaseTerm: 1}, LeaseExpiry: &requestpb.LeaseExpiryRequest{Ids: ids}})
-	l, object, err := a.EncodeLog(archive.Header{From: base.At}, []*raftpb.Entry{expiry})
+	l, object, err := a.EncodeLog(archive.Header{From: snapshot.At}, []*raftpb.Entry{expiry})
 	must.OK(t, errors.Join(err, a.Write(t.Context(), l.Name(), object)))
 	c, err := a.Load(t.Context())
 	must.OK(t, err)

@@ -16,7 +16,7 @@ import (
 func TestReplayThroughRuns(t *testing.T) {
 	const puts, firstRevision = 4100, 7
 	c := expiryArchive(t)
-	end := c.Clusters[0].Periods[0].End()
+	end := c.Clusters[0].Windows[0].End()
 	put := must.Get((&requestpb.InternalRaftRequest{Put: &rpcpb.PutRequest{Key: []byte("k")}}).MarshalVT())(t)
 	var logs []archive.Log
 	for range puts {
@@ -28,11 +28,11 @@ func TestReplayThroughRuns(t *testing.T) {
 		end = l.To
 	}
 	c = must.Get(c.Load(t.Context()))(t)
-	if n := len(c.Clusters[0].Periods[0].Logs); n >= puts {
+	if n := len(c.Clusters[0].Windows[0].Logs); n >= puts {
 		t.Fatalf("the listing has %d logs, and so no runs", n)
 	}
 	// The replay must list again, because the second run changes.
-	must.OK(t, c.Merge(t.Context(), &archive.Period{Logs: logs[1000:1005]}))
+	must.OK(t, c.Merge(t.Context(), &archive.Window{Logs: logs[1000:1005]}))
 	for target, revision := range map[archive.Target]int64{
 		{}:                      firstRevision + puts,
 		{Position: logs[99].To}: firstRevision + 100,

@@ -10,19 +10,19 @@ import (
 	"github.com/coordd/coordd/mvcc"
 )
 
-// Verify replays all of a period that can be restored, from each base to the next one. It compares the keys with
-// those of that base. It uses path for one data file at a time, and returns the last state.
-func Verify(ctx context.Context, a *archive.Archive, p *archive.Period, path string, o Options) (State, error) {
+// Verify replays all of a window that can be restored, from each snapshot to the next one. It compares the keys with
+// those of that snapshot. It uses path for one data file at a time, and returns the last state.
+func Verify(ctx context.Context, a *archive.Archive, w *archive.Window, path string, o Options) (State, error) {
 	var all State
 	var want mvcc.Hash
-	for i, b := range p.Bases {
+	for i, b := range w.Snapshots {
 		r, err := load(ctx, a, b, path, o)
 		if err != nil {
 			return State{}, err
 		}
-		plan := archive.Plan{Period: p, Until: p.End().Index}
-		if i+1 < len(p.Bases) {
-			plan.Until = p.Bases[i+1].At.Index
+		plan := archive.Plan{Window: w, Until: w.End().Index}
+		if i+1 < len(w.Snapshots) {
+			plan.Until = w.Snapshots[i+1].At.Index
 		}
 		if i > 0 {
 			err = r.compare(ctx, b, want)
@@ -30,7 +30,7 @@ func Verify(ctx context.Context, a *archive.Archive, p *archive.Period, path str
 		if err == nil {
 			err = r.run(ctx, plan)
 		}
-		if err == nil && i+1 < len(p.Bases) {
+		if err == nil && i+1 < len(w.Snapshots) {
 			want, err = r.m.KV.HashKV(ctx, 0)
 		}
 		if err := errors.Join(err, r.m.Close(), os.Remove(path)); err != nil {
@@ -43,8 +43,8 @@ func Verify(ctx context.Context, a *archive.Archive, p *archive.Period, path str
 	return all, nil
 }
 
-// compare compares the keys of the base that was just loaded with the result of the replay before it.
-func (r *replayer) compare(ctx context.Context, b archive.Base, want mvcc.Hash) error {
+// compare compares the keys of the snapshot that was just loaded with the result of the replay before it.
+func (r *replayer) compare(ctx context.Context, b archive.Snapshot, want mvcc.Hash) error {
 	got, err := r.m.KV.HashKV(ctx, 0)
 	if err == nil && got.Rev == want.Rev && got.Compacted == got.Rev {
 		// The hashes are not comparable: the replay has hashed the rows from before that compaction, see HashKV.

@@ -135,7 +135,7 @@ type rebuilding struct {
 	plan Plan
 	// replaced names the kept files of an earlier command whose result was never used.
 	replaced string
-	// timelines has the last state of each period of each cluster in the archive.
+	// timelines has the last state of each window of each cluster in the archive.
 	timelines []*Source
 }
 

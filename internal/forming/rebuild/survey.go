@@ -188,11 +188,11 @@ func (r *rebuilding) readArchive(ctx context.Context, s *Source) error {
 	return r.compareArchive(ctx, s)
 }
 
-// listTimelines notes the last state of each restorable period of the archive.
+// listTimelines notes the last state of each restore window of the archive.
 func (r *rebuilding) listTimelines(catalog *archive.Catalog, path string) {
 	for i, c := range catalog.Clusters {
-		for _, p := range c.Periods {
-			if len(p.Bases) == 0 {
+		for _, p := range c.Windows {
+			if len(p.Snapshots) == 0 {
 				continue
 			}
 			s := &Source{
@@ -201,49 +201,49 @@ func (r *rebuilding) listTimelines(catalog *archive.Catalog, path string) {
 				isTimeline: true,
 				beganEmpty: i > 0 && c.Parent == 0,
 			}
-			r.describeArchive(s, archive.Plan{Period: p, Base: p.Bases[len(p.Bases)-1], Until: p.End().Index})
+			r.describeArchive(s, archive.Plan{Window: p, Snapshot: p.Snapshots[len(p.Snapshots)-1], Until: p.End().Index})
 			r.timelines = append(r.timelines, s)
 		}
 	}
 }
 
-// describeArchive gives a source the end of the period to which a plan refers.
+// describeArchive gives a source the end of the window to which a plan refers.
 func (r *rebuilding) describeArchive(s *Source, plan archive.Plan) {
-	period := plan.Period
+	window := plan.Window
 	s.replay = plan
-	s.end = period.End()
+	s.end = window.End()
 	s.Origin = s.end.Origin
 	s.Index = s.end.Index
 	s.committed = s.end.Index
 	s.applied = s.end.Index
-	s.Revision = period.Bases[len(period.Bases)-1].Revision
-	s.Time = period.LastChange()
-	if plan.Base.Recipients != 0 && r.Archive.Decrypt == nil {
+	s.Revision = window.Snapshots[len(window.Snapshots)-1].Revision
+	s.Time = window.LastChange()
+	if plan.Snapshot.Recipients != 0 && r.Archive.Decrypt == nil {
 		s.Problem = "it is encrypted, and needs --identity-file"
 	}
 }
 
 // compareArchive finds the sources that the archive does not continue, although it may reach further.
 func (r *rebuilding) compareArchive(ctx context.Context, s *Source) error {
-	period := s.replay.Period
+	window := s.replay.Window
 	archived := func(at archive.Position) bool {
 		// After an error, the entries stay, and the comparison below decides.
-		has, err := r.Archive.Has(ctx, period, at)
+		has, err := r.Archive.Has(ctx, window, at)
 		return has && err == nil
 	}
 	for _, other := range r.sources {
 		// After a split brain, each side may have committed its own entries.
-		if !period.Fork && other != r.explicit {
+		if !window.Fork && other != r.explicit {
 			other.dropReplaced(archived)
 		}
 		// Without an entry to compare, only an archive with one timeline shows where the source belongs.
-		continues := !period.Fork
+		continues := !window.Fork
 		for _, e := range slices.Backward(other.log) {
-			if len(e.GetData()) == 0 || e.GetIndex() > s.Index || e.GetIndex() <= period.First() {
+			if len(e.GetData()) == 0 || e.GetIndex() > s.Index || e.GetIndex() <= window.First() {
 				continue
 			}
 			var err error
-			if continues, err = r.Archive.Has(ctx, period, archive.PositionOf(other.Origin, e)); err != nil {
+			if continues, err = r.Archive.Has(ctx, window, archive.PositionOf(other.Origin, e)); err != nil {
 				return err
 			}
 			break

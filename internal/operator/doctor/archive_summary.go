@@ -34,7 +34,7 @@ type Archive struct {
 	Restorable *Restorable `json:"restorable"`
 }
 
-// Restorable describes the period that ends with the newest state of an archive.
+// Restorable describes the window that ends with the newest state of an archive.
 type Restorable struct {
 	Since      time.Time  `json:"since"`
 	Encryption Encryption `json:"encryption"`

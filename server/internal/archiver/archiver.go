@@ -47,8 +47,8 @@ type Member interface {
 	// Hold and ReadApplied are those of raftnode.Node. The entries may come from another member.
 	Hold(ctx context.Context, after uint64) error
 	ReadApplied(ctx context.Context, from, maxBytes uint64) ([]*raftpb.Entry, error)
-	// Windows returns the checksums of the windows that end after an index, as far as they are known.
-	Windows(after uint64) []archive.Window
+	// ChecksumWindows returns the checksums of the windows that end after an index, as far as they are known.
+	ChecksumWindows(after uint64) []archive.ChecksumWindow
 	// Snapshot opens an image whose WriteTo fails if the data are damaged, and returns the revision after that.
 	Snapshot(ctx context.Context) (*backend.Snapshot, int64, error)
 	// DataBytes returns the size of the live data.
@@ -70,7 +70,7 @@ type Policy struct {
 	// Interval is the time between two logs; 0 = 1 s.
 	Interval  time.Duration
 	Retention time.Duration // how far back a restore must be possible; 0 = for ever
-	// BaseBytes is the least size of the logs that make a base due; 0 = 64 MiB.
+	// BaseBytes is the least size of the logs that make a snapshot due; 0 = 64 MiB. The name is released.
 	BaseBytes int64
 	// Review is the time between two checks; 0 = 1 min.
 	Review time.Duration
@@ -194,11 +194,11 @@ func (a *Archiver) refusePlain(ctx context.Context) error {
 		return err
 	}
 	for _, origin := range origins {
-		bases, err := a.Archive.Bases(ctx, origin)
+		snapshots, err := a.Archive.Snapshots(ctx, origin)
 		if err != nil {
 			return err
 		}
-		if len(bases) > 0 && bases[len(bases)-1].Recipients != 0 {
+		if len(snapshots) > 0 && snapshots[len(snapshots)-1].Recipients != 0 {
 			return fmt.Errorf("%s is encrypted, and this member would write unencrypted data: set --backup-recipients, or another --backup-url",
 				a.Archive.Location)
 		}

@@ -16,8 +16,8 @@ import (
 type Choice struct {
 	Successor uint64 // its origin
 	Time      time.Time
-	// Settle receives the lines that a restore now omits, or the reason why the choice was not recorded.
-	Settle func(omitted []*archive.Period, declined string)
+	// Settle receives the timelines that a restore now omits, or the reason why the choice was not recorded.
+	Settle func(omitted []*archive.Window, declined string)
 }
 
 // errNoQuorum delays a choice. A cluster that cannot serve must not displace the writes of its successor.
@@ -70,8 +70,8 @@ func (a *Archiver) record(ctx context.Context, c Choice) error {
 		return err
 	}
 	var ends []archive.Position
-	for _, p := range omitted {
-		ends = append(ends, p.End())
+	for _, w := range omitted {
+		ends = append(ends, w.End())
 	}
 	a.Logger.Warn("recorded the choice of coordd overrule in the archive; a restore omits all writes to the later clusters",
 		url, zap.Stringers("omitted-positions", ends))

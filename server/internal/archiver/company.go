@@ -25,7 +25,7 @@ type company struct {
 // rivals takes the result of each check. It returns the successors that have appeared while this cluster was running, or
 // beside which it has run for long.
 func (c *company) rivals(v archive.Verdict) (rivals []uint64) {
-	if v.Period == nil {
+	if v.Window == nil {
 		return nil
 	}
 	now, due := time.Now(), map[uint64]time.Time{}

@@ -14,7 +14,7 @@ func TestWhenAnIdleClusterBecomesARival(t *testing.T) {
 		c := &company{review: time.Minute}
 		want := func(what string, pause time.Duration, successors []uint64, rivals ...uint64) {
 			time.Sleep(pause)
-			if got := c.rivals(archive.Verdict{Period: new(archive.Period), Unopposed: successors}); !slices.Equal(got, rivals) {
+			if got := c.rivals(archive.Verdict{Window: new(archive.Window), Unopposed: successors}); !slices.Equal(got, rivals) {
 				t.Errorf("%s: got %v, want %v", what, got, rivals)
 			}
 		}

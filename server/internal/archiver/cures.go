@@ -11,14 +11,14 @@ import (
 // pause between two cures.
 const calmReviews = 60
 
-// cures has the recent faults that call for a new base. It outlasts a session, and uses only the monotonic clock.
+// cures has the recent faults that call for a new snapshot. It outlasts a session, and uses only the monotonic clock.
 type cures struct {
 	// found is the time of the last fault.
 	found time.Time
-	// next is the earliest time for another base, and pause the wait after that one.
+	// next is the earliest time for another snapshot, and pause the wait after that one.
 	next  time.Time
 	pause time.Duration
-	// lostAfter is the position of the newest base at the last loss, or zero.
+	// lostAfter is the position of the newest snapshot at the last loss, or zero.
 	lostAfter archive.Position
 	// recurred is the last loss that has followed the cure of another one, or nil.
 	recurred error
@@ -27,12 +27,12 @@ type cures struct {
 // calm returns the time without a fault after which the earlier ones count no more.
 func (a *Archiver) calm() time.Duration { return calmReviews * a.Policy.Review }
 
-// cure makes a base due, unless the last ones have not helped and are too recent. loss is the reason, or nil if nothing
-// is lost.
+// cure makes a snapshot due, unless the last ones have not helped and are too recent. loss is the reason, or nil if
+// nothing is lost.
 func (s *session) cure(was progress, loss error) {
 	now, due := time.Now(), false
 	s.locked(func() {
-		if s.based != was.based { // the fault was found before the last cure
+		if s.snapshot != was.snapshot { // the fault was found before the last cure
 			return
 		}
 		c := &s.cures
@@ -41,10 +41,10 @@ func (s *session) cure(was progress, loss error) {
 		}
 		c.found = now
 		if loss != nil {
-			if c.lostAfter != (archive.Position{}) && c.lostAfter != was.based.At {
+			if c.lostAfter != (archive.Position{}) && c.lostAfter != was.snapshot.At {
 				c.recurred = loss
 			}
-			c.lostAfter = was.based.At
+			c.lostAfter = was.snapshot.At
 		}
 		if due = !now.Before(c.next); due {
 			c.next = now.Add(c.pause)

@@ -1,6 +1,6 @@
 package archiver
 
-// This file decides how far a clock may be believed when it calls bases old.
+// This file decides how far a clock may be believed when it calls snapshots old.
 
 import (
 	"cmp"
@@ -12,26 +12,26 @@ import (
 	"github.com/coordd/coordd/internal/tables/timeline"
 )
 
-// longPause is the most that one pause between bases adds to their age. A cluster that writes has shorter pauses, so
-// the rest may be the error of a clock.
-const longPause = 2 * baseAge
+// longPause is the most that one pause between snapshots adds to their age. A cluster that writes has shorter pauses,
+// so the rest may be the error of a clock.
+const longPause = 2 * snapshotAge
 
 // expiry is what one look for old objects knows.
 type expiry struct {
-	bases       []archive.Base
+	snapshots   []archive.Snapshot
 	now, cutoff time.Time
-	// pause is the longest time between two bases that does not contradict the clock.
+	// pause is the longest time between two snapshots that does not contradict the clock.
 	pause time.Duration
 	// proven is the index up to which the uptime proves that entries are older than the retention.
 	proven uint64
 }
 
-// choose returns the oldest base to keep, if there are older ones. confirmed reports whether other clocks agree with
-// this one. doubt is set if the clock is behind a base, or if a long pause holds back a deletion.
-func (e expiry) choose(confirmed func() bool) (keep archive.Base, ok bool, doubt error) {
-	// The newest base counts even if it is proven to be old, since an idle cluster has no other.
-	doubt = behind(e.bases[max(min(len(e.upTo(e.proven)), len(e.bases)-1), 0):], e.now)
-	aged, ok := archive.Aged(e.bases, e.cutoff, e.now)
+// choose returns the oldest snapshot to keep, if there are older ones. confirmed reports whether other clocks agree
+// with this one. doubt is set if the clock is behind a snapshot, or if a long pause holds back a deletion.
+func (e expiry) choose(confirmed func() bool) (keep archive.Snapshot, ok bool, doubt error) {
+	// The newest snapshot counts even if it is proven to be old, since an idle cluster has no other.
+	doubt = behind(e.snapshots[max(min(len(e.upTo(e.proven)), len(e.snapshots)-1), 0):], e.now)
+	aged, ok := archive.Aged(e.snapshots, e.cutoff, e.now)
 	if !ok || aged.At.Index <= e.proven {
 		return aged, ok, doubt
 	}
@@ -47,19 +47,19 @@ func (e expiry) choose(confirmed func() bool) (keep archive.Base, ok bool, doubt
 	return keep, ok, doubt
 }
 
-// upTo returns the bases up to an index.
-func (e expiry) upTo(index uint64) []archive.Base {
-	if i := slices.IndexFunc(e.bases, func(b archive.Base) bool { return b.At.Index > index }); i >= 0 {
-		return e.bases[:i]
+// upTo returns the snapshots up to an index.
+func (e expiry) upTo(index uint64) []archive.Snapshot {
+	if i := slices.IndexFunc(e.snapshots, func(b archive.Snapshot) bool { return b.At.Index > index }); i >= 0 {
+		return e.snapshots[:i]
 	}
-	return e.bases
+	return e.snapshots
 }
 
-// credible returns the index of the newest base that is before the cutoff even if no pause counts for more than
+// credible returns the index of the newest snapshot that is before the cutoff even if no pause counts for more than
 // longPause, or 0.
 func (e expiry) credible() uint64 {
 	later, missing := e.now, e.now.Sub(e.cutoff)
-	for _, b := range slices.Backward(e.bases) {
+	for _, b := range slices.Backward(e.snapshots) {
 		at := time.UnixMilli(b.UnixMs)
 		if missing -= min(later.Sub(at), longPause); missing <= 0 {
 			return b.At.Index
@@ -69,10 +69,10 @@ func (e expiry) credible() uint64 {
 	return 0
 }
 
-// contradiction returns the first step back, or beyond a pause, among the times from a base until now.
-func (e expiry) contradiction(from archive.Base, pause time.Duration) error {
+// contradiction returns the first step back, or beyond a pause, among the times from a snapshot until now.
+func (e expiry) contradiction(from archive.Snapshot, pause time.Duration) error {
 	var last time.Time
-	for _, b := range e.bases {
+	for _, b := range e.snapshots {
 		if b.At.Index < from.At.Index {
 			continue
 		}
@@ -84,9 +84,9 @@ func (e expiry) contradiction(from archive.Base, pause time.Duration) error {
 	return timeline.Doubt(last, e.now, pause)
 }
 
-// behind returns an error if now is before the time of one of the bases.
-func behind(bases []archive.Base, now time.Time) error {
-	for _, b := range slices.Backward(bases) {
+// behind returns an error if now is before the time of one of the snapshots.
+func behind(snapshots []archive.Snapshot, now time.Time) error {
+	for _, b := range slices.Backward(snapshots) {
 		if at := time.UnixMilli(b.UnixMs); now.Before(at) {
 			if doubt := timeline.Doubt(at, now, 0); doubt != nil {
 				return fmt.Errorf("%w of a snapshot; check the clocks, because restores to a time depend on them", doubt)

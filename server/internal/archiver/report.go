@@ -34,7 +34,7 @@ func (a *Archiver) Report() *coorddpb.Archive {
 		if s.lacks(committed) {
 			r.BehindMs = max(time.Since(s.complete).Milliseconds(), 1)
 		}
-		if s.based != nil {
+		if s.snapshot != nil {
 			r.Position = s.end.String()
 		}
 	}
@@ -78,7 +78,7 @@ func (a *Archiver) problem(r *coorddpb.Archive) string {
 	switch behind := time.Duration(r.BehindMs) * time.Millisecond; {
 	case r.Error != "":
 		return r.Error
-	case s != nil && s.period != 0 && s.based == nil:
+	case s != nil && s.window != 0 && s.snapshot == nil:
 		return "the leader is writing the snapshot that a restore needs"
 	case behind > a.Policy.Review+2*a.Policy.Interval:
 		return fmt.Sprintf("the archive lacks the writes of the last %v", behind.Round(time.Second))

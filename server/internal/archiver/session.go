@@ -32,11 +32,11 @@ const (
 type session struct {
 	*Archiver
 	origin, parent uint64
-	hurry          chan struct{} // makes the next log due
-	changed        chan struct{} // a base may be due
-	untidy         chan struct{} // a check has listed the logs
-	judged         *archive.Base // the value of based at the last check; only Archiver.judge uses it
-	longest        atomic.Int64  // the longest retention of the voters at the last question, or 0
+	hurry          chan struct{}     // makes the next log due
+	changed        chan struct{}     // a snapshot may be due
+	untidy         chan struct{}     // a check has listed the logs
+	judged         *archive.Snapshot // the value of progress.snapshot at the last check; only Archiver.judge uses it
+	longest        atomic.Int64      // the longest retention of the voters at the last question, or 0
 
 	// The fields below are guarded by Archiver.mu.
 
@@ -51,17 +51,17 @@ type session struct {
 	restorable time.Time
 }
 
-// progress describes the period that a session writes.
+// progress describes the window that a session writes.
 type progress struct {
-	period int // counts those of the session; 0 until it has one
+	window int // counts those of the session; 0 until it has one
 	// end is the position at which the last log ends.
-	end    archive.Position
-	seen   uint64        // index up to which all entries with data are in the logs
-	wrote  uint64        // index after which the logs have no write of a client
-	newest int64         // time of the last write in the logs
-	based  *archive.Base // the last base; nil if there is none
-	bytes  int64         // size of the logs since that base
-	dated  int64         // time of the last write since that base, or 0
+	end      archive.Position
+	seen     uint64            // index up to which all entries with data are in the logs
+	wrote    uint64            // index after which the logs have no write of a client
+	newest   int64             // time of the last write in the logs
+	snapshot *archive.Snapshot // the last snapshot; nil if there is none
+	bytes    int64             // size of the logs since that snapshot
+	dated    int64             // time of the last write since that snapshot, or 0
 }
 
 // lead runs a session until the term ends.
@@ -84,7 +84,7 @@ func (a *Archiver) lead(ctx context.Context, term uint64) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	wg.Go(func() { s.writeLogs(ctx) })
-	wg.Go(func() { s.writeBases(ctx) })
+	wg.Go(func() { s.writeSnapshots(ctx) })
 	wg.Go(func() { s.tidy(ctx) })
 	for led := time.Now(); wakeup.Sleep(ctx, poll, nil); {
 		now, vacant := a.Member.Leadership()
@@ -97,7 +97,7 @@ func (a *Archiver) lead(ctx context.Context, term uint64) {
 }
 
 // lacks reports whether a restore could not reach an index. The caller has the lock.
-func (s *session) lacks(index uint64) bool { return s.based == nil || s.seen < index }
+func (s *session) lacks(index uint64) bool { return s.snapshot == nil || s.seen < index }
 
 func (s *session) current() (p progress) {
 	s.locked(func() { p = s.progress })
@@ -117,7 +117,7 @@ func (s *session) writeLogs(ctx context.Context) {
 			s.attempt(ctx, logging, s.writeLog)
 		}
 		s.locked(func() {
-			if s.based != nil {
+			if s.snapshot != nil {
 				s.complete = began
 			}
 		})
@@ -126,7 +126,7 @@ func (s *session) writeLogs(ctx context.Context) {
 	}
 }
 
-// resume continues the period whose end is in this member's log, or begins a new one.
+// resume continues the window whose end is in this member's log, or begins a new one.
 func (s *session) resume(ctx context.Context) error {
 	if err := s.mayWrite(ctx); err != nil {
 		return err
@@ -134,16 +134,16 @@ func (s *session) resume(ctx context.Context) error {
 	if err := s.refusePlain(ctx); err != nil {
 		return err
 	}
-	periods, bases, err := s.recent(ctx)
+	windows, snapshots, err := s.recent(ctx)
 	if err != nil {
 		return err
 	}
 	s.locked(func() {
-		for _, b := range bases {
+		for _, b := range snapshots {
 			s.parent = cmp.Or(s.parent, b.Parent) // a member that has joined later may not know it
 		}
 	})
-	first := len(periods) == 0 && len(bases) == 0
+	first := len(windows) == 0 && len(snapshots) == 0
 	if first {
 		if err := s.noteBeginning(ctx); err != nil {
 			return err
@@ -153,23 +153,23 @@ func (s *session) resume(ctx context.Context) error {
 	if err := s.Member.CatchUp(ctx); err != nil {
 		return err
 	}
-	fork := slices.ContainsFunc(periods, func(p *archive.Period) bool { return p.Fork })
+	fork := slices.ContainsFunc(windows, func(w *archive.Window) bool { return w.Fork })
 	from := s.Member.AppliedIndex()
-	for _, p := range slices.Backward(periods) {
-		entries, err := s.Member.ReadApplied(ctx, p.End().Index, 0)
+	for _, w := range slices.Backward(windows) {
+		entries, err := s.Member.ReadApplied(ctx, w.End().Index, 0)
 		if errors.Is(err, raftnode.ErrGone) {
 			break
 		}
 		if err != nil {
 			return err
 		}
-		if len(entries) > 0 && archive.PositionOf(s.origin, entries[0]) == p.End() {
-			return s.take(ctx, p)
+		if len(entries) > 0 && archive.PositionOf(s.origin, entries[0]) == w.End() {
+			return s.take(ctx, w)
 		}
-		fork, from = true, min(from, p.End().Index) // the periods then overlap, so that a listing shows the fork
+		fork, from = true, min(from, w.End().Index) // the windows then overlap, so that a listing shows the fork
 	}
-	if len(periods) > 0 && !fork {
-		s.noteGap(periods[len(periods)-1].End().Index)
+	if len(windows) > 0 && !fork {
+		s.noteGap(windows[len(windows)-1].End().Index)
 	}
 	if err := s.begin(ctx, from, first && s.unwritten(ctx, from)); !errors.Is(err, raftnode.ErrGone) {
 		return err
@@ -177,7 +177,7 @@ func (s *session) resume(ctx context.Context) error {
 	return s.begin(ctx, s.Member.AppliedIndex(), false)
 }
 
-// noteBeginning records which lines this cluster replaces.
+// noteBeginning records which timelines this cluster replaces.
 func (s *session) noteBeginning(ctx context.Context) error {
 	began, err := s.firstTime(ctx)
 	if err != nil {
@@ -206,44 +206,44 @@ func (s *session) firstTime(ctx context.Context) (time.Time, error) {
 	return s.Member.Now(), err
 }
 
-// recent lists the periods from the last base on that this member has reached. It also returns all bases.
-func (s *session) recent(ctx context.Context) ([]*archive.Period, []archive.Base, error) {
-	bases, err := s.Archive.Bases(ctx, s.origin)
+// recent lists the windows from the last snapshot on that this member has reached. It also returns all snapshots.
+func (s *session) recent(ctx context.Context) ([]*archive.Window, []archive.Snapshot, error) {
+	snapshots, err := s.Archive.Snapshots(ctx, s.origin)
 	if err != nil {
 		return nil, nil, err
 	}
 	r, applied := archive.Range{Origin: s.origin}, s.Member.AppliedIndex()
-	for _, b := range bases {
+	for _, b := range snapshots {
 		if b.At.Index <= applied {
 			r.First = b.At.Index
 		}
 	}
-	periods, err := s.Archive.Periods(ctx, r, bases)
-	return periods, bases, err
+	windows, err := s.Archive.Windows(ctx, r, snapshots)
+	return windows, snapshots, err
 }
 
-// take continues a period.
-func (s *session) take(ctx context.Context, p *archive.Period) error {
-	next := progress{end: p.End(), seen: p.End().Index, wrote: s.Archive.LastWrite(ctx, p)}
-	if last := p.LastChange(); !last.IsZero() {
+// take continues a window.
+func (s *session) take(ctx context.Context, w *archive.Window) error {
+	next := progress{end: w.End(), seen: w.End().Index, wrote: s.Archive.LastWrite(ctx, w)}
+	if last := w.LastChange(); !last.IsZero() {
 		next.newest = last.UnixMilli()
 	}
 	from := uint64(0)
-	if n := len(p.Bases); n > 0 {
-		next.based = &p.Bases[n-1]
-		from = p.Bases[n-1].At.Index
-		if err := s.Archive.NoteRecipients(ctx, *next.based, s.Member.AppliedIndex()); err != nil {
+	if n := len(w.Snapshots); n > 0 {
+		next.snapshot = &w.Snapshots[n-1]
+		from = w.Snapshots[n-1].At.Index
+		if err := s.Archive.NoteRecipients(ctx, *next.snapshot, s.Member.AppliedIndex()); err != nil {
 			return err
 		}
 	}
-	for _, l := range p.LogsFrom(from + 1) {
+	for _, l := range w.LogsFrom(from + 1) {
 		next.add(l)
 	}
-	s.Logger.Info("continuing the archive", zap.String("backup-url", s.Archive.Location), zap.Stringer("position", p.End()))
+	s.Logger.Info("continuing the archive", zap.String("backup-url", s.Archive.Location), zap.Stringer("position", w.End()))
 	return s.enter(ctx, next)
 }
 
-// begin begins a period with the last entry up to an applied index that has data. It assumes a write of a client
+// begin begins a window with the last entry up to an applied index that has data. It assumes a write of a client
 // directly before that entry, unless unwritten is set.
 func (s *session) begin(ctx context.Context, index uint64, unwritten bool) error {
 	for ; ; index-- {
@@ -276,7 +276,7 @@ func (s *session) unwritten(ctx context.Context, index uint64) bool {
 
 func (s *session) enter(ctx context.Context, next progress) error {
 	s.locked(func() {
-		next.period = s.period + 1
+		next.window = s.window + 1
 		s.progress = next
 		s.noteRestorable()
 	})
@@ -284,7 +284,7 @@ func (s *session) enter(ctx context.Context, next progress) error {
 	return s.hold(ctx, next.end)
 }
 
-// hold makes Raft keep the entries from a position on. The entry before a new period is not needed.
+// hold makes Raft keep the entries from a position on. The entry before a new window is not needed.
 func (s *session) hold(ctx context.Context, at archive.Position) error {
 	if at.Print == 0 {
 		return s.Member.Hold(ctx, at.Index)
@@ -294,10 +294,10 @@ func (s *session) hold(ctx context.Context, at archive.Position) error {
 
 // noteRestorable updates the time of the newest write that can be restored. The caller has the lock.
 func (s *session) noteRestorable() {
-	if s.based != nil && s.newest != 0 {
+	if s.snapshot != nil && s.newest != 0 {
 		s.restorable = time.UnixMilli(s.newest)
-	} else if s.based != nil {
-		s.restorable = time.UnixMilli(s.based.UnixMs)
+	} else if s.snapshot != nil {
+		s.restorable = time.UnixMilli(s.snapshot.UnixMs)
 	}
 }
 
@@ -308,7 +308,7 @@ func (s *session) noteGap(after uint64) {
 	s.locked(func() { s.gap = now })
 }
 
-// add counts a log after the last base.
+// add counts a log after the last snapshot.
 func (p *progress) add(l archive.Log) {
 	if p.bytes += l.Size; l.Latest != 0 {
 		p.newest = l.Latest
@@ -326,7 +326,7 @@ func (s *session) writeLog(ctx context.Context) error {
 		}
 	}
 	if errors.Is(err, raftnode.ErrGone) {
-		if err := s.probe(ctx); err != nil { // a new period would only hold entries again
+		if err := s.probe(ctx); err != nil { // a new window would only hold entries again
 			return err
 		}
 		s.noteGap(p.end.Index)
@@ -401,7 +401,7 @@ func (s *session) header(p progress, entries []*raftpb.Entry) archive.Header {
 			h.Marks = append(h.Marks, archive.Mark{Index: e.GetIndex(), UnixMs: max(ms, 1)})
 		}
 	}
-	h.Windows = slices.DeleteFunc(s.Member.Windows(from.Index), func(w archive.Window) bool {
+	h.ChecksumWindows = slices.DeleteFunc(s.Member.ChecksumWindows(from.Index), func(w archive.ChecksumWindow) bool {
 		return w.Until > from.Index+uint64(len(entries))
 	})
 	return h

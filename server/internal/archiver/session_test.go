@@ -20,9 +20,9 @@ type borrower struct {
 	heals, connected bool
 }
 
-func (*borrower) AppliedIndex() uint64               { return 5 }
-func (*borrower) Hold(context.Context, uint64) error { return nil }
-func (*borrower) Windows(uint64) []archive.Window    { return nil }
+func (*borrower) AppliedIndex() uint64                            { return 5 }
+func (*borrower) Hold(context.Context, uint64) error              { return nil }
+func (*borrower) ChecksumWindows(uint64) []archive.ChecksumWindow { return nil }
 
 func (b *borrower) CatchUp(context.Context) error {
 	if b.connected = b.heals; !b.connected {
@@ -61,7 +61,7 @@ func (*slowApplier) Votes() bool         { return true }
 func TestCommittedEntryThatLeaderHasNotAppliedIsMissing(t *testing.T) {
 	store := must.Get(archive.Access{URL: t.TempDir()}.Open(nil))(t)
 	a := New(Options{Archive: store, Member: new(slowApplier), Logger: zap.NewNop()})
-	a.session = &session{Archiver: a, complete: time.Now(), progress: progress{based: new(archive.Base)}}
+	a.session = &session{Archiver: a, complete: time.Now(), progress: progress{snapshot: new(archive.Snapshot)}}
 	for seen, want := range map[uint64]bool{5: true, 6: false} {
 		a.session.seen = seen
 		if behind := a.Report().BehindMs > 0; behind != want {

@@ -31,10 +31,10 @@ var (
 		"make room for the size of the data, or use a faster link to the archive")
 )
 
-// upload stores an image as a base, when ready has returned. While an image is open, the data file cannot use its free
-// pages again. If that takes too much of the disk, upload returns errPinned. The next calls then copy the image
+// upload stores an image as a snapshot, when ready has returned. While an image is open, the data file cannot use its
+// free pages again. If that takes too much of the disk, upload returns errPinned. The next calls then copy the image
 // to the disk, and close it early.
-func (s *session) upload(ctx context.Context, b archive.Base, image *backend.Snapshot, ready func(context.Context) error) (err error) {
+func (s *session) upload(ctx context.Context, b archive.Snapshot, image *backend.Snapshot, ready func(context.Context) error) (err error) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -53,7 +53,7 @@ func (s *session) upload(ctx context.Context, b archive.Base, image *backend.Sna
 	if spools {
 		err = s.uploadCopy(ctx, b, image, ready)
 	} else if err = ready(ctx); err == nil {
-		err = s.Archive.WriteBase(ctx, b, image.Size(), image)
+		err = s.Archive.WriteSnapshot(ctx, b, image.Size(), image)
 	}
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
@@ -62,8 +62,8 @@ func (s *session) upload(ctx context.Context, b archive.Base, image *backend.Sna
 	return err
 }
 
-// uploadCopy copies an image to the disk, closes it, and stores the copy as a base.
-func (s *session) uploadCopy(ctx context.Context, b archive.Base, image *backend.Snapshot, ready func(context.Context) error) error {
+// uploadCopy copies an image to the disk, closes it, and stores the copy as a snapshot.
+func (s *session) uploadCopy(ctx context.Context, b archive.Snapshot, image *backend.Snapshot, ready func(context.Context) error) error {
 	f, err := os.OpenFile(filepath.Join(s.DataDir, spoolName), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func (s *session) uploadCopy(ctx context.Context, b archive.Base, image *backend
 	if err := ready(ctx); err != nil {
 		return err
 	}
-	return s.Archive.WriteBase(ctx, b, size, copied)
+	return s.Archive.WriteSnapshot(ctx, b, size, copied)
 }
 
 // spool is a file with a compressed image. The checksums of s2 protect it.

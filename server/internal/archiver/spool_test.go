@@ -88,12 +88,12 @@ func TestSlowUploadLeavesTheDiskToWrites(t *testing.T) {
 				}
 				return ctx.Err()
 			}
-			b := archive.Base{Revision: int64(i)}
+			b := archive.Snapshot{Revision: int64(i)}
 			if err := s.upload(t.Context(), b, image, ready); !errors.Is(err, step.want) {
 				t.Errorf("step %d: got %v, want %v", i, err, step.want)
 			}
 			must.OK(t, image.Close())
-			err = a.ReadBase(t.Context(), b, func(int64) (io.Writer, error) { return &got, nil })
+			err = a.ReadSnapshot(t.Context(), b, func(int64) (io.Writer, error) { return &got, nil })
 			if stored := err == nil && bytes.Equal(got.Bytes(), want.Bytes()); stored != (step.want == nil) {
 				t.Errorf("step %d: stored: %t (%v)", i, stored, err)
 			}

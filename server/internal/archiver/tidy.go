@@ -28,15 +28,15 @@ func (p Policy) expireInterval() time.Duration {
 	return min(expireEvery, max(p.Retention/4, time.Second))
 }
 
-// tidy merges the logs that each check has listed, and deletes old objects after each base and from time to time.
+// tidy merges the logs that each check has listed, and deletes old objects after each snapshot and from time to time.
 func (s *session) tidy(ctx context.Context) {
 	every := s.Policy.expireInterval()
 	wall, began := s.Member.Now().Round(0), time.Now()
-	var merged uint64    // index of the newest base at the last merge
-	var expired struct { // the last attempt, which may have read a whole base
-		at    time.Time
-		based *archive.Base
-		err   error
+	var merged uint64    // index of the newest snapshot at the last merge
+	var expired struct { // the last attempt, which may have read a whole snapshot
+		at       time.Time
+		snapshot *archive.Snapshot
+		err      error
 	}
 	for wakeup.Sleep(ctx, every, s.untidy) {
 		var p progress
@@ -46,30 +46,30 @@ func (s *session) tidy(ctx context.Context) {
 			listed = s.listed
 			s.listed = nil
 		})
-		due := p.based != expired.based || time.Since(expired.at) >= every || errors.Is(expired.err, errNotAgreed)
-		if p.based == nil || listed == nil && !due {
+		due := p.snapshot != expired.snapshot || time.Since(expired.at) >= every || errors.Is(expired.err, errNotAgreed)
+		if p.snapshot == nil || listed == nil && !due {
 			continue
 		}
 		s.attempt(ctx, tidying, func(ctx context.Context) (err error) {
 			if listed != nil {
-				err, merged = s.merge(ctx, p, listed.Period, cmp.Or(merged, p.based.At.Index)), p.based.At.Index
+				err, merged = s.merge(ctx, p, listed.Window, cmp.Or(merged, p.snapshot.At.Index)), p.snapshot.At.Index
 				err = cmp.Or(err, s.Archive.Prune(ctx, listed.EmptyOrigins...))
 			}
 			if due {
 				now := s.Member.Now().Round(0)
 				jump := now.Sub(wall.Add(time.Since(began))).Abs()
-				expired.at, expired.based, expired.err = time.Now(), p.based, s.expire(ctx, now, jump)
+				expired.at, expired.snapshot, expired.err = time.Now(), p.snapshot, s.expire(ctx, now, jump)
 			}
 			return cmp.Or(expired.err, err)
 		})
 	}
 }
 
-// merge merges the small logs of a period from an index on.
-func (s *session) merge(ctx context.Context, was progress, p *archive.Period, from uint64) error {
-	err := s.Archive.Merge(ctx, &archive.Period{Logs: p.LogsFrom(from), Spare: p.Spare, Fork: p.Fork})
+// merge merges the small logs of a window from an index on.
+func (s *session) merge(ctx context.Context, was progress, w *archive.Window, from uint64) error {
+	err := s.Archive.Merge(ctx, &archive.Window{Logs: w.LogsFrom(from), Spare: w.Spare, Fork: w.Fork})
 	if damage, ok := errors.AsType[archive.DamagedLog](err); ok {
-		if damage.Log.To.Index > was.based.At.Index {
+		if damage.Log.To.Index > was.snapshot.At.Index {
 			s.cure(was, err)
 		}
 	} else if !archive.Vanished(err) { // the last leader may still merge
@@ -84,23 +84,23 @@ var errNotAgreed = errors.New("old objects are kept until all voters have announ
 // expire deletes what no restore within the longest retention of the voters needs. It asks them each time, since a
 // voter that is down may be the one with the right setting. jump is how far the clock was moved during the session.
 func (s *session) expire(ctx context.Context, now time.Time, jump time.Duration) error {
-	bases, err := s.Archive.Bases(ctx, s.origin)
+	snapshots, err := s.Archive.Snapshots(ctx, s.origin)
 	if err != nil {
 		return err
 	}
 	retention, unknown := s.agreeOnRetention(ctx)
 	if retention == 0 {
-		// The base before the newest one counts, since the wrong clock may have dated the newest.
-		s.noteDoubt(behind(bases[max(len(bases)-2, 0):], now))
+		// The snapshot before the newest one counts, since the wrong clock may have dated the newest.
+		s.noteDoubt(behind(snapshots[max(len(snapshots)-2, 0):], now))
 		return nil
 	}
 	tolerance := retention / 20
 	cutoff := now.Add(-retention - tolerance)
-	e := expiry{bases: bases, now: now, cutoff: cutoff, pause: retention + 2*tolerance}
+	e := expiry{snapshots: snapshots, now: now, cutoff: cutoff, pause: retention + 2*tolerance}
 	s.locked(func() { e.proven = s.uptime.aged(s.origin, retention) })
 	keep, ok, doubt := e.choose(func() bool { return jump <= tolerance && s.Member.TrustsClock(ctx, tolerance) })
 	s.noteDoubt(doubt)
-	switch aged, due := archive.Aged(bases, cutoff, now); {
+	switch aged, due := archive.Aged(snapshots, cutoff, now); {
 	case !due || aged.At.Index > s.current().end.Index:
 		return nil
 	case len(unknown) > 0:
@@ -110,7 +110,7 @@ func (s *session) expire(ctx context.Context, now time.Time, jump time.Duration)
 	}
 	counted, store := *s.Archive, &countingStore{Store: s.Archive.Store}
 	counted.Store = store
-	err = counted.Expire(ctx, bases, keep, cutoff)
+	err = counted.Expire(ctx, snapshots, keep, cutoff)
 	if n := store.deleted.Load(); n > 0 { // also before an error
 		s.Logger.Info("deleted old snapshots and logs from the archive", zap.String("backup-url", s.Archive.Location), zap.Int64("objects", n),
 			zap.Time("before", time.UnixMilli(keep.UnixMs)), zap.Int64("before-revision", keep.Revision),

@@ -40,8 +40,8 @@ func (a *Archiver) judge(ctx context.Context) {
 		due := !time.Now().Before(last.due)
 		switch {
 		case s != nil:
-			if p := s.current(); p.based != nil && (due || p.based != s.judged) {
-				s.judged = p.based
+			if p := s.current(); p.snapshot != nil && (due || p.snapshot != s.judged) {
+				s.judged = p.snapshot
 				s.check(ctx, survey, beside, p)
 			}
 		case a.Member.Votes() && (due || last.problem != nil):
@@ -65,7 +65,7 @@ func (a *Archiver) checkAsFollower(ctx context.Context, survey *archive.Survey, 
 		return
 	}
 	want, err := archive.ParsePosition(leader.Position)
-	if err != nil && leader.Verdict != nil { // its period has no base yet
+	if err != nil && leader.Verdict != nil { // its window has no snapshot yet
 		return
 	}
 	want.Origin, _ = a.Member.Origins() // release 0.4 names no position
@@ -86,8 +86,8 @@ func goodSince(v *coorddpb.ArchiveVerdict, t time.Time) bool {
 func (s *session) check(ctx context.Context, survey *archive.Survey, beside *company, was progress) {
 	began := time.Now()
 	v := survey.Check(ctx, was.end)
-	if v.Problem == nil && v.Period.End().Index > s.current().end.Index {
-		v.Fork, v.Problem = s.checkEnd(ctx, v.Period.End())
+	if v.Problem == nil && v.Window.End().Index > s.current().end.Index {
+		v.Fork, v.Problem = s.checkEnd(ctx, v.Window.End())
 	}
 	if err := cmp.Or(s.noteAlive(ctx, v.Successors, s.Archive.NoteAlive), s.noteAlive(ctx, beside.rivals(v), s.Archive.NoteRival), s.noteFork(ctx, v)); err != nil {
 		v.Problem = errors.Join(v.Problem, err)
@@ -97,8 +97,8 @@ func (s *session) check(ctx context.Context, survey *archive.Survey, beside *com
 		s.cure(was, nil)
 	case v.OtherKey || v.Lost != nil:
 		s.cure(was, v.Lost)
-	case v.Period != nil:
-		s.locked(func() { s.listed = &archive.Verdict{Period: v.Mergeable, EmptyOrigins: v.EmptyOrigins} })
+	case v.Window != nil:
+		s.locked(func() { s.listed = &archive.Verdict{Window: v.Mergeable, EmptyOrigins: v.EmptyOrigins} })
 		wakeup.Send(s.untidy)
 	}
 	s.conclude(ctx, began, v)
@@ -120,7 +120,7 @@ func (s *session) checkEnd(ctx context.Context, end archive.Position) (fork bool
 	return false, err
 }
 
-// noteFork records that a later period of this origin was written by a copy. A listing would show only a gap.
+// noteFork records that a later window of this origin was written by a copy. A listing would show only a gap.
 func (s *session) noteFork(ctx context.Context, v archive.Verdict) error {
 	if v.Beyond == (archive.Position{}) {
 		return nil
@@ -128,7 +128,7 @@ func (s *session) noteFork(ctx context.Context, v archive.Verdict) error {
 	if fork, err := s.checkEnd(ctx, v.Beyond); !fork {
 		return err
 	}
-	return s.Archive.NoteFork(ctx, v.Period.End(), v.Beyond)
+	return s.Archive.NoteFork(ctx, v.Window.End(), v.Beyond)
 }
 
 // noteAlive records that this cluster has outlived its seeming successors, if it still has a quorum.
@@ -145,12 +145,13 @@ func (s *session) noteAlive(ctx context.Context, successors []uint64, note func(
 	return nil
 }
 
-// wholeSince returns the beginning of a period, without the bases from before the last damage that this member has found.
-func (a *Archiver) wholeSince(p *archive.Period) time.Time {
+// wholeSince returns the beginning of a window, without the snapshots from before the last damage that this member has
+// found.
+func (a *Archiver) wholeSince(w *archive.Window) time.Time {
 	var gap int64
 	a.locked(func() { gap = unixMs(a.gap) })
-	first := max(slices.IndexFunc(p.Bases, func(b archive.Base) bool { return b.UnixMs >= gap }), 0)
-	return (&archive.Period{Bases: p.Bases[first:]}).Since()
+	first := max(slices.IndexFunc(w.Snapshots, func(b archive.Snapshot) bool { return b.UnixMs >= gap }), 0)
+	return (&archive.Window{Snapshots: w.Snapshots[first:]}).Since()
 }
 
 // conclude stores the result of a check. A bad one is repeated as soon as its number of requests allows.
@@ -169,7 +170,7 @@ func (a *Archiver) conclude(ctx context.Context, began time.Time, v archive.Verd
 		return
 	}
 	if v.Problem == nil {
-		next.since = a.wholeSince(v.Period)
+		next.since = a.wholeSince(v.Window)
 		next.encrypted = a.Archive.Recipients != 0
 	} else {
 		next.due = began.Add(a.Policy.Review / archive.CheckRequests * time.Duration(min(v.Requests+1, archive.CheckRequests)))

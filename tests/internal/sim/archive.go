@@ -249,7 +249,7 @@ const years = 8 * 365 * 24 * time.Hour
 func (u *archiving) bootAhead() {
 	u.changeFor(retained)
 	u.crash(u.all()...)
-	before := u.oldestBase()
+	before := u.oldestSnapshot()
 	u.timeline.add("fault", "the members boot with clocks that are ahead by %v", years)
 	u.ahead.Add(int64(years))
 	u.jumped = true
@@ -258,20 +258,20 @@ func (u *archiving) bootAhead() {
 	}
 	for range 3 {
 		u.changeFor(time.Second)
-		oldest := u.oldestBase()
+		oldest := u.oldestSnapshot()
 		if age := u.wall().Add(-years).Sub(oldest); !oldest.Equal(before) && age < retained {
 			u.violate("after a boot with wrong clocks, the archive reaches back only %v", age)
 		}
 	}
 }
 
-// oldestBase returns the time of the first base in the bucket, or the zero time.
-func (u *archiving) oldestBase() time.Time {
+// oldestSnapshot returns the time of the first snapshot in the bucket, or the zero time.
+func (u *archiving) oldestSnapshot() time.Time {
 	a := &archive.Archive{Store: bucketLink{bucket: u.bucket}}
 	origins, _ := a.Origins(u.stop) // the operator's requests never fail
 	for _, origin := range origins {
-		if bases, _ := a.Bases(u.stop, origin); len(bases) > 0 {
-			return time.UnixMilli(bases[0].UnixMs)
+		if snapshots, _ := a.Snapshots(u.stop, origin); len(snapshots) > 0 {
+			return time.UnixMilli(snapshots[0].UnixMs)
 		}
 	}
 	return time.Time{}
@@ -300,7 +300,7 @@ func (u *archiving) names(folder string) (names []string) {
 	return slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(name, folder) })
 }
 
-// loseObjects returns a step that empties a folder. The leader must notice that, and write a new base.
+// loseObjects returns a step that empties a folder. The leader must notice that, and write a new snapshot.
 func (u *archiving) loseObjects(folder string) func() {
 	return func() {
 		u.mayGap = true

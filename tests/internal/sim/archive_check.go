@@ -103,20 +103,20 @@ func (u *archiving) checkRestores() {
 		u.violate("the archive has no single cluster: %v", err)
 		return
 	}
-	periods, last := c.Clusters[0].Periods, u.stages[len(u.stages)-1]
+	windows, last := c.Clusters[0].Windows, u.stages[len(u.stages)-1]
 	u.count(func(s *Stats) { u.mayGap = u.mayGap || s.Snapshots > 0 }) // a member that got one lacks the entries before it
-	for _, p := range periods {
+	for _, w := range windows {
 		// What the retention has half deleted, or a late upload after it, is before a gap, too.
-		if p.Fork || p != periods[len(periods)-1] && !u.mayGap && (u.retention == 0 || len(p.Bases) > 0) {
-			u.violate("the archive has a gap or a fork (%t) after %v, without a reason", p.Fork, p.End())
+		if w.Fork || w != windows[len(windows)-1] && !u.mayGap && (u.retention == 0 || len(w.Snapshots) > 0) {
+			u.violate("the archive has a gap or a fork (%t) after %v, without a reason", w.Fork, w.End())
 		}
 	}
-	u.noteReached(periods)
+	u.noteReached(windows)
 	if got, refusal := u.restored(c, archive.Target{}); !got.same(last) {
 		u.violate("the newest state of the archive is %v (%v), but two seconds before the loss it was %v", got, refusal, last)
 	}
 	path := filepath.Join(u.dir, "verified.db")
-	if _, err := replayer.Verify(u.stop, c.Archive, periods[len(periods)-1], path, replayer.Options{}); err != nil {
+	if _, err := replayer.Verify(u.stop, c.Archive, windows[len(windows)-1], path, replayer.Options{}); err != nil {
 		u.violate("the archive does not pass its verification: %v", err)
 	}
 	u.checkAt(c, u.wall().Add(-retained), !u.jumped)
@@ -131,12 +131,12 @@ func (u *archiving) checkRestores() {
 	}
 }
 
-func (u *archiving) noteReached(periods []*archive.Period) {
-	p := periods[len(periods)-1]
-	if len(periods) > 1 && u.mayGap {
+func (u *archiving) noteReached(windows []*archive.Window) {
+	w := windows[len(windows)-1]
+	if len(windows) > 1 && u.mayGap {
 		u.reached(archiveGap)
 	}
-	if u.retention > 0 && len(p.Bases) > 0 && p.Bases[0].Revision > 1 && !u.mayGap {
+	if u.retention > 0 && len(w.Snapshots) > 0 && w.Snapshots[0].Revision > 1 && !u.mayGap {
 		u.reached(archiveExpired)
 	}
 }

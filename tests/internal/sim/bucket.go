@@ -32,14 +32,14 @@ type bucketWeather struct {
 type bucket struct {
 	c *cluster
 
-	mu         sync.Mutex // guards the fields below
-	rng        *rand.Rand
-	objects    map[string][]byte
-	weather    bucketWeather
-	unreadable bool // objects can be listed and written, but not read
-	noBases    bool // uploads of bases fail
-	requests   int
-	writes     int
+	mu          sync.Mutex // guards the fields below
+	rng         *rand.Rand
+	objects     map[string][]byte
+	weather     bucketWeather
+	unreadable  bool // objects can be listed and written, but not read
+	noSnapshots bool // uploads of snapshots fail
+	requests    int
+	writes      int
 }
 
 func (b *bucket) set(f func()) {
@@ -108,7 +108,7 @@ func (l bucketLink) Put(ctx context.Context, name string, data io.Reader, _ int6
 		return err
 	}
 	refused := false
-	if l.set(func() { refused = l.noBases && strings.Contains(name, "/base/") }); refused {
+	if l.set(func() { refused = l.noSnapshots && strings.Contains(name, "/base/") }); refused {
 		return errBucket
 	}
 	return l.request(ctx, func() { l.objects[name], l.writes = object, l.writes+1 })

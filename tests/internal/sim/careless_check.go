@@ -103,12 +103,12 @@ func (u *careless) visible() (rank int) {
 			continue
 		}
 		for _, cluster := range c.Clusters {
-			for _, p := range cluster.Periods {
-				if cluster.Origin != u.origin || seen[p.End()] {
+			for _, w := range cluster.Windows {
+				if cluster.Origin != u.origin || seen[w.End()] {
 					continue
 				}
-				if m, err := u.restore(x, anyKey, archive.Target{Position: p.End()}); err == nil {
-					seen[p.End()] = true
+				if m, err := u.restore(x, anyKey, archive.Target{Position: w.End()}); err == nil {
+					seen[w.End()] = true
 					rank = max(rank, 1+slices.IndexFunc(u.stages, m.same))
 				}
 			}

@@ -87,11 +87,11 @@ func (u *careless) changeKey() {
 	}
 }
 
-// tryKey lets a leader write logs for another key, and returns to the old one before that has a base.
+// tryKey lets a leader write logs for another key, and returns to the old one before that has a snapshot.
 func (u *careless) tryKey() {
 	m := u.anyVoter()
 	b, old := u.mountOf(m), u.machines[m.i].key
-	b.set(func() { b.noBases = true })
+	b.set(func() { b.noSnapshots = true })
 	u.keys++
 	u.machines[m.i].key = u.keys
 	u.restart(m)
@@ -99,7 +99,7 @@ func (u *careless) tryKey() {
 	u.changeFor(time.Second)
 	u.machines[m.i].key = old
 	u.restart(m)
-	b.set(func() { b.noBases = false })
+	b.set(func() { b.noSnapshots = false })
 }
 
 func (u *careless) changeURL() {

@@ -392,8 +392,8 @@ func (u *innocent) chooseTimeline(x *installation) {
 		if _, err := c.Choose(u.stop, archive.Target{}); err == nil && len(c.Clusters) > 1 {
 			u.violate("the snapshot of another cluster has replaced the timeline of %s without a choice", x.role)
 		}
-		periods := c.Clusters[i].Periods
-		_, err = c.Prefer(u.stop, periods[len(periods)-1].End())
+		windows := c.Clusters[i].Windows
+		_, err = c.Prefer(u.stop, windows[len(windows)-1].End())
 		return err == nil
 	})
 	if !chosen && !u.failed() {

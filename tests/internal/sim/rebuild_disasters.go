@@ -300,7 +300,7 @@ func (u *rebuilder) preferTimeline(winner *station) {
 	}
 	for _, c := range catalog.Clusters {
 		if c.Origin == winner.running().Origin() {
-			_, err := catalog.Prefer(u.stop, c.Periods[len(c.Periods)-1].End())
+			_, err := catalog.Prefer(u.stop, c.Windows[len(c.Windows)-1].End())
 			u.must(err)
 		}
 	}

@@ -121,9 +121,9 @@ func (o *ArchiveFlags) Choose(cmd *cobra.Command, url string, at cliargs.TimeFla
 		target.At = at.Time
 	}
 	plan, err := catalog.Choose(cmd.Context(), target)
-	if err == nil && !target.At.IsZero() && plan.Until == plan.Period.End().Index {
+	if err == nil && !target.At.IsZero() && plan.Until == plan.Window.End().Index {
 		terminal.Note(cmd, "The archive has no change after %s. If the cluster has written later, before --at, that is missing.",
-			plan.Period.Until().Format(spelling.TimeLayout))
+			plan.Window.Until().Format(spelling.TimeLayout))
 	}
 	return catalog.Archive, plan, archiveError(cmd, err)
 }

@@ -78,7 +78,7 @@ func newBackupVerify(s *Settings) *cobra.Command {
 	return c
 }
 
-// verifyArchive verifies all periods. It fails if one is damaged, or if the newest writes of a cluster cannot be
+// verifyArchive verifies all windows. It fails if one is damaged, or if the newest writes of a cluster cannot be
 // restored.
 func (s *Settings) verifyArchive(cmd *cobra.Command, from *ArchiveFlags, url string) error {
 	catalog, err := from.load(cmd, url)
@@ -88,19 +88,19 @@ func (s *Settings) verifyArchive(cmd *cobra.Command, from *ArchiveFlags, url str
 	var states []replay.State
 	var failures []error
 	for _, c := range catalog.Clusters {
-		for i, p := range c.Periods {
-			if i > 0 && !p.Fork {
-				terminal.Note(cmd, "Warning: the entries from %d to %d of origin %016x are missing.", c.Periods[i-1].End().Index+1, p.First(), c.Origin)
+		for i, w := range c.Windows {
+			if i > 0 && !w.Fork {
+				terminal.Note(cmd, "Warning: the entries from %d to %d of origin %016x are missing.", c.Windows[i-1].End().Index+1, w.First(), c.Origin)
 			}
-			if len(p.Bases) == 0 {
+			if len(w.Snapshots) == 0 {
 				terminal.Note(cmd, "Warning: the restore window that ends at %v has no snapshot, so it cannot be "+
-					"restored.", p.End())
+					"restored.", w.End())
 				continue
 			}
 			err := inScratch("", func(path string) error {
 				options, end := from.replaying(cmd)
 				defer end()
-				state, err := replay.Verify(cmd.Context(), catalog.Archive, p, path, options)
+				state, err := replay.Verify(cmd.Context(), catalog.Archive, w, path, options)
 				if err == nil {
 					states = append(states, state)
 				}
@@ -315,12 +315,12 @@ func newBackupDelete(s *Settings) *cobra.Command {
 			return err
 		}
 		all := listPeriods(catalog)
-		i := slices.IndexFunc(all, func(p listedPeriod) bool { return p.Position == from.position.String() })
+		i := slices.IndexFunc(all, func(p listedWindow) bool { return p.Position == from.position.String() })
 		if i < 0 {
 			return exit.Errorf(exit.Failed, "no restore window ends at %v, and nothing was deleted: "+
 				"if it has grown since `backup list`, members still write it", &from.position)
 		}
-		if newest, err := catalog.Choose(cmd.Context(), archive.Target{}); err == nil && newest.Period == all[i].period && !*force {
+		if newest, err := catalog.Choose(cmd.Context(), archive.Target{}); err == nil && newest.Window == all[i].period && !*force {
 			return exit.Errorf(exit.Failed, "that restore window has the newest state of the archive, so its cluster "+
 				"may still need it; nothing was deleted: "+
 				"add --force if that cluster is permanently gone")

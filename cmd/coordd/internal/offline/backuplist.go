@@ -40,7 +40,7 @@ func newBackupList(s *Settings) *cobra.Command {
 			}
 			all := listPeriods(catalog)
 			for i, p := range all {
-				all[i].Newest = p.period == newest.Period
+				all[i].Newest = p.period == newest.Window
 				all[i].among = len(all) > 1
 			}
 			return s.Printer(cmd).Show(periodsView(all))
@@ -94,11 +94,11 @@ func newBackupChoose(s *Settings) *cobra.Command {
 	return c
 }
 
-// listedPeriod is a line of backup list.
-type listedPeriod struct {
+// listedWindow is a line of backup list.
+type listedWindow struct {
 	Origin      string    `json:"origin"`
 	Predecessor string    `json:"predecessor,omitempty"` // origin with whose data this one has begun
-	From        time.Time `json:"from,omitzero"`         // not set if the period cannot be restored
+	From        time.Time `json:"from,omitzero"`         // not set if the window cannot be restored
 	To          time.Time `json:"to,omitzero"`
 	Revision    int64     `json:"first_revision,omitempty"`
 	Position    string    `json:"position"`
@@ -109,30 +109,30 @@ type listedPeriod struct {
 	Fork        bool      `json:"fork"`
 	Newest      bool      `json:"newest,omitempty"` // a restore without options takes it
 
-	period *archive.Period
+	period *archive.Window
 	among  bool // the list has others
 }
 
-func listPeriods(catalog *archive.Catalog) (all []listedPeriod) {
+func listPeriods(catalog *archive.Catalog) (all []listedWindow) {
 	for _, c := range catalog.Clusters {
-		for i, p := range c.Periods {
-			l := listedPeriod{
+		for i, w := range c.Windows {
+			l := listedWindow{
 				Origin:    fmt.Sprintf("%016x", c.Origin),
-				From:      p.Since().UTC(),
-				To:        archive.Later(p.Since(), p.Until()).UTC(),
-				Position:  p.End().String(),
-				Snapshots: len(p.Bases),
-				Bytes:     p.Size(),
-				AfterGap:  i > 0 && !p.Fork,
-				Fork:      p.Fork,
-				period:    p,
-				Encrypted: len(p.Bases) > 0 && !slices.ContainsFunc(p.Bases, func(b archive.Base) bool { return b.Recipients == 0 }),
+				From:      w.Since().UTC(),
+				To:        archive.Later(w.Since(), w.Until()).UTC(),
+				Position:  w.End().String(),
+				Snapshots: len(w.Snapshots),
+				Bytes:     w.Size(),
+				AfterGap:  i > 0 && !w.Fork,
+				Fork:      w.Fork,
+				period:    w,
+				Encrypted: len(w.Snapshots) > 0 && !slices.ContainsFunc(w.Snapshots, func(b archive.Snapshot) bool { return b.Recipients == 0 }),
 			}
 			if c.Parent != 0 {
 				l.Predecessor = fmt.Sprintf("%016x", c.Parent)
 			}
-			if len(p.Bases) > 0 {
-				l.Revision = p.Bases[0].Revision
+			if len(w.Snapshots) > 0 {
+				l.Revision = w.Snapshots[0].Revision
 			}
 			all = append(all, l)
 		}
@@ -140,8 +140,8 @@ func listPeriods(catalog *archive.Catalog) (all []listedPeriod) {
 	return all
 }
 
-// notes returns what is special about a period.
-func (p listedPeriod) notes() (notes []string) {
+// notes returns what is special about a window.
+func (p listedWindow) notes() (notes []string) {
 	if p.Snapshots == 0 {
 		notes = append(notes, "cannot be restored without a snapshot")
 	}
@@ -155,7 +155,7 @@ func (p listedPeriod) notes() (notes []string) {
 	}
 	if p.Encrypted {
 		notes = append(notes, "encrypted")
-	} else if slices.ContainsFunc(p.period.Bases, func(b archive.Base) bool { return b.Recipients != 0 }) {
+	} else if slices.ContainsFunc(p.period.Snapshots, func(b archive.Snapshot) bool { return b.Recipients != 0 }) {
 		notes = append(notes, "partly encrypted")
 	}
 	if p.Newest && p.among {
@@ -164,7 +164,7 @@ func (p listedPeriod) notes() (notes []string) {
 	return notes
 }
 
-func periodsView(all []listedPeriod) output.View {
+func periodsView(all []listedWindow) output.View {
 	rows := [][]string{{"FROM", "TO", "SIZE", "POSITION", "NOTES"}}
 	for _, p := range all {
 		from, to := "-", "-"
@@ -176,5 +176,5 @@ func periodsView(all []listedPeriod) output.View {
 		}
 		rows = append(rows, []string{from, to, humanize.IBytes(uint64(p.Bytes)), p.Position, cmp.Or(strings.Join(p.notes(), ", "), "-")})
 	}
-	return output.ColumnsView(rows, map[string][]listedPeriod{"periods": all})
+	return output.ColumnsView(rows, map[string][]listedWindow{"periods": all})
 }

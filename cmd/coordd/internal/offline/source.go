@@ -141,7 +141,7 @@ func (o *SourceFlags) replay(cmd *cobra.Command, url, path string) error {
 		terminal.Note(cmd, "Replayed the archive up to %s.", state.Time.Local().Format(spelling.TimeLayout))
 	} else if err == nil {
 		terminal.Note(cmd, "The state is that of the archive's snapshot of %s.",
-			time.UnixMilli(plan.Base.UnixMs).Format(spelling.TimeLayout))
+			time.UnixMilli(plan.Snapshot.UnixMs).Format(spelling.TimeLayout))
 	}
 	return archiveError(cmd, err)
 }

@@ -91,7 +91,7 @@ func extraTime(r *http.Request) time.Duration {
 	return time.Duration(min(r.ContentLength, socketBytes)/slowRate) * time.Second
 }
 
-// objectHead is the beginning of each base and log.
+// objectHead is the beginning of each snapshot and log.
 const objectHead = "coordd"
 
 // hasRequestID reports whether an answer is evidently from S3. Not all servers set that header.

@@ -231,7 +231,7 @@ func TestWarningOfVersions(t *testing.T) {
 				warnings++
 				wantError(t, err, "s3:ListBucketVersions")
 			})
-			must.OK(t, writeBase(ctx, a, 9))
+			must.OK(t, writeSnapshot(ctx, a, 9))
 			s.fault = func(r *http.Request) *http.Response {
 				switch {
 				case slices.ContainsFunc(strings.Fields(x.denied), r.URL.Query().Has):
@@ -245,7 +245,7 @@ func TestWarningOfVersions(t *testing.T) {
 			}
 			for range 2 {
 				must.OK(t, list(ctx, a))
-				must.OK(t, a.ReadBase(ctx, base, nil))
+				must.OK(t, a.ReadSnapshot(ctx, snapshot, nil))
 				if warnings != x.want {
 					t.Errorf("got %d warnings, want %d", warnings, x.want)
 				}

@@ -42,7 +42,7 @@ func TestLargeUploads(t *testing.T) {
 			}
 			return nil
 		}
-		must.OK(t, writeBase(t.Context(), s.open(plainURL), partBytes))
+		must.OK(t, writeSnapshot(t.Context(), s.open(plainURL), partBytes))
 		s.wantMethods("POST PUT PUT POST")
 	})
 	scenario(t, "each step fails once", func(t *testing.T, s *server) {
@@ -53,7 +53,7 @@ func TestLargeUploads(t *testing.T) {
 			return nil
 		}
 		a := s.open(plainURL)
-		must.OK(t, errors.Join(writeBase(t.Context(), a, partBytes), a.ReadBase(t.Context(), base, nil)))
+		must.OK(t, errors.Join(writeSnapshot(t.Context(), a, partBytes), a.ReadSnapshot(t.Context(), snapshot, nil)))
 	})
 	scenario(t, "the last answer is lost", func(t *testing.T, s *server) {
 		s.fault = func(r *http.Request) *http.Response {
@@ -65,7 +65,7 @@ func TestLargeUploads(t *testing.T) {
 			s.serve(r)
 			return reply(504, "timeout")
 		}
-		must.OK(t, writeBase(t.Context(), s.open(plainURL), partBytes))
+		must.OK(t, writeSnapshot(t.Context(), s.open(plainURL), partBytes))
 	})
 }
 
@@ -80,10 +80,10 @@ func TestWriteOnce(t *testing.T) {
 				return nil
 			}
 			a, ctx := s.open(plainURL), t.Context()
-			l, object, err := a.EncodeLog(archive.Header{From: base.At}, []*raftpb.Entry{{Index: new(base.At.Index + 1), Data: []byte("x")}})
+			l, object, err := a.EncodeLog(archive.Header{From: snapshot.At}, []*raftpb.Entry{{Index: new(snapshot.At.Index + 1), Data: []byte("x")}})
 			must.OK(t, err)
 			write := func() []error {
-				return []error{writeBase(ctx, a, partBytes+1<<20), a.Write(ctx, l.Name(), object), a.Write(ctx, "probe", []byte("text"))}
+				return []error{writeSnapshot(ctx, a, partBytes+1<<20), a.Write(ctx, l.Name(), object), a.Write(ctx, "probe", []byte("text"))}
 			}
 			must.OK(t, errors.Join(append(write(), write()...)...))
 			for _, object := range s.objects {
@@ -100,7 +100,7 @@ func TestServerSideEncryption(t *testing.T) {
 	for parameters, want := range map[string]string{"": "[] []", "&sse=AES256": "[AES256] []", "&sse=aws:kms&kms-key=alias/k": "[aws:kms] [alias/k]"} {
 		scenario(t, parameters, func(t *testing.T, s *server) {
 			a := s.open(plainURL + parameters)
-			must.OK(t, errors.Join(writeBase(t.Context(), a, 9), writeBase(t.Context(), a, partBytes), a.ReadBase(t.Context(), base, nil)))
+			must.OK(t, errors.Join(writeSnapshot(t.Context(), a, 9), writeSnapshot(t.Context(), a, partBytes), a.ReadSnapshot(t.Context(), snapshot, nil)))
 			for i, r := range s.requests {
 				if i == 2 { // S3 accepts the headers only at the beginning of an upload
 					want = "[] []"
@@ -119,7 +119,7 @@ func TestErrorsKeepTheReason(t *testing.T) {
 			s.fault = func(r *http.Request) *http.Response {
 				return refusal(403, code, fmt.Sprintln("no\n kms:GenerateDataKey", secretKey, url.QueryEscape(sessionToken), r.Header.Get("Authorization")))
 			}
-			err := writeBase(t.Context(), s.open(plainURL), 9)
+			err := writeSnapshot(t.Context(), s.open(plainURL), 9)
 			wantError(t, err, code+": no kms:GenerateDataKey")
 			wantError(t, err, "Signature=***")
 		})

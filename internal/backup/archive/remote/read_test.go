@@ -39,7 +39,7 @@ func TestDownloadResumes(t *testing.T) {
 	}{"broken": {}, "silent": {hang: time.Hour}, "without ranges": {ignoresRange: true}} {
 		scenario(t, name, func(t *testing.T, s *server) {
 			a := s.open(plainURL)
-			must.OK(t, writeBase(t.Context(), a, size))
+			must.OK(t, writeSnapshot(t.Context(), a, size))
 			s.fault = func(r *http.Request) *http.Response {
 				if c.ignoresRange && r.Header.Get("Range") != "" {
 					r.Header.Del("Range")
@@ -48,7 +48,7 @@ func TestDownloadResumes(t *testing.T) {
 				return cutAfter(r, s.serve(r), size/20, c.hang)
 			}
 			var got bytes.Buffer
-			must.OK(t, a.ReadBase(archive.WithRetries(t.Context(), 5*time.Minute, nil), base, func(int64) (io.Writer, error) { return &got, nil }))
+			must.OK(t, a.ReadSnapshot(archive.WithRetries(t.Context(), 5*time.Minute, nil), snapshot, func(int64) (io.Writer, error) { return &got, nil }))
 			if !bytes.Equal(got.Bytes(), noise(size)) {
 				t.Error("the data differ")
 			}
@@ -56,20 +56,20 @@ func TestDownloadResumes(t *testing.T) {
 	}
 	scenario(t, "replaced", func(t *testing.T, s *server) {
 		a := s.open(plainURL)
-		must.OK(t, writeBase(t.Context(), a, size))
+		must.OK(t, writeSnapshot(t.Context(), a, size))
 		s.fault = func(r *http.Request) *http.Response {
 			answer := cutAfter(r, s.serve(r), size/2, 0)
 			s.objects[r.URL.Path] = noise(size)
 			return answer
 		}
-		wantError(t, a.ReadBase(t.Context(), base, nil), "was replaced")
+		wantError(t, a.ReadSnapshot(t.Context(), snapshot, nil), "was replaced")
 	})
 }
 
 func TestCostOfHealthyCalls(t *testing.T) {
 	scenario(t, "requests", func(t *testing.T, s *server) {
 		a, ctx := s.open(plainURL), t.Context()
-		must.OK(t, errors.Join(writeBase(ctx, a, 9), list(ctx, a), a.ReadBase(ctx, base, nil), a.Remove(ctx, "x")))
+		must.OK(t, errors.Join(writeSnapshot(ctx, a, 9), list(ctx, a), a.ReadSnapshot(ctx, snapshot, nil), a.Remove(ctx, "x")))
 		s.wantMethods("PUT GET GET GET DELETE") // the first listing also asks for the versioning
 		s.requests = nil
 		must.OK(t, list(ctx, a))
@@ -77,13 +77,13 @@ func TestCostOfHealthyCalls(t *testing.T) {
 	})
 	scenario(t, "only the head", func(t *testing.T, s *server) {
 		a, sent := s.open(plainURL), new(bytes.Buffer)
-		must.OK(t, writeBase(t.Context(), a, 1<<20))
+		must.OK(t, writeSnapshot(t.Context(), a, 1<<20))
 		s.fault = func(r *http.Request) *http.Response {
 			answer := s.serve(r)
 			answer.Body = io.NopCloser(io.TeeReader(answer.Body, sent))
 			return answer
 		}
-		wantError(t, a.ReadBase(t.Context(), base, func(int64) (io.Writer, error) { return nil, errors.New("enough") }), "enough")
+		wantError(t, a.ReadSnapshot(t.Context(), snapshot, func(int64) (io.Writer, error) { return nil, errors.New("enough") }), "enough")
 		if sent.Len() > 64<<10 {
 			t.Errorf("%d bytes were read", sent.Len())
 		}
@@ -91,7 +91,7 @@ func TestCostOfHealthyCalls(t *testing.T) {
 }
 
 func TestOutages(t *testing.T) {
-	read := func(ctx context.Context, a *archive.Archive) error { return a.ReadBase(ctx, base, nil) }
+	read := func(ctx context.Context, a *archive.Archive) error { return a.ReadSnapshot(ctx, snapshot, nil) }
 	for name, call := range map[string]func(context.Context, *archive.Archive) error{"list": list, "read": read} {
 		for _, c := range []struct {
 			status         int
@@ -106,7 +106,7 @@ func TestOutages(t *testing.T) {
 		} {
 			scenario(t, fmt.Sprint(name, c), func(t *testing.T, s *server) {
 				a, ctx, began, reported := s.open(plainURL), t.Context(), time.Now(), false
-				if must.OK(t, writeBase(ctx, a, 9)); c.patient {
+				if must.OK(t, writeSnapshot(ctx, a, 9)); c.patient {
 					ctx = archive.WithRetries(ctx, 5*time.Minute, func(error) { reported = true })
 				}
 				s.fault = func(*http.Request) *http.Response {
@@ -197,7 +197,7 @@ func TestForeignAnswers(t *testing.T) {
 					return answer
 				}
 				a, ctx := s.open(plainURL), t.Context()
-				for _, err := range []error{list(ctx, a), writeBase(ctx, a, 9), a.ReadBase(ctx, base, nil), a.Remove(ctx, "x")} {
+				for _, err := range []error{list(ctx, a), writeSnapshot(ctx, a, 9), a.ReadSnapshot(ctx, snapshot, nil), a.Remove(ctx, "x")} {
 					if wantError(t, err, "the server answers"); archive.Vanished(err) || errors.Is(err, archive.ErrDamaged) {
 						t.Errorf("the object is blamed: %v", err)
 					}
@@ -207,11 +207,11 @@ func TestForeignAnswers(t *testing.T) {
 	}
 	scenario(t, "real faults of objects", func(t *testing.T, s *server) {
 		a := s.open(plainURL)
-		if err := a.ReadBase(t.Context(), base, nil); !archive.Vanished(err) {
+		if err := a.ReadSnapshot(t.Context(), snapshot, nil); !archive.Vanished(err) {
 			t.Errorf("missing: got %v", err)
 		}
-		must.OK(t, a.Write(t.Context(), base.Name(), noise(99)))
-		if err := a.ReadBase(t.Context(), base, nil); !errors.Is(err, archive.ErrDamaged) {
+		must.OK(t, a.Write(t.Context(), snapshot.Name(), noise(99)))
+		if err := a.ReadSnapshot(t.Context(), snapshot, nil); !errors.Is(err, archive.ErrDamaged) {
 			t.Errorf("damaged: got %v", err)
 		}
 	})

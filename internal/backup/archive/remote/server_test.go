@@ -173,7 +173,7 @@ func pass(ctx context.Context, d time.Duration) {
 	}
 }
 
-var base = archive.Base{At: archive.Position{Origin: 1, Index: 2, Print: 3}}
+var snapshot = archive.Snapshot{At: archive.Position{Origin: 1, Index: 2, Print: 3}}
 
 // noise returns data that cannot be compressed.
 func noise(size int) []byte {
@@ -182,8 +182,8 @@ func noise(size int) []byte {
 	return data
 }
 
-func writeBase(ctx context.Context, a *archive.Archive, size int) error {
-	return a.WriteBase(ctx, base, int64(size), bytes.NewReader(noise(size)))
+func writeSnapshot(ctx context.Context, a *archive.Archive, size int) error {
+	return a.WriteSnapshot(ctx, snapshot, int64(size), bytes.NewReader(noise(size)))
 }
 
 func list(ctx context.Context, a *archive.Archive) error {

@@ -71,7 +71,7 @@ func TestEndpointsAndRegions(t *testing.T) {
 			return nil
 		}
 		a := s.open("s3://backups/c")
-		must.OK(t, writeBase(t.Context(), a, 9))
+		must.OK(t, writeSnapshot(t.Context(), a, 9))
 		s.requests = nil
 		must.OK(t, list(t.Context(), a))
 		s.wantMethods("GET GET") // the listing, and the question for the versioning

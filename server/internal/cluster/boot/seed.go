@@ -78,7 +78,7 @@ func (c *seeder) look(ctx context.Context) (string, error) {
 		} else if err != nil {
 			return "", err
 		}
-		end, quiet := plan.Period.End(), listed.Sub(c.seen.since) >= goneAfter
+		end, quiet := plan.Window.End(), listed.Sub(c.seen.since) >= goneAfter
 		// A cluster that still writes is replayed only once, for its members.
 		if end.Origin != c.state.Position.Origin || end != c.state.Position && quiet {
 			if err := c.replay(ctx, plan); err != nil {
@@ -130,7 +130,7 @@ func (s *sight) update(catalog *archive.Catalog) {
 	next := sight{since: time.Now(), changed: len(s.origins) > 0}
 	for _, cluster := range catalog.Clusters {
 		next.origins = append(next.origins, cluster.Origin)
-		for _, p := range cluster.Periods {
+		for _, p := range cluster.Windows {
 			next.bytes += p.Size()
 		}
 	}
@@ -150,7 +150,7 @@ func (c *seeder) newest(ctx context.Context) (archive.Plan, error) {
 	switch {
 	case err != nil:
 		return plan, fmt.Errorf("%w; %s", err, byHand)
-	case plan.Base.Recipients != 0 && c.Restore.Decrypt == nil:
+	case plan.Snapshot.Recipients != 0 && c.Restore.Decrypt == nil:
 		return plan, fmt.Errorf("%s is encrypted: set --backup-identity-file", c.Restore.Location)
 	}
 	return plan, nil

@@ -40,13 +40,13 @@ func latecomerMutations() []Mutation {
 			"f.claimsOurPlace(f.withLineage(a), id)",
 			"f.claimsOurPlace(a, id)"},
 		{"drill-late-take-any-entry-for-a-write", descent,
-			" && c.lastWrite(ctx, p).index > x.at.Index",
+			" && c.lastWrite(ctx, w).index > x.at.Index",
 			""},
 		{"drill-late-go-on-with-the-next-revision", "apply/found.go",
 			"x.raised(r.GetRevision())",
 			"min(x.raised(r.GetRevision()), x.rev+1)"},
 		{"drill-late-order-by-clocks", descent,
 			"if x.kind != yields || ",
-			"if x.kind != yields || winner != nil && !p.endsBefore(winner.Periods[0]) || "},
+			"if x.kind != yields || winner != nil && !w.endsBefore(winner.Windows[0]) || "},
 	}
 }

@@ -13,50 +13,50 @@ import (
 )
 
 const (
-	// logsPerBase is how many times the size of the data the logs may have before a base is due. So bases are at most a
-	// third of an archive.
-	logsPerBase = 2
-	// baseAge is the age of a base at which the next write makes a new one due, unless the retention is short.
-	baseAge = 24 * time.Hour
+	// logsPerSnapshot is how many times the size of the data the logs may have before a snapshot is due. So snapshots
+	// are at most a third of an archive.
+	logsPerSnapshot = 2
+	// snapshotAge is the age of a snapshot at which the next write makes a new one due, unless the retention is short.
+	snapshotAge = 24 * time.Hour
 )
 
-// writeBases writes a base whenever one is due.
-func (s *session) writeBases(ctx context.Context) {
+// writeSnapshots writes a snapshot whenever one is due.
+func (s *session) writeSnapshots(ctx context.Context) {
 	for ctx.Err() == nil {
-		if s.baseDue() {
-			s.attempt(ctx, basing, s.writeBase)
+		if s.snapshotDue() {
+			s.attempt(ctx, basing, s.writeSnapshot)
 		} else {
 			wakeup.Sleep(ctx, time.Hour, s.changed)
 		}
 	}
 }
 
-func (s *session) baseDue() bool {
+func (s *session) snapshotDue() bool {
 	var p progress
 	failing := false
 	s.locked(func() { p, failing = s.progress, s.failures[logging].err != nil })
 	if p.end.Print == 0 || failing {
 		return false
 	}
-	if p.based == nil || p.based.Recipients != s.Archive.Recipients {
+	if p.snapshot == nil || p.snapshot.Recipients != s.Archive.Recipients {
 		return true
 	}
-	age := baseAge
+	age := snapshotAge
 	if s.Policy.Retention > 0 {
 		age = min(age, max(s.Policy.Retention, time.Duration(s.longest.Load()))/2)
 	}
-	// A time that lies far before that of the base has a corrected clock, which is no reason to wait.
-	old := p.dated != 0 && max(p.dated-p.based.UnixMs, p.based.UnixMs-p.dated-baseAge.Milliseconds()) > age.Milliseconds()
-	return old || p.bytes >= max(s.Policy.BaseBytes, logsPerBase*s.Member.DataBytes())
+	// A time that lies far before that of the snapshot has a corrected clock, which is no reason to wait.
+	old := p.dated != 0 && max(p.dated-p.snapshot.UnixMs, p.snapshot.UnixMs-p.dated-snapshotAge.Milliseconds()) > age.Milliseconds()
+	return old || p.bytes >= max(s.Policy.BaseBytes, logsPerSnapshot*s.Member.DataBytes())
 }
 
-// renew makes a base due, because the last one does not lead to the newest state. loss is the reason, or nil if nothing
-// is lost.
+// renew makes a snapshot due, because the last one does not lead to the newest state. loss is the reason, or nil if
+// nothing is lost.
 func (s *session) renew(was progress, loss error) {
 	now, due := s.Member.Now(), false
 	s.locked(func() {
-		if due = was.based != nil && s.based == was.based; due {
-			s.based = nil
+		if due = was.snapshot != nil && s.snapshot == was.snapshot; due {
+			s.snapshot = nil
 			s.restorable = time.Time{}
 		}
 		if due && loss != nil {
@@ -72,10 +72,10 @@ func (s *session) renew(was progress, loss error) {
 // errAgain ends an attempt whose image is of no use.
 var errAgain = errors.New("the snapshot does not fit the logs")
 
-// writeBase writes a base, unless none is due any more.
-func (s *session) writeBase(ctx context.Context) error {
-	for s.baseDue() {
-		switch err := s.tryBase(ctx); {
+// writeSnapshot writes a snapshot, unless none is due any more.
+func (s *session) writeSnapshot(ctx context.Context) error {
+	for s.snapshotDue() {
+		switch err := s.trySnapshot(ctx); {
 		case errors.Is(err, errPinned):
 			s.Logger.Info("beginning a snapshot for the archive again, with a copy on the disk", zap.Error(err))
 		case !errors.Is(err, errAgain) || !wakeup.Sleep(ctx, 4*poll, nil):
@@ -85,11 +85,11 @@ func (s *session) writeBase(ctx context.Context) error {
 	return nil
 }
 
-// awaitLogs waits until the logs of a period have an index.
-func (s *session) awaitLogs(ctx context.Context, period int, index uint64) error {
+// awaitLogs waits until the logs of a window have an index.
+func (s *session) awaitLogs(ctx context.Context, window int, index uint64) error {
 	for {
 		switch p := s.current(); {
-		case p.period != period || !s.baseDue():
+		case p.window != window || !s.snapshotDue():
 			return errAgain
 		case p.end.Index >= index:
 			return nil
@@ -100,8 +100,8 @@ func (s *session) awaitLogs(ctx context.Context, period int, index uint64) error
 	}
 }
 
-// tryBase opens an image, and writes it as a base.
-func (s *session) tryBase(ctx context.Context) error {
+// trySnapshot opens an image, and writes it as a snapshot.
+func (s *session) trySnapshot(ctx context.Context) error {
 	if err := s.mayWrite(ctx); err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (s *session) tryBase(ctx context.Context) error {
 		return err
 	}
 	defer image.Close() // it was only read, so an error loses nothing
-	b := archive.Base{Revision: revision, UnixMs: s.Member.Now().UnixMilli(), Recipients: s.Archive.Recipients}
+	b := archive.Snapshot{Revision: revision, UnixMs: s.Member.Now().UnixMilli(), Recipients: s.Archive.Recipients}
 	entries, err := s.Member.ReadApplied(ctx, image.Position().Index, 0)
 	if err != nil && !errors.Is(err, raftnode.ErrGone) {
 		return err
@@ -122,14 +122,14 @@ func (s *session) tryBase(ctx context.Context) error {
 	b.At = archive.PositionOf(s.origin, entries[0])
 	s.locked(func() { b.Parent = s.parent })
 	began, size := time.Now(), image.Size()
-	if err := s.upload(ctx, b, image, func(ctx context.Context) error { return s.awaitLogs(ctx, before.period, b.At.Index) }); err != nil {
+	if err := s.upload(ctx, b, image, func(ctx context.Context) error { return s.awaitLogs(ctx, before.window, b.At.Index) }); err != nil {
 		return err
 	}
 	s.Logger.Info("wrote a snapshot to the archive", zap.String("backup-url", s.Archive.Location),
 		zap.Int64("revision", revision), zap.Int64("bytes", size), zap.Duration("took", time.Since(began)))
 	s.locked(func() {
-		if s.period == before.period {
-			s.based = &b
+		if s.window == before.window {
+			s.snapshot = &b
 			s.bytes -= before.bytes
 			s.dated = 0
 			s.noteRestorable()
