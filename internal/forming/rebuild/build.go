@@ -159,13 +159,9 @@ func (r *rebuilding) writeData(ctx context.Context, chosen *Source, path string)
 	if err != nil {
 		return nil, fmt.Errorf("cannot rebuild from %v: %w", chosen, err)
 	}
-	state := &Source{
-		Kind: chosen.Kind,
-		Path: chosen.Path,
-		Base: chosen.Base,
-		data: path,
-		id:   chosen.id,
-	}
+	state := &Source{Kind: chosen.Kind, Path: chosen.Path, Base: chosen.Base}
+	state.data = path
+	state.id = chosen.id
 	err = state.readTables()
 	state.Time = changed
 	return state, err

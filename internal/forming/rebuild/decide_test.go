@@ -22,7 +22,8 @@ const oldOrigin, newOrigin = 7, 8
 
 // dir returns the directory of one of three voters. Each digit of terms is the term of a committed write.
 func dir(id member.ID, terms string, changes ...func(*Source)) *Source {
-	s := &Source{Kind: Directory, Path: fmt.Sprint("m", uint64(id)), Origin: oldOrigin, id: id, cluster: oldOrigin}
+	s := &Source{Kind: Directory, Path: fmt.Sprint("m", uint64(id)), Origin: oldOrigin}
+	s.id, s.cluster = id, oldOrigin
 	s.members = []*member.Member{{ID: 1}, {ID: 2}, {ID: 3}}
 	write := must.Value((&requestpb.InternalRaftRequest{Put: &rpcpb.PutRequest{Key: []byte("k")}}).MarshalVT())
 	for _, digit := range terms {

@@ -34,7 +34,8 @@ func readDirectory(ctx context.Context, d datadir.Dir) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Source{Kind: Directory, Path: d.Root, data: d.Data()}
+	s := &Source{Kind: Directory, Path: d.Root}
+	s.data = d.Data()
 	s.lock, err = d.LockToRead()
 	s.Running = errors.Is(err, vfs.ErrLocked)
 	if err != nil && !s.Running {
@@ -117,7 +118,8 @@ func (s *Source) readWAL(ctx context.Context, d datadir.Dir) error {
 
 // readFile describes a snapshot or a data file. plain is the path of its unpacked form.
 func readFile(path, plain string) *Source {
-	s := &Source{Kind: Snapshot, Path: path, data: plain}
+	s := &Source{Kind: Snapshot, Path: path}
+	s.data = plain
 	if info, err := os.Stat(path); err == nil {
 		s.Time = info.ModTime()
 	}

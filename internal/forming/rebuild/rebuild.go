@@ -6,14 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/forming/sessions"
 	"github.com/coordd/coordd/member"
@@ -76,55 +73,6 @@ type Plan struct {
 	// Others names the other members of the old cluster.
 	Others []string `json:"other_members,omitempty"`
 	Voters int      `json:"expected_voters,omitempty"`
-}
-
-// receiptFile is the name of the receipt in the directory of a rebuilt member.
-const receiptFile = layout.Rebuilt
-
-// receipt lets a second command recognize the work of the first.
-type receipt struct {
-	// Request stands for the sources and choices on the command line.
-	Request string `json:"request"`
-	// Replaced has the last files with which a member has run on this machine, or is empty.
-	Replaced string `json:"replaced,omitempty"`
-	Plan     Plan   `json:"plan"`
-	// LastWrite is the index after which the source had no write of a client, or 0 if that is unknown.
-	LastWrite uint64 `json:"last_write,omitempty"`
-}
-
-// Check implements statefile.Value.
-func (r receipt) Check() error {
-	if r.Plan.Chosen == nil {
-		return errors.New("it names no source")
-	}
-	return nil
-}
-
-// readReceipt returns the receipt of the member in a directory, or nil. unused reports whether it has never served.
-// Such a member has no origin yet, so own gets the position of the data from which it was built.
-func readReceipt(d datadir.Dir, own *Source) (_ *receipt, unused bool) {
-	r, found, err := statefile.Read[receipt](d.FS, filepath.Join(d.Member(), receiptFile))
-	if !found || err != nil || r.Plan.Member != own.id {
-		return nil, false
-	}
-	if own.Origin != 0 || own.Problem != "" || own.Running {
-		return &r, false
-	}
-	own.Problem = fmt.Sprintf("it is the unused result of a rebuild from %v, so name that source again", r.Plan.Chosen)
-	own.builtFrom = r.Plan.Chosen
-	own.Origin = r.Plan.Chosen.Origin
-	own.Index = r.Plan.Chosen.Index
-	own.Term = r.Plan.Chosen.Term
-	own.lastWrite = r.LastWrite
-	own.cluster = 0
-	own.wal = nil
-	own.log = nil
-	own.members = nil
-	for _, m := range own.record.Predecessor.GetMembers() {
-		own.record.Others = append(own.record.Others, m.GetPeerURLs()...)
-	}
-	own.record.Predecessor = nil
-	return &r, true
 }
 
 // rebuilding is one call of Rebuild.
@@ -211,6 +159,10 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 		return err
 	}
 	before, unused := readReceipt(r.Dir, r.own)
+	if unused {
+		r.own = before.unusedResult(r.own)
+		r.sources[0] = r.own
+	}
 	if unused && !named {
 		r.Name = before.Plan.Name
 	}

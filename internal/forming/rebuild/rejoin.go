@@ -110,6 +110,7 @@ func (r *rejoining) begin(ctx context.Context) (err error) {
 		return err
 	}
 	if receipt, unused := readReceipt(r.Dir, r.own); unused {
+		r.own = receipt.unusedResult(r.own)
 		r.rebuilt = true
 		r.before.Replaced = receipt.Replaced
 	}
@@ -184,7 +185,7 @@ func (r *rejoining) decide(ctx context.Context, peers []peer) (admission, error)
 	if err != nil || a.member || !r.own.Empty || r.before.Replaced == "" {
 		return a, err
 	}
-	recorded := &Source{Origin: r.before.Origin, cluster: member.ID(r.before.Cluster)}
+	recorded := &Source{Origin: r.before.Origin, identity: identity{cluster: member.ID(r.before.Cluster)}}
 	if a.cluster.belongsTo(recorded) || a.cluster.peerInfo.GetPredecessor().GetOrigin() == recorded.Origin && recorded.Origin != 0 {
 		return a, nil
 	}

@@ -51,24 +51,19 @@ func salvaged(damaged, base *Source) *Source {
 		return nil
 	}
 	s := &Source{
-		Kind:      Directory,
-		Path:      damaged.Path,
-		Origin:    damaged.Origin,
-		Index:     damaged.Index,
-		Term:      damaged.Term,
-		Time:      damaged.Time,
-		Base:      base,
-		original:  damaged,
-		barred:    true,
-		id:        damaged.id,
-		cluster:   damaged.cluster,
-		committed: damaged.committed,
-		log:       damaged.wal,
-		applied:   base.applied,
-		record:    damaged.record,
-		data:      base.data,
-		verified:  true,
+		Kind:     Directory,
+		Path:     damaged.Path,
+		Origin:   damaged.Origin,
+		Index:    damaged.Index,
+		Term:     damaged.Term,
+		Time:     damaged.Time,
+		Base:     base,
+		original: damaged,
+		raftLog:  raftLog{log: damaged.wal, committed: damaged.committed, applied: base.applied},
+		identity: damaged.identity,
+		dataFile: dataFile{data: base.data, verified: true},
 	}
+	s.barred = true
 	if !s.continues(base) {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
@@ -49,46 +50,59 @@ type Source struct {
 
 	// original is the damaged directory from which a source was salvaged.
 	original *Source
-	// openEnded is set if the source may have entries after Index. It then has a Problem.
-	openEnded bool
-	// keyless is set if the readable or chosen state is from before the first key. Unlike with Empty, users do not
-	// count, because a cluster with a secret creates one itself. For the archive, only the replay sets this.
-	keyless bool
 	// builtFrom is the source of a rebuild whose unused result is in this directory, or nil.
 	builtFrom *Source
-	// lastWrite is the index after which that source had no write of a client, or 0 if that is unknown.
+
+	raftLog
+	identity
+	tables
+	dataFile
+	archived
+}
+
+// raftLog is what a source shows of the Raft log, besides its last entry.
+type raftLog struct {
+	// wal has the entries of the WAL. log has the same ones, unless they do not fit the data file.
+	wal, log  []*raftpb.Entry
+	committed uint64
+	// applied and appliedTerm are the position of the data file.
+	applied, appliedTerm uint64
+	// lastWrite is the index after which the source of builtFrom had no write of a client, or 0 if that is unknown.
 	lastWrite uint64
+	// openEnded is set if the source may have entries after its Index. It then has a Problem.
+	openEnded bool
 	// noWAL is set for a directory with a data file whose WAL is missing.
 	noWAL bool
+}
+
+// identity says whose data a directory has. It is zero for other sources.
+type identity struct {
+	id, cluster member.ID
+	record      splitbrain.Former
+	// barred is set for a member that would not lead, see [splitbrain.Barred].
+	barred bool
+}
+
+// tables is the replicated state after the last entry. For the archive, only the replay shows it.
+type tables struct {
+	members []*member.Member
+	// electors are the members before a last change that may be uncommitted, or nil.
+	electors []*member.Member
+	// keyless is set if the readable or chosen state is from before the first key. Unlike with Empty, users do not
+	// count, because a cluster with a secret creates one itself.
+	keyless bool
 	// alarms has the members for which the alarm CORRUPT is active, where 0 stands for an unknown one. Each value is
 	// the field Until of apply.Alarm, which is 0 if a client has raised the alarm.
 	alarms map[member.ID]uint64
-	// barred is set for a member that would not lead, see [splitbrain.Barred].
-	barred      bool
-	id, cluster member.ID
-	committed   uint64
-	// wal has the entries of the WAL. log has the same ones, unless they do not fit the data file.
-	wal, log []*raftpb.Entry
-	// applied and appliedTerm are the position of the data file.
-	applied, appliedTerm uint64
-	record               splitbrain.Former
-	members              []*member.Member
-	// electors are the members before a last change that may be uncommitted, or nil.
-	electors []*member.Member
 	// generations has the generation of the credentials of each user.
 	generations map[string]string
+	// contents describes the keys to people, or is nil if they were not counted.
+	contents *peerpb.Contents
+}
 
-	// end is the last position of an archive. contradicted has the sources whose last entries differ from its own.
-	end          archive.Position
-	contradicted []*Source
-	// replay is the plan for the state of an archive.
-	replay archive.Plan
-	// timelines has the choices of an archive that has no single newest state.
-	timelines []*Source
-	// isTimeline is set for such a choice, and beganEmpty if its cluster follows another one without inheriting data.
-	isTimeline, beganEmpty bool
-
-	// data is the path of the data file.
+// dataFile is the file with the keys of a directory or a snapshot.
+type dataFile struct {
+	// data is its path, and lock keeps the member of a directory from starting.
 	data string
 	lock io.Closer
 	// file is open once verify has read it, and damage is what verify has found.
@@ -97,6 +111,19 @@ type Source struct {
 	damage   error
 	// unopened is set if the damage is too great to copy the file.
 	unopened bool
+}
+
+// archived is what only an archive has.
+type archived struct {
+	// end is its last position. contradicted has the sources whose last entries differ from its own.
+	end          archive.Position
+	contradicted []*Source
+	// replay is the plan for its state.
+	replay archive.Plan
+	// timelines has the choices of an archive that has no single newest state.
+	timelines []*Source
+	// isTimeline is set for such a choice, and beganEmpty if its cluster follows another one without inheriting data.
+	isTimeline, beganEmpty bool
 }
 
 // close releases the files of a source, which may be nil. They were only read, so errors do not matter.

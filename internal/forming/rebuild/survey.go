@@ -128,7 +128,8 @@ func (r *rebuilding) addSnapshot(ctx context.Context) *Source {
 		s, err = r.addPath(ctx, datadir.Dir{Root: filepath.Join(r.BackupDir, newest)})
 	}
 	if err != nil {
-		s = &Source{Kind: Snapshot, Path: r.BackupDir, openEnded: true}
+		s = &Source{Kind: Snapshot, Path: r.BackupDir}
+		s.openEnded = true
 		s.fail(err)
 		r.sources = append(r.sources, s)
 	}
@@ -196,10 +197,9 @@ func (r *rebuilding) listTimelines(catalog *archive.Catalog, path string) {
 				continue
 			}
 			s := &Source{
-				Kind:       Archive,
-				Path:       path,
-				isTimeline: true,
-				beganEmpty: i > 0 && c.Parent == 0,
+				Kind:     Archive,
+				Path:     path,
+				archived: archived{isTimeline: true, beganEmpty: i > 0 && c.Parent == 0},
 			}
 			r.describeArchive(s, archive.Plan{Window: p, Snapshot: p.Snapshots[len(p.Snapshots)-1], Until: p.End().Index})
 			r.timelines = append(r.timelines, s)
@@ -226,7 +226,7 @@ func (r *rebuilding) describeArchive(s *Source, plan archive.Plan) {
 // compareArchive finds the sources that the archive does not continue, although it may reach further.
 func (r *rebuilding) compareArchive(ctx context.Context, s *Source) error {
 	window := s.replay.Window
-	archived := func(at archive.Position) bool {
+	inArchive := func(at archive.Position) bool {
 		// After an error, the entries stay, and the comparison below decides.
 		has, err := r.Archive.Has(ctx, window, at)
 		return has && err == nil
@@ -234,7 +234,7 @@ func (r *rebuilding) compareArchive(ctx context.Context, s *Source) error {
 	for _, other := range r.sources {
 		// After a split brain, each side may have committed its own entries.
 		if !window.Fork && other != r.explicit {
-			other.dropReplaced(archived)
+			other.dropReplaced(inArchive)
 		}
 		// Without an entry to compare, only an archive with one timeline shows where the source belongs.
 		continues := !window.Fork

@@ -1,0 +1,74 @@
+package rebuild
+
+// This file has the receipt that a rebuild leaves in the directory of its member.
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/internal/disk/statefile"
+)
+
+// receiptFile is the name of the receipt in the directory of a rebuilt member.
+const receiptFile = layout.Rebuilt
+
+// receipt lets a second command recognize the work of the first.
+type receipt struct {
+	// Request stands for the sources and choices on the command line.
+	Request string `json:"request"`
+	// Replaced has the last files with which a member has run on this machine, or is empty.
+	Replaced string `json:"replaced,omitempty"`
+	Plan     Plan   `json:"plan"`
+	// LastWrite is the index after which the source had no write of a client, or 0 if that is unknown.
+	LastWrite uint64 `json:"last_write,omitempty"`
+}
+
+// Check implements statefile.Value.
+func (r receipt) Check() error {
+	if r.Plan.Chosen == nil {
+		return errors.New("it names no source")
+	}
+	return nil
+}
+
+// readReceipt returns the receipt of the member in a directory, or nil. unused reports whether it has never served.
+func readReceipt(d datadir.Dir, own *Source) (_ *receipt, unused bool) {
+	r, found, err := statefile.Read[receipt](d.FS, filepath.Join(d.Member(), receiptFile))
+	if !found || err != nil || r.Plan.Member != own.id {
+		return nil, false
+	}
+	// A member gets its origin with its first entries.
+	return &r, own.Origin == 0 && own.Problem == "" && !own.Running
+}
+
+// unusedResult describes the directory of a rebuilt member that has never served. It belongs to no cluster yet, so it
+// stands for the data from which it was built. The result takes over the files of dir.
+func (r *receipt) unusedResult(dir *Source) *Source {
+	from := r.Plan.Chosen
+	s := &Source{
+		Kind:      Directory,
+		Path:      dir.Path,
+		Origin:    from.Origin,
+		Index:     from.Index,
+		Term:      from.Term,
+		Revision:  dir.Revision,
+		Time:      dir.Time,
+		Problem:   fmt.Sprintf("it is the unused result of a rebuild from %v, so name that source again", from),
+		Empty:     dir.Empty,
+		builtFrom: from,
+		raftLog:   raftLog{committed: dir.committed, lastWrite: r.LastWrite},
+		identity:  identity{id: dir.id, record: dir.record, barred: dir.barred},
+		tables:    dir.tables,
+		dataFile:  dir.dataFile,
+	}
+	// Its only member is the new one. Those of the old cluster are in the record.
+	s.members = nil
+	s.record.Predecessor = nil
+	for _, m := range dir.record.Predecessor.GetMembers() {
+		s.record.Others = append(s.record.Others, m.GetPeerURLs()...)
+	}
+	return s
+}
