@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/forming/lineage"
 )
 
 // admission is the decision about a rejoin.
@@ -26,7 +27,7 @@ func admit(own *Source, peers []peer, force bool) (a admission, err error) {
 		return a, err
 	}
 	peerInfo := a.cluster.peerInfo
-	if a.cluster.belongsTo(own) && !own.record.ContradictsCard(peerInfo) {
+	if a.cluster.continues(own) {
 		listed := slices.ContainsFunc(peerInfo.Members, func(m *rpcpb.Member) bool { return m.ID == uint64(own.id) })
 		a.member = listed && (own.Running || own.Problem == "" && own.record.QuarantineReason == "")
 	}
@@ -66,8 +67,7 @@ func admit(own *Source, peers []peer, force bool) (a admission, err error) {
 
 // lowersRevision reports whether own would return to the cluster from which it was made, at a lower revision.
 func lowersRevision(own *Source, cluster peer) bool {
-	origin := own.record.Predecessor.GetOrigin()
-	return origin != 0 && origin == cluster.peerInfo.Origin && own.Revision > cluster.peerInfo.Revision
+	return lineage.Relate(own.lineage(), cluster.lineage()) == lineage.Successor && own.Revision > cluster.peerInfo.Revision
 }
 
 // findCluster returns a member of the only cluster that serves. An address in old data may have been reused, so an
@@ -81,7 +81,7 @@ func findCluster(own *Source, peers []peer) (peer, error) {
 		serving = meant
 	}
 	for _, p := range serving {
-		if first := serving[0]; p.peerInfo.ClusterId != first.peerInfo.ClusterId || p.peerInfo.Origin != first.peerInfo.Origin {
+		if first := serving[0]; !p.sameCluster(first) {
 			return peer{}, refuse(guardSeveral, "two clusters serve, that of %v and that of %v: "+
 				"stop all members of the one that you give up, and run `coordd rejoin` on their machines", first, p)
 		}
@@ -125,9 +125,9 @@ func compare(own *Source, cluster peer) (loss string, _ []objection) {
 	committed, _ := cluster.committed()
 	loss = "any writes that only " + own.Path + " has"
 	switch {
-	case cluster.belongsTo(own) && !own.record.ContradictsCard(cluster.peerInfo) && own.committed <= committed:
+	case cluster.continues(own) && own.committed <= committed:
 		return "", nil
-	case slices.Contains(rebuilt.GetGivenUp(), own.Origin):
+	case cluster.lineage().GaveUp(own.lineage()):
 		return loss + ", which the rebuild has given up", nil
 	case cluster.peerInfo.Unused:
 		reason := fmt.Sprintf("the cluster of %v is EMPTY, so it lacks all writes in %s", cluster, own.Path)
@@ -139,15 +139,11 @@ func compare(own *Source, cluster peer) (loss string, _ []objection) {
 		reason := fmt.Sprintf("%s may have writes that the cluster of %v lacks", own.Path, cluster)
 		return loss, object(guardLostWrites, reason, check)
 	}
-	// A leader of a later term may have committed the entries of own without telling this member.
-	counts := rebuilt.Index <= own.committed || own.Term > rebuilt.Term
-	last := own.entry(rebuilt.Index)
-	diverged := last != nil && counts && last.GetTerm() != rebuilt.Term ||
-		own.Term > rebuilt.Term && own.Index <= rebuilt.Index
+	contained := own.within(rebuilt.Index, rebuilt.Term)
 	switch {
-	case !diverged && !own.writesAfter(rebuilt.Index, rebuilt.Term) && own.openEnded:
+	case contained && own.openEnded:
 		return "any writes in the unreadable part of " + own.Path, nil
-	case !diverged && !own.writesAfter(rebuilt.Index, rebuilt.Term):
+	case contained:
 		return "", nil
 	case rebuilt.Earlier:
 		return "the writes after the state that was chosen for the rebuild", nil

@@ -62,7 +62,7 @@ func listChoices(choices, all []*Source) keytext.Layout {
 func (s *Source) traits(all []*Source) []string {
 	var traits []string
 	if slices.ContainsFunc(all, func(other *Source) bool { return !other.Empty && !sameCluster(s, other) }) {
-		traits = s.lineage(all)
+		traits = s.relations(all)
 	}
 	if s.Base != nil {
 		traits = append(traits, fmt.Sprintf("its WAL replayed onto %v", s.Base))
@@ -74,8 +74,8 @@ func (s *Source) traits(all []*Source) []string {
 	return traits
 }
 
-// lineage describes how the cluster of s is related to the others.
-func (s *Source) lineage(all []*Source) (traits []string) {
+// relations describes how the cluster of s is related to the others.
+func (s *Source) relations(all []*Source) (traits []string) {
 	if sameCluster(s, all[0]) {
 		traits = append(traits, "the current cluster of this member")
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/forming/lineage"
 )
 
 // choose returns the first usable source that covers all others, or else says why the operator must choose.
@@ -71,15 +72,6 @@ func coveredBy(s *Source, others []*Source) bool {
 	return slices.ContainsFunc(others, func(o *Source) bool { return o.covers(s) })
 }
 
-// sameCluster reports whether the positions of two sources refer to one Raft log. Old data have no origin, and only
-// directories have the id of their cluster.
-func sameCluster(a, b *Source) bool {
-	if a.cluster != 0 && b.cluster != 0 {
-		return a.cluster == b.cluster && a.Origin == b.Origin
-	}
-	return a.Origin == b.Origin && a.Origin != 0
-}
-
 // covers reports whether s provably has all acknowledged writes of another source.
 func (s *Source) covers(other *Source) bool {
 	switch {
@@ -102,7 +94,7 @@ func (s *Source) contradicts(other *Source) bool {
 	if e := s.entry(other.Index); e != nil && other.committed >= other.Index && e.GetTerm() != other.Term {
 		return true
 	}
-	return s.record.Contradicts(other.record) || slices.ContainsFunc(other.log, func(e *raftpb.Entry) bool {
+	return relate(s, other) == lineage.Fork || slices.ContainsFunc(other.log, func(e *raftpb.Entry) bool {
 		own := s.entry(e.GetIndex())
 		if own != nil && own.GetTerm() == e.GetTerm() {
 			return !bytes.Equal(own.GetData(), e.GetData())
@@ -124,6 +116,17 @@ func (s *Source) writesAfter(index, term uint64) bool {
 	return slices.ContainsFunc(s.after(index), func(e *raftpb.Entry) bool {
 		return apply.IsClientWrite(e) && (s.Term >= term || e.GetIndex() <= s.committed)
 	})
+}
+
+// within reports whether a log that ends at an index and a term has all acknowledged writes that s shows.
+func (s *Source) within(index, term uint64) bool {
+	laterLeader := s.Term > term
+	// A leader of a later term may have committed the entries of s without telling its member.
+	mayBeCommitted := index <= s.committed || laterLeader
+	e := s.entry(index)
+	differsThere := e != nil && e.GetTerm() != term && mayBeCommitted
+	differsBefore := laterLeader && s.Index <= index
+	return !differsThere && !differsBefore && !s.writesAfter(index, term)
 }
 
 // findLastWrite returns the index after which the WAL shows that s has no write of a client, or 0 without a WAL.

@@ -136,7 +136,7 @@ func (f *facts) checkAlone() error {
 func (f *facts) mayElect(p peer) bool {
 	running := map[member.ID]string{}
 	for _, other := range f.peers {
-		if c := other.peerInfo; c != nil && c.ClusterId == p.peerInfo.ClusterId && c.Origin == p.peerInfo.Origin && !c.Aside && !c.Blank {
+		if c := other.peerInfo; other.sameCluster(p) && !c.Aside && !c.Blank {
 			running[member.ID(c.MemberId)] = other.String()
 		}
 	}

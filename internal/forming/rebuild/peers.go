@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/member"
 )
 
@@ -36,19 +37,24 @@ func (p peer) String() string {
 	return "the member at " + p.url
 }
 
+// lineage returns the cluster of the member. It is related to nothing if the member does not describe itself.
+func (p peer) lineage() lineage.Cluster { return lineage.Of(p.peerInfo) }
+
 // belongsTo reports whether the member has data of the same cluster as a source.
-func (p peer) belongsTo(s *Source) bool {
-	if p.peerInfo == nil || s.cluster != 0 && uint64(s.cluster) != p.peerInfo.ClusterId {
-		return false
-	}
-	return p.peerInfo.Origin == s.Origin && (s.Origin != 0 || s.cluster != 0)
+func (p peer) belongsTo(s *Source) bool { return lineage.Relate(p.lineage(), s.lineage()).OneOrigin() }
+
+// sameCluster reports whether two members have data of the same cluster.
+func (p peer) sameCluster(other peer) bool {
+	return lineage.Relate(p.lineage(), other.lineage()).OneOrigin()
+}
+
+// continues reports whether the member has data of the same cluster as a source, and no entries that contradict it.
+func (p peer) continues(s *Source) bool {
+	return lineage.Relate(p.lineage(), s.lineage()) == lineage.Same
 }
 
 // replaces reports whether the member's cluster was made to take the place of that of a source.
-func (p peer) replaces(s *Source) bool {
-	before := p.peerInfo.GetPredecessor()
-	return s.Origin != 0 && (before.GetOrigin() == s.Origin || slices.Contains(before.GetRebuild().GetGivenUp(), s.Origin))
-}
+func (p peer) replaces(s *Source) bool { return p.lineage().Replaces(s.lineage()) }
 
 // committed returns the index of the last entry that the member knows to be committed, and the highest term of one.
 func (p peer) committed() (index, term uint64) {

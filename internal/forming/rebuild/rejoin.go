@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 )
@@ -185,8 +186,8 @@ func (r *rejoining) decide(ctx context.Context, peers []peer) (admission, error)
 	if err != nil || a.member || !r.own.Empty || r.before.Replaced == "" {
 		return a, err
 	}
-	recorded := &Source{Origin: r.before.Origin, identity: identity{cluster: member.ID(r.before.Cluster)}}
-	if a.cluster.belongsTo(recorded) || a.cluster.peerInfo.GetPredecessor().GetOrigin() == recorded.Origin && recorded.Origin != 0 {
+	recorded := lineage.Cluster{ID: r.before.Cluster, Origin: r.before.Origin}
+	if relation := lineage.Relate(a.cluster.lineage(), recorded); relation.OneOrigin() || relation == lineage.Successor {
 		return a, nil
 	}
 	kept, err := r.readOther(ctx, datadir.Dir{Root: r.before.Replaced})

@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -161,10 +162,23 @@ func (s *Source) accuses(other *Source) bool {
 // stored returns the source that has the keys of s, apart from the entries of its WAL.
 func (s *Source) stored() *Source { return cmp.Or(s.Base, s) }
 
-// succeeds reports whether the cluster of a directory has begun with data of the cluster of another source.
-func (s *Source) succeeds(other *Source) bool {
-	return other.Origin != 0 && s.record.Predecessor.GetOrigin() == other.Origin
+// lineage returns the cluster of a source. Only a directory shows its id and its predecessor.
+func (s *Source) lineage() lineage.Cluster {
+	c := s.record.Lineage()
+	// The WAL and the data file are newer than the record.
+	c.ID = uint64(s.cluster)
+	c.Origin = s.Origin
+	return c
 }
+
+// relate returns what the cluster of a is to that of b.
+func relate(a, b *Source) lineage.Relation { return lineage.Relate(a.lineage(), b.lineage()) }
+
+// sameCluster reports whether the positions of two sources refer to one Raft log.
+func sameCluster(a, b *Source) bool { return relate(a, b).OneOrigin() }
+
+// succeeds reports whether the cluster of a directory has begun with data of the cluster of another source.
+func (s *Source) succeeds(other *Source) bool { return relate(s, other) == lineage.Successor }
 
 // self returns the member to which a directory belongs, or nil.
 func (s *Source) self() *member.Member {
