@@ -43,7 +43,7 @@ func drillMutations() []Mutation {
 		{"drill-clone-unknown-to-its-original", copies,
 			"	if r.CallerId == 0 {\n",
 			"	if r.CallerId != 0 {\n"},
-		{"drill-replace-the-only-copy", "internal/forming/splitbrain/history.go",
+		{"drill-replace-the-only-copy", "internal/forming/lineage/spans.go",
 			"	case s.Term < o.Term:\n",
 			"	case s.Term != 0:\n		return false\n	case s.Term < o.Term:\n"},
 		{"drill-failover-revoke-at-once", "server/lessor/leadership.go",

@@ -59,7 +59,7 @@ func rebuildMutations() []Mutation {
 		{"drill-rebuild-after-a-rejoin", rebuildDir + "guards.go",
 			"case len(f.awaited) > 0:",
 			"case false && len(f.awaited) > 0:"},
-		{"drill-rebuild-takes-unclear-for-down", rebuildDir + "peers.go",
+		{"drill-rebuild-takes-unclear-for-down", rebuildDir + "asking.go",
 			"if lacks {",
 			"if true || lacks {"},
 		{"drill-rebuild-despite-a-quorum", rebuildDir + "guards.go",
