@@ -79,6 +79,7 @@ func (s *Source) describeRunning(peers []peer) {
 		s.Revision = p.peerInfo.Revision
 		s.Empty = p.peerInfo.Unused
 		s.members = p.members()
+		s.contents = p.peerInfo.Contents
 	}
 }
 

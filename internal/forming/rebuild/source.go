@@ -171,6 +171,15 @@ func (s *Source) lineage() lineage.Cluster {
 	return c
 }
 
+// Profile describes a source to people.
+func (s *Source) Profile() lineage.Profile {
+	p := lineage.Profile{Contents: s.contents, Revision: s.Revision}
+	if made := s.record.Predecessor.GetRebuild(); made != nil {
+		p.Rebuilt = time.UnixMilli(made.UnixMs)
+	}
+	return p
+}
+
 // relate returns what the cluster of a is to that of b.
 func relate(a, b *Source) lineage.Relation { return lineage.Relate(a.lineage(), b.lineage()) }
 
