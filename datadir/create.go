@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/restored"
@@ -183,7 +184,8 @@ func (d Dir) CheckUnused() error {
 		rows, err = backend.HasRows(d.Data())
 	}
 	if err == nil && (rows || pos.Index > raftnode.FoundingIndex) {
-		err = fmt.Errorf("data file %s contains data up to entry %d, but there is no WAL in %s; check --wal-dir and its disk, or restore the WAL; if it is lost and the other members have a quorum, remove this member and add it again (coordd rejoin)", d.Data(), pos.Index, d.WALDir())
+		err = advice.Errorf(advice.WALMissing, "data file %s contains data up to entry %d, but there is no WAL in %s",
+			d.Data(), pos.Index, d.WALDir())
 	}
 	return err
 }

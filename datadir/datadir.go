@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/nosync"
 	"github.com/coordd/coordd/internal/disk/osfile"
@@ -85,8 +86,8 @@ func (d Dir) Make() error {
 
 // notOwner returns the error for existing files that this user may not use.
 func (d Dir) notOwner(err error) error {
-	return fmt.Errorf("user %d cannot use data directory %s (--data-dir): %w; run as its owner (see ls -ld); "+
-		"if another user, such as root, has run a member there, give the files back with chown -R", os.Getuid(), d.Root, err)
+	return advice.Errorf(advice.NotOwner, "user %d cannot use data directory %s (--data-dir): %w",
+		os.Getuid(), d.Root, err)
 }
 
 // checkComplete returns an error if the member is missing because its creation was interrupted.

@@ -2,9 +2,9 @@ package datadir
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
@@ -22,7 +22,7 @@ func (d Dir) List(dir string) ([]string, error) {
 	case errors.Is(err, fs.ErrPermission):
 		return nil, d.notOwner(err)
 	}
-	return nil, fmt.Errorf("cannot read directory %s: %w; check its disk, and keep its files", dir, err)
+	return nil, advice.Errorf(advice.DirUnreadable, "cannot read directory %s: %w", dir, err)
 }
 
 // HasWAL reports whether there is a WAL of coordd. It returns an error if it cannot tell.

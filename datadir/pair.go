@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/wal"
 )
@@ -53,8 +54,8 @@ func (d Dir) CheckPair() error {
 	if err := errors.Join(err1, err2); err != nil || own == other || harmed(own, other) || harmed(other, own) {
 		return err
 	}
-	return fmt.Errorf("the WAL in %s does not belong to data directory %s, since %s and %s differ or one is missing: "+
-		"use the --wal-dir that was given when this data directory was created, restored or recovered; if you have moved a directory, move all its files",
+	return advice.Errorf(advice.WALForeign,
+		"the WAL in %s does not belong to data directory %s, since %s and %s differ or one is missing",
 		d.WALDir(), d.Root, filepath.Join(d.WALDir(), layout.Pair), filepath.Join(d.Member(), layout.Pair))
 }
 

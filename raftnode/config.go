@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/wal"
 )
 
@@ -167,18 +168,25 @@ func (s Start) validate() error {
 	last := s.Index
 	for _, e := range s.Entries {
 		if e.GetIndex() != last+1 {
-			return fmt.Errorf("raftnode: the stored log has entry %d after entry %d; remove this member and add it again with an empty data directory", e.GetIndex(), last)
+			return advice.Errorf(advice.LogIncomplete,
+				"raftnode: the stored log has entry %d after entry %d",
+				e.GetIndex(), last)
 		}
 		last++
 	}
 	if s.Applied < s.Index {
-		return fmt.Errorf("raftnode: the state machine is at entry %d, but the stored log begins after entry %d; restore the missing snapshot file, or remove this member and add it again with an empty data directory", s.Applied, s.Index)
+		return advice.Errorf(advice.SnapshotMissing,
+			"raftnode: the state machine is at entry %d, but the stored log begins after entry %d", s.Applied, s.Index)
 	}
 	if s.Applied > last {
-		return fmt.Errorf("raftnode: the state machine is at entry %d, but the stored log ends at entry %d: the log has lost entries; remove this member and add it again with an empty data directory", s.Applied, last)
+		return advice.Errorf(advice.LogIncomplete,
+			"raftnode: the state machine is at entry %d, but the stored log ends at entry %d: the log has lost entries",
+			s.Applied, last)
 	}
 	if c := s.HardState.GetCommit(); c > last {
-		return fmt.Errorf("raftnode: entry %d is marked as committed, but the stored log ends at entry %d: the log has lost entries; remove this member and add it again with an empty data directory", c, last)
+		return advice.Errorf(advice.LogIncomplete,
+			"raftnode: entry %d is marked as committed, but the stored log ends at entry %d: the log has lost entries",
+			c, last)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
@@ -154,7 +155,7 @@ func (c *copier) finish() ([]byte, error) {
 	}
 	sum := c.hash.Sum(nil)
 	if c.needSum && !bytes.Equal(sum, f.sum) {
-		return nil, fmt.Errorf("snapshot %s %w: expected sha256 %x, got %x; use another one",
+		return nil, advice.Errorf(advice.SnapshotChecksum, "snapshot %s %w: expected sha256 %x, got %x",
 			f.Name(), ErrDamaged, f.sum, sum)
 	}
 	return sum, nil
@@ -176,7 +177,8 @@ func withoutSum(path string, size int64) error {
 	case err != nil:
 		return useAnother(err)
 	case size%sector != 0:
-		err = fmt.Errorf("snapshot %s is incomplete: a part of its checksum is missing; use another one", path)
+		err = advice.Errorf(advice.SnapshotChecksum,
+			"snapshot %s is incomplete: a part of its checksum is missing", path)
 	default:
 		err = fmt.Errorf("%s: %w: it is the data file of a member, or a snapshot whose end is missing", path, ErrNoChecksum)
 	}

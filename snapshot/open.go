@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -61,9 +62,13 @@ func useAnother(err error) error {
 		return err
 	}
 	if program := compressor(damage.Path); program != "" {
-		return fmt.Errorf("cannot read %s: it is compressed; decompress it with %s -d first", damage.Path, program)
+		return &advice.Error{
+			Kind:   advice.SnapshotCompressed,
+			Reason: fmt.Errorf("cannot read %s: it is compressed", damage.Path),
+			Values: advice.Values{Command: program + " -d"},
+		}
 	}
-	return fmt.Errorf("cannot read %s: %w; use another snapshot", damage.Path, damage.Err)
+	return advice.Errorf(advice.SnapshotUnreadable, "cannot read %s: %w", damage.Path, damage.Err)
 }
 
 // compressor returns the program that has compressed a file, or "".

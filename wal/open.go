@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -157,8 +158,8 @@ func (o *opener) recovered() *Recovered {
 
 // corrupt returns the error for a damaged log.
 func (o *opener) corrupt(seq uint64, off int64, format string, args ...any) error {
-	return fmt.Errorf("wal: %w: %s at offset %d: %w; nothing was changed: check the disk, and keep the files; if other members have the data,"+
-		" replace this member (coordd rejoin can remove it and add it again), and otherwise restore a backup (coordd rebuild)", ErrCorrupt, o.path(seq), off, fmt.Errorf(format, args...))
+	return advice.Errorf(advice.WALDamaged, "wal: %w: %s at offset %d: %w",
+		ErrCorrupt, o.path(seq), off, fmt.Errorf(format, args...))
 }
 
 // listSegments returns the sequence numbers of the segments, which must be

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
@@ -29,15 +30,23 @@ type DamagedError struct {
 }
 
 // Error returns a text with advice for the data file of a member.
-func (e *DamagedError) Error() string {
-	return fmt.Sprintf("data file %s: %v; %s", e.Path, e.Err, adviceDamaged)
+func (e *DamagedError) Error() string { return e.withKind().Error() }
+
+// As lets other packages of coordd find the kind of e, by which they replace its advice.
+func (e *DamagedError) As(target any) bool {
+	found, ok := target.(**advice.Error)
+	if ok {
+		*found = e.withKind()
+	}
+	return ok
+}
+
+func (e *DamagedError) withKind() *advice.Error {
+	return &advice.Error{Kind: advice.DataDamaged, Reason: fmt.Errorf("data file %s: %v", e.Path, e.Err)}
 }
 
 // Unwrap returns Err.
 func (e *DamagedError) Unwrap() error { return e.Err }
-
-const adviceDamaged = "keep the file; if other members have the data, remove this member and add it again (coordd rejoin), " +
-	"and otherwise restore it from a snapshot (coordd rebuild, docs/recovery.md)"
 
 // isDamage reports whether err is about the contents of a file.
 func isDamage(err error) bool {

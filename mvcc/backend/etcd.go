@@ -2,10 +2,11 @@ package backend
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/coordd/coordd/internal/base/advice"
 )
 
 // CheckStorageVersion returns an error unless this release knows the layout with this version. Files of
@@ -14,8 +15,8 @@ func CheckStorageVersion(version string) error {
 	if slices.Contains([]string{"", "3.5.0", "3.6.0", storageVersion}, version) {
 		return nil
 	}
-	return fmt.Errorf("the data have the storage version %q, and this release of coordd reads those of etcd 3.5 to 3.7; "+
-		"use a newer release, or first return the cluster to etcd 3.7 with etcdctl downgrade", version)
+	return advice.Errorf(advice.StorageTooNew,
+		"the data have the storage version %q, and this release of coordd reads those of etcd 3.5 to 3.7", version)
 }
 
 // FromEtcd prepares a closed copy of a data file of etcd for writing. Unlike [Adopt], it keeps the position.

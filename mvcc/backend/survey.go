@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
@@ -46,7 +47,7 @@ func confirmSurvey(full *pages.Sweep, failure error) error {
 	if err := full.Run(); err != nil {
 		return err
 	}
-	return fmt.Errorf("its pages pass the full check, but not the survey (%s); a defragmentation may help",
+	return advice.Errorf(advice.SurveyFails, "its pages pass the full check, but not the survey (%s)",
 		strings.TrimPrefix(failure.Error(), errDamaged.Error()+": "))
 }
 

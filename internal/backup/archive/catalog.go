@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/tables/timeline"
@@ -197,8 +198,12 @@ func (c *Catalog) window(ctx context.Context, t Target) (*Window, error) {
 
 // undecided returns an error that names the timelines among which an operator must choose, and the command.
 func (c *Catalog) undecided(problem string, timelines []*Window) error {
-	return fmt.Errorf("%w; `coordd backup choose %s` records which timeline a restore uses, and deletes nothing",
-		c.refusal(problem, timelines), keytext.WithFlags(cmp.Or(c.URL, "URL"), "--position", "POSITION"))
+	choose := "coordd backup choose " + keytext.WithFlags(cmp.Or(c.URL, "URL"), "--position", "POSITION")
+	return &advice.Error{
+		Kind:   advice.TimelinesDiverged,
+		Reason: c.refusal(problem, timelines),
+		Values: advice.Values{Command: choose},
+	}
 }
 
 // cluster returns the cluster of an origin, or nil.
@@ -275,7 +280,7 @@ func (c *Catalog) refusal(problem string, choices []*Window) error {
 }
 
 // refusalWith is like refusal, with other advice before the windows.
-func (c *Catalog) refusalWith(problem, advice string, choices []*Window) error {
+func (c *Catalog) refusalWith(problem, step string, choices []*Window) error {
 	if len(choices) == 0 {
 		return errors.New(problem + "; nothing in the archive can be restored")
 	}
@@ -297,7 +302,11 @@ func (c *Catalog) refusalWith(problem, advice string, choices []*Window) error {
 		}
 		lines = append(lines, fmt.Sprintf("%s (%s)", name, what))
 	}
-	return fmt.Errorf("%s; %s: %s", problem, advice, strings.Join(lines, ", or "))
+	return &advice.Error{
+		Kind:   advice.RestorePointNeeded,
+		Reason: errors.New(problem),
+		Values: advice.Values{Choices: step + ": " + strings.Join(lines, ", or ")},
+	}
 }
 
 // from returns Since for a text without fractions of seconds.

@@ -14,6 +14,10 @@ type Kind string
 type Values struct {
 	// File is the path of the file that has the problem.
 	File string
+	// Command is a command line that only the owner of the problem can compose.
+	Command string
+	// Choices is a clause that lists what the operator can choose from.
+	Choices string
 }
 
 // Step is something that an operator can do.
@@ -35,7 +39,7 @@ type row struct {
 }
 
 // table returns the rows of all subjects.
-func table() []row { return slices.Concat(damageRows()) }
+func table() []row { return slices.Concat(damageRows(), fileRows(), archiveRows()) }
 
 // rowOf returns the row of a kind, which is empty if the kind is unknown.
 func rowOf(kind Kind) row {

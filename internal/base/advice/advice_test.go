@@ -75,3 +75,26 @@ func TestWrappedError(t *testing.T) {
 		t.Errorf("another error has kind %q", kind)
 	}
 }
+
+func TestWithoutRemedy(t *testing.T) {
+	choices := &Error{RestorePointNeeded, errors.New("two states"), Values{Choices: "choose a or b"}}
+	tooShort := &Error{WALTooShort, errors.New("short"), Values{File: "db"}}
+	for want, err := range map[string]error{
+		"no kind; so this stays":               errors.New("no kind; so this stays"),
+		"open /a;b: bad (twice)":               fmt.Errorf("open /a;b: %w (twice)", Errorf(DataDamaged, "bad")),
+		"first\nsecond":                        errors.Join(Errorf(WALDamaged, "first"), Errorf(DataTooOld, "second")),
+		"two states":                           &Error{TimelinesDiverged, choices, Values{Command: "coordd"}},
+		"short; check the mounts and the disk": tooShort,
+	} {
+		if got := WithoutRemedy(err); got.Error() != want || !errors.Is(got, err) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestHasFindsEachKind(t *testing.T) {
+	err := fmt.Errorf("%w, and %w", Errorf(WALDamaged, "first"), Errorf(DataDamaged, "%w", Errorf(SurveyFails, "second")))
+	if !Has(err, WALDamaged) || !Has(err, DataDamaged) || !Has(err, SurveyFails) || Has(err, DataTooOld) || Has(nil, "") {
+		t.Errorf("wrong kinds in %v", err)
+	}
+}

@@ -3,6 +3,8 @@ package advice
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 )
 
 // Error is an error whose next step is in the table.
@@ -31,3 +33,47 @@ func KindOf(err error) Kind {
 	}
 	return ""
 }
+
+// Has reports whether the tree of err contains an [Error] of a kind.
+func Has(err error, kind Kind) bool {
+	return slices.ContainsFunc(all(err), func(e *Error) bool { return e.Kind == kind })
+}
+
+// all returns the errors with a kind in the tree of err, the outer ones first. One may occur several times.
+func all(err error) []*Error {
+	first, ok := errors.AsType[*Error](err)
+	if !ok {
+		return nil
+	}
+	found := []*Error{first}
+	switch err := err.(type) {
+	case interface{ Unwrap() error }:
+		found = append(found, all(err.Unwrap())...)
+	case interface{ Unwrap() []error }:
+		for _, cause := range err.Unwrap() {
+			found = append(found, all(cause)...)
+		}
+	}
+	return found
+}
+
+// WithoutRemedy returns an error that wraps err, and whose text lacks the remedies of all kinds in its tree. It is for
+// callers that know a better next step.
+func WithoutRemedy(err error) error { return shortened{err} }
+
+// shortened is the result of [WithoutRemedy].
+type shortened struct{ error }
+
+// Error takes the remedies out of the finished text, because fmt.Errorf has copied them into each outer error.
+func (s shortened) Error() string {
+	text := s.error.Error()
+	for _, e := range all(s.error) {
+		if remedy := rowOf(e.Kind).remedy; remedy != nil {
+			text = strings.ReplaceAll(text, remedy(e.Values), "")
+		}
+	}
+	return text
+}
+
+// Unwrap returns the error with its remedies.
+func (s shortened) Unwrap() error { return s.error }

@@ -166,9 +166,3 @@ func WaitsWithDamage(err error) bool {
 // OneLine replaces the line breaks between joined errors by semicolons. It is for an error that is passed on as text,
 // in which a command cannot tell those line breaks from the ones in names, and would escape them.
 func OneLine(text string) string { return strings.ReplaceAll(text, "\n", "; ") }
-
-// WithoutAdvice returns the text of an error up to its first semicolon, for a message that gives other advice.
-func WithoutAdvice(err error) string {
-	reason, _, _ := strings.Cut(err.Error(), "; ")
-	return OneLine(reason)
-}

@@ -1,7 +1,6 @@
 package errtext
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 
@@ -35,12 +34,5 @@ func TestTooLarge(t *testing.T) {
 		if TooLarge(err) {
 			t.Errorf("%v counts as too large", err)
 		}
-	}
-}
-
-func TestWithoutAdviceOfJoinedErrors(t *testing.T) {
-	err := fmt.Errorf("%w; keep the file", errors.Join(errors.New("first"), errors.New("second")))
-	if got := WithoutAdvice(err); got != "first; second" {
-		t.Errorf("got %q", got)
 	}
 }

@@ -28,6 +28,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -46,8 +47,7 @@ func Check(paths ...string) error {
 	if !found {
 		return nil
 	}
-	return fmt.Errorf("%s is on the volume of %s, which is %w, although %v lists it; files that are there now may be an old copy. "+
-		"If the volume is still in use, mount it. If the line is outdated, and the current files are not on that volume, comment the line out",
+	return advice.Errorf(advice.NotMounted, "%s is on the volume of %s, which is %w, although %v lists it",
 		path, e.point, ErrNotMounted, e)
 }
 

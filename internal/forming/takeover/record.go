@@ -2,8 +2,8 @@ package takeover
 
 import (
 	"errors"
-	"fmt"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/member"
 )
@@ -38,8 +38,7 @@ var errDamaged = errors.New("is damaged or missing")
 
 // damaged returns the error for a file of the takeover that the disk has changed.
 func damaged(path string) error {
-	return fmt.Errorf("%s %w: check the disk; if the other members serve, remove this member and add it again; "+
-		"otherwise stop them, and run coordd abort-takeover --force on each member", path, errDamaged)
+	return advice.Errorf(advice.TakeoverDamaged, "%s %w", path, errDamaged)
 }
 
 // store replaces the record durably.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
@@ -198,14 +198,14 @@ func (in *inspection) judge(walErr, dataErr error) {
 	rescue := in.step("If most members are lost or damaged, rebuild the cluster. Even damaged files may have the newest writes. "+
 		"This compares these files with the archive and the backups, and lists the choices", "rebuild", "--dry-run")
 	if dataErr != nil {
-		in.add("data-damaged", doctor.Broken, "The data file is damaged or incomplete: "+errtext.WithoutReplacement(dataErr).Error(), "The member may not start, or may fail the damaged keys.", replace, rescue)
+		in.add("data-damaged", doctor.Broken, "The data file is damaged or incomplete: "+advice.WithoutRemedy(dataErr).Error(), "The member may not start, or may fail the damaged keys.", replace, rescue)
 	}
 	switch {
 	case errors.As(walErr, new(otherWAL)):
 		in.add("wal-missing", doctor.Broken, "The WAL of the member was not found: "+walErr.Error(), "The member does not start without its votes and its latest writes.",
 			doctor.Step{Text: "If the member has the flag --wal-dir, add it to this command, and check that its disk is mounted."}, replace, rescue)
 	case walErr != nil:
-		in.add("wal-damaged", doctor.Broken, "The WAL is damaged or incomplete: "+errtext.WithoutReplacement(walErr).Error(), "The member cannot use these files.", replace, rescue)
+		in.add("wal-damaged", doctor.Broken, "The WAL is damaged or incomplete: "+advice.WithoutRemedy(walErr).Error(), "The member cannot use these files.", replace, rescue)
 	}
 	if splitbrain.Barred(vfs.OS(), in.dir.Member()) {
 		in.add("held-back", doctor.Urgent, "The member stands aside because it has met another cluster, or it must "+

@@ -24,7 +24,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
@@ -183,7 +183,7 @@ func adviseRejoin(d datadir.Dir, err error) error {
 		return err
 	}
 	next := inspect.Rejoin(d)
-	return fmt.Errorf("%w. %s", errtext.WithoutReplacement(err), strings.TrimSpace(next.Text+" "+next.Command))
+	return fmt.Errorf("%w. %s", advice.WithoutRemedy(err), strings.TrimSpace(next.Text+" "+next.Command))
 }
 
 // checkMember is check for a data directory. It also reads the WAL. Meanwhile the data file is open, so the member

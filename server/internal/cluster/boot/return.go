@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/oldfiles"
@@ -83,7 +83,7 @@ func (s *Storage) reopenOrReturn(ctx context.Context, cfg Config, p Plan) error 
 			c, err = newApplicant(cfg, former, c, damage).run(ctx)
 		}
 		if errors.Is(err, errDamagedBefore) {
-			damage = errtext.WithoutReplacement(damage)
+			damage = advice.WithoutRemedy(damage)
 		}
 		if err != nil {
 			return fmt.Errorf("%w. This member does not rejoin automatically: %w", damage, err)
@@ -100,7 +100,7 @@ func (s *Storage) reopenOrReturn(ctx context.Context, cfg Config, p Plan) error 
 func (s *Storage) examine(cfg Config) (former splitbrain.Former, err error) {
 	for range 2 {
 		if err != nil {
-			cfg.Logger.Warn("a file of this member seems to be damaged; reading it again", zap.Error(errtext.WithoutReplacement(err)))
+			cfg.Logger.Warn("a file of this member seems to be damaged; reading it again", zap.Error(advice.WithoutRemedy(err)))
 		}
 		var recalled error
 		former, recalled = splitbrain.Recall(cfg.Dir.FS, s.Dir)

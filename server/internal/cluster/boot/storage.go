@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/raftnode"
@@ -60,8 +61,9 @@ func (s *Storage) reopen(cfg Config) (err error) {
 	}
 	pos := s.Machine.Position()
 	if pos.Index < rec.Start.Index {
-		return lostWrites{fmt.Errorf("data file %s is too old: it ends at entry %d, and the WAL in %s begins after entry %d. "+
-			"The disk has lost writes, or the file is a copy; remove this member and add it again with an empty data directory (coordd rejoin)",
+		return lostWrites{advice.Errorf(advice.DataTooOld,
+			"data file %s is too old: it ends at entry %d, and the WAL in %s begins after entry %d. "+
+				"The disk has lost writes, or the file is a copy",
 			cfg.Dir.Data(), pos.Index, cfg.Dir.WALDir(), rec.Start.Index)}
 	}
 	if rec.Start.Index == 0 && len(rec.Entries) == 0 && pos.Index == 1 { // the first start was interrupted
@@ -101,7 +103,8 @@ func checkPresent(d datadir.Dir) error {
 	if !empty && !errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	err = fmt.Errorf("data file %s is missing or empty, but there is a WAL in %s; check --data-dir and its disk, restore the file, or remove this member and add it again with an empty data directory (coordd rejoin)", d.Data(), d.WALDir())
+	err = advice.Errorf(advice.DataMissing,
+		"data file %s is missing or empty, but there is a WAL in %s", d.Data(), d.WALDir())
 	if empty {
 		return lostWrites{err}
 	}
@@ -115,8 +118,9 @@ func checkEnd(d datadir.Dir, rec *wal.Recovered, data backend.Position) error {
 		(data.Index == rec.Start.Index || rec.Entries[data.Index-rec.Start.Index-1].GetTerm() == data.Term) {
 		return nil
 	}
-	return lostWrites{fmt.Errorf("the WAL in %s lacks the committed entry %d: the log has lost entries, or it is an old copy below a volume "+
-		"that is not mounted; check the mounts and the disk, then remove this member and add it again with an empty data directory (coordd rejoin), or restore data file %s", d.WALDir(), committed, d.Data())}
+	reason := fmt.Errorf("the WAL in %s lacks the committed entry %d: the log has lost entries, "+
+		"or it is an old copy below a volume that is not mounted", d.WALDir(), committed)
+	return lostWrites{&advice.Error{Kind: advice.WALTooShort, Reason: reason, Values: advice.Values{File: d.Data()}}}
 }
 
 // repairable reports whether a member with damaged rows can run until it is repaired. It ends when it has kept too many
