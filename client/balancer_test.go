@@ -520,3 +520,53 @@ func TestLateCallsShareProbes(t *testing.T) {
 		}
 	})
 }
+
+// The work is the first at its endpoint, and its member never responds there. So all responses name one other member.
+func TestFirstWorkLeavesHungMemberBehindBalancer(t *testing.T) {
+	for name, work := range map[string]func(ctx context.Context, b *balancer, c *client.Client) error{
+		"scan": func(ctx context.Context, b *balancer, c *client.Client) error {
+			b.put(c, "k")
+			scan := must.Get(c.Scan(ctx, "k"))(b.t)
+			must.OK(b.t, c.SetEndpoints("lb2"))
+			b.hang()
+			for _, err := range scan.All() {
+				return err
+			}
+			return io.EOF
+		},
+		"watch": func(ctx context.Context, b *balancer, c *client.Client) error {
+			b.hang()
+			w := c.Watch(ctx, "k", client.WithCreatedNotify())
+			time.Sleep(checkDelay + ms)
+			must.Get(c.MemberList(ctx))(b.t)
+			_, err := w.Next(ctx)
+			return err
+		},
+		"lock": func(ctx context.Context, b *balancer, c *client.Client) error {
+			release := b.occupy()
+			request, done := &lockpb.LockRequest{Name: []byte("m"), Lease: b.grant(b.direct)}, make(chan error, 1)
+			go func() {
+				_, err := c.Lock(ctx, request)
+				done <- err
+			}()
+			time.Sleep(time.Second)
+			b.hang()
+			release()
+			return <-done
+		},
+		"hold": func(ctx context.Context, b *balancer, c *client.Client) error {
+			b.hang()
+			stream := must.Get(services.NewLocksClient(c.Conn()).Hold(ctx, &coorddpb.HoldRequest{Name: []byte("m")}))(b.t)
+			if _, err := stream.Recv(); status.Code(err) != codes.Unavailable {
+				return fmt.Errorf("the stream has ended with %v", err)
+			}
+			return nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBalancer(t, func(b *balancer) {
+				must.OK(b.t, work(deadline(b.t, time.Minute), b, b.client(1)))
+			})
+		})
+	}
+}

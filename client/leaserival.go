@@ -38,6 +38,7 @@ func (m *leaseMux) contest(ctx context.Context, e *endpoint, current *renewalStr
 	var rivals sync.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	stream := sentry{cheap: true, blind: e.members.unknown()}
 	var first sync.Once
 	run := func() {
 		s, answered := m.rival(ctx)
@@ -58,7 +59,7 @@ func (m *leaseMux) contest(ctx context.Context, e *endpoint, current *renewalStr
 			opened, pause = 0, rivalPause
 		} else {
 			// With further endpoints, the sender leaves this one soon, so rivals only help at a load balancer.
-			if m.c.pool.size() < 2 || m.c.promisesMore(ctx, e, true) {
+			if m.c.pool.size() < 2 || m.c.promisesMore(ctx, e, stream) {
 				rivals.Go(run)
 			}
 			if opened++; opened >= quickRivals {

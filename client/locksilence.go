@@ -33,12 +33,14 @@ func withLease(req any) queued {
 func (c *Client) lockSentry(e *endpoint, k call, r queued, end func(error)) sentry {
 	due := false // the last look has found no reason to wait
 	q := &queueLook{c: c, e: e, k: k, r: r}
+	blind := e.members.unknown()
+	othersReachable := func() bool { return blind || e.members.several.Load() }
 	left := func(ctx context.Context) time.Duration {
-		if !e.members.several.Load() && c.pool.size() < 2 { // otherwise the checks of the pool find the members
+		if !othersReachable() && c.pool.size() < 2 { // otherwise the checks of the pool find the members
 			c.witness(ctx, e)
 		}
 		wasDue := due
-		switch due = e.members.several.Load() && q.waitIsOver(ctx); {
+		switch due = othersReachable() && q.waitIsOver(ctx); {
 		case !due:
 			return c.opts.keepAliveTime
 		case !wasDue:
@@ -46,7 +48,7 @@ func (c *Client) lockSentry(e *endpoint, k call, r queued, end func(error)) sent
 		}
 		return 0
 	}
-	return sentry{left: left, end: end}
+	return sentry{cheap: true, left: left, end: end} // a second request keeps the place in the queue
 }
 
 // waitersPerLook is the number of waiters that a look may read on average.
@@ -142,6 +144,7 @@ func (s *poolStream) guardHold() (stop func()) {
 	c, late := s.p.c, sentry{left: overdue, end: s.cancel}
 	switch {
 	case s.hold.waiter == nil:
+		late.cheap = true // nothing has been promised yet
 		return c.guard(s.ctx, s.e, largeFactor*c.opts.retry.PerTry, late)
 	case s.hold.promised > 0:
 		return c.guard(s.ctx, s.e, max(s.hold.promised, checkTimeout), late)

@@ -167,6 +167,7 @@ func (s *Scan) from(e *endpoint, patience time.Duration, yield func(*kvpb.KeyVal
 func (s *Scan) sentry(e *endpoint, patience time.Duration, end func(error)) sentry {
 	next := &rpcpb.RangeRequest{Key: slices.Clone(s.req.Key), Serializable: s.req.Serializable, CountOnly: true}
 	return sentry{
+		cheap: true, // the scan continues after its last key
 		left: func(context.Context) time.Duration {
 			if since := s.awaited.Load(); since != nil {
 				return patience - time.Since(*since)

@@ -36,6 +36,9 @@ type sentry struct {
 	left func(ctx context.Context) time.Duration
 	// cheap means that a replacement loses no work, so the endpoint need not be known to have several members.
 	cheap bool
+	// blind means that no response had named a member of the endpoint when the work began. The members of all later
+	// responses may then be others than its own. guard sets it.
+	blind bool
 	// trial, if set, sends a request like the overdue one as a new call, and reports whether that is answered in time.
 	trial func(ctx context.Context) bool
 	// end ends the work.
@@ -47,6 +50,7 @@ func overdue(context.Context) time.Duration { return 0 }
 
 // guard runs a sentry for work at an endpoint, after a delay, until ctx ends or the returned function is called.
 func (c *Client) guard(ctx context.Context, e *endpoint, delay time.Duration, s sentry) (stop func()) {
+	s.blind = e.members.unknown()
 	ctx, cancel := context.WithCancel(ctx)
 	timer := time.AfterFunc(delay, func() { // most calls end before, and need no goroutine
 		c.start(func() {
@@ -88,12 +92,12 @@ func (c *Client) awaitSilence(ctx context.Context, e *endpoint, s sentry) bool {
 func (c *Client) findsBetter(ctx context.Context, e *endpoint, s sentry) bool {
 	switch {
 	case s.trial == nil:
-		return c.promisesMore(ctx, e, s.cheap)
+		return c.promisesMore(ctx, e, s)
 	case s.cheap && e.members.several.Load():
 		// After a witness and a trial, round robin over three members would lead the new stream back to the first one.
 		return s.trial(ctx)
 	}
-	return c.promisesMore(ctx, e, s.cheap) && s.trial(ctx)
+	return c.promisesMore(ctx, e, s) && s.trial(ctx)
 }
 
 // streamTrial sends one request over a new stream, and reports whether it is answered within probeTimeout.
@@ -124,11 +128,11 @@ func (c *Client) answered(a attempt) bool {
 	return !interrupted(a.err) && !v.retry && !v.elsewhere
 }
 
-// promisesMore reports whether an endpoint serves new calls, and may lead them to another member than earlier ones.
-func (c *Client) promisesMore(ctx context.Context, e *endpoint, cheap bool) bool {
-	unknown := e.members.first.Load() == 0
+// promisesMore reports whether an endpoint serves new calls, and may lead them to another member than that of
+// the work of a sentry.
+func (c *Client) promisesMore(ctx context.Context, e *endpoint, s sentry) bool {
 	w := c.witness(ctx, e)
-	return w.served && (e.members.several.Load() || cheap && (unknown || w.member == 0))
+	return w.served && (e.members.several.Load() || s.cheap && (s.blind || w.member == 0))
 }
 
 // witness is the result of a probe for sentries.
@@ -172,6 +176,9 @@ type members struct {
 	// witness holds the last witness. A sentry takes it out while it probes.
 	witness chan witness
 }
+
+// unknown reports whether no response has named a member yet.
+func (m *members) unknown() bool { return m.first.Load() == 0 }
 
 // note records the member that a response names, if any.
 func (m *members) note(resp any) {
