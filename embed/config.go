@@ -102,7 +102,7 @@ type Config struct {
 	KeepSlowLeader      bool   // whether only the election timeout replaces a slow or silent leader
 	RefuseWhenSlow      bool   // whether a slow follower refuses clients of other machines, which must know all members
 	KeepPeerURLs        bool   // whether only an operator may change the stored peer URLs of members
-	KeepDamagedMember   bool   // whether a member with damaged files fails to start, instead of returning with a new id
+	KeepDamagedMember   bool   // whether a member with damaged files fails to start, instead of rejoining with a new id
 	StrictReconfigCheck bool   // whether to refuse changes of members that would lose the quorum
 	MaxLearners         int    // maximum number of learners in the cluster
 	MaxFormatLevel      uint32 // highest format level to which the cluster may rise; 0 stands for the newest

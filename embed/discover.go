@@ -24,7 +24,7 @@ import (
 // discovers reports whether the configuration names a source for the list of members.
 func (c *Config) discovers() bool { return c.DiscoverySRV != "" || len(c.Discovery.Endpoints) > 0 }
 
-// hasWAL reports whether the member has a WAL of coordd or of etcd. The old WAL of a member that returns after damage
+// hasWAL reports whether the member has a WAL of coordd or of etcd. The old WAL of a member that rejoins after damage
 // counts, too. c must be resolved.
 func (c *Config) hasWAL() bool {
 	dir := datadir.Dir{Root: c.Dir, WAL: c.WALDir}.WALDir()

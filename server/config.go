@@ -56,7 +56,7 @@ type Config struct {
 	// ForceNewCluster turns a member with data into a cluster of its own, without the other members. It
 	// has an effect once, and again after a start without it.
 	ForceNewCluster bool
-	// KeepDamagedMember makes Open fail if the member's files are damaged. Otherwise the member returns with a new
+	// KeepDamagedMember makes Open fail if the member's files are damaged. Otherwise the member rejoins with a new
 	// id, and Open waits until the other members can admit it.
 	KeepDamagedMember bool
 	// TakeoverWithout has the names, ids or peer URLs of lost voters. The takeover of etcd's data directory does not

@@ -32,7 +32,7 @@ type reporting struct {
 	catchUps   catchup.Tracker
 	// lastBackup is the outcome of the latest backup, or nil before the first.
 	lastBackup atomic.Pointer[backupAttempt]
-	// oldFiles describes the files that a return after damage has kept, see followOldFiles.
+	// oldFiles describes the files that an automatic rejoin after damage has kept, see followOldFiles.
 	oldFiles atomic.Pointer[oldfiles.Summary]
 	// leftBehind lists the read replicas that remain in the earlier cluster, see followFormerReplicas.
 	leftBehind atomic.Pointer[[]*coorddpb.FormerReplica]

@@ -9,9 +9,9 @@ import (
 	"github.com/coordd/coordd/internal/disk/oldfiles"
 )
 
-// followOldFiles describes the files that a return after damage has kept, until they are gone or ctx ends. A report
-// must not wait for the disk. When the member is ready, it has applied all that its cluster had committed before its
-// start, so followOldFiles then allows the removal of the files.
+// followOldFiles describes the files that an automatic rejoin after damage has kept, until they are gone or ctx ends. A
+// report must not wait for the disk. When the member is ready, it has applied all that its cluster had committed before
+// its start, so followOldFiles then allows the removal of the files.
 func (n *Node) followOldFiles(ctx context.Context) error {
 	files, ready := oldfiles.Of(n.cfg.FS, n.cfg.dir()), n.Ready()
 	for warned := false; ; {

@@ -62,7 +62,7 @@ func (c *Changes) addSuccessor(ctx context.Context, old, id uint64, urls []strin
 	if err := c.checkLost(ctx, lost, id); err != nil {
 		return err
 	}
-	for _, earlier := range c.State().Members() { // of a return that the member has given up
+	for _, earlier := range c.State().Members() { // of an automatic rejoin that the member has given up
 		if slices.Equal(earlier.PeerURLs, urls) && !earlier.Started() {
 			if _, err := c.Remove(ctx, uint64(earlier.ID)); err != nil {
 				return err

@@ -37,7 +37,7 @@ func list(t *testing.T, url string) (l listing) {
 	return l
 }
 
-func TestReturnsByItself(t *testing.T) {
+func TestAutoRestore(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "archive")

@@ -381,7 +381,7 @@ func (s *site) checkCluster() error {
 	return nil
 }
 
-// clearOldFiles removes the files that a returned member has set aside, and reports whether there were any.
+// clearOldFiles removes the files that a member has kept after an automatic rejoin, and reports whether there were any.
 func (m *member) clearOldFiles() (found bool, err error) {
 	for _, dir := range []string{"member", "member/snap", "member/wal"} {
 		paths, _ := fs.Glob(os.DirFS(m.Dir), dir+"/*.damaged") // the pattern is valid

@@ -33,7 +33,7 @@ func phasesFor(size int) []phase {
 		{"compact", (*drill).cutCompaction},
 		{"archive", (*drill).cutUpload},
 		{"defrag", (*drill).cutDefragmentation},
-		{"comeback", (*drill).cutRestoreByItself},
+		{"auto-restore", (*drill).cutAutoRestore},
 		{"takeover", (*drill).cutTakeover},
 	}
 	if size > 1 {
@@ -147,7 +147,7 @@ func (d *drill) cutRestore(t *testing.T) {
 	}
 }
 
-func (d *drill) cutRestoreByItself(t *testing.T) {
+func (d *drill) cutAutoRestore(t *testing.T) {
 	d.awaitArchived(t)
 	d.wipe(t)
 	var urls []string

@@ -48,10 +48,10 @@ const (
 	Forced = "forced-new-cluster"
 	// Restoring shows that the data file has only what an automatic restore has put there (boot).
 	Restoring = "restoring"
-	// Returning has the stage of an incomplete automatic rejoin (boot).
-	Returning = "returning"
-	// Returned has the ids of the last automatic rejoin. The directory of the WAL has it, too (boot).
-	Returned = "returned"
+	// AutoRejoinStage has the stage of an incomplete automatic rejoin (boot).
+	AutoRejoinStage = "returning"
+	// LastAutoRejoin has the ids of the last automatic rejoin. The directory of the WAL has it, too (boot).
+	LastAutoRejoin = "returned"
 	// CaughtUp shows that the member no longer needs its damaged files (internal/disk/oldfiles). It has their suffix, so
 	// that an operator who deletes them by hand also deletes this mark.
 	CaughtUp = "caught-up" + DamagedSuffix
@@ -126,5 +126,5 @@ const (
 	ReplayedData = "replayed.db"
 )
 
-// DamagedSuffix ends the names of the files that [AutoRejoin] has set aside.
+// DamagedSuffix ends the names of the files that [AutoRejoinStage] has set aside.
 const DamagedSuffix = ".damaged"

@@ -1,5 +1,5 @@
-// Package oldfiles renames, finds and removes the files that a member keeps when it returns with a new id after damage.
-// Package server/internal/cluster/boot describes the return.
+// Package oldfiles renames, finds and removes the files that a member keeps when it rejoins with a new id after damage.
+// Package server/internal/cluster/boot describes that automatic rejoin.
 //
 // The old files stay in their directories, with the suffix .damaged. They may be the last copy of some writes until the
 // member has caught up with its cluster. The member then creates a mark beside them, and [Set.Remove] needs that mark.

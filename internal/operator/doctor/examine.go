@@ -82,7 +82,7 @@ var checks = []func(*exam){
 	(*exam).sides, (*exam).copies, (*exam).strangers,
 	(*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).slowDNS, (*exam).slowMembers,
 	(*exam).progress, (*exam).rebuilds, (*exam).leftBehind, (*exam).voterCount, (*exam).timeouts, (*exam).priorities,
-	(*exam).disks, (*exam).returns, (*exam).space, (*exam).quotas, (*exam).history, (*exam).compactions,
+	(*exam).disks, (*exam).autoRejoins, (*exam).space, (*exam).quotas, (*exam).history, (*exam).compactions,
 	(*exam).integrity, (*exam).backupSettings, (*exam).backups, (*exam).archive,
 	(*exam).addresses, (*exam).foundingFlags, (*exam).outdatedExpect,
 	(*exam).releases, (*exam).heldLevel, (*exam).sharedSettings, (*exam).clocks,

@@ -85,7 +85,7 @@ func (u *careless) run(mistakes ...archiveMistake) {
 			return
 		}
 	}
-	u.comeBack(good)
+	u.autoRestore(good)
 }
 
 func (u *careless) newBucket() *bucket {

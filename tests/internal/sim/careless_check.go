@@ -14,8 +14,8 @@ import (
 	"github.com/coordd/coordd/server"
 )
 
-// comeback is the time in which founders without doubts begin. They first watch the archive for ten seconds.
-const comeback = 15 * time.Second
+// autoRestoreTime is the time in which founders without doubts begin. They first watch the archive for ten seconds.
+const autoRestoreTime = 15 * time.Second
 
 // calm is the time for which the verdict stays bad after a loss that has recurred.
 const calm = 60 * review
@@ -117,9 +117,9 @@ func (u *careless) visible() (rank int) {
 	return rank
 }
 
-// comeBack loses all voters, perhaps with one more mishap, and starts them again. They may wait, but must not serve less
-// than a founder or a member that they can reach has. After a good verdict and no mishap, they must return.
-func (u *careless) comeBack(good bool) {
+// autoRestore loses all voters, perhaps with one more mishap, and starts them again. They may wait, but must not serve
+// less than a founder or a member that they can reach has. After a good verdict and no mishap, they must serve.
+func (u *careless) autoRestore(good bool) {
 	mishap, least := u.rng.IntN(5), 0
 	due := good && !slices.ContainsFunc(u.machines, func(x *machine) bool { return x.noURL })
 	if u.stopOthers(); mishap == 0 && due {
@@ -141,13 +141,13 @@ func (u *careless) comeBack(good bool) {
 		due = false
 	}
 	least = max(least, u.visible())
-	limit := comeback
+	limit := autoRestoreTime
 	if u.boot(u.voters...); due {
 		limit = recovery
 		u.interrupt(u.anyVoter())
 	}
 	if !u.await(limit, func() bool { return u.leader() != nil }) {
-		if u.reached(comebackWaits); due {
+		if u.reached(autoRestoreWaits); due {
 			u.violate("the cluster does not return, although the verdict was good")
 		}
 		return
@@ -176,7 +176,7 @@ func (u *careless) leaveToReplica() {
 
 // interrupt crashes a founder when its data file has appeared, and starts it again.
 func (u *careless) interrupt(m *member) {
-	for end := u.now() + comeback; u.now() < end; time.Sleep(2 * time.Millisecond) {
+	for end := u.now() + autoRestoreTime; u.now() < end; time.Sleep(2 * time.Millisecond) {
 		var path string
 		m.set(func() { path = filepath.Join(m.memberDir(), "snap", "db") })
 		if _, err := os.Stat(path); err == nil {

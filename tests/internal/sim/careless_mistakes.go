@@ -137,7 +137,7 @@ func (u *careless) startOther(change func(*server.Config)) {
 		u.twin().setUp(d, m, c.all(), change)
 	}
 	time.Sleep(2 * time.Second) // it would wait while the archive changes
-	if d.boot(c.all()...); d.await(comeback, func() bool { return c.leader() != nil }) {
+	if d.boot(c.all()...); d.await(autoRestoreTime, func() bool { return c.leader() != nil }) {
 		d.insist("write", func(ctx context.Context, n *server.Node) error {
 			_, err := n.Put(ctx, &rpcpb.PutRequest{Key: []byte("foreign")})
 			return err
@@ -176,7 +176,7 @@ func (u *careless) startNeighbours() {
 	for _, m := range staging {
 		u.twin().setUp(u.drill, m, staging, func(cfg *server.Config) { cfg.Archive.RestoreRequired = true })
 	}
-	if u.boot(staging...); u.await(comeback, func() bool { return staging[0].running() != nil }) {
+	if u.boot(staging...); u.await(autoRestoreTime, func() bool { return staging[0].running() != nil }) {
 		u.violate("staging has begun with the archive of a cluster that it can reach, or empty")
 	}
 	u.crash(staging...)

@@ -244,7 +244,7 @@
 // copied during the commit. It is never damaged during a commit. A WAL cannot notice that its
 // last write was lost, so that is not simulated. At most one member at a time is without its files, is being
 // removed, or has damage that can keep it from starting (member.become). Beside a damaged member, others get only
-// damaged values, and only in runs that keep the whole log. A member that cannot start does not return by itself
+// damaged values, and only in runs that keep the whole log. A member that cannot start does not rejoin automatically
 // (server.Config.KeepDamagedMember): an operator deletes its files (discard).
 //
 // An owner key whose write had an unknown outcome may exist until its lease ends. The short limit

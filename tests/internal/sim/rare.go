@@ -39,7 +39,7 @@ const (
 	archiveExpired
 	archiveAmbiguous
 	verdictBad
-	comebackWaits
+	autoRestoreWaits
 	replicaSurvives
 	successorNoted
 	successorBehindNames
@@ -116,7 +116,7 @@ var combinationNames = [combinations]string{
 	archiveExpired:   "retention deletes a base",
 	archiveAmbiguous: "time that fits two states of the archive",
 	verdictBad:       "bad verdict on the archive",
-	comebackWaits:    "founders doubt their archive",
+	autoRestoreWaits: "founders doubt their archive",
 	replicaSurvives:  "replica is ahead of the archive",
 
 	successorNoted:       "old disk stands aside for a successor that is down",

@@ -145,7 +145,7 @@ func (u *rebuilder) admit(winner, s *station) {
 		u.boot(s.member)
 	}
 	// A rebuilt read replica takes the place of one voter. Without --join, the last one is told to repeat the rejoin.
-	surplus := winner.reads && !u.production.join && !u.await(comeback, func() bool { return s.running() != nil })
+	surplus := winner.reads && !u.production.join && !u.await(autoRestoreTime, func() bool { return s.running() != nil })
 	if surplus && u.prepare(winner, s) {
 		u.boot(s.member)
 	}
@@ -210,7 +210,7 @@ func (u *rebuilder) startWithout(winner *station, others []*station) {
 		s.set(func() { s.mayStop = s.enrolled })
 		u.boot(s.member)
 	}
-	time.Sleep(comeback)
+	time.Sleep(autoRestoreTime)
 	for _, s := range others {
 		if s.running() != nil {
 			u.violate("%s has begun another cluster while the rebuilt member was down", s.name)

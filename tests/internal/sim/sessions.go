@@ -223,7 +223,7 @@ func (u *outliver) rebuildAt(s *station, f rebuildFlags, source stage) {
 // restoreAutomatically loses all disks, usually while the archive lacks the last seconds.
 func (u *outliver) restoreAutomatically() {
 	u.loseDisks()
-	u.comeBack()
+	u.autoRestore()
 }
 
 // restoreAutomaticallyTwice loses the restored cluster too, together with all that it has added to the archive.
@@ -231,13 +231,13 @@ func (u *outliver) restoreAutomaticallyTwice() {
 	u.loseDisks()
 	var objects map[string][]byte
 	u.bucket.set(func() { objects = maps.Clone(u.bucket.objects) })
-	if u.comeBack(); u.failed() {
+	if u.autoRestore(); u.failed() {
 		return
 	}
 	u.elect()
 	u.loseAll()
 	u.bucket.set(func() { u.bucket.objects = objects })
-	u.comeBack()
+	u.autoRestore()
 }
 
 func (u *outliver) loseDisks() {
@@ -249,8 +249,8 @@ func (u *outliver) loseDisks() {
 	u.setWeather(bucketWeather{})
 }
 
-// comeBack starts all voters on empty disks.
-func (u *outliver) comeBack() {
+// autoRestore starts all voters on empty disks.
+func (u *outliver) autoRestore() {
 	source := u.stateInArchive(archive.Target{})
 	for _, s := range u.stations {
 		u.wipe(s)

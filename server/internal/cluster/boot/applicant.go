@@ -34,7 +34,7 @@ type applicant struct {
 	Config
 	former splitbrain.Former
 	damage error
-	state  comeback
+	state  autoRejoin
 	own    []string      // its peer URLs
 	asking atomic.Uint64 // the new id while the leader is asked to admit it, and otherwise 0
 	// refusal returns the answer to those who look for a cluster.
@@ -58,7 +58,7 @@ func (e oldLeader) Error() string {
 		"(docs/members.md#replace-a-member) before you continue the upgrade, because the restart of another voter may cost the quorum", e.name, e.id)
 }
 
-func newApplicant(cfg Config, former splitbrain.Former, stored comeback, damage error) *applicant {
+func newApplicant(cfg Config, former splitbrain.Former, stored autoRejoin, damage error) *applicant {
 	a := &applicant{
 		Config: cfg,
 		former: former,
@@ -68,13 +68,13 @@ func newApplicant(cfg Config, former splitbrain.Former, stored comeback, damage 
 	a.refusal = sync.OnceValue(a.describeWAL)
 	a.own, _ = member.ParsePeerURLs(cfg.PeerURLs) // a member with data runs without valid ones
 	if old := member.ID(former.Member); stored.Old != old {
-		a.state = comeback{Old: old, Cluster: member.ID(former.Cluster)}
+		a.state = autoRejoin{Old: old, Cluster: member.ID(former.Cluster)}
 	}
 	return a
 }
 
 // run returns when the cluster has replaced the member, and that is stored. Meanwhile it answers on the peer listeners.
-func (a *applicant) run(ctx context.Context) (_ comeback, err error) {
+func (a *applicant) run(ctx context.Context) (_ autoRejoin, err error) {
 	stop := a.Network.Answer(a.answer)
 	defer func() { err = errors.Join(err, stop()) }()
 	reminders := &rate.Sometimes{Interval: 30 * time.Second}

@@ -47,7 +47,7 @@ func (refusingCluster) Answer(func(context.Context, *peerpb.FoundRequest) (*peer
 func (refusingCluster) LastCaller() ([]string, time.Time) { return nil, time.Time{} }
 
 // A member names the release of the leader if that is the obstacle, even if it has just logged another reason.
-func TestReturnNamesOldRelease(t *testing.T) {
+func TestAutoRejoinNamesOldRelease(t *testing.T) {
 	t.Parallel()
 	for refusal, old := range map[error]bool{
 		status.Error(codes.FailedPrecondition, // as release 0.5.0 answers
@@ -65,7 +65,7 @@ func TestReturnNamesOldRelease(t *testing.T) {
 			former := splitbrain.Former{Identity: splitbrain.Identity{Member: 2, Cluster: 7, Others: []string{"http://m1:2380"}}}
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
-			if _, err := newApplicant(cfg, former, comeback{}, errors.New("damage")).run(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			if _, err := newApplicant(cfg, former, autoRejoin{}, errors.New("damage")).run(ctx); !errors.Is(err, context.DeadlineExceeded) {
 				t.Fatalf("the member has not waited: %v", err)
 			}
 			const text = "m1 runs a release before 0.6.0"

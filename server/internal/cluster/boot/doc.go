@@ -27,9 +27,12 @@
 //
 // Whether the opened member may take part in its cluster is decided later, see internal/forming/splitbrain.
 //
-// # A return after damage
+// # An automatic rejoin after damage
 //
-// A member with damaged files has forgotten what it promised to Raft. So it returns with a new id, as after a lost
+// Names with autoRejoin belong to this procedure. Names with only rejoin belong to the command `coordd rejoin`, with
+// which an operator prepares a directory to join a given cluster (rejoin.go).
+//
+// A member with damaged files has forgotten what it promised to Raft. So it rejoins with a new id, as after a lost
 // disk. Damage is a wrong checksum, a cut file, a failed read, a data file that is older than the WAL, or a WAL that
 // lacks committed entries. It must show in two attempts to open the files. A missing file, a permission, a full
 // disk and a newer format are no damage.
@@ -37,36 +40,37 @@
 //  1. The member finds its ids, its origin and the addresses of the others in whatever is left. The record of package
 //     splitbrain repeats them. Settings and callers add addresses.
 //  2. It waits until a member of its own side has a confirmed leader, and lists the old id.
-//  3. It stores a new id in the file returning, and asks the leader for membership.Changes.Readmit.
+//  3. It stores a new id in the file "returning", and asks the leader for membership.Changes.Readmit.
 //  4. It stores that it is admitted, renames its files, stores that, and creates those of a member that joins.
-//  5. It stores the file returned in both directories, and removes the file returning. Only then does Raft run with
+//  5. It stores the file "returned" in both directories, and removes the file "returning". Only then does Raft run with
 //     the new id.
 //
 // The files are renamed after the admission, and not before. So a member that waits is unchanged, and every tool can
-// still read what may be the last copy. Steps 4 and 5 need no other member, and the file returning overrides all flags
+// still read what may be the last copy. Steps 4 and 5 need no other member, and the file "returning" overrides all flags
 // for a new member, so no interruption leads to a new cluster. The leader, and not the member, checks the address and
 // copies the role. So a clone is refused, and a learner gets no vote.
 //
 // The old files stay in their directories, which may be mount points, with the suffix .damaged. While they exist, the
-// member does not return again. Package internal/disk/oldfiles removes them when the member has caught up.
+// member does not rejoin again. Package internal/disk/oldfiles removes them when the member has caught up.
 //
 // # A missing volume
 //
 // A WAL that ends before the data file may also be an old copy that a volume usually hides. So may an outdated data
 // file beside a separate WAL. The files cannot show the difference. If /etc/fstab lists that volume, [Inspect] has
-// refused the start, and the member keeps its id. Otherwise it returns, and creates its new files below the mount point.
+// refused the start, and the member keeps its id. Otherwise it rejoins, and creates its new files below the mount
+// point.
 //
-// With the volume back, one directory belongs to the old id and the other one to the new id. The file returned proves
+// With the volume back, one directory belongs to the old id and the other one to the new id. The file "returned" proves
 // that. Neither id can run, since the cluster has removed the first, and half of the files of the second are hidden. So
-// the member returns once more, although it has old files, and replaces these. Each such change of the mounts costs one
+// the member rejoins once more, although it has old files, and replaces these. Each such change of the mounts costs one
 // id.
 //
 // If the volume appears between steps 3 and 4, the files are intact. The member then asks its cluster once, and
-// continues the return if the new id is listed.
+// continues the rejoin if the new id is listed.
 //
 // # Goroutines and locks
 //
-// Run returns when all its goroutines have ended. While it founds a cluster, returns or takes over from etcd,
+// Run returns when all its goroutines have ended. While it founds a cluster, rejoins or takes over from etcd,
 // it answers other members on the peer listeners. The lock of the directory is held until
 // [Storage.Close]. The package has no mutexes.
 package boot

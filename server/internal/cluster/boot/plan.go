@@ -13,12 +13,12 @@ import (
 
 // Facts are the files of a data directory that decide how a member starts.
 type Facts struct {
-	WAL       bool // a WAL of coordd
-	EtcdWAL   bool // a WAL of etcd
-	Takeover  bool // the record of an incomplete takeover from etcd
-	Forced    bool // see forcedFile
-	Return    bool // see returnFile
-	Restoring bool // see restoringFile
+	WAL        bool // a WAL of coordd
+	EtcdWAL    bool // a WAL of etcd
+	Takeover   bool // the record of an incomplete takeover from etcd
+	Forced     bool // see forcedFile
+	AutoRejoin bool // see autoRejoinFile
+	Restoring  bool // see restoringFile
 
 	// Seed is what a restore or the command rejoin has left in a directory without a WAL. SeedError is the reason why
 	// it cannot be read.
@@ -43,7 +43,7 @@ func Inspect(d datadir.Dir) (f Facts, err error) {
 		return Facts{}, err
 	}
 	f.Forced = slices.Contains(names, forcedFile)
-	f.Return = slices.Contains(names, returnFile)
+	f.AutoRejoin = slices.Contains(names, autoRejoinFile)
 	f.Restoring = slices.Contains(names, restoringFile)
 	if !f.WAL && slices.Contains(names, layout.Seed) {
 		f.Seed, f.SeedError = restored.ReadSeed(d.FS, d.Member())
@@ -91,7 +91,7 @@ func Choose(f Facts, cfg Config) (p Plan, err error) {
 	switch {
 	case f.Takeover, f.EtcdWAL && !f.WAL: // a takeover creates the WAL before it removes its record
 		p.Action = takeOver
-	case f.WAL, f.Return:
+	case f.WAL, f.AutoRejoin:
 		p.Action = reopen
 	case cfg.ForceNewCluster:
 		return Plan{}, fmt.Errorf("data directory %s contains no member that --force-new-cluster (Config.ForceNewCluster) could turn into a new cluster; correct --data-dir, or start without this flag", cfg.Dir.Root)

@@ -141,7 +141,7 @@ func TestPlanWithSeed(t *testing.T) {
 		{Facts{SeedError: damage}, expects, Plan{}},
 		{Facts{Restoring: true}, static, Plan{Action: found, DiscardRestore: true}},
 		{Facts{Restoring: true, WAL: true}, static, Plan{Action: reopen}},
-		{Facts{Restoring: true, Return: true, SeedError: damage}, static, Plan{Action: reopen}},
+		{Facts{Restoring: true, AutoRejoin: true, SeedError: damage}, static, Plan{Action: reopen}},
 		{Facts{EtcdWAL: true, Seed: data}, static, Plan{Action: takeOver}},
 	} {
 		if got, err := Choose(c.facts, c.cfg); got != c.want || (err != nil) != (got == Plan{}) {

@@ -67,7 +67,7 @@ func (s *Storage) open(ctx context.Context, cfg Config, p Plan) (err error) {
 		return err
 	}
 	if p.Action == reopen {
-		err = s.reopenOrReturn(ctx, cfg, p)
+		err = s.reopenOrAutoRejoin(ctx, cfg, p)
 	} else {
 		err = s.create(ctx, cfg, p)
 	}

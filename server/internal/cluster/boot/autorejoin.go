@@ -22,11 +22,11 @@ import (
 	"github.com/coordd/coordd/wal"
 )
 
-// returnFile is a file in the member's directory, with a [comeback].
-const returnFile = layout.Returning
+// autoRejoinFile is a file in the member's directory, with an [autoRejoin].
+const autoRejoinFile = layout.AutoRejoinStage
 
-// comeback is the progress of a return, see the package comment.
-type comeback struct {
+// autoRejoin is the progress of an automatic rejoin, see the package comment.
+type autoRejoin struct {
 	Old     member.ID `json:"old"`
 	New     member.ID `json:"new"`
 	Cluster member.ID `json:"cluster"`
@@ -41,35 +41,35 @@ type comeback struct {
 }
 
 // Check implements statefile.Value.
-func (c comeback) Check() error {
+func (c autoRejoin) Check() error {
 	if c.Old == 0 || c.New == 0 || c.Cluster == 0 {
 		return errors.New("it lacks an id")
 	}
 	return nil
 }
 
-func returnPath(d datadir.Dir) string { return filepath.Join(d.Member(), returnFile) }
+func autoRejoinPath(d datadir.Dir) string { return filepath.Join(d.Member(), autoRejoinFile) }
 
-func (c comeback) store(d datadir.Dir) error { return statefile.Write(d.FS, returnPath(d), c) }
+func (c autoRejoin) store(d datadir.Dir) error { return statefile.Write(d.FS, autoRejoinPath(d), c) }
 
-// endReturn removes the file of a return durably.
-func endReturn(d datadir.Dir) error {
-	return errors.Join(d.FS.Remove(returnPath(d)), d.FS.SyncDir(d.Member()))
+// endAutoRejoin removes the file of an automatic rejoin durably.
+func endAutoRejoin(d datadir.Dir) error {
+	return errors.Join(d.FS.Remove(autoRejoinPath(d)), d.FS.SyncDir(d.Member()))
 }
 
-// reopenOrReturn opens an existing member. If its files are damaged, it opens the member that replaces it.
-func (s *Storage) reopenOrReturn(ctx context.Context, cfg Config, p Plan) error {
-	c, begun, err := statefile.Read[comeback](cfg.Dir.FS, returnPath(cfg.Dir))
+// reopenOrAutoRejoin opens an existing member. If its files are damaged, it opens the member that replaces it.
+func (s *Storage) reopenOrAutoRejoin(ctx context.Context, cfg Config, p Plan) error {
+	c, begun, err := statefile.Read[autoRejoin](cfg.Dir.FS, autoRejoinPath(cfg.Dir))
 	if err != nil {
-		return fmt.Errorf("cannot use %s, which records that this member is rejoining: %w; check the disk, then replace the member", returnPath(cfg.Dir), err)
+		return fmt.Errorf("cannot use %s, which records that this member is rejoining: %w; check the disk, then replace the member", autoRejoinPath(cfg.Dir), err)
 	}
 	if c.Members == nil {
 		former, damage := s.examine(cfg)
 		if damage == nil && begun { // somebody has repaired the files, or has mounted their volume
 			s.identify(&former)
 			damage = replacedFiles{fmt.Errorf("the files of member %v are intact again, but its cluster has begun to replace it", c.Old)}
-			if mayReturn(cfg, p, former, damage) != nil || !newApplicant(cfg, former, c, damage).added(ctx) {
-				return endReturn(cfg.Dir)
+			if mayAutoRejoin(cfg, p, former, damage) != nil || !newApplicant(cfg, former, c, damage).added(ctx) {
+				return endAutoRejoin(cfg.Dir)
 			}
 			if err := s.closeFiles(); err != nil {
 				return err
@@ -78,7 +78,7 @@ func (s *Storage) reopenOrReturn(ctx context.Context, cfg Config, p Plan) error 
 		if !damaged(damage) {
 			return damage
 		}
-		err := mayReturn(cfg, p, former, damage)
+		err := mayAutoRejoin(cfg, p, former, damage)
 		if err == nil {
 			c, err = newApplicant(cfg, former, c, damage).run(ctx)
 		}
@@ -105,7 +105,7 @@ func (s *Storage) examine(cfg Config) (former splitbrain.Former, err error) {
 		var recalled error
 		former, recalled = splitbrain.Recall(cfg.Dir.FS, s.Dir)
 		err = cmp.Or(s.reopen(cfg), recalled)
-		if replaced := checkReturned(cfg.Dir, s.Meta, &former); replaced != nil {
+		if replaced := checkLastAutoRejoin(cfg.Dir, s.Meta, &former); replaced != nil {
 			return former, errors.Join(replaced, s.closeFiles())
 		}
 		if !damaged(err) && !errors.Is(err, syscall.EIO) {
@@ -135,11 +135,11 @@ func (s *Storage) identify(f *splitbrain.Former) {
 	}
 }
 
-// errDamagedBefore keeps a member from returning while it has the old files of an earlier return.
+// errDamagedBefore keeps a member from rejoining while it has the old files of an earlier automatic rejoin.
 var errDamagedBefore = errors.New("its files were damaged before")
 
-// mayReturn returns the reason why a damaged member must not ask to be replaced, or nil.
-func mayReturn(cfg Config, p Plan, f splitbrain.Former, damage error) error {
+// mayAutoRejoin returns the reason why a damaged member must not ask to be replaced, or nil.
+func mayAutoRejoin(cfg Config, p Plan, f splitbrain.Former, damage error) error {
 	kept, err := oldfiles.Of(cfg.Dir.FS, cfg.Dir).Summarize()
 	switch {
 	case cfg.KeepDamagedMember:
@@ -160,7 +160,7 @@ func mayReturn(cfg Config, p Plan, f splitbrain.Former, damage error) error {
 	return err
 }
 
-// removeCommand returns the command that removes the old files of a return.
+// removeCommand returns the command that removes the old files of an automatic rejoin.
 func removeCommand(d datadir.Dir) string {
 	command := "coordd remove-damaged --data-dir " + keytext.Command(d.Root)
 	if d.WAL != "" {
@@ -170,7 +170,7 @@ func removeCommand(d datadir.Dir) string {
 }
 
 // replaceFiles renames the old files, and creates those of the member that the cluster has admitted.
-func replaceFiles(cfg Config, c comeback) error {
+func replaceFiles(cfg Config, c autoRejoin) error {
 	d, old := cfg.Dir, oldfiles.Of(cfg.Dir.FS, cfg.Dir)
 	if !c.Renamed {
 		if err := old.Unmark(); err != nil {
@@ -204,19 +204,19 @@ func replaceFiles(cfg Config, c comeback) error {
 			return err
 		}
 	}
-	if err := c.storeReturned(d); err != nil {
+	if err := c.storeAsLast(d); err != nil {
 		return err
 	}
 	kept, _ := old.Summarize() // only for the log
 	cfg.Logger.Warn("this member rejoins with a new id, because its files were damaged; check the disk, and remove the old files when the member is ready",
 		zap.Stringer("old-member-id", c.Old), zap.Stringer("local-member-id", c.New), zap.Strings("old-files", kept.Patterns),
 		zap.String("command", removeCommand(d)))
-	return endReturn(d)
+	return endAutoRejoin(d)
 }
 
 // hasNewWAL reports whether an interrupted start has created the WAL of the new member. If a volume with the WAL of the
 // old member has appeared since the files were renamed, hasNewWAL renames that WAL, too.
-func (c comeback) hasNewWAL(d datadir.Dir) (bool, error) {
+func (c autoRejoin) hasNewWAL(d datadir.Dir) (bool, error) {
 	if found, err := d.HasWAL(); !found {
 		return false, err
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/coordd/coordd/internal/test/testlong"
 )
 
-// A member returns after each kind of damage, and keeps its old files.
-func TestReturnAfterDamage(t *testing.T) {
+// A member rejoins after each kind of damage, and keeps its old files.
+func TestAutoRejoinAfterDamage(t *testing.T) {
 	t.Parallel()
 	zero := func(b []byte) []byte { clear(b[:min(512, len(b))]); return b }
 	for name, harm := range map[string]func(c *cluster){
@@ -45,7 +45,7 @@ func TestReturnAfterDamage(t *testing.T) {
 			harm(c)
 			files := c.files(2)
 			c.start(2)
-			c.returned(2, old, before)
+			c.autoRejoined(2, old, before)
 			now := c.files(2)
 			for path, sum := range files {
 				// A data file that is opened may be written to.
@@ -62,7 +62,7 @@ func TestReturnAfterDamage(t *testing.T) {
 	}
 }
 
-func TestReturnAfterOutdatedDataFile(t *testing.T) {
+func TestAutoRejoinAfterOutdatedDataFile(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := written(t, 3)
@@ -76,12 +76,12 @@ func TestReturnAfterOutdatedDataFile(t *testing.T) {
 		old, before := c.retire(2)
 		must.OK(t, os.WriteFile(c.cfgs[2].dir().Data(), outdated, 0o600))
 		c.start(2)
-		c.returned(2, old, before)
+		c.autoRejoined(2, old, before)
 	})
 }
 
-// A member returns in its role with all kinds of settings. Each setup returns the index of that member.
-func TestReturnWithSettings(t *testing.T) {
+// A member rejoins in its role with all kinds of settings. Each setup returns the index of that member.
+func TestAutoRejoinWithSettings(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
 	addLearner := func(replica bool) func(t *testing.T) (*cluster, int) {
@@ -129,13 +129,13 @@ func TestReturnWithSettings(t *testing.T) {
 			old, before := c.retire(i)
 			c.harmWAL(i)
 			c.start(i)
-			c.returned(i, old, before)
+			c.autoRejoined(i, old, before)
 		})
 	}
 }
 
 // A member without any stored address finds its cluster by its callers.
-func TestReturnByCallers(t *testing.T) {
+func TestAutoRejoinByCallers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -145,11 +145,11 @@ func TestReturnByCallers(t *testing.T) {
 		must.OK(t, os.Remove(filepath.Join(c.cfgs[0].dir().Member(), "standing")))
 		c.harmData(0)
 		c.start(0)
-		c.returned(0, old, before)
+		c.autoRejoined(0, old, before)
 	})
 }
 
-func TestTwoOfFiveReturn(t *testing.T) {
+func TestTwoOfFiveAutoRejoin(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -177,7 +177,7 @@ func TestSecondDamage(t *testing.T) {
 		old, before := c.retire(2)
 		c.harmWAL(2)
 		c.start(2)
-		c.returned(2, old, before)
+		c.autoRejoined(2, old, before)
 		time.Sleep(time.Second)
 		r := c.nodes[2].report(false)
 		var size int64
@@ -197,7 +197,7 @@ func TestSecondDamage(t *testing.T) {
 		removeOld := func() { must.Get(c.oldFiles(2).Remove())(t) }
 		removeOld()
 		c.start(2)
-		c.returned(2, old, before)
+		c.autoRejoined(2, old, before)
 		time.Sleep(time.Second)
 		removeOld()
 		time.Sleep(5 * time.Second)
@@ -207,7 +207,8 @@ func TestSecondDamage(t *testing.T) {
 	})
 }
 
-// The old files cannot be removed before the member has caught up, even if an earlier return has left its mark.
+// The old files cannot be removed before the member has caught up, even if an earlier automatic rejoin has left its
+// mark.
 func TestOldFilesStayUntilCaughtUp(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
@@ -226,7 +227,7 @@ func TestOldFilesStayUntilCaughtUp(t *testing.T) {
 		}
 		c.start(0)
 		c.start(1)
-		c.returned(2, old, before)
+		c.autoRejoined(2, old, before)
 		time.Sleep(time.Second)
 		if removed := must.Get(c.oldFiles(2).Remove())(t); removed.Files == 0 {
 			t.Error("the old files were gone")

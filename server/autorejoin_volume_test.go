@@ -51,12 +51,12 @@ func TestVolumeComesAndGoes(t *testing.T) {
 			for round := range 4 {
 				old, before := c.retire(2)
 				used[old] = true
-				if round == 3 { // the record of the return does not depend on the old files
+				if round == 3 { // the record of the rejoin does not depend on the old files
 					must.Get(c.oldFiles(2).Remove())(t)
 				}
 				toggle()
 				c.start(2)
-				if c.returned(2, old, before); used[c.nodes[2].ID()] {
+				if c.autoRejoined(2, old, before); used[c.nodes[2].ID()] {
 					t.Fatalf("the member runs with a former id in round %d", round)
 				}
 			}
@@ -68,8 +68,8 @@ func TestVolumeComesAndGoes(t *testing.T) {
 	}
 }
 
-// The volume of the WAL appears at each stage of the return that its absence has caused.
-func TestVolumeAppearsDuringReturn(t *testing.T) {
+// The volume of the WAL appears at each stage of the rejoin that its absence has caused.
+func TestVolumeAppearsDuringAutoRejoin(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
 	interrupt := func(op vfs.Op, path string, after int) func(c *cluster) {
@@ -105,13 +105,13 @@ func TestVolumeAppearsDuringReturn(t *testing.T) {
 			toggle()
 			time.Sleep(time.Second)
 			c.start(2)
-			c.returned(2, old, before)
+			c.autoRejoined(2, old, before)
 		})
 	}
 }
 
-// After a return, the WAL of another member is still refused.
-func TestForeignWALAfterReturn(t *testing.T) {
+// After an automatic rejoin, the WAL of another member is still refused.
+func TestForeignWALAfterAutoRejoin(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -120,7 +120,7 @@ func TestForeignWALAfterReturn(t *testing.T) {
 			old, before := c.retire(i)
 			c.harmWAL(i)
 			c.start(i)
-			c.returned(i, old, before)
+			c.autoRejoined(i, old, before)
 		}
 		c.retire(1)
 		c.stop(2)

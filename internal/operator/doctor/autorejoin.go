@@ -7,8 +7,8 @@ import (
 	"github.com/coordd/coordd/internal/base/keytext"
 )
 
-// returns reports members that still have the old files from a return after damage.
-func (e *exam) returns() {
+// autoRejoins reports members that still have the old files from an automatic rejoin after damage.
+func (e *exam) autoRejoins() {
 	for _, m := range e.those((*member).hasOldFiles) {
 		e.add("member-returned", Advice, fmt.Sprintf("The files of %s were damaged, and it has rejoined with a "+
 			"new id.%s", m.name, m.oldFiles()),

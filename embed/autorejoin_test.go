@@ -11,8 +11,8 @@ import (
 	"github.com/coordd/coordd/internal/test/testlong"
 )
 
-// An embedded member with a secret and a separate WAL returns within Start, unless that is turned off.
-func TestStartReturnsAfterDamage(t *testing.T) {
+// An embedded member with a secret and a separate WAL rejoins within Start, unless that is turned off.
+func TestAutoRejoinWithinStart(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
 	cfgs := secretMembers(t, 3, secret.New())

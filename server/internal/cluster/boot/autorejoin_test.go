@@ -13,7 +13,7 @@ func TestEachFileMeetsItsFate(t *testing.T) {
 	t.Parallel()
 	cfg := founder(t)
 	old := startOnce(t, cfg).Meta
-	c := comeback{
+	c := autoRejoin{
 		Old:     member.ID(old.MemberID),
 		New:     7,
 		Cluster: member.ID(old.ClusterID),

@@ -17,9 +17,9 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// The power fails at each change of a file during a return. The next start completes it, although the flags of the
-// member would found a cluster.
-func TestPowerCutDuringReturn(t *testing.T) {
+// The power fails at each change of a file during an automatic rejoin. The next start completes it, although the flags
+// of the member would found a cluster.
+func TestPowerCutDuringAutoRejoin(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -45,7 +45,7 @@ func TestPowerCutDuringReturn(t *testing.T) {
 			disk = after
 			c.cfgs[0].FS, c.cfgs[0].PeerListeners = disk, nil
 			c.start(0)
-			c.returned(0, old, before)
+			c.autoRejoined(0, old, before)
 			if info := must.Get(os.Stat(d.Data() + ".damaged"))(t); info.Size() != 9000 {
 				t.Fatalf("after step %d, the old data file has %d bytes", step, info.Size())
 			}
@@ -65,9 +65,9 @@ func TestPowerCutDuringReturn(t *testing.T) {
 	})
 }
 
-// A return continues under another leader, after the first one has made only some of its changes. It also continues if
-// the files are intact again, since the cluster may have removed the old id.
-func TestReturnUnderAnotherLeader(t *testing.T) {
+// An automatic rejoin continues under another leader, after the first one has made only some of its changes. It also
+// continues if the files are intact again, since the cluster may have removed the old id.
+func TestAutoRejoinUnderAnotherLeader(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
 	for name, members := range map[string]int{
@@ -100,7 +100,7 @@ func TestReturnUnderAnotherLeader(t *testing.T) {
 			}
 			c.cfgs[2].PeerListeners = nil
 			c.start(2)
-			c.returned(2, old, before)
+			c.autoRejoined(2, old, before)
 		})
 	}
 }

@@ -15,8 +15,8 @@ func (c *cluster) storeField(i int, id uint64, bucket backend.Bucket, key, value
 	must.OK(c.t, b.Commit(b.Position(), true), b.Close())
 }
 
-// A member returns if it cannot decode a field, unless the file has a newer format. Package apply tests all fields.
-func TestReturnAfterUndecodableField(t *testing.T) {
+// A member rejoins if it cannot decode a field, unless the file has a newer format. Package apply tests all fields.
+func TestAutoRejoinAfterUndecodableField(t *testing.T) {
 	t.Parallel()
 	for key, bucket := range map[string]backend.Bucket{
 		"lease": backend.BucketLease, "clusterVersion": backend.BucketCluster, backend.MetaScheduledCompactRev: backend.BucketMeta,
@@ -26,7 +26,7 @@ func TestReturnAfterUndecodableField(t *testing.T) {
 			old, before := c.retire(2)
 			c.storeField(2, old, bucket, key, "x")
 			c.start(2)
-			c.returned(2, old, before)
+			c.autoRejoined(2, old, before)
 		})
 	}
 	virtually(t, "newer format", func(t *testing.T) {

@@ -25,8 +25,8 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// None of these members returns, or changes its files or the cluster.
-func TestNoReturn(t *testing.T) {
+// None of these members rejoins, or changes its files or the cluster.
+func TestNoAutoRejoin(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
 	failReads := func(err error) func(c *cluster) {
@@ -132,7 +132,7 @@ func TestDamagedCloneStays(t *testing.T) {
 	})
 }
 
-// If all members are damaged, they wait with their files. When a quorum is repaired, the rest returns.
+// If all members are damaged, they wait with their files. When a quorum is repaired, the rest rejoins.
 func TestAllMembersDamaged(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
@@ -167,7 +167,7 @@ func TestAllMembersDamaged(t *testing.T) {
 		c.harmWAL(0) // changes the bit back
 		c.harmWAL(1)
 		c.form(0, 1, 2)
-		c.returned(2, old, before)
+		c.autoRejoined(2, old, before)
 	})
 }
 

@@ -95,8 +95,8 @@ func (c *cluster) retire(i int) (id uint64, roles map[uint64]string) {
 	return id, roles
 }
 
-// returned checks that member i has the place of the member old among the members before, and serves the key k.
-func (c *cluster) returned(i int, old uint64, before map[uint64]string) {
+// autoRejoined checks that member i has the place of the member old among the members before, and serves the key k.
+func (c *cluster) autoRejoined(i int, old uint64, before map[uint64]string) {
 	c.t.Helper()
 	c.ready(c.nodes[i])
 	want := maps.Clone(before)

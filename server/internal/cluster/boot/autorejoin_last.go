@@ -14,30 +14,30 @@ import (
 	"github.com/coordd/coordd/wal"
 )
 
-// returnedFile is a file with the [comeback] of the last return. It is in the directories of the member and of its WAL,
-// because a volume may later hide either of them. It stays when the old files are removed.
-const returnedFile = layout.Returned
+// lastAutoRejoinFile is a file with the [autoRejoin] of the last automatic rejoin. It is in the directories of the
+// member and of its WAL, because a volume may later hide either of them. It stays when the old files are removed.
+const lastAutoRejoinFile = layout.LastAutoRejoin
 
 // replacedFiles is the error for intact files that belong to an id which the cluster has replaced, or is replacing.
 type replacedFiles struct{ error }
 
-// storeReturned records a return whose new files are complete.
-func (c comeback) storeReturned(d datadir.Dir) error {
+// storeAsLast records an automatic rejoin whose new files are complete.
+func (c autoRejoin) storeAsLast(d datadir.Dir) error {
 	for _, dir := range []string{d.WALDir(), d.Member()} {
-		if err := statefile.Write(d.FS, filepath.Join(dir, returnedFile), c); err != nil {
+		if err := statefile.Write(d.FS, filepath.Join(dir, lastAutoRejoinFile), c); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkReturned returns [replacedFiles] if one of the two directories is from before the last return, and the other one
-// from after it. That return has then happened while a volume was missing. checkReturned changes f to the identity that
-// the cluster lists. meta is that of the WAL, or zero if the WAL was not opened.
-func checkReturned(d datadir.Dir, meta wal.Metadata, f *splitbrain.Former) error {
+// checkLastAutoRejoin returns [replacedFiles] if one of the two directories is from before the last automatic rejoin,
+// and the other one from after it. That rejoin has then happened while a volume was missing. checkLastAutoRejoin
+// changes f to the identity that the cluster lists. meta is that of the WAL, or zero if the WAL was not opened.
+func checkLastAutoRejoin(d datadir.Dir, meta wal.Metadata, f *splitbrain.Former) error {
 	// A record that cannot be read proves nothing. The files named pair still keep the directories apart.
-	own, _, _ := statefile.Read[comeback](d.FS, filepath.Join(d.Member(), returnedFile))
-	other, _, _ := statefile.Read[comeback](d.FS, filepath.Join(d.WALDir(), returnedFile))
+	own, _, _ := statefile.Read[autoRejoin](d.FS, filepath.Join(d.Member(), lastAutoRejoinFile))
+	other, _, _ := statefile.Read[autoRejoin](d.FS, filepath.Join(d.WALDir(), lastAutoRejoinFile))
 	if own.New == other.New {
 		return nil
 	}
