@@ -88,7 +88,7 @@ func (n *Node) assembleRaft(reg *registry) (err error) {
 		return err
 	}
 	n.routes = compat.OfTransport(n.transport)
-	n.fitness = n.newGrayFailureDetector(n.transport, n.routes, n.failover)
+	n.grayFailures = n.newGrayFailureDetector(n.transport, n.routes, n.failover)
 	n.leases, err = n.newLessor(n.transport)
 	if err != nil {
 		return fmt.Errorf("server: register metrics of leases: %w "+

@@ -14,7 +14,7 @@ package server
 //   - Space: Raft and the writes ask for space, which Raft, the apply loop and the defragmenter free. See spaceMember,
 //     and below.
 //   - Health: the parts act on the state of the whole member, which follows from all of them. See Node.Leader,
-//     Node.Health, Node.Describe and Node.fitnessState.
+//     Node.Health, Node.Describe and Node.grayFailureState.
 //
 // Slots that are set once were rejected: each part would need a second name, and a call that comes too early would
 // still fail only at run time.

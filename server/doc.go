@@ -38,7 +38,7 @@
 //	admission.Failover    times the election after the process of the leader has ended
 //	leadership.Tracker    records the current leader
 //	leadership.Handover   transfers the leadership to another voter
-//	grayfailure.Detector  lets the fittest voter lead, and finds sick voters and links (fitness.go)
+//	grayfailure.Detector  lets the fittest voter lead, and finds sick voters and links (grayfailure.go)
 //	snapshots             exchanges data files with other members, at the rate of a transfer.Pacer (snapshot.go)
 //
 // These look after the data:

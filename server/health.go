@@ -39,7 +39,7 @@ func (n *Node) Health() health.State {
 		s.Lagging = me.IsReplica && n.lag.Lagging()
 	} else if s.Starting == "" && s.Withdrawn() == "" {
 		s.Contact = n.monitor.Contact()
-		s.Slow = n.fitness.Refusal()
+		s.Slow = n.grayFailures.Refusal()
 	}
 	return s
 }

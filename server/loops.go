@@ -40,7 +40,7 @@ func (n *Node) loops() []loop {
 		// Raft.
 		{"raft-ticks", n.tickLoop},
 		{"failover", n.failover.Run},
-		{"gray-failures", n.fitness.Run},
+		{"gray-failures", n.grayFailures.Run},
 		{"leases", n.leases.Run},
 		{"clock", n.compareClocks},
 

@@ -195,7 +195,7 @@ func registerNode(r *registry, n *Node) error {
 	registerPeers(r, n)
 	registerAlarms(r, n)
 	registerQuotas(r, n)
-	registerFitness(r, n)
+	registerGrayFailures(r, n)
 	registerQueues(r, n)
 	registerHolds(r, n)
 	registerArchive(r, n)

@@ -69,13 +69,13 @@ type Node struct {
 	space      *space.Quota
 
 	// assembleRaft sets these parts.
-	failover  *admission.Failover
-	transport Transport
-	routes    compat.Links // the methods of transport that the released interface lacks
-	fitness   *grayfailure.Detector
-	leases    *lessor.Lessor
-	clock     *wallclock.Clock
-	raft      *raftnode.Node
+	failover     *admission.Failover
+	transport    Transport
+	routes       compat.Links // the methods of transport that the released interface lacks
+	grayFailures *grayfailure.Detector
+	leases       *lessor.Lessor
+	clock        *wallclock.Clock
+	raft         *raftnode.Node
 
 	// assembleRequests sets these parts.
 	proposer *proposal.Proposer

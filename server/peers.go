@@ -101,7 +101,7 @@ type raftEnd struct{ n *Node }
 // Step passes on the messages that package splitbrain allows. Another member may ask for the leadership, see
 // leadership.Handover.Depose.
 func (e raftEnd) Step(msgs []*raftpb.Message) {
-	if msgs = e.n.fitness.Receive(e.n.admitter.Detector.Filter(msgs, e.n.Term)); len(msgs) == 0 {
+	if msgs = e.n.grayFailures.Receive(e.n.admitter.Detector.Filter(msgs, e.n.Term)); len(msgs) == 0 {
 		return
 	}
 	for _, m := range msgs {
@@ -198,7 +198,7 @@ func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.I
 	}
 	info := s.n.admitter.Answer(ctx, r)
 	info.Priority = int64(s.n.cfg.LeaderPriority)
-	info.Fit = s.n.fitToLead() && !s.n.fitness.Faulty()
+	info.Fit = s.n.fitToLead() && !s.n.grayFailures.Faulty()
 	if r.Report {
 		info.Report = s.n.report(r.Routine)
 	}

@@ -74,7 +74,7 @@ func (n *Node) send(msgs []*raftpb.Message) {
 	now := time.Now()
 	n.metrics.heartbeats.observe(msgs, now, n.cfg.Tick)
 	if msgs = n.admitter.Origin.WithoutBlindVotes(msgs, n.raft.Status().Commit); len(msgs) > 0 {
-		n.transport.Send(n.fitness.Attach(msgs, now))
+		n.transport.Send(n.grayFailures.Attach(msgs, now))
 	}
 }
 
@@ -87,7 +87,7 @@ func (n *Node) appended(entries []*raftpb.Entry) {
 // onLeader is called by the drive loop after each change of the leader or term.
 func (n *Node) onLeader(leader, term uint64, isSelf bool) {
 	n.leadership.Set(leader, term, time.Now())
-	n.fitness.NoteLeader(leader, term)
+	n.grayFailures.NoteLeader(leader, term)
 	n.monitor.AnnounceLeader(leader)
 	if leader != 0 {
 		n.admitter.NoteLeader()

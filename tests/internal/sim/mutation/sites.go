@@ -15,7 +15,7 @@ func siteMutations() []Mutation {
 		{"sites-never-lag", "server/internal/health/lag.go",
 			"p.lagging.Store(err != nil)",
 			"p.lagging.Store(false)"},
-		{"sites-prefer-the-lowest", "server/fitness.go",
+		{"sites-prefer-the-lowest", "server/grayfailure.go",
 			"int64(n.cfg.LeaderPriority)",
 			"-int64(n.cfg.LeaderPriority)"},
 	}

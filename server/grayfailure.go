@@ -20,7 +20,7 @@ func (n *Node) newGrayFailureDetector(
 	routes compat.Links,
 	failover *admission.Failover,
 ) *grayfailure.Detector {
-	j := grayfailure.New(grayfailure.Options{
+	detector := grayfailure.New(grayfailure.Options{
 		ID:              n.id,
 		Priority:        int64(n.cfg.LeaderPriority),
 		KeepSlowLeader:  n.cfg.KeepSlowLeader,
@@ -30,13 +30,13 @@ func (n *Node) newGrayFailureDetector(
 		Logger:          n.lg,
 		Peers:           peers,
 		Flushes:         n.cfg.flushes,
-		State:           n.fitnessState,
+		State:           n.grayFailureState,
 		Heard:           routes.Heard,
 		Replace:         failover.ReportSilent,
 		MoveLeader:      n.MoveLeader,
 	})
-	n.AddToReports(func(r *coorddpb.MemberReport) { r.Fitness = j.Report() })
-	return j
+	n.AddToReports(func(r *coorddpb.MemberReport) { r.Fitness = detector.Report() })
+	return detector
 }
 
 // newHandover returns the part that transfers the leadership.
@@ -62,7 +62,7 @@ func (n *Node) newHandover(
 	}
 }
 
-func (n *Node) fitnessState() grayfailure.State {
+func (n *Node) grayFailureState() grayfailure.State {
 	if !n.admitter.TakesPart() || n.admitter.QuarantineReason() != "" {
 		return grayfailure.State{}
 	}
@@ -83,7 +83,7 @@ func (n *Node) rank(id uint64) int64 {
 	if _, diverged := n.data.Alarms().Diverged(id); diverged {
 		return math.MinInt64
 	}
-	return n.fitness.Rank(id)
+	return n.grayFailures.Rank(id)
 }
 
 // fitToLead reports whether this member knows no reason why it should not lead.

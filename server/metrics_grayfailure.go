@@ -13,15 +13,15 @@ import (
 // lastingSymptom is the age from which a symptom is exported. Package doctor waits just as long.
 const lastingSymptom = 5 * time.Second
 
-// fitnessCollector collects the symptoms of members and links, and the moves that they have caused.
-type fitnessCollector struct {
+// grayFailureCollector collects the symptoms of members and links, and the moves that they have caused.
+type grayFailureCollector struct {
 	n                     *Node
 	symptom, delay, moves *prometheus.Desc
 }
 
-func registerFitness(r *registry, n *Node) {
+func registerGrayFailures(r *registry, n *Node) {
 	labels := []string{"kind", "member", "other"}
-	c := fitnessCollector{
+	c := grayFailureCollector{
 		n: n,
 		symptom: prometheus.NewDesc("coordd_symptom",
 			"1 while a member, or its link to the other member, has a gray failure. "+
@@ -35,10 +35,10 @@ func registerFitness(r *registry, n *Node) {
 	r.add(&collector{[]*prometheus.Desc{c.symptom, c.delay, c.moves}, c.collect})
 }
 
-func (c fitnessCollector) collect(out chan<- prometheus.Metric) {
+func (c grayFailureCollector) collect(out chan<- prometheus.Metric) {
 	// The maps hold one series for members with the same name. Two would fail the whole scrape.
 	symptoms, delays := map[[3]string]float64{}, map[[3]string]float64{}
-	report := c.n.fitness.Report()
+	report := c.n.grayFailures.Report()
 	if compared := report.GetCompared(); len(compared) > 1 {
 		for _, id := range compared {
 			symptoms[c.labels(kindLabel(coorddpb.Symptom_SLOW_DISK), id, 0)] = 0
@@ -64,7 +64,7 @@ func (c fitnessCollector) collect(out chan<- prometheus.Metric) {
 			out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, labels[:]...)
 		}
 	}
-	moves := c.n.fitness.Moves()
+	moves := c.n.grayFailures.Moves()
 	for number := range coorddpb.Symptom_Kind_name {
 		if kind := coorddpb.Symptom_Kind(number); kind != coorddpb.Symptom_UNKNOWN {
 			out <- prometheus.MustNewConstMetric(c.moves, prometheus.CounterValue, float64(moves[kind]),
@@ -76,7 +76,7 @@ func (c fitnessCollector) collect(out chan<- prometheus.Metric) {
 func kindLabel(k coorddpb.Symptom_Kind) string { return strings.ToLower(k.String()) }
 
 // labels returns those of a symptom. other is 0 unless the symptom is that of a link.
-func (c fitnessCollector) labels(kind string, id, other uint64) [3]string {
+func (c grayFailureCollector) labels(kind string, id, other uint64) [3]string {
 	if other == 0 {
 		return [3]string{kind, c.name(id)}
 	}
@@ -84,7 +84,7 @@ func (c fitnessCollector) labels(kind string, id, other uint64) [3]string {
 }
 
 // name returns the name of a member, or its id if it has none.
-func (c fitnessCollector) name(id uint64) string {
+func (c grayFailureCollector) name(id uint64) string {
 	if m := c.n.members.Get(id); m != nil && m.Name != "" {
 		return strings.ToValidUTF8(m.Name, "?")
 	}
