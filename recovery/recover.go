@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/internal/disk/diskfull"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/ask"
-	heritage "github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -134,7 +134,7 @@ func (c *Recovery) attempt(ctx context.Context) (r Report, self member.Member, e
 	}
 	dirs := c.From
 	create := c.To.RestoreWith
-	var mistake *restored
+	var mistake *mistakenRestore
 	if c.InsteadOf.Root != "" {
 		if mistake, err = openRestored(c.InsteadOf.Source(), c.To); err != nil {
 			return r, self, err
@@ -206,11 +206,11 @@ func (c *Recovery) attempt(ctx context.Context) (r Report, self member.Member, e
 
 // relate sets how the new member in dir relates to other successors of its cluster. The operator knows of them only if
 // there is a mistake to undo. Their writes are then given up, as with a second restore.
-func relate(dir string, data *data, mistake *restored) error {
+func relate(dir string, data *data, mistake *mistakenRestore) error {
 	if mistake != nil {
 		return mistake.overtake(data)
 	}
-	return heritage.MarkRecovery(dir)
+	return restored.MarkRecovery(dir)
 }
 
 // anyMemberAt reports whether a member has one of the peer URLs.
@@ -236,7 +236,7 @@ func (c *Recovery) describe(members []*source, data *data) (self member.Member) 
 }
 
 // admit calls check, unless the recovery is forced. Then it accepts damaged data, which the new member would refuse.
-func (c *Recovery) admit(ctx context.Context, port *ask.Port, members []*source, data *data, mistake *restored) error {
+func (c *Recovery) admit(ctx context.Context, port *ask.Port, members []*source, data *data, mistake *mistakenRestore) error {
 	if !c.Force {
 		if err := check(ctx, port, members, data, mistake); err != nil {
 			return fmt.Errorf("%w. To create a new cluster anyway, add --force", err)
@@ -249,7 +249,7 @@ func (c *Recovery) admit(ctx context.Context, port *ask.Port, members []*source,
 
 // check returns an error if the old cluster can have a quorum again, if the data is that of a removed
 // member, or if it is known to be wrong. mistake may be nil.
-func check(ctx context.Context, port *ask.Port, members []*source, data *data, mistake *restored) error {
+func check(ctx context.Context, port *ask.Port, members []*source, data *data, mistake *mistakenRestore) error {
 	if data.find(data.newest.id) == nil {
 		return fmt.Errorf("member %s in %s was removed from its cluster, so its data is old",
 			data.newest.id, data.newest.dir)

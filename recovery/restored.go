@@ -12,8 +12,8 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// restored is a stopped member of the cluster that a mistaken restore has created, see [Recovery.InsteadOf].
-type restored struct {
+// mistakenRestore is a stopped member of the cluster that a mistaken restore has created, see [Recovery.InsteadOf].
+type mistakenRestore struct {
 	dir      string
 	origin   uint64
 	revision int64
@@ -24,13 +24,13 @@ type restored struct {
 
 // openRestored locks the member in d, and reads its data file. The WAL is not needed: the raised revision is in
 // the data file before the member serves, and the clock of the successor covers the writes after that.
-func openRestored(d, to datadir.Dir) (_ *restored, err error) {
+func openRestored(d, to datadir.Dir) (_ *mistakenRestore, err error) {
 	a, err := os.Stat(d.Member())
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the member of the restored cluster (--instead-of): %w", err)
 	}
 	b, err := os.Stat(to.Member())
-	r := &restored{dir: d.Root, replaced: err == nil && os.SameFile(a, b)}
+	r := &mistakenRestore{dir: d.Root, replaced: err == nil && os.SameFile(a, b)}
 	lock := d.LockToRead
 	if r.replaced {
 		lock = d.Lock
@@ -57,7 +57,7 @@ func openRestored(d, to datadir.Dir) (_ *restored, err error) {
 }
 
 // check returns an error if the old data may lack writes, or if the directories were mixed up.
-func (r *restored) check(first *source, d *data) error {
+func (r *mistakenRestore) check(first *source, d *data) error {
 	swapped, err := splitbrain.Succeeds(vfs.OS(), first.files, r.origin)
 	switch {
 	case err != nil:
@@ -79,7 +79,7 @@ func (r *restored) check(first *source, d *data) error {
 
 // overtake raises the data to the revision of the restored member. Their successor then continues above it, even if
 // the restore has used another clock.
-func (r *restored) overtake(d *data) error {
+func (r *mistakenRestore) overtake(d *data) error {
 	if d.revision >= r.revision {
 		return nil
 	}
