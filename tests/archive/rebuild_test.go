@@ -66,9 +66,9 @@ func keptIn(t *testing.T, dir string) string {
 }
 
 func reportedRebuild(t *testing.T, m *cluster.Member) *coorddpb.Rebuild {
-	card, err := new(ask.Port).Info(limited(t), ask.Address{URL: m.PeerURL}, &peerpb.InfoRequest{Report: true})
+	peerInfo, err := new(ask.Port).Info(limited(t), ask.Address{URL: m.PeerURL}, &peerpb.InfoRequest{Report: true})
 	must.OK(t, err)
-	return card.Report.GetRebuild()
+	return peerInfo.Report.GetRebuild()
 }
 
 // The operator begins on the stale machine, and follows the refusals.

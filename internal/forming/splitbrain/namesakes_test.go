@@ -79,7 +79,7 @@ func TestNamesakeBesideARival(t *testing.T) {
 		f := factsOf(1, "good", "led", answerOf(2, disk, "led", true), answerWith(clusterAt(9, 3, 4, 5)))
 		det.state.Store(&state{decision: decide(f)})
 		if det.Info().Split != conflict || det.SplitNamesake() == conflict || errtext.NamesNamesake(det.Split()) == conflict {
-			t.Errorf("%s: on the card: %t, only a namesake: %t, alarm %q", disk, det.Info().Split, det.SplitNamesake(), det.Split())
+			t.Errorf("%s: in the peer info: %t, only a namesake: %t, alarm %q", disk, det.Info().Split, det.SplitNamesake(), det.Split())
 		}
 	}
 }
