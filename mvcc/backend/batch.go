@@ -81,6 +81,10 @@ func (b *Backend) Delete(bucket Bucket, key []byte) {
 }
 
 func (b *Backend) change(c change) {
+	if b.o.ReadOnly {
+		// Only a commit would make the change visible.
+		return
+	}
 	b.window.change(&c)
 	b.active.changes = append(b.active.changes, c)
 	b.active.bytes += len(c.key) + len(c.value) + rowOverhead

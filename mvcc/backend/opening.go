@@ -99,7 +99,8 @@ func (found *opening) checkRows(o Options) error {
 	return nil
 }
 
-// Swept reports whether Open has called [Options].OnRow for all rows.
+// Swept reports whether Open has called [Options].OnRow for all rows. With [Options].TablesOnly, the file counts as
+// having none.
 func (b *Backend) Swept() bool { return b.opened.swept }
 
 // Summed reports whether Open has taken the checksum of the file from its contents, because another program has
@@ -132,6 +133,7 @@ func sweepFile(f *os.File, size int64, o Options) (found opening, err error) {
 		s.OnWrongStart = func(damage error) { wrongStart = damage }
 	}
 	if tablesOnly {
+		found.swept = true
 		err = s.Check()
 	} else {
 		found, err = sweepAtOpen(s, o)

@@ -42,7 +42,8 @@ type Options struct {
 	// LockTimeout is how long Open waits while another process has the file open. Default 1 s.
 	LockTimeout time.Duration
 	// ReadOnly opens an existing file without changing it. The file may also be a snapshot, which has a
-	// checksum after the data. The writer's methods must not be called.
+	// checksum after the data. Appended rows stay in memory, changes of small buckets are dropped, and nothing may be
+	// committed.
 	ReadOnly bool
 	// NoSync omits every fsync. A power cut may then damage the file.
 	NoSync bool
@@ -63,7 +64,8 @@ type Options struct {
 	// reads nothing.
 	ReadValues bool
 	// TablesOnly, with ReadOnly, neither checks nor reads BucketKey. The caller must not read any row. Open
-	// reads the other buckets with system calls first, so a disk that hangs blocks no page fault.
+	// reads the other buckets with system calls first, so a disk that hangs blocks no page fault. A machine of
+	// package apply opens such a file with an empty key-value store.
 	TablesOnly bool
 	// Adopt does the changes of [Adopt] first, without a sweep of its own.
 	Adopt bool

@@ -163,6 +163,7 @@ func (r *rebuilding) writeData(ctx context.Context, chosen *Source, path string)
 	state.data = path
 	state.id = chosen.id
 	err = state.readTables()
+	state.count(ctx)
 	state.Time = changed
 	return state, err
 }

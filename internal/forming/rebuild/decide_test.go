@@ -272,8 +272,8 @@ func TestRejoinNamesTheSourceOfAnUnusedRebuild(t *testing.T) {
 
 func TestLosses(t *testing.T) {
 	own, old := dir(1, "111"), backup(Snapshot, "1")
-	own.generations = map[string]string{"same": "a", "revoked": "b"}
-	old.generations = map[string]string{"same": "a", "revoked": "a", "deleted": "a", "password": ""}
+	own.access = withGenerations(t, map[string]string{"same": "a", "revoked": "b"})
+	old.access = withGenerations(t, map[string]string{"same": "a", "revoked": "a", "deleted": "a", "password": ""})
 	got := (&facts{sources: []*Source{own, old, dir(1, "11")}}).losses(old, old, nil)
 	if !slices.Equal(got.Writes, []string{"the last 2 of the writes in the directory m1"}) ||
 		!slices.Equal(got.Revocations, []string{"deleted", "revoked"}) || len(got.Unseen) != 2 {

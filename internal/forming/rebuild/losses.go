@@ -34,9 +34,12 @@ func (f *facts) losses(chosen, state *Source, here []string) (l Losses) {
 		if !behind {
 			l.Writes = append(l.Writes, text)
 		}
-		for user, generation := range state.generations {
-			if generation != "" && s.generations != nil && s.generations[user] != generation {
-				l.Revocations = append(l.Revocations, user)
+		if state.access == nil || s.access == nil {
+			continue
+		}
+		for _, name := range state.access.WithGeneration() {
+			if u := s.access.User(name); u == nil || u.Generation != state.access.User(name).Generation {
+				l.Revocations = append(l.Revocations, name)
 			}
 		}
 	}

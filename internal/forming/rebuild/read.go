@@ -1,6 +1,6 @@
 package rebuild
 
-// This file reads directories and data files. It reads the WAL and the small tables, but no keys until verify.
+// This file reads directories and data files. Damaged rows do not keep it from reading the small tables.
 
 import (
 	"context"
@@ -14,7 +14,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/datafile"
 	"github.com/coordd/coordd/internal/forming/restored"
@@ -56,16 +55,16 @@ func readDirectory(ctx context.Context, d datadir.Dir) (*Source, error) {
 		s.fail(err)
 		s.openEnded = true
 	}
+	if !s.Running && ctx.Err() == nil {
+		if err := s.readTables(); err != nil {
+			s.fail(err)
+		}
+		s.count(ctx)
+	}
 	if ctx.Err() != nil {
 		// An interrupted check must not count as damage.
 		s.close()
 		return nil, context.Cause(ctx)
-	}
-	if s.Running {
-		return s, nil
-	}
-	if err := s.readTables(); err != nil {
-		s.fail(err)
 	}
 	return s, nil
 }
@@ -117,7 +116,7 @@ func (s *Source) readWAL(ctx context.Context, d datadir.Dir) error {
 }
 
 // readFile describes a snapshot or a data file. plain is the path of its unpacked form.
-func readFile(path, plain string) *Source {
+func readFile(ctx context.Context, path, plain string) *Source {
 	s := &Source{Kind: Snapshot, Path: path}
 	s.data = plain
 	if info, err := os.Stat(path); err == nil {
@@ -127,6 +126,7 @@ func readFile(path, plain string) *Source {
 		s.fail(err)
 		s.openEnded = true
 	}
+	s.count(ctx)
 	return s
 }
 
@@ -143,14 +143,6 @@ func (s *Source) readTables() error {
 	if err != nil {
 		return err
 	}
-	users, err := auth.Open(b)
-	if err != nil {
-		return err
-	}
-	s.generations = map[string]string{}
-	for _, name := range users.Current().Users() {
-		s.generations[name] = users.Current().User(name).Generation
-	}
 	pending := s.after(s.applied)
 	machine := &apply.Machine{Members: members}
 	s.Origin = machine.OriginAfter(pending)
@@ -161,12 +153,11 @@ func (s *Source) readTables() error {
 		}
 	}
 	s.keyless = s.Revision <= 1 && !slices.ContainsFunc(s.log, apply.IsClientWrite) && hasIntactRows(s.data)
-	s.Empty = s.keyless && s.Problem == "" && len(s.generations) == 0
-	err = s.readAlarms(b)
-	for _, e := range pending {
-		s.anticipate(e)
+	if err := s.readAccess(); err != nil {
+		return err
 	}
-	return err
+	s.Empty = s.keyless && s.Problem == "" && len(s.access.Users()) == 0
+	return nil
 }
 
 // hasIntactRows reports whether the rows of a data file can be read. A file with damaged ones may seem to have none.

@@ -246,7 +246,7 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 // quorum. The archive is verified by its replay.
 func (r *rebuilding) decideVerified(ctx context.Context) (*Source, error) {
 	for {
-		r.salvage()
+		r.salvage(ctx)
 		chosen, err := r.decide()
 		if chosen == nil || r.checkAlone() != nil || checkUsable(chosen) != nil {
 			return chosen, err

@@ -3,6 +3,7 @@ package rebuild
 // This file saves the writes in an intact WAL beside a damaged data file, by replaying them onto an earlier state.
 
 import (
+	"context"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -12,7 +13,7 @@ import (
 
 // salvage adds a salvaged source for each damaged directory that has a base. It replaces those of its last call,
 // because a base may have turned out to be damaged since. The choice of a directory means its salvaged form.
-func (r *rebuilding) salvage() {
+func (r *rebuilding) salvage(ctx context.Context) {
 	if r.explicit != nil && r.explicit.Base != nil {
 		r.explicit = r.explicit.original
 	}
@@ -25,6 +26,9 @@ func (r *rebuilding) salvage() {
 			s := salvaged(damaged, base)
 			if s == nil || base.Kind != Archive && s.readTables() != nil || s.accuses(s) {
 				continue
+			}
+			if base.Kind != Archive {
+				s.count(ctx)
 			}
 			r.sources = append(r.sources, s)
 			if r.explicit == damaged {

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/errtext"
@@ -96,8 +97,8 @@ type tables struct {
 	// alarms has the members for which the alarm CORRUPT is active, where 0 stands for an unknown one. Each value is
 	// the field Until of apply.Alarm, which is 0 if a client has raised the alarm.
 	alarms map[member.ID]uint64
-	// generations has the generation of the credentials of each user.
-	generations map[string]string
+	// access has the users and roles, or is nil if they were not read.
+	access *auth.State
 	// contents describes the keys to people, or is nil if they were not counted.
 	contents *peerpb.Contents
 }

@@ -76,7 +76,7 @@ func (r *rebuilding) addPath(ctx context.Context, d datadir.Dir) (*Source, error
 				return nil, err
 			}
 		}
-		s := readFile(d.Root, plain)
+		s := readFile(ctx, d.Root, plain)
 		r.sources = append(r.sources, s)
 		return s, nil
 	}

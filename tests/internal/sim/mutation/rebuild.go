@@ -45,7 +45,7 @@ func rebuildMutations() []Mutation {
 			"if s.damage != nil {",
 			"if false && s.damage != nil {"},
 		{"drill-rebuild-salvages-no-wal", rebuildDir + "rebuild.go",
-			"\t\tr.salvage()\n",
+			"\t\tr.salvage(ctx)\n",
 			""},
 		{"drill-rebuild-counts-replaced-entries", rebuildDir + "survey.go",
 			"if !window.Fork && other != r.explicit {",

@@ -1,0 +1,109 @@
+//go:build unix
+
+package rebuild
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+const oldValue = "a value in the data file"
+
+// crashedMember returns a directory whose data file has one key. The effects of write are only in its WAL.
+func crashedMember(t *testing.T, write func(*client.Client)) datadir.Dir {
+	d := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
+	run := func(f func(*client.Client)) {
+		cfg := embed.NewConfig()
+		cfg.Dir = d.Root
+		node := must.Get(embed.Start(t.Context(), cfg))(t)
+		defer node.Close()
+		f(node.Client())
+	}
+	run(func(c *client.Client) {
+		// A new cluster raises its format level in the background, and dates no write until then.
+		for err := error(errs.ErrOwnersUnsupported); errors.Is(err, errs.ErrOwnersUnsupported); {
+			_, err = c.Users().ShareLeases(t.Context(), "nobody")
+		}
+		must.Get(c.Put(t.Context(), "old", oldValue))(t)
+	})
+	early := must.Get(os.ReadFile(d.Data()))(t)
+	run(write)
+	must.OK(t, os.WriteFile(d.Data(), early, 0o600))
+	return d
+}
+
+// readUnchanged describes a directory, and checks that this changes no file.
+func readUnchanged(t *testing.T, d datadir.Dir) *Source {
+	before := filesBelow(t, d.Root)
+	s := must.Get(readDirectory(t.Context(), d))(t)
+	s.close()
+	if after := filesBelow(t, d.Root); !slices.Equal(before, after) {
+		t.Errorf("the files have changed from %q to %q", before, after)
+	}
+	return s
+}
+
+func TestContentsIncludeTheWAL(t *testing.T) {
+	ctx := t.Context()
+	d := crashedMember(t, func(c *client.Client) {
+		for i := range 50 {
+			must.Get(c.Put(ctx, fmt.Sprint("k", i), "v"))(t)
+		}
+		deleted := must.Get(c.Delete(ctx, "old"))(t)
+		must.Get(c.Compact(ctx, deleted.Header.Revision))(t)
+	})
+	s := readUnchanged(t, d)
+	if c := s.contents; c.GetKeys() != 50 || !c.BeganEmpty || c.FirstWriteMs == 0 || c.LastWriteMs != s.Time.UnixMilli() {
+		t.Errorf("got %v, and the last entry is of %s", c, s.Time.Format(time.RFC3339Nano))
+	}
+	for _, limits := range []countLimits{{file: 1, rows: 1 << 30}, {file: 1 << 30, rows: 100}} {
+		if _, err := s.readContents(ctx, limits); !errors.Is(err, errTooLarge) {
+			t.Errorf("with %+v: got %v", limits, err)
+		}
+	}
+	plan := must.Get(Rebuild(ctx, machineAt(d, nil), Options{Force: true}))(t)
+	if got := plan.Chosen.contents; got.GetKeys() != 50 {
+		t.Errorf("the built state has %v", got)
+	}
+}
+
+func TestTablesIncludeTheWALBesideDamagedRows(t *testing.T) {
+	ctx := t.Context()
+	d := crashedMember(t, func(c *client.Client) {
+		must.Get(c.Put(ctx, "old", "new"))(t)
+		must.Get(c.Users().Add(ctx, "root", "password"))(t)
+		must.Get(c.Users().GrantRole(ctx, "root", "root"))(t)
+		alarm := &rpcpb.AlarmRequest{Action: rpcpb.AlarmRequest_ACTIVATE, Alarm: rpcpb.AlarmType_CORRUPT, MemberID: 5}
+		must.Get(services.NewMaintenanceClient(c.Conn()).Alarm(ctx, alarm))(t)
+		must.Get(c.Users().Enable(ctx))(t)
+		// The cluster rejects this entry, which therefore must not count.
+		if _, err := c.Users().Delete(ctx, "root"); err == nil {
+			t.Error("root was deleted")
+		}
+	})
+	file := must.Get(os.ReadFile(d.Data()))(t)
+	file = bytes.ReplaceAll(file, []byte(oldValue), bytes.ToUpper([]byte(oldValue)))
+	must.OK(t, os.WriteFile(d.Data(), file, 0o600))
+
+	s := readUnchanged(t, d)
+	if _, alarmed := s.alarms[5]; !alarmed || !s.access.Enabled || s.access.User("root") == nil {
+		t.Errorf("got the alarms %v and %+v", s.alarms, s.access)
+	}
+	if s.contents != nil || s.Problem != "" {
+		t.Errorf("got the contents %v and the problem %q", s.contents, s.Problem)
+	}
+}
