@@ -2,19 +2,15 @@ package recovery
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net"
-	"net/url"
 	"slices"
 	"time"
 
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/transport"
@@ -64,8 +60,9 @@ func probe(ctx context.Context, port *ask.Port, members []*member.Member, newest
 	for _, m := range members {
 		urls = append(urls, m.PeerURLs...)
 	}
+	prober := ask.Prober{Network: port, Dial: ask.Dial, Limit: answerTime}
 	answers := ask.All(ctx, answerTime, urls, func(ctx context.Context, peerURL string) (presence, error) {
-		return presenceAt(ctx, port, dial, peerURL, newest)
+		return presenceAt(ctx, prober, peerURL, newest)
 	})
 	found := map[presence]places{unclear: {}, available: {}, ahead: {}}
 	for _, m := range members {
@@ -85,56 +82,24 @@ func probe(ctx context.Context, port *ask.Port, members []*member.Member, newest
 	return found
 }
 
-// dial returns nil if a process accepts connections at an address.
-func dial(ctx context.Context, to ask.Address) error {
-	u, err := url.Parse(to.URL)
-	if err != nil {
-		return err
-	}
-	network := "tcp"
-	if u.Scheme == "unix" || u.Scheme == "unixs" {
-		network = "unix"
-		u.Host += u.Path
-	}
-	conn, err := nettimeout.Dial(ctx, network, u.Host)
-	if err == nil {
-		_ = conn.Close() // nothing was sent
-	}
-	return err
-}
-
 // presenceAt asks at one peer URL. The error is the reason for unclear.
-func presenceAt(
-	ctx context.Context,
-	port ask.Network,
-	dial func(context.Context, ask.Address) error,
-	peerURL string,
-	newest *source,
-) (presence, error) {
-	err := dial(ctx, ask.Address{URL: peerURL})
-	if lookup, ok := errors.AsType[*net.DNSError](err); ok && lookup.IsTimeout {
-		// The silence of a name server says nothing about the member.
-		return unclear, fmt.Errorf("%w; %s", lookup, withoutDNS)
-	}
-	if err != nil {
-		return gone, nil
-	}
-	info, err := port.Info(ctx, ask.Address{URL: peerURL}, &peerpb.InfoRequest{})
-	if err != nil {
-		// A member without data answers only this question.
-		a, err := port.Found(ctx, ask.Address{URL: peerURL}, &peerpb.FoundRequest{})
-		if err == nil && member.ID(a.ClusterId) != newest.cluster || errtext.WaitsForArchive(err) {
-			return gone, nil
-		}
-		return unclear, err
-	}
+func presenceAt(ctx context.Context, prober ask.Prober, peerURL string, newest *source) (presence, error) {
+	found := prober.Probe(ctx, ask.Address{URL: peerURL})
+	verdict := ask.ForRecover.Judge(found)
+	// Only the id decides, so a cluster that --force-new-cluster has continued counts, too.
+	ours := lineage.Cluster{ID: uint64(newest.cluster)}
+	foreign := found.Info != nil && !lineage.Of(found.Info).Matches(ours)
 	isNewer := func(s *peerpb.Span) bool { return s.Last > newest.index || s.Term > newest.term }
 	switch {
-	case member.ID(info.ClusterId) != newest.cluster || info.Blank || info.Aside:
+	case verdict == ask.Gone, foreign:
 		return gone, nil
-	case info.AppliedIndex > newest.index:
-		return ahead, nil
-	case slices.ContainsFunc(info.Spans, isNewer):
+	case found.Cause == ask.SilentDNS:
+		return unclear, fmt.Errorf("%w; %s", found.Err, withoutDNS)
+	case verdict != ask.Counts:
+		return unclear, found.Err
+	case found.Info.Blank:
+		return gone, nil
+	case found.Info.AppliedIndex > newest.index, slices.ContainsFunc(found.Info.Spans, isNewer):
 		return ahead, nil
 	}
 	return available, nil

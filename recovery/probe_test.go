@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/test/probecases"
 )
 
@@ -79,8 +80,9 @@ func TestProbeCases(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			newest := new(source)
 			newest.cluster = probecases.Cluster
-			got, reason := presenceAt(t.Context(), c.Peer, c.Peer.Dial, probecases.URL, newest)
-			if names[got] != c.Recover {
+			prober := ask.Prober{Network: c.Peer, Dial: c.Peer.Dial, Limit: answerTime}
+			got, reason := presenceAt(t.Context(), prober, probecases.URL, newest)
+			if names[got] != c.Recover || (reason != nil) != (got == unclear) {
 				t.Errorf("%s: got %s (%v), want %s", c.Name, names[got], reason, c.Recover)
 			}
 		})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 )
@@ -60,16 +61,22 @@ func (s *Survivor) ask(ctx context.Context) (follower string, leader uint64, maj
 			}
 		}
 	}
-	info := func(ctx context.Context, to address) (*peerpb.InfoResponse, error) { return s.Info(ctx, to.url) }
-	for _, a := range ask.All(ctx, 2*s.ElectionTimeout, others, info) {
-		if a.Err != nil || a.Value.ClusterId != s.ClusterID {
+	prober := ask.Prober{Network: ask.ReplaceInfo(nil, s.Info), Limit: 2 * s.ElectionTimeout}
+	probe := func(ctx context.Context, to address) (ask.Finding, error) {
+		return prober.Probe(ctx, ask.Address{URL: to.url}), nil
+	}
+	// Only the id decides, so a member on which the flag was used before counts, too.
+	ours := lineage.Cluster{ID: s.ClusterID}
+	for _, a := range ask.All(ctx, prober.Limit, others, probe) {
+		info := a.Value.Info
+		if ask.ForForceNewCluster.Judge(a.Value) != ask.Counts || !lineage.Of(info).Matches(ours) {
 			continue
 		}
 		if !a.To.IsLearner {
 			answered[a.To.ID] = true
 		}
-		if a.Value.Leader != 0 && a.Value.Leader != s.ID {
-			follower, leader = strings.Join(a.To.PeerURLs, ","), a.Value.Leader
+		if info.Leader != 0 && info.Leader != s.ID {
+			follower, leader = strings.Join(a.To.PeerURLs, ","), info.Leader
 		}
 	}
 	return follower, leader, 2*len(answered) > voters

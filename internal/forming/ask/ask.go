@@ -3,6 +3,10 @@
 // A [Network] reaches a member by its address, so the caller needs neither a cluster nor a
 // peer.Transport. [Port] is the real network. A simulation replaces it as a whole or in parts.
 //
+// Four procedures may give up the data of other members: rebuild, recover, --force-new-cluster and
+// --backup-restore. All of them learn who is at an address from [Prober.Probe], and differ only in
+// their [Policy]. Package lineage then says how a member's cluster is related to theirs.
+//
 // [All] asks many members at once, by a Network or by any other means. It starts a goroutine for
 // each question and waits for all of them. The package has no other goroutines, except for the
 // server between Port.Answer and its stop function.

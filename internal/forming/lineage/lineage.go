@@ -108,6 +108,11 @@ func Relate(a, b Cluster) Relation {
 // OneOrigin reports whether the relation is Same or Fork. Only then do the positions of both refer to one log.
 func (r Relation) OneOrigin() bool { return r == Same || r == Fork }
 
+// Matches reports whether c has the id of a record, and also its origin if the record has one.
+func (c Cluster) Matches(record Cluster) bool {
+	return c.ID == record.ID && (record.Origin == 0 || c.Origin == record.Origin)
+}
+
 // Replaces reports whether an operator has made c to take the place of another cluster: from its data, or by giving
 // it up.
 func (c Cluster) Replaces(other Cluster) bool {

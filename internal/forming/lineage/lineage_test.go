@@ -66,3 +66,22 @@ func TestUndoReplacesBothClusters(t *testing.T) {
 		t.Errorf("without a peer info: got %s", got)
 	}
 }
+
+func TestMatches(t *testing.T) {
+	type c = Cluster
+	for name, r := range map[string]struct {
+		cluster, record Cluster
+		want            bool
+	}{
+		"same":                    {c{ID: 1, Origin: 7}, c{ID: 1, Origin: 7}, true},
+		"record without origin":   {c{ID: 1, Origin: 7}, c{ID: 1}, true},
+		"cluster without origin":  {c{ID: 1}, c{ID: 1, Origin: 7}, false},
+		"wiped and begun anew":    {c{ID: 1, Origin: 8}, c{ID: 1, Origin: 7}, false},
+		"another id":              {c{ID: 2, Origin: 7}, c{ID: 1, Origin: 7}, false},
+		"record without anything": {c{ID: 1, Origin: 7}, c{}, false},
+	} {
+		if got := r.cluster.Matches(r.record); got != r.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}

@@ -1,9 +1,6 @@
 package rebuild
 
 import (
-	"context"
-	"errors"
-	"net"
 	"testing"
 	"testing/synctest"
 
@@ -18,12 +15,8 @@ func TestProbeCases(t *testing.T) {
 			m := Machine{
 				Addresses: []ask.Address{{URL: probecases.URL}},
 				Network:   c.Peer,
-				Listens: func(ctx context.Context, to ask.Address) bool {
-					err := c.Peer.Dial(ctx, to)
-					lookup, ok := errors.AsType[*net.DNSError](err)
-					return err == nil || ok && lookup.IsTimeout
-				},
-				Progress: func(string, int64, int64) {},
+				Dial:      c.Peer.Dial,
+				Progress:  func(string, int64, int64) {},
 			}
 			got := "runs"
 			switch peers := must.Get(m.askAll(t.Context(), nil))(t); {

@@ -34,8 +34,8 @@ type Machine struct {
 	Joins, Replica bool
 
 	Network ask.Network
-	// Listens reports whether a process may be at an address. If it is nil, a member that does not answer is down.
-	Listens  func(context.Context, ask.Address) bool
+	// Dial is the field of [ask.Prober]. If it is nil, a member that does not answer is down.
+	Dial     func(context.Context, ask.Address) error
 	Now      func() time.Time
 	Progress func(stage string, done, size int64)
 }

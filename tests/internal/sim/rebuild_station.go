@@ -146,7 +146,7 @@ func (u *rebuilder) settingsOf(s *station) rebuild.Machine {
 		Replica:  u.production.join && s.reads,
 		Now:      func() time.Time { return time.Now().Add(s.commandAhead) },
 		Network:  asking.ReplaceInfo(commandNetwork{from: s.member}, s.fetchInfo),
-		Listens:  func(_ context.Context, to asking.Address) bool { return s.reaches(to.URL) != nil },
+		Dial:     commandNetwork{from: s.member}.dial,
 	}
 	for _, url := range s.lists {
 		m.Addresses = append(m.Addresses, asking.Address{URL: url})
@@ -171,6 +171,14 @@ type commandNetwork struct {
 	// Network is nil, because a command neither joins nor answers.
 	asking.Network
 	from *member
+}
+
+// dial is like ask.Dial.
+func (n commandNetwork) dial(_ context.Context, to asking.Address) error {
+	if n.from.reaches(to.URL) == nil {
+		return errLost
+	}
+	return nil
 }
 
 // Found implements ask.Network.

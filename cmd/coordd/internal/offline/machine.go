@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -170,7 +169,7 @@ func (s *Settings) machineOf(ctx context.Context, c *embed.Config) (m rebuild.Ma
 		DefaultPeerURLs: []string{embed.DefaultPeerURL},
 		Joins:           len(c.Join) > 0,
 		Replica:         c.Replica,
-		Listens:         listens,
+		Dial:            ask.Dial,
 	}
 	m.Host, _ = os.Hostname()
 	if len(m.PeerURLs) == 1 && strings.Replace(m.PeerURLs[0], "https", "http", 1) == embed.DefaultPeerURL {
@@ -203,7 +202,7 @@ func (s *Settings) machineOf(ctx context.Context, c *embed.Config) (m rebuild.Ma
 	}
 	if s.PeerNetwork != nil {
 		m.Network = s.PeerNetwork
-		m.Listens = nil
+		m.Dial = nil
 		return m, nil
 	}
 	m.Network, err = peerPort(c)
@@ -237,27 +236,6 @@ func peerPort(c *embed.Config) (_ *ask.Port, err error) {
 		return nil, exit.Errorf(exit.Arguments, "cannot use the member's peer certificates: %w", err)
 	}
 	return port, nil
-}
-
-// listens reports whether a process may be at an address. The silence of a name server says nothing about that.
-func listens(ctx context.Context, to ask.Address) bool {
-	u, err := url.Parse(to.URL)
-	// An embedded member without a peer listener advertises this host.
-	if err != nil || u.Hostname() == "in-process" {
-		return false
-	}
-	network, address := "tcp", cmp.Or(to.Dial, u.Host)
-	if strings.HasPrefix(u.Scheme, "unix") {
-		network, address = "unix", u.Host+u.Path
-	}
-	conn, err := nettimeout.Dial(ctx, network, address)
-	if err != nil {
-		lookup, ok := errors.AsType[*net.DNSError](err)
-		return ok && lookup.IsTimeout
-	}
-	// Nothing was sent.
-	_ = conn.Close()
-	return true
 }
 
 // showStages returns a function that names each stage that takes long, also without a terminal, and shows its progress

@@ -4,15 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 )
@@ -25,10 +23,6 @@ const (
 	// its address calls it ten times a second.
 	callerWait = time.Second
 )
-
-// refusedByTLS matches the errors of crypto/tls for a call in which one side does not accept the TLS of the other,
-// or its lack. gRPC keeps only the text.
-var refusedByTLS = regexp.MustCompile(`x509: |remote error: tls: |look like a TLS handshake`)
 
 // awaitGone returns nil when no member of the replayed state has data any more, and no other member calls. It returns an
 // error as soon as it finds one. Then the founders are a copy of a cluster that runs, or the archive may be behind.
@@ -68,27 +62,27 @@ func (c *seeder) awaitGone(ctx context.Context) error {
 	}
 }
 
-// survives describes the member at a peer URL if it may have data, or returns "". It returns an error if nobody answers.
+// survives describes the member at a peer URL if it may have data, or returns "". It returns an error if the member is
+// gone only if its silence lasts.
 func (c *seeder) survives(ctx context.Context, url string) (string, error) {
-	peerInfo, err := c.Network.Info(ctx, ask.Address{URL: url}, &peerpb.InfoRequest{})
-	switch {
-	case err == nil &&
-		!slices.Contains(c.seen.origins, peerInfo.Origin) &&
-		!slices.Contains(c.seen.origins, peerInfo.GetPredecessor().GetOrigin()):
-		return "", nil // an unrelated cluster has that address now
-	case err == nil:
-		return hasData(url, peerInfo.ClusterId), nil
-	case refusedByTLS.MatchString(err.Error()), errtext.LacksTLS(err.Error()):
+	found := ask.Prober{Network: c.Network, Limit: goneAfter / 2}.Probe(ctx, ask.Address{URL: url})
+	switch verdict := ask.ForRestore.Judge(found); {
+	case verdict == ask.Wait:
+		return "", found.Err
+	case verdict == ask.Doubt:
 		return fmt.Sprintf("the archive names the member at %s, which runs, but cannot be asked for its data (%v). "+
-			"If an unrelated server has that address now, restore by hand with `coordd rebuild`", url, err), nil
+			"If an unrelated server has that address now, restore by hand with `coordd rebuild`", url, found.Err), nil
+	case verdict == ask.Counts && c.seen.continuedBy(lineage.Of(found.Info)):
+		return fmt.Sprintf("the archive names the member at %s, which still has data of cluster %v",
+			url, member.ID(found.Info.ClusterId)), nil
 	}
-	founder, err := c.Network.Found(ctx, ask.Address{URL: url}, &peerpb.FoundRequest{}) // a member without data answers only that
-	if founder.GetClusterId() != 0 {
-		return hasData(url, founder.ClusterId), nil
-	}
-	return "", err
+	return "", nil
 }
 
-func hasData(url string, cluster uint64) string {
-	return fmt.Sprintf("the archive names the member at %s, which still has data of cluster %v", url, member.ID(cluster))
+// continuedBy reports whether a cluster is one of those in the archive, or has begun with the data of one.
+func (s *sight) continuedBy(c lineage.Cluster) bool {
+	return slices.ContainsFunc(s.origins, func(origin uint64) bool {
+		relation := lineage.Relate(c, lineage.Cluster{Origin: origin})
+		return relation.OneOrigin() || relation == lineage.Successor
+	})
 }
