@@ -8,6 +8,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -66,7 +67,7 @@ func (r *mistakenRestore) check(first *source, d *data) error {
 		return fmt.Errorf("%s was restored from the cluster of %s, so the two are swapped: "+
 			"--from needs the directories from before the restore, and --instead-of one from after it",
 			first.dir, r.dir)
-	case r.origin != 0 && r.origin == d.origin:
+	case lineage.Relate(lineage.Cluster{Origin: r.origin}, lineage.Cluster{Origin: d.origin}).OneOrigin():
 		return fmt.Errorf("%s and %s belong to the same cluster: "+
 			"--from needs the directories from before the restore, and --instead-of one from after it", d.From, r.dir)
 	case !d.Complete():

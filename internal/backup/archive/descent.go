@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/coordd/coordd/internal/forming/lineage"
 )
 
 // clockSlack is the time by which a cluster may seem to end after a successor without claims has begun. A [Moment] that
@@ -81,10 +83,17 @@ func (c *Catalog) objects(ctx context.Context, old, later *Cluster) bool {
 
 // succeeds reports whether a restore has made a cluster the successor of an old one, whatever has happened since.
 func (c *Catalog) succeeds(later, old *Cluster) bool {
-	return later != old && later.Parent == old.Origin || c.replacesByTime(later, old) || slices.ContainsFunc(c.claims, func(x claim) bool {
+	fromItsData := lineage.Relate(later.lineage(), old.lineage()) == lineage.Successor
+	claimed := func(x claim) bool {
 		_, byHand := c.choiceOf(x)
 		return x.kind == yields && x.at.Origin == old.Origin && x.winner == later.Origin && later != old && !byHand
-	})
+	}
+	return fromItsData || c.replacesByTime(later, old) || slices.ContainsFunc(c.claims, claimed)
+}
+
+// lineage returns what the snapshots of a cluster show of its descent.
+func (c *Cluster) lineage() lineage.Cluster {
+	return lineage.Cluster{Origin: c.Origin, Predecessor: c.Parent}
 }
 
 // turn returns the turn in which a cluster has begun. It is 0 for the first one, and for those of releases 0.4 and 0.5.

@@ -5,7 +5,8 @@
 //
 // Four procedures may give up the data of other members: rebuild, recover, --force-new-cluster and
 // --backup-restore. All of them learn who is at an address from [Prober.Probe], and differ only in
-// their [Policy]. Package lineage then says how a member's cluster is related to theirs.
+// their row in the table of policies, such as [ForRebuild].
+// Package lineage then says how a member's cluster is related to theirs.
 //
 // [All] asks many members at once, by a Network or by any other means. It starts a goroutine for
 // each question and waits for all of them. The package has no other goroutines, except for the

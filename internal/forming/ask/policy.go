@@ -17,8 +17,8 @@ const (
 	Counts Verdict = "counts"
 )
 
-// Policy has a verdict for each presence, and exceptions for single causes.
-type Policy struct {
+// policy has a verdict for each presence, and exceptions for single causes.
+type policy struct {
 	down, unclear, empty, damaged, running Verdict
 	except                                 except
 }
@@ -29,24 +29,24 @@ type except map[Cause]Verdict
 var (
 	// ForRebuild is the policy of rebuild and rejoin. An operator can resolve each doubt. A rebuild can use the WAL of
 	// a damaged member, and a quarantined member shows that the cluster was replaced.
-	ForRebuild = Policy{Gone, Doubt, Gone, Counts, Counts, except{WithoutWAL: Gone}}
+	ForRebuild = policy{Gone, Doubt, Gone, Counts, Counts, except{WithoutWAL: Gone}}
 
 	// ForRecover asks whether a quorum is possible. A quarantined member cannot vote. A damaged one may be repaired.
-	ForRecover = Policy{Gone, Doubt, Gone, Doubt, Counts, except{Quarantined: Gone}}
+	ForRecover = policy{Gone, Doubt, Gone, Doubt, Counts, except{Quarantined: Gone}}
 
 	// ForForceNewCluster stops only for a member that follows a leader. etcd's flag asks nobody, and a start has no
 	// way to overrule a doubt.
-	ForForceNewCluster = Policy{Gone, Gone, Gone, Gone, Counts, nil}
+	ForForceNewCluster = policy{Gone, Gone, Gone, Gone, Counts, nil}
 
 	// ForRestore is the policy of --backup-restore, which has no operator. A survivor may be restarting, so silence
 	// must last. A host that hangs must not prevent the restore for ever, but a process that refuses TLS runs. A member
 	// that reads the archive is about to have data.
-	ForRestore = Policy{Wait, Wait, Gone, Counts, Counts,
+	ForRestore = policy{Wait, Wait, Gone, Counts, Counts,
 		except{RefusesTLS: Doubt, OnlyID: Doubt, ReadsArchive: Wait, WithoutWAL: Wait}}
 )
 
 // Judge returns the verdict on a finding.
-func (p Policy) Judge(f Finding) Verdict {
+func (p policy) Judge(f Finding) Verdict {
 	if verdict, ok := p.except[f.Cause]; ok {
 		return verdict
 	}

@@ -86,20 +86,21 @@ const (
 	Unrelated Relation = "unrelated"
 )
 
-// Relate returns what a is to b.
+// Relate returns what a is to b. Several facts can hold at once, and it returns the first. For example, a restored
+// cluster may have the id of its predecessor, and no origin yet. The methods of Cluster report single facts.
 func Relate(a, b Cluster) Relation {
 	switch {
 	case oneOrigin(a, b) && ForkTerm(a.Spans, b.Spans) != 0:
 		return Fork
 	case oneOrigin(a, b):
 		return Same
-	case succeeds(a, b):
+	case a.Succeeds(b):
 		return Successor
-	case succeeds(b, a):
+	case b.Succeeds(a):
 		return Predecessor
-	case a.ID != 0 && a.ID == b.ID && (a.Origin == 0 || b.Origin == 0):
+	case a.ID != 0 && a.MayBe(b):
 		return SameID
-	case onePredecessor(a, b):
+	case a.SharesPredecessor(b):
 		return Sibling
 	}
 	return Unrelated
@@ -112,6 +113,9 @@ func (r Relation) OneOrigin() bool { return r == Same || r == Fork }
 func (c Cluster) Matches(record Cluster) bool {
 	return c.ID == record.ID && (record.Origin == 0 || c.Origin == record.Origin)
 }
+
+// MayBe reports whether both have one id, and no origins that differ. Members accept each other's messages then.
+func (c Cluster) MayBe(other Cluster) bool { return c.Matches(other) || other.Matches(c) }
 
 // Replaces reports whether an operator has made c to take the place of another cluster: from its data, or by giving
 // it up.
@@ -132,19 +136,19 @@ func oneOrigin(a, b Cluster) bool {
 	return a.Origin != 0 && a.Origin == b.Origin
 }
 
-// succeeds reports whether a has begun with data of b. Without origins, the proof is that a member of b belonged to
-// the predecessor of a, and does not belong to a.
-func succeeds(a, b Cluster) bool {
-	if a.Predecessor != 0 && b.Origin != 0 {
-		return a.Predecessor == b.Origin && a.Origin != b.Origin
+// Succeeds reports whether c has begun with data of another cluster. Without origins, the proof is that a member of
+// the other cluster belonged to the predecessor of c, and does not belong to c.
+func (c Cluster) Succeeds(other Cluster) bool {
+	if c.Predecessor != 0 && other.Origin != 0 {
+		return c.Predecessor == other.Origin && c.Origin != other.Origin
 	}
-	return slices.Contains(a.Former, b.Witness) && !slices.Contains(a.Members, b.Witness)
+	return slices.Contains(c.Former, other.Witness) && !slices.Contains(c.Members, other.Witness)
 }
 
-// onePredecessor reports whether both have begun with data of a third cluster.
-func onePredecessor(a, b Cluster) bool {
-	if a.Predecessor != 0 || b.Predecessor != 0 {
-		return a.Predecessor == b.Predecessor
+// SharesPredecessor reports whether both have begun with data of a third cluster.
+func (c Cluster) SharesPredecessor(other Cluster) bool {
+	if c.Predecessor != 0 || other.Predecessor != 0 {
+		return c.Predecessor == other.Predecessor
 	}
-	return slices.ContainsFunc(a.Former, func(id uint64) bool { return slices.Contains(b.Former, id) })
+	return slices.ContainsFunc(c.Former, func(id uint64) bool { return slices.Contains(other.Former, id) })
 }

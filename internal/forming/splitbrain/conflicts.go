@@ -6,6 +6,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/forming/lineage"
 )
 
 // contest is our side and a conflicting cluster. The other cluster has only the answers that count.
@@ -42,8 +43,9 @@ var rules = []rule{
 
 	// Our side has nothing that the other cluster lacks.
 	{"unwritten", func(c contest) bool {
-		return (c.empty || stale(c.self, c.them.Info, c.other.id)) &&
-			(c.starting() || c.otherServes() || c.other.quorum(takesPart))
+		losesNothing := c.empty || stale(c.self, c.them.Info, c.other.id)
+		otherCanServe := c.otherServes() || c.other.quorum(takesPart)
+		return losesNothing && (c.starting() || otherCanServe)
 	}, contest.quarantines},
 
 	// The other cluster sits at so many of our addresses that our side cannot have a quorum.
@@ -72,7 +74,8 @@ var rules = []rule{
 	// An operator has replaced our side, which has not worked since. During the alarm, an election must not choose
 	// a side.
 	{"replaced", func(c contest) bool {
-		return c.otherServes() && c.successor() && !c.own.works() && !c.own.has(func(a answer) bool { return a.Info.Split })
+		alarmed := c.own.has(func(a answer) bool { return a.Info.Split })
+		return c.otherServes() && c.successor() && !c.own.works() && !alarmed
 	}, contest.quarantines},
 
 	// Of two sides that start together, one waits.
@@ -145,7 +148,8 @@ func (c contest) warns() decision {
 // continues lets our side serve, with the alarm if the other cluster serves, too. An election of the other cluster does
 // not end the alarm.
 func (c contest) continues() decision {
-	if c.own.has(served) && (c.otherServes() || c.self.Split && c.other.quorum(served)) {
+	electsDuringAlarm := c.self.Split && c.other.quorum(served)
+	if c.own.has(served) && (c.otherServes() || electsDuringAlarm) {
 		return decision{split: c.splitBy(c.them, c.other.id)}
 	}
 	return c.warns()
@@ -166,7 +170,9 @@ func stale(a, b *peerInfo, id sideID) bool {
 // is no successor. That happens if their machines were wiped and bootstrapped anew, or have returned to a time before b
 // had grown.
 func intrudes(a, b *peerInfo, id sideID) bool {
-	if id.Fork != 0 && a.Changes >= b.Changes || id.Fork == 0 && (isSuccessor(a) || succeeds(b, a)) {
+	forkedFromOldCopies := id.Fork != 0 && a.Changes < b.Changes
+	bootstrappedAnew := id.Fork == 0 && !isSuccessor(a) && !succeeds(b, a)
+	if !forkedFromOldCopies && !bootstrappedAnew {
 		return false
 	}
 	return within(a, b, func(ours, theirs string) bool { return ours == theirs })
@@ -198,31 +204,42 @@ func (f facts) overrules(id sideID) bool {
 	if id.Cluster == 0 {
 		return slices.ContainsFunc(f.overruled, func(o sideID) bool { return o.Origin == id.Origin })
 	}
-	return slices.Contains(f.overruled, id) ||
-		id.Cluster != f.self.ClusterId && slices.Contains(f.overruled, sideID{Cluster: id.Cluster})
+	chosenWithoutOrigin := id.Cluster != f.self.ClusterId && slices.Contains(f.overruled, sideID{Cluster: id.Cluster})
+	return slices.Contains(f.overruled, id) || chosenWithoutOrigin
 }
 
 // overruledBy reports whether an operator has chosen the side of an answer over ours.
 func (f facts) overruledBy(a answer) bool {
 	return slices.ContainsFunc(a.Info.Overruled, func(s *peerpb.Side) bool {
-		return s.GetClusterId() == f.self.ClusterId && (s.GetOrigin() == f.self.Origin || s.GetOrigin() == 0)
+		return lineage.Of(f.self).Matches(lineage.Cluster{ID: s.GetClusterId(), Origin: s.GetOrigin()})
 	})
 }
 
 // remembered decides whether this member stays quarantined for the conflicting cluster in its record.
 func (f facts) remembered(own clusterView) decision {
 	id, _ := f.sideOf(f.conflict.Info)
-	theirs := voters(f.conflict.Info)
-	replaced := own.count(theirs, func(m *rpcpb.Member, a answer) bool {
-		return occupies(m, a) && !a.Info.Unused && (a.Info != f.self || len(theirs) > 1)
-	})
+	other := conflictingCluster{id, clusterView{*f.conflict}}
+	// A side that was never written to also yields to an answer that is no evidence. A write ends that.
+	writtenWithoutEvidence := own.has(used) && !f.evidence(*f.conflict)
+	// A side that has just started cannot tell yet whether it would win.
+	started := own.has(served) || own.has(hasLeader)
 	switch {
 	case f.overrules(id):
-	case id.Fork == 0 && 2*replaced > len(theirs): // our side has replaced most of its voters
-	case !f.evidence(*f.conflict) && own.has(used):
-	case (own.has(served) || own.has(hasLeader)) && f.against(own, conflictingCluster{id, clusterView{*f.conflict}}).verdict != Quarantine: // our side has not just started
+	case id.Fork == 0 && f.replacedMostVoters(own, f.conflict.Info):
+	case writtenWithoutEvidence:
+	case started && f.against(own, other).verdict != Quarantine:
 	default:
 		return decision{verdict: Quarantine, conflict: f.conflict, reason: f.quarantinedFor(*f.conflict, id)}
 	}
 	return decision{}
+}
+
+// replacedMostVoters reports whether members of our side with data have the addresses of most voters of another
+// cluster. This member alone is no proof against a cluster of one voter.
+func (f facts) replacedMostVoters(own clusterView, other *peerInfo) bool {
+	theirs := voters(other)
+	replaced := own.count(theirs, func(m *rpcpb.Member, a answer) bool {
+		return occupies(m, a) && used(a) && (a.Info != f.self || len(theirs) > 1)
+	})
+	return 2*replaced > len(theirs)
 }

@@ -31,8 +31,11 @@ type duplicate struct {
 // the same ids, but has no entries.
 func (f facts) isDuplicate(a answer) bool {
 	c := a.Info
-	return c != nil && c.Process != f.self.Process && c.ClusterId == f.self.ClusterId && c.MemberId == f.self.MemberId &&
-		!c.Blank && (c.Origin == f.self.Origin || c.Process == 0)
+	if c == nil || c.Process == f.self.Process || c.MemberId != f.self.MemberId || c.Blank {
+		return false
+	}
+	// A release of level 1 names neither its process nor an origin.
+	return sameOrigin(f.self, c) || c.Process == 0 && sameIdentity(f.self, c)
 }
 
 // storedURLs returns the peer URLs that the cluster has stored for this member, according to the member of our side

@@ -3,7 +3,6 @@ package splitbrain
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/forming/lineage"
@@ -64,24 +63,17 @@ func Recall(files vfs.FS, dir string) (Former, error) {
 
 // CheckSameSide returns an error unless a peer info is that of another member of the same side.
 func (f Former) CheckSameSide(c *peerpb.InfoResponse) error {
+	own, other := f.Lineage(), lineage.Of(c)
+	// Without an origin, the sign of a cluster that has begun anew is that this member has never run in it.
+	listed := find(c.Members, f.Member)
+	neverRan := own.Origin == 0 && listed != nil && listed.Name == ""
 	switch {
-	case c.ClusterId != f.Cluster:
-		return fmt.Errorf("it belongs to cluster %v, and not to %v", member.ID(c.ClusterId), member.ID(f.Cluster))
-	case f.Origin != 0 && c.Origin != f.Origin,
-		f.Origin == 0 && find(c.Members, f.Member) != nil && find(c.Members, f.Member).Name == "":
+	case other.ID != own.ID:
+		return fmt.Errorf("it belongs to cluster %v, and not to %v", member.ID(other.ID), member.ID(own.ID))
+	case !other.Matches(own), neverRan:
 		return errors.New("it belongs to another cluster with the same ids")
-	case f.ContradictsCard(c):
+	case lineage.ForkTerm(own.Spans, other.Spans) != 0:
 		return errors.New("it has committed other entries than this member")
 	}
 	return nil
-}
-
-// Contradicts reports whether two members of one origin have committed different entries.
-func (f Former) Contradicts(other Former) bool {
-	return slices.ContainsFunc(other.spans, func(s span) bool { return slices.ContainsFunc(f.spans, s.Contradicts) })
-}
-
-// ContradictsCard is like Contradicts for a running member.
-func (f Former) ContradictsCard(c *peerpb.InfoResponse) bool {
-	return f.Contradicts(Former{spans: lineage.SpansOf(c)})
 }

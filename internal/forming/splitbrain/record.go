@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -196,7 +197,7 @@ func WasRemoved(files vfs.FS, dir string) bool {
 // Succeeds reports whether the record in dir shows that its cluster has begun with the data of a cluster with this origin.
 func Succeeds(files vfs.FS, dir string, origin uint64) (bool, error) {
 	r, err := load(files, dir)
-	return origin != 0 && r.Predecessor.GetOrigin() == origin, err
+	return lineage.Cluster{}.After(r.Predecessor).Succeeds(lineage.Cluster{Origin: origin}), err
 }
 
 // Barred reports whether the record in dir bars its member from leading, by a quarantine or a floor. So does a

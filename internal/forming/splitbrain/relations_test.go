@@ -53,7 +53,7 @@ func TestRelationsOfTwoMembers(t *testing.T) {
 		"one restored cluster":     {from(7, 1, at(2, 8, 2)), from(7, 1, at(2, 8, 3)), "identity sibling related side"},
 		"siblings":                 {from(7, 1, at(2, 8, 2)), from(7, 1, at(3, 9, 3)), "sibling related"},
 		"siblings from level 1":    {from(0, 1, at(2, 8, 2)), from(0, 1, at(3, 9, 3)), "sibling related"},
-		"siblings, other members":  {from(7, 1, at(2, 8, 2)), from(7, 4, at(3, 9, 3)), ""},
+		"siblings, other members":  {from(7, 1, at(2, 8, 2)), from(7, 4, at(3, 9, 3)), "sibling related"},
 		"strangers from level 1":   {from(0, 1, at(2, 8, 2)), from(0, 4, at(3, 9, 3)), ""},
 	} {
 		var got []string

@@ -6,6 +6,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/forming/lineage"
 )
 
 // peerInfo is what a member answers about itself.
@@ -117,26 +118,20 @@ func overlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(url string) bool { return slices.Contains(b, url) })
 }
 
+// The rules ask package lineage for single facts, because they also judge members that have no origin yet. Several
+// facts can hold for those.
+
 // sameIdentity reports whether two members have the same cluster id and origin. Without an origin, the id decides.
-func sameIdentity(a, b *peerInfo) bool {
-	return a.ClusterId == b.ClusterId && (a.Origin == b.Origin || a.Origin == 0 || b.Origin == 0)
-}
+func sameIdentity(a, b *peerInfo) bool { return lineage.Of(a).MayBe(lineage.Of(b)) }
+
+// sameOrigin reports whether two members have the same cluster id, and the same origin or none.
+func sameOrigin(a, b *peerInfo) bool { return lineage.Relate(lineage.Of(a), lineage.Of(b)).OneOrigin() }
 
 // succeeds reports whether the cluster of a has begun with the data of the cluster of b.
-func succeeds(a, b *peerInfo) bool {
-	if origin := a.Predecessor.GetOrigin(); origin != 0 && b.Origin != 0 {
-		return origin == b.Origin && a.Origin != b.Origin
-	}
-	return find(a.Predecessor.GetMembers(), b.MemberId) != nil && find(a.Members, b.MemberId) == nil
-}
+func succeeds(a, b *peerInfo) bool { return lineage.Of(a).Succeeds(lineage.Of(b)) }
 
 // samePredecessor reports whether the clusters of a and b have both begun with the data of a third one.
-func samePredecessor(a, b *peerInfo) bool {
-	return a.Predecessor.GetOrigin() == b.Predecessor.GetOrigin() &&
-		slices.ContainsFunc(a.Predecessor.GetMembers(), func(m *rpcpb.Member) bool {
-			return find(b.Predecessor.GetMembers(), m.GetID()) != nil
-		})
-}
+func samePredecessor(a, b *peerInfo) bool { return lineage.Of(a).SharesPredecessor(lineage.Of(b)) }
 
 // claims reports whether the settings or data of a list the address of b.
 func claims(a, b *peerInfo) bool {
@@ -158,7 +153,7 @@ func (f facts) sideOf(c *peerInfo) (id sideID, sameSide bool) {
 // evidence reports whether an answer can be trusted.
 func (f facts) evidence(a answer) bool {
 	if sameIdentity(f.self, a.Info) {
-		return a.Known || a.Verified || a.Accepted || a.Info.Origin == f.self.Origin
+		return a.Known || a.Verified || a.Accepted || sameOrigin(f.self, a.Info)
 	}
 	return a.Known || a.Verified || intrudes(f.self, a.Info, sideID{})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 )
@@ -42,8 +43,8 @@ func (n oneCluster) errOther() error {
 // Info implements ask.Network.
 func (n oneCluster) Info(ctx context.Context, to ask.Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
 	peerInfo, err := n.Network.Info(ctx, to, r)
-	if err == nil &&
-		(peerInfo.ClusterId != n.record.Cluster || n.record.Origin != 0 && peerInfo.Origin != n.record.Origin) {
+	recorded := lineage.Cluster{ID: n.record.Cluster, Origin: n.record.Origin}
+	if err == nil && !lineage.Of(peerInfo).Matches(recorded) {
 		return nil, n.errOther()
 	}
 	return peerInfo, err
