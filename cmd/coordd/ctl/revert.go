@@ -90,11 +90,8 @@ A key that is left has one of these actions:
 			if err := cmp.Or(s.TextOrJSON(), r.checkBase(), r.check()); err != nil {
 				return err
 			}
-			if offline.IsMemberDirectory(r.snapshot) {
-				return offline.CopyDirectory(cmd, r.snapshot, r.walDir, r.fromCopy)
-			}
 			if r.snapshot != "" {
-				return offline.Unpacked(cmd, r.snapshot, r.fromSnapshot)
+				return offline.ReadState(cmd, r.snapshot, r.walDir, r.fromSnapshot, r.fromCopy)
 			}
 			if r.backup != "" {
 				return r.fromBackup()

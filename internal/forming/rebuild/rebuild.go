@@ -40,7 +40,7 @@ type Options struct {
 	Confirm func(*Plan) error
 	// Retrying, if it is set, makes a replay outlast faults of the archive, and is called with each.
 	Retrying func(error)
-	// Unpack, if it is set, returns the path of the snapshot in a file that may be compressed.
+	// Unpack, if it is set, returns the path of the snapshot or of the member's directory in a file that may be packed.
 	Unpack func(path string) (string, error)
 }
 

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
@@ -69,25 +70,38 @@ func (r *rebuilding) addPath(ctx context.Context, d datadir.Dir) (*Source, error
 			return s, nil
 		}
 	}
+	read := r.readOther
 	if !info.IsDir() {
-		plain := d.Root
-		if r.Unpack != nil {
-			if plain, err = r.Unpack(d.Root); err != nil {
-				return nil, err
-			}
-		}
-		s := readFile(ctx, d.Root, plain)
-		r.sources = append(r.sources, s)
-		return s, nil
+		read = r.readPacked
 	}
-	s, err := r.readOther(ctx, d)
+	s, err := read(ctx, d)
 	if err != nil {
 		return nil, err
 	}
 	r.sources = append(r.sources, s)
-	if s.Empty && s.id == 0 && d.Root != r.replaced {
+	if s.Empty && s.id == 0 && s.Kind == Directory && d.Root != r.replaced {
 		return nil, fmt.Errorf("%s has no files of a member: correct the path, or mount its volume", d.Root)
 	}
+	return s, nil
+}
+
+// readPacked reads the file d.Root, which has a snapshot, a data file, or the directory of a member.
+func (r *rebuilding) readPacked(ctx context.Context, d datadir.Dir) (_ *Source, err error) {
+	file := d.Root
+	if r.Unpack != nil {
+		if d.Root, err = r.Unpack(file); err != nil {
+			return nil, err
+		}
+	}
+	if info, err := os.Stat(d.Root); err != nil || !info.IsDir() {
+		return readFile(ctx, file, d.Root), nil
+	}
+	s, err := r.readOther(ctx, d)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the directory in %s: %w", file, err)
+	}
+	s.Path = file
+	s.Problem = strings.ReplaceAll(s.Problem, d.Root, file)
 	return s, nil
 }
 

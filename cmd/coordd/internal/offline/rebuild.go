@@ -9,6 +9,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/cmd/coordd/internal/unpack"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/forming/rebuild"
@@ -62,7 +63,7 @@ func NewRebuild(s *Settings) *cobra.Command {
 	}
 	f := c.Flags()
 	o.register(f)
-	o.from.register(f, "further stopped members, or copies of them; also snapshots and data files")
+	o.from.register(f, "further stopped members, or copies of them, also as tar or zip files; snapshots and data files")
 	o.archive.Register(f)
 	o.at.Register(f, "at", "take the archive's state at this time")
 	cliargs.RefuseSplitTimes(c, &o.at)
@@ -147,7 +148,7 @@ func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error
 		}
 	}()
 	o.options.Unpack = func(path string) (string, error) {
-		plain, remove, err := unpackSnapshot(cmd, path)
+		plain, remove, err := unpackFile(cmd, unpack.Source, path)
 		if err == nil {
 			removals = append(removals, remove)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/cmd/coordd/internal/unpack"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/backup/replay"
@@ -71,10 +72,33 @@ func IsMemberDirectory(path string) bool {
 	return !os.IsNotExist(err)
 }
 
-// CopyDirectory is like [SourceFlags.Copy] for a member's directory. It accepts no damage.
-func CopyDirectory(cmd *cobra.Command, dir, walDir string, use func(path string) error) error {
+// ReadState calls snapshot with the path of the snapshot in a source. If the source is a member's directory, or a file
+// that has one, it calls directory with a checked copy of that member's state instead. It accepts no damage.
+func ReadState(cmd *cobra.Command, source, walDir string, snapshot, directory func(path string) error) error {
 	o := SourceFlags{walDir: walDir}
-	return o.Copy(cmd, dir, use)
+	if IsMemberDirectory(source) {
+		return o.Copy(cmd, source, directory)
+	}
+	return withUnpacked(cmd, unpack.Source, source, func(plain string) error {
+		if plain = withoutMissingWAL(cmd, source, plain); IsMemberDirectory(plain) {
+			return o.Copy(cmd, plain, directory)
+		}
+		return snapshot(plain)
+	})
+}
+
+// withoutMissingWAL returns plain, which was unpacked from a file. If that is a member's directory without a WAL, it
+// warns, and returns its data file.
+func withoutMissingWAL(cmd *cobra.Command, file, plain string) string {
+	d := datadir.Dir{Root: plain}
+	if !IsMemberDirectory(plain) {
+		return plain
+	}
+	if found, err := d.HasWAL(); found || err != nil {
+		return plain
+	}
+	terminal.Warn(cmd, file+" has a member's data file, but no WAL of coordd, so it may lack the latest writes")
+	return d.Data()
 }
 
 // write finds out the kind of a source, and writes its state to path.
@@ -108,7 +132,9 @@ func (o *SourceFlags) write(cmd *cobra.Command, source, path string) error {
 		}
 		terminal.Warn(cmd, "a member's data file lacks the writes that are only in its WAL. To include them, open "+dir)
 	}
-	return Unpacked(cmd, source, func(plain string) error { return o.extract(cmd, plain, path) })
+	return withUnpacked(cmd, unpack.Source, source, func(plain string) error {
+		return o.extract(cmd, withoutMissingWAL(cmd, source, plain), path)
+	})
 }
 
 // refuseWAL returns an error if --wal-dir is set.

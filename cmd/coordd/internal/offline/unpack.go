@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"context"
 	"errors"
 	"strings"
 
@@ -15,7 +16,14 @@ import (
 // Unpacked calls read with the path of the snapshot in a file, which may be compressed or an archive. Errors name the
 // file.
 func Unpacked(cmd *cobra.Command, file string, read func(plain string) error) error {
-	plain, remove, err := unpackSnapshot(cmd, file)
+	return withUnpacked(cmd, unpack.Snapshot, file, read)
+}
+
+// unpacking is unpack.Snapshot or unpack.Source.
+type unpacking func(context.Context, string, unpack.Options) (plain string, remove func(), err error)
+
+func withUnpacked(cmd *cobra.Command, take unpacking, file string, read func(plain string) error) error {
+	plain, remove, err := unpackFile(cmd, take, file)
 	if err != nil {
 		return err
 	}
@@ -26,10 +34,10 @@ func Unpacked(cmd *cobra.Command, file string, read func(plain string) error) er
 	return err
 }
 
-// unpackSnapshot returns the path of the snapshot in a file, and a function that removes any temporary file.
-func unpackSnapshot(cmd *cobra.Command, file string) (plain string, remove func(), err error) {
+// unpackFile returns the path of the contents of a file, and a function that removes any temporary files.
+func unpackFile(cmd *cobra.Command, take unpacking, file string) (plain string, remove func(), err error) {
 	p := terminal.NewProgress(cmd)
-	plain, remove, err = unpack.Snapshot(cmd.Context(), file, unpack.Options{Free: vfs.OS().Free, Progress: p.Update})
+	plain, remove, err = take(cmd.Context(), file, unpack.Options{Free: vfs.OS().Free, Progress: p.Update})
 	p.End()
 	if errors.As(err, new(*unpack.SpaceError)) {
 		return "", nil, exit.Advise(exit.OfFile(err), "set TMPDIR to a directory that has room for it")

@@ -5,6 +5,10 @@
 // bbolt needs a file, so the snapshot is written to a temporary one. Its size is bounded by what its own first pages
 // declare, and that must fit on the disk. The package checks nothing else: the caller reads the result like any
 // snapshot.
+//
+// [Source] also takes the directory of a member out of a tar or zip file. The names within that directory are part of
+// its format, so they do matter. It writes only regular files, and only into three folders that it creates itself.
+// Their number is bounded, and their declared sizes must fit on the disk.
 package unpack
 
 import (
@@ -19,7 +23,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
+	"strings"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
@@ -69,7 +75,7 @@ func formatOf(head []byte) format {
 	return other
 }
 
-// Options are the options of [Snapshot].
+// Options are the options of [Snapshot] and [Source].
 type Options struct {
 	// Dir is the directory for the temporary file.
 	Dir  string
@@ -81,6 +87,11 @@ type Options struct {
 // Snapshot returns the path of the snapshot in a file, and a function that removes it. For anything but the formats
 // of this package, also for a path that cannot be read, it returns the path itself.
 func Snapshot(ctx context.Context, path string, o Options) (plain string, remove func(), err error) {
+	return open(ctx, path, o, (*unpacker).snapshot)
+}
+
+// open calls take for a file in one of the formats. take returns the path of what it has unpacked.
+func open(ctx context.Context, path string, o Options, take func(*unpacker) (string, error)) (string, func(), error) {
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {
 		return path, func() {}, nil
@@ -89,9 +100,8 @@ func Snapshot(ctx context.Context, path string, o Options) (plain string, remove
 	if err != nil {
 		return path, func() {}, nil
 	}
-	defer func() { _ = f.Close() }() // only read
-	in := bufio.NewReaderSize(f, 512)
-	head, _ := in.Peek(512) // a short file has no format
+	defer func() { _ = f.Close() }()        // only read
+	head, _ := bufio.NewReader(f).Peek(512) // a short file has no format
 	kind := formatOf(head)
 	if kind == other || kind == dataFile {
 		return path, func() {}, nil
@@ -100,20 +110,12 @@ func Snapshot(ctx context.Context, path string, o Options) (plain string, remove
 	if err != nil {
 		return "", nil, &SpaceError{err}
 	}
-	u := &unpacker{Options: o, ctx: ctx, to: filepath.Join(dir, "db")}
-	if kind == inZip {
-		err = u.zip(f, info.Size())
-	} else {
-		err = u.stream(in, filepath.Base(path), 0)
-	}
-	if err == nil && u.found == "" {
-		err = errors.New("it contains no snapshot")
-	}
+	plain, err := take(&unpacker{Options: o, ctx: ctx, from: f, size: info.Size(), kind: kind, to: dir})
 	if err != nil {
 		remove()
 		return "", nil, fmt.Errorf("cannot unpack %s: %w", path, cmp.Or(context.Cause(ctx), err))
 	}
-	return u.to, remove, nil
+	return plain, remove, nil
 }
 
 // SpaceError is an error of the temporary file. The snapshot may be intact.
@@ -125,12 +127,57 @@ func (e *SpaceError) Error() string { return "cannot write the unpacked snapshot
 // Unwrap returns the cause.
 func (e *SpaceError) Unwrap() error { return e.Err }
 
-// unpacker looks for the only snapshot in a file.
+// unpacker reads one file into the temporary directory to.
 type unpacker struct {
 	Options
-	ctx   context.Context
-	to    string
-	found string // the name of the snapshot
+	ctx  context.Context
+	from *os.File
+	size int64
+	kind format
+	to   string
+	// visitor is that of the current walk.
+	visitor
+}
+
+// entry is a file in a tar or zip file.
+type entry struct {
+	// name is a clean path with slashes. It begins with the names of any inner archives.
+	name string
+	size int64
+	// link is set for all that has no contents of its own.
+	link bool
+}
+
+// visitor receives the contents of a file. Both functions are optional.
+type visitor struct {
+	// onEntry is called for each entry but directories. Unless it takes the entry, the walk looks into it.
+	onEntry func(e entry, content io.Reader) (taken bool, err error)
+	// onSnapshot is called for each snapshot, with the size that it declares.
+	onSnapshot func(content io.Reader, name string, size int64) error
+}
+
+// walk reads the file from its beginning.
+func (u *unpacker) walk(v visitor) error {
+	u.visitor = v
+	if u.kind == inZip {
+		return u.zip(u.from, u.size)
+	}
+	return u.stream(io.NewSectionReader(u.from, 0, u.size), "", 0)
+}
+
+// visit passes on an entry of the archive with the name outer, which is depth formats deep.
+func (u *unpacker) visit(outer string, e entry, content io.Reader, depth int) error {
+	if err := u.ctx.Err(); err != nil {
+		return err
+	}
+	// Some programs for Windows write backslashes.
+	e.name = path.Join(outer, strings.ReplaceAll(e.name, `\`, "/"))
+	if u.onEntry != nil {
+		if taken, err := u.onEntry(e, content); taken || err != nil {
+			return err
+		}
+	}
+	return u.stream(content, e.name, depth+1)
 }
 
 // reader is an io.Reader.
@@ -155,19 +202,20 @@ func (u *unpacker) stream(r io.Reader, name string, depth int) error {
 		return damaged(err)
 	}
 	switch kind := formatOf(head); {
-	case kind == dataFile:
+	case kind == dataFile && u.onSnapshot != nil:
 		size, _ := backend.DeclaredSize(head)
-		return u.write(in, name, size)
+		return u.onSnapshot(in, name, size)
 	case depth == maxDepth:
 	case kind == inTar:
-		if err := u.tar(tar.NewReader(in), depth); err != nil {
+		if err := u.tar(tar.NewReader(in), name, depth); err != nil {
 			return err
 		}
 		if _, err := io.Copy(io.Discard, io.LimitReader(in, slack)); err != nil { // the checksum of a compression is at its end
 			return damaged(err)
 		}
 	case kind == inZip: // its directory is at its end, and a stream cannot return from there
-		return fmt.Errorf("it has the zip file %q inside; unpack the outer file first", name)
+		return fmt.Errorf("it has the zip file %q inside; unpack the outer file first",
+			cmp.Or(name, filepath.Base(u.from.Name())))
 	case kind == inBzip2:
 		return u.stream(bzip2.NewReader(in), name, depth+1)
 	case kind == inGzip:
@@ -187,7 +235,7 @@ func (u *unpacker) stream(r io.Reader, name string, depth int) error {
 	return nil
 }
 
-func (u *unpacker) tar(r *tar.Reader, depth int) error {
+func (u *unpacker) tar(r *tar.Reader, name string, depth int) error {
 	for {
 		h, err := r.Next()
 		if err == io.EOF {
@@ -196,7 +244,11 @@ func (u *unpacker) tar(r *tar.Reader, depth int) error {
 		if err != nil {
 			return damaged(err)
 		}
-		if err := u.stream(r, h.Name, depth+1); err != nil {
+		if h.Typeflag == tar.TypeDir {
+			continue
+		}
+		link := h.Typeflag == tar.TypeLink || !h.FileInfo().Mode().IsRegular()
+		if err := u.visit(name, entry{h.Name, h.Size, link}, r, depth); err != nil {
 			return err
 		}
 	}
@@ -208,6 +260,9 @@ func (u *unpacker) zip(f io.ReaderAt, size int64) error {
 		return damaged(err)
 	}
 	for _, file := range r.File {
+		if file.Mode().IsDir() {
+			continue
+		}
 		const encrypted = 1
 		content, err := file.Open()
 		if file.Flags&encrypted != 0 || errors.Is(err, zip.ErrAlgorithm) {
@@ -216,44 +271,61 @@ func (u *unpacker) zip(f io.ReaderAt, size int64) error {
 		if err != nil {
 			return damaged(err)
 		}
-		if err := errors.Join(u.stream(content, file.Name, 1), content.Close()); err != nil {
+		e := entry{file.Name, int64(min(file.UncompressedSize64, maxFileBytes)), !file.Mode().IsRegular()}
+		if err := errors.Join(u.visit("", e, content, 0), content.Close()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// write writes a snapshot to the temporary file.
-func (u *unpacker) write(in io.Reader, name string, size int64) error {
-	if u.found != "" {
-		return fmt.Errorf("it has several snapshots, such as %q and %q; unpack the one that you need", u.found, name)
+// snapshot writes the only snapshot to a temporary file.
+func (u *unpacker) snapshot() (string, error) {
+	to := filepath.Join(u.to, "db")
+	var found []string
+	err := u.walk(visitor{onSnapshot: func(content io.Reader, name string, size int64) error {
+		if found = append(found, name); len(found) > 1 {
+			return fmt.Errorf("it has several snapshots, such as %q and %q; unpack the one that you need", found[0], name)
+		}
+		if err := vfs.CheckSpace(u.Free, u.to, size); err != nil {
+			return &SpaceError{err}
+		}
+		return u.write(to, content, func(done int64) error {
+			if done > size+slack {
+				return fmt.Errorf("it expands far beyond the %d MB that its snapshot declares; use another copy",
+					vfs.Megabytes(size))
+			}
+			u.Progress(min(done, size), size)
+			return nil
+		})
+	}})
+	if err == nil && found == nil {
+		err = errors.New("it contains no snapshot")
 	}
-	u.found = name
-	if err := vfs.CheckSpace(u.Free, filepath.Dir(u.to), size); err != nil {
-		return &SpaceError{err}
-	}
-	f, err := os.OpenFile(u.to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	return to, err
+}
+
+// write creates a file. It calls grows with the new length before each write, and ends with its error.
+func (u *unpacker) write(to string, content io.Reader, grows func(done int64) error) (err error) {
+	f, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return &SpaceError{err}
 	}
-	err = u.copy(f, in, size)
-	if failed := f.Close(); err == nil && failed != nil {
-		return &SpaceError{failed}
-	}
-	return err
-}
-
-func (u *unpacker) copy(w io.Writer, r io.Reader, size int64) error {
+	defer func() {
+		if failed := f.Close(); err == nil && failed != nil {
+			err = &SpaceError{failed}
+		}
+	}()
 	buffer := make([]byte, 1<<20)
 	for done := int64(0); ; {
-		n, err := r.Read(buffer)
-		if done += int64(n); done > size+slack {
-			return fmt.Errorf("it expands far beyond the %d MB that its snapshot declares; use another copy", vfs.Megabytes(size))
+		n, err := content.Read(buffer)
+		done += int64(n)
+		if err := cmp.Or(u.ctx.Err(), grows(done)); err != nil {
+			return err
 		}
-		if _, err := w.Write(buffer[:n]); err != nil {
+		if _, err := f.Write(buffer[:n]); err != nil {
 			return &SpaceError{err}
 		}
-		u.Progress(min(done, size), size)
 		if err == io.EOF {
 			return nil
 		}
