@@ -33,6 +33,15 @@ func WithRetries(ctx context.Context, limit time.Duration, report func(error)) c
 	return context.WithValue(ctx, retriesKey{}, retries{limit: limit, report: report})
 }
 
+// Reach makes a first request with brief retries, so that a wrong URL fails soon. Once the store has answered, Reach
+// returns a context with which requests outlast its faults for [RestoreRetries]. For report, see [WithRetries].
+func (a *Archive) Reach(ctx context.Context, report func(error)) (context.Context, error) {
+	if _, err := a.Origins(ctx); err != nil {
+		return ctx, err
+	}
+	return WithRetries(ctx, RestoreRetries, report), nil
+}
+
 // Retry calls f until its error is not [Temporary], or until the time for retries has passed.
 func Retry(ctx context.Context, f func() error) error {
 	r := retriesOf(ctx)

@@ -23,12 +23,15 @@ type volume struct {
 // volumeRecord is the file that keeps the mount point across restarts.
 type volumeRecord struct {
 	path    string
-	failed  func(error)
+	failed  func(error) // nil if the file is only read
 	unsaved atomic.Bool // the last write has failed
 }
 
 // save writes the file. It reports only the first of several failures in a row.
 func (r *volumeRecord) save(dir, point string) {
+	if r.failed == nil {
+		return
+	}
 	err := os.WriteFile(r.path, []byte(dir+"\n"+point+"\n"), 0o600)
 	if reported := r.unsaved.Swap(err != nil); err != nil && !reported {
 		r.failed(err)
@@ -44,6 +47,10 @@ func (a *Archive) RecordVolumeIn(file string, failed func(error)) {
 		a.volume.point.Store(nil)
 	}
 }
+
+// ReadVolumeFrom makes [Archive.CheckVolume] use the file that a member has written with [Archive.RecordVolumeIn]. It is
+// for commands, and never changes the file.
+func (a *Archive) ReadVolumeFrom(file string) { a.RecordVolumeIn(file, nil) }
 
 // CheckVolume returns an error if the archive is in a directory whose volume is not mounted: /etc/fstab lists that, or
 // an earlier call has seen it.
@@ -74,11 +81,15 @@ func (v *volume) problem() string {
 		return ""
 	}
 	forget := "remove it from /etc/fstab"
+	retry := "restart this member"
 	if file := v.record.Load(); file != nil {
 		forget += ", delete " + file.path
+		if file.failed == nil {
+			retry = "repeat the command"
+		}
 	}
-	return fmt.Sprintf("%s is on the volume of %s, which is not mounted: mount it; if that volume is gone for good, %s, and restart this member",
-		v.dir.root, missing, forget)
+	return fmt.Sprintf("%s is on the volume of %s, which is not mounted: mount it; "+
+		"if that volume is gone for good, %s, and %s", v.dir.root, missing, forget, retry)
 }
 
 // missing returns the mount point that has lost the volume which was seen there, or "".

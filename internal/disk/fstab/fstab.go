@@ -96,6 +96,18 @@ func Mounted() (points []string) {
 	return points
 }
 
+// MountedIn returns the mount points at and below a path without symbolic links. It includes bind mounts, and omits
+// mounts that others hide. The result is empty if the mounts are unknown.
+func MountedIn(dir string) (points []string) {
+	v := ownView()
+	for _, m := range v.mounts {
+		if within(m.point, dir) && v.mountOf(m.point).id == m.id {
+			points = append(points, m.point)
+		}
+	}
+	return points
+}
+
 // MountPoint returns the directory at which the file system of dir begins, or "" for the root. dir may be missing.
 func MountPoint(dir string) string {
 	for dir = workdir.Real(workdir.Current().Abs(dir)); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {

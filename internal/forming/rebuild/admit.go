@@ -105,6 +105,11 @@ func findCluster(own *Source, peers []peer) (peer, error) {
 			answers += fmt.Sprintf("; %v has no quorum", p)
 		}
 	}
+	if slices.ContainsFunc(peers, func(p peer) bool { return p.peerInfo == nil }) {
+		return peer{}, refuse(guardNoCluster, "cannot tell whether a cluster serves%s.\n"+
+			"Check that this member has the secret or the peer certificates of that cluster, and that the other member "+
+			"has finished its start. Then repeat the command", answers)
+	}
 	return peer{}, refuse(guardNoCluster, "no cluster serves at the addresses in this member's settings and data%s.\n"+
 		"First run `coordd rebuild` on one machine, unless that is done, and start that member. "+
 		"If it runs at another address, name its client address with --endpoints", answers)

@@ -3,6 +3,7 @@ package rebuild
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/ask"
@@ -56,17 +58,34 @@ func (m *Machine) prepare() error {
 	}
 	m.Dir.Root = absolute(m.Dir.Root)
 	m.Dir.WAL = absolute(m.Dir.WAL)
-	switch within, err := filepath.Rel(m.Dir.Member(), m.Dir.WAL); {
-	case m.Dir.WAL == m.Dir.Root:
+	root, wal := workdir.Real(m.Dir.Root), workdir.Real(m.Dir.WAL)
+	switch {
+	case wal == root:
 		return fmt.Errorf("--wal-dir %s is the data directory itself, so this command cannot tell the WAL from other files: "+
 			"move the WAL and the file pair to a directory of their own, and set --wal-dir to that", m.Dir.WAL)
-	case within == layout.WAL:
+	case m.Dir.WAL == filepath.Join(m.Dir.Member(), layout.WAL):
 		m.Dir.WAL = ""
-	case err == nil && filepath.IsLocal(within):
+	case isWithin(m.Dir.Member(), m.Dir.WAL), isWithin(filepath.Join(root, layout.Member), wal):
 		return fmt.Errorf("--wal-dir %s is inside %s, which this command renames: move the WAL out of it first",
 			m.Dir.WAL, m.Dir.Member())
 	}
 	return fstab.Check(m.Dir.Root, m.Dir.Snap(), m.Dir.WALDir())
+}
+
+// isWithin reports whether path is dir, or begins with it.
+func isWithin(dir, path string) bool {
+	name, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(name)
+}
+
+// reachArchive checks the volume of the archive as the member does, and returns the context for reading the archive.
+func (r *rebuilding) reachArchive(ctx context.Context) (context.Context, error) {
+	// The record is among the files with which a member has last run.
+	r.Archive.ReadVolumeFrom(filepath.Join(cmp.Or(r.replaced, r.Dir.Member()), layout.ArchiveVolume))
+	if err := r.Archive.CheckVolume(ctx); err != nil || r.Retrying == nil {
+		return ctx, err
+	}
+	return r.Archive.Reach(ctx, r.Retrying)
 }
 
 // identify completes the name and the peer URLs from the member's own data, which may be nil.
@@ -158,6 +177,12 @@ func (r *Refusal) Error() string { return r.Text }
 
 // Layout returns Text, in which the names are printable.
 func (r *Refusal) Layout() keytext.Layout { return keytext.Layout(r.Text) }
+
+// FoundNoCluster reports whether err is the refusal of a rejoin that has found no serving cluster.
+func FoundNoCluster(err error) bool {
+	refusal, ok := errors.AsType[*Refusal](err)
+	return ok && refusal.Guard == guardNoCluster
+}
 
 func refuse(g Guard, format string, args ...any) error {
 	return &Refusal{Guard: g, Text: keytext.Sprintf(format, args...)}

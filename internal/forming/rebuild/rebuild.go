@@ -38,7 +38,7 @@ type Options struct {
 	// Confirm is called before anything changes, and again if the new data add to Plan.Overridden. Its error ends the
 	// rebuild.
 	Confirm func(*Plan) error
-	// Retrying, if it is set, makes a replay outlast faults of the archive, and is called with each.
+	// Retrying, if it is set, makes listings and replays outlast faults of the archive, and is called with each.
 	Retrying func(error)
 	// Unpack, if it is set, returns the path of the snapshot or of the member's directory in a file that may be packed.
 	Unpack func(path string) (string, error)
@@ -223,6 +223,9 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 		r.plan.Preview = r.DryRun && refused && refusal.Guard == guardServes && r.earlier(chosen) && chosen.Problem == ""
 	}
 	if err != nil {
+		return err
+	}
+	if err := swap.checkMounts(); err != nil {
 		return err
 	}
 	r.plan.Kept = swap.keptPaths()

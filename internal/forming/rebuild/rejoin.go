@@ -152,6 +152,9 @@ func (r *rejoining) run(ctx context.Context) error {
 		return nil
 	}
 	swap := newSwap(r.Dir, "rejoin", r.Now())
+	if err := swap.checkMounts(); err != nil {
+		return err
+	}
 	r.plan.Kept = swap.keptPaths()
 	record.Replaced = replacedFiles(r.before.Replaced, r.plan.Kept)
 	if r.DryRun {

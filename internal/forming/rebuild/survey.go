@@ -176,6 +176,10 @@ func (r *rebuilding) addArchive(ctx context.Context) (*Source, error) {
 }
 
 func (r *rebuilding) readArchive(ctx context.Context, s *Source) error {
+	ctx, err := r.reachArchive(ctx)
+	if err != nil {
+		return err
+	}
 	load := r.Archive.LoadWhole
 	if r.pointInTime {
 		load = r.Archive.Load

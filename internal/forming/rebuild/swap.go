@@ -14,7 +14,9 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/disk/diskfull"
+	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/scratch"
 	"github.com/coordd/coordd/internal/disk/statefile"
@@ -97,6 +99,23 @@ func listKept(d datadir.Dir) (paths []string) {
 		}
 	}
 	return paths
+}
+
+// checkMounts returns an error if the directory member has a mount point, or is one. Linux moves a mount along with its
+// parent. So the new files would be on another disk, and after the next boot, the old ones would hide them.
+func (s *swap) checkMounts() error {
+	member := filepath.Join(workdir.Real(s.dir.Root), layout.Member)
+	points := fstab.MountedIn(member)
+	if len(points) == 0 {
+		return nil
+	}
+	step := "copy its files into the data directory's own file system, under the same path, and unmount it for good"
+	if points[0] == filepath.Join(member, layout.WAL) {
+		step = "mount that volume outside of the data directory, also in /etc/fstab, " +
+			"and add the new path to the member's settings as --wal-dir"
+	}
+	return fmt.Errorf("%s is a mount point, which this command cannot set aside with the old files, "+
+		"so nothing was changed: %s; then repeat the command", points[0], step)
 }
 
 // checkLinks returns an error if a directory in which the swap creates or deletes files has a symbolic link, or is one.

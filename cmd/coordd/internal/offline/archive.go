@@ -92,13 +92,14 @@ func (o *ArchiveFlags) load(cmd *cobra.Command, url string) (*archive.Catalog, e
 	if err != nil {
 		return nil, err
 	}
-	if _, err := a.Origins(cmd.Context()); err != nil { // a wrong URL fails soon
+	warnings := rate.Sometimes{Interval: archive.BriefRetries}
+	patient, err := a.Reach(cmd.Context(), func(err error) {
+		warnings.Do(func() { terminal.Note(cmd, "Warning: %v. Trying again.", err) })
+	})
+	if err != nil {
 		return nil, archiveError(cmd, err)
 	}
-	warnings := rate.Sometimes{Interval: archive.BriefRetries}
-	cmd.SetContext(archive.WithRetries(cmd.Context(), archive.RestoreRetries, func(err error) {
-		warnings.Do(func() { terminal.Note(cmd, "Warning: %v. Trying again.", err) })
-	}))
+	cmd.SetContext(patient)
 	catalog, err := a.Load(cmd.Context())
 	return catalog, archiveError(cmd, err)
 }
