@@ -1090,7 +1090,9 @@ type Rebuild struct {
 	// unfinished is true until the expected voters have joined. Only a MemberReport sets it.
 	Unfinished bool `protobuf:"varint,10,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
 	// missing contains those of voters that have not joined, while unfinished is true.
-	Missing       []*FormerVoter `protobuf:"bytes,11,rep,name=missing,proto3" json:"missing,omitempty"`
+	Missing []*FormerVoter `protobuf:"bytes,11,rep,name=missing,proto3" json:"missing,omitempty"`
+	// first_write_ms is the time of the oldest write in the source that is still dated, or 0.
+	FirstWriteMs  int64 `protobuf:"varint,12,opt,name=first_write_ms,json=firstWriteMs,proto3" json:"first_write_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1200,6 +1202,13 @@ func (x *Rebuild) GetMissing() []*FormerVoter {
 		return x.Missing
 	}
 	return nil
+}
+
+func (x *Rebuild) GetFirstWriteMs() int64 {
+	if x != nil {
+		return x.FirstWriteMs
+	}
+	return 0
 }
 
 // FormerVoter is a voter of the cluster whose place another one has taken.
@@ -3767,7 +3776,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x05total\x18\x03 \x01(\x03R\x05total\x12\x1d\n" +
 	"\n" +
 	"file_limit\x18\x04 \x01(\x03R\tfileLimit\x12\x15\n" +
-	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\"\xe4\x02\n" +
+	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\"\x8a\x03\n" +
 	"\aRebuild\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06origin\x18\x02 \x01(\x06R\x06origin\x12\x14\n" +
@@ -3782,7 +3791,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"unfinished\x18\n" +
 	" \x01(\bR\n" +
 	"unfinished\x124\n" +
-	"\amissing\x18\v \x03(\v2\x1a.coordd.native.FormerVoterR\amissing\">\n" +
+	"\amissing\x18\v \x03(\v2\x1a.coordd.native.FormerVoterR\amissing\x12$\n" +
+	"\x0efirst_write_ms\x18\f \x01(\x03R\ffirstWriteMs\">\n" +
 	"\vFormerVoter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\"T\n" +

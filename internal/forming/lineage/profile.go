@@ -3,6 +3,7 @@ package lineage
 // This file describes clusters to people, who know their data by keys and times. Nothing here decides.
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -18,22 +19,28 @@ type Profile struct {
 	Revision int64
 	// Rebuilt is the time of the rebuild that has made the cluster.
 	Rebuilt time.Time
+	// Inherited is the time of the oldest known write in the data with which that rebuild has begun.
+	Inherited time.Time
 }
 
 // ProfileOf returns the profile of the cluster of a running member.
 func ProfileOf(info *peerpb.InfoResponse) Profile {
-	return Profile{
-		Contents: info.GetContents(),
-		Revision: info.GetRevision(),
-		Rebuilt:  timeOf(info.GetPredecessor().GetRebuild().GetUnixMs()),
-	}
+	return Profile{Contents: info.GetContents(), Revision: info.GetRevision()}.After(info.GetPredecessor())
+}
+
+// After returns p with a predecessor, which may be nil.
+func (p Profile) After(predecessor *peerpb.Predecessor) Profile {
+	p.Rebuilt = timeOf(predecessor.GetRebuild().GetUnixMs())
+	p.Inherited = timeOf(predecessor.GetRebuild().GetFirstWriteMs())
+	return p
 }
 
 // BeganEmptyAfter reports whether the cluster of p has begun without data, and seems younger than another one. Every
 // cluster that was never restored has begun so, which is worth saying only of the younger one. Clocks may be wrong, so
 // this must not choose between them.
 func (p Profile) BeganEmptyAfter(other Profile) bool {
-	return p.Contents.GetBeganEmpty() && p.Contents.GetFirstWriteMs() > other.Contents.GetFirstWriteMs()
+	older := cmp.Or(other.Inherited, other.Rebuilt, timeOf(other.Contents.GetFirstWriteMs()))
+	return p.Contents.GetBeganEmpty() && !older.IsZero() && timeOf(p.Contents.GetFirstWriteMs()).After(older)
 }
 
 // String returns a text such as "50 keys, first written 2026-12-01 09:00:00 +01:00, last 2026-12-26 14:05:00 +01:00".

@@ -27,7 +27,11 @@ func TestProfile(t *testing.T) {
 	if !wiped.BeganEmptyAfter(whole) || !wiped.BeganEmptyAfter(compacted) {
 		t.Error("the wiped cluster is not named")
 	}
-	if whole.BeganEmptyAfter(wiped) || compacted.BeganEmptyAfter(Profile{}) {
+	rebuilt := Profile{Contents: &peerpb.Contents{Keys: 50}, Rebuilt: time.UnixMilli(4e12), Inherited: early}
+	if !wiped.BeganEmptyAfter(rebuilt) {
+		t.Error("the wiped cluster is not named beside the real data after their rebuild")
+	}
+	if whole.BeganEmptyAfter(rebuilt) || whole.BeganEmptyAfter(Profile{}) || whole.BeganEmptyAfter(wiped) || compacted.BeganEmptyAfter(Profile{}) {
 		t.Error("an old cluster is named")
 	}
 }

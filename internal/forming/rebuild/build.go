@@ -68,7 +68,7 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	}
 	r.plan.Member = self.ID
 	// Without an explicit choice, the writes to other successors in the archive are not given up.
-	if err := splitbrain.NoteRebuild(staged.FS, staged.Member(), r.report(chosen, state), r.explicit == nil); err != nil {
+	if err := splitbrain.NoteRebuild(staged.FS, staged.Member(), r.report(chosen, state), !r.byChoice()); err != nil {
 		return err
 	}
 	done := receipt{
@@ -273,6 +273,7 @@ func (r *rebuilding) report(chosen, state *Source) *coorddpb.Rebuild {
 		Earlier:        r.earlier(chosen),
 		UnixMs:         r.Now().UnixMilli(),
 		ExpectedVoters: uint32(r.plan.Voters),
+		FirstWriteMs:   cmp.Or(chosen.record.Predecessor.GetRebuild().GetFirstWriteMs(), state.contents.GetFirstWriteMs()),
 	}
 	for _, s := range r.sources {
 		if r.givesUp(chosen, s) && !slices.Contains(report.GivenUp, s.Origin) {

@@ -16,8 +16,11 @@ import (
 )
 
 // choose returns the first usable source that covers all others, or else says why the operator must choose.
-func choose(all []*Source) (*Source, error) {
-	sources := slices.DeleteFunc(slices.Clone(all), func(s *Source) bool { return s.Empty || inherited(s, all) })
+func choose(all []*Source) (*Source, error) { return chooseAmong(all, all) }
+
+// chooseAmong is like choose for some of all sources.
+func chooseAmong(some, all []*Source) (*Source, error) {
+	sources := slices.DeleteFunc(slices.Clone(some), func(s *Source) bool { return s.Empty || inherited(s, all) })
 	if len(sources) == 0 {
 		return nil, refuse(guardNoData, "this machine has no data to rebuild from: run the command on a machine that has "+
 			"data, or name a directory or a snapshot with --from, or an archive with --backup-url")

@@ -55,13 +55,6 @@ func foreign(s *Source)     { s.Origin, s.cluster = newOrigin, newOrigin }
 func uncommitted(s *Source) { s.committed = 1 }
 func released(s *Source)    { s.log = s.log[len(s.log)-1:] }
 
-// onArchive puts the WAL of a directory onto an archive, which names its members only after a replay.
-func onArchive(s *Source) {
-	s.Base = backup(Archive, "1")
-	s.Base.Origin = s.Origin
-	s.members = nil
-}
-
 // survivor returns a running member of the old cluster.
 func survivor(id, index uint64, serves bool) peer {
 	return peer{serves: serves, listed: true, peerInfo: &peerpb.InfoResponse{
@@ -191,8 +184,7 @@ func TestGuards(t *testing.T) {
 		"damaged on purpose":     {uses(dir(2, "11", damaged, func(s *Source) { s.damage = errors.New("bit") })), guardUnusable, ""},
 		"other may know its end": {both(changing, runs(survivor(2, 1, false))), guardQuorum, ""},
 		"empty on purpose":       {uses(dir(2, "")), guardNoData, guardNoData},
-		"undo by a minority":     {uses(dir(1, "1", foreign)), guardMinority, ""},
-		"undo from a lone WAL":   {uses(dir(1, "11", foreign, onArchive)), guardMinority, ""},
+		"undo by a minority":     {uses(dir(1, "1", foreign)), "", ""},
 		"undo by a majority":     {uses(dir(1, "1", foreign), dir(2, "1", foreign)), "", ""},
 		"archive of predecessor": {both(inherits, has(backup(Archive, "1", foreign))), "", ""},
 		"force is no choice":     {has(dir(2, "1", unreadable)), guardUnusable, guardUnusable},
@@ -224,7 +216,7 @@ func TestRefusalNamesAllThatForceOverrides(t *testing.T) {
 		t.Errorf("before the choice of a source, which has guards of its own: %v", err)
 	}
 	own.noWAL = true
-	_, err = admit(own, []peer{successor(newOrigin, nil)}, false)
+	_, err = admit(own, nil, []peer{successor(newOrigin, nil)}, false)
 	if text := fmt.Sprint(err); !strings.Contains(text, "no WAL") || !strings.Contains(text, "was not made from") {
 		t.Errorf("rejoin: %v", err)
 	}
@@ -232,7 +224,7 @@ func TestRefusalNamesAllThatForceOverrides(t *testing.T) {
 
 func TestRejoinNamesAnEmptyCluster(t *testing.T) {
 	empty := peer{serves: true, peerInfo: &peerpb.InfoResponse{ClusterId: oldOrigin, Origin: newOrigin, Unused: true}}
-	if _, err := admit(dir(1, "1"), []peer{empty}, false); !strings.Contains(fmt.Sprint(err), "is EMPTY") {
+	if _, err := admit(dir(1, "1"), nil, []peer{empty}, false); !strings.Contains(fmt.Sprint(err), "is EMPTY") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -242,7 +234,7 @@ func TestRejoinNamesFallingFencingTokens(t *testing.T) {
 	own.Revision = 9000
 	for predecessor, falls := range map[uint64]bool{oldOrigin: true, 5: false} {
 		own.record.Predecessor = &peerpb.Predecessor{Origin: predecessor}
-		_, err := admit(own, []peer{survivor(2, 5, true)}, false)
+		_, err := admit(own, nil, []peer{survivor(2, 5, true)}, false)
 		if guardOf(err) != guardUnrelated || strings.Contains(err.Error(), "FALL from 9000") != falls {
 			t.Errorf("made from the origin %d: got %v", predecessor, err)
 		}
@@ -254,7 +246,7 @@ func TestRejoinNamesARebuiltMemberThatIsQuarantined(t *testing.T) {
 	rebuilt := successor(oldOrigin, nil)
 	rebuilt.serves = false
 	rebuilt.peerInfo.Aside = true
-	_, err := admit(dir(1, "1"), []peer{rebuilt}, true)
+	_, err := admit(dir(1, "1"), nil, []peer{rebuilt}, true)
 	if guardOf(err) != guardNoCluster || !strings.Contains(err.Error(), "coordd overrule") {
 		t.Errorf("got %v", err)
 	}
@@ -264,7 +256,7 @@ func TestRejoinNamesARebuiltMemberThatIsQuarantined(t *testing.T) {
 func TestRejoinNamesTheSourceOfAnUnusedRebuild(t *testing.T) {
 	own := dir(1, "111", damaged)
 	own.log, own.members, own.builtFrom = nil, nil, dir(2, "111")
-	_, err := admit(own, []peer{successor(oldOrigin, &coorddpb.Rebuild{Index: 2, Term: 1})}, false)
+	_, err := admit(own, nil, []peer{successor(oldOrigin, &coorddpb.Rebuild{Index: 2, Term: 1})}, false)
 	if !strings.Contains(fmt.Sprint(err), "coordd rebuild --use m2") {
 		t.Errorf("got %v", err)
 	}
@@ -314,15 +306,15 @@ func TestAdmit(t *testing.T) {
 		"undone":               {dir(1, "1", foreign), chosen, "", true},
 		"removed":              {dir(4, "1"), []peer{survivor(2, 5, true)}, "", false},
 	} {
-		a, err := admit(c.own, c.peers, false)
+		a, err := admit(c.own, nil, c.peers, false)
 		if guardOf(err) != c.guard || (a.loss != "") != c.loses || a.member {
 			t.Errorf("%s: got %+v, %v", name, a, err)
 		}
-		if _, err := admit(c.own, c.peers, true); (err != nil) != (c.guard == guardNoCluster || c.guard == guardSeveral) {
+		if _, err := admit(c.own, nil, c.peers, true); (err != nil) != (c.guard == guardNoCluster || c.guard == guardSeveral) {
 			t.Errorf("%s with force: got %v", name, err)
 		}
 	}
-	if a, err := admit(dir(1, "1"), []peer{survivor(1, 1, true)}, true); err != nil || !a.member {
+	if a, err := admit(dir(1, "1"), nil, []peer{survivor(1, 1, true)}, true); err != nil || !a.member {
 		t.Errorf("on a member of the cluster: got %+v, %v", a, err)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/member"
 )
 
@@ -21,6 +20,8 @@ type facts struct {
 	peers   []peer
 	// successor is the origin of a cluster that has replaced that of own, according to the archive, or 0.
 	successor uint64
+	// timelines has the last state of each restore window of each cluster in the archive.
+	timelines []*Source
 	// awaited has the addresses of the cluster for which Rejoin has prepared the directory.
 	awaited []string
 	// repeated is set if the same explicit choice has created the member, which has run since.
@@ -29,13 +30,21 @@ type facts struct {
 	// explicit is the source that the operator has chosen, or nil. pointInTime is set for a chosen state of the archive.
 	explicit    *Source
 	pointInTime bool
-	force       bool
+	// undone has the kept files of the cluster to which an undo returns, or is nil.
+	undone []*Source
+	force  bool
 }
+
+// byChoice reports whether the operator has chosen the source, or its cluster.
+func (f *facts) byChoice() bool { return f.explicit != nil || f.undone != nil }
 
 // decide returns the source of the rebuild. It may also return one together with a refusal.
 func (f *facts) decide() (*Source, error) {
 	chosen, err := f.explicit, error(nil)
-	if chosen == nil {
+	switch {
+	case f.undone != nil:
+		chosen, err = chooseAmong(f.undoable(), f.sources)
+	case chosen == nil:
 		chosen, err = choose(f.sources)
 	}
 	if chosen != nil {
@@ -45,7 +54,7 @@ func (f *facts) decide() (*Source, error) {
 	if signs := f.signsOfOthers(); len(signs) > 0 && !f.force {
 		// This refusal does not name --force, because the objections to the source are not known yet.
 		o := signs[0]
-		err = refuse(o.guard, "%s: %s.\nIf %s, this remains: %v", o.reason, o.advice, o.unless, err)
+		err = refuse(o.guard, "%s: %s.%s\nIf %s, this remains: %v", o.reason, o.advice, indented(o.sides), o.unless, err)
 	}
 	return nil, cmp.Or(f.checkAlone(), err)
 }
@@ -73,7 +82,7 @@ func (f *facts) objections(chosen *Source) []objection {
 	if f.earlier(chosen) {
 		return all
 	}
-	return slices.Concat(all, f.objectToMembership(chosen), f.objectToQuorum(chosen))
+	return slices.Concat(all, objectToRemoval(chosen), f.objectToQuorum(chosen))
 }
 
 // earlier reports whether the operator gives up later writes of the chosen cluster on purpose. A choice that only
@@ -87,9 +96,9 @@ func (f *facts) earlier(chosen *Source) bool {
 	})
 }
 
-// undoes reports whether the rebuild returns from the member's cluster to another one.
+// undoes reports whether the rebuild returns from the member's files to earlier ones, or to another cluster.
 func (f *facts) undoes(chosen *Source) bool {
-	return slices.ContainsFunc(f.sources, func(s *Source) bool {
+	return f.undone != nil || slices.ContainsFunc(f.sources, func(s *Source) bool {
 		return !s.Empty && s.Kind != Snapshot && f.givesUp(chosen, s)
 	})
 }
@@ -100,101 +109,7 @@ func (f *facts) givesUp(chosen, s *Source) bool {
 	leftover := slices.ContainsFunc(f.sources, func(heir *Source) bool {
 		return sameCluster(heir, chosen) && heir.succeeds(s)
 	})
-	return f.explicit != nil && s.Origin != 0 && s.Origin != chosen.Origin && !leftover
-}
-
-// adviseRejoin is the next step on a machine whose cluster runs elsewhere.
-const adviseRejoin = "run `coordd rejoin` on this machine"
-
-// checkAlone refuses if running members prove that the new cluster would be a second one.
-func (f *facts) checkAlone() error {
-	for _, p := range f.peers {
-		related := slices.ContainsFunc(f.sources, p.belongsTo) || slices.ContainsFunc(f.sources, p.replaces)
-		var otherwise string
-		if !related {
-			otherwise = ". If that cluster has nothing to do with this one, remove its address from the member's settings"
-		}
-		switch {
-		case p.peerInfo == nil || p.peerInfo.Aside || !related && !p.listed:
-		case p.peerInfo.Predecessor != nil && !p.belongsTo(f.own) && (p.serves || p.replaces(f.own)):
-			return refuse(guardRebuilt, "%v belongs to a cluster that was rebuilt or restored already: %s.\n"+
-				"To replace that cluster instead, stop all its members first%s", p, adviseRejoin, otherwise)
-		case p.serves:
-			return refuse(guardServes, "the cluster of %v serves, so a rebuild would create a second one.\n"+
-				"To replace its data, stop all its members, and repeat the command. To return to it with a lost or "+
-				"damaged member, %s%s", p, adviseRejoin, otherwise)
-		case f.mayElect(p):
-			return refuse(guardServes, "most voters in the cluster of %v run, so it serves as soon as they elect a leader, "+
-				"and a rebuild would create a second one.\nIf they elect none, `coordd doctor` says why. "+
-				"To replace its data, stop all its members, and repeat the command%s", p, otherwise)
-		}
-	}
-	return nil
-}
-
-// mayElect reports whether a majority of the voters in the cluster of p run.
-func (f *facts) mayElect(p peer) bool {
-	running := map[member.ID]string{}
-	for _, other := range f.peers {
-		if c := other.peerInfo; other.sameCluster(p) && !c.Aside && !c.Blank {
-			running[member.ID(c.MemberId)] = other.String()
-		}
-	}
-	return majority(running, votersOf(p.members()))
-}
-
-// signsOfOthers returns the signs of another cluster that does not answer now.
-func (f *facts) signsOfOthers() (signs []objection) {
-	rebuilt := objection{
-		guard:  guardRebuilt,
-		advice: "start the member on which that was done, and " + adviseRejoin,
-		unless: "that cluster is lost or unwanted, and all its members are stopped",
-	}
-	quarantined := func(p peer) bool { return p.belongsTo(f.own) && p.peerInfo.Aside }
-	switch {
-	case f.successor != 0:
-		rebuilt.reason = fmt.Sprintf("the archive shows that this cluster was rebuilt or restored already, "+
-			"as origin %016x", f.successor)
-	case len(f.awaited) > 0:
-		rebuilt.reason = "`coordd rejoin` has prepared this member for the cluster at " + strings.Join(f.awaited, ", ")
-		rebuilt.advice = "start that cluster, and then this member"
-	case f.own.record.QuarantineReason != "" || slices.ContainsFunc(f.peers, quarantined):
-		rebuilt.reason = "a member of this cluster stands aside, because it has met another cluster in its place"
-		rebuilt.advice = "start that cluster, which the member's log names, and " + adviseRejoin
-	}
-	if rebuilt.reason != "" {
-		signs = append(signs, rebuilt)
-	}
-	if f.repeated {
-		signs = append(signs, objection{
-			guard:  guardRebuilt,
-			reason: "the same command has created this member, which has run since",
-			advice: "just start it",
-			unless: "you want to rebuild again, and to give up the writes since then",
-		})
-	}
-	for _, p := range f.peers {
-		if p.peerInfo == nil {
-			signs = append(signs, objection{
-				guard:  guardUnclear,
-				reason: fmt.Sprintf("%v may run, but does not answer (%s)", p, p.unclear),
-				advice: "stop it, or give this command the member's settings with the secret or the certificates",
-				unless: "you know that no member runs at " + p.url,
-			})
-		}
-	}
-	return signs
-}
-
-// withSurvivors adds the running member with the most entries to a refusal.
-func (f *facts) withSurvivors(refusal error) error {
-	best, found := f.newestPeer(func(p peer) bool {
-		return p.peerInfo.MemberId != uint64(f.own.id) && (p.belongsTo(f.own) || p.listed && f.own.Origin == 0)
-	})
-	if !found {
-		return refusal
-	}
-	return keytext.Errorf("%w.\nOf the other members that run, %v has the newest data", refusal, best)
+	return f.byChoice() && s.Origin != 0 && s.Origin != chosen.Origin && !leftover
 }
 
 // newestPeer returns the member with the most committed entries among those with data that match.
@@ -253,38 +168,17 @@ func (f *facts) objectToData(s *Source) (all []objection) {
 	return all
 }
 
-// objectToMembership objects to the directory of a removed member, and to an undo from a minority.
-func (f *facts) objectToMembership(chosen *Source) []objection {
-	if chosen.Base != nil && chosen.members == nil && f.undoes(chosen) {
-		// The members are known only after the replay, but the operator must read all objections before it.
-		return []objection{{
-			guard:  guardMinority,
-			reason: "other members of the chosen cluster may have newer writes than " + chosen.Path,
-			advice: "copy their directories to this machine, and name them with --from",
-			unless: "you have named all that are not lost",
-		}}
-	}
-	if chosen.Kind != Directory || chosen.id == 0 || chosen.members == nil {
+// objectToRemoval objects to the directory of a removed member.
+func objectToRemoval(chosen *Source) []objection {
+	if chosen.Kind != Directory || chosen.id == 0 || chosen.members == nil || chosen.self() != nil {
 		return nil
 	}
-	if chosen.self() == nil {
-		return []objection{{
-			guard:  guardRemoved,
-			reason: fmt.Sprintf("the member in %s was removed from its cluster, so its data are old", chosen.Path),
-			advice: "run the command on another machine",
-			unless: "no other machine has data",
-		}}
-	}
-	if voters := votersOf(chosen.members); f.undoes(chosen) && !majority(f.seen(chosen), voters) {
-		return []objection{{
-			guard:  guardMinority,
-			reason: "other members of the chosen cluster may have newer writes than " + chosen.Path,
-			advice: fmt.Sprintf("copy their kept directories to this machine, "+
-				"and name those of at least %d of its %d voters with --from", len(voters)/2+1, len(voters)),
-			unless: "those directories are lost",
-		}}
-	}
-	return nil
+	return []objection{{
+		guard:  guardRemoved,
+		reason: fmt.Sprintf("the member in %s was removed from its cluster, so its data are old", chosen.Path),
+		advice: "run the command on another machine",
+		unless: "no other machine has data",
+	}}
 }
 
 // seen returns the directories of the chosen cluster whose last entry is known, by their members.

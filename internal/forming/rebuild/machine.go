@@ -157,7 +157,6 @@ const (
 	guardQuorum     Guard = "quorum-possible"
 	guardNewer      Guard = "newer-elsewhere"
 	guardRemoved    Guard = "removed-member"
-	guardMinority   Guard = "minority"
 	guardNoCluster  Guard = "no-cluster"
 	guardSeveral    Guard = "several-clusters"
 	guardUnrelated  Guard = "unrelated"

@@ -40,6 +40,9 @@ func (p peer) String() string {
 // lineage returns the cluster of the member. It is related to nothing if the member does not describe itself.
 func (p peer) lineage() lineage.Cluster { return lineage.Of(p.peerInfo) }
 
+// profile describes the cluster of the member to people.
+func (p peer) profile() lineage.Profile { return lineage.ProfileOf(p.peerInfo) }
+
 // belongsTo reports whether the member has data of the same cluster as a source.
 func (p peer) belongsTo(s *Source) bool { return lineage.Relate(p.lineage(), s.lineage()).OneOrigin() }
 
@@ -51,6 +54,11 @@ func (p peer) sameCluster(other peer) bool {
 // continues reports whether the member has data of the same cluster as a source, and no entries that contradict it.
 func (p peer) continues(s *Source) bool {
 	return lineage.Relate(p.lineage(), s.lineage()) == lineage.Same
+}
+
+// succeeds reports whether the member's cluster has begun with data of the cluster of a source.
+func (p peer) succeeds(s *Source) bool {
+	return lineage.Relate(p.lineage(), s.lineage()) == lineage.Successor
 }
 
 // replaces reports whether the member's cluster was made to take the place of that of a source.

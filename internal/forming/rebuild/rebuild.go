@@ -25,6 +25,8 @@ type Options struct {
 	// Use chooses a source by its path, or is "archive" or "snapshot". Target chooses a state of the archive instead.
 	Use    string
 	Target archive.Target
+	// Undo chooses the cluster that the member's present one has replaced, whose files this machine has kept.
+	Undo bool
 	// On names the only machine that acts.
 	On string
 	// Voters is the expected number of voters. The default is that of the source.
@@ -65,6 +67,8 @@ type Plan struct {
 	Running []string `json:"running_members,omitempty"`
 	// Overridden has the reasons to refuse that Options.Force overrides.
 	Overridden []string `json:"overridden,omitempty"`
+	// Sides describes the chosen data, and a cluster that Options.Force gives up for them.
+	Sides []string `json:"sides,omitempty"`
 	// Alarmed is set if the new cluster keeps an alarm CORRUPT, because a client has raised it.
 	Alarmed bool `json:"alarmed,omitempty"`
 	// Kept has the directories with the old files, and KeptBefore those of earlier commands that are no sources.
@@ -83,8 +87,6 @@ type rebuilding struct {
 	plan Plan
 	// replaced names the kept files of an earlier command whose result was never used.
 	replaced string
-	// timelines has the last state of each window of each cluster in the archive.
-	timelines []*Source
 }
 
 // Rebuild replaces the member of a machine by the only member of a new cluster, which has the best available data.
@@ -94,11 +96,7 @@ func Rebuild(ctx context.Context, m Machine, o Options) (*Plan, error) {
 	r.force = o.Force
 	r.pointInTime = o.Target != archive.Target{}
 	r.plan.Outcome = Planned
-	defer func() {
-		for _, s := range r.sources {
-			s.close()
-		}
-	}()
+	defer func() { closeAll(r.sources) }()
 	if err := r.begin(ctx); err != nil || r.plan.Outcome != Planned {
 		return &r.plan, err
 	}
@@ -118,6 +116,9 @@ func (r *rebuilding) request() string {
 	)
 	if r.KeepLeases {
 		text += "keep leases\n"
+	}
+	if r.Undo {
+		text += "undo\n"
 	}
 	for _, d := range r.From {
 		text += absolute(d.Root) + "\n"
@@ -186,7 +187,7 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 	case unused:
 		r.replaced = before.Replaced
 	case before != nil:
-		r.repeated = before.Request == r.request() && (r.Use != "" || r.pointInTime)
+		r.repeated = before.Request == r.request() && (r.Use != "" || r.pointInTime || r.Undo)
 	}
 	// A damaged record blocks the start of its member, and a rebuild is one way out.
 	if seed, _ := restored.ReadSeed(r.Dir.FS, r.Dir.Member()); seed.Rejoin != nil {
@@ -198,7 +199,15 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 
 // run surveys, decides, asks and acts.
 func (r *rebuilding) run(ctx context.Context) (err error) {
+	if r.Undo {
+		if err := r.addUndone(ctx); err != nil {
+			return err
+		}
+	}
 	if err := r.listSources(ctx); err != nil {
+		return err
+	}
+	if err := r.addUndoneTimelines(ctx); err != nil {
 		return err
 	}
 	if r.peers, err = r.askAll(ctx, r.sources); err != nil {
@@ -322,6 +331,7 @@ func (r *rebuilding) describe(chosen, state *Source) {
 		for _, o := range r.objections(chosen) {
 			r.plan.Overridden = append(r.plan.Overridden, o.reason)
 		}
+		r.plan.Sides = sidesOf(r.objections(chosen))
 	}
 	r.plan.Others = nil
 	for _, m := range r.formerMembers(state) {

@@ -55,8 +55,10 @@ type RejoinPlan struct {
 	// Replaces names the member at the same address, which leaves the cluster, or is empty.
 	Replaces string `json:"replaces,omitempty"`
 	// Loss describes the writes that only the old files have.
-	Loss string   `json:"lost_writes,omitempty"`
-	Kept []string `json:"kept,omitempty"`
+	Loss string `json:"lost_writes,omitempty"`
+	// Sides then describes these files and the cluster, in keys and times.
+	Sides []string `json:"sides,omitempty"`
+	Kept  []string `json:"kept,omitempty"`
 	// Damaged is set if the old files are known to be unusable.
 	Damaged bool `json:"damaged,omitempty"`
 }
@@ -182,24 +184,34 @@ func (r *rejoining) run(ctx context.Context) error {
 	return err
 }
 
-// decide calls admit. If the member's data are set aside already, it compares those with the cluster, unless an earlier
-// rejoin has done that for this cluster or its predecessor.
+// decide calls admit with the files that this machine has kept, unless their fate was decided before.
 func (r *rejoining) decide(ctx context.Context, peers []peer) (admission, error) {
-	a, err := admit(r.own, peers, r.Force)
-	if err != nil || a.member || !r.own.Empty || r.before.Replaced == "" {
-		return a, err
-	}
-	recorded := lineage.Cluster{ID: r.before.Cluster, Origin: r.before.Origin}
-	if relation := lineage.Relate(a.cluster.lineage(), recorded); relation.OneOrigin() || relation == lineage.Successor {
-		return a, nil
-	}
-	kept, err := r.readOther(ctx, datadir.Dir{Root: r.before.Replaced})
+	cluster, err := findCluster(r.own, peers)
 	if err != nil {
-		return a, err
+		return admission{}, err
 	}
-	defer kept.close()
-	compared, err := admit(kept, []peer{a.cluster}, r.Force)
-	a.loss = compared.loss
+	recorded := lineage.Relate(cluster.lineage(), lineage.Cluster{ID: r.before.Cluster, Origin: r.before.Origin})
+	// This machine has joined that cluster or the one from which it was made, or has been prepared for one of them.
+	if cluster.belongsTo(r.own) || cluster.succeeds(r.own) || recorded.OneOrigin() || recorded == lineage.Successor {
+		return admit(r.own, nil, peers, r.Force)
+	}
+	own := r.own
+	if own.Empty && r.before.Replaced != "" {
+		// The member's data are set aside already.
+		if own, err = r.readOther(ctx, datadir.Dir{Root: r.before.Replaced}); err != nil {
+			return admission{}, err
+		}
+		defer own.close()
+	}
+	kept, err := r.readKept(ctx)
+	if err != nil {
+		return admission{}, err
+	}
+	defer closeAll(kept)
+	kept = slices.DeleteFunc(slices.Clone(kept), func(s *Source) bool { return s.Path == own.Path })
+	a, err := admit(own, kept, []peer{cluster}, r.Force)
+	// Files that are set aside are no member any more.
+	a.member = false
 	return a, err
 }
 
@@ -213,6 +225,7 @@ func (r *rejoining) describe(a admission) *restored.Rejoin {
 	r.plan.Source = peerInfo.GetPredecessor().GetRebuild().GetSource()
 	r.plan.Member = a.member
 	r.plan.Loss = a.loss
+	r.plan.Sides = a.sides
 	r.plan.Damaged = r.own.Problem != ""
 	r.plan.Replica = r.Replica || r.before.Replica || self != nil && self.IsReplica || r.wasReplica(a.cluster)
 	record := &restored.Rejoin{

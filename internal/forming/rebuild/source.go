@@ -175,11 +175,7 @@ func (s *Source) lineage() lineage.Cluster {
 
 // Profile describes a source to people.
 func (s *Source) Profile() lineage.Profile {
-	p := lineage.Profile{Contents: s.contents, Revision: s.Revision}
-	if made := s.record.Predecessor.GetRebuild(); made != nil {
-		p.Rebuilt = time.UnixMilli(made.UnixMs)
-	}
-	return p
+	return lineage.Profile{Contents: s.contents, Revision: s.Revision}.After(s.record.Predecessor)
 }
 
 // relate returns what the cluster of a is to that of b.

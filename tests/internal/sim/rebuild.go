@@ -33,6 +33,8 @@ type rebuilder struct {
 	excused keySet
 	// earlier is set if the operator has chosen an earlier state, after which no rejoin may refuse.
 	earlier bool
+	// undoing is set if the operator returns to the files that the first rebuild and rejoin have kept.
+	undoing bool
 	// split is set if the operator has let two clusters serve.
 	split bool
 }

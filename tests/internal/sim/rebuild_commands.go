@@ -97,7 +97,8 @@ func (u *rebuilder) rebuild(f rebuildFlags, group ...*station) reply {
 	if !f.noBackups {
 		f.BackupDir = u.dir
 	}
-	line := fmt.Sprintf("rebuild (%d in --from, --use %q, --on %q, force %t)", len(f.From), f.Use, f.On, f.Force)
+	line := fmt.Sprintf("rebuild (%d in --from, --use %q, --on %q, undo %t, force %t)",
+		len(f.From), f.Use, f.On, f.Undo, f.Force)
 	replies := u.runOn(group, line, func(s *station) reply {
 		m := u.settingsOf(s)
 		if f.noSecret {
@@ -154,7 +155,7 @@ func (u *rebuilder) checkRebuilt(s *station, f rebuildFlags) {
 		u.violate("the rebuild on %s has created an empty cluster", s.name)
 	case len(u.owed(u.holds[f.Use].without(got))) > 0:
 		u.violate("the rebuild on %s lacks writes of the chosen source: %v", s.name, u.holds[f.Use].without(got))
-	case f.Target != archive.Target{}, f.Use == "snapshot", f.Use != "" && len(dropped) > 0:
+	case f.Target != archive.Target{}, f.Use == "snapshot", f.Use != "" && len(dropped) > 0, f.Undo:
 		maps.Copy(u.excused, u.acknowledged().without(got))
 	case len(u.owed(dropped)) > 0:
 		u.violate("the rebuild on %s has lost visible writes without a choice: %v", s.name, u.owed(dropped))

@@ -160,7 +160,8 @@ func (u *rebuilder) goBack() {
 	}
 }
 
-// undo takes back a point-in-time recovery, with the kept files of a majority. No write from before it may be missing.
+// undo takes back a point-in-time recovery on any one machine. No write from before it may be missing, although the
+// kept files of that machine may lack some.
 func (u *rebuilder) undo() {
 	u.goBack()
 	if u.awaitStored(u.production); u.failed() {
@@ -169,21 +170,18 @@ func (u *rebuilder) undo() {
 	givenUp := maps.Clone(u.excused)
 	u.awaitServing(u.production.members()...)
 	u.shutDown(u.stations...)
-	majority, _ := u.divide()
-	s := majority[0]
+	u.earlier = false
+	u.undoing = true
 	var f rebuildFlags
-	f.Use = s.firstFiles().Root
-	u.expect(u.rebuild(f, s), "minority")
-	f.Use = ""
-	for _, other := range majority {
-		f.From = append(f.From, other.firstFiles())
-	}
-	u.expect(u.rebuild(f, s), "undecided")
-	// The operator looks at the keys of each choice.
-	for _, d := range f.From {
-		if len(givenUp.without(u.holds[d.Root])) == 0 {
-			f.Use = d.Root
-		}
+	f.Undo = true
+	f.noBackups = u.oneIn(2)
+	s := u.shuffled()[0]
+	preview := f
+	preview.DryRun = true
+	// A member that has just joined may not know yet what its cluster has replaced. The refusal lists the kept files.
+	if u.rebuild(preview, s).code == "no-data" {
+		f.Undo = false
+		f.Use = s.firstFiles().Root
 	}
 	u.recoverAt(s, f)
 	u.excused = u.excused.without(givenUp)

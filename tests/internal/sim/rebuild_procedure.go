@@ -56,7 +56,7 @@ func (u *rebuilder) recoverAt(s *station, f rebuildFlags) {
 	if u.oneIn(2) {
 		group = append(group, u.shuffled(s)...)
 		// Without --on, the operator confirms the plan in each terminal, and then starts only one member.
-		if len(f.From) > 0 || f.Use != "" || u.oneIn(2) {
+		if len(f.From) > 0 || f.Use != "" || f.Undo || u.oneIn(2) {
 			f.On = s.title
 		} else {
 			u.reached(rebuiltEverywhere)
@@ -164,11 +164,17 @@ func (u *rebuilder) prepare(winner *station, group ...*station) bool {
 		switch {
 		case r.code == "done" || u.earlier:
 		case !u.expect(r, "lost-writes", "unrelated"):
+		case u.undoing && r.code == "lost-writes":
+			if len(u.holds[r.at.firstFiles().Root].without(u.awaitKeys(winner))) == 0 {
+				u.violate("rejoin refuses on %s, although the cluster has all its kept writes: %v", r.at.name, r.err)
+			}
+			u.beginAgain(r.at, r.at.firstFiles().Root)
+			return false
 		// Without its WAL, a data file does not show whether its last entries were writes.
 		case !u.split && !r.at.unreadableWAL && len(u.holds[r.at.disk.Root].without(u.awaitKeys(winner))) == 0:
 			u.violate("rejoin refuses on %s, although the cluster has all its writes: %v", r.at.name, r.err)
 		case !u.split && !r.at.unreadableWAL && !u.oneIn(4):
-			u.beginAgain(r.at)
+			u.beginAgain(r.at, r.at.disk.Root)
 			return false
 		default:
 			r = u.rejoin(winner, true, r.at)[0]
@@ -178,13 +184,13 @@ func (u *rebuilder) prepare(winner *station, group ...*station) bool {
 	return !u.failed()
 }
 
-// beginAgain follows the advice of rejoin on a machine that has newer data than the one that was rebuilt.
-func (u *rebuilder) beginAgain(s *station) {
+// beginAgain follows the advice of rejoin on a machine that has newer files than the one that was rebuilt.
+func (u *rebuilder) beginAgain(s *station, files string) {
 	u.reached(rebuiltOnWrongMachine)
 	u.split = true
 	u.shutDown(u.stations...)
 	var f rebuildFlags
-	f.Use = s.disk.Root
+	f.Use = files
 	if s.damagedData {
 		// Its WAL needs intact data to continue.
 		f.From = append(f.From, u.intact.firstFiles())

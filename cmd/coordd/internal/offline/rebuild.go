@@ -31,8 +31,8 @@ To go back to an earlier state, choose it with --at, --rev, --position or --use.
 The rebuild ends all sessions: leases with a TTL of at most 10 minutes, and those with a key of a lock or an election.
 Their keys stay for one TTL, and their programs must register and campaign again. Other leases stay as they are.
 
-To undo a rebuild, stop all members, copy the kept directories (member.before-*) of a majority to one machine, and
-name them with --from. The command then lists the choices: take the one from before the rebuild.
+To undo a rebuild or a restore, follow the same steps, and add --undo. That takes the files that this machine has
+kept. If another machine has kept later writes, "coordd rejoin" refuses there, and names the way to keep them.
 
 ` + machineHelp
 
@@ -57,6 +57,7 @@ func NewRebuild(s *Settings) *cobra.Command {
 			"  coordd rebuild\n" +
 			"  coordd rebuild --at \"2026-12-26 14:05\" --config-file /etc/coordd/coordd.yaml\n" +
 			"  coordd rebuild --use backup.db\n" +
+			"  coordd rebuild --undo\n" +
 			"  coordd rebuild --yes --on m1",
 		Args: onlyMemberFlags,
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args, s) },
@@ -69,6 +70,7 @@ func NewRebuild(s *Settings) *cobra.Command {
 	cliargs.RefuseSplitTimes(c, &o.at)
 	f.Int64Var(&o.options.Target.Revision, "rev", 0, "take this revision from the archive")
 	f.StringVar(&o.options.Use, "use", "", "take this source, even if others are newer: archive, snapshot, or a path")
+	f.BoolVar(&o.options.Undo, "undo", false, "return to the data from before the last rebuild, which this machine has kept")
 	f.StringVar(&o.options.On, "on", "", "name of the only member that acts, so that all machines can run the same command")
 	f.IntVar(&o.options.Voters, "voters", 0, "number of voters with which the rebuild is finished (default as before)")
 	f.BoolVar(&o.options.KeepLeases, "keep-leases", false, "let the sessions go on; unsafe while their programs run, because a lock "+
@@ -105,6 +107,8 @@ func (o *rebuildFlags) resolve(cmd *cobra.Command, c *embed.Config) (err error) 
 		return exit.Errorf(exit.Arguments, "--rev must be greater than 0")
 	case cmd.Flags().Changed("voters") && r.Voters <= 0:
 		return exit.Errorf(exit.Arguments, "--voters must be greater than 0")
+	case r.Undo && (r.Target != archive.Target{} || r.Use != ""):
+		return exit.Errorf(exit.Arguments, "--undo chooses the kept files: omit it, or omit --at, --rev, --position and --use")
 	case r.Target != archive.Target{} && r.Use != "" && r.Use != string(rebuild.Archive):
 		return exit.Errorf(exit.Arguments, "--at, --rev and --position choose a state of the archive: omit them, or --use")
 	}

@@ -103,6 +103,8 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 		why = fmt.Sprint("at position ", o.Target.Position)
 	case o.Use != "":
 		why = "as you have chosen"
+	case o.Undo:
+		why = "which has the newest data from before the last rebuild"
 	}
 	w.Line("Plan:")
 	w.Line("  Take %v, %s.", p.Chosen, why)
@@ -120,7 +122,9 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 	w.Line("")
 	v.warnings(w, p)
 	printClaims(w, p.Sessions)
-	if o := v.flags.options; len(p.Unseen) > 0 && o.Use == "" && o.Target == (archive.Target{}) {
+	if o := v.flags.options; len(p.Unseen) > 0 && o.Undo {
+		w.Line("Their kept files may have later writes. If so, `coordd rejoin` refuses there.")
+	} else if len(p.Unseen) > 0 && o.Use == "" && o.Target == (archive.Target{}) {
 		w.Line("If a stopped one still has its files, even damaged ones, first copy its directory here, and add --from.")
 	}
 	w.Line("Writes that no source shows may be lost, too. If a lost write has revoked credentials, they are valid again.")
@@ -146,6 +150,7 @@ func (v *rebuildView) warnings(w *output.Lines, p *rebuild.Plan) {
 		}
 	}
 	list("--force overrides these reasons to refuse:", p.Overridden, before.Overridden)
+	list("That gives up another cluster:", p.Sides, before.Sides)
 	list("These members still run. Stop them before you start the new one:", p.Running, before.Running)
 	list("The new cluster LACKS:", p.Writes, before.Writes)
 	list("Revoked credentials are valid again. Repeat `coordd credentials NAME --revoke` for:", p.Revocations, before.Revocations)
@@ -159,7 +164,7 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 	}
 	w.Line("\nRebuilt %s from %v, with the keys of revision %d.", p.DataDir, p.Chosen, p.Chosen.Revision)
 	if len(p.Kept) > 0 {
-		w.Line("The old files are in %s. Keep them to undo this.", strings.Join(p.Kept, " and "))
+		w.Line("The old files are in %s. Keep them for `coordd rebuild --undo`.", strings.Join(p.Kept, " and "))
 	}
 	if len(p.Writes) > 0 {
 		if own := p.Sources[0]; len(p.Kept) > 0 && own.Problem == "" && !own.Empty && own.Path != p.Chosen.Path {

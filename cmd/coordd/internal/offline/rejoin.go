@@ -142,5 +142,8 @@ func printRejoinPlan(w *output.Lines, p *rebuild.RejoinPlan) {
 	if p.Loss != "" {
 		w.Line("The cluster LACKS %s.", p.Loss)
 	}
+	for _, side := range p.Sides {
+		w.Line("  %s", side)
+	}
 	w.Line("")
 }

@@ -1,0 +1,173 @@
+package rebuild
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/test/must"
+)
+
+var (
+	realContents  = &peerpb.Contents{Keys: 50, FirstWriteMs: 1000, LastWriteMs: 2000, BeganEmpty: true}
+	wipedContents = &peerpb.Contents{Keys: 1, FirstWriteMs: 3000, LastWriteMs: 3000, BeganEmpty: true}
+)
+
+// anew returns a serving member of a cluster with the old id and another origin.
+func anew(contents *peerpb.Contents) peer {
+	p := survivor(2, 5, true)
+	p.peerInfo.Origin = newOrigin
+	p.peerInfo.Contents = contents
+	return p
+}
+
+// refusalsBeside returns each refusal that the data of own get because of another cluster.
+func refusalsBeside(own *Source, other peer) map[string]error {
+	all := map[string]error{}
+	_, all["rebuild beside it"] = (&facts{own: own, sources: []*Source{own}, peers: []peer{other}}).decide()
+	_, all["rejoin"] = admit(own, nil, []peer{other}, false)
+	own.record.Rival = other.peerInfo
+	_, all["rebuild in quarantine"] = (&facts{own: own, sources: []*Source{own}}).decide()
+	return all
+}
+
+func TestNoAdviceLeadsToAClusterThatBeganEmpty(t *testing.T) {
+	own := dir(1, "11", func(s *Source) { s.contents = realContents })
+	for name, err := range refusalsBeside(own, anew(wipedContents)) {
+		text := fmt.Sprint(err)
+		if strings.Contains(text, adviseRejoin) || !strings.Contains(text, "began empty") {
+			t.Errorf("%s: %s", name, text)
+		}
+		if !strings.Contains(text, "these data:   50 keys") || !strings.Contains(text, "that cluster: 1 key") {
+			t.Errorf("%s does not show both sides: %s", name, text)
+		}
+	}
+}
+
+func TestNoAdviceLeadsFromTheRealCluster(t *testing.T) {
+	own := dir(1, "11", func(s *Source) { s.contents = wipedContents })
+	all := refusalsBeside(own, anew(realContents))
+	if text := fmt.Sprint(all["rejoin"]); guardOf(all["rejoin"]) != guardUnrelated || strings.Contains(text, adviseReplacing) {
+		t.Errorf("rejoin: %s", text)
+	}
+	if text := fmt.Sprint(all["rebuild in quarantine"]); !strings.Contains(text, adviseRejoin) {
+		t.Errorf("rebuild: %s", text)
+	}
+}
+
+// A member of release 0.8 does not tell its contents.
+func TestUnknownContentsLeaveTheChoiceOpen(t *testing.T) {
+	own := dir(1, "11", func(s *Source) { s.contents = realContents })
+	all := refusalsBeside(own, anew(nil))
+	for _, name := range []string{"rejoin", "rebuild in quarantine"} {
+		if text := fmt.Sprint(all[name]); !strings.Contains(text, "compare both") || !strings.Contains(text, "50 keys") {
+			t.Errorf("%s: %s", name, text)
+		}
+	}
+}
+
+func TestSurvivorsOfTwoClustersAreNotOrdered(t *testing.T) {
+	old := survivor(3, 2, false)
+	old.url = "http://old"
+	old.peerInfo.Contents = realContents
+	wiped := anew(wipedContents)
+	wiped.serves = false
+	own := &Source{Empty: true}
+	_, err := (&facts{own: own, sources: []*Source{own}, peers: []peer{old, wiped}}).decide()
+	if text := fmt.Sprint(err); !strings.Contains(text, "50 keys") || !strings.Contains(text, "1 key") {
+		t.Errorf("got %s", text)
+	}
+}
+
+// stamped returns an entry with a request at a time, and an empty one.
+func stamped(index uint64, unixMs int64, r *requestpb.InternalRaftRequest) []*raftpb.Entry {
+	entries := []*raftpb.Entry{
+		{Index: new(index), Term: new(uint64(1)), Data: must.Value(r.MarshalVT())},
+		{Index: new(index + 1), Term: new(uint64(1))},
+	}
+	new(apply.Stamper).Stamp(1, entries, time.UnixMilli(unixMs))
+	return entries
+}
+
+func TestOnlyWritesAfterTheRebuildNeedForce(t *testing.T) {
+	const rebuilt = 5000
+	put := &requestpb.InternalRaftRequest{Put: &rpcpb.PutRequest{Key: []byte("k")}}
+	expiry := &requestpb.InternalRaftRequest{
+		Header:      &requestpb.RequestHeader{LeaseTerm: 1},
+		LeaseRevoke: &rpcpb.LeaseRevokeRequest{ID: 1},
+	}
+	for name, c := range map[string]struct {
+		last   *requestpb.InternalRaftRequest
+		unixMs int64
+		guard  Guard
+	}{
+		"write before": {put, rebuilt - 1, ""},
+		"write after":  {put, rebuilt + 1, guardLostWrites},
+		"expiry after": {expiry, rebuilt + 1, ""},
+	} {
+		for way, cluster := range map[string]peer{
+			"earlier state": successor(oldOrigin, &coorddpb.Rebuild{Index: 1, Term: 1, Earlier: true, UnixMs: rebuilt}),
+			"other cluster": successor(newOrigin, &coorddpb.Rebuild{GivenUp: []uint64{oldOrigin}, UnixMs: rebuilt}),
+		} {
+			own := dir(1, "11111")
+			own.log = slices.Concat(own.log[:1], stamped(2, 1000, put), stamped(4, c.unixMs, c.last))
+			a, err := admit(own, nil, []peer{cluster}, false)
+			if guardOf(err) != c.guard || a.loss == "" {
+				t.Errorf("%s, %s: got %q, %v", name, way, a.loss, err)
+			}
+		}
+	}
+}
+
+func TestAdmitComparesKeptFiles(t *testing.T) {
+	undone := []peer{successor(oldOrigin, &coorddpb.Rebuild{Index: 2, Term: 1, GivenUp: []uint64{newOrigin}})}
+	stranger := func(s *Source) { s.Origin, s.cluster = 5, 5 }
+	for name, c := range map[string]struct {
+		kept  *Source
+		guard Guard
+	}{
+		"equal":           {dir(2, "11"), ""},
+		"behind":          {dir(2, "1"), ""},
+		"ahead":           {dir(2, "111"), guardLostWrites},
+		"another cluster": {dir(2, "111", stranger), ""},
+	} {
+		_, err := admit(dir(1, "1", foreign), []*Source{c.kept}, undone, false)
+		if guardOf(err) != c.guard || err != nil && !strings.Contains(err.Error(), "coordd rebuild --use m2") {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+// The operator has begun again on a machine with newer data, and returns to the one that was rebuilt first.
+func TestUnusedRebuildJoinsItsSibling(t *testing.T) {
+	second := []peer{successor(oldOrigin, &coorddpb.Rebuild{Index: 5, Term: 2})}
+	for name, c := range map[string]struct {
+		index, term uint64
+		written     bool
+		guard       Guard
+	}{
+		"from older data":   {4, 2, false, ""},
+		"has taken a write": {4, 2, true, guardUnrelated},
+		"from newer data":   {6, 2, false, guardUnrelated},
+		"from another term": {4, 1, false, guardUnrelated},
+	} {
+		own := dir(1, "111", foreign)
+		own.record.Predecessor = &peerpb.Predecessor{Origin: oldOrigin, Rebuild: &coorddpb.Rebuild{Index: c.index, Term: c.term}}
+		own.log[1].Data = nil
+		if !c.written {
+			own.log[2].Data = nil
+		}
+		if _, err := admit(own, nil, second, false); guardOf(err) != c.guard {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}

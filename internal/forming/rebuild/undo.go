@@ -1,0 +1,101 @@
+package rebuild
+
+// This file finds the data to which an undo returns. They are known by their relation to the member's present cluster,
+// and not by the dates in the names of the kept files.
+
+import (
+	"context"
+	"slices"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/forming/lineage"
+)
+
+// addUndone adds the kept files of the cluster that the member's present one has replaced.
+func (r *rebuilding) addUndone(ctx context.Context) error {
+	if last := earlierFiles(r.Dir, r.replaced); last != "" {
+		// The member has not run since these were set aside.
+		s, err := r.addPath(ctx, datadir.Dir{Root: last})
+		r.undone = []*Source{s}
+		return err
+	}
+	kept, err := r.readKept(ctx)
+	if err != nil {
+		return err
+	}
+	var others []*Source
+	for _, s := range kept {
+		if undoReturnsTo(r.own.lineage(), s.lineage()) {
+			r.undone = append(r.undone, s)
+		} else {
+			others = append(others, s)
+		}
+	}
+	defer closeAll(others)
+	r.sources = append(r.sources, r.undone...)
+	if len(r.undone) > 0 {
+		return nil
+	}
+	const none = "%s has no kept files of a cluster that the present one has replaced: run the command on a machine " +
+		"that has them, or choose an earlier state with --at, --rev or --use"
+	if len(others) == 0 {
+		return refuse(guardNoData, none, r.Dir.Root)
+	}
+	return refuse(guardNoData, none+". Its other kept files are:%s", r.Dir.Root, listChoices(others, slices.Concat(r.sources, others)))
+}
+
+// undoReturnsTo reports whether an undo of the present cluster returns to an earlier one. That is the cluster which was
+// given up for it, and otherwise the one from whose data it was made.
+func undoReturnsTo(present, earlier lineage.Cluster) bool {
+	if len(present.GivenUp) > 0 {
+		return present.GaveUp(earlier)
+	}
+	return lineage.Relate(present, earlier) == lineage.Successor
+}
+
+// addUndoneTimelines adds what the archive has of the cluster to which an undo returns. It may have writes that this
+// machine has missed.
+func (r *rebuilding) addUndoneTimelines(ctx context.Context) error {
+	for _, s := range r.timelines {
+		listed := slices.ContainsFunc(r.sources, func(other *Source) bool { return other.Kind == Archive && other.end == s.end })
+		ahead := slices.ContainsFunc(r.undone, func(kept *Source) bool { return sameCluster(s, kept) && s.Index > kept.Index })
+		if listed || !ahead {
+			continue
+		}
+		if err := r.compareArchive(ctx, s); err != nil {
+			return err
+		}
+		r.sources = append(r.sources, s)
+	}
+	return nil
+}
+
+// undoable returns the sources among which an undo chooses.
+func (f *facts) undoable() []*Source {
+	return slices.DeleteFunc(slices.Clone(f.sources), func(s *Source) bool {
+		return !slices.ContainsFunc(f.undone, func(kept *Source) bool { return s == kept || sameCluster(s, kept) })
+	})
+}
+
+// readKept reads the kept files of this machine that have data. The caller must close them.
+func (m *Machine) readKept(ctx context.Context) (kept []*Source, _ error) {
+	for _, path := range listKept(m.Dir) {
+		s, err := m.readOther(ctx, datadir.Dir{Root: path})
+		switch {
+		case err != nil:
+			closeAll(kept)
+			return nil, err
+		case s.Empty:
+			s.close()
+		default:
+			kept = append(kept, s)
+		}
+	}
+	return kept, nil
+}
+
+func closeAll(sources []*Source) {
+	for _, s := range sources {
+		s.close()
+	}
+}
