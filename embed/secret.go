@@ -124,6 +124,7 @@ func (s sharedSecret) describe(to *coorddpb.Setup) {
 	set, err := s.source.Reload()
 	if to.Secrets = set.IDs(); err != nil {
 		to.TlsError = err.Error()
+		to.SecretError = to.TlsError
 	}
 	used, refused := s.gate.Uses(set)
 	refused = append(refused, s.gate.LockedOut(set)...)

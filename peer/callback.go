@@ -9,8 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc/status"
-
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -43,7 +41,7 @@ func (r *remote) requestCallback(ctx context.Context, process uint64) (net.Conn,
 func (t *Transport) serveCallback(w http.ResponseWriter, req *http.Request) {
 	from, err := t.caller(req.Header.Values)
 	if err != nil {
-		http.Error(w, status.Convert(err).Message(), http.StatusForbidden)
+		forbid(w, err)
 		return
 	}
 	var in *inbound

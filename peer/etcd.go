@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 )
@@ -42,7 +43,7 @@ func (d Dialing) explain(ctx context.Context, url string, err error) error {
 	return err
 }
 
-var errNeedsTLS = errors.New("peer: the other member " + errtext.RequiresTLS + ": start this one with the --secret-file of the cluster, or with certificates and https")
+var errNeedsTLS = advice.Errorf(advice.NeedsTLS, "peer: the other member requires TLS")
 
 // identify returns ErrEtcd if the server at url lists its members as the peer port of etcd does,
 // errNeedsTLS if it refuses plain connections, and otherwise nil.

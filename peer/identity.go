@@ -11,7 +11,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/member"
 )
@@ -31,6 +32,8 @@ const (
 	keyProcess = "coordd-process"
 	// keyUrgent is only present if the work for a call must not pause, see pace.Urgent. Release 0.4 ignores it.
 	keyUrgent = "coordd-urgent"
+	// keyKind has the code for the text with which a stream is refused. Releases before 0.9 do not send it.
+	keyKind = "coordd-kind"
 )
 
 // values returns the values of a key in a call's metadata or an HTTP header.
@@ -122,10 +125,22 @@ func (t *Transport) checkOrigin(from, origin uint64) error {
 	if SameOrigin(origin, own) {
 		return nil
 	}
-	return status.Errorf(codes.FailedPrecondition, "peer: the data of member %x and of member %x come from two clusters that were bootstrapped with the same ids "+errtext.Origins+"%x and %x), "+
-		"for example because a backup was restored twice: decide which data to keep (docs/split.md#split-brain); "+
-		"stop the member that you give up, and run `coordd rejoin` on its machine",
-		from, t.cfg.MemberID, origin, own)
+	return refuseCluster(advice.Errorf(advice.OriginDiffers,
+		"peer: the data of member %x and of member %x come from two clusters that were bootstrapped with the same ids "+
+			"(origins %x and %x), for example because a backup was restored twice", from, t.cfg.MemberID, origin, own))
+}
+
+// refuseCluster returns the status that refuses a member of another cluster for a reason.
+func refuseCluster(reason error) error {
+	return errcode.Status(codes.FailedPrecondition, &advice.Error{Kind: advice.OtherCluster, Reason: reason}).Err()
+}
+
+// forbid refuses a stream with the text and the kind of an error of caller.
+func forbid(w http.ResponseWriter, err error) {
+	if code := errcode.Of(err); code != "" {
+		w.Header().Set(keyKind, code)
+	}
+	http.Error(w, status.Convert(err).Message(), http.StatusForbidden)
 }
 
 // noteClaim calls Config.Claimed if a refused stream is from a member of another cluster with a leader.
@@ -142,8 +157,9 @@ func (t *Transport) noteClaim(req *http.Request) {
 
 // otherCluster returns the error for a call from a member of another cluster.
 func (t *Transport) otherCluster(from, cluster uint64) error {
-	return status.Errorf(codes.FailedPrecondition, "peer: member %x of cluster %x called member %x of cluster %x: check that both were started with the same list of members and the same token, and that each member runs on a data directory of its own cluster",
-		from, cluster, t.cfg.MemberID, t.cfg.ClusterID)
+	return refuseCluster(advice.Errorf(advice.ClusterIDDiffers,
+		"peer: member %x of cluster %x called member %x of cluster %x",
+		from, cluster, t.cfg.MemberID, t.cfg.ClusterID))
 }
 
 // logOtherCluster logs a call of Info from a member of another cluster. The member gets a response
@@ -194,7 +210,12 @@ func (t *Transport) checkServer(md values, to uint64) error {
 		return fmt.Errorf("peer: the server at the peer URL of member %x is not a member", to)
 	}
 	if cluster != t.cfg.ClusterID || from != to {
-		return fmt.Errorf("peer: member %x of cluster %x answered at the peer URL of member %x of cluster %x", from, cluster, to, t.cfg.ClusterID)
+		err := fmt.Errorf("peer: member %x of cluster %x answered at the peer URL of member %x of cluster %x",
+			from, cluster, to, t.cfg.ClusterID)
+		if cluster != t.cfg.ClusterID {
+			return &advice.Error{Kind: advice.OtherCluster, Reason: err}
+		}
+		return err
 	}
 	return t.checkLevel(from, md)
 }

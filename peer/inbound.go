@@ -12,7 +12,6 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
-	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/pkg/raftcodec"
 )
@@ -65,7 +64,7 @@ func (t *Transport) serveStream(w http.ResponseWriter, req *http.Request) {
 	}
 	if err != nil {
 		t.noteClaim(req)
-		http.Error(w, status.Convert(err).Message(), http.StatusForbidden)
+		forbid(w, err)
 		return
 	}
 	if asked := req.Header.Get("Upgrade"); asked != streamProtocol {

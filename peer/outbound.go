@@ -13,6 +13,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -128,7 +129,7 @@ func (t *Transport) upgrade(conn net.Conn, r *bufio.Reader, to uint64, path, pro
 		return processOf(resp.Header.Values), t.checkServer(resp.Header.Values, to)
 	case http.StatusForbidden, http.StatusUpgradeRequired, http.StatusServiceUnavailable: // the text is the whole error
 		text, err := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
-		return 0, errors.Join(err, errors.New(strings.TrimSpace(string(text))))
+		return 0, errors.Join(err, errcode.Received(resp.Header.Get(keyKind), strings.TrimSpace(string(text))))
 	}
 	if requiresTLS(resp) {
 		return 0, errNeedsTLS

@@ -19,6 +19,8 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testlong"
@@ -232,10 +234,23 @@ func TestStrangersAreRefused(t *testing.T) {
 			if _, err := a.tr.HashKV(t.Context(), x.id, &rpcpb.HashKVRequest{}); status.Code(err) != codes.FailedPrecondition {
 				t.Errorf("a call: %v", err)
 			}
+			if name == "cluster" {
+				wantOtherCluster(t, a, x.id)
+			}
 			if len(b.got) != 0 || !a.tr.ActiveSince(x.id).IsZero() {
 				t.Error("a stranger's messages were taken")
 			}
 		})
+	}
+}
+
+// wantOtherCluster checks that the refusals of a stream and of a call have brought their code to e.
+func wantOtherCluster(t *testing.T, e *end, to uint64) {
+	t.Helper()
+	const want = string(advice.OtherCluster)
+	poll(t, "the code of the refused stream", func() bool { return errcode.Of(e.tr.Failure(to)) == want })
+	if _, err := e.tr.HashKV(t.Context(), to, &rpcpb.HashKVRequest{}); errcode.Of(err) != want {
+		t.Errorf("the refusal of a call lacks its code: %v", err)
 	}
 }
 
@@ -461,6 +476,7 @@ func TestOrigins(t *testing.T) {
 	if _, err := a.tr.HashKV(t.Context(), 2, &rpcpb.HashKVRequest{}); status.Code(err) != codes.FailedPrecondition {
 		t.Errorf("a call: %v", err)
 	}
+	wantOtherCluster(t, a, 2)
 	if len(b.got) != 1 {
 		t.Errorf("a message of the other cluster was taken: %v", b.got)
 	}

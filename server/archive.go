@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"time"
 
@@ -11,7 +10,8 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/server/internal/archiver"
@@ -105,8 +105,10 @@ func (n *Node) archiveReport() *coorddpb.Archive {
 	r.MayBeginEmpty = n.cfg.Archive.Restore && !n.cfg.Archive.RestoreRequired
 	if level := n.FormatLevel(); level < formatlevel.Archive && r.Error == "" && n.Leader() == n.id {
 		r.BehindMs = time.Since(n.started).Milliseconds()
-		r.Error = fmt.Sprintf(errtext.ArchiveWaits+" %d, and the cluster has level %d: upgrade all members, "+
-			"and remove --max-format-level", formatlevel.Archive, level)
+		err := advice.Errorf(advice.ArchiveNeedsLevel, "the archive waits for format level %d, and the cluster has level %d",
+			formatlevel.Archive, level)
+		r.Error = err.Error()
+		r.ErrorKind = errcode.Of(err)
 		r.Verdict = &coorddpb.ArchiveVerdict{Problem: r.Error}
 	}
 	return r

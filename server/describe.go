@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/member"
@@ -248,6 +249,7 @@ func (n *Node) links() (links []*coorddpb.Link) {
 		if !l.Connected || l.Reversed {
 			if err := n.routes.Failure(l.To); err != nil {
 				l.Error = err.Error()
+				l.ErrorKind = errcode.Of(err)
 			}
 		}
 		l.Urls = n.routes.Connections(l.To)

@@ -94,7 +94,7 @@ func (x Symptom_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Symptom_Kind.Descriptor instead.
 func (Symptom_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12, 0}
 }
 
 // Phase is what the catch-up waits for.
@@ -155,7 +155,7 @@ func (x CatchUp_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CatchUp_Phase.Descriptor instead.
 func (CatchUp_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15, 0}
 }
 
 // Kinship is how its cluster is related to that of the member.
@@ -212,7 +212,7 @@ func (x ArchiveTimeline_Kinship) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ArchiveTimeline_Kinship.Descriptor instead.
 func (ArchiveTimeline_Kinship) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25, 0}
 }
 
 // DescribeRequest asks for the state of all members.
@@ -377,7 +377,9 @@ type MemberDescription struct {
 	// answering one. It is negative if the clock is behind.
 	ClockOffsetMs int64 `protobuf:"varint,5,opt,name=clock_offset_ms,json=clockOffsetMs,proto3" json:"clock_offset_ms,omitempty"`
 	// waiting is set if the member has no report, but runs and has said why it takes no part.
-	Waiting       *Waiting `protobuf:"bytes,6,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	Waiting *Waiting `protobuf:"bytes,6,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// silence_kind is the code for silence, as in ErrorKind. It is empty if there is none.
+	SilenceKind   string `protobuf:"bytes,7,opt,name=silence_kind,json=silenceKind,proto3" json:"silence_kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -454,6 +456,60 @@ func (x *MemberDescription) GetWaiting() *Waiting {
 	return nil
 }
 
+func (x *MemberDescription) GetSilenceKind() string {
+	if x != nil {
+		return x.SilenceKind
+	}
+	return ""
+}
+
+// ErrorKind is a detail of a status, by which programs recognize an error without reading its text.
+// Releases before 0.9 send no codes.
+type ErrorKind struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// kind is a code, such as other-cluster. A later release may add codes.
+	Kind          string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ErrorKind) Reset() {
+	*x = ErrorKind{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ErrorKind) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ErrorKind) ProtoMessage() {}
+
+func (x *ErrorKind) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ErrorKind.ProtoReflect.Descriptor instead.
+func (*ErrorKind) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ErrorKind) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
 // Waiting describes a process that runs, but has not opened its member. It is also a detail of the
 // errors with which that process refuses the calls of other members.
 type Waiting struct {
@@ -466,7 +522,7 @@ type Waiting struct {
 
 func (x *Waiting) Reset() {
 	*x = Waiting{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[3]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -478,7 +534,7 @@ func (x *Waiting) String() string {
 func (*Waiting) ProtoMessage() {}
 
 func (x *Waiting) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[3]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -491,7 +547,7 @@ func (x *Waiting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waiting.ProtoReflect.Descriptor instead.
 func (*Waiting) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{3}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Waiting) GetReason() string {
@@ -516,7 +572,7 @@ type StoredAlarm struct {
 
 func (x *StoredAlarm) Reset() {
 	*x = StoredAlarm{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[4]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -528,7 +584,7 @@ func (x *StoredAlarm) String() string {
 func (*StoredAlarm) ProtoMessage() {}
 
 func (x *StoredAlarm) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[4]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -541,7 +597,7 @@ func (x *StoredAlarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredAlarm.ProtoReflect.Descriptor instead.
 func (*StoredAlarm) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{4}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *StoredAlarm) GetMemberId() uint64 {
@@ -669,7 +725,7 @@ type MemberReport struct {
 
 func (x *MemberReport) Reset() {
 	*x = MemberReport{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -681,7 +737,7 @@ func (x *MemberReport) String() string {
 func (*MemberReport) ProtoMessage() {}
 
 func (x *MemberReport) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -694,7 +750,7 @@ func (x *MemberReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberReport.ProtoReflect.Descriptor instead.
 func (*MemberReport) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *MemberReport) GetRelease() string {
@@ -1003,7 +1059,7 @@ type Crowding struct {
 
 func (x *Crowding) Reset() {
 	*x = Crowding{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1015,7 +1071,7 @@ func (x *Crowding) String() string {
 func (*Crowding) ProtoMessage() {}
 
 func (x *Crowding) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1028,7 +1084,7 @@ func (x *Crowding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Crowding.ProtoReflect.Descriptor instead.
 func (*Crowding) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Crowding) GetClient() string {
@@ -1099,7 +1155,7 @@ type Rebuild struct {
 
 func (x *Rebuild) Reset() {
 	*x = Rebuild{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1111,7 +1167,7 @@ func (x *Rebuild) String() string {
 func (*Rebuild) ProtoMessage() {}
 
 func (x *Rebuild) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1124,7 +1180,7 @@ func (x *Rebuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rebuild.ProtoReflect.Descriptor instead.
 func (*Rebuild) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Rebuild) GetSource() string {
@@ -1224,7 +1280,7 @@ type FormerVoter struct {
 
 func (x *FormerVoter) Reset() {
 	*x = FormerVoter{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1236,7 +1292,7 @@ func (x *FormerVoter) String() string {
 func (*FormerVoter) ProtoMessage() {}
 
 func (x *FormerVoter) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1249,7 +1305,7 @@ func (x *FormerVoter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerVoter.ProtoReflect.Descriptor instead.
 func (*FormerVoter) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *FormerVoter) GetName() string {
@@ -1281,7 +1337,7 @@ type FormerReplica struct {
 
 func (x *FormerReplica) Reset() {
 	*x = FormerReplica{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +1349,7 @@ func (x *FormerReplica) String() string {
 func (*FormerReplica) ProtoMessage() {}
 
 func (x *FormerReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +1362,7 @@ func (x *FormerReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerReplica.ProtoReflect.Descriptor instead.
 func (*FormerReplica) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *FormerReplica) GetName() string {
@@ -1348,7 +1404,7 @@ type Fitness struct {
 
 func (x *Fitness) Reset() {
 	*x = Fitness{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1360,7 +1416,7 @@ func (x *Fitness) String() string {
 func (*Fitness) ProtoMessage() {}
 
 func (x *Fitness) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1373,7 +1429,7 @@ func (x *Fitness) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fitness.ProtoReflect.Descriptor instead.
 func (*Fitness) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Fitness) GetSymptoms() []*Symptom {
@@ -1426,7 +1482,7 @@ type Symptom struct {
 
 func (x *Symptom) Reset() {
 	*x = Symptom{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1438,7 +1494,7 @@ func (x *Symptom) String() string {
 func (*Symptom) ProtoMessage() {}
 
 func (x *Symptom) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1451,7 +1507,7 @@ func (x *Symptom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Symptom.ProtoReflect.Descriptor instead.
 func (*Symptom) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Symptom) GetKind() Symptom_Kind {
@@ -1513,7 +1569,7 @@ type LeaderMove struct {
 
 func (x *LeaderMove) Reset() {
 	*x = LeaderMove{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1525,7 +1581,7 @@ func (x *LeaderMove) String() string {
 func (*LeaderMove) ProtoMessage() {}
 
 func (x *LeaderMove) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1538,7 +1594,7 @@ func (x *LeaderMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderMove.ProtoReflect.Descriptor instead.
 func (*LeaderMove) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LeaderMove) GetCause() *Symptom {
@@ -1586,7 +1642,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1598,7 +1654,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1611,7 +1667,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Hold) GetMember() uint64 {
@@ -1677,7 +1733,7 @@ type CatchUp struct {
 
 func (x *CatchUp) Reset() {
 	*x = CatchUp{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1745,7 @@ func (x *CatchUp) String() string {
 func (*CatchUp) ProtoMessage() {}
 
 func (x *CatchUp) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1758,7 @@ func (x *CatchUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatchUp.ProtoReflect.Descriptor instead.
 func (*CatchUp) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CatchUp) GetMember() uint64 {
@@ -1807,7 +1863,7 @@ type ClientsAhead struct {
 
 func (x *ClientsAhead) Reset() {
 	*x = ClientsAhead{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1819,7 +1875,7 @@ func (x *ClientsAhead) String() string {
 func (*ClientsAhead) ProtoMessage() {}
 
 func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1832,7 +1888,7 @@ func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsAhead.ProtoReflect.Descriptor instead.
 func (*ClientsAhead) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ClientsAhead) GetAgeMs() int64 {
@@ -1882,13 +1938,15 @@ type Link struct {
 	Reversed bool `protobuf:"varint,6,opt,name=reversed,proto3" json:"reversed,omitempty"`
 	// handshake_error is the reason why TLS fails for new connections, although this one is open.
 	HandshakeError string `protobuf:"bytes,7,opt,name=handshake_error,json=handshakeError,proto3" json:"handshake_error,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// error_kind is the code for error, as in ErrorKind. It is empty if there is none.
+	ErrorKind     string `protobuf:"bytes,8,opt,name=error_kind,json=errorKind,proto3" json:"error_kind,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1900,7 +1958,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1913,7 +1971,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Link) GetTo() uint64 {
@@ -1965,6 +2023,13 @@ func (x *Link) GetHandshakeError() string {
 	return ""
 }
 
+func (x *Link) GetErrorKind() string {
+	if x != nil {
+		return x.ErrorKind
+	}
+	return ""
+}
+
 // MemberCopy is a process that runs on a copy of a member's data directory.
 type MemberCopy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1982,7 +2047,7 @@ type MemberCopy struct {
 
 func (x *MemberCopy) Reset() {
 	*x = MemberCopy{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1994,7 +2059,7 @@ func (x *MemberCopy) String() string {
 func (*MemberCopy) ProtoMessage() {}
 
 func (x *MemberCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2007,7 +2072,7 @@ func (x *MemberCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberCopy.ProtoReflect.Descriptor instead.
 func (*MemberCopy) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *MemberCopy) GetPeerUrls() []string {
@@ -2073,7 +2138,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2085,7 +2150,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2098,7 +2163,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Sample) GetAgeMs() int64 {
@@ -2218,7 +2283,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2230,7 +2295,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2243,7 +2308,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Space) GetFileBytes() int64 {
@@ -2326,7 +2391,7 @@ type Backups struct {
 
 func (x *Backups) Reset() {
 	*x = Backups{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2338,7 +2403,7 @@ func (x *Backups) String() string {
 func (*Backups) ProtoMessage() {}
 
 func (x *Backups) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2351,7 +2416,7 @@ func (x *Backups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backups.ProtoReflect.Descriptor instead.
 func (*Backups) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Backups) GetIntervalMs() int64 {
@@ -2418,6 +2483,8 @@ type Archive struct {
 	IntervalMs int64 `protobuf:"varint,5,opt,name=interval_ms,json=intervalMs,proto3" json:"interval_ms,omitempty"`
 	// error is the reason why this member cannot write the archive.
 	Error string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	// error_kind is the code for error, as in ErrorKind. It is empty if there is none.
+	ErrorKind string `protobuf:"bytes,40,opt,name=error_kind,json=errorKind,proto3" json:"error_kind,omitempty"`
 	// tidy_error is the reason why it cannot merge or delete objects.
 	TidyError string `protobuf:"bytes,7,opt,name=tidy_error,json=tidyError,proto3" json:"tidy_error,omitempty"`
 	// fork is true if another side of the cluster has written to the archive.
@@ -2450,7 +2517,7 @@ type Archive struct {
 
 func (x *Archive) Reset() {
 	*x = Archive{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2529,7 @@ func (x *Archive) String() string {
 func (*Archive) ProtoMessage() {}
 
 func (x *Archive) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2542,7 @@ func (x *Archive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Archive.ProtoReflect.Descriptor instead.
 func (*Archive) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Archive) GetLocation() string {
@@ -2516,6 +2583,13 @@ func (x *Archive) GetIntervalMs() int64 {
 func (x *Archive) GetError() string {
 	if x != nil {
 		return x.Error
+	}
+	return ""
+}
+
+func (x *Archive) GetErrorKind() string {
+	if x != nil {
+		return x.ErrorKind
 	}
 	return ""
 }
@@ -2622,14 +2696,17 @@ type ArchiveVerdict struct {
 	PlainParts bool `protobuf:"varint,6,opt,name=plain_parts,json=plainParts,proto3" json:"plain_parts,omitempty"`
 	// others contains up to 8 other timelines with a newest state, the oldest first. Releases before
 	// 0.8 do not report them.
-	Others        []*ArchiveTimeline `protobuf:"bytes,7,rep,name=others,proto3" json:"others,omitempty"`
+	Others []*ArchiveTimeline `protobuf:"bytes,7,rep,name=others,proto3" json:"others,omitempty"`
+	// undecided is set if the problem is that an operator must choose among diverged timelines.
+	// Releases before 0.9 do not set it.
+	Undecided     *UndecidedTimelines `protobuf:"bytes,20,opt,name=undecided,proto3" json:"undecided,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ArchiveVerdict) Reset() {
 	*x = ArchiveVerdict{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2641,7 +2718,7 @@ func (x *ArchiveVerdict) String() string {
 func (*ArchiveVerdict) ProtoMessage() {}
 
 func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2654,7 +2731,7 @@ func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveVerdict.ProtoReflect.Descriptor instead.
 func (*ArchiveVerdict) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ArchiveVerdict) GetProblem() string {
@@ -2706,6 +2783,68 @@ func (x *ArchiveVerdict) GetOthers() []*ArchiveTimeline {
 	return nil
 }
 
+func (x *ArchiveVerdict) GetUndecided() *UndecidedTimelines {
+	if x != nil {
+		return x.Undecided
+	}
+	return nil
+}
+
+// UndecidedTimelines has the parts of a problem with diverged timelines, as texts for people.
+type UndecidedTimelines struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// cause says why a restore would not return the state of the member's cluster.
+	Cause string `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
+	// description is the cause, followed by the timelines.
+	Description   string `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UndecidedTimelines) Reset() {
+	*x = UndecidedTimelines{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UndecidedTimelines) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UndecidedTimelines) ProtoMessage() {}
+
+func (x *UndecidedTimelines) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UndecidedTimelines.ProtoReflect.Descriptor instead.
+func (*UndecidedTimelines) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *UndecidedTimelines) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *UndecidedTimelines) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
+}
+
 // ArchiveTimeline is a timeline in the archive that has diverged from that of a member's cluster.
 type ArchiveTimeline struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2721,7 +2860,7 @@ type ArchiveTimeline struct {
 
 func (x *ArchiveTimeline) Reset() {
 	*x = ArchiveTimeline{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2733,7 +2872,7 @@ func (x *ArchiveTimeline) String() string {
 func (*ArchiveTimeline) ProtoMessage() {}
 
 func (x *ArchiveTimeline) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2746,7 +2885,7 @@ func (x *ArchiveTimeline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveTimeline.ProtoReflect.Descriptor instead.
 func (*ArchiveTimeline) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ArchiveTimeline) GetPosition() string {
@@ -2783,7 +2922,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2795,7 +2934,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2808,7 +2947,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Refusal) GetClient() string {
@@ -2853,6 +2992,8 @@ type Setup struct {
 	Certificates []*Certificate `protobuf:"bytes,10,rep,name=certificates,proto3" json:"certificates,omitempty"`
 	// tls_error is the reason why it could not start with its present TLS files.
 	TlsError string `protobuf:"bytes,11,opt,name=tls_error,json=tlsError,proto3" json:"tls_error,omitempty"`
+	// secret_error repeats tls_error if that is about the secret file. Releases before 0.9 do not set it.
+	SecretError string `protobuf:"bytes,40,opt,name=secret_error,json=secretError,proto3" json:"secret_error,omitempty"`
 	// clients_pass_as_members is true if its peer port trusts an authority of its clients, and allows
 	// any name.
 	ClientsPassAsMembers bool `protobuf:"varint,12,opt,name=clients_pass_as_members,json=clientsPassAsMembers,proto3" json:"clients_pass_as_members,omitempty"`
@@ -2879,7 +3020,7 @@ type Setup struct {
 
 func (x *Setup) Reset() {
 	*x = Setup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2891,7 +3032,7 @@ func (x *Setup) String() string {
 func (*Setup) ProtoMessage() {}
 
 func (x *Setup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2904,7 +3045,7 @@ func (x *Setup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setup.ProtoReflect.Descriptor instead.
 func (*Setup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Setup) GetDataDir() string {
@@ -2984,6 +3125,13 @@ func (x *Setup) GetTlsError() string {
 	return ""
 }
 
+func (x *Setup) GetSecretError() string {
+	if x != nil {
+		return x.SecretError
+	}
+	return ""
+}
+
 func (x *Setup) GetClientsPassAsMembers() bool {
 	if x != nil {
 		return x.ClientsPassAsMembers
@@ -3048,7 +3196,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3060,7 +3208,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3073,7 +3221,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Setting) GetFlag() string {
@@ -3125,7 +3273,7 @@ type UsedCredentials struct {
 
 func (x *UsedCredentials) Reset() {
 	*x = UsedCredentials{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3137,7 +3285,7 @@ func (x *UsedCredentials) String() string {
 func (*UsedCredentials) ProtoMessage() {}
 
 func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3150,7 +3298,7 @@ func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsedCredentials.ProtoReflect.Descriptor instead.
 func (*UsedCredentials) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{27}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *UsedCredentials) GetUser() string {
@@ -3240,7 +3388,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3252,7 +3400,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3265,7 +3413,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{28}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Certificate) GetFile() string {
@@ -3331,7 +3479,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3343,7 +3491,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3356,7 +3504,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{29}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ActivityRequest) GetDurationMs() int64 {
@@ -3403,7 +3551,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3415,7 +3563,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3428,7 +3576,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{30}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ActivityResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -3513,7 +3661,7 @@ type MethodActivity struct {
 
 func (x *MethodActivity) Reset() {
 	*x = MethodActivity{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3525,7 +3673,7 @@ func (x *MethodActivity) String() string {
 func (*MethodActivity) ProtoMessage() {}
 
 func (x *MethodActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3538,7 +3686,7 @@ func (x *MethodActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodActivity.ProtoReflect.Descriptor instead.
 func (*MethodActivity) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{31}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *MethodActivity) GetMethod() string {
@@ -3589,7 +3737,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3601,7 +3749,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3614,7 +3762,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{32}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Tally) GetName() []byte {
@@ -3646,7 +3794,7 @@ type SlowLookup struct {
 
 func (x *SlowLookup) Reset() {
 	*x = SlowLookup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3658,7 +3806,7 @@ func (x *SlowLookup) String() string {
 func (*SlowLookup) ProtoMessage() {}
 
 func (x *SlowLookup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3671,7 +3819,7 @@ func (x *SlowLookup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowLookup.ProtoReflect.Descriptor instead.
 func (*SlowLookup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{33}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SlowLookup) GetName() string {
@@ -3711,14 +3859,17 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\n" +
 	"restricted\x18\a \x01(\bR\n" +
 	"restricted\x12,\n" +
-	"\x06quotas\x18\b \x03(\v2\x14.coordd.native.QuotaR\x06quotas\"\x86\x02\n" +
+	"\x06quotas\x18\b \x03(\v2\x14.coordd.native.QuotaR\x06quotas\"\xa9\x02\n" +
 	"\x11MemberDescription\x12*\n" +
 	"\x06member\x18\x01 \x01(\v2\x12.coordd.rpc.MemberR\x06member\x12\x1c\n" +
 	"\tpromoting\x18\x02 \x01(\bR\tpromoting\x123\n" +
 	"\x06report\x18\x03 \x01(\v2\x1b.coordd.native.MemberReportR\x06report\x12\x18\n" +
 	"\asilence\x18\x04 \x01(\tR\asilence\x12&\n" +
 	"\x0fclock_offset_ms\x18\x05 \x01(\x03R\rclockOffsetMs\x120\n" +
-	"\awaiting\x18\x06 \x01(\v2\x16.coordd.native.WaitingR\awaiting\"!\n" +
+	"\awaiting\x18\x06 \x01(\v2\x16.coordd.native.WaitingR\awaiting\x12!\n" +
+	"\fsilence_kind\x18\a \x01(\tR\vsilenceKind\"\x1f\n" +
+	"\tErrorKind\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\"!\n" +
 	"\aWaiting\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\"Z\n" +
 	"\vStoredAlarm\x12\x1b\n" +
@@ -3859,7 +4010,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12'\n" +
 	"\x0fclient_revision\x18\x02 \x01(\x03R\x0eclientRevision\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x03R\brevision\x12\x1a\n" +
-	"\bwatchers\x18\x04 \x01(\x03R\bwatchers\"\xc7\x01\n" +
+	"\bwatchers\x18\x04 \x01(\x03R\bwatchers\"\xe6\x01\n" +
 	"\x04Link\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\x04R\x02to\x12\x1c\n" +
 	"\tconnected\x18\x02 \x01(\bR\tconnected\x12\x14\n" +
@@ -3867,7 +4018,9 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x04urls\x18\x04 \x03(\tR\x04urls\x12\"\n" +
 	"\rround_trip_us\x18\x05 \x01(\x03R\vroundTripUs\x12\x1a\n" +
 	"\breversed\x18\x06 \x01(\bR\breversed\x12'\n" +
-	"\x0fhandshake_error\x18\a \x01(\tR\x0ehandshakeError\"u\n" +
+	"\x0fhandshake_error\x18\a \x01(\tR\x0ehandshakeError\x12\x1d\n" +
+	"\n" +
+	"error_kind\x18\b \x01(\tR\terrorKind\"u\n" +
 	"\n" +
 	"MemberCopy\x12\x1b\n" +
 	"\tpeer_urls\x18\x01 \x03(\tR\bpeerUrls\x12\x19\n" +
@@ -3913,7 +4066,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\fsent_unix_ms\x18\x05 \x01(\x03R\n" +
 	"sentUnixMs\x120\n" +
 	"\aarchive\x18\x06 \x01(\v2\x16.coordd.native.ArchiveR\aarchive\x12\x1a\n" +
-	"\bmistakes\x18\a \x03(\tR\bmistakes\"\xb4\x04\n" +
+	"\bmistakes\x18\a \x03(\tR\bmistakes\"\xd3\x04\n" +
 	"\aArchive\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12\x18\n" +
 	"\awriting\x18\x02 \x01(\bR\awriting\x12$\n" +
@@ -3922,6 +4075,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vinterval_ms\x18\x05 \x01(\x03R\n" +
 	"intervalMs\x12\x14\n" +
 	"\x05error\x18\x06 \x01(\tR\x05error\x12\x1d\n" +
+	"\n" +
+	"error_kind\x18( \x01(\tR\terrorKind\x12\x1d\n" +
 	"\n" +
 	"tidy_error\x18\a \x01(\tR\ttidyError\x12\x12\n" +
 	"\x04fork\x18\b \x01(\bR\x04fork\x12\x1e\n" +
@@ -3938,7 +4093,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x0fmay_begin_empty\x18\x0f \x01(\bR\rmayBeginEmpty\x12\x1a\n" +
 	"\brestores\x18\x10 \x01(\bR\brestores\x12!\n" +
 	"\fretention_ms\x18\x1e \x01(\x03R\vretentionMs\x12\x10\n" +
-	"\x03url\x18\x1f \x01(\tR\x03url\"\xf6\x01\n" +
+	"\x03url\x18\x1f \x01(\tR\x03url\"\xb7\x02\n" +
 	"\x0eArchiveVerdict\x12\x18\n" +
 	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\x18\n" +
 	"\achecked\x18\x02 \x01(\bR\achecked\x12\x15\n" +
@@ -3947,7 +4102,11 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\tencrypted\x18\x05 \x01(\bR\tencrypted\x12\x1f\n" +
 	"\vplain_parts\x18\x06 \x01(\bR\n" +
 	"plainParts\x126\n" +
-	"\x06others\x18\a \x03(\v2\x1e.coordd.native.ArchiveTimelineR\x06others\"\xdd\x01\n" +
+	"\x06others\x18\a \x03(\v2\x1e.coordd.native.ArchiveTimelineR\x06others\x12?\n" +
+	"\tundecided\x18\x14 \x01(\v2!.coordd.native.UndecidedTimelinesR\tundecided\"L\n" +
+	"\x12UndecidedTimelines\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12 \n" +
+	"\vdescription\x18\x02 \x01(\tR\vdescription\"\xdd\x01\n" +
 	"\x0fArchiveTimeline\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\tR\bposition\x12&\n" +
 	"\x0fchanged_unix_ms\x18\x02 \x01(\x03R\rchangedUnixMs\x12@\n" +
@@ -3959,7 +4118,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\aIGNORED\x10\x03\"5\n" +
 	"\aRefusal\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
-	"\x04flag\x18\x02 \x01(\tR\x04flag\"\xf9\x05\n" +
+	"\x04flag\x18\x02 \x01(\tR\x04flag\"\x9c\x06\n" +
 	"\x05Setup\x12\x19\n" +
 	"\bdata_dir\x18\x01 \x01(\tR\adataDir\x12\x17\n" +
 	"\awal_dir\x18\x02 \x01(\tR\x06walDir\x12\x1d\n" +
@@ -3973,7 +4132,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x11plain_client_urls\x18\t \x03(\tR\x0fplainClientUrls\x12>\n" +
 	"\fcertificates\x18\n" +
 	" \x03(\v2\x1a.coordd.native.CertificateR\fcertificates\x12\x1b\n" +
-	"\ttls_error\x18\v \x01(\tR\btlsError\x125\n" +
+	"\ttls_error\x18\v \x01(\tR\btlsError\x12!\n" +
+	"\fsecret_error\x18( \x01(\tR\vsecretError\x125\n" +
 	"\x17clients_pass_as_members\x18\f \x01(\bR\x14clientsPassAsMembers\x12\x18\n" +
 	"\asecrets\x18\r \x03(\tR\asecrets\x12@\n" +
 	"\vcredentials\x18\x0e \x03(\v2\x1e.coordd.native.UsedCredentialsR\vcredentials\x12O\n" +
@@ -4049,7 +4209,7 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(Symptom_Kind)(0),            // 0: coordd.native.Symptom.Kind
 	(CatchUp_Phase)(0),           // 1: coordd.native.CatchUp.Phase
@@ -4057,94 +4217,97 @@ var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(*DescribeRequest)(nil),      // 3: coordd.native.DescribeRequest
 	(*DescribeResponse)(nil),     // 4: coordd.native.DescribeResponse
 	(*MemberDescription)(nil),    // 5: coordd.native.MemberDescription
-	(*Waiting)(nil),              // 6: coordd.native.Waiting
-	(*StoredAlarm)(nil),          // 7: coordd.native.StoredAlarm
-	(*MemberReport)(nil),         // 8: coordd.native.MemberReport
-	(*Crowding)(nil),             // 9: coordd.native.Crowding
-	(*Rebuild)(nil),              // 10: coordd.native.Rebuild
-	(*FormerVoter)(nil),          // 11: coordd.native.FormerVoter
-	(*FormerReplica)(nil),        // 12: coordd.native.FormerReplica
-	(*Fitness)(nil),              // 13: coordd.native.Fitness
-	(*Symptom)(nil),              // 14: coordd.native.Symptom
-	(*LeaderMove)(nil),           // 15: coordd.native.LeaderMove
-	(*Hold)(nil),                 // 16: coordd.native.Hold
-	(*CatchUp)(nil),              // 17: coordd.native.CatchUp
-	(*ClientsAhead)(nil),         // 18: coordd.native.ClientsAhead
-	(*Link)(nil),                 // 19: coordd.native.Link
-	(*MemberCopy)(nil),           // 20: coordd.native.MemberCopy
-	(*Sample)(nil),               // 21: coordd.native.Sample
-	(*Space)(nil),                // 22: coordd.native.Space
-	(*Backups)(nil),              // 23: coordd.native.Backups
-	(*Archive)(nil),              // 24: coordd.native.Archive
-	(*ArchiveVerdict)(nil),       // 25: coordd.native.ArchiveVerdict
-	(*ArchiveTimeline)(nil),      // 26: coordd.native.ArchiveTimeline
-	(*Refusal)(nil),              // 27: coordd.native.Refusal
-	(*Setup)(nil),                // 28: coordd.native.Setup
-	(*Setting)(nil),              // 29: coordd.native.Setting
-	(*UsedCredentials)(nil),      // 30: coordd.native.UsedCredentials
-	(*Certificate)(nil),          // 31: coordd.native.Certificate
-	(*ActivityRequest)(nil),      // 32: coordd.native.ActivityRequest
-	(*ActivityResponse)(nil),     // 33: coordd.native.ActivityResponse
-	(*MethodActivity)(nil),       // 34: coordd.native.MethodActivity
-	(*Tally)(nil),                // 35: coordd.native.Tally
-	(*SlowLookup)(nil),           // 36: coordd.native.SlowLookup
-	(*rpcpb.ResponseHeader)(nil), // 37: coordd.rpc.ResponseHeader
-	(*Quota)(nil),                // 38: coordd.native.Quota
-	(*rpcpb.Member)(nil),         // 39: coordd.rpc.Member
+	(*ErrorKind)(nil),            // 6: coordd.native.ErrorKind
+	(*Waiting)(nil),              // 7: coordd.native.Waiting
+	(*StoredAlarm)(nil),          // 8: coordd.native.StoredAlarm
+	(*MemberReport)(nil),         // 9: coordd.native.MemberReport
+	(*Crowding)(nil),             // 10: coordd.native.Crowding
+	(*Rebuild)(nil),              // 11: coordd.native.Rebuild
+	(*FormerVoter)(nil),          // 12: coordd.native.FormerVoter
+	(*FormerReplica)(nil),        // 13: coordd.native.FormerReplica
+	(*Fitness)(nil),              // 14: coordd.native.Fitness
+	(*Symptom)(nil),              // 15: coordd.native.Symptom
+	(*LeaderMove)(nil),           // 16: coordd.native.LeaderMove
+	(*Hold)(nil),                 // 17: coordd.native.Hold
+	(*CatchUp)(nil),              // 18: coordd.native.CatchUp
+	(*ClientsAhead)(nil),         // 19: coordd.native.ClientsAhead
+	(*Link)(nil),                 // 20: coordd.native.Link
+	(*MemberCopy)(nil),           // 21: coordd.native.MemberCopy
+	(*Sample)(nil),               // 22: coordd.native.Sample
+	(*Space)(nil),                // 23: coordd.native.Space
+	(*Backups)(nil),              // 24: coordd.native.Backups
+	(*Archive)(nil),              // 25: coordd.native.Archive
+	(*ArchiveVerdict)(nil),       // 26: coordd.native.ArchiveVerdict
+	(*UndecidedTimelines)(nil),   // 27: coordd.native.UndecidedTimelines
+	(*ArchiveTimeline)(nil),      // 28: coordd.native.ArchiveTimeline
+	(*Refusal)(nil),              // 29: coordd.native.Refusal
+	(*Setup)(nil),                // 30: coordd.native.Setup
+	(*Setting)(nil),              // 31: coordd.native.Setting
+	(*UsedCredentials)(nil),      // 32: coordd.native.UsedCredentials
+	(*Certificate)(nil),          // 33: coordd.native.Certificate
+	(*ActivityRequest)(nil),      // 34: coordd.native.ActivityRequest
+	(*ActivityResponse)(nil),     // 35: coordd.native.ActivityResponse
+	(*MethodActivity)(nil),       // 36: coordd.native.MethodActivity
+	(*Tally)(nil),                // 37: coordd.native.Tally
+	(*SlowLookup)(nil),           // 38: coordd.native.SlowLookup
+	(*rpcpb.ResponseHeader)(nil), // 39: coordd.rpc.ResponseHeader
+	(*Quota)(nil),                // 40: coordd.native.Quota
+	(*rpcpb.Member)(nil),         // 41: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	37, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	39, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
 	5,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
-	7,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	38, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
-	39, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
-	8,  // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
-	6,  // 6: coordd.native.MemberDescription.waiting:type_name -> coordd.native.Waiting
-	20, // 7: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
-	19, // 8: coordd.native.MemberReport.links:type_name -> coordd.native.Link
-	21, // 9: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
-	22, // 10: coordd.native.MemberReport.space:type_name -> coordd.native.Space
-	23, // 11: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
-	27, // 12: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
-	28, // 13: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	35, // 14: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
-	18, // 15: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
-	17, // 16: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
-	16, // 17: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
-	13, // 18: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
-	12, // 19: coordd.native.MemberReport.left_behind:type_name -> coordd.native.FormerReplica
-	10, // 20: coordd.native.MemberReport.rebuild:type_name -> coordd.native.Rebuild
-	9,  // 21: coordd.native.MemberReport.crowding:type_name -> coordd.native.Crowding
-	36, // 22: coordd.native.MemberReport.slow_lookup:type_name -> coordd.native.SlowLookup
-	11, // 23: coordd.native.Rebuild.voters:type_name -> coordd.native.FormerVoter
-	11, // 24: coordd.native.Rebuild.missing:type_name -> coordd.native.FormerVoter
-	14, // 25: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
-	15, // 26: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
+	8,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
+	40, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
+	41, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	9,  // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
+	7,  // 6: coordd.native.MemberDescription.waiting:type_name -> coordd.native.Waiting
+	21, // 7: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
+	20, // 8: coordd.native.MemberReport.links:type_name -> coordd.native.Link
+	22, // 9: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
+	23, // 10: coordd.native.MemberReport.space:type_name -> coordd.native.Space
+	24, // 11: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
+	29, // 12: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
+	30, // 13: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
+	37, // 14: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	19, // 15: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
+	18, // 16: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
+	17, // 17: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
+	14, // 18: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
+	13, // 19: coordd.native.MemberReport.left_behind:type_name -> coordd.native.FormerReplica
+	11, // 20: coordd.native.MemberReport.rebuild:type_name -> coordd.native.Rebuild
+	10, // 21: coordd.native.MemberReport.crowding:type_name -> coordd.native.Crowding
+	38, // 22: coordd.native.MemberReport.slow_lookup:type_name -> coordd.native.SlowLookup
+	12, // 23: coordd.native.Rebuild.voters:type_name -> coordd.native.FormerVoter
+	12, // 24: coordd.native.Rebuild.missing:type_name -> coordd.native.FormerVoter
+	15, // 25: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
+	16, // 26: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
 	0,  // 27: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
-	14, // 28: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
+	15, // 28: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
 	1,  // 29: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
-	24, // 30: coordd.native.Backups.archive:type_name -> coordd.native.Archive
-	25, // 31: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
-	26, // 32: coordd.native.ArchiveVerdict.others:type_name -> coordd.native.ArchiveTimeline
-	2,  // 33: coordd.native.ArchiveTimeline.kinship:type_name -> coordd.native.ArchiveTimeline.Kinship
-	31, // 34: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	30, // 35: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
-	30, // 36: coordd.native.Setup.refused_credentials:type_name -> coordd.native.UsedCredentials
-	31, // 37: coordd.native.Setup.caller_certificates:type_name -> coordd.native.Certificate
-	29, // 38: coordd.native.Setup.shared:type_name -> coordd.native.Setting
-	37, // 39: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	34, // 40: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	35, // 41: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	35, // 42: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	35, // 43: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	35, // 44: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	35, // 45: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	35, // 46: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
-	47, // [47:47] is the sub-list for method output_type
-	47, // [47:47] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	25, // 30: coordd.native.Backups.archive:type_name -> coordd.native.Archive
+	26, // 31: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
+	28, // 32: coordd.native.ArchiveVerdict.others:type_name -> coordd.native.ArchiveTimeline
+	27, // 33: coordd.native.ArchiveVerdict.undecided:type_name -> coordd.native.UndecidedTimelines
+	2,  // 34: coordd.native.ArchiveTimeline.kinship:type_name -> coordd.native.ArchiveTimeline.Kinship
+	33, // 35: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	32, // 36: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
+	32, // 37: coordd.native.Setup.refused_credentials:type_name -> coordd.native.UsedCredentials
+	33, // 38: coordd.native.Setup.caller_certificates:type_name -> coordd.native.Certificate
+	31, // 39: coordd.native.Setup.shared:type_name -> coordd.native.Setting
+	39, // 40: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	36, // 41: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	37, // 42: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	37, // 43: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	37, // 44: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	37, // 45: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	37, // 46: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	37, // 47: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	48, // [48:48] is the sub-list for method output_type
+	48, // [48:48] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -4159,7 +4322,7 @@ func file_coordd_native_diagnostics_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   34,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -7,13 +7,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/internal/namespaced"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/protocol"
 )
 
@@ -82,7 +82,8 @@ func allow(method string) error {
 			return nil
 		}
 	}
-	return status.Errorf(codes.Unimplemented, "namespace: %s %s; use a client without one", method, errtext.NotInNamespace)
+	err := advice.Errorf(advice.NotInNamespace, "namespace: %s is not supported in a namespace", method)
+	return errcode.Status(codes.Unimplemented, err).Err()
 }
 
 // unary rewrites the messages of a unary call.

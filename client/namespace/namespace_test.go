@@ -20,6 +20,8 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/namespace"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
@@ -175,7 +177,7 @@ func TestLeases(t *testing.T) {
 func TestRefused(t *testing.T) {
 	n := testnode.Start(t)
 	err := namespace.Conn(n.Conn(), "app/").Invoke(context.Background(), "/other.Service/Get", new(rpcpb.RangeRequest), new(rpcpb.RangeResponse))
-	if status.Code(err) != codes.Unimplemented {
+	if status.Code(err) != codes.Unimplemented || errcode.Of(err) != string(advice.NotInNamespace) {
 		t.Errorf("a service that is not known: %v", err)
 	}
 }

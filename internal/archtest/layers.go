@@ -47,6 +47,7 @@ var layers = []layer{
 	{"internal/services/period", 1, "when a periodic job is due, and the record of its last run"},
 	{"api", 1, "messages, services and errors that all other packages share"},
 	{"internal/services/groupkeys", 1, "the keys of a group of instances, and what they mean"},
+	{"internal/base/errcode", 2, "sends the kinds of errors to other programs, and reads them"},
 	{"internal/base/batch", 2, "what clients and members share about batches of calls"},
 	{"internal/secret/credfiles", 2, "writes the file with the secrets, and folders with credentials"},
 	{"internal/base/connshare", 2, "divides the connections of a member among its clients"},
@@ -129,6 +130,12 @@ type edge struct {
 
 // alsoAllowed are the permitted imports within a layer.
 var alsoAllowed = []edge{
+	{
+		from:  []string{"internal/operator/doctor"},
+		to:    []string{"internal/base/errcode"},
+		exact: true,
+		why:   "it decides by the codes in errors and reports",
+	},
 	{
 		from:  []string{"pkg/transport", "internal/base/hangup", "internal/disk/diskfull"},
 		to:    []string{"internal/base/syserr"},
@@ -352,7 +359,7 @@ var only = []edge{
 	},
 	{
 		from: []string{"client"},
-		to:   []string{"api", "pkg", "client", "internal/base/batch", "internal/base/errtext", "internal/base/keytext", "internal/services/groupkeys", "internal/services/keyspace", "internal/services/period", "internal/base/nettimeout", "internal/base/workdir", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"},
+		to:   []string{"api", "pkg", "client", "internal/base/advice", "internal/base/batch", "internal/base/errcode", "internal/base/errtext", "internal/base/keytext", "internal/services/groupkeys", "internal/services/keyspace", "internal/services/period", "internal/base/nettimeout", "internal/base/workdir", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"},
 		why:  "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server",
 	},
 }

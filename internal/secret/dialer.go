@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/syserr"
 )
 
@@ -66,7 +67,8 @@ func (d *Dialer) Explain(serverName string, err error) error {
 	case p != "" && p != d.Port.servers:
 		return fmt.Errorf("this is not the port for %s; by default, clients use 2379 and members 2380: %w", d.Port.clients, err)
 	case strings.HasSuffix(serverName, memberDomain) && (plain || unverified && p == ""):
-		return fmt.Errorf("the other end has no secret: check its address, and that it runs with --secret-file: %w", err)
+		return advice.Errorf(advice.SecretsDiffer,
+			"the other end has no secret: check its address, and that it runs with --secret-file: %w", err)
 	}
 	return err
 }

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/coordd/coordd/internal/base/advice"
 )
 
 // memberDomain follows the id of a secret in the server name that a [Dialer] asks for.
@@ -143,7 +145,9 @@ func (s *Set) addTo(pool *x509.CertPool, p purpose) *x509.CertPool {
 }
 
 func (s *Set) differs(other string, err error) error {
-	return fmt.Errorf("the secrets differ: the other end has %s, and this one has %v: copy the secret file of the cluster: %w", other, s, err)
+	return advice.Errorf(advice.SecretsDiffer,
+		"the secrets differ: the other end has %s, and this one has %v: copy the secret file of the cluster: %w",
+		other, s, err)
 }
 
 var otherEnd = regexp.MustCompile(`the secrets differ: the other end has ([[:xdigit:]]+),`)

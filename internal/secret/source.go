@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -90,18 +89,12 @@ func (s *Source) Reload() (*Set, error) {
 	return s.set.Load(), s.failure
 }
 
-// fileError begins the errors about the file of a source, in all releases.
-const fileError = "secret file "
-
-// IsFileError reports whether a text is that of an error of [Source.Reload].
-func IsFileError(text string) bool { return strings.HasPrefix(text, fileError) }
-
 func (s *Source) reloadLocked() {
 	before, failed := s.set.Load(), fmt.Sprint(s.failure)
 	s.read = time.Now()
 	s.failure = nil
 	if err := s.replaceLocked(); err != nil {
-		s.failure = fmt.Errorf(fileError+"%s: %w", s.path, err)
+		s.failure = fmt.Errorf("secret file %s: %w", s.path, err)
 	}
 	if s.onChange != nil && (s.set.Load() != before || fmt.Sprint(s.failure) != failed) {
 		s.onChange(s.set.Load(), s.failure)

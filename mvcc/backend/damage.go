@@ -30,19 +30,8 @@ type DamagedError struct {
 }
 
 // Error returns a text with advice for the data file of a member.
-func (e *DamagedError) Error() string { return e.withKind().Error() }
-
-// As lets other packages of coordd find the kind of e, by which they replace its advice.
-func (e *DamagedError) As(target any) bool {
-	found, ok := target.(**advice.Error)
-	if ok {
-		*found = e.withKind()
-	}
-	return ok
-}
-
-func (e *DamagedError) withKind() *advice.Error {
-	return &advice.Error{Kind: advice.DataDamaged, Reason: fmt.Errorf("data file %s: %v", e.Path, e.Err)}
+func (e *DamagedError) Error() string {
+	return advice.Line(advice.DataDamaged, fmt.Sprintf("data file %s: %v", e.Path, e.Err), advice.Values{})
 }
 
 // Unwrap returns Err.

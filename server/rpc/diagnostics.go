@@ -13,7 +13,8 @@ import (
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/server/internal/observe/activity"
 	"github.com/coordd/coordd/server/internal/observe/report"
 	"github.com/coordd/coordd/server/lock"
@@ -56,7 +57,8 @@ func (s *diagnosticsService) Describe(
 	}
 	switch users := s.node.Users(); {
 	case !users.Enabled && d.AuthEnabled:
-		return nil, status.Error(codes.Unavailable, errtext.NoUsers+" of its cluster yet: ask another member")
+		err := advice.Errorf(advice.NoUsers, "coordd: this member has not received the users of its cluster yet")
+		return nil, errcode.Status(codes.Unavailable, err).Err()
 	case !users.Enabled, users.Admin(auth.FromContext(ctx)) == nil:
 		return d, nil
 	}

@@ -18,6 +18,8 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/local"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
@@ -164,7 +166,7 @@ func (cn *connection) hasNamespace(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, min(cn.dialTimeout, cn.commandTimeout))
 	defer cancel()
 	_, err = services.NewQuotasClient(c.Conn()).List(ctx, &coorddpb.ListQuotasRequest{Serializable: true})
-	return errtext.RefusedByNamespace(err)
+	return errcode.Is(err, advice.NotInNamespace)
 }
 
 // commonName returns the common name in --cert, or "" if it cannot be read.

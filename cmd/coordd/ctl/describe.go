@@ -18,7 +18,9 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/certexpiry"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
@@ -33,7 +35,7 @@ func (s *settings) diagnosticError(err error) error {
 	cause := doctor.ErrNoDiagnostics
 	step := "use the client URL of a current member, or `endpoint status --cluster`"
 	switch {
-	case errtext.RefusedByNamespace(err):
+	case errcode.Is(err, advice.NotInNamespace):
 		cause = doctor.ErrNamespace
 		step = "a namespace hides the cluster: for this command, set --endpoints to the client URL of a member"
 	case strings.Contains(errtext.Message(err), exit.HTTPNotFound):

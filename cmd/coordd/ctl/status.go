@@ -141,7 +141,7 @@ func writeStatus(w *output.Lines, s doctor.Summary) {
 	}
 	if s.Archive != nil {
 		w.Line("Archive:      %v (%s)", s.Archive, s.Archive.Location)
-		w.Line("Restorable:   %s", shortVerdict(s.Archive))
+		w.Line("Restorable:   %s", s.Archive.ShortVerdict())
 	}
 	if len(s.WrongSettings) > 0 {
 		w.Line("Settings:     wrong on %s (see coordd doctor)", strings.Join(s.WrongSettings, ", "))
@@ -160,16 +160,6 @@ func answeringVoters(members []doctor.Member) (n int) {
 		}
 	}
 	return n
-}
-
-// shortVerdict returns the verdict on an archive. If an operator must choose among diverged timelines, the member's
-// reason describes each of them, which is too much for one line. The result then has only the cause.
-func shortVerdict(a *doctor.Archive) string {
-	verdict := a.Verdict()
-	if cause, rest, _ := strings.Cut(verdict, "; "); strings.Contains(rest, "`coordd backup choose ") {
-		return cause + " (see coordd doctor)"
-	}
-	return verdict
 }
 
 // firstOf returns at most n names, and a word for the rest.

@@ -14,7 +14,8 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 )
 
 const root = "root" // the name of the user and of the role that may do everything
@@ -266,7 +267,7 @@ func newUserGet(s *settings) *cobra.Command {
 func hasCredentials(ctx context.Context, c *client.Client, user string) (bool, error) {
 	generation, err := c.Users().Generation(ctx, user)
 	if errors.Is(err, errs.ErrCredentialsUnsupported) || errors.Is(err, errs.ErrPermissionDenied) ||
-		errtext.RefusedByNamespace(err) {
+		errcode.Is(err, advice.NotInNamespace) {
 		return false, nil
 	}
 	return generation != "", err

@@ -18,6 +18,8 @@ type Values struct {
 	Command string
 	// Choices is a clause that lists what the operator can choose from.
 	Choices string
+	// Member is the name of the member that has the problem, and Caller that of one that cannot connect to it.
+	Member, Caller string
 }
 
 // Step is something that an operator can do.
@@ -39,7 +41,7 @@ type row struct {
 }
 
 // table returns the rows of all subjects.
-func table() []row { return slices.Concat(damageRows(), fileRows(), archiveRows()) }
+func table() []row { return slices.Concat(damageRows(), fileRows(), archiveRows(), callRows()) }
 
 // rowOf returns the row of a kind, which is empty if the kind is unknown.
 func rowOf(kind Kind) row {

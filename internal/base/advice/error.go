@@ -67,7 +67,8 @@ type shortened struct{ error }
 // Error takes the remedies out of the finished text, because fmt.Errorf has copied them into each outer error.
 func (s shortened) Error() string {
 	text := s.error.Error()
-	for _, e := range all(s.error) {
+	// The fields and methods of backend.DamagedError are frozen, so the tree does not show its kind.
+	for _, e := range append(all(s.error), &Error{Kind: DataDamaged}) {
 		if remedy := rowOf(e.Kind).remedy; remedy != nil {
 			text = strings.ReplaceAll(text, remedy(e.Values), "")
 		}

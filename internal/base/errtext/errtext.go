@@ -16,14 +16,9 @@ import (
 
 // The parts by which texts are recognized, for their senders.
 const (
-	NoUsers          = "coordd: this member has not received the users"
 	RestoredWaits    = "it has restored data, and waits for the other founders"
-	ArchiveWaits     = "the archive waits for format level"
 	Credentials      = "the credentials in "
-	Origins          = "(origins "
 	Peer             = "peer: "
-	RequiresTLS      = "requires TLS" // package transport cannot import this; a test compares its answer
-	ReadsArchive     = "it has no data yet, and reads its archive"
 	NotedSuccessor   = "has served at the same addresses"
 	LaterCluster     = "was rebuilt or restored from this one, and has served at other addresses"
 	RunningSuccessor = "which was recovered or restored to take its place"
@@ -40,34 +35,17 @@ func TooLarge(err error) bool {
 		status.Code(err) == codes.ResourceExhausted && strings.Contains(err.Error(), "larger than max")
 }
 
-// LacksUsers reports whether err comes from a new member that cannot check permissions yet.
-func LacksUsers(err error) bool { return strings.Contains(fmt.Sprint(err), NoUsers) }
-
 // WasRemoved reports whether err has ended a member, or refused its start, because its cluster has removed it.
 func WasRemoved(err error) bool { return strings.Contains(fmt.Sprint(err), Removed) }
 
 // WaitsForFounders reports whether a member is not ready because its restored data have no cluster yet.
 func WaitsForFounders(reason string) bool { return strings.HasPrefix(reason, RestoredWaits) }
 
-// WaitsForArchive reports whether err is that with which a lone founder without data refuses the call Found.
-func WaitsForArchive(err error) bool { return status.Convert(err).Message() == ReadsArchive }
-
-// CannotReadmit reports whether err is the answer of a leader before release 0.6.0 to a member that asks to be replaced
-// after damage. Such a leader takes the caller for a new member, or lacks the call Join.
-func CannotReadmit(err error) bool {
-	s := status.Convert(err)
-	return s.Code() == codes.Unimplemented ||
-		strings.HasPrefix(s.Message(), "the members of this cluster were started without --join")
-}
-
 // FromPeer reports whether the message of a failed call comes from the peer port of a member, and not from gRPC.
 func FromPeer(message string) bool { return strings.HasPrefix(message, Peer) }
 
 // LacksTLS reports whether a text says that a port with TLS has refused a plain connection.
-func LacksTLS(text string) bool { return strings.Contains(text, RequiresTLS) }
-
-// WaitsForLevel reports whether the problem of an archive is the format level of the cluster.
-func WaitsForLevel(problem string) bool { return strings.Contains(problem, ArchiveWaits) }
+func LacksTLS(text string) bool { return strings.Contains(text, "requires TLS") }
 
 // NamesNotedSuccessor reports whether a member is quarantined, or has the alarm SPLIT, because of a restored cluster that
 // only its archive shows.
@@ -89,21 +67,6 @@ func NamesGivenUp(reason string) bool { return strings.Contains(reason, GivenUp)
 // NamesNamesake reports whether a member has the alarm SPLIT because of an unrelated cluster, which may be a separate
 // service on a reused machine.
 func NamesNamesake(reason string) bool { return strings.Contains(reason, Namesake) }
-
-var twoClusters = regexp.MustCompile(`of cluster (\w+) (?:called|answered at the peer URL of) member \w+ of cluster (\w+)`)
-
-// OtherCluster reports whether the error of a peer connection says that a member of another cluster has answered.
-func OtherCluster(message string) bool {
-	ids := twoClusters.FindStringSubmatch(message)
-	return ids != nil && ids[1] != ids[2] || OtherOrigin(message) != 0
-}
-
-// OtherOrigin returns the origin of a member that has refused a peer of another origin with a message, or 0.
-func OtherOrigin(message string) (origin uint64) {
-	_, origins, _ := strings.Cut(message, Origins)
-	_, _ = fmt.Sscanf(origins, "%x and %x", new(uint64), &origin) // leaves 0
-	return origin
-}
 
 // CertificateExpired reports whether a handshake has failed because the client's certificate has expired.
 func CertificateExpired(err error) bool {
@@ -154,14 +117,6 @@ var connectTimeout = regexp.MustCompile(`^connection error: desc = "(transport: 
 
 // ConnectTimedOut reports whether a call was not sent because the last attempt to connect has timed out.
 func ConnectTimedOut(err error) bool { return err != nil && connectTimeout.MatchString(Message(err)) }
-
-// DamagedWaits is the answer of a member that waits to be replaced, to a member that looks for a cluster.
-const DamagedWaits = "it has data, which are damaged"
-
-// WaitsWithDamage reports whether an error is that answer.
-func WaitsWithDamage(err error) bool {
-	return err != nil && strings.Contains(err.Error(), DamagedWaits)
-}
 
 // OneLine replaces the line breaks between joined errors by semicolons. It is for an error that is passed on as text,
 // in which a command cannot tell those line breaks from the ones in names, and would escape them.

@@ -15,7 +15,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
@@ -86,7 +87,7 @@ func (p Prober) Probe(ctx context.Context, to Address) Finding {
 		return Finding{Running, Quarantined, info, nil}
 	case err == nil:
 		return Finding{Running, Answers, info, nil}
-	case tlsFailure.MatchString(err.Error()), errtext.LacksTLS(err.Error()):
+	case tlsFailure.MatchString(err.Error()), errcode.Is(err, advice.NeedsTLS):
 		return Finding{Unclear, RefusesTLS, nil, err}
 	}
 	return p.probeWaiting(ctx, to, err)
@@ -102,11 +103,11 @@ func (p Prober) probeWaiting(ctx context.Context, to Address, infoErr error) Fin
 		return Finding{Unclear, OnlyID, &peerpb.InfoResponse{ClusterId: answer.ClusterId}, infoErr}
 	case err == nil:
 		return Finding{Empty, NoData, nil, infoErr}
-	case errtext.WaitsForArchive(err):
+	case errcode.Is(err, advice.ReadsArchive):
 		return Finding{Empty, ReadsArchive, nil, err}
 	case wal != nil:
 		return Finding{Damaged, WithWAL, wal, err}
-	case errtext.WaitsWithDamage(err):
+	case errcode.Is(err, advice.WaitsWithDamage):
 		return Finding{Damaged, WithoutWAL, nil, err}
 	case p.Dial == nil:
 		return Finding{Down, NoListener, nil, infoErr}

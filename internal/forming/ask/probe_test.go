@@ -11,7 +11,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/peer"
@@ -29,7 +30,7 @@ func wantFinding(t *testing.T, got Finding, presence Presence, cause Cause) {
 
 // The refusals of a waiting member keep their meaning on their way through gRPC.
 func TestProbeOfWaitingMembers(t *testing.T) {
-	damaged := status.New(codes.Unavailable, errtext.DamagedWaits)
+	damaged := errcode.Status(codes.Unavailable, advice.Errorf(advice.WaitsWithDamage, "any words"))
 	for cause, c := range map[Cause]struct {
 		presence Presence
 		cluster  uint64
@@ -38,7 +39,7 @@ func TestProbeOfWaitingMembers(t *testing.T) {
 		NoData:       {Empty, 0, nil},
 		OnlyID:       {Unclear, 9, nil},
 		NoAnswer:     {Unclear, 0, status.New(codes.Unavailable, "it has stopped")},
-		ReadsArchive: {Empty, 0, status.New(codes.Unavailable, errtext.ReadsArchive)},
+		ReadsArchive: {Empty, 0, errcode.Status(codes.Unavailable, advice.Errorf(advice.ReadsArchive, "any words"))},
 		WithoutWAL:   {Damaged, 0, damaged},
 		WithWAL:      {Damaged, 9, must.Get(damaged.WithDetails(&peerpb.InfoResponse{ClusterId: 9}))(t)},
 	} {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/errtext"
 )
 
@@ -44,8 +45,7 @@ func (m *member) whyWaits() string {
 
 // waitStep returns the advice for members that wait.
 func waitStep(list []*member) Step {
-	return Step{Text: "If this lasts, fix the reason why " + names(list) + " must wait. The log has the details. " +
-		"A member then continues automatically, so a restart does not help."}
+	return firstStep(advice.Waits, advice.Values{Member: names(list)})
 }
 
 // AddRefusals completes the descriptions of some answers with the reasons for which other endpoints

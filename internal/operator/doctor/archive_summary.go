@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 )
@@ -32,6 +33,9 @@ type Archive struct {
 	Reason string `json:"reason,omitempty"`
 	// Restorable is nil unless the voters have checked that a restore would return the recent state.
 	Restorable *Restorable `json:"restorable"`
+
+	// shortReason is set if Reason describes diverged timelines. It has only the cause.
+	shortReason string
 }
 
 // Restorable describes the window that ends with the newest state of an archive.
@@ -78,6 +82,15 @@ func (a *Archive) Verdict() string {
 	return "not confirmed: " + cmp.Or(a.Reason, a.Trouble)
 }
 
+// ShortVerdict is like Verdict. But if an operator must choose among diverged timelines, the member's reason describes
+// each of them, which is too much for one line. The result then has only the cause.
+func (a *Archive) ShortVerdict() string {
+	if a.shortReason != "" {
+		return "not confirmed: " + a.shortReason + " (see coordd doctor)"
+	}
+	return a.Verdict()
+}
+
 func (m *member) archive() *coorddpb.Archive { return m.Report.GetBackups().GetArchive() }
 
 // archiving returns the members that have an archive.
@@ -120,6 +133,9 @@ func (c *cluster) summarizeArchive() *Archive {
 	if doubters := c.doubters(); len(doubters) > 0 {
 		m := doubters[0]
 		s.Reason = keytext.Printable("on " + m.name + ", " + m.problem())
+		if u := errcode.Undecided(m.archive().GetVerdict()); u != nil {
+			s.shortReason = keytext.Printable("on " + m.name + ", " + u.Cause)
+		}
 		s.Trouble = cmp.Or(s.Trouble, keytext.Printable(c.doubt(m)))
 	} else if others := c.those(func(m *member) bool {
 		return m.votes() && m.Report.GetRelease() != "" && (m.archive() == nil || m.archive().Recipients != a.Recipients)
@@ -138,7 +154,8 @@ func (c *cluster) summarizeArchive() *Archive {
 // started, or had no entries besides the one that founds a cluster.
 func (m *member) awaitsCheck() bool {
 	a, recent := m.archive(), m.within(archiveLate)
-	rises := errtext.WaitsForLevel(a.GetError()) && m.Report.MaxFormatLevel >= archiveLevel // as in a new cluster
+	needsLevel := errcode.Reported(a.GetErrorKind(), a.GetError(), advice.ArchiveNeedsLevel)
+	rises := needsLevel && m.Report.MaxFormatLevel >= archiveLevel // as in a new cluster
 	return a.GetVerdict() != nil && !a.Verdict.Checked && (a.Error == "" || rises) &&
 		(millis(m.Report.UptimeMs) < archiveLate || len(recent) > 0 && recent[0].AppliedIndex <= 1)
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/base/errtext"
 )
 
 // stuckAfter is the time for which something must last before it counts as stuck.
@@ -167,7 +166,7 @@ func (c *cluster) presentTrouble(m *member) string {
 		return c.slowness(m)
 	case r == nil && len(c.reachedBy(m)) > 0:
 		return "not reached by " + c.self.name
-	case r == nil && errtext.OtherCluster(cmp.Or(c.self.link(m).GetError(), m.Silence)):
+	case r == nil && c.answersForOther(m):
 		return "has data of another cluster"
 	case r == nil:
 		return "does not answer"

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
@@ -115,7 +117,7 @@ func (c *cluster) silentAt(a Answer) *member {
 func (e *exam) silentEndpoints(answers []Answer) {
 	for _, a := range answers {
 		// A new member has not published its client URLs yet.
-		isNew := errtext.LacksUsers(a.Err)
+		isNew := errcode.Is(a.Err, advice.NoUsers)
 		catchesUp := isNew && slices.ContainsFunc(e.members, func(m *member) bool { return e.catchUp(m) != nil })
 		if a.Description != nil || catchesUp || e.silentAt(a) != nil {
 			continue
@@ -125,33 +127,33 @@ func (e *exam) silentEndpoints(answers []Answer) {
 			continue
 		}
 		cause := a.Err
-		advice := "Start its member, or remove it from the endpoints of your clients."
+		next := "Start its member, or remove it from the endpoints of your clients."
 		switch _, waits := errtext.RefusalReason(a.Err); {
 		case errors.Is(a.Err, ErrNoDiagnostics):
 			cause = ErrNoDiagnostics
-			advice = "A server answers there. If this is a peer port, use the member's client URL instead. " +
+			next = "A server answers there. If this is a peer port, use the member's client URL instead. " +
 				"If the server belongs to this cluster and serves its clients, omit it only from this command."
 		case errors.Is(a.Err, ErrNoGRPC):
 			cause = ErrNoGRPC
-			advice = "If it is a load balancer, let it use HTTP/2 to the members for gRPC " +
+			next = "If it is a load balancer, let it use HTTP/2 to the members for gRPC " +
 				"(docs/clients.md#load-balancers-that-route-each-call). Otherwise check the address."
 		case isNew:
-			advice = "Its member runs. Wait until it has caught up, and ask the other members for its progress."
+			next = firstStep(advice.NoUsers, advice.Values{}).Text
 		case a.Lookup.Unanswered && a.Lookup.Took >= nettimeout.Slow:
-			advice = "Its member may run. Fix DNS on this machine, or increase --command-timeout."
+			next = "Its member may run. Fix DNS on this machine, or increase --command-timeout."
 		case aboutTLS(fmt.Sprint(a.Err)):
-			advice = "Correct --cert-file and --trusted-ca-file of its member, " +
+			next = "Correct --cert-file and --trusted-ca-file of its member, " +
 				"or the certificates of this command (docs/tls.md)."
 		case e.unfinishedRebuild() != nil:
-			advice = "If its machine has not joined the rebuilt cluster yet, " +
+			next = "If its machine has not joined the rebuilt cluster yet, " +
 				"run `coordd rejoin` there before you start its member."
 		case waits:
-			advice = "Its member runs. If this lasts, fix the reason why it waits. Its log has the details."
+			next = "Its member runs. If this lasts, fix the reason why it waits. Its log has the details."
 		}
 		e.add("endpoint-fails", Urgent,
 			fmt.Sprintf("The endpoint %s does not describe its cluster: %v.", a.Endpoint, cause),
 			"Clients may be unable to use it.",
-			Step{advice + " To try it alone:", e.at([]string{a.Endpoint}, "endpoint", "status")})
+			Step{next + " To try it alone:", e.at([]string{a.Endpoint}, "endpoint", "status")})
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/base/errtext"
 )
 
 // keep gets each description that healthy returns. Tests change it afterwards.
@@ -108,7 +107,7 @@ func AllAnswers(t *testing.T) (all [][]Answer) {
 	one, other := healthy(3), healthy(4)
 	other.Header.ClusterId++
 	// Examine needs the first error, and the CLI gets the second one from a server.
-	inNamespace := errors.Join(ErrNamespace, status.Error(codes.Unimplemented, errtext.NotInNamespace))
+	inNamespace := errors.Join(ErrNamespace, status.Error(codes.Unimplemented, "is not supported in a namespace"))
 	return slices.Concat(all, [][]Answer{
 		{{Description: one}, {Description: other}},
 		{{Description: one}, {Err: errors.New("no")}},

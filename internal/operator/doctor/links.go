@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
@@ -126,17 +128,17 @@ func (e *exam) links() {
 		if o.bridged() {
 			means = "That suffices for clients. But joining, a takeover, and the checks for copies and split clusters need both directions."
 		}
-		var advice string
+		var next string
 		switch {
 		case len(o.from) > 0:
-			advice = linkAdvice(o.from[0].linkError(o.m), o.from[0], o.m)
+			next = linkAdvice(o.from[0].linkError(o.m), o.from[0], o.m)
 		case len(o.to) > 0:
-			advice = linkAdvice(o.m.linkError(o.to[0]), o.m, o.to[0])
+			next = linkAdvice(o.m.linkError(o.to[0]), o.m, o.to[0])
 		default:
-			advice = fmt.Sprintf("Check the network between %s and %s in both directions, and read their logs.", o.m.name, e.leader.name)
+			next = fmt.Sprintf("Check the network between %s and %s in both directions, and read their logs.", o.m.name, e.leader.name)
 		}
 		f := o.fault()
-		e.add(f.Check, Urgent, f.Evidence, paragraph(f.Response, means), Step{Text: advice}, e.again())
+		e.add(f.Check, Urgent, f.Evidence, paragraph(f.Response, means), Step{Text: next}, e.again())
 	}
 }
 
@@ -146,10 +148,8 @@ func linkAdvice(why string, from, to *member) string {
 		return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(why, w) })
 	}
 	switch {
-	case has("the secrets differ", "has no secret"):
-		return fmt.Sprintf("Give %s the same --secret-file as %s, and restart it (docs/secret.md). "+
-			"But if another cluster now uses that machine, leave it alone, and follow "+
-			"docs/backup.md#two-clusters-list-the-same-member.", to.name, from.name)
+	case errcode.Reported(from.link(to).GetErrorKind(), why, advice.SecretsDiffer):
+		return firstStep(advice.SecretsDiffer, advice.Values{Member: to.name, Caller: from.name}).Text
 	case aboutTLS(why):
 		return fmt.Sprintf("Correct the peer certificates and CAs of %s and %s (docs/tls.md). "+
 			"Members read changed files without a restart. "+

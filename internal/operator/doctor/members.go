@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/errtext"
 )
 
@@ -114,6 +116,14 @@ func (e *exam) silence(m *member) string {
 	return failure(m, cmp.Or(e.self.link(m).GetError(), m.Silence))
 }
 
+// answersForOther reports whether a member of another cluster has answered at the address of m.
+func (c *cluster) answersForOther(m *member) bool {
+	if l := c.self.link(m); l.GetError() != "" {
+		return errcode.Reported(l.ErrorKind, l.Error, advice.OtherCluster)
+	}
+	return errcode.Reported(m.SilenceKind, m.Silence, advice.OtherCluster)
+}
+
 // failure returns the end of a sentence about a failed connection to m.
 func failure(m *member, why string) string {
 	urls := strings.Join(m.Member.GetPeerURLs(), ", ")
@@ -179,14 +189,14 @@ func (e *exam) silentMembers() {
 
 // startSteps returns the steps that bring back a member which does not answer.
 func (e *exam) startSteps(m *member) []Step {
-	if !errtext.OtherCluster(e.silence(m)) {
+	if !e.answersForOther(m) {
 		return []Step{{Text: "Start " + m.name + ". If it stops again, the last lines of its log say why. If it runs, check the network to its address."}}
 	}
-	ask := Step{Text: "A member of another cluster runs at the address of " + m.name + ", for example from an old disk. Its log says whether it stands aside."}
+	v := advice.Values{Member: m.name}
 	if urls := m.Member.GetClientURLs(); len(urls) > 0 {
-		ask.Text += " To examine it:"
-		ask.Command = e.at(urls, "doctor")
+		v.Command = e.at(urls, "doctor")
 	}
+	ask := firstStep(advice.OtherCluster, v)
 	return []Step{ask, e.rejoinStep("To keep this cluster (docs/split.md#keep-the-other-cluster),", m)}
 }
 

@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/coordd/coordd/internal/base/errtext"
@@ -116,7 +115,7 @@ func (m *member) knowsNamesake() bool { return errtext.NamesNamesake(m.Report.Ge
 // namesakeAt reports whether a member of an unrelated cluster serves at the address of m. A restart there would hit
 // that cluster.
 func (c *cluster) namesakeAt(m *member) bool {
-	foreign := m.Report == nil && errtext.OtherCluster(cmp.Or(c.self.link(m).GetError(), m.Silence))
+	foreign := m.Report == nil && c.answersForOther(m)
 	return foreign && len(c.those((*member).knowsNamesake)) > 0
 }
 

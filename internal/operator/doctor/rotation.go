@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/secret"
@@ -149,9 +150,7 @@ func (r *Rotation) addMembers(c *cluster) {
 		for _, id := range m.secrets() {
 			h.Secrets = append(h.Secrets, keytext.Printable(id))
 		}
-		if secret.IsFileError(setup.GetTlsError()) {
-			h.Problem = keytext.Printable(setup.TlsError)
-		}
+		h.Problem = keytext.Printable(errcode.SecretError(setup))
 		shown := secretInHandshake(errors.New(m.Silence))
 		if shown != "" {
 			h.Known = true

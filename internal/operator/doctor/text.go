@@ -8,6 +8,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/spelling"
 )
 
@@ -58,3 +59,6 @@ func local(u string) bool {
 	ip := net.ParseIP(host)
 	return strings.HasPrefix(u, "unix") || host == "localhost" || ip.IsLoopback() || ip.IsUnspecified()
 }
+
+// firstStep returns the first step that the table of advice has for a kind.
+func firstStep(kind advice.Kind, v advice.Values) Step { return Step(advice.Steps(kind, v)[0]) }

@@ -7,10 +7,10 @@ package doctor
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 )
@@ -140,7 +140,11 @@ func (e *exam) emptyStartSteps(m *member, ignored []*coorddpb.ArchiveTimeline) [
 // chooseLine returns the steps for timelines of which only the operator knows the right one.
 func (e *exam) chooseLine(m *member) []Step {
 	lines := fmt.Sprintf("Compare the timelines. The restore points of this cluster begin with %016x.", e.GetOrigin())
-	if problem, _, _ := strings.Cut(m.problem(), "; `"); problem != "" {
+	problem := m.problem()
+	if u := errcode.Undecided(m.archive().GetVerdict()); u != nil {
+		problem = u.Description
+	}
+	if problem != "" {
 		lines += fmt.Sprintf(" %s reports: %s", m.name, sentence(problem))
 	}
 	return []Step{

@@ -32,7 +32,8 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/protocol"
 )
 
@@ -78,7 +79,7 @@ func Of(ctx context.Context, c *client.Client) (View, error) {
 		// Neither a namespace nor the proxy of etcd lets this call reach a member.
 		_, err := services.NewQuotasClient(c.Conn()).List(ctx, &coorddpb.ListQuotasRequest{Serializable: true})
 		view.Known = served(err)
-		if view.Known || errtext.RefusedByNamespace(err) {
+		if view.Known || errcode.Is(err, advice.NotInNamespace) {
 			return view, nil
 		}
 	}

@@ -51,11 +51,11 @@ func All() []Case {
 		{"DNS is silent", unreachable(silentDNS), "unclear", "unclear", "goes on", "later"},
 		{"DNS does not know the name", unreachable(unknownName), "gone", "gone", "goes on", "later"},
 		{"refuses TLS", fails(badCertificate), "unclear", "unclear", "goes on", "waits"},
-		{"requires TLS", fails(refusal(errtext.RequiresTLS)), "unclear", "unclear", "goes on", "waits"},
+		{"requires TLS", fails(refusal(needsTLS)), "unclear", "unclear", "goes on", "waits"},
 		{"hangs", fails(timeout), "unclear", "unclear", "goes on", "later"},
 		{"waits without data", answersFound(0), "gone", "gone", "goes on", "gone"},
-		{"waits for the archive", refusesFound(refusal(errtext.ReadsArchive)), "gone", "gone", "goes on", "later"},
-		{"waits with a damaged WAL", refusesFound(refusal(errtext.DamagedWaits)), "gone", "unclear", "goes on", "later"},
+		{"waits for the archive", refusesFound(refusal(readsArchive)), "gone", "gone", "goes on", "later"},
+		{"waits with a damaged WAL", refusesFound(refusal(hasDamage)), "gone", "unclear", "goes on", "later"},
 		{"waits with damage and a WAL", damaged(Cluster, Origin), "damaged", "unclear", "goes on", "waits"},
 		{"another cluster waits with damage", damaged(8, 80), "damaged", "gone", "goes on", "gone"},
 		{"starts between the questions", answersFound(Cluster), "unclear", "unclear", "goes on", "waits"},
@@ -123,7 +123,7 @@ func damaged(cluster, origin uint64) Peer {
 		Spans:     []*peerpb.Span{{Term: 1, Last: 1}},
 	}
 	// Only a status without an error refuses details.
-	s, _ := status.New(codes.Unavailable, errtext.DamagedWaits).WithDetails(wal)
+	s, _ := status.New(codes.Unavailable, hasDamage).WithDetails(wal)
 	return refusesFound(s.Err())
 }
 
@@ -134,3 +134,10 @@ func runs(cluster, origin, predecessor uint64) Peer {
 	}
 	return Peer{info: info, found: &peerpb.FoundResponse{ClusterId: cluster}}
 }
+
+// The texts of refusals, which release 0.8 sends without a code.
+const (
+	needsTLS     = "peer: the other member requires TLS"
+	readsArchive = "it has no data yet, and reads its archive"
+	hasDamage    = "it has data, which are damaged"
+)

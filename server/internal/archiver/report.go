@@ -2,11 +2,13 @@ package archiver
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/advice"
 )
 
 // Report describes the archive as this member sees it.
@@ -39,8 +41,10 @@ func (a *Archiver) Report() *coorddpb.Archive {
 		}
 	}
 	if votes {
+		problem := a.problem(r)
 		r.Verdict = &coorddpb.ArchiveVerdict{
-			Problem:     a.problem(r),
+			Problem:     message(problem),
+			Undecided:   undecided(problem),
 			SinceUnixMs: unixMs(v.since),
 			Encrypted:   v.encrypted,
 			PlainParts:  v.plain,
@@ -73,21 +77,30 @@ func describeRivals(rivals []archive.Rival) (all []*coorddpb.ArchiveTimeline) {
 }
 
 // problem adds to the last check what has happened since. The caller has the lock.
-func (a *Archiver) problem(r *coorddpb.Archive) string {
+func (a *Archiver) problem(r *coorddpb.Archive) error {
 	v, s := a.verdict, a.session
 	switch behind := time.Duration(r.BehindMs) * time.Millisecond; {
 	case r.Error != "":
-		return r.Error
+		return errors.New(r.Error)
 	case s != nil && s.window != 0 && s.snapshot == nil:
-		return "the leader is writing the snapshot that a restore needs"
+		return errors.New("the leader is writing the snapshot that a restore needs")
 	case behind > a.Policy.Review+2*a.Policy.Interval:
-		return fmt.Sprintf("the archive lacks the writes of the last %v", behind.Round(time.Second))
+		return fmt.Errorf("the archive lacks the writes of the last %v", behind.Round(time.Second))
 	case v.began.IsZero():
-		return "this member has not checked the archive yet"
+		return errors.New("this member has not checked the archive yet")
 	case v.problem == nil && time.Since(v.began) >= 2*a.Policy.Review:
-		return fmt.Sprintf("the last check of the archive is %v old", time.Since(v.began).Round(time.Second))
+		return fmt.Errorf("the last check of the archive is %v old", time.Since(v.began).Round(time.Second))
 	}
-	return message(v.problem)
+	return v.problem
+}
+
+// undecided returns the parts of a problem with diverged timelines, or nil for any other problem.
+func undecided(problem error) *coorddpb.UndecidedTimelines {
+	e, ok := errors.AsType[*advice.Error](problem)
+	if !ok || e.Kind != advice.TimelinesDiverged {
+		return nil
+	}
+	return &coorddpb.UndecidedTimelines{Cause: advice.WithoutRemedy(e).Error(), Description: e.Reason.Error()}
 }
 
 // Failures returns the number of failed attempts to use the archive.

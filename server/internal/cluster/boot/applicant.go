@@ -19,6 +19,8 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/forming/ask"
@@ -129,7 +131,7 @@ func (a *applicant) answer(context.Context, *peerpb.FoundRequest) (*peerpb.Found
 // describeWAL returns the error that says that the files are damaged. If the WAL is intact, a detail has its last
 // entry, from which `coordd rebuild` on another machine learns whether it would lose writes.
 func (a *applicant) describeWAL() error {
-	refusal := status.New(codes.Unavailable, errtext.DamagedWaits)
+	refusal := errcode.Status(codes.Unavailable, advice.Errorf(advice.WaitsWithDamage, "it has data, which are damaged"))
 	log, err := wal.Read(a.Dir.FS, a.Dir.WALDir())
 	if err != nil || len(log.Entries) == 0 {
 		return refusal.Err()

@@ -13,12 +13,12 @@ import (
 
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/nosync"
 	"github.com/coordd/coordd/internal/forming/restored"
@@ -63,7 +63,8 @@ func (c *seeder) restoreAlone(ctx context.Context, n *datadir.New) error {
 			"use them instead of --initial-cluster")
 	}
 	stop := c.Network.Answer(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) { // to hear callers
-		return nil, status.Error(codes.Unavailable, errtext.ReadsArchive)
+		refusal := advice.Errorf(advice.ReadsArchive, "it has no data yet, and reads its archive")
+		return nil, errcode.Status(codes.Unavailable, refusal).Err()
 	})
 	var seed string
 	err := c.insist(ctx, func() (err error) { seed, err = c.seed(ctx); return err })

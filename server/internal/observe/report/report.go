@@ -25,6 +25,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/forming/ask"
 )
 
@@ -81,6 +82,7 @@ func describe(m *coorddpb.MemberDescription, a answer, err error) {
 	switch peerInfo := a.peerInfo; {
 	case err != nil:
 		m.Silence = valid(status.Convert(err).Message())
+		m.SilenceKind = errcode.Of(err)
 		for _, detail := range status.Convert(err).Details() {
 			if w, ok := detail.(*coorddpb.Waiting); ok {
 				m.Waiting = w

@@ -1,0 +1,83 @@
+// Package errcode carries the kind of an error from one program of coordd to another, beside its text: as a detail of
+// a gRPC status, or as a code in a header or a report. Receivers decide by the kind.
+//
+// Releases before 0.9 send only the text. This package is the one place that then falls back to [errtext.Shows].
+package errcode
+
+import (
+	"errors"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errtext"
+)
+
+// Status returns a status with the text of err, and with its kind as a detail.
+func Status(code codes.Code, err error) *status.Status {
+	plain := status.New(code, err.Error())
+	detailed, err := plain.WithDetails(&coorddpb.ErrorKind{Kind: Of(err)})
+	if err != nil {
+		return plain // the receiver still has the text
+	}
+	return detailed
+}
+
+// Received returns the error for a code and a finished text that have arrived without gRPC. The code may be empty.
+func Received(code, text string) error { return received{code, text} }
+
+type received struct{ code, text string }
+
+// Error returns the text, which has its sender's advice.
+func (r received) Error() string { return r.text }
+
+// Of returns the code to send for err, which this or another program has made. It is empty if err has no kind.
+func Of(err error) string {
+	if kind := advice.KindOf(err); kind != "" {
+		return string(kind)
+	}
+	if r, ok := errors.AsType[received](err); ok {
+		return r.code
+	}
+	for _, detail := range status.Convert(err).Details() {
+		if d, ok := detail.(*coorddpb.ErrorKind); ok {
+			return d.Kind
+		}
+	}
+	return ""
+}
+
+// Is reports whether err, which may come from another program, has a kind.
+func Is(err error, kind advice.Kind) bool {
+	return err != nil && Reported(Of(err), err.Error(), kind)
+}
+
+// Reported reports whether a problem in a report has a kind. The text counts only if the code is empty.
+func Reported(code, text string, kind advice.Kind) bool {
+	if code != "" {
+		return advice.Kind(code) == kind
+	}
+	return errtext.Shows(text, kind)
+}
+
+// Undecided describes the diverged timelines for which a verdict is bad. It returns nil if there is another problem, or
+// none.
+func Undecided(v *coorddpb.ArchiveVerdict) *coorddpb.UndecidedTimelines {
+	if u := v.GetUndecided(); u != nil {
+		return u
+	}
+	if cause, description, ok := errtext.CutUndecided(v.GetProblem()); ok {
+		return &coorddpb.UndecidedTimelines{Cause: cause, Description: description}
+	}
+	return nil
+}
+
+// SecretError returns the reason why a member cannot use its secret file, or "".
+func SecretError(s *coorddpb.Setup) string {
+	if s.GetSecretError() == "" && errtext.AboutSecretFile(s.GetTlsError()) {
+		return s.TlsError
+	}
+	return s.GetSecretError()
+}
