@@ -42,6 +42,10 @@ func (m archivedMember) Recovered() bool {
 	return m.n.admitter.Detector.Info().GetPredecessor().GetRecovered()
 }
 
+func (m archivedMember) Inherited() uint64 {
+	return m.n.admitter.Detector.Info().GetPredecessor().GetRebuild().GetIndex()
+}
+
 func (m archivedMember) CatchUp(ctx context.Context) error { return m.n.reads.Wait(ctx) }
 
 func (m archivedMember) AppliedIndex() uint64 { return m.n.data.AppliedIndex() }

@@ -19,6 +19,8 @@ type Beginning struct {
 	Parent    uint64 // the origin with whose data it has begun, or 0
 	Began     Moment // when it had its first leader
 	Recovered bool   // it has the data of a stopped member of Parent, and not those of a backup
+	// Inherited is the index of the last entry of Parent in its data, or 0 if that is unknown.
+	Inherited uint64
 }
 
 // NoteBeginning must be called before the first log of a cluster is written.
@@ -54,7 +56,14 @@ func (a *Archive) NoteBeginning(ctx context.Context, b Beginning) error {
 			passed = append(passed, from.last())
 		}
 	}
-	return c.writeTurn(ctx, claim{kind: begins, at: Position{Origin: b.Origin}}, passed)
+	ends := endsOf(passed)
+	if from != nil && !from.forked() {
+		if i := slices.Index(passed, from.last()); i >= 0 {
+			// A member of the parent may still archive entries that this cluster has. They make no rival.
+			ends[i].Index = max(ends[i].Index, b.Inherited)
+		}
+	}
+	return c.writeTurn(ctx, claim{kind: begins, at: Position{Origin: b.Origin}}, ends)
 }
 
 // hasOwnData reports whether a timeline may have data that the cluster parent has never had. It has none if it has
@@ -102,16 +111,24 @@ func (c *Catalog) Prefer(ctx context.Context, at Position) (Position, error) {
 		return Position{}, c.withoutSnapshot(found[0])
 	}
 	end := found[0].End()
-	return end, c.writeTurn(ctx, claim{kind: chosen, at: end}, slices.DeleteFunc(timelines, func(w *Window) bool { return w == found[0] }))
+	losers := slices.DeleteFunc(timelines, func(w *Window) bool { return w == found[0] })
+	return end, c.writeTurn(ctx, claim{kind: chosen, at: end}, endsOf(losers))
+}
+
+func endsOf(windows []*Window) (ends []Position) {
+	for _, w := range windows {
+		ends = append(ends, w.End())
+	}
+	return ends
 }
 
 // writeTurn writes the claim of a winner, and then those of the timelines that yield to it. So an interruption leaves
 // rivals.
-func (c *Catalog) writeTurn(ctx context.Context, winner claim, losers []*Window) error {
+func (c *Catalog) writeTurn(ctx context.Context, winner claim, losers []Position) error {
 	winner.turn = c.nextTurn()
 	err := c.writeNote(ctx, winner.note())
 	for i := 0; i < len(losers) && err == nil; i++ {
-		err = c.writeNote(ctx, claim{yields, losers[i].End(), winner.at.Origin, winner.turn}.note())
+		err = c.writeNote(ctx, claim{yields, losers[i], winner.at.Origin, winner.turn}.note())
 	}
 	return err
 }

@@ -97,3 +97,20 @@ func TestDeletingTheRivalOfARecovery(t *testing.T) {
 	restored.discard()
 	wantNewest(t, recovered)
 }
+
+// The archive was behind at the rebuild, and a surviving member of the lost cluster catches up afterwards.
+func TestInheritedWritesMakeNoRival(t *testing.T) {
+	s, _, _ := surveyed(t)
+	lost := s.begin(1, 0, 0).add(true)
+	before := lost.end
+	lost.add(true)
+	step := lost.end - before
+	s.origin, s.parent = 2, 1
+	must.OK(t, s.a.NoteBeginning(t.Context(), Beginning{Origin: 2, Parent: 1, Recovered: true, Inherited: lost.end + step}))
+	rebuilt := &leader{s, 1, NoWrite}
+	rebuilt.add(false).snapshot(2)
+	lost.add(true)
+	wantNewest(t, rebuilt)
+	lost.add(true)
+	wantNewest(t, lost, rebuilt)
+}

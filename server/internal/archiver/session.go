@@ -188,6 +188,7 @@ func (s *session) noteBeginning(ctx context.Context) error {
 		Parent:    s.parent,
 		Began:     s.moment(began),
 		Recovered: s.Member.Recovered(),
+		Inherited: s.Member.Inherited(),
 	})
 }
 
