@@ -78,6 +78,7 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 		LastWrite: chosen.findLastWrite(),
 	}
 	done.Plan.Outcome = Done
+	done.Plan.Rights = r.plan.Rights.abridged()
 	return cmp.Or(context.Cause(ctx), statefile.Write(staged.FS, filepath.Join(staged.Member(), receiptFile), done))
 }
 
@@ -90,6 +91,7 @@ func (r *rebuilding) reconsider(ctx context.Context, chosen, state *Source) (err
 	chosen.alarms = state.alarms
 	chosen.keyless = state.keyless
 	confirmed := r.plan.Overridden
+	shownRights := r.plan.Rights
 	r.describe(chosen, state)
 	if state.keyless && r.explicit == nil {
 		// --force alone is not enough, because a script may have it for another reason.
@@ -97,7 +99,8 @@ func (r *rebuilding) reconsider(ctx context.Context, chosen, state *Source) (err
 			"Only if you want a cluster without keys, begin by adding %s", chosen, chosen.option())
 	}
 	unconfirmed := func(reason string) bool { return !slices.Contains(confirmed, reason) }
-	if r.Confirm != nil && slices.ContainsFunc(r.plan.Overridden, unconfirmed) {
+	hasNews := slices.ContainsFunc(r.plan.Overridden, unconfirmed) || r.plan.Rights.Exceeds(shownRights)
+	if r.Confirm != nil && hasNews {
 		if err := r.Confirm(&r.plan); err != nil {
 			return err
 		}

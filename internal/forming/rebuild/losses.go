@@ -15,6 +15,8 @@ type Losses struct {
 	Writes []string `json:"lost_writes,omitempty"`
 	// Revocations names the users whose revoked credentials are valid again.
 	Revocations []string `json:"lost_revocations,omitempty"`
+	// Rights compares all users, roles and permissions.
+	Rights Rights `json:"rights,omitzero"`
 	// Unseen names the voters and read replicas whose data are no source.
 	Unseen []string `json:"unseen_members,omitempty"`
 }
@@ -43,6 +45,7 @@ func (f *facts) losses(chosen, state *Source, here []string) (l Losses) {
 			}
 		}
 	}
+	l.Rights = f.rights(chosen, state)
 	slices.Sort(l.Revocations)
 	l.Revocations = slices.Compact(l.Revocations)
 	if f.membersOf(state) == nil && chosen.stored().Kind == Archive {

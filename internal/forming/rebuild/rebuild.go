@@ -37,8 +37,8 @@ type Options struct {
 	// Force overrides the guards that lack proof. It never chooses a source.
 	Force  bool
 	DryRun bool
-	// Confirm is called before anything changes, and again if the new data add to Plan.Overridden. Its error ends the
-	// rebuild.
+	// Confirm is called before anything changes, and again if the new data add to Plan.Overridden or Plan.Rights. Its
+	// error ends the rebuild.
 	Confirm func(*Plan) error
 	// Retrying, if it is set, makes listings and replays outlast faults of the archive, and is called with each.
 	Retrying func(error)

@@ -153,7 +153,7 @@ func (v *rebuildView) warnings(w *output.Lines, p *rebuild.Plan) {
 	list("That gives up another cluster:", p.Sides, before.Sides)
 	list("These members still run. Stop them before you start the new one:", p.Running, before.Running)
 	list("The new cluster LACKS:", p.Writes, before.Writes)
-	list("Revoked credentials are valid again. Repeat `coordd credentials NAME --revoke` for:", p.Revocations, before.Revocations)
+	printRights(w, p, before)
 	list("The data of these members were not seen, and may be newer:", p.Unseen, before.Unseen)
 }
 
