@@ -2,8 +2,10 @@ package archive
 
 import (
 	"archive/tar"
+	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
@@ -44,4 +46,38 @@ func TestTarFileIsTheDirectoryOfItsMember(t *testing.T) {
 	put(t, c.Native(t), "k", "mistake")
 	run(t, nil, "revert", "k", "--from-snapshot", file, "--yes", "--endpoints", m.ClientURL)
 	wantEverywhere(t, c, "in the WAL")
+}
+
+// The member has saved snapshots of its empty cluster since its disk was wiped.
+func TestRebuildOffersTheSnapshotFromBeforeAWipe(t *testing.T) {
+	t.Parallel()
+	backups := t.TempDir()
+	c := cluster.New(t, 1, "--backup-dir", backups, "--backup-interval", "1s")
+	m := c.Members[0]
+	put(t, c.Native(t), "k", "first")
+	ending := fmt.Sprintf("-%d.db", put(t, c.Native(t), "k", "precious"))
+	cluster.Eventually(t, waitTimeout, func() error {
+		if len(must.Get(filepath.Glob(filepath.Join(backups, "*"+ending)))(t)) == 0 {
+			return fmt.Errorf("no snapshot ends with %s", ending)
+		}
+		return nil
+	})
+	wipe(t, m)
+	c.Start(t)
+	put(t, c.Native(t), "k", "accident")
+	m.Stop()
+
+	refused(t, "has BEGUN WITHOUT the data", rebuildOn(m)...)
+	refusal := cluster.Run(t, waitTimeout, rebuildOn(m)...).Stderr
+	choice := regexp.MustCompile(`(?m)^  --use (\S+` + ending + `)$`).FindStringSubmatch(refusal)
+	if choice == nil {
+		t.Fatalf("the refusal lacks the snapshot:\n%s", refusal)
+	}
+	prints(t, "Rebuilt", rebuildOn(m, "--use", choice[1])...)
+	m.Restart(t)
+	wantEverywhere(t, c, "precious")
+
+	// The snapshots of both earlier clusters stay, and do not stop the next rebuild.
+	m.Stop()
+	prints(t, "Take the directory", rebuildOn(m, "--force", "--dry-run")...)
 }

@@ -15,8 +15,9 @@ import (
 // Profile is the one form in which a cluster or a source is shown. A field is zero if it is unknown.
 type Profile struct {
 	Contents *peerpb.Contents
-	// Revision stands in for contents that are unknown.
-	Revision int64
+	// Revision, Founded and Written stand in for contents that are unknown. Written is the time of the last write.
+	Revision         int64
+	Founded, Written time.Time
 	// Rebuilt is the time of the rebuild that has made the cluster.
 	Rebuilt time.Time
 	// Inherited is the time of the oldest known write in the data with which that rebuild has begun.
@@ -61,8 +62,14 @@ func (p Profile) String() string {
 	case p.Contents.GetBeganEmpty():
 		parts = append(parts, "first written "+format(first))
 		last = "last "
+	case !p.Founded.IsZero():
+		parts = append(parts, "bootstrapped "+format(p.Founded))
 	}
-	if t := timeOf(p.Contents.GetLastWriteMs()); !t.IsZero() {
+	t := timeOf(p.Contents.GetLastWriteMs())
+	if p.Contents == nil {
+		t = p.Written
+	}
+	if !t.IsZero() {
 		parts = append(parts, last+format(t))
 	}
 	if len(parts) == 0 {

@@ -17,6 +17,7 @@ func TestProfile(t *testing.T) {
 		"0 keys, rebuilt " + format(early):    {Contents: &peerpb.Contents{}, Rebuilt: early},
 		"1 key, last written " + format(late): compacted,
 
+		"bootstrapped " + format(early) + ", last written " + format(late):   {Founded: early, Written: late},
 		"50 keys, first written " + format(early) + ", last " + format(late): whole,
 	} {
 		if got := p.String(); got != want {

@@ -6,21 +6,19 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/spelling"
 )
 
-// maxTimelines is the number of timelines of an archive that a refusal lists. These are the latest ones.
-const maxTimelines = 8
+// maxChoices is the number of an archive's latest timelines, or of the snapshots of other clusters, that a refusal lists.
+const maxChoices = 8
 
 // waysAround returns the next steps for a source with a problem. newest has the best usable sources.
 func waysAround(s *Source, newest, all []*Source) keytext.Layout {
 	var steps []string
 	switch {
 	case len(s.timelines) > 0:
-		latest := s.timelines[max(len(s.timelines)-maxTimelines, 0):]
+		latest := s.timelines[max(len(s.timelines)-maxChoices, 0):]
 		steps = append(steps,
 			"Choose a state of the archive, and give up the writes that it lacks:"+string(listChoices(latest, all)),
 			fmt.Sprintf("`coordd backup open %s` shows the keys of each", keytext.WithFlags(s.Path, "--position", "POSITION")))
@@ -32,6 +30,9 @@ func waysAround(s *Source, newest, all []*Source) keytext.Layout {
 		steps = append(steps, "If another machine has intact data, run the command there, or name a copy of them with --from")
 	default:
 		steps = append(steps, "Fix that, and repeat the command")
+	}
+	if s.previous != nil && !coveredBy(s.previous, newest) {
+		newest = append(slices.Clip(newest), s.previous)
 	}
 	if len(newest) > 0 {
 		steps = append(steps, fmt.Sprintf("To give up all writes that only this %s has, choose another source:%s",
@@ -49,49 +50,36 @@ func waysAround(s *Source, newest, all []*Source) keytext.Layout {
 	return keytext.Layout(strings.Join(steps, ".\n"))
 }
 
-// listChoices returns the flag and a description of each choice, on lines of their own.
+// listChoices returns the flag and the description of each choice, on lines of their own.
 func listChoices(choices, all []*Source) keytext.Layout {
-	var text string
+	var text, superseded string
 	for _, s := range choices {
-		text += keytext.Sprintf("\n  %s\n      %s", s.option(), strings.Join(s.traits(all), ", "))
-	}
-	return keytext.Layout(text)
-}
-
-// traits returns what tells s from the other sources, of which the first is the member's directory.
-func (s *Source) traits(all []*Source) []string {
-	var traits []string
-	if slices.ContainsFunc(all, func(other *Source) bool { return !other.Empty && !sameCluster(s, other) }) {
-		traits = s.relations(all)
-	}
-	if s.Base != nil {
-		traits = append(traits, fmt.Sprintf("its WAL replayed onto %v", s.Base))
-	}
-	traits = append(traits, fmt.Sprintf("up to entry %d", s.Index))
-	if !s.Time.IsZero() {
-		traits = append(traits, "last changed "+timeText(s.Time))
-	}
-	return traits
-}
-
-// relations describes how the cluster of s is related to the others.
-func (s *Source) relations(all []*Source) (traits []string) {
-	if sameCluster(s, all[0]) {
-		traits = append(traits, "the current cluster of this member")
-	}
-	for _, other := range all {
-		made := other.record.Predecessor.GetRebuild()
-		when := timeText(time.UnixMilli(made.GetUnixMs()))
-		switch {
-		case made != nil && other.succeeds(s):
-			return append(traits, "the data from BEFORE the rebuild of "+when)
-		case made != nil && sameCluster(s, other):
-			return append(traits, "made by the rebuild of "+when)
-		case slices.ContainsFunc(other.timelines, func(t *Source) bool { return t.beganEmpty && sameCluster(s, t) }):
-			return append(traits, "has BEGUN WITHOUT the data of the earlier cluster")
+		d := s.describe(all)
+		lines := keytext.Sprintf("\n  %s", s.option())
+		for _, line := range append(breakAtCommas(d.Relation), d.Contents) {
+			if line != "" {
+				lines += keytext.Sprintf("\n      %s", line)
+			}
+		}
+		if d.Superseded {
+			superseded += lines
+		} else {
+			text += lines
 		}
 	}
-	return append(traits, fmt.Sprintf("origin %016x", s.Origin))
+	return keytext.Layout(text + superseded)
 }
 
-func timeText(t time.Time) string { return t.Local().Format(spelling.TimeLayout) }
+// breakAtCommas returns the lines of a text, which fit 100 columns below a choice.
+func breakAtCommas(text string) (lines []string) {
+	const width = 94
+	var line string
+	for _, part := range strings.SplitAfter(text, ", ") {
+		if line != "" && len(line)+len(part) > width {
+			lines = append(lines, strings.TrimSpace(line))
+			line = ""
+		}
+		line += part
+	}
+	return append(lines, line)
+}

@@ -26,12 +26,7 @@ func chooseAmong(some, all []*Source) (*Source, error) {
 			"data, or name a directory or a snapshot with --from, or an archive with --backup-url")
 	}
 	usable := slices.DeleteFunc(slices.Clone(sources), func(s *Source) bool { return s.Problem != "" })
-	var newest []*Source
-	for _, s := range usable {
-		if !coveredBy(s, newest) {
-			newest = append(slices.DeleteFunc(newest, s.covers), s)
-		}
-	}
+	newest := newestOf(usable)
 	for _, s := range sources {
 		if s.Problem != "" && !coveredBy(s, usable) {
 			text := keytext.Sprintf("%v may have the newest writes, but cannot be used: %s.\n%s",
@@ -61,8 +56,17 @@ func chooseAmong(some, all []*Source) (*Source, error) {
 	return newest[0], nil
 }
 
+// newestOf returns the usable sources that no other usable one covers. Of equal ones, it returns the first.
+func newestOf(sources []*Source) (newest []*Source) {
+	for _, s := range sources {
+		if s.Problem == "" && !coveredBy(s, newest) {
+			newest = append(slices.DeleteFunc(newest, s.covers), s)
+		}
+	}
+	return newest
+}
+
 // inherited reports whether s is a snapshot from before a rebuild, and an intact source has begun with all its writes.
-// The newest scheduled snapshot is such a one until the rebuilt cluster writes its first.
 func inherited(s *Source, all []*Source) bool {
 	return s.Kind == Snapshot && !s.openEnded && slices.ContainsFunc(all, func(heir *Source) bool {
 		began := heir.record.Predecessor.GetRebuild()

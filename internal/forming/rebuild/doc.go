@@ -7,6 +7,7 @@
 // # Terms
 //
 //   - Source: data from which a cluster can begin: a member's directory, a data file or snapshot, or the archive.
+//     It is judged by its contents. The file snapshots.go says which snapshots in a shared --backup-dir are sources.
 //   - Covers: one source covers another if it provably has all of its acknowledged writes. Only positions in the Raft
 //     log of one origin prove that. Times and revisions order nothing.
 //   - Salvaged source: the intact WAL of a directory whose data file is damaged, together with a base. That is an

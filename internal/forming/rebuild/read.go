@@ -119,9 +119,6 @@ func (s *Source) readWAL(ctx context.Context, d datadir.Dir) error {
 func readFile(ctx context.Context, path, plain string) *Source {
 	s := &Source{Kind: Snapshot, Path: path}
 	s.data = plain
-	if info, err := os.Stat(path); err == nil {
-		s.Time = info.ModTime()
-	}
 	if err := s.readTables(); err != nil {
 		s.fail(err)
 		s.openEnded = true
@@ -139,6 +136,9 @@ func (s *Source) readTables() error {
 	defer b.Close() // error ignored: The file is only read.
 	s.Revision = sessions.Found(b, revisionOf(b))
 	s.join(b.Position())
+	if s.Kind == Snapshot {
+		s.Time = lastWriteIn(b)
+	}
 	members, err := member.Open(b)
 	if err != nil {
 		return err

@@ -74,6 +74,10 @@ type Plan struct {
 	// Kept has the directories with the old files, and KeptBefore those of earlier commands that are no sources.
 	Kept       []string `json:"kept,omitempty"`
 	KeptBefore []string `json:"kept_before,omitempty"`
+	// Replaced has the last files with which a member has run on this machine. They are not among Kept if those are the
+	// unused result of an earlier command.
+	Replaced   string     `json:"replaced,omitempty"`
+	PassedOver PassedOver `json:"passed_over,omitzero"`
 	// Others names the other members of the old cluster.
 	Others []string `json:"other_members,omitempty"`
 	Voters int      `json:"expected_voters,omitempty"`
@@ -226,6 +230,10 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 		return slices.ContainsFunc(r.sources, func(s *Source) bool { return s.Path == path })
 	})
 	chosen, err := r.decideVerified(ctx)
+	r.describeSources()
+	if chosen == nil {
+		err = r.withNeighbours(ctx, err, r.sources)
+	}
 	if chosen != nil {
 		r.describe(chosen, r.expectedState(chosen))
 		refusal, refused := errors.AsType[*Refusal](err)
@@ -238,9 +246,12 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 		return err
 	}
 	r.plan.Kept = swap.keptPaths()
+	if r.sources[0].builtFrom == nil && r.awaited == nil || r.replaced != "" {
+		r.plan.Replaced = replacedFiles(r.replaced, r.plan.Kept)
+	}
 	if r.DryRun {
 		r.previewSessions(ctx, chosen.stored())
-		return nil
+		return r.checkSpace(ctx, chosen.stored())
 	}
 	if r.Confirm != nil {
 		if err := r.Confirm(&r.plan); err != nil {

@@ -50,11 +50,15 @@ type Source struct {
 	Empty bool `json:"empty,omitempty"`
 	// Base is set for a salvaged source, and has the state onto which its WAL is replayed.
 	Base *Source `json:"base,omitempty"`
+	// Description is set for the sources of a plan.
+	Description Description `json:"description,omitzero"`
 
 	// original is the damaged directory from which a source was salvaged.
 	original *Source
 	// builtFrom is the source of a rebuild whose unused result is in this directory, or nil.
 	builtFrom *Source
+	// previous is the next best file in --backup-dir after a scheduled snapshot, or nil.
+	previous *Source
 
 	raftLog
 	identity
@@ -123,6 +127,8 @@ type archived struct {
 	contradicted []*Source
 	// replay is the plan for its state.
 	replay archive.Plan
+	// founded is the time of its first snapshot, if the cluster had no keys then.
+	founded time.Time
 	// timelines has the choices of an archive that has no single newest state.
 	timelines []*Source
 	// isTimeline is set for such a choice, and beganEmpty if its cluster follows another one without inheriting data.
@@ -175,7 +181,12 @@ func (s *Source) lineage() lineage.Cluster {
 
 // Profile describes a source to people.
 func (s *Source) Profile() lineage.Profile {
-	return lineage.Profile{Contents: s.contents, Revision: s.Revision}.After(s.record.Predecessor)
+	p := lineage.Profile{Contents: s.contents, Revision: s.Revision, Founded: s.founded, Written: s.Time}
+	if s.Kind == Archive {
+		// The catalog has only the revision of the last snapshot.
+		p.Revision = 0
+	}
+	return p.After(s.record.Predecessor)
 }
 
 // relate returns what the cluster of a is to that of b.

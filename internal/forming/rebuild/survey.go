@@ -7,17 +7,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/internal/disk/layout"
 )
 
@@ -42,18 +40,15 @@ func (r *rebuilding) listSources(ctx context.Context) (err error) {
 		// The operator means the member's data, which an earlier command may have moved.
 		r.explicit = r.own
 	}
-	if s := r.addSnapshot(ctx); r.Use == string(Snapshot) {
-		if s == nil {
-			return errors.New("the member has no snapshot in a --backup-dir: give the path of a snapshot to --use")
-		}
-		r.explicit = s
-	}
 	s, err := r.addArchive(ctx)
 	if err == nil && (r.Use == string(Archive) || r.pointInTime) {
 		if s == nil {
 			return errors.New("the member has no archive with backups: name one with --backup-url")
 		}
 		r.explicit = s
+	}
+	if err == nil {
+		err = r.addSnapshots(ctx)
 	}
 	return cmp.Or(context.Cause(ctx), err)
 }
@@ -117,41 +112,8 @@ func (m *Machine) readOther(ctx context.Context, d datadir.Dir) (*Source, error)
 	return readDirectory(ctx, d.Source())
 }
 
-// snapshotName matches the end of the name of a scheduled snapshot, and captures its time.
-var snapshotName = regexp.MustCompile(`-(\d{8}T\d{6}Z)-\d+\.db(\.unconfirmed)?$`)
-
-// addSnapshot adds the newest scheduled snapshot. It returns nil if there is none.
-func (r *rebuilding) addSnapshot(ctx context.Context) *Source {
-	if r.BackupDir == "" {
-		return nil
-	}
-	names, err := r.Dir.FS.List(r.BackupDir)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
-	err = cmp.Or(fstab.Check(r.BackupDir), err)
-	var newest, newestTime string
-	for _, name := range names {
-		if match := snapshotName.FindStringSubmatch(name); match != nil && match[1] >= newestTime {
-			newest = name
-			newestTime = match[1]
-		}
-	}
-	var s *Source
-	if err == nil && newest != "" {
-		s, err = r.addPath(ctx, datadir.Dir{Root: filepath.Join(r.BackupDir, newest)})
-	}
-	if err != nil {
-		s = &Source{Kind: Snapshot, Path: r.BackupDir}
-		s.openEnded = true
-		s.fail(err)
-		r.sources = append(r.sources, s)
-	}
-	return s
-}
-
 // addArchive adds the newest state of the archive, and plans its replay. It returns nil if there are no backups. It
-// must be called last, because it compares the archive with the other sources.
+// compares the archive with the sources so far, which must include all directories.
 func (r *rebuilding) addArchive(ctx context.Context) (*Source, error) {
 	if r.Archive == nil {
 		return nil, nil
@@ -236,6 +198,9 @@ func (r *rebuilding) describeArchive(s *Source, plan archive.Plan) {
 	s.applied = s.end.Index
 	s.Revision = window.Snapshots[len(window.Snapshots)-1].Revision
 	s.Time = window.LastChange()
+	if first := window.Snapshots[0]; first.Revision <= 1 && first.Parent == 0 {
+		s.founded = time.UnixMilli(first.UnixMs)
+	}
 	if plan.Snapshot.Recipients != 0 && r.Archive.Decrypt == nil {
 		s.Problem = "it is encrypted, and needs --identity-file"
 	}

@@ -25,8 +25,13 @@ members, or for a point-in-time recovery. It shows a plan, and asks before it ac
 
 The sources are this member's directory, those of --from, the archive of --backup-url, and the newest snapshot in
 --backup-dir. The command takes the newest if it can prove which that is. Otherwise it lists your choices.
+A snapshot counts if its contents show the cluster of another source, this member's name and address, or a member at
+another address in the settings. A tar or zip file with a member's directory counts as that directory.
 If a data file is damaged, it keeps the writes in the WAL, by replaying them onto another source.
 To go back to an earlier state, choose it with --at, --rev, --position or --use. The revision always rises.
+
+Writes that no source shows are lost, too. If one of them has revoked credentials, these are valid again.
+The disk needs room for a second data file, which --dry-run checks.
 
 The rebuild ends all sessions: leases with a TTL of at most 10 minutes, and those with a key of a lock or an election.
 Their keys stay for one TTL, and their programs must register and campaign again. Other leases stay as they are.

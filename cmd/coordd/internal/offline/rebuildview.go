@@ -1,10 +1,10 @@
 package offline
 
-// This file prints the plan and the result of a rebuild.
+// This file prints the plan and the result of a rebuild. Each should fit one screen, so what is true of every rebuild
+// belongs in the help.
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -40,9 +40,9 @@ func (v *rebuildView) of(p *rebuild.Plan, err error) output.View {
 				v.warnings(w, p)
 			case v.shown == nil && len(p.Sources) > 0:
 				v.flags.warnOfDefaults(w, p.PeerURLs)
-				v.sources(w, p, err)
+				printSources(w, p, v.flags.options.Archive != nil, err)
 				if o := v.flags.options; err != nil && (p.Preview || !o.Target.At.IsZero() || o.Target.Revision != 0) {
-					w.Line("To bring back only some keys, without an outage or the loss of later writes, see `coordd revert --help`.\n")
+					w.Line("To bring back only some keys, with no outage and no lost writes, see `coordd revert --help`.")
 				}
 				if err == nil || p.Preview {
 					v.plan(w, p)
@@ -50,46 +50,6 @@ func (v *rebuildView) of(p *rebuild.Plan, err error) output.View {
 			}
 		},
 	}
-}
-
-func (v *rebuildView) sources(w *output.Lines, p *rebuild.Plan, refusal error) {
-	w.Line("Sources on %s:", p.Name)
-	for _, s := range p.Sources {
-		w.Line("  %-9s  %s", s.Kind, s.Path)
-		w.Line("             %s", describeSource(s, refusal))
-	}
-	if v.flags.options.Archive == nil {
-		w.Line("  No archive is known. If the cluster has one, it may be newer: add --backup-url.")
-	}
-	for _, path := range p.KeptBefore {
-		w.Line("  Not compared, unless --from names it: %s", path)
-	}
-	w.Line("")
-}
-
-// describeSource returns what is known of a source. It does not repeat the text of a refusal, which may be nil.
-func describeSource(s *rebuild.Source, refusal error) string {
-	if s.Empty {
-		return "no data"
-	}
-	var parts []string
-	add := func(known bool, format string, args ...any) {
-		if known {
-			parts = append(parts, fmt.Sprintf(format, args...))
-		}
-	}
-	add(s.Origin != 0, "origin %016x", s.Origin)
-	add(s.Index != 0, "entry %d", s.Index)
-	add(s.Term != 0, "term %d", s.Term)
-	add(s.Revision > 1, "revision %d or later", s.Revision)
-	add(!s.Time.IsZero(), "changed %s", s.Time.Local().Format(spelling.TimeLayout))
-	add(s.Running, "in use and not verified")
-	problem := s.Problem
-	if r, ok := errors.AsType[*rebuild.Refusal](refusal); ok && r.Source == s {
-		problem = "see the error"
-	}
-	add(s.Problem != "", "PROBLEM: %s", problem)
-	return strings.Join(parts, ", ")
 }
 
 func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
@@ -107,33 +67,50 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 		why = "which has the newest data from before the last rebuild"
 	}
 	w.Line("Plan:")
-	w.Line("  Take %v, %s.", p.Chosen, why)
+	w.Filled("  ", "  ", fmt.Sprintf("Take %v,", p.Chosen), why+".")
 	if p.Chosen.Base != nil {
-		w.Line("  Its data file is damaged, so replay its intact WAL onto %v.", p.Chosen.Base)
+		w.Filled("  ", "  ", "Its data file is damaged,", fmt.Sprintf("so replay its intact WAL onto %v.", p.Chosen.Base))
 	}
 	if cmp.Or(p.Chosen.Base, p.Chosen).Kind == rebuild.Archive {
-		w.Line("  The archive is not verified yet. The rebuild does that, and changes nothing if it finds damage.")
+		w.Line("  The archive is not verified yet. If the rebuild finds damage, it changes nothing.")
 	}
-	w.Line("  Make %s at %s the only member of a new cluster.", p.Name, strings.Join(p.PeerURLs, ","))
-	w.Line("  %s", sessionStep(v.flags.options.KeepLeases))
+	w.Filled("  ", "  ", fmt.Sprintf("Make %s at %s the only member of a new cluster.", p.Name, strings.Join(p.PeerURLs, ",")),
+		sessionStep(v.flags.options.KeepLeases))
 	if len(p.Kept) > 0 {
-		w.Line("  Keep the old files in %s.", strings.Join(p.Kept, " and "))
+		w.Filled("  ", "  ", sentence("Keep the old files in", p.Kept)...)
 	}
-	w.Line("")
+	if len(p.Writes) == 0 {
+		w.Line("No source shows a write that the new cluster lacks.")
+	}
 	v.warnings(w, p)
-	printClaims(w, p.Sessions)
 	if o := v.flags.options; len(p.Unseen) > 0 && o.Undo {
 		w.Line("Their kept files may have later writes. If so, `coordd rejoin` refuses there.")
 	} else if len(p.Unseen) > 0 && o.Use == "" && o.Target == (archive.Target{}) {
-		w.Line("If a stopped one still has its files, even damaged ones, first copy its directory here, and add --from.")
+		w.Line("If a stopped one has its files, even damaged ones, first copy its directory here, and add --from.")
 	}
-	w.Line("Writes that no source shows may be lost, too. If a lost write has revoked credentials, they are valid again.")
-	w.Line("If it has granted a lock, that lock can get a second holder.")
+	printClaims(w, p.Sessions)
+	w.Line("A lock that was granted in a lost write can get a second holder.")
 	w.Line("Stop lock holders that do not use fencing tokens before you start the member.")
 	if v.flags.dryRun {
-		w.Line("\nNothing was changed. To go on, stop all members, and repeat the command here without --dry-run "+
-			"(in a script: --yes --on %s).", keytext.Command(p.Name))
+		w.Line("Nothing was changed. To go on, stop all members, and repeat the command here without --dry-run")
+		w.Line("(in a script: --yes --on %s).", keytext.Command(p.Name))
 	}
+}
+
+// sentence returns the parts of a sentence that ends with a list.
+func sentence(beginning string, items []string) []string {
+	parts := []string{beginning}
+	for i, item := range items {
+		switch len(items) - i {
+		case 1:
+			parts = append(parts, item+".")
+		case 2:
+			parts = append(parts, item, "and")
+		default:
+			parts = append(parts, item+",")
+		}
+	}
+	return parts
 }
 
 // warnings prints the lists of losses and overridden refusals that differ from those printed before.
@@ -154,7 +131,9 @@ func (v *rebuildView) warnings(w *output.Lines, p *rebuild.Plan) {
 	list("These members still run. Stop them before you start the new one:", p.Running, before.Running)
 	list("The new cluster LACKS:", p.Writes, before.Writes)
 	printRights(w, p, before)
-	list("The data of these members were not seen, and may be newer:", p.Unseen, before.Unseen)
+	if len(p.Unseen) > 0 && !slices.Equal(p.Unseen, before.Unseen) {
+		w.Filled("", "  ", sentence("The data of these members were not seen, and may be newer:", p.Unseen)...)
+	}
 }
 
 func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
@@ -163,32 +142,53 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 		w.Line("Nothing was changed, because an earlier run has finished.")
 	}
 	w.Line("\nRebuilt %s from %v, with the keys of revision %d.", p.DataDir, p.Chosen, p.Chosen.Revision)
-	if len(p.Kept) > 0 {
-		w.Line("The old files are in %s. Keep them for `coordd rebuild --undo`.", strings.Join(p.Kept, " and "))
-	}
+	printKept(w, p)
 	if len(p.Writes) > 0 {
-		if own := p.Sources[0]; len(p.Kept) > 0 && own.Problem == "" && !own.Empty && own.Path != p.Chosen.Path {
-			printCopyBack(w, p.Kept[0])
+		if hasKeysToCopy(p) {
+			printCopyBack(w, p.Replaced)
 		}
-		w.Line("Other machines may have writes that the new cluster lacks. There, `coordd rejoin` says how to copy them back.")
+		w.Line("If other machines have lost writes, too, `coordd rejoin` there says how to copy them back.")
 	}
 	printEnded(w, p.Sessions)
 	w.Line("Next: start this member with its usual settings (with the packages: systemctl start coordd).")
 	if p.Alarmed {
-		w.Line("It refuses requests, because a client has raised the alarm CORRUPT. Run `coordd alarm disarm` after its start.")
+		w.Line("A client has raised the alarm CORRUPT, so it refuses requests until you run `coordd alarm disarm`.")
 	}
 	if len(p.Others) > 0 || p.Voters > 1 {
-		w.Line("Then, on each other machine or its replacement: stop the member, run `coordd rejoin`, and start the member.")
-		w.Line("An empty machine whose settings lack this member also needs --endpoints, with this member's client address.")
+		w.Line("Then, on each other machine or its replacement: stop the member, run `coordd rejoin`, and start it.")
+		w.Line("An empty machine whose settings lack this member needs this member's client address in --endpoints.")
 	}
-	for _, other := range p.Others {
-		w.Line("  %s", other)
+	if len(p.Others) > 0 {
+		w.Filled("", "  ", sentence("The other members were", p.Others)...)
 	}
+}
+
+// printKept names the old files. After a rebuild over an unused result, an undo needs those of the first command.
+func printKept(w *output.Lines, p *rebuild.Plan) {
+	const keep = "Keep them for `coordd rebuild --undo`."
+	if len(p.Kept) > 0 && p.Kept[0] == p.Replaced {
+		w.Filled("", "", append(sentence("The old files are in", p.Kept), keep)...)
+		return
+	}
+	if p.Replaced != "" {
+		w.Filled("", "", "The old files are in "+p.Replaced+".", keep)
+	}
+	if len(p.Kept) > 0 {
+		w.Filled("", "", sentence("The files that this command has set aside are in", p.Kept)...)
+	}
+}
+
+// hasKeysToCopy reports whether the old files of this machine are intact, and were not the source.
+func hasKeysToCopy(p *rebuild.Plan) bool {
+	// They were a source under their present name if an earlier command has set them aside.
+	i := slices.IndexFunc(p.Sources, func(s *rebuild.Source) bool { return s.Path == p.Replaced })
+	old := p.Sources[max(i, 0)]
+	return p.Replaced != "" && old.Problem == "" && !old.Empty && old.Path != p.Chosen.Path
 }
 
 // printCopyBack names the command that brings back keys that only the kept files have.
 func printCopyBack(w *output.Lines, kept string) {
-	w.Line("When the cluster serves, this lists the keys that only the old files have, and offers to copy them back:")
+	w.Line("When the cluster serves, this lists the keys that only the old files have, and can copy them back:")
 	w.Line("  coordd revert '' --prefix --only-missing --from-snapshot %s", keytext.Command(kept))
 	w.Line("Add your usual --endpoints and credentials. The list includes keys that were deleted on purpose.")
 	w.Line("It copies no deletions, users, roles, quotas or leases. To look at those:")

@@ -18,9 +18,9 @@ import (
 // sessionStep returns the step for the sessions in the plan of a rebuild.
 func sessionStep(keep bool) string {
 	if keep {
-		return "Keep the sessions. Stop ALL programs that use locks first, because their fences may pass for two holders."
+		return "Keep the sessions. Stop ALL programs that use locks first: two holders may pass their fences."
 	}
-	return "End the sessions. Their locks become free after their TTL, and programs must register and campaign again."
+	return "End the sessions."
 }
 
 // printEnded prints the result of a rebuild for the sessions. r may be nil.
@@ -51,14 +51,14 @@ func printClaims(w *output.Lines, r *sessions.Report) {
 			w.Line("  and %s", english.Plural(l.More, "more lease", ""))
 		}
 	}
-	list("These locks stay taken for more than 10 minutes. Restart their holders, which may not notice the loss. Then free them:",
+	list("These locks stay taken for more than 10 minutes. Restart their holders, and then free them:",
 		r.LongLocks, func(c sessions.Claimant) string {
 			if c.ID == 0 {
 				return "coordd lease revoke ID, with the new id that the rebuild prints"
 			}
 			return fmt.Sprintf("coordd lease revoke %016x", int64(c.ID))
 		})
-	list("These leases stay, and may hold claims that were released in the lost writes. Restart the programs that use them:",
+	list("These leases stay, and may hold claims that lost writes have released. Restart their programs:",
 		r.Kept, func(c sessions.Claimant) string { return fmt.Sprintf("its lease is %016x", int64(c.ID)) })
 }
 

@@ -32,3 +32,22 @@ func (l *Lines) Wrapped(label, text string) {
 	}
 	l.Line("%s", strings.TrimRight(line, " "))
 }
+
+// Filled adds the parts of a text with a space between them, and breaks lines only there. The first line begins with
+// first, and the others with indent.
+func (l *Lines) Filled(first, indent string, parts ...string) {
+	line := first
+	for i, part := range parts {
+		part = strings.TrimSpace(part)
+		switch {
+		case i == 0:
+			line += part
+		case len(line)+len(" ")+len(part) > textWidth:
+			l.Line("%s", line)
+			line = indent + part
+		default:
+			line += " " + part
+		}
+	}
+	l.Line("%s", line)
+}

@@ -1,0 +1,73 @@
+package offline
+
+// This file prints the sources of a rebuild.
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/internal/forming/rebuild"
+)
+
+// listedPaths is the number of files that a plan names in a list of those that are no sources.
+const listedPaths = 2
+
+// printSources prints the sources, the superseded ones last, and what was not compared with them. refusal may be nil.
+func printSources(w *output.Lines, p *rebuild.Plan, hasArchive bool, refusal error) {
+	w.Line("Sources on %s:", p.Name)
+	for _, superseded := range []bool{false, true} {
+		for _, s := range p.Sources {
+			if s.Description.Superseded == superseded {
+				printSource(w, s, refusal)
+			}
+		}
+	}
+	if !hasArchive {
+		w.Line("  No archive is known. If the cluster has one, it may be newer: add --backup-url.")
+	}
+	if older := slices.Concat(p.KeptBefore, p.PassedOver.Replaced); len(older) > 0 {
+		w.Filled("  ", "    ", sentence("Not compared, unless --from names them:", somePaths(older))...)
+	}
+	if others := p.PassedOver.Neighbours; len(others) > 0 {
+		w.Filled("  ", "    ", fmt.Sprintf("The snapshots of %s", english.Plural(len(others), "other cluster", "")),
+			fmt.Sprintf("in %s do not count.", filepath.Dir(others[0])))
+	}
+	if unreadable := p.PassedOver.Unreadable; len(unreadable) > 0 {
+		w.Filled("  ", "    ", sentence("Unreadable, and so not compared:", somePaths(unreadable))...)
+	}
+	w.Line("")
+}
+
+// printSource prints one source. It does not repeat a problem that the refusal describes.
+func printSource(w *output.Lines, s *rebuild.Source, refusal error) {
+	const indent = "    "
+	head := fmt.Sprintf("%-9s  %s", s.Kind, s.Path)
+	if s.Description.Relation != "" {
+		w.Filled("  ", indent, append([]string{head + ":"}, strings.SplitAfter(s.Description.Relation, ", ")...)...)
+	} else {
+		w.Line("  %s", head)
+	}
+	if s.Description.Contents != "" {
+		w.Line("%s%s", indent, s.Description.Contents)
+	}
+	if r, ok := errors.AsType[*rebuild.Refusal](refusal); ok && r.Source == s {
+		w.Line("%sPROBLEM: see the error", indent)
+	} else if s.Problem != "" && !s.Empty {
+		w.Line("%sPROBLEM: %s", indent, s.Problem)
+	}
+}
+
+// somePaths returns the last paths of a list, and the number of the others.
+func somePaths(paths []string) []string {
+	more := len(paths) - listedPaths
+	if more <= 0 {
+		return paths
+	}
+	return append(slices.Clone(paths[more:]), fmt.Sprint(more, " more, which -w json lists"))
+}
