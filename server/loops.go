@@ -59,7 +59,7 @@ func (n *Node) loops() []loop {
 		{"format-level", n.versions.RunLevels},
 		{"health", n.monitor.Run},
 		{"replica-lag", n.probeLag},
-		{"invite", n.invite},
+		{"invite-to-replica", n.inviteToReplica},
 
 		// Maintenance.
 		{"compare-changes", n.checker.Run},

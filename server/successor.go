@@ -6,7 +6,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -24,49 +23,72 @@ import (
 // reported.
 const silentReplicaReported = 24 * time.Hour
 
-// invite calls the addresses of the predecessor and those in the settings, so that members without data join this
-// cluster instead of founding another one. Only a member in the place of a replica does that, since the others do not
-// know its address. It ends when they can find this cluster at the addresses in the settings. Later, the old addresses
-// may belong to strangers.
-func (n *Node) invite(ctx context.Context) error {
-	select {
-	case <-n.members.Ready():
-	case <-ctx.Done():
+// inviteToReplica invites the addresses of the predecessor and those in the settings, if this member is in the place
+// of a replica. The others do not know that address. It ends when they can find this cluster at the addresses in the
+// settings. Later, the old addresses may belong to strangers.
+func (n *Node) inviteToReplica(ctx context.Context) error {
+	if !n.awaitInviting(ctx) {
 		return nil
 	}
-	former, wasReplica := map[string]founding.Address{}, false
+	former := map[string]founding.Address{}
+	wasReplica := false
 	for _, m := range n.admitter.Detector.Info().Predecessor.GetMembers() {
 		for _, url := range m.PeerURLs { // a copy at other addresses has none
 			former[url] = founding.Address{URL: url}
 			wasReplica = wasReplica || m.IsLearner && slices.Contains(n.admitter.Advertised(), url)
 		}
 	}
-	ctx, end := context.WithCancel(ctx)
-	defer end()
-	for n.cfg.network.forms && wasReplica && len(n.admitter.Advertised()) > 0 && ctx.Err() == nil {
-		r, listed, all := &peerpb.FoundRequest{InviterUrls: n.admitter.Advertised()}, n.listed(ctx), maps.Clone(former)
-		if maps.Copy(all, listed); len(listed) <= 1 && len(n.cfg.Join) == 0 { // the settings name no other member
+	for wasReplica && ctx.Err() == nil {
+		listed := n.listed(ctx)
+		joins := len(n.cfg.Join) > 0
+		listsNoOther := !joins && len(listed) <= 1
+		_, listsSelf := listed[n.admitter.Advertised()[0]]
+		// An operator who puts this member into Config.Join ends the invitations.
+		if listsNoOther || joins && listsSelf {
 			return nil
 		}
-		if len(n.cfg.Join) > 0 && listed[r.InviterUrls[0]].URL != "" { // an operator has put it there
+		all := maps.Clone(former)
+		maps.Copy(all, listed)
+		ours := n.invite(ctx, all)
+		listedOurs := slices.DeleteFunc(ours, func(name string) bool { return listed[name].URL == "" })
+		if 2*len(listedOurs) > len(listed) {
 			return nil
 		}
-		var ours atomic.Int64
-		ask.All(ctx, 2*n.cfg.electionTimeout(), slices.Collect(maps.Keys(all)),
-			func(ctx context.Context, name string) (none struct{}, err error) {
-				for ; err == nil; err = backoff.Sleep(ctx, n.cfg.Tick) { // founders listen for only a few ticks
-					if a, _ := n.cfg.network.Found(ctx, ask.Address(all[name]), r); a.GetClusterId() != n.clusterID {
-						continue
-					}
-					if listed[name].URL != "" && 2*int(ours.Add(1)) > len(listed) {
-						end()
-					}
-					<-ctx.Done()
-				}
-				return none, nil
-			})
 	}
 	return nil
+}
+
+// awaitInviting waits until this member is ready, and reports whether it can invite others.
+func (n *Node) awaitInviting(ctx context.Context) bool {
+	select {
+	case <-n.members.Ready():
+		return n.cfg.network.forms && len(n.admitter.Advertised()) > 0
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// invite asks members without data at the given addresses to join this cluster instead of bootstrapping another one. It
+// does so for two election timeouts, and returns the names of the addresses that belong to this cluster.
+func (n *Node) invite(ctx context.Context, to map[string]founding.Address) (ours []string) {
+	invitation := &peerpb.FoundRequest{InviterUrls: n.admitter.Advertised()}
+	repeat := func(ctx context.Context, name string) (joined bool, err error) {
+		// Initial members listen for only a few ticks before they bootstrap.
+		for ; err == nil; err = backoff.Sleep(ctx, n.cfg.Tick) {
+			answer, _ := n.cfg.network.Found(ctx, ask.Address(to[name]), invitation)
+			if answer.GetClusterId() == n.clusterID {
+				<-ctx.Done()
+				return true, nil
+			}
+		}
+		return false, nil
+	}
+	for _, a := range ask.All(ctx, 2*n.cfg.electionTimeout(), slices.Collect(maps.Keys(to)), repeat) {
+		if a.Value {
+			ours = append(ours, a.To)
+		}
+	}
+	return ours
 }
 
 // listed returns the addresses in Config.Join, or else those in Config.InitialCluster, by their readable names.
