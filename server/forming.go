@@ -53,6 +53,8 @@ func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.F
 		for _, m := range info.Members {
 			r.ServedUrls = append(r.ServedUrls, m.PeerURLs...)
 		}
+		// A waiting voter may ask before its invitation arrives, and must not conclude that the cluster has given it up.
+		r.ServedUrls = append(r.ServedUrls, s.n.invitedVoters()...)
 	}
 	return r, nil
 }

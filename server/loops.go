@@ -59,6 +59,7 @@ func (n *Node) loops() []loop {
 		{"format-level", n.versions.RunLevels},
 		{"health", n.monitor.Run},
 		{"replica-lag", n.probeLag},
+		{"invite-missing-voters", n.inviteMissingVoters},
 		{"invite-to-replica", n.inviteToReplica},
 
 		// Maintenance.

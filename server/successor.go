@@ -23,6 +23,31 @@ import (
 // reported.
 const silentReplicaReported = 24 * time.Hour
 
+// inviteMissingVoters invites the voters that an unfinished rebuild still lacks. If the cluster had grown, their
+// settings may list only each other, and they would bootstrap an empty cluster. It ends when the rebuild is finished,
+// also by the command member remove --missing.
+func (n *Node) inviteMissingVoters(ctx context.Context) error {
+	if !n.awaitInviting(ctx) {
+		return nil
+	}
+	for ctx.Err() == nil {
+		missing := map[string]founding.Address{}
+		for _, url := range n.invitedVoters() {
+			missing[url] = founding.Address{URL: url}
+		}
+		if len(missing) == 0 {
+			break
+		}
+		n.invite(ctx, missing)
+	}
+	return nil
+}
+
+// invitedVoters returns the peer URLs of the missing voters that this member claims for its cluster.
+func (n *Node) invitedVoters() []string {
+	return restored.Invited(n.describeRebuild(), n.admitter.Advertised())
+}
+
 // inviteToReplica invites the addresses of the predecessor and those in the settings, if this member is in the place
 // of a replica. The others do not know that address. It ends when they can find this cluster at the addresses in the
 // settings. Later, the old addresses may belong to strangers.

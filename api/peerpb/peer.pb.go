@@ -1822,7 +1822,7 @@ type FoundResponse struct {
 	// seed is what a seeded member would begin with. Release 0.4 does not set it.
 	Seed *FoundingSeed `protobuf:"bytes,14,opt,name=seed,proto3" json:"seed,omitempty"`
 	// served_urls contains the peer URLs of all members of its cluster if the member is connected to a
-	// leader. Releases before 0.7 do not set it.
+	// leader, and those of the missing voters that it invites. Releases before 0.7 do not set it.
 	ServedUrls    []string `protobuf:"bytes,15,rep,name=served_urls,json=servedUrls,proto3" json:"served_urls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -48,7 +48,9 @@
 // A caller holds nobody back if its cluster has a leader, and lists only a minority of the founders. That cluster has
 // its data, and the founders have merely got the address of a member that it has lost.
 //
-// After a recovery, the caller sends invitations. A member joins an inviter if none of its own addresses has a cluster.
+// A recovered replica sends invitations, and so do the former voters in an unfinished rebuild. The latter also list the
+// missing voters, which holds these back until the invitation arrives. A member joins an inviter if none of its own
+// addresses has a cluster.
 //
 // # Guessed addresses
 //

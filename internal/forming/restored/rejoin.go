@@ -55,3 +55,21 @@ func Awaits(peerInfo *peerpb.InfoResponse, urls []string) bool {
 	return JoinedVoters(peerInfo) < rebuild.GetExpectedVoters() &&
 		slices.ContainsFunc(rebuild.Voters, func(v *coorddpb.FormerVoter) bool { return slices.Equal(v.GetPeerUrls(), urls) })
 }
+
+// Invited returns the peer URLs of the missing voters that a member of a rebuilt cluster invites. self has the peer URLs
+// of that member. rebuild is nil for other clusters.
+//
+// Only a member at the address of a former voter invites. A copy for staging runs at other addresses, but lists the
+// voters of production as missing if it was rebuilt from a copy of their directory.
+func Invited(rebuild *coorddpb.Rebuild, self []string) (urls []string) {
+	isSelf := func(v *coorddpb.FormerVoter) bool {
+		return slices.ContainsFunc(v.GetPeerUrls(), func(url string) bool { return slices.Contains(self, url) })
+	}
+	if !slices.ContainsFunc(rebuild.GetVoters(), isSelf) {
+		return nil
+	}
+	for _, v := range rebuild.Missing {
+		urls = append(urls, v.GetPeerUrls()...)
+	}
+	return urls
+}

@@ -1,6 +1,7 @@
 package restored
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/coordd/coordd/api/coorddpb"
@@ -28,5 +29,28 @@ func TestAwaits(t *testing.T) {
 	peerInfo.Removed = []uint64{2, 3}
 	if Awaits(peerInfo, []string{"missing"}) {
 		t.Error("a cluster that has shrunk after its rebuild waits for a voter")
+	}
+}
+
+func TestInvited(t *testing.T) {
+	voters := []*coorddpb.FormerVoter{
+		{PeerUrls: []string{"a"}},
+		{PeerUrls: []string{"b1", "b2"}},
+		{PeerUrls: []string{"c"}},
+	}
+	unfinished := &coorddpb.Rebuild{Voters: voters, Missing: voters[1:]}
+	for name, c := range map[string]struct {
+		rebuild    *coorddpb.Rebuild
+		self, want []string
+	}{
+		"a former voter":         {unfinished, []string{"a"}, []string{"b1", "b2", "c"}},
+		"with a further address": {unfinished, []string{"new", "a"}, []string{"b1", "b2", "c"}},
+		"a copy for staging":     {&coorddpb.Rebuild{Voters: voters, Missing: voters}, []string{"staging"}, nil},
+		"a finished rebuild":     {&coorddpb.Rebuild{Voters: voters}, []string{"a"}, nil},
+		"no rebuild":             {nil, []string{"a"}, nil},
+	} {
+		if got := Invited(c.rebuild, c.self); !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
 	}
 }
