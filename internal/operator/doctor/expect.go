@@ -26,10 +26,20 @@ func (e *exam) outdatedExpect() {
 		fmt.Sprintf("The cluster has %d voters, but --expect is lower on %s.", voters, names(outdated)),
 		fmt.Sprintf("If %d of them lost their disks and did not find the others in --join, they would bootstrap a "+
 			"second, empty cluster.", outdated[0].Report.Setup.Founders),
-		e.restart(outdated, fmt.Sprintf("with --expect %d, and all voters in --join", voters)))
+		e.setForNextStart(outdated, fmt.Sprintf("--expect %d, and all voters in --join", voters)))
 }
 
-// SettingsAfter returns a sentence with the values of --join and --expect that fit the members after a change. It
+// setForNextStart returns the step that corrects settings with which members find their cluster. A member needs them
+// when it starts without data, and that start reads them again.
+func (e *exam) setForNextStart(list []*member, settings string) Step {
+	return Step{
+		Text: fmt.Sprintf("Change the settings of %s now: %s. The restart can wait, but this finding stays until then. "+
+			"Before each restart, see which members may be restarted:", names(list), settings),
+		Command: e.command("status"),
+	}
+}
+
+// SettingsAfter returns a note with the values of --join and --expect that fit the members after a change. It
 // returns "" if no member is known to have outdated values. newVoter is the id of an added member that will get a vote,
 // or 0.
 func SettingsAfter(before *coorddpb.DescribeResponse, after []*rpcpb.Member, newVoter uint64) string {
@@ -52,7 +62,7 @@ func SettingsAfter(before *coorddpb.DescribeResponse, after []*rpcpb.Member, new
 	slices.Sort(join)
 
 	var outdated []*member
-	var newJoin, newExpect bool
+	var newJoin, newExpect, keepsFormer bool
 	for _, m := range c.members {
 		s := m.Report.GetSetup()
 		if !s.GetJoins() || !slices.ContainsFunc(after, func(a *rpcpb.Member) bool { return a.ID == m.id }) {
@@ -72,6 +82,7 @@ func SettingsAfter(before *coorddpb.DescribeResponse, after []*rpcpb.Member, new
 		}
 		newJoin = newJoin || wrongJoin
 		newExpect = newExpect || wrongExpect
+		keepsFormer = keepsFormer || keeps
 	}
 	if len(outdated) == 0 {
 		return ""
@@ -83,8 +94,13 @@ func SettingsAfter(before *coorddpb.DescribeResponse, after []*rpcpb.Member, new
 	if newExpect {
 		flags = append(flags, fmt.Sprintf("--expect %d on all voters", len(join)))
 	}
-	return fmt.Sprintf("the settings of %s no longer fit the members. Unless a further change follows, set %s, "+
-		"and restart them one at a time.", names(outdated), strings.Join(flags, " and "))
+	note := fmt.Sprintf("the settings of %s no longer fit the members. Unless a further change follows, set %s. "+
+		"The restarts can wait: a member that loses its disk starts with the new settings.",
+		names(outdated), strings.Join(flags, " and "))
+	if keepsFormer {
+		note += " Until they restart, the members still contact the former address, so give it to no other cluster."
+	}
+	return note
 }
 
 func hostPorts(urls []string) (addresses []string) {

@@ -27,8 +27,10 @@ func TestOutdatedExpect(t *testing.T) {
 		want   bool
 	}{{5, 3, "all", true}, {5, 5, "all", false}, {5, 0, "all", false}, {4, 3, "all", false}, {5, 3, "", false}} {
 		found := fmt.Sprint(Examine([]Answer{{Description: startedWith(c.voters, c.expect, c.join)}}, nil))
-		if strings.Contains(found, "join-outdated") != c.want || strings.Contains(found, "--expect 5") != c.want {
-			t.Errorf("%+v: %s", c, found)
+		for _, text := range []string{"join-outdated", "--expect 5", "The restart can wait"} {
+			if strings.Contains(found, text) != c.want {
+				t.Errorf("%+v, %q: %s", c, text, found)
+			}
 		}
 	}
 }
@@ -42,7 +44,7 @@ func TestSettingsAfter(t *testing.T) {
 	}{
 		"removal":         {3, "m1 m2 m3", "m1 m2", 0, "set --join m1,m2 on all members and --expect 2 on"},
 		"new voter":       {3, "m1 m2 m3", "m1 m2 m3 m4", 4, "set --join m1,m2,m3,m4 on all members and --expect 4"},
-		"new address":     {3, "m1 m2 m3", "m1 m2 x", 0, "set --join m1,m2,x on all members, and restart"},
+		"new address":     {3, "m1 m2 m3", "m1 m2 x", 0, "set --join m1,m2,x on all members. The restarts can wait"},
 		"one DNS name":    {3, "all", "m1 m2", 0, "set --expect 2 on"},
 		"read replica":    {3, "m1 m2 m3", "m1 m2 m3 m4", 0, ""},
 		"fits again":      {4, "m1 m2 m3", "m1 m2 m3", 0, ""},
@@ -55,6 +57,10 @@ func TestSettingsAfter(t *testing.T) {
 		got := SettingsAfter(startedWith(c.voters, 3, c.join), after, c.newVoter)
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+		// Running members contact the addresses in their --join, and take a restored cluster there for a rival.
+		if warns := strings.Contains(got, "no other cluster"); warns != (name == "removal" || name == "new address") {
+			t.Errorf("%s: warns of the former address: %t", name, warns)
 		}
 		if got := SettingsAfter(nil, after, c.newVoter); got != "" {
 			t.Errorf("%s, without a description: %q", name, got)

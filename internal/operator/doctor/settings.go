@@ -47,9 +47,9 @@ func (e *exam) foundingFlags() {
 	for _, m := range e.members {
 		s := m.Report.GetSetup()
 		if n := int(s.GetFounders()); n > 0 && n < e.quorum() {
-			how, with := "with --initial-cluster-state existing, and all members in --initial-cluster", "alone"
+			how, with := "--initial-cluster-state existing, and all members in --initial-cluster", "alone"
 			if s.Joins {
-				how = fmt.Sprintf("with --expect %d, and all members in --join", len(e.voters()))
+				how = fmt.Sprintf("--expect %d, and all members in --join", len(e.voters()))
 			}
 			if n > 1 {
 				with = fmt.Sprintf("of %d members", n)
@@ -57,7 +57,7 @@ func (e *exam) foundingFlags() {
 			e.add("founding-flags", Advice, fmt.Sprintf("The flags of %s would bootstrap a new cluster %s if its "+
 				"disk were lost. This cluster has %d voters.", m.name, with, len(e.voters())),
 				"That cluster would be empty. It stands aside (quarantines itself) when it meets this one, but until "+
-					"then it may serve clients.", e.restart([]*member{m}, how))
+					"then it may serve clients.", e.setForNextStart([]*member{m}, how))
 		} else if e.unfinishedRebuild() == nil {
 			e.outdatedJoin(m)
 		}
@@ -141,7 +141,7 @@ func (e *exam) sharedSettings() {
 	}
 }
 
-// outdatedJoin reports a --join with which m could not return after the loss of its disk, or could not restore the
+// outdatedJoin reports a --join with which m could not rejoin after the loss of its disk, or could not restore the
 // archive. A name may stand for any address, so it judges only lists that are spelled like the stored addresses.
 func (e *exam) outdatedJoin(m *member) {
 	isName := func(u string) bool {
@@ -182,7 +182,7 @@ func (e *exam) outdatedJoin(m *member) {
 	}
 	e.add("join-outdated", Advice, fmt.Sprintf("%s has --join %s, but the members are at %s.", m.name, strings.Join(join, ","), strings.Join(stored, ", ")),
 		means+" Ignore this if these addresses lead to the members, as through a load balancer.",
-		e.restart([]*member{m}, "with the current addresses of the voters in --join"))
+		e.setForNextStart([]*member{m}, "the current addresses of the voters in --join"))
 }
 
 // clocks reports members whose clocks differ.
