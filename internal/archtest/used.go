@@ -17,7 +17,6 @@ var forUsers = []string{"client", "embed"}
 // "directory", "directory Name" or "directory Type.Method".
 var exportedAnyway = map[string]string{
 	"member":        "changes of members at run time need it",
-	"pkg/interval":  "permissions for ranges of keys need it",
 	"pkg/transport": "TLS needs it",
 
 	"apply Alarms.HealthyWithout":      "an earlier release has exported it",
