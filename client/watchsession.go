@@ -33,7 +33,7 @@ type watchSession struct {
 	requests, answers int
 	out               []*rpcpb.WatchRequest
 	heard             time.Time // time of the last response for a watcher, or of the start
-	progress          time.Time // time of the last progress request
+	progress          time.Time // time of the last progress request of refreshQuiet
 	refreshed         bool      // the last progress request is that of refreshQuiet
 	// ordered means that the server is known to answer a progress request only after all earlier events.
 	ordered bool

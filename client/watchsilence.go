@@ -68,8 +68,11 @@ func (s *watchSession) question(now time.Time) time.Duration {
 	switch {
 	case s.questions > 0 && now.Before(s.deadline), s.questions == 2:
 	case s.questions == 0 && !s.pinged && len(s.live) > 0:
-		s.requestProgress()
-		s.pinged = true
+		// An open request of refreshQuiet is a ping already, and its answer is for the watchers.
+		if !s.progress.After(s.alive) {
+			s.requestProgress()
+			s.pinged = true
+		}
 		s.questions = 1
 		s.deadline = now.Add(pingTimeout)
 	case s.unwelcome && len(s.creating) == 0:
