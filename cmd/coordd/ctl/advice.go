@@ -46,7 +46,7 @@ func (cn *connection) suspectQuorum(err error) error {
 		errors.As(err, new(*exit.Advised)) {
 		return err
 	}
-	return exit.Advise(err, fmt.Sprintf("none of the %d endpoints has served the call, so the cluster may be down or "+
+	return exit.AdviseDoctor(err, fmt.Sprintf("none of the %d endpoints has served the call, so the cluster may be down or "+
 		"have lost its quorum: run `doctor` with the same --endpoints", len(cn.endpoints)))
 }
 
@@ -103,9 +103,9 @@ func (cn *connection) advise(err error) error {
 	case errors.Is(err, context.DeadlineExceeded) && (!errors.As(err, &call) || call.Endpoint == ""):
 		return exit.Advise(err, fmt.Sprintf("check that a server runs at %s, as --endpoints says, or increase --command-timeout", strings.Join(cn.endpoints, ",")))
 	case errors.Is(err, errs.ErrNoLeader) && cn.user != "":
-		return exit.Advise(err, withoutLeader(cn.endpoints)+"; a login with a password needs a leader, even for a serializable read")
+		return exit.AdviseDoctor(err, withoutLeader(cn.endpoints)+"; a login with a password needs a leader, even for a serializable read")
 	case errors.Is(err, errs.ErrNoLeader):
-		return exit.Advise(err, withoutLeader(cn.endpoints))
+		return exit.AdviseDoctor(err, withoutLeader(cn.endpoints))
 	case errors.Is(err, errs.ErrUserEmpty) && cn.credentials != "":
 		return exit.Advise(err, "--credentials do not log you in if they belong to a proxy, or if the endpoint is a "+
 			"proxy: add --user name:password")

@@ -52,7 +52,7 @@ func newDefrag(s *settings) *cobra.Command {
 		var failed error
 		for _, r := range results {
 			if r.err != nil {
-				exit.Write(p.ErrOut, fmt.Sprintf("Failed to defragment etcd member[%s]. took %v. (", r.endpoint, r.took), leftRunning(r.err, defragStep), ")")
+				exit.Write(p.ErrOut, fmt.Sprintf("Failed to defragment etcd member[%s]. took %v. (", r.endpoint, r.took), leftRunning(r.err, exit.Advise, defragStep), ")")
 				failed = &exit.Error{Code: exit.Failed}
 				continue
 			}
@@ -73,12 +73,12 @@ const (
 )
 
 // leftRunning replaces the advice for a write if the command has stopped waiting for a member that has the request.
-func leftRunning(err error, step string) error {
+func leftRunning(err error, advise func(error, string) *exit.Advised, step string) error {
 	if !errors.Is(err, client.ErrUnknownOutcome) || !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) {
 		return err
 	}
 	text, _ := exit.Explain(err)
-	return exit.Advise(errors.New(text), step)
+	return advise(errors.New(text), step)
 }
 
 // newDefragFiles returns the command defrag of etcdutl.

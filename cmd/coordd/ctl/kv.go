@@ -233,7 +233,7 @@ func (o *compactionFlags) compact(ctx context.Context, c *client.Client, p *outp
 	case header != nil && errors.Is(err, errs.ErrCompacted):
 		return p.Show(output.Done(&rpcpb.CompactionResponse{Header: header}, "revision %d is compacted already", rev))
 	case o.physical:
-		return leftRunning(err, compactionStep)
+		return leftRunning(err, exit.AdviseDoctor, compactionStep)
 	default:
 		return err
 	}

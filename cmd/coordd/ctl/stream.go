@@ -48,7 +48,7 @@ func (cn *connection) reach(ctx context.Context, c *client.Client) error {
 	_, err := c.MemberList(ctx)
 	switch {
 	case errors.Is(err, errs.ErrNoLeader):
-		return exit.Advise(err, withoutLeader(c.Endpoints()))
+		return exit.AdviseDoctor(err, withoutLeader(c.Endpoints()))
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, new(tlsError)):
 		return err
 	}

@@ -67,10 +67,18 @@ func Errorf(code int, format string, args ...any) error {
 type Advised struct {
 	error
 	Step string
+	// These are the other fields of a step.
+	inNamespace string
+	needsDoctor bool
 }
 
 // Advise returns err with a next step.
-func Advise(err error, step string) *Advised { return &Advised{err, step} }
+func Advise(err error, step string) *Advised { return &Advised{error: err, Step: step} }
+
+// AdviseDoctor is like Advise, for a step that names the command doctor. See [ForNamespace].
+func AdviseDoctor(err error, step string) *Advised {
+	return &Advised{error: err, Step: step, needsDoctor: true}
+}
 
 // Unwrap returns the error without the advice.
 func (a *Advised) Unwrap() error { return a.error }
@@ -124,7 +132,7 @@ func explain(err error, textOf func(error) string, show func(string) string) (te
 	}
 	if adv, ok := errors.AsType[*Advised](err); ok {
 		steps = append(steps, adv.Step)
-	} else if step := advice(err, call); step != "" {
+	} else if step := advice(err, call).text; step != "" {
 		steps = append(steps, step)
 	}
 	if errors.Is(err, client.ErrUnknownOutcome) {
@@ -134,39 +142,37 @@ func explain(err error, textOf func(error) string, show func(string) string) (te
 }
 
 // AdviseFurther is like Advise, but keeps the step that the error has already.
-func AdviseFurther(err error, step string) error {
-	if first := stepOf(err); first != "" {
-		step = first + "\n  " + step
-	}
-	return Advise(err, step)
+func AdviseFurther(err error, line string) error {
+	s := stepOf(err).then(line)
+	return &Advised{err, s.text, s.inNamespace, s.needsDoctor}
 }
 
-// stepOf returns the next step that an error has, or "".
-func stepOf(err error) string {
+// stepOf returns the next step that an error has, which may be empty.
+func stepOf(err error) step {
 	if advised, ok := errors.AsType[*Advised](err); ok {
-		return advised.Step
+		return step{advised.Step, advised.inNamespace, advised.needsDoctor}
 	}
 	call, _ := errors.AsType[*client.CallError](err)
 	return advice(err, call)
 }
 
-// advice returns the next step after an error, or "" if there is none. call may be nil.
-func advice(err error, call *client.CallError) string {
+// advice returns the next step after an error, which is empty if there is none. call may be nil.
+func advice(err error, call *client.CallError) step {
 	if call != nil {
 		failed := errtext.Message(cmp.Or(call.Last, call.Err))
-		if _, step := errtext.CutCredentials(failed); step != "" || errtext.QuotesRefusal(cmp.Or(call.Last, call.Err)) {
-			return "" // the text has the reason
+		if _, added := errtext.CutCredentials(failed); added != "" || errtext.QuotesRefusal(cmp.Or(call.Last, call.Err)) {
+			return step{} // the text has the reason
 		}
 		if known, _ := errtext.Classify(failed); known == errs.ErrNoLeader || known == errs.ErrUnreachable {
 			err = known // it explains a timeout, too
 		}
 		if Reason(cmp.Or(call.Last, call.Err)) == silentServer {
-			return "the server may be frozen or overloaded, or still wait for other members, as its log would say: " +
-				"check --endpoints, its process and its machine, or increase --dial-timeout"
+			return say("the server may be frozen or overloaded, or still wait for other members, as its log would say: " +
+				"check --endpoints, its process and its machine, or increase --dial-timeout")
 		}
 		for _, h := range connectionHints {
 			if strings.Contains(failed, h.text) {
-				return h.step
+				return say(h.step)
 			}
 		}
 	}
@@ -176,13 +182,13 @@ func advice(err error, call *client.CallError) string {
 		}
 	}
 	if call != nil && call.Last == nil && errors.Is(call.Err, context.DeadlineExceeded) && call.Endpoint != "" {
-		return "it did not answer in time: check with `doctor` that a majority runs, or increase --command-timeout"
+		return withDoctor("it did not answer in time: check with `doctor` that a majority runs, or increase --command-timeout")
 	}
 	if errors.Is(err, context.DeadlineExceeded) ||
 		call != nil && slices.Contains([]codes.Code{codes.Unavailable, codes.Canceled}, status.Code(call.Err)) {
-		return "check that the server runs and that --endpoints is correct, or increase --command-timeout"
+		return say("check that the server runs and that --endpoints is correct, or increase --command-timeout")
 	}
-	return ""
+	return step{}
 }
 
 // UnknownOutcomeStep is the advice after a write whose outcome is unknown.
@@ -251,85 +257,89 @@ func Reason(err error) string {
 }
 
 const (
-	tooLargeStep = "a request may have 1.5 MiB, unless the flag --max-request-bytes of the members sets another limit; the flag of this command must permit it, too"
-	timeoutStep  = "the members did not agree in time: check with `doctor` that a majority runs and is not overloaded"
+	tooLargeStep  = "a request may have 1.5 MiB, unless the flag --max-request-bytes of the members sets another limit; the flag of this command must permit it, too"
+	freeQuotaStep = "a deletion frees keys at once, and their bytes with the next compaction"
+	timeoutStep   = "the members did not agree in time: check with `doctor` that a majority runs and is not overloaded"
 )
 
 // hints has advice for the errors of servers. Those that are missing contain it, or cannot result from a command.
 var hints = []struct {
 	err  error
-	step string
+	step step
 }{
-	{errs.ErrPrefixQuota, quotaListStep + "a deletion frees keys at once, and their bytes with the next compaction"},
-	{errs.ErrNoSpace, "the data quota is reached, or a disk is full: as root, `compaction --now` frees the history " +
-		"and deleted keys; if you have just compacted, wait a few seconds and retry; `doctor` has the commands"},
-	{errs.ErrTimeTooEarly, "times begin with the first write after a restore or an upgrade, and compactions remove old ones: use a later time, or a revision"},
-	{errs.ErrTimeAmbiguous, "`history --to-rev` shows the changes up to each of them"},
-	{errs.ErrCompacted, "the revision is compacted: use a newer one; the current one is in `endpoint status -w json`"},
-	{errs.ErrFutureRev, "the revision does not exist yet: use an older one; the current one is in `endpoint status -w json`"},
-	{errs.ErrEmptyKey, "a key has at least one character: check the quotes and variables on the command line"},
-	{errs.ErrKeyNotFound, "--ignore-value and --ignore-lease need a key that exists: write it with a value first"},
-	{errs.ErrRequestTooLarge, tooLargeStep},
-	{errs.ErrResponseTooLarge, "`get` has the flags --limit and --stream, but does not stream with an order or a filter; if they do not help, raise --max-response-bytes of the members"},
-	{errs.ErrTooManyOps, "split the transaction, or raise the flag --max-txn-ops of the members, which is 128 by default"},
-	{errs.ErrDuplicateKey, "a transaction can write each key only once: remove one of the operations"},
-	{errs.ErrTooManyRequests, "the members have more requests than they can process: try again later"},
-	{errs.ErrLeaseNotFound, "the lease has expired or was revoked: `lease grant` creates a new one"},
-	{errs.ErrTooManyLeases, leaseOwnersStep},
-	{errs.ErrLeaseTTLTooLarge, "use at most 9000000000 seconds"},
+	{errs.ErrPrefixQuota, step{text: "`quota list` shows the usage; " + freeQuotaStep, inNamespace: freeQuotaStep}},
+	{errs.ErrNoSpace, withDoctor("the data quota is reached, or a disk is full: as root, `compaction --now` frees the history " +
+		"and deleted keys; if you have just compacted, wait a few seconds and retry; `doctor` has the commands")},
+	{errs.ErrTimeTooEarly, say("times begin with the first write after a restore or an upgrade, and compactions remove old ones: use a later time, or a revision")},
+	{errs.ErrTimeAmbiguous, say("`history --to-rev` shows the changes up to each of them")},
+	{errs.ErrCompacted, say("the revision is compacted: use a newer one; the current one is in `endpoint status -w json`")},
+	{errs.ErrFutureRev, say("the revision does not exist yet: use an older one; the current one is in `endpoint status -w json`")},
+	{errs.ErrEmptyKey, say("a key has at least one character: check the quotes and variables on the command line")},
+	{errs.ErrKeyNotFound, say("--ignore-value and --ignore-lease need a key that exists: write it with a value first")},
+	{errs.ErrRequestTooLarge, say(tooLargeStep)},
+	{errs.ErrResponseTooLarge, say("`get` has the flags --limit and --stream, but does not stream with an order or a filter; if they do not help, raise --max-response-bytes of the members")},
+	{errs.ErrTooManyOps, say("split the transaction, or raise the flag --max-txn-ops of the members, which is 128 by default")},
+	{errs.ErrDuplicateKey, say("a transaction can write each key only once: remove one of the operations")},
+	{errs.ErrTooManyRequests, say("the members have more requests than they can process: try again later")},
+	{errs.ErrLeaseNotFound, say("the lease has expired or was revoked: `lease grant` creates a new one")},
+	{errs.ErrTooManyLeases, step{
+		text:        "`lease owners` shows the limit, and `lease list` the leases",
+		inNamespace: "`lease list` prints the leases",
+	}},
+	{errs.ErrLeaseTTLTooLarge, say("use at most 9000000000 seconds")},
 
-	{errs.ErrNoLeader, "the member has no leader: check with `doctor` that a majority runs"},
-	{errs.ErrUnreachable, "the endpoint is a proxy without a connection to the members: its log has the reason"},
-	{errs.ErrTimeout, timeoutStep},
-	{errs.ErrTimeoutDueToLeaderFail, timeoutStep},
-	{errs.ErrTimeoutDueToConnectionLost, timeoutStep},
-	{errs.ErrTimeoutLeaderTransfer, timeoutStep},
-	{errs.ErrDeadlineExceeded, timeoutStep},
-	{errs.ErrTimeoutWaitAppliedIndex, "the member lags behind the others: set --endpoints to another one, or try again later"},
-	{errs.ErrTimeoutWaitLeaseApplied, "the member lags behind the others: set --endpoints to another one, or try again later"},
-	{errs.ErrLeaderChanged, "try again"},
-	{errs.ErrStopped, "the member is stopping: set --endpoints to another one"},
-	{errs.ErrNotSupportedForLearner, "the endpoint is a learner: set --endpoints to a voting member"},
-	{errs.ErrNotCapable, "the cluster has the version of its oldest member, which lacks this: see `doctor`"},
-	{errs.ErrCorrupt, "members have different data: `doctor` has the next steps, and root can compare them with " +
-		"`endpoint hashkv --cluster`"},
-	{errs.ErrDiverged, "a write may still be applied by the other members, so read its key before you repeat it; set --endpoints to all members, or wait until `alarm list` no longer has this one"},
+	{errs.ErrNoLeader, withDoctor("the member has no leader: check with `doctor` that a majority runs")},
+	{errs.ErrUnreachable, say("the endpoint is a proxy without a connection to the members: its log has the reason")},
+	{errs.ErrTimeout, withDoctor(timeoutStep)},
+	{errs.ErrTimeoutDueToLeaderFail, withDoctor(timeoutStep)},
+	{errs.ErrTimeoutDueToConnectionLost, withDoctor(timeoutStep)},
+	{errs.ErrTimeoutLeaderTransfer, withDoctor(timeoutStep)},
+	{errs.ErrDeadlineExceeded, withDoctor(timeoutStep)},
+	{errs.ErrTimeoutWaitAppliedIndex, say("the member lags behind the others: set --endpoints to another one, or try again later")},
+	{errs.ErrTimeoutWaitLeaseApplied, say("the member lags behind the others: set --endpoints to another one, or try again later")},
+	{errs.ErrLeaderChanged, say("try again")},
+	{errs.ErrStopped, say("the member is stopping: set --endpoints to another one")},
+	{errs.ErrNotSupportedForLearner, say("the endpoint is a learner: set --endpoints to a voting member")},
+	{errs.ErrNotCapable, withDoctor("the cluster has the version of its oldest member, which lacks this: see `doctor`")},
+	{errs.ErrCorrupt, withDoctor("members have different data: `doctor` has the next steps, and root can compare them with " +
+		"`endpoint hashkv --cluster`")},
+	{errs.ErrDiverged, say("a write may still be applied by the other members, so read its key before you repeat it; set --endpoints to all members, or wait until `alarm list` no longer has this one")},
 
-	{errs.ErrMemberBadURLs, "write each of --peer-urls as http://HOST:PORT or https://HOST:PORT"},
-	{errs.ErrPeerURLExist, "a member has this URL already: see `member list`; if it is lost, remove it with `member remove` first"},
-	{errs.ErrMemberExist, "try again"},
-	{errs.ErrMemberNotFound, "`member list` prints the ids of the members"},
-	{errs.ErrMemberNotLearner, "the member has a vote already: see `member list`"},
-	{errs.ErrMemberLearnerNotReady, "wait until the learner runs and has the data of the leader: see `doctor`"},
-	{errs.ErrTooManyLearners, "promote or remove a learner first: see `member list`"},
-	{errs.ErrMemberNotEnoughStarted, "the change could cost the quorum: start the missing members first; see `doctor`"},
-	{errs.ErrUnhealthy, "the change could cost the quorum: wait until all members have been connected for some seconds; see `doctor`"},
-	{errs.ErrBadLeaderTransferee, "name another voting member that runs; a read replica or a learner cannot lead: " +
-		"see `status`"},
-	{errs.ErrNotLeader, "the leader has changed: try again"},
-	{errs.ErrWrongDowngradeVersionFormat, "write the version as MAJOR.MINOR, such as 3.6"},
-	{errs.ErrClusterVersionUnavailable, "the members have not agreed on a version yet: try again in some seconds"},
-	{errs.ErrNoInflightDowngrade, "there is no downgrade to cancel"},
+	{errs.ErrMemberBadURLs, say("write each of --peer-urls as http://HOST:PORT or https://HOST:PORT")},
+	{errs.ErrPeerURLExist, say("a member has this URL already: see `member list`; if it is lost, remove it with `member remove` first")},
+	{errs.ErrMemberExist, say("try again")},
+	{errs.ErrMemberNotFound, say("`member list` prints the ids of the members")},
+	{errs.ErrMemberNotLearner, say("the member has a vote already: see `member list`")},
+	{errs.ErrMemberLearnerNotReady, withDoctor("wait until the learner runs and has the data of the leader: see `doctor`")},
+	{errs.ErrTooManyLearners, say("promote or remove a learner first: see `member list`")},
+	{errs.ErrMemberNotEnoughStarted, withDoctor("the change could cost the quorum: start the missing members first; see `doctor`")},
+	{errs.ErrUnhealthy, withDoctor("the change could cost the quorum: wait until all members have been connected for some seconds; see `doctor`")},
+	{errs.ErrBadLeaderTransferee, say("name another voting member that runs; a read replica or a learner cannot lead: " +
+		"see `status`")},
+	{errs.ErrNotLeader, say("the leader has changed: try again")},
+	{errs.ErrWrongDowngradeVersionFormat, say("write the version as MAJOR.MINOR, such as 3.6")},
+	{errs.ErrClusterVersionUnavailable, say("the members have not agreed on a version yet: try again in some seconds")},
+	{errs.ErrNoInflightDowngrade, say("there is no downgrade to cancel")},
 
-	{errs.ErrAuthFailed, "check --user and --password"},
-	{errs.ErrAuthNotEnabled, "omit --user, or enable authentication with `auth enable`"},
-	{errs.ErrInvalidAuthToken, "the token has expired, or another key has signed it: set --auth-jwt-token to a new one"},
-	{errs.ErrAuthOldRevision, "users or roles have changed since the token was issued: set --auth-jwt-token to a new one"},
-	{errs.ErrVerifyOnlyKey, "the member cannot issue tokens: set --endpoints to one with a private key, or --auth-jwt-token"},
-	{errs.ErrNoPasswordUser, "the user has no password: omit --user, and use its client certificate"},
-	{errs.ErrPasswordTooLong, "use a shorter password"},
-	{errs.ErrPermissionDenied, "the user has no role that permits this"},
-	{errs.ErrInvalidAuthMgmt, "root is needed while authentication is enabled; if this is about a permission, check the range of keys"},
-	{errs.ErrRootUserNotExist, "create the user first: `user add root`"},
-	{errs.ErrRootRoleNotExist, "give the role to the user first: `user grant-role root root`"},
-	{errs.ErrUserAlreadyExist, "change it with `user passwd` and `user grant-role`"},
-	{errs.ErrUserNotFound, "`user list` prints the users, and `user add` creates one"},
-	{errs.ErrUserEmpty, "name the user"},
-	{errs.ErrRoleAlreadyExist, "change it with `role grant-permission` and `role revoke-permission`"},
-	{errs.ErrRoleNotFound, "`role list` prints the roles, and `role add` creates one"},
-	{errs.ErrRoleEmpty, "name the role"},
-	{errs.ErrRoleNotGranted, "`user get` prints the roles of the user"},
-	{errs.ErrPermissionNotGranted, "use exactly the keys for which it was granted: `role get` prints them"},
+	{errs.ErrAuthFailed, say("check --user and --password")},
+	{errs.ErrAuthNotEnabled, say("omit --user, or enable authentication with `auth enable`")},
+	{errs.ErrInvalidAuthToken, say("the token has expired, or another key has signed it: set --auth-jwt-token to a new one")},
+	{errs.ErrAuthOldRevision, say("users or roles have changed since the token was issued: set --auth-jwt-token to a new one")},
+	{errs.ErrVerifyOnlyKey, say("the member cannot issue tokens: set --endpoints to one with a private key, or --auth-jwt-token")},
+	{errs.ErrNoPasswordUser, say("the user has no password: omit --user, and use its client certificate")},
+	{errs.ErrPasswordTooLong, say("use a shorter password")},
+	{errs.ErrPermissionDenied, say("the user has no role that permits this")},
+	{errs.ErrInvalidAuthMgmt, say("root is needed while authentication is enabled; if this is about a permission, check the range of keys")},
+	{errs.ErrRootUserNotExist, say("create the user first: `user add root`")},
+	{errs.ErrRootRoleNotExist, say("give the role to the user first: `user grant-role root root`")},
+	{errs.ErrUserAlreadyExist, say("change it with `user passwd` and `user grant-role`")},
+	{errs.ErrUserNotFound, say("`user list` prints the users, and `user add` creates one")},
+	{errs.ErrUserEmpty, say("name the user")},
+	{errs.ErrRoleAlreadyExist, say("change it with `role grant-permission` and `role revoke-permission`")},
+	{errs.ErrRoleNotFound, say("`role list` prints the roles, and `role add` creates one")},
+	{errs.ErrRoleEmpty, say("name the role")},
+	{errs.ErrRoleNotGranted, say("`user get` prints the roles of the user")},
+	{errs.ErrPermissionNotGranted, say("use exactly the keys for which it was granted: `role get` prints them")},
 }
 
 // OrInterrupted returns the error of a command that failed with err. If the user has interrupted it,
