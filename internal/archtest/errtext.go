@@ -4,82 +4,157 @@ import (
 	"go/ast"
 	"go/token"
 	"go/types"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
 )
 
-// searchedAnyway has what any package may search for in the text of an error, as it is written there, by reason.
-var searchedAnyway = map[string][]string{
-	"gRPC and protojson have no values for these errors": {
-		"trying to send message larger", "message larger", "larger than max", "unknown service", "while dialing",
-		"connection error: desc = ", "error reading server preface: ", "invalid value for bytes",
-		"dial tcp",          // gRPC keeps only the text of a net.OpError
-		"exit.HTTPNotFound", // gRPC reports that status as Unimplemented
-	},
-	"crypto/tls has no values for these errors, or gRPC drops them": {
-		"signed by unknown authority", "expired", "x509: ", "remote error: tls: ", "didn't provide a certificate",
-		"certificate", "tls: bad record MAC",
-	},
-	"package flag has no value for this error":                     {"flag provided but not defined: -"},
-	"cobra has no value for this error":                            {"unknown command ", `\nDid you mean`},
-	"the commands have hints for the texts of gRPC and crypto/tls": {"h.text"},
-	"a text is shortened for people":                               {"line", `\n`, ": "},
+// textSearch is a search in a file for a part, as it is written there without quotes.
+type textSearch struct{ file, part string }
+
+// searchedAnyway has the searches that errtextRule permits, with the reason.
+var searchedAnyway = map[textSearch]string{
+	{"cmd/coordd/internal/exit/errors.go", "h.text"}:              "the table of hints for the texts of gRPC and crypto/tls",
+	{"internal/secret/server.go", "didn't provide a certificate"}: belowErrtext,
+	{"pkg/transport/refuse.go", "tls: bad record MAC"}:            belowErrtext,
+
+	{"cmd/coordd/ctl/describe.go", "a.Endpoint"}:                       repeats,
+	{"cmd/coordd/main.go", "line"}:                                     repeats,
+	{"internal/operator/doctor/archive.go", "mistake"}:                 repeats,
+	{"internal/operator/doctor/members.go", `urls + ": `}:              repeats,
+	{"mvcc/backend/survey.go", `errDamaged.Error() + ": `}:             onlyShown,
+	{"cmd/coordd/ctl/mirror.go", ": "}:                                 onlyShown,
+	{"cmd/coordd/ctl/mirror.go", "destinationFlags"}:                   onlyShown,
+	{"cmd/coordd/internal/offline/unpack.go", "e.from"}:                onlyShown,
+	{"internal/base/keytext/printable.go", "Printable(cause.Error())"}: onlyShown,
+	{"internal/forming/rebuild/survey.go", "d.Root"}:                   onlyShown,
+	{"internal/operator/doctor/absent.go", ": "}:                       onlyShown,
 }
 
-// maySearch are the directories to which errtextRule does not apply.
-var maySearch = []string{"api/errs", "internal/base/errtext", "internal/test"}
-
-var (
-	searchFunction = regexp.MustCompile(`^strings\.(Contains|Has(Pre|Suf)fix|Cut(Prefix|Suffix)?|(Last)?Index)$`)
-	errorText      = regexp.MustCompile(`\.((Get)?Error|Message)\(\)|errtext\.Message\(|fmt\.Sprint\(\S*[eE]rr\)|errs\.NotReady`)
+const (
+	belowErrtext = "crypto/tls has no value for this error, and the package lies below errtext"
+	repeats      = "a text is left out if it repeats another one"
+	onlyShown    = "a text is shortened or adapted for people, and nothing is decided"
 )
 
-// errtextRule reports searches in the texts of errors, and comparisons of such texts with literals. It follows a
-// variable to its declaration, but not into other functions.
+// maySearch are the directories to which errtextRule does not apply. Package advice takes its own rows out of a text.
+var maySearch = []string{"api/errs", "internal/base/advice", "internal/base/errtext", "internal/test"}
+
+var (
+	// searchFunction matches the functions whose first argument is a text, and whose second is the part to find.
+	searchFunction = regexp.MustCompile(`^(fmt\.Sscanf|strings\.(Contains|(Has|Cut|Trim)(Pre|Suf)fix|Cut|(Last)?Index|` +
+		`Split\w*|Replace(All)?|EqualFold|Count))$`)
+	// searchMethod matches the methods of a regular expression or a replacer whose first argument is a text.
+	searchMethod = regexp.MustCompile(`^((Match|Find(All)?|ReplaceAll(Literal)?)String\w*|Replace)$`)
+
+	errorText = regexp.MustCompile(`\.(Error|Message)\(\)|(errtext\.Message|exit\.Reason)\(|fmt\.Sprint\(\S*[eE]rr\)|` +
+		`errs\.NotReady`)
+	// wholeText matches only the text itself, and no value that is derived from it.
+	wholeText = regexp.MustCompile(`\.(Error|Message)\(\)$|^errtext\.Message\(`)
+	// storedReason matches the usual names of the fields, getters and variables with a reason for people.
+	storedReason = regexp.MustCompile(`^(?i:(.*\.)?(get)?(\w*(reason|error)|why|problem|silence|aside|split|contested|` +
+		`absent|damage|verdict))(\(\))?$|\.Step$`)
+)
+
+// errtextRule reports searches in the texts of errors and in stored reasons, and comparisons of them with other texts.
+// It recognizes a reason by its name. It follows a variable to its declaration, but not into other functions.
 func errtextRule(t *Tree, report func(Finding)) {
-	allowed := slices.Concat(slices.Collect(maps.Values(searchedAnyway))...)
 	for _, f := range t.files {
 		if !t.product(f) || slices.ContainsFunc(maySearch, func(top string) bool { return within(f.path, top) }) {
 			continue
 		}
 		for n := range ast.Preorder(f.syntax) {
-			text, part := search(n)
-			if text == nil || !isErrorText(text) && !isErrorText(part) {
-				continue
-			}
-			if source := strings.Trim(types.ExprString(part), `"`); source != "" && !slices.Contains(allowed, source) {
-				report(Finding{f.path, t.line(n.Pos()), "errtext", "the text of an error is searched for " + source,
-					"rewording a message must not change behaviour",
-					"use errors.Is, or a function of internal/base/errtext; add the text of a library to searchedAnyway"})
+			for _, x := range searchedParts(n) {
+				part := strings.Trim(types.ExprString(x), `"`)
+				if !onlyLayout(part) && searchedAnyway[textSearch{f.path, part}] == "" {
+					report(Finding{f.path, t.line(n.Pos()), "errtext", "the text of an error is searched for " + part,
+						"rewording a message must not change behaviour",
+						"decide by a type, or by a kind of internal/base/advice, which internal/base/errcode can send; " +
+							"put the text of a library into internal/base/errtext"})
+				}
 			}
 		}
 	}
 }
 
-// search returns the operands of n if it searches a string, or compares one with a literal.
-func search(n ast.Node) (text, part ast.Expr) {
+// onlyLayout reports whether a part has no words, because it is empty or a line break.
+func onlyLayout(part string) bool { return part == "" || part == `\n` }
+
+// searchedParts returns what n looks for in the text of an error or in a reason, if it does.
+func searchedParts(n ast.Node) []ast.Expr {
 	switch n := n.(type) {
 	case *ast.CallExpr:
-		if len(n.Args) == 2 && searchFunction.MatchString(types.ExprString(n.Fun)) {
-			return n.Args[0], n.Args[1]
-		}
+		return searchedByCall(n)
 	case *ast.BinaryExpr:
-		if lit, ok := n.Y.(*ast.BasicLit); ok && lit.Kind == token.STRING && (n.Op == token.EQL || n.Op == token.NEQ) {
-			return n.X, n.Y
+		if n.Op == token.EQL || n.Op == token.NEQ {
+			return append(comparedWith(n.X, n.Y), comparedWith(n.Y, n.X)...)
 		}
+	case *ast.SwitchStmt:
+		var parts []ast.Expr
+		for _, clause := range n.Body.List {
+			for _, value := range clause.(*ast.CaseClause).List {
+				parts = append(parts, comparedWith(n.Tag, value)...)
+			}
+		}
+		return parts
 	}
-	return nil, nil
+	return nil
 }
 
-// isErrorText reports whether x is the text of an error, or a variable that is declared with one.
-func isErrorText(x ast.Expr) bool {
+// searchedByCall is searchedParts for a call. The part of a method is its receiver.
+func searchedByCall(call *ast.CallExpr) []ast.Expr {
+	fun, ok := call.Fun.(*ast.SelectorExpr)
+	if !ok || len(call.Args) == 0 {
+		return nil
+	}
+	text, part := call.Args[0], fun.X
+	switch name := types.ExprString(fun); {
+	case len(call.Args) > 1 && searchFunction.MatchString(name):
+		part = call.Args[1]
+	case len(call.Args) == 2 && name == "regexp.MatchString":
+		text, part = call.Args[1], call.Args[0]
+	case !searchMethod.MatchString(fun.Sel.Name):
+		return nil
+	}
+	if matches(errorText, text) || matches(storedReason, text) || matches(errorText, part) {
+		return []ast.Expr{part}
+	}
+	return nil
+}
+
+// comparedWith returns other if it is a string literal, and text is that of an error or a reason. A named constant counts
+// only for the text of an error, because a value with the name of a reason may be a code.
+func comparedWith(text, other ast.Expr) []ast.Expr {
+	if text == nil {
+		return nil
+	}
+	literal, _ := other.(*ast.BasicLit)
+	isString := literal != nil && literal.Kind == token.STRING
+	isText := matches(errorText, text) || matches(storedReason, text)
+	if isString && isText || isConstant(other) && matches(wholeText, text) {
+		return []ast.Expr{other}
+	}
+	return nil
+}
+
+// isConstant reports whether x is a constant of its file, or looks like one of another package.
+func isConstant(x ast.Expr) bool {
+	switch x := x.(type) {
+	case *ast.Ident:
+		return x.Obj == nil || x.Obj.Kind == ast.Con
+	case *ast.SelectorExpr:
+		return x.Sel.IsExported()
+	}
+	return false
+}
+
+// matches reports whether the source of x matches, or that of the value with which the variable x is declared.
+func matches(re *regexp.Regexp, x ast.Expr) bool {
 	values := []ast.Expr{x}
 	if id, ok := x.(*ast.Ident); ok && id.Obj != nil {
 		if decl, ok := id.Obj.Decl.(*ast.AssignStmt); ok {
-			values = decl.Rhs
+			values = append(values, decl.Rhs...)
 		}
 	}
-	return slices.ContainsFunc(values, func(v ast.Expr) bool { return errorText.MatchString(types.ExprString(v)) })
+	return slices.ContainsFunc(values, func(v ast.Expr) bool { return re.MatchString(types.ExprString(v)) })
 }

@@ -30,7 +30,7 @@ var layers = []layer{
 	{"internal/base/slowness", 0, "when one member is slower than another"},
 	{"internal/base/nettimeout", 0, "look-ups, dials and time limits that tell slow from dead"},
 	{"internal/base/advice", 0, "the kinds of problems, and the next steps for each"},
-	{"internal/base/errtext", 1, "recognizes errors of which only the text crosses the wire"},
+	{"internal/base/errtext", 1, "recognizes errors that offer only a text"},
 	{"internal/base/syserr", 0, "recognizes errors of the system by their Unix names"},
 	{"internal/disk/osfile", 0, "opens, renames and replaces files that are in use, also on Windows"},
 	{"internal/disk/layout", 0, "the files of a data directory, and what each swap does with them"},
