@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -230,13 +229,13 @@ func (c *Client) decide(k call, a attempt) decision {
 		v.retry = a.timedOut
 		return v
 	}
-	if tooLarge(a) {
+	if errtext.TooLargeToSend(a.err, a.sent) {
 		v.err = fmt.Errorf("%w: %s", errs.ErrRequestTooLarge, errtext.Message(a.err))
 		return v
 	}
 	retriable := k.idempotent || !a.sent && a.connects
 	switch text := errtext.Message(a.err); {
-	case status.Code(a.err) == codes.Unavailable && (errtext.IsRefusal(text) || text == errs.NotSent):
+	case status.Code(a.err) == codes.Unavailable && errtext.ChangedNothing(text):
 		v.setAside = true
 		v.retry = true
 		return v
@@ -322,13 +321,6 @@ func refused(err error) bool {
 		return true
 	}
 	return false
-}
-
-// tooLarge reports whether the request was refused on this side because of its size. The error for
-// a message that is too large to receive can mean the response, unless the request was not sent.
-func tooLarge(a attempt) bool {
-	return status.Code(a.err) == codes.ResourceExhausted &&
-		(strings.Contains(a.err.Error(), "trying to send message larger") || !a.sent && strings.Contains(a.err.Error(), "message larger"))
 }
 
 // callError returns the error of a call that is not repeated.

@@ -2,14 +2,11 @@ package client
 
 import (
 	"context"
-	"strings"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/base/errtext"
 )
 
 // Quota is the quota of a prefix, with its usage.
@@ -60,7 +57,7 @@ func (c *Client) Quotas(ctx context.Context) ([]*Quota, error) {
 
 // ifNoService replaces the error of a server that lacks the service.
 func ifNoService(err, replacement error) error {
-	if s := status.Convert(err); s.Code() == codes.Unimplemented && strings.Contains(s.Message(), "unknown service") {
+	if errtext.UnknownService(err) {
 		return replacement
 	}
 	return err

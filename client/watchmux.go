@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -373,9 +373,7 @@ func permanent(err error) bool {
 // cancelError returns the error for the cancel reason of a server, which is the text of an error of
 // package errs or of a gRPC status.
 func cancelError(text string) error {
-	if _, desc, ok := strings.Cut(text, "desc = "); ok {
-		text = desc
-	}
+	text = errtext.CancelMessage(text)
 	if text == "" {
 		return errs.ErrWatchCanceled
 	}

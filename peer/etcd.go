@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -35,9 +34,7 @@ func (d Dialing) explain(ctx context.Context, url string, err error) error {
 	if errtext.IsRefusal(s.Message()) {
 		return errClientPort
 	}
-	broken := s.Code() == codes.Unavailable && !strings.Contains(s.Message(), "while dialing") &&
-		!errtext.FromPeer(s.Message()) && !strings.Contains(s.Message(), "certificate")
-	if broken || s.Code() == codes.Unimplemented || errors.Is(err, errNotMember) {
+	if errtext.BrokeAfterDial(s) || s.Code() == codes.Unimplemented || errors.Is(err, errNotMember) {
 		return cmp.Or(d.identify(ctx, url), err)
 	}
 	return err

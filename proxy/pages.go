@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"regexp"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/base/profiles"
 	"github.com/coordd/coordd/pkg/backoff"
@@ -93,12 +93,9 @@ func (p *Proxy) reportHealth(ctx context.Context, interval time.Duration) {
 	}
 }
 
-// lacksTLS matches the errors of a connection without TLS, without a certificate, or without the right CA.
-var lacksTLS = regexp.MustCompile(`server preface|connection reset|broken pipe|certificate required|signed by unknown authority`)
-
 // withTLSAdvice adds the next step to the reason of a failure that missing flags for TLS may cause.
 func withTLSAdvice(reason string) string {
-	if !lacksTLS.MatchString(reason) {
+	if !errtext.MayLackTLS(reason) {
 		return reason
 	}
 	return reason + "; if the cluster has a secret, check --credentials; if it has other TLS, check --cacert, --cert and --key"

@@ -10,7 +10,6 @@ import (
 	"os"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -26,6 +25,7 @@ import (
 	"github.com/coordd/coordd/console"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/embed/offsite"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/disk/fstab"
 )
 
@@ -38,7 +38,7 @@ func serve(ctx context.Context, name string, args, environ []string, stdout, std
 	switch {
 	case errors.Is(err, flag.ErrHelp) && toPerson(stdout):
 		return helpOnScreen(stdout, stderr)
-	case errors.Is(err, flag.ErrHelp), unknownFlag(err) == "help-all":
+	case errors.Is(err, flag.ErrHelp), errtext.UnknownFlag(err) == "help-all":
 		return help(stdout, stderr)
 	case errors.As(err, &usage):
 		fmt.Fprintf(stderr, "coordd: %s; %s\n", oneLine(err), usageHint(args, err)) // there is no other place to report an error
@@ -95,12 +95,6 @@ func serve(ctx context.Context, name string, args, environ []string, stdout, std
 	return endedBySignal
 }
 
-// unknownFlag returns the name of the flag that err reports as unknown, or "". Package flag has no type for that error.
-func unknownFlag(err error) string {
-	_, name, _ := strings.Cut(fmt.Sprint(err), "flag provided but not defined: -")
-	return name
-}
-
 // usageHint returns what to do about arguments that are not valid flags of the server. The user may have misspelled
 // a flag, or written a command's own flags before its name.
 func usageHint(args []string, err error) string {
@@ -114,7 +108,7 @@ func usageHint(args []string, err error) string {
 			break
 		}
 	}
-	if question := cliargs.SimilarFlags(known, unknownFlag(err)); question != "" {
+	if question := cliargs.SimilarFlags(known, errtext.UnknownFlag(err)); question != "" {
 		return hint + "; " + question
 	}
 	return hint

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -144,21 +143,11 @@ func (s *Set) addTo(pool *x509.CertPool, p purpose) *x509.CertPool {
 	return pool
 }
 
+// differs returns the error for an end without a common secret. errtext.OtherSecret reads its text.
 func (s *Set) differs(other string, err error) error {
 	return advice.Errorf(advice.SecretsDiffer,
 		"the secrets differ: the other end has %s, and this one has %v: copy the secret file of the cluster: %w",
 		other, s, err)
-}
-
-var otherEnd = regexp.MustCompile(`the secrets differ: the other end has ([[:xdigit:]]+),`)
-
-// OtherEnd returns the id of the server's oldest secret, if err says that a [Dialer] has no secret in common with it.
-// Otherwise it returns "". It reads the text, because gRPC keeps nothing else of a failed handshake.
-func OtherEnd(err error) string {
-	if match := otherEnd.FindStringSubmatch(fmt.Sprint(err)); match != nil {
-		return match[1]
-	}
-	return ""
 }
 
 // refusedOrigin returns the origin of the certificate that a handshake could not verify, if there is one.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -275,17 +274,9 @@ func (f *Formation) ask(ctx context.Context, to place, q question) (answer, erro
 			status.Convert(err).Message())
 	}
 	if err != nil {
-		return answer{}, errors.New(shorten(status.Convert(err).Message()))
+		return answer{}, errors.New(errtext.DialCause(status.Convert(err).Message()))
 	}
 	return answerFrom(resp)
-}
-
-// shorten removes what gRPC puts around the error of a failed connection.
-func shorten(text string) string {
-	if _, cause, ok := strings.Cut(text, "Error while dialing: "); ok {
-		return strings.TrimSuffix(cause, `"`)
-	}
-	return text
 }
 
 // joinCluster asks the leader of a running cluster to add this member. It returns nil if the leader

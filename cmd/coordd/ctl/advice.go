@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -35,14 +34,11 @@ func withoutLeader(endpoints []string) string {
 	return subject + " has no leader: check with `doctor` that a majority runs"
 }
 
-// memberDown matches the errors of connections to a member whose process or machine is down.
-var memberDown = regexp.MustCompile(`[Cc]onnection refused|actively refused|no route to host|dial tcp .*: i/o timeout`)
-
 // suspectQuorum adds advice to the error of a call that had several endpoints, and whose last attempt has met a member
 // that is down. The error names only that attempt, although the cause may be that the other members have no leader.
 func (cn *connection) suspectQuorum(err error) error {
 	call, ok := errors.AsType[*client.CallError](err)
-	if !ok || len(cn.endpoints) < 2 || call.Last == nil || !memberDown.MatchString(exit.Reason(call.Last)) ||
+	if !ok || len(cn.endpoints) < 2 || call.Last == nil || !errtext.ServerDown(exit.Reason(call.Last)) ||
 		errors.As(err, new(*exit.Advised)) {
 		return err
 	}
@@ -57,7 +53,7 @@ func (cn *connection) suggestLocalMembers(err error) string {
 		return ""
 	}
 	cause := cmp.Or(call.Last, call.Err)
-	if !memberDown.MatchString(exit.Reason(cause)) && !errtext.ConnectTimedOut(cause) {
+	if !errtext.ServerDown(exit.Reason(cause)) && !errtext.ConnectTimedOut(cause) {
 		return ""
 	}
 	return local.OtherEndpoints(call.Endpoint)

@@ -22,6 +22,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/secret"
@@ -311,11 +312,11 @@ func (i *issuing) try(ctx context.Context, f credfiles.Folder) error {
 	switch text := fmt.Sprint(err); {
 	case err == nil:
 		return nil
-	case strings.Contains(text, "signed by unknown authority"):
+	case errtext.UnknownCA(text):
 		step = "the member presents its own certificate, so set --cacert to its CA"
-	case strings.Contains(text, "expired"):
+	case errtext.AnyExpired(text):
 		step = "check the clocks of this machine and of the member, and --valid-for"
-	case strings.Contains(text, "x509: "):
+	case errtext.BadCertificate(text):
 		step = "use one of the member's names in --endpoints, or add this one to its --tls-san"
 	}
 	return exit.Advise(fmt.Errorf("the new credentials do not work: %w", err), "no file was written: "+step)

@@ -38,7 +38,7 @@ func (s *settings) diagnosticError(err error) error {
 	case errcode.Is(err, advice.NotInNamespace):
 		cause = doctor.ErrNamespace
 		step = "a namespace hides the cluster: for this command, set --endpoints to the client URL of a member"
-	case strings.Contains(errtext.Message(err), exit.HTTPNotFound):
+	case errtext.LacksGRPC(err):
 		cause = doctor.ErrNoGRPC
 		step = exit.NoGRPCStep
 	}
@@ -158,7 +158,7 @@ func undescribed(answers []doctor.Answer) error {
 		cause := func(a doctor.Answer) string { return strings.ReplaceAll(a.Err.Error(), a.Endpoint, "") }
 		for _, a := range answers[1:] {
 			if cause(a) != cause(answers[0]) {
-				step := keytext.Sprintf("%s fails too: %s", a.Endpoint, errtext.OneLine(a.Err.Error()))
+				step := keytext.Sprintf("%s fails too: %s", a.Endpoint, keytext.OneLine(a.Err.Error()))
 				err = exit.AdviseFurther(err, step)
 			}
 		}

@@ -3,8 +3,6 @@ package ctl
 import (
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/internal/base/errtext"
@@ -40,7 +38,7 @@ func answered(a doctor.Answer) bool {
 	if _, waits := errtext.RefusalReason(a.Err); waits { // the reason may quote the member's own failed connections
 		return true
 	}
-	return !errors.Is(a.Err, context.DeadlineExceeded) && !strings.Contains(fmt.Sprint(a.Err), "dial tcp")
+	return !errors.Is(a.Err, context.DeadlineExceeded) && !errtext.DialFailed(a.Err)
 }
 
 // lacksDNS reports whether the endpoint has failed for a silent name server. Its member may run.

@@ -3,7 +3,6 @@ package ctl
 import (
 	"errors"
 	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -11,6 +10,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 )
 
@@ -70,8 +70,8 @@ func Report(w io.Writer, err error) int {
 		}
 	}
 	_, isTerse := errors.AsType[terse](err)
-	if text := err.Error(); strings.HasPrefix(text, "unknown command ") && strings.Contains(text, "\nDid you mean") {
-		err = keytext.Errorf("%s", keytext.Layout(text)) // cobra quotes the name, and suggests others below it.
+	if errtext.SuggestsCommands(err) {
+		err = keytext.Errorf("%s", keytext.Layout(err.Error())) // cobra quotes the name, and suggests others below it.
 	}
 	if isTerse {
 		exit.WriteTersely(w, err)

@@ -120,7 +120,7 @@ func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client,
 	}
 	if err := s.reach(ctx, to); err != nil {
 		if a, ok := errors.AsType[*exit.Advised](err); ok {
-			a.Step = strings.NewReplacer("--credentials", "--dest-credentials", "or --secret-file", "or --dest-secret-file").Replace(a.Step)
+			a.Step = destinationFlags.Replace(a.Step)
 		}
 		return fmt.Errorf("the destination does not respond: %w", err)
 	}
@@ -256,3 +256,7 @@ func (f *mirrorFlags) options() []mirror.Option {
 	}
 	return opts
 }
+
+// destinationFlags changes the flags in the advice for a connection to those of the destination.
+var destinationFlags = strings.NewReplacer(
+	"--credentials", "--dest-credentials", "or --secret-file", "or --dest-secret-file")

@@ -12,8 +12,8 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/operator/doctor"
-	"github.com/coordd/coordd/internal/secret"
 )
 
 func newSecretStatus(s *settings) *cobra.Command {
@@ -57,7 +57,7 @@ func (s *settings) showRotation(cmd *cobra.Command) error {
 	deadline := time.Now().Add(max(doctorTimeout, s.dialTimeout))
 	answers, err := s.describeAll(cmd.Context(), 0, func(*coorddpb.DescribeResponse) time.Duration { return time.Until(deadline) })
 	// A member that refuses the file still shows the id of its own secret in the handshake.
-	if err != nil && !slices.ContainsFunc(answers, func(a doctor.Answer) bool { return secret.OtherEnd(a.Err) != "" }) {
+	if err != nil && !slices.ContainsFunc(answers, func(a doctor.Answer) bool { return errtext.OtherSecret(a.Err) != "" }) {
 		return err
 	}
 	r := doctor.ExamineRotation(answers, s.secret.Known().IDs(), s.connectionFlags())

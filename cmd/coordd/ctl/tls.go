@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"strings"
 
@@ -65,12 +66,11 @@ func (e tlsError) Error() string { return string(e) }
 func (cn *connection) permanent(endpoint string, err error) error {
 	text := exit.Reason(err)
 	switch {
-	case strings.Contains(text, "remote error: tls: internal error"), errtext.QuotesRefusal(err): // the server may recover
+	case errtext.ServerFailedTLS(text), errtext.QuotesRefusal(err): // the server may recover
 		return nil
-	case strings.Contains(text, "x509: "), strings.Contains(text, "remote error: tls: "),
-		strings.Contains(text, "first record does not look like a TLS handshake"):
+	case errtext.RefusedByTLS(text):
 		return cn.adviseTLS(endpoint, text)
-	case strings.Contains(text, "error reading server preface") && cn.credentials == "" && cn.secret == nil && !strings.HasPrefix(endpoint, "https://"):
+	case errtext.NoPreface(text) && cn.credentials == "" && cn.secret == nil && !strings.HasPrefix(endpoint, "https://"):
 		refusal := &client.CallError{Endpoint: endpoint, Err: tlsError("the server requires TLS")}
 		if hasTLS, hasSecret := cn.probeTLS(endpoint); hasSecret {
 			return exit.Advise(refusal, secretStep)
@@ -93,7 +93,7 @@ func (cn *connection) adviseTLS(endpoint, text string) error {
 	case cn.secret != nil:
 		step = "the command has used the secret in " + keytext.Printable(cn.secretFile) +
 			": check --endpoints, and --secret-file or COORDD_SECRET_FILE"
-		if id := secret.OtherEnd(err); id != "" {
+		if id := errtext.OtherSecret(err); id != "" {
 			step += ".\n  If you have replaced the secret in the member's file, it still accepts " + id +
 				" until it restarts: see `coordd secret status`"
 		}
@@ -133,7 +133,9 @@ func (cn *connection) probeTLS(endpoint string) (hasTLS, hasSecret bool) {
 	})
 	defer conn.Close() // error ignored: nothing was written
 	if err := conn.HandshakeContext(ctx); err != nil {
-		return strings.Contains(err.Error(), "remote error: tls: "), hasSecret // a server that requires a client certificate
+		// A server that requires a client certificate sends an alert, which crypto/tls reports like this.
+		alert, ok := errors.AsType[*net.OpError](err)
+		return ok && alert.Op == "remote error", hasSecret
 	}
 	return true, hasSecret
 }

@@ -27,8 +27,9 @@ func TestReleasedTexts(t *testing.T) {
 			t.Errorf("the text of kind %s is not told from others", kind)
 		}
 	}
-	if !FromPeer("peer: this member still takes over etcd's data directory") || FromPeer("connection reset by peer: EOF") {
-		t.Error("FromPeer")
+	waits := status.New(codes.Unavailable, "peer: this member still takes over etcd's data directory")
+	if BrokeAfterDial(waits) || !BrokeAfterDial(status.New(codes.Unavailable, "connection reset by peer: EOF")) {
+		t.Error("BrokeAfterDial")
 	}
 	if !LacksTLS("This address requires TLS: use https instead of http.\n") || LacksTLS("400 Bad Request") {
 		t.Error("LacksTLS")

@@ -138,3 +138,7 @@ func ErrorText(err error) string {
 
 // joined is the type of the results of [errors.Join].
 var joined = reflect.TypeOf(errors.Join(io.EOF))
+
+// OneLine replaces the line breaks between joined errors by semicolons. It is for an error that is passed on as text,
+// in which a command cannot tell those line breaks from the ones in names, and would escape them.
+func OneLine(text string) string { return strings.ReplaceAll(text, "\n", "; ") }

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"net"
 	"net/url"
-	"regexp"
 	"strings"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/errcode"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
@@ -70,9 +70,6 @@ type Prober struct {
 	Limit time.Duration
 }
 
-// tlsFailure matches the errors of crypto/tls for the cause RefusesTLS. gRPC keeps only their text.
-var tlsFailure = regexp.MustCompile(`x509: |remote error: tls: |look like a TLS handshake`)
-
 // Probe asks at one address. If ctx has ended meanwhile, the finding says nothing about the member.
 func (p Prober) Probe(ctx context.Context, to Address) Finding {
 	if err := p.dial(ctx, to); err != nil {
@@ -87,7 +84,7 @@ func (p Prober) Probe(ctx context.Context, to Address) Finding {
 		return Finding{Running, Quarantined, info, nil}
 	case err == nil:
 		return Finding{Running, Answers, info, nil}
-	case tlsFailure.MatchString(err.Error()), errcode.Is(err, advice.NeedsTLS):
+	case errtext.RefusedByTLS(err.Error()), errcode.Is(err, advice.NeedsTLS):
 		return Finding{Unclear, RefusesTLS, nil, err}
 	}
 	return p.probeWaiting(ctx, to, err)

@@ -13,7 +13,6 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
@@ -153,7 +152,7 @@ func (s *Source) closeFile() {
 
 // fail records the first problem of a source, without the advice that follows it in errors for running members.
 func (s *Source) fail(err error) {
-	s.Problem = cmp.Or(s.Problem, errtext.OneLine(advice.WithoutRemedy(err).Error()))
+	s.Problem = cmp.Or(s.Problem, keytext.OneLine(advice.WithoutRemedy(err).Error()))
 }
 
 // corrupt reports whether the source has the alarm CORRUPT.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/disk/layout"
 )
 
@@ -130,7 +130,7 @@ func (r *rebuilding) addArchive(ctx context.Context) (*Source, error) {
 		s.fail(err)
 		s.openEnded = true
 	case err != nil:
-		s.Problem = errtext.OneLine(err.Error())
+		s.Problem = keytext.OneLine(err.Error())
 		s.openEnded = true
 	}
 	r.sources = append(r.sources, s)

@@ -107,7 +107,7 @@ func (c *cluster) advertiser(endpoint string) *member {
 // silentAt returns the member whose trouble explains the error of an endpoint, or nil.
 func (c *cluster) silentAt(a Answer) *member {
 	m := c.advertiser(a.Endpoint)
-	if m != nil && (m.Report == nil || c.slowness(m) != "" && !aboutTLS(fmt.Sprint(a.Err))) {
+	if m != nil && (m.Report == nil || c.slowness(m) != "" && !errtext.AboutTLS(fmt.Sprint(a.Err))) {
 		return m
 	}
 	return nil
@@ -141,7 +141,7 @@ func (e *exam) silentEndpoints(answers []Answer) {
 			next = firstStep(advice.NoUsers, advice.Values{}).Text
 		case a.Lookup.Unanswered && a.Lookup.Took >= nettimeout.Slow:
 			next = "Its member may run. Fix DNS on this machine, or increase --command-timeout."
-		case aboutTLS(fmt.Sprint(a.Err)):
+		case errtext.AboutTLS(fmt.Sprint(a.Err)):
 			next = "Correct --cert-file and --trusted-ca-file of its member, " +
 				"or the certificates of this command (docs/tls.md)."
 		case e.unfinishedRebuild() != nil:

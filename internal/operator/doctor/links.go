@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/errcode"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 )
 
@@ -31,7 +31,7 @@ func (c *cluster) fails(from, to *member) bool {
 // connects reports whether m has no connection to another member, and may only lack it because one of them has just started.
 func (m *member) connects(to *member) bool {
 	young := func(x *member) bool { return x.Report.GetRelease() != "" && millis(x.Report.UptimeMs) < lasting }
-	return m.cannotDial(to) && (young(m) || young(to)) && !aboutTLS(m.link(to).Error)
+	return m.cannotDial(to) && (young(m) || young(to)) && !errtext.AboutTLS(m.link(to).Error)
 }
 
 // outages groups the failed connections. The member with the most is the likely cause, and takes
@@ -144,21 +144,18 @@ func (e *exam) links() {
 
 // linkAdvice returns what to do about the error of a connection.
 func linkAdvice(why string, from, to *member) string {
-	has := func(words ...string) bool {
-		return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(why, w) })
-	}
 	switch {
 	case errcode.Reported(from.link(to).GetErrorKind(), why, advice.SecretsDiffer):
 		return firstStep(advice.SecretsDiffer, advice.Values{Member: to.name, Caller: from.name}).Text
-	case aboutTLS(why):
+	case errtext.AboutTLS(why):
 		return fmt.Sprintf("Correct the peer certificates and CAs of %s and %s (docs/tls.md). "+
 			"Members read changed files without a restart. "+
 			"Also check --peer-cert-allowed-cn, which takes effect only after a restart.", from.name, to.name)
-	case from.lookup().Took >= nettimeout.Slow && has("lookup ", "timeout", "no answer", "not open yet"):
+	case from.lookup().Took >= nettimeout.Slow && errtext.Unanswered(why):
 		return fmt.Sprintf("DNS is slow on the machine of %s: fix that first. Then check the route and the firewalls to %s.", from.name, to.name)
-	case has("no such host", "lookup "):
+	case errtext.LookupFailed(why):
 		return fmt.Sprintf("Make the host name in that address resolve on the machine of %s.", from.name)
-	case has("refused"):
+	case errtext.Refused(why):
 		return fmt.Sprintf("Check that --listen-peer-urls of %s includes that address, and that no firewall rejects %s.", to.name, from.name)
 	}
 	return fmt.Sprintf("Check the route and the firewalls from the machine of %s to the peer URL of %s.", from.name, to.name)

@@ -3,7 +3,6 @@ package doctor
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -95,13 +94,8 @@ func notReplacedYet(left []*member) Step {
 
 // refuses reports whether a silent member runs, but TLS fails between it and the answering one.
 func (e *exam) refuses(m *member) bool {
-	return !m.waits() && aboutTLS(e.self.link(m).GetError()+m.Silence)
+	return !m.waits() && errtext.AboutTLS(e.self.link(m).GetError()+m.Silence)
 }
-
-// tlsWords matches the errors of Go's TLS and of members about certificates, but not host names.
-var tlsWords = regexp.MustCompile(`\bx509: |\btls: | TLS\b| certificate\b`)
-
-func aboutTLS(why string) bool { return tlsWords.MatchString(why) }
 
 // absence returns a sentence about a member without a report.
 func (e *exam) absence(m *member) string {

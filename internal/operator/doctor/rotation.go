@@ -105,7 +105,7 @@ func ExamineRotation(answers []Answer, ids, flags []string) Rotation {
 
 // secretInHandshake returns the id of the secret that a server has shown in a failed handshake, or "".
 func secretInHandshake(err error) string {
-	if id := secret.OtherEnd(err); id != "" && !errtext.QuotesRefusal(err) {
+	if id := errtext.OtherSecret(err); id != "" && !errtext.QuotesRefusal(err) {
 		return id
 	}
 	return ""

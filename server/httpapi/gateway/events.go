@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -19,6 +18,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/base/errtext"
 )
 
 // beat is the interval of comments in a quiet stream of events. Proxies close connections that are
@@ -173,10 +173,7 @@ func endOf(r watchResult) error {
 	case r.GetCompactRevision() != 0:
 		return errs.ErrCompacted
 	}
-	reason := r.GetCancelReason()
-	if _, text, ok := strings.Cut(reason, " desc = "); ok {
-		reason = text // of a status error
-	}
+	reason := errtext.CancelMessage(r.GetCancelReason())
 	if e, ok := errs.FromText(reason); ok {
 		return e
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/budget"
@@ -281,11 +282,11 @@ func badBody(err error) error {
 	if _, ok := status.FromError(err); ok {
 		return err // of boundedBody
 	}
-	text := strings.ReplaceAll(err.Error(), "\u00a0", " ") // in some builds of protojson
-	if strings.Contains(text, "invalid value for bytes") { // protojson has no types for its errors
+	text, notBase64 := errtext.JSONProblem(err)
+	if notBase64 {
 		text += "; keys, values and names of locks must be in base64 here, but /v1/kv/<key> takes plain text"
 	}
-	return status.Error(codes.InvalidArgument, "the request is not valid JSON for this path: "+strings.TrimPrefix(text, "proto: "))
+	return status.Error(codes.InvalidArgument, "the request is not valid JSON for this path: "+text)
 }
 
 // errorBody returns the response for an error.

@@ -12,7 +12,6 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -166,7 +165,7 @@ func advice(err error, call *client.CallError) step {
 		if known, _ := errtext.Classify(failed); known == errs.ErrNoLeader || known == errs.ErrUnreachable {
 			err = known // it explains a timeout, too
 		}
-		if Reason(cmp.Or(call.Last, call.Err)) == silentServer {
+		if _, silent := errtext.ConnectionCause(failed); silent {
 			return say("the server may be frozen or overloaded, or still wait for other members, as its log would say: " +
 				"check --endpoints, its process and its machine, or increase --dial-timeout")
 		}
@@ -196,21 +195,16 @@ const UnknownOutcomeStep = "the write may or may not have taken effect: read the
 
 const noServerStep = "no server listens at this address: check --endpoints, and that the member runs"
 
-const (
-	// HTTPNotFound is gRPC's text for the answer of a member to a call that has reached it over HTTP/1.1. The status
-	// code does not tell that answer from a missing method.
-	HTTPNotFound = "unexpected HTTP status code received from server: 404"
-	// NoGRPCStep is the advice after that answer.
-	NoGRPCStep = "a load balancer or proxy in between may not use HTTP/2 to the members, which gRPC needs " +
-		"(docs/clients.md#load-balancers-that-route-each-call); if there is none, check --endpoints"
-)
+// NoGRPCStep is the advice after an error with the text [errtext.HTTPNotFound].
+const NoGRPCStep = "a load balancer or proxy in between may not use HTTP/2 to the members, which gRPC needs " +
+	"(docs/clients.md#load-balancers-that-route-each-call); if there is none, check --endpoints"
 
 // connectionHints has advice for connections that failed with an error that contains the text. The
 // texts are those of gRPC and of crypto/tls.
 var connectionHints = []struct{ text, step string }{
 	{"unknown service ", "the endpoint does not serve clients, so it may be the peer URL of a member: set --endpoints to its client URL, whose port is 2379 by default"},
 	{"looked like an HTTP/1.1 header", "the endpoint serves only HTTP/1.1, so it may be for metrics: set --endpoints to the client URL of a member, whose port is 2379 by default"},
-	{HTTPNotFound, NoGRPCStep},
+	{errtext.HTTPNotFound, NoGRPCStep},
 	{"connection refused", noServerStep},
 	// These are the texts of Windows and of Wine for the same error.
 	{"actively refused", noServerStep},
@@ -236,24 +230,13 @@ const silentServer = "it accepted the connection, but did not answer within --di
 func Reason(err error) string {
 	text := errtext.Message(err)
 	if errtext.QuotesRefusal(err) {
-		return errtext.OneLine(text) // it may quote the error of a connection between members
+		return keytext.OneLine(text) // it may quote the error of a connection between members
 	}
-	if _, quoted, found := strings.Cut(text, "connection error: desc = "); found {
-		if cause, err := strconv.Unquote(quoted); err == nil {
-			text = cause
-		}
+	text, silent := errtext.ConnectionCause(text)
+	if silent {
+		return silentServer
 	}
-	if rest, found := strings.CutPrefix(text, "error reading server preface: "); found {
-		for _, timeout := range []string{"use of closed network connection", "i/o timeout", "deadline exceeded"} {
-			if strings.HasSuffix(rest, timeout) {
-				return silentServer
-			}
-		}
-	}
-	for _, prefix := range []string{"transport: Error while dialing: ", "transport: authentication handshake failed: "} {
-		text = strings.TrimPrefix(text, prefix)
-	}
-	return errtext.OneLine(text)
+	return keytext.OneLine(text)
 }
 
 const (

@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/disk/scratch"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -100,7 +100,7 @@ func (s *supervisor) serve(conn net.Conn) {
 		r, err = s.act(ctx, q)
 	}
 	if r.Cluster = s.Cluster; err != nil {
-		r.Error = errtext.OneLine(err.Error())
+		r.Error = keytext.OneLine(err.Error())
 	}
 	if s.ctx.Err() == nil {
 		_ = json.NewEncoder(conn).Encode(r) // as above

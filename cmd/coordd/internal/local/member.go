@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/embed/offsite"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -52,7 +53,7 @@ func RunMember(ctx context.Context, flags []string) error {
 	}()
 	err := runNode(ctx, flags, started)
 	if err != nil {
-		failure := "has stopped: " + errtext.OneLine(err.Error())
+		failure := "has stopped: " + keytext.OneLine(err.Error())
 		last := state{Failure: failure, Ends: true, Removed: errtext.WasRemoved(err)}
 		_ = json.NewEncoder(os.Stdout).Encode(last) // as above
 	}
@@ -103,7 +104,7 @@ func observe(ctx context.Context, started chan *embed.Node) (s state) {
 	case node := <-started:
 		started <- node // for the next question
 		if err := node.WaitReady(ctx); errors.Is(err, embed.ErrAside) {
-			return state{Failure: "does not serve: " + errtext.OneLine(err.Error())}
+			return state{Failure: "does not serve: " + keytext.OneLine(err.Error())}
 		}
 		list, _ := node.Client().MemberList(ctx) // After an error, the list is empty.
 		for _, m := range list.GetMembers() {
