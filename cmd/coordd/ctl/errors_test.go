@@ -71,7 +71,7 @@ func TestReportOfWaitingMember(t *testing.T) {
 func TestReportOfLongDefragmentation(t *testing.T) {
 	for _, cause := range []error{context.DeadlineExceeded, context.Canceled} {
 		var out bytes.Buffer
-		Report(&out, leftRunning(&client.CallError{Endpoint: "a:1", Err: cause, MaybeApplied: true}, defragStep))
+		Report(&out, leftRunning(&client.CallError{Endpoint: "a:1", Err: cause, MaybeApplied: true}, exit.Advise, defragStep))
 		if text := out.String(); !strings.Contains(text, cause.Error()) || !strings.Contains(text, "continues") || strings.Contains(text, "key") {
 			t.Errorf("got %s", text)
 		}
