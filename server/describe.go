@@ -122,7 +122,6 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 		Repairing:            h.Diverged,
 		OriginalUrl:          n.admitter.Detector.Original(),
 		Copies:               n.admitter.Detector.Copies(),
-		Contested:            n.admitter.Detector.Contested(),
 		FullDisk:             n.space.Reserve.Shortage(),
 		Links:                n.links(),
 		Samples:              n.reporting.samples.List(),
@@ -153,6 +152,7 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 		r.DamagedBytes = old.Bytes
 		r.DamagedRemovable = old.CaughtUp
 	}
+	n.admitter.Detector.AddConflicts(r)
 	r.Rebuild = n.describeRebuild()
 	if left := n.reporting.leftBehind.Load(); left != nil {
 		for _, m := range *left {

@@ -87,12 +87,18 @@ func (c *cluster) has(i int, key string) {
 	}
 }
 
-// quarantined waits until member i is quarantined for a reason with the given parts.
+// quarantined waits until member i is quarantined for a reason with the given parts, which advises coordd overrule.
 func (c *cluster) quarantined(i int, parts ...string) {
+	c.t.Helper()
+	c.quarantinedWith(i, "coordd overrule", parts...)
+}
+
+// quarantinedWith is like quarantined for the advice of another command.
+func (c *cluster) quarantinedWith(i int, command string, parts ...string) {
 	c.t.Helper()
 	c.eventually(fmt.Sprintf("m%d stands aside", i+1), func() error {
 		reason := c.nodes[i].admitter.QuarantineReason()
-		for _, part := range append(parts, c.cfgs[i].DataDir, "coordd overrule") {
+		for _, part := range append(parts, c.cfgs[i].DataDir, command) {
 			if !strings.Contains(reason, part) {
 				return fmt.Errorf("the reason %q lacks %q; error %v", reason, part, c.nodes[i].Err())
 			}
@@ -157,13 +163,13 @@ func TestWipedFounderIsQuarantined(t *testing.T) {
 		c.stop(0)
 		c.wipe(0)
 		c.start(0)
-		c.quarantined(0, "has started empty", "m2=", "m3=")
+		c.quarantinedWith(0, "coordd rejoin", "has started empty", "m2=", "m3=")
 		c.write(1, "k")
 		c.has(2, "old")
 		c.stopAll()
 		c.start(0) // nobody calls now
 		c.waiting(0)
-		c.quarantined(0)
+		c.quarantinedWith(0, "coordd rejoin")
 	})
 }
 
@@ -234,7 +240,7 @@ func TestWipedFounderStartsFirst(t *testing.T) {
 			}
 		}
 		c.start(2)
-		c.quarantined(0, "bootstrapped separately", "keeps its files")
+		c.quarantinedWith(0, "coordd backup open", "bootstrapped separately", "keeps its files")
 		c.ready(c.nodes[1])
 		c.has(1, "later")
 	})

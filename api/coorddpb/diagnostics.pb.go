@@ -94,7 +94,7 @@ func (x Symptom_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Symptom_Kind.Descriptor instead.
 func (Symptom_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13, 0}
 }
 
 // Phase is what the catch-up waits for.
@@ -155,7 +155,7 @@ func (x CatchUp_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CatchUp_Phase.Descriptor instead.
 func (CatchUp_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16, 0}
 }
 
 // Kinship is how its cluster is related to that of the member.
@@ -212,7 +212,7 @@ func (x ArchiveTimeline_Kinship) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ArchiveTimeline_Kinship.Descriptor instead.
 func (ArchiveTimeline_Kinship) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26, 0}
 }
 
 // DescribeRequest asks for the state of all members.
@@ -658,6 +658,11 @@ type MemberReport struct {
 	// contested describes another cluster that claims the place of its own, while neither is quarantined
 	// and at most one serves.
 	Contested string `protobuf:"bytes,42,opt,name=contested,proto3" json:"contested,omitempty"`
+	// aside_conflict, split_conflict and contested_conflict are the codes for aside, split and contested.
+	// Release 0.8 does not set them.
+	AsideConflict     *Conflict `protobuf:"bytes,43,opt,name=aside_conflict,json=asideConflict,proto3" json:"aside_conflict,omitempty"`
+	SplitConflict     *Conflict `protobuf:"bytes,44,opt,name=split_conflict,json=splitConflict,proto3" json:"split_conflict,omitempty"`
+	ContestedConflict *Conflict `protobuf:"bytes,45,opt,name=contested_conflict,json=contestedConflict,proto3" json:"contested_conflict,omitempty"`
 	// repairing is true while it replaces its data by those of the leader.
 	Repairing bool `protobuf:"varint,13,opt,name=repairing,proto3" json:"repairing,omitempty"`
 	// links contains its connections to the other members.
@@ -858,6 +863,27 @@ func (x *MemberReport) GetContested() string {
 	return ""
 }
 
+func (x *MemberReport) GetAsideConflict() *Conflict {
+	if x != nil {
+		return x.AsideConflict
+	}
+	return nil
+}
+
+func (x *MemberReport) GetSplitConflict() *Conflict {
+	if x != nil {
+		return x.SplitConflict
+	}
+	return nil
+}
+
+func (x *MemberReport) GetContestedConflict() *Conflict {
+	if x != nil {
+		return x.ContestedConflict
+	}
+	return nil
+}
+
 func (x *MemberReport) GetRepairing() bool {
 	if x != nil {
 		return x.Repairing
@@ -1040,6 +1066,79 @@ func (x *MemberReport) GetSlowLookup() *SlowLookup {
 	return nil
 }
 
+// Conflict describes what a member knows of another cluster in the place of its own, or of its original.
+type Conflict struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// kind is a code, such as quarantined-for-empty. A later release may add codes.
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// reason states the facts for people, without advice.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// other_peer_url and other_client_url are addresses of the other member. They are set for the kind
+	// contested-by-quarantined, as far as they are known.
+	OtherPeerUrl   string `protobuf:"bytes,3,opt,name=other_peer_url,json=otherPeerUrl,proto3" json:"other_peer_url,omitempty"`
+	OtherClientUrl string `protobuf:"bytes,4,opt,name=other_client_url,json=otherClientUrl,proto3" json:"other_client_url,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *Conflict) Reset() {
+	*x = Conflict{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Conflict) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Conflict) ProtoMessage() {}
+
+func (x *Conflict) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Conflict.ProtoReflect.Descriptor instead.
+func (*Conflict) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Conflict) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Conflict) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Conflict) GetOtherPeerUrl() string {
+	if x != nil {
+		return x.OtherPeerUrl
+	}
+	return ""
+}
+
+func (x *Conflict) GetOtherClientUrl() string {
+	if x != nil {
+		return x.OtherClientUrl
+	}
+	return ""
+}
+
 // Crowding describes the last time at which a member was near its limit of open files.
 type Crowding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1059,7 +1158,7 @@ type Crowding struct {
 
 func (x *Crowding) Reset() {
 	*x = Crowding{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1071,7 +1170,7 @@ func (x *Crowding) String() string {
 func (*Crowding) ProtoMessage() {}
 
 func (x *Crowding) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1084,7 +1183,7 @@ func (x *Crowding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Crowding.ProtoReflect.Descriptor instead.
 func (*Crowding) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Crowding) GetClient() string {
@@ -1155,7 +1254,7 @@ type Rebuild struct {
 
 func (x *Rebuild) Reset() {
 	*x = Rebuild{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1167,7 +1266,7 @@ func (x *Rebuild) String() string {
 func (*Rebuild) ProtoMessage() {}
 
 func (x *Rebuild) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1180,7 +1279,7 @@ func (x *Rebuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rebuild.ProtoReflect.Descriptor instead.
 func (*Rebuild) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Rebuild) GetSource() string {
@@ -1280,7 +1379,7 @@ type FormerVoter struct {
 
 func (x *FormerVoter) Reset() {
 	*x = FormerVoter{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1292,7 +1391,7 @@ func (x *FormerVoter) String() string {
 func (*FormerVoter) ProtoMessage() {}
 
 func (x *FormerVoter) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1305,7 +1404,7 @@ func (x *FormerVoter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerVoter.ProtoReflect.Descriptor instead.
 func (*FormerVoter) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *FormerVoter) GetName() string {
@@ -1337,7 +1436,7 @@ type FormerReplica struct {
 
 func (x *FormerReplica) Reset() {
 	*x = FormerReplica{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1349,7 +1448,7 @@ func (x *FormerReplica) String() string {
 func (*FormerReplica) ProtoMessage() {}
 
 func (x *FormerReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1362,7 +1461,7 @@ func (x *FormerReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerReplica.ProtoReflect.Descriptor instead.
 func (*FormerReplica) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *FormerReplica) GetName() string {
@@ -1404,7 +1503,7 @@ type Fitness struct {
 
 func (x *Fitness) Reset() {
 	*x = Fitness{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1416,7 +1515,7 @@ func (x *Fitness) String() string {
 func (*Fitness) ProtoMessage() {}
 
 func (x *Fitness) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1429,7 +1528,7 @@ func (x *Fitness) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fitness.ProtoReflect.Descriptor instead.
 func (*Fitness) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Fitness) GetSymptoms() []*Symptom {
@@ -1482,7 +1581,7 @@ type Symptom struct {
 
 func (x *Symptom) Reset() {
 	*x = Symptom{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1494,7 +1593,7 @@ func (x *Symptom) String() string {
 func (*Symptom) ProtoMessage() {}
 
 func (x *Symptom) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1507,7 +1606,7 @@ func (x *Symptom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Symptom.ProtoReflect.Descriptor instead.
 func (*Symptom) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Symptom) GetKind() Symptom_Kind {
@@ -1569,7 +1668,7 @@ type LeaderMove struct {
 
 func (x *LeaderMove) Reset() {
 	*x = LeaderMove{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1581,7 +1680,7 @@ func (x *LeaderMove) String() string {
 func (*LeaderMove) ProtoMessage() {}
 
 func (x *LeaderMove) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1594,7 +1693,7 @@ func (x *LeaderMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderMove.ProtoReflect.Descriptor instead.
 func (*LeaderMove) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LeaderMove) GetCause() *Symptom {
@@ -1642,7 +1741,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1654,7 +1753,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1667,7 +1766,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Hold) GetMember() uint64 {
@@ -1733,7 +1832,7 @@ type CatchUp struct {
 
 func (x *CatchUp) Reset() {
 	*x = CatchUp{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1745,7 +1844,7 @@ func (x *CatchUp) String() string {
 func (*CatchUp) ProtoMessage() {}
 
 func (x *CatchUp) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1758,7 +1857,7 @@ func (x *CatchUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatchUp.ProtoReflect.Descriptor instead.
 func (*CatchUp) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CatchUp) GetMember() uint64 {
@@ -1863,7 +1962,7 @@ type ClientsAhead struct {
 
 func (x *ClientsAhead) Reset() {
 	*x = ClientsAhead{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1875,7 +1974,7 @@ func (x *ClientsAhead) String() string {
 func (*ClientsAhead) ProtoMessage() {}
 
 func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1888,7 +1987,7 @@ func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsAhead.ProtoReflect.Descriptor instead.
 func (*ClientsAhead) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ClientsAhead) GetAgeMs() int64 {
@@ -1946,7 +2045,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1958,7 +2057,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1971,7 +2070,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Link) GetTo() uint64 {
@@ -2047,7 +2146,7 @@ type MemberCopy struct {
 
 func (x *MemberCopy) Reset() {
 	*x = MemberCopy{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2059,7 +2158,7 @@ func (x *MemberCopy) String() string {
 func (*MemberCopy) ProtoMessage() {}
 
 func (x *MemberCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2072,7 +2171,7 @@ func (x *MemberCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberCopy.ProtoReflect.Descriptor instead.
 func (*MemberCopy) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *MemberCopy) GetPeerUrls() []string {
@@ -2138,7 +2237,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2150,7 +2249,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2163,7 +2262,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Sample) GetAgeMs() int64 {
@@ -2283,7 +2382,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2295,7 +2394,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2308,7 +2407,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Space) GetFileBytes() int64 {
@@ -2391,7 +2490,7 @@ type Backups struct {
 
 func (x *Backups) Reset() {
 	*x = Backups{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2403,7 +2502,7 @@ func (x *Backups) String() string {
 func (*Backups) ProtoMessage() {}
 
 func (x *Backups) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2416,7 +2515,7 @@ func (x *Backups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backups.ProtoReflect.Descriptor instead.
 func (*Backups) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Backups) GetIntervalMs() int64 {
@@ -2517,7 +2616,7 @@ type Archive struct {
 
 func (x *Archive) Reset() {
 	*x = Archive{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2529,7 +2628,7 @@ func (x *Archive) String() string {
 func (*Archive) ProtoMessage() {}
 
 func (x *Archive) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2542,7 +2641,7 @@ func (x *Archive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Archive.ProtoReflect.Descriptor instead.
 func (*Archive) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Archive) GetLocation() string {
@@ -2706,7 +2805,7 @@ type ArchiveVerdict struct {
 
 func (x *ArchiveVerdict) Reset() {
 	*x = ArchiveVerdict{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2718,7 +2817,7 @@ func (x *ArchiveVerdict) String() string {
 func (*ArchiveVerdict) ProtoMessage() {}
 
 func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2731,7 +2830,7 @@ func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveVerdict.ProtoReflect.Descriptor instead.
 func (*ArchiveVerdict) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ArchiveVerdict) GetProblem() string {
@@ -2803,7 +2902,7 @@ type UndecidedTimelines struct {
 
 func (x *UndecidedTimelines) Reset() {
 	*x = UndecidedTimelines{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2815,7 +2914,7 @@ func (x *UndecidedTimelines) String() string {
 func (*UndecidedTimelines) ProtoMessage() {}
 
 func (x *UndecidedTimelines) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2828,7 +2927,7 @@ func (x *UndecidedTimelines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndecidedTimelines.ProtoReflect.Descriptor instead.
 func (*UndecidedTimelines) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UndecidedTimelines) GetCause() string {
@@ -2860,7 +2959,7 @@ type ArchiveTimeline struct {
 
 func (x *ArchiveTimeline) Reset() {
 	*x = ArchiveTimeline{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2872,7 +2971,7 @@ func (x *ArchiveTimeline) String() string {
 func (*ArchiveTimeline) ProtoMessage() {}
 
 func (x *ArchiveTimeline) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2885,7 +2984,7 @@ func (x *ArchiveTimeline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveTimeline.ProtoReflect.Descriptor instead.
 func (*ArchiveTimeline) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ArchiveTimeline) GetPosition() string {
@@ -2922,7 +3021,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2934,7 +3033,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2947,7 +3046,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Refusal) GetClient() string {
@@ -3020,7 +3119,7 @@ type Setup struct {
 
 func (x *Setup) Reset() {
 	*x = Setup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3032,7 +3131,7 @@ func (x *Setup) String() string {
 func (*Setup) ProtoMessage() {}
 
 func (x *Setup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3045,7 +3144,7 @@ func (x *Setup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setup.ProtoReflect.Descriptor instead.
 func (*Setup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{27}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Setup) GetDataDir() string {
@@ -3196,7 +3295,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3208,7 +3307,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3221,7 +3320,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{28}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Setting) GetFlag() string {
@@ -3273,7 +3372,7 @@ type UsedCredentials struct {
 
 func (x *UsedCredentials) Reset() {
 	*x = UsedCredentials{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3285,7 +3384,7 @@ func (x *UsedCredentials) String() string {
 func (*UsedCredentials) ProtoMessage() {}
 
 func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3298,7 +3397,7 @@ func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsedCredentials.ProtoReflect.Descriptor instead.
 func (*UsedCredentials) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{29}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *UsedCredentials) GetUser() string {
@@ -3388,7 +3487,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3400,7 +3499,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3413,7 +3512,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{30}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Certificate) GetFile() string {
@@ -3479,7 +3578,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3491,7 +3590,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3504,7 +3603,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{31}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ActivityRequest) GetDurationMs() int64 {
@@ -3551,7 +3650,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3563,7 +3662,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3576,7 +3675,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{32}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ActivityResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -3661,7 +3760,7 @@ type MethodActivity struct {
 
 func (x *MethodActivity) Reset() {
 	*x = MethodActivity{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3673,7 +3772,7 @@ func (x *MethodActivity) String() string {
 func (*MethodActivity) ProtoMessage() {}
 
 func (x *MethodActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3686,7 +3785,7 @@ func (x *MethodActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodActivity.ProtoReflect.Descriptor instead.
 func (*MethodActivity) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{33}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MethodActivity) GetMethod() string {
@@ -3737,7 +3836,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[34]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3749,7 +3848,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[34]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3762,7 +3861,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{34}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Tally) GetName() []byte {
@@ -3794,7 +3893,7 @@ type SlowLookup struct {
 
 func (x *SlowLookup) Reset() {
 	*x = SlowLookup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[35]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3806,7 +3905,7 @@ func (x *SlowLookup) String() string {
 func (*SlowLookup) ProtoMessage() {}
 
 func (x *SlowLookup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[35]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3819,7 +3918,7 @@ func (x *SlowLookup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowLookup.ProtoReflect.Descriptor instead.
 func (*SlowLookup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{35}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SlowLookup) GetName() string {
@@ -3875,7 +3974,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xe1\f\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xa9\x0e\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -3892,7 +3991,10 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x06damage\x18\f \x01(\tR\x06damage\x12!\n" +
 	"\foriginal_url\x18( \x01(\tR\voriginalUrl\x121\n" +
 	"\x06copies\x18) \x03(\v2\x19.coordd.native.MemberCopyR\x06copies\x12\x1c\n" +
-	"\tcontested\x18* \x01(\tR\tcontested\x12\x1c\n" +
+	"\tcontested\x18* \x01(\tR\tcontested\x12>\n" +
+	"\x0easide_conflict\x18+ \x01(\v2\x17.coordd.native.ConflictR\rasideConflict\x12>\n" +
+	"\x0esplit_conflict\x18, \x01(\v2\x17.coordd.native.ConflictR\rsplitConflict\x12F\n" +
+	"\x12contested_conflict\x18- \x01(\v2\x17.coordd.native.ConflictR\x11contestedConflict\x12\x1c\n" +
 	"\trepairing\x18\r \x01(\bR\trepairing\x12)\n" +
 	"\x05links\x18\x0e \x03(\v2\x13.coordd.native.LinkR\x05links\x12/\n" +
 	"\asamples\x18\x0f \x03(\v2\x15.coordd.native.SampleR\asamples\x12*\n" +
@@ -3920,7 +4022,12 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\acrashes\x18d \x01(\rR\acrashes\x123\n" +
 	"\bcrowding\x18e \x01(\v2\x17.coordd.native.CrowdingR\bcrowding\x12:\n" +
 	"\vslow_lookup\x18n \x01(\v2\x19.coordd.native.SlowLookupR\n" +
-	"slowLookup\"\x90\x01\n" +
+	"slowLookup\"\x86\x01\n" +
+	"\bConflict\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12$\n" +
+	"\x0eother_peer_url\x18\x03 \x01(\tR\fotherPeerUrl\x12(\n" +
+	"\x10other_client_url\x18\x04 \x01(\tR\x0eotherClientUrl\"\x90\x01\n" +
 	"\bCrowding\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12 \n" +
 	"\vconnections\x18\x02 \x01(\x03R\vconnections\x12\x14\n" +
@@ -4209,7 +4316,7 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(Symptom_Kind)(0),            // 0: coordd.native.Symptom.Kind
 	(CatchUp_Phase)(0),           // 1: coordd.native.CatchUp.Phase
@@ -4221,93 +4328,97 @@ var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(*Waiting)(nil),              // 7: coordd.native.Waiting
 	(*StoredAlarm)(nil),          // 8: coordd.native.StoredAlarm
 	(*MemberReport)(nil),         // 9: coordd.native.MemberReport
-	(*Crowding)(nil),             // 10: coordd.native.Crowding
-	(*Rebuild)(nil),              // 11: coordd.native.Rebuild
-	(*FormerVoter)(nil),          // 12: coordd.native.FormerVoter
-	(*FormerReplica)(nil),        // 13: coordd.native.FormerReplica
-	(*Fitness)(nil),              // 14: coordd.native.Fitness
-	(*Symptom)(nil),              // 15: coordd.native.Symptom
-	(*LeaderMove)(nil),           // 16: coordd.native.LeaderMove
-	(*Hold)(nil),                 // 17: coordd.native.Hold
-	(*CatchUp)(nil),              // 18: coordd.native.CatchUp
-	(*ClientsAhead)(nil),         // 19: coordd.native.ClientsAhead
-	(*Link)(nil),                 // 20: coordd.native.Link
-	(*MemberCopy)(nil),           // 21: coordd.native.MemberCopy
-	(*Sample)(nil),               // 22: coordd.native.Sample
-	(*Space)(nil),                // 23: coordd.native.Space
-	(*Backups)(nil),              // 24: coordd.native.Backups
-	(*Archive)(nil),              // 25: coordd.native.Archive
-	(*ArchiveVerdict)(nil),       // 26: coordd.native.ArchiveVerdict
-	(*UndecidedTimelines)(nil),   // 27: coordd.native.UndecidedTimelines
-	(*ArchiveTimeline)(nil),      // 28: coordd.native.ArchiveTimeline
-	(*Refusal)(nil),              // 29: coordd.native.Refusal
-	(*Setup)(nil),                // 30: coordd.native.Setup
-	(*Setting)(nil),              // 31: coordd.native.Setting
-	(*UsedCredentials)(nil),      // 32: coordd.native.UsedCredentials
-	(*Certificate)(nil),          // 33: coordd.native.Certificate
-	(*ActivityRequest)(nil),      // 34: coordd.native.ActivityRequest
-	(*ActivityResponse)(nil),     // 35: coordd.native.ActivityResponse
-	(*MethodActivity)(nil),       // 36: coordd.native.MethodActivity
-	(*Tally)(nil),                // 37: coordd.native.Tally
-	(*SlowLookup)(nil),           // 38: coordd.native.SlowLookup
-	(*rpcpb.ResponseHeader)(nil), // 39: coordd.rpc.ResponseHeader
-	(*Quota)(nil),                // 40: coordd.native.Quota
-	(*rpcpb.Member)(nil),         // 41: coordd.rpc.Member
+	(*Conflict)(nil),             // 10: coordd.native.Conflict
+	(*Crowding)(nil),             // 11: coordd.native.Crowding
+	(*Rebuild)(nil),              // 12: coordd.native.Rebuild
+	(*FormerVoter)(nil),          // 13: coordd.native.FormerVoter
+	(*FormerReplica)(nil),        // 14: coordd.native.FormerReplica
+	(*Fitness)(nil),              // 15: coordd.native.Fitness
+	(*Symptom)(nil),              // 16: coordd.native.Symptom
+	(*LeaderMove)(nil),           // 17: coordd.native.LeaderMove
+	(*Hold)(nil),                 // 18: coordd.native.Hold
+	(*CatchUp)(nil),              // 19: coordd.native.CatchUp
+	(*ClientsAhead)(nil),         // 20: coordd.native.ClientsAhead
+	(*Link)(nil),                 // 21: coordd.native.Link
+	(*MemberCopy)(nil),           // 22: coordd.native.MemberCopy
+	(*Sample)(nil),               // 23: coordd.native.Sample
+	(*Space)(nil),                // 24: coordd.native.Space
+	(*Backups)(nil),              // 25: coordd.native.Backups
+	(*Archive)(nil),              // 26: coordd.native.Archive
+	(*ArchiveVerdict)(nil),       // 27: coordd.native.ArchiveVerdict
+	(*UndecidedTimelines)(nil),   // 28: coordd.native.UndecidedTimelines
+	(*ArchiveTimeline)(nil),      // 29: coordd.native.ArchiveTimeline
+	(*Refusal)(nil),              // 30: coordd.native.Refusal
+	(*Setup)(nil),                // 31: coordd.native.Setup
+	(*Setting)(nil),              // 32: coordd.native.Setting
+	(*UsedCredentials)(nil),      // 33: coordd.native.UsedCredentials
+	(*Certificate)(nil),          // 34: coordd.native.Certificate
+	(*ActivityRequest)(nil),      // 35: coordd.native.ActivityRequest
+	(*ActivityResponse)(nil),     // 36: coordd.native.ActivityResponse
+	(*MethodActivity)(nil),       // 37: coordd.native.MethodActivity
+	(*Tally)(nil),                // 38: coordd.native.Tally
+	(*SlowLookup)(nil),           // 39: coordd.native.SlowLookup
+	(*rpcpb.ResponseHeader)(nil), // 40: coordd.rpc.ResponseHeader
+	(*Quota)(nil),                // 41: coordd.native.Quota
+	(*rpcpb.Member)(nil),         // 42: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	39, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	40, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
 	5,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
 	8,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	40, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
-	41, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	41, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
+	42, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
 	9,  // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
 	7,  // 6: coordd.native.MemberDescription.waiting:type_name -> coordd.native.Waiting
-	21, // 7: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
-	20, // 8: coordd.native.MemberReport.links:type_name -> coordd.native.Link
-	22, // 9: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
-	23, // 10: coordd.native.MemberReport.space:type_name -> coordd.native.Space
-	24, // 11: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
-	29, // 12: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
-	30, // 13: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	37, // 14: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
-	19, // 15: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
-	18, // 16: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
-	17, // 17: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
-	14, // 18: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
-	13, // 19: coordd.native.MemberReport.left_behind:type_name -> coordd.native.FormerReplica
-	11, // 20: coordd.native.MemberReport.rebuild:type_name -> coordd.native.Rebuild
-	10, // 21: coordd.native.MemberReport.crowding:type_name -> coordd.native.Crowding
-	38, // 22: coordd.native.MemberReport.slow_lookup:type_name -> coordd.native.SlowLookup
-	12, // 23: coordd.native.Rebuild.voters:type_name -> coordd.native.FormerVoter
-	12, // 24: coordd.native.Rebuild.missing:type_name -> coordd.native.FormerVoter
-	15, // 25: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
-	16, // 26: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
-	0,  // 27: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
-	15, // 28: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
-	1,  // 29: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
-	25, // 30: coordd.native.Backups.archive:type_name -> coordd.native.Archive
-	26, // 31: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
-	28, // 32: coordd.native.ArchiveVerdict.others:type_name -> coordd.native.ArchiveTimeline
-	27, // 33: coordd.native.ArchiveVerdict.undecided:type_name -> coordd.native.UndecidedTimelines
-	2,  // 34: coordd.native.ArchiveTimeline.kinship:type_name -> coordd.native.ArchiveTimeline.Kinship
-	33, // 35: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	32, // 36: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
-	32, // 37: coordd.native.Setup.refused_credentials:type_name -> coordd.native.UsedCredentials
-	33, // 38: coordd.native.Setup.caller_certificates:type_name -> coordd.native.Certificate
-	31, // 39: coordd.native.Setup.shared:type_name -> coordd.native.Setting
-	39, // 40: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	36, // 41: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	37, // 42: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	37, // 43: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	37, // 44: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	37, // 45: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	37, // 46: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	37, // 47: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
-	48, // [48:48] is the sub-list for method output_type
-	48, // [48:48] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	22, // 7: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
+	10, // 8: coordd.native.MemberReport.aside_conflict:type_name -> coordd.native.Conflict
+	10, // 9: coordd.native.MemberReport.split_conflict:type_name -> coordd.native.Conflict
+	10, // 10: coordd.native.MemberReport.contested_conflict:type_name -> coordd.native.Conflict
+	21, // 11: coordd.native.MemberReport.links:type_name -> coordd.native.Link
+	23, // 12: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
+	24, // 13: coordd.native.MemberReport.space:type_name -> coordd.native.Space
+	25, // 14: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
+	30, // 15: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
+	31, // 16: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
+	38, // 17: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	20, // 18: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
+	19, // 19: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
+	18, // 20: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
+	15, // 21: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
+	14, // 22: coordd.native.MemberReport.left_behind:type_name -> coordd.native.FormerReplica
+	12, // 23: coordd.native.MemberReport.rebuild:type_name -> coordd.native.Rebuild
+	11, // 24: coordd.native.MemberReport.crowding:type_name -> coordd.native.Crowding
+	39, // 25: coordd.native.MemberReport.slow_lookup:type_name -> coordd.native.SlowLookup
+	13, // 26: coordd.native.Rebuild.voters:type_name -> coordd.native.FormerVoter
+	13, // 27: coordd.native.Rebuild.missing:type_name -> coordd.native.FormerVoter
+	16, // 28: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
+	17, // 29: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
+	0,  // 30: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
+	16, // 31: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
+	1,  // 32: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
+	26, // 33: coordd.native.Backups.archive:type_name -> coordd.native.Archive
+	27, // 34: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
+	29, // 35: coordd.native.ArchiveVerdict.others:type_name -> coordd.native.ArchiveTimeline
+	28, // 36: coordd.native.ArchiveVerdict.undecided:type_name -> coordd.native.UndecidedTimelines
+	2,  // 37: coordd.native.ArchiveTimeline.kinship:type_name -> coordd.native.ArchiveTimeline.Kinship
+	34, // 38: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	33, // 39: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
+	33, // 40: coordd.native.Setup.refused_credentials:type_name -> coordd.native.UsedCredentials
+	34, // 41: coordd.native.Setup.caller_certificates:type_name -> coordd.native.Certificate
+	32, // 42: coordd.native.Setup.shared:type_name -> coordd.native.Setting
+	40, // 43: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	37, // 44: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	38, // 45: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	38, // 46: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	38, // 47: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	38, // 48: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	38, // 49: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	38, // 50: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	51, // [51:51] is the sub-list for method output_type
+	51, // [51:51] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -4322,7 +4433,7 @@ func file_coordd_native_diagnostics_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -162,9 +162,9 @@ var alsoAllowed = []edge{
 	},
 	{
 		from:  []string{"internal/base/errtext"},
-		to:    []string{"api/errs"},
+		to:    []string{"api/errs", "internal/base/advice"},
 		exact: true,
-		why:   "it recognizes the texts of these errors",
+		why:   "it recognizes the texts of these errors, and the kinds in those of older members",
 	},
 	{
 		from:  []string{"pkg/transport"},

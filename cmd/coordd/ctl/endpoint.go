@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/errtext"
 )
 
@@ -198,7 +199,8 @@ func onlyNamesake(ctx context.Context, c *client.Client, alarms []*rpcpb.AlarmMe
 		return ""
 	}
 	for _, text := range st.Errors {
-		if errtext.NamesNamesake(text) {
+		// Status is a call of etcd, and has only texts.
+		if kind, _ := errtext.Conflict(advice.Split, text); kind == advice.SplitByNamesake {
 			return text
 		}
 	}

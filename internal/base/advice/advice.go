@@ -12,6 +12,8 @@ type Kind string
 
 // Values are the facts that advice names. Each row uses only some of them.
 type Values struct {
+	// Conflict describes a member that has met another cluster.
+	Conflict Conflict
 	// File is the path of the file that has the problem.
 	File string
 	// Command is a command line that only the owner of the problem can compose.
@@ -41,7 +43,9 @@ type row struct {
 }
 
 // table returns the rows of all subjects.
-func table() []row { return slices.Concat(damageRows(), fileRows(), archiveRows(), callRows()) }
+func table() []row {
+	return slices.Concat(damageRows(), fileRows(), archiveRows(), callRows(), splitBrainRows())
+}
 
 // rowOf returns the row of a kind, which is empty if the kind is unknown.
 func rowOf(kind Kind) row {

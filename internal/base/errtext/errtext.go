@@ -17,14 +17,8 @@ import (
 
 // The parts by which texts are recognized, for their senders.
 const (
-	RestoredWaits    = "it has restored data, and waits for the other founders"
-	NotedSuccessor   = "has served at the same addresses"
-	LaterCluster     = "was rebuilt or restored from this one, and has served at other addresses"
-	RunningSuccessor = "which was recovered or restored to take its place"
-	Predecessor      = "from which the first was recovered or restored"
-	GivenUp          = "which a rebuild has given up for the first"
-	Namesake         = "each has a member with the same name and address"
-	Removed          = "permanently removed from the cluster"
+	RestoredWaits = "it has restored data, and waits for the other founders"
+	Removed       = "permanently removed from the cluster"
 )
 
 // WasRemoved reports whether err has ended a member, or refused its start, because its cluster has removed it.
@@ -35,24 +29,3 @@ func WaitsForFounders(reason string) bool { return strings.HasPrefix(reason, Res
 
 // LacksTLS reports whether a text says that a port with TLS has refused a plain connection.
 func LacksTLS(text string) bool { return strings.Contains(text, "requires TLS") }
-
-// NamesNotedSuccessor reports whether a member is quarantined, or has the alarm SPLIT, because of a restored cluster that
-// only its archive shows.
-func NamesNotedSuccessor(reason string) bool { return strings.Contains(reason, NotedSuccessor) }
-
-// NamesLaterCluster reports whether a member warns of a restored cluster at other addresses, which its archive shows.
-func NamesLaterCluster(reason string) bool { return strings.Contains(reason, LaterCluster) }
-
-// NamesRunningSuccessor reports whether a member is quarantined because a cluster that was restored from its own has
-// answered.
-func NamesRunningSuccessor(reason string) bool { return strings.Contains(reason, RunningSuccessor) }
-
-// NamesPredecessor reports whether a member is quarantined for the cluster from which its own was restored.
-func NamesPredecessor(reason string) bool { return strings.Contains(reason, Predecessor) }
-
-// NamesGivenUp reports whether a member is quarantined for a cluster that the rebuild of its own was meant to replace.
-func NamesGivenUp(reason string) bool { return strings.Contains(reason, GivenUp) }
-
-// NamesNamesake reports whether a member has the alarm SPLIT because of an unrelated cluster, which may be a separate
-// service on a reused machine.
-func NamesNamesake(reason string) bool { return strings.Contains(reason, Namesake) }

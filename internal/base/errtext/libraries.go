@@ -112,7 +112,9 @@ func ServerDown(text string) bool { return serverDown.MatchString(text) }
 func LookupFailed(text string) bool { return containsAny(text, "no such host", "lookup ") }
 
 // Unanswered reports whether a connection or a call has got no answer in time, by the words of net or of a report.
-func Unanswered(text string) bool { return containsAny(text, "lookup ", "timeout", "no answer", "not open yet") }
+func Unanswered(text string) bool {
+	return containsAny(text, "lookup ", "timeout", "no answer", "not open yet")
+}
 
 // Refused reports whether the other machine has refused a connection.
 func Refused(text string) bool { return strings.Contains(text, "refused") }
@@ -132,7 +134,9 @@ func RefusedByTLS(text string) bool {
 }
 
 // ServerFailedTLS reports whether a handshake has failed because of an error inside the server, which may recover.
-func ServerFailedTLS(text string) bool { return strings.Contains(text, "remote error: tls: internal error") }
+func ServerFailedTLS(text string) bool {
+	return strings.Contains(text, "remote error: tls: internal error")
+}
 
 // BadCertificate reports whether this side has not accepted a certificate.
 func BadCertificate(text string) bool { return strings.Contains(text, "x509: ") }

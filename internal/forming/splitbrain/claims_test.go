@@ -70,12 +70,12 @@ func TestOnlyProofMakesARival(t *testing.T) {
 		"unrelated cluster lists our own address":   {first, clusterAt(9, 2, 1, 4), true},
 	} {
 		a := answer{URL: x.other.PeerUrls[0], Known: true, Confirmed: true, Info: x.other}
-		if d := decide(facts{self: x.self, answers: []answer{a}}); (d.split != "") != x.conflict {
+		if d := decide(facts{self: x.self, answers: []answer{a}}); d.split.exists() != x.conflict {
 			t.Errorf("%s, while serving: %+v, want a rival: %t", name, d, x.conflict)
 		}
 		if x.self.Predecessor != nil && x.other.Predecessor != nil {
 			shared := facts{self: x.self, answers: []answer{a}}.withSuccessors([]Successor{{Origin: x.other.Origin}})
-			if d := decide(shared); (d.split != "") != x.conflict {
+			if d := decide(shared); d.split.exists() != x.conflict {
 				t.Errorf("%s, with a shared archive: %+v, want a rival: %t", name, d, x.conflict)
 			}
 		}

@@ -100,7 +100,7 @@ func (f facts) against(own clusterView, r conflictingCluster) decision {
 		other: r,
 		empty: !own.has(used) && r.has(used),
 	}
-	notice := decision{notice: f.describeBoth(r.representative(), r.id)}
+	notice := f.noticeOf(r.representative(), r.id)
 	c.other.clusterView = slices.DeleteFunc(slices.Clone(r.clusterView), func(a answer) bool {
 		return a.Info.Aside || !c.empty && !f.evidence(a)
 	})
@@ -142,7 +142,7 @@ func (c contest) quarantines() decision {
 
 // warns lets our side serve, with a warning in the log but without the alarm.
 func (c contest) warns() decision {
-	return decision{notice: c.describeBoth(c.them, c.other.id), contested: true}
+	return decision{notice: c.contestedBy(c.them, c.other.id), contested: true}
 }
 
 // continues lets our side serve, with the alarm if the other cluster serves, too. An election of the other cluster does
@@ -157,7 +157,7 @@ func (c contest) continues() decision {
 
 func waits(why string) func(contest) decision {
 	return func(c contest) decision {
-		return decision{verdict: Wait, reason: c.describeBoth(c.them, c.other.id) + "; " + why}
+		return decision{verdict: Wait, reason: waitsFor(c.describeBoth(c.them, c.other.id) + "; " + why)}
 	}
 }
 

@@ -70,7 +70,7 @@ func TestWhichTwinIsTheCopy(t *testing.T) {
 		if x.original != 0 {
 			want = urlOf(x.original)
 		}
-		if d := decide(x.f); d.original != want || want != "" && (d.verdict != Quarantine || !strings.Contains(d.reason, want)) {
+		if d := decide(x.f); d.original != want || want != "" && (d.verdict != Quarantine || !strings.Contains(d.reason.text, want)) {
 			t.Errorf("%s: %+v, want the original %q", name, d, want)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/member"
 )
 
@@ -25,16 +26,17 @@ const (
 type facts struct {
 	self *peerInfo
 	// name and dir identify this member in messages.
-	name, dir  string
-	fresh      bool // the member had no log at its start, and has not taken part since
-	ownID      bool // its id was made together with its directory, so it cannot have taken part with other files
-	floor      uint64
-	conflict   *answer // the conflicting cluster for which it was quarantined before
-	copyOf     string  // where it has met its original before
-	presumed   bool    // see facts.original
-	duplicates []duplicate
-	overruled  []sideID
-	answers    []answer
+	name, dir    string
+	fresh        bool // the member had no log at its start, and has not taken part since
+	ownID        bool // its id was made together with its directory, so it cannot have taken part with other files
+	floor        uint64
+	conflict     *answer     // the conflicting cluster for which it was quarantined before
+	conflictKind advice.Kind // the kind of that quarantine
+	copyOf       string      // where it has met its original before
+	presumed     bool        // see facts.original
+	duplicates   []duplicate
+	overruled    []sideID
+	answers      []answer
 
 	archive    string // the location of the archive, for messages
 	successors []Successor
@@ -43,15 +45,15 @@ type facts struct {
 // decision is the result of decide.
 type decision struct {
 	verdict   Verdict
-	reason    string  // explains a verdict other than Serve
+	reason    problem // explains a verdict other than Serve
 	conflict  *answer // the cause of Quarantine, unless original is set
 	original  string  // the address of the member of which this one is a copy
 	presumed  bool    // see facts.original
 	floor     uint64  // the cause of Join
-	split     string  // set if a conflicting cluster serves beside our side
-	namesake  string  // set if a namesake serves beside our side
+	split     problem // set if a conflicting cluster serves beside our side
+	namesake  problem // set if a namesake serves beside our side
 	contested bool    // the cluster in notice is known to conflict, and is active
-	notice    string  // describes another cluster that does not change the verdict
+	notice    problem // describes another cluster that does not change the verdict
 }
 
 // add merges the result of another rule.
@@ -61,7 +63,7 @@ func (d *decision) add(o decision) {
 		d.reason = o.reason
 		d.conflict = o.conflict
 	}
-	if d.notice == "" || o.contested && !d.contested {
+	if !d.notice.exists() || o.contested && !d.contested {
 		d.notice = o.notice
 		d.contested = o.contested
 	}
@@ -70,8 +72,8 @@ func (d *decision) add(o decision) {
 	d.namesake = cmp.Or(d.namesake, o.namesake)
 }
 
-// alarm returns the reason for the alarm SPLIT, or "".
-func (d decision) alarm() string { return cmp.Or(d.split, d.namesake) }
+// alarm returns the reason for the alarm SPLIT, if there is one.
+func (d decision) alarm() problem { return cmp.Or(d.split, d.namesake) }
 
 // decide returns what a member must do.
 func decide(f facts) (d decision) {
@@ -107,8 +109,8 @@ func decide(f facts) (d decision) {
 	}
 	d.add(f.namesakes(own))
 	if d.verdict >= Wait {
-		d.split = ""
-		d.namesake = ""
+		d.split = problem{}
+		d.namesake = problem{}
 	}
 	return d
 }
@@ -137,7 +139,7 @@ func (f facts) withoutLog(own clusterView) decision {
 		return decision{}
 	}
 	if reason := f.besideEtcd(); reason != "" {
-		return decision{verdict: Wait, reason: reason}
+		return decision{verdict: Wait, reason: waitsFor(reason)}
 	}
 	for _, a := range f.answers {
 		listed := slices.ContainsFunc(f.self.Members, func(m *rpcpb.Member) bool {
@@ -171,8 +173,8 @@ func (f facts) withLog(own clusterView) (d decision) {
 			// The duplicate is moving. It stores its address, or it meets this member at the stored one.
 			d.add(decision{
 				verdict: Wait,
-				reason: fmt.Sprintf("member %v already runs at %s, with a copy of %s: stop one of the two",
-					member.ID(c.MemberId), a.URL, f.dir),
+				reason: waitsFor(fmt.Sprintf("member %v already runs at %s, with a copy of %s: stop one of the two",
+					member.ID(c.MemberId), a.URL, f.dir)),
 			})
 		}
 	}
@@ -200,7 +202,8 @@ func (f facts) callers() decision {
 		if !a.Known && (f.fresh && f.self.Unused || a.Accepted && len(voters(f.self)) == 1) {
 			return decision{
 				verdict: Wait,
-				reason:  fmt.Sprintf("a member at %s lists this one as a member of its cluster, but does not answer: %v", a.URL, a.Err),
+				reason: waitsFor(fmt.Sprintf("a member at %s lists this one as a member of its cluster, "+
+					"but does not answer: %v", a.URL, a.Err)),
 			}
 		}
 	}

@@ -126,7 +126,7 @@ func brokenBy(f facts, d decision) string {
 	intruder := len(self.Members) == 1 && self.Predecessor == nil && self.Members[0].Name == "m1" &&
 		some(func(a answer) bool { return len(a.Info.Members) == 3 && a.Info.Members[0].Name == "m1" })
 	switch {
-	case d.verdict != Serve && d.reason == "", strings.Contains(d.reason+d.split, "delete"):
+	case d.verdict != Serve && !d.reason.exists(), strings.Contains(d.reason.text+d.split.text, "delete"):
 		return "a verdict has a safe reason"
 	case decide(reversed).verdict != d.verdict:
 		return "the order of the answers does not matter"
@@ -135,15 +135,15 @@ func brokenBy(f facts, d decision) string {
 	}):
 		return "only its own cluster removes a member"
 	case self.Leader != 0 && !self.Unused && d.verdict != Serve && d.verdict != Leave && !(intruder && some(confirmed)):
-		return "a side that serves never yields, unless it is an intruder"
-	case !self.Unused && (d.verdict != Serve || d.split != "") && !intruder && !some(func(a answer) bool { return a.Known || a.Info.Origin == self.Origin }):
+		return "a side that serves is never quarantined, unless it is an intruder"
+	case !self.Unused && (d.verdict != Serve || d.split.exists()) && !intruder && !some(func(a answer) bool { return a.Known || a.Info.Origin == self.Origin }):
 		return "without evidence, nothing changes"
 	case d.verdict >= Wait && len(self.Members) == 3 && !self.Unused && !some(ofSuccessor) && !some(func(a answer) bool { return len(a.Info.Members) > 1 && !sameSide(a) }) &&
 		some(sameSide) && !some(func(a answer) bool { return len(a.Info.Removed) > 0 }):
-		return "a majority never yields to a lone member that is no successor"
-	case d.verdict < Wait && d.split == "" && !some(func(a answer) bool { return sameIdentity(a.Info, self) }) &&
+		return "a majority is never quarantined for a lone member that is no successor"
+	case d.verdict < Wait && !d.split.exists() && !some(func(a answer) bool { return sameIdentity(a.Info, self) }) &&
 		some(func(a answer) bool { return a.Known && a.Confirmed && !a.Info.Unused && claims(a.Info, self) }):
-		return "a member yields to a rival that serves, or raises the alarm"
+		return "a member is quarantined for a rival that serves, or raises the alarm"
 	case d.verdict == Quarantine:
 		f.self = proto.CloneOf(self)
 		f.self.Aside, f.self.Served, f.self.Leader, f.self.Idle = true, false, 0, true
@@ -210,7 +210,7 @@ func TestVerdicts(t *testing.T) {
 		"smaller side starts together":   {f: factsOf(1, "refounded", "starting", at(2, "good", "starting"), at(3, "good", "starting")), want: Wait},
 		"larger side starts together":    {f: factsOf(2, "good", "starting", at(1, "refounded", "starting"), at(3, "good", "starting")), want: Serve},
 	} {
-		if d := decide(x.f); d.verdict != x.want || (d.split != "") != x.split {
+		if d := decide(x.f); d.verdict != x.want || d.split.exists() != x.split {
 			t.Errorf("%s: %+v, want verdict %d, alarm %t", name, d, x.want, x.split)
 		}
 	}
@@ -219,7 +219,7 @@ func TestVerdicts(t *testing.T) {
 func TestEmptyMajorityWaitsBesideEtcd(t *testing.T) {
 	for err, want := range map[error]Verdict{ErrEtcd: Wait, errors.New("down"): Serve} {
 		d := decide(factsOf(1, "wiped", "starting", answerOf(2, "wiped", "starting", true), answer{URL: urlOf(3), Known: true, Err: err}))
-		if d.verdict != want || want == Wait && !strings.Contains(d.reason, "--data-dir") {
+		if d.verdict != want || want == Wait && !strings.Contains(d.reason.text, "--data-dir") {
 			t.Errorf("%v: %+v", err, d)
 		}
 	}

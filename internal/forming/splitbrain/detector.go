@@ -16,7 +16,9 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/time/rate"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -141,9 +143,10 @@ func New(o Options) (*Detector, error) {
 	if own := det.list(); !slices.ContainsFunc(rec.Spans, func(s span) bool { return slices.ContainsFunc(own, s.Contradicts) }) {
 		det.learn(rec.Spans, det.tip().Last)
 	}
-	first := decision{verdict: Wait, reason: "it asks the other members to which cluster they belong"}
+	first := decision{verdict: Wait, reason: waitsFor("it asks the other members to which cluster they belong")}
 	if (rec.Conflict != nil || rec.Original != "") && !det.overrulePending() {
-		first = decision{verdict: Quarantine, reason: rec.Reason, original: rec.Original}
+		kind, reason := rec.explanation()
+		first = decision{verdict: Quarantine, reason: problemOf(kind, reason, o.DataDir), original: rec.Original}
 	}
 	det.state.Store(&state{
 		decision:    first,
@@ -157,33 +160,46 @@ func New(o Options) (*Detector, error) {
 // Verdict returns what the member must do now, and why.
 func (det *Detector) Verdict() (Verdict, string) {
 	s := det.state.Load()
-	return s.verdict, s.reason
+	return s.verdict, s.reason.text
 }
 
 // Split returns a description of both sides while a conflicting cluster or a namesake serves beside ours, and otherwise
 // "".
-func (det *Detector) Split() string { return det.state.Load().alarm() }
+func (det *Detector) Split() string { return det.state.Load().alarm().text }
 
 // SplitNamesake reports whether the result of Split rests only on a namesake.
 func (det *Detector) SplitNamesake() bool {
-	s := det.state.Load()
-	return s.split == "" && s.namesake != ""
+	return det.state.Load().alarm().kind == advice.SplitByNamesake
 }
 
 // SplitNoted reports whether the result of Split rests only on a note in the archive.
 func (det *Detector) SplitNoted() bool { return det.state.Load().onlyNoted }
 
-// Contested returns a description of both sides while a conflicting cluster is active, but has neither quarantined
-// this member nor raised the alarm. Without a leader, it also describes a successor at other addresses. Otherwise it
-// returns "".
-func (det *Detector) Contested() string {
-	if s := det.state.Load(); s.contested && s.verdict != Quarantine && s.split == "" {
+// contested describes both sides while a conflicting cluster is active, but has neither quarantined this member nor
+// raised the alarm. Without a leader, it also describes a successor at other addresses.
+func (det *Detector) contested(s *state) problem {
+	if s.verdict == Quarantine {
+		return problem{}
+	}
+	if s.contested && !s.split.exists() {
 		return s.notice
 	}
-	if later := det.describeLater(det.noted.Load()); later != "" && det.state.Load().verdict != Quarantine && det.Info().Leader == 0 {
+	if later := det.describeLater(det.noted.Load()); later.exists() && det.Info().Leader == 0 {
 		return later
 	}
-	return ""
+	return problem{}
+}
+
+// AddConflicts completes a report with the codes for a quarantine and the alarm, and with any other conflict.
+func (det *Detector) AddConflicts(r *coorddpb.MemberReport) {
+	s := det.state.Load()
+	if s.verdict == Quarantine {
+		r.AsideConflict = s.reason.toProto()
+	}
+	r.SplitConflict = s.alarm().toProto()
+	contested := det.contested(s)
+	r.Contested = contested.text
+	r.ContestedConflict = contested.toProto()
 }
 
 // Foreign reports whether a peer info is that of a member of another side.
@@ -207,7 +223,7 @@ func (det *Detector) Info() *peerpb.InfoResponse {
 	c.Spans = det.toProto()
 	// Rules depend on Split, also those of earlier releases, so a namesake does not set it.
 	c.Aside = s.verdict == Quarantine
-	c.Split = s.split != ""
+	c.Split = s.split.exists()
 	c.Unused = c.Unused && s.predecessor == nil
 	if c.Aside || s.forked[c.Leader] {
 		c.Leader = 0
@@ -293,19 +309,20 @@ func (det *Detector) hasUnaskedCaller(answers []answer) bool {
 
 func (det *Detector) facts(answers []answer) facts {
 	f := facts{
-		self:       det.Info(),
-		name:       det.o.Name,
-		dir:        det.o.DataDir,
-		archive:    det.o.Archive,
-		fresh:      det.o.Fresh && !det.admitted,
-		ownID:      det.o.OwnID,
-		floor:      det.floor,
-		conflict:   det.rec.Conflict,
-		copyOf:     det.rec.Original,
-		presumed:   det.rec.Presumed,
-		duplicates: det.rec.Duplicates,
-		overruled:  det.rec.Overruled,
-		answers:    answers,
+		self:         det.Info(),
+		name:         det.o.Name,
+		dir:          det.o.DataDir,
+		archive:      det.o.Archive,
+		fresh:        det.o.Fresh && !det.admitted,
+		ownID:        det.o.OwnID,
+		floor:        det.floor,
+		conflict:     det.rec.Conflict,
+		conflictKind: det.rec.Kind,
+		copyOf:       det.rec.Original,
+		presumed:     det.rec.Presumed,
+		duplicates:   det.rec.Duplicates,
+		overruled:    det.rec.Overruled,
+		answers:      answers,
 	}
 	if noted := det.noted.Load(); noted != nil {
 		return f.withSuccessors(*noted)
@@ -324,19 +341,19 @@ func (det *Detector) conclude(answers []answer) error {
 			det.save()
 			det.removed.Store(true)
 		}
-		return errors.New(d.reason)
+		return d.reason.err(det.o.DataDir)
 	}
 	if slices.Contains(f.self.Removed, f.self.MemberId) {
 		if det.removedAt.IsZero() {
 			det.removedAt = time.Now()
 		} else if time.Since(det.removedAt) > removalGrace*det.o.ElectionTimeout {
 			det.removed.Store(true)
-			return errors.New(f.removed())
+			return f.removed().err(det.o.DataDir)
 		}
 	}
 	if det.noFloor && d.verdict == Join {
 		d.verdict = Serve
-		d.reason = ""
+		d.reason = problem{}
 		d.floor = 0
 	}
 	old := det.state.Load()
@@ -421,14 +438,14 @@ func (det *Detector) updateRecord(f facts, d decision) {
 		r.Self = identityOf(f.self)
 	}
 	if r.Original != d.original && r.Conflict == nil {
-		r.Reason = ""
+		r.explain(problem{})
 	}
 	r.Original = d.original
 	r.Presumed = d.presumed
 	switch {
 	case d.original != "":
 		r.Floor = d.floor
-		r.Reason = d.reason
+		r.explain(d.reason)
 	case d.verdict == Quarantine:
 		r.Floor = d.floor
 		if r.Conflict == nil ||
@@ -437,21 +454,23 @@ func (det *Detector) updateRecord(f facts, d decision) {
 					r.Conflict.Info.Changes != d.conflict.Info.Changes ||
 					!sameIdentity(r.Conflict.Info, d.conflict.Info)) {
 			r.Conflict = d.conflict
-			r.Reason = d.reason
+			r.explain(d.reason)
+		} else if r.Kind != d.reason.kind && sameIdentity(r.Conflict.Info, d.conflict.Info) {
+			r.explain(d.reason)
 		}
 	case d.verdict == Join &&
 		(r.Floor != 0 || len(voters(f.self)) == 1 || f.self.Leader == 0 && time.Since(det.began) > startupGrace):
 		if r.Floor == 0 || r.Conflict != nil || r.Reason == "" {
 			r.Conflict = nil
 			r.Floor = d.floor
-			r.Reason = d.reason
+			r.explain(d.reason)
 		}
 	case d.verdict == Wait:
 		r.forgetConflict(f)
 	default:
 		r.Conflict = nil
 		r.Floor = 0
-		r.Reason = ""
+		r.explain(problem{})
 	}
 	// The end of the last span changes with each write, and follows from the WAL.
 	if spans := det.list(); d.verdict == Quarantine {
@@ -500,7 +519,7 @@ func (det *Detector) applyOverrule() bool {
 	// The order makes this copy the member. It overrules neither a conflicting cluster nor a floor.
 	if det.rec.Original != "" {
 		if det.rec.Original = ""; det.rec.Conflict == nil {
-			det.rec.Reason = ""
+			det.rec.explain(problem{})
 		}
 		det.save()
 		det.o.Chosen()
@@ -514,7 +533,7 @@ func (det *Detector) applyOverrule() bool {
 	} else if det.rec.Floor != 0 {
 		det.noFloor = true
 		det.rec.Floor = 0
-		det.rec.Reason = ""
+		det.rec.explain(problem{})
 		det.floor = 0
 	}
 	det.save()
@@ -530,9 +549,9 @@ func (det *Detector) overrule(id sideID) {
 // report logs a decision when it changes, and then from time to time.
 func (det *Detector) report(old, d decision) {
 	lg := det.o.Logger
-	if (old.verdict == Quarantine) != (d.verdict == Quarantine) || (old.alarm() == "") != (d.alarm() == "") {
+	if (old.verdict == Quarantine) != (d.verdict == Quarantine) || old.alarm().exists() != d.alarm().exists() {
 		det.reminders = rate.Sometimes{Interval: det.reminders.Interval}
-		if d.verdict != Quarantine && d.alarm() == "" {
+		if d.verdict != Quarantine && !d.alarm().exists() {
 			lg.Info("the conflict with another cluster has ended")
 		}
 	}
@@ -543,15 +562,15 @@ func (det *Detector) report(old, d decision) {
 			mismatch = errors.New("cluster ID mismatch")
 		}
 		det.reminders.Do(func() {
-			lg.Error("this member stands aside", zap.String("reason", d.reason), zap.Error(mismatch))
+			lg.Error("this member stands aside", zap.String("reason", d.reason.text), zap.Error(mismatch))
 		})
-	case d.alarm() != "":
-		det.reminders.Do(func() { lg.Error("alarm SPLIT", zap.String("reason", d.alarm())) })
+	case d.alarm().exists():
+		det.reminders.Do(func() { lg.Error("alarm SPLIT", zap.String("reason", d.alarm().text)) })
 	case d.verdict != Serve && time.Since(det.began) > startupGrace && det.o.Self().Leader == 0:
-		det.reminders.Do(func() { lg.Warn("this member waits for the others", zap.String("reason", d.reason)) })
-	case d.notice != "":
+		det.reminders.Do(func() { lg.Warn("this member waits for the others", zap.String("reason", d.reason.text)) })
+	case d.notice.exists():
 		det.notices.Do(func() {
-			lg.Warn("another cluster claims the place of this one; this member does not stand aside", zap.String("reason", d.notice))
+			lg.Warn("another cluster claims the place of this one; this member does not stand aside", zap.String("reason", d.notice.text))
 		})
 	}
 }

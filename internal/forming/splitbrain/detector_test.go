@@ -55,7 +55,7 @@ func run(t *testing.T, files vfs.FS, disk string, other *peerInfo) (*Detector, f
 	}
 }
 
-// A member remains held after a restart without the others, until an operator overrules it.
+// A member remains barred after a restart without the others, until an operator overrules it.
 func TestHeldUntilOverruled(t *testing.T) {
 	for want, disks := range map[Verdict][2]string{Join: {"sole copy", "good"}, Quarantine: {"good", "successor"}} {
 		synctest.Test(t, func(t *testing.T) {

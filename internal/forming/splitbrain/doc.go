@@ -121,6 +121,16 @@
 // Before they start, the initial members of an empty cluster and a single member with a peer listener wait for callers,
 // for three heartbeats and at least 0.3 s.
 //
+// # Kinds and texts
+//
+// Each decision that needs an operator has a kind of package advice, which has the next steps, and a reason with the
+// facts. The record and the member's report carry both. They also carry the whole text, which release 0.8 searches, so
+// the parts in package errtext must stay in it. A kind never changes a verdict.
+//
+// A member with the real data is quarantined if wiped members serve at most of its cluster's addresses. No rule can
+// tell that from an old disk after an intended new beginning. So the advice for clusters that were bootstrapped
+// separately never begins with giving up a member's writes, see beganEmpty.
+//
 // # Goroutines and locks
 //
 // [Detector.Run] owns the record and makes all decisions. Each question has a goroutine, which ends with its

@@ -40,7 +40,7 @@ func TestOverruleOfARivalKeepsTheFloor(t *testing.T) {
 			meet(t, files, nil, Join)
 			meet(t, files, nil, Join)
 
-			if reason := must.Get(Overrule(files, "/member"))(t); !strings.Contains(reason, "entries up to 20") {
+			if reason := must.Get(Overrule(files, "/member"))(t).Reason; !strings.Contains(reason, "entries up to 20") {
 				t.Errorf("the second order has overruled %q", reason)
 			}
 			meet(t, files, nil, Serve)

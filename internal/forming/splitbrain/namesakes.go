@@ -17,16 +17,16 @@ func (f facts) namesakes(own clusterView) (d decision) {
 	}
 	for _, other := range f.bystanders() {
 		for _, a := range other {
-			var text string
+			var found problem
 			if m := doubledBy(own.representative().Info.Members, a); m != nil && served(a) {
-				text = f.namesakeAnswers(a, m)
+				found = f.namesakeAnswers(a, m)
 			} else if m := doubledBy(other.representative().Info.Members, own[0]); m != nil && other.works() {
-				text = f.namesakeCalls(a, m)
+				found = f.namesakeCalls(a, m)
 			}
 			if f.evidence(a) {
-				d.add(decision{namesake: text})
+				d.add(decision{namesake: found})
 			} else {
-				d.add(decision{notice: text})
+				d.add(decision{notice: found})
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/errtext"
 )
 
@@ -36,7 +37,7 @@ func TestNamesakeOnlyRaisesTheAlarm(t *testing.T) {
 		self, peer, other := infoOf(1, "good", "led"), infoOf(2, "good", "led"), clusterAt(9, 3, 4, 5)
 		x.change(self, peer, other)
 		d := decide(facts{self: self, answers: []answer{answerWith(peer), answerWith(other)}})
-		if d != (decision{namesake: d.namesake}) || errtext.NamesNamesake(d.alarm()) != x.alarm {
+		if d != (decision{namesake: d.namesake}) || (d.alarm().kind == advice.SplitByNamesake) != x.alarm {
 			t.Errorf("%s: %+v, want the alarm: %t, and nothing else", name, d, x.alarm)
 		}
 	}
@@ -53,7 +54,7 @@ func TestNamesakeAtMostAddressesStopsNobody(t *testing.T) {
 
 // The new cluster must warn, too, because the old one may run a release that does not.
 func TestNamesakeThatCalls(t *testing.T) {
-	const advice = "remove or move member 3 in the other cluster"
+	const removal = "remove or move member 3 in the other cluster"
 	for name, x := range map[string]struct {
 		phase                   string
 		verified, alarm, notice bool
@@ -65,7 +66,7 @@ func TestNamesakeThatCalls(t *testing.T) {
 		caller := answerOf(1, "good", x.phase, false)
 		caller.Verified = x.verified
 		d := decide(facts{self: clusterAt(9, 3, 4, 5), answers: []answer{caller}})
-		if d.verdict != Serve || strings.Contains(d.namesake, advice) != x.alarm || strings.Contains(d.notice, advice) != x.notice {
+		if d.verdict != Serve || strings.Contains(d.namesake.text, removal) != x.alarm || strings.Contains(d.notice.text, removal) != x.notice {
 			t.Errorf("%s: %+v", name, d)
 		}
 	}
@@ -78,7 +79,7 @@ func TestNamesakeBesideARival(t *testing.T) {
 	for disk, conflict := range map[string]bool{"good": false, "successor": true} {
 		f := factsOf(1, "good", "led", answerOf(2, disk, "led", true), answerWith(clusterAt(9, 3, 4, 5)))
 		det.state.Store(&state{decision: decide(f)})
-		if det.Info().Split != conflict || det.SplitNamesake() == conflict || errtext.NamesNamesake(det.Split()) == conflict {
+		if det.Info().Split != conflict || det.SplitNamesake() == conflict || strings.Contains(det.Split(), errtext.Namesake) == conflict {
 			t.Errorf("%s: in the peer info: %t, only a namesake: %t, alarm %q", disk, det.Info().Split, det.SplitNamesake(), det.Split())
 		}
 	}

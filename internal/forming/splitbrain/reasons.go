@@ -1,17 +1,62 @@
 package splitbrain
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/member"
 )
 
-// This file has the texts of decisions. None advises to delete data.
+// This file gives each decision its kind and its reason. Package advice has the next steps.
+
+// problem explains a decision. The zero value is no problem.
+type problem struct {
+	kind   advice.Kind // empty for a wait that needs no advice
+	reason string      // the facts
+	text   string      // the reason and the advice, for people and for release 0.8; no decision reads it
+	// peerURL and clientURL are the addresses of the other member, if the advice needs them.
+	peerURL, clientURL string
+}
+
+func (p problem) exists() bool { return p != problem{} }
+
+// err returns the problem as the error of a member with the data directory dir.
+func (p problem) err(dir string) error {
+	return &advice.Error{Kind: p.kind, Reason: errors.New(p.reason), Values: valuesOf(dir)}
+}
+
+// toProto returns nil for no problem.
+func (p problem) toProto() *coorddpb.Conflict {
+	if !p.exists() {
+		return nil
+	}
+	return &coorddpb.Conflict{
+		Kind:           string(p.kind),
+		Reason:         p.reason,
+		OtherPeerUrl:   p.peerURL,
+		OtherClientUrl: p.clientURL,
+	}
+}
+
+func valuesOf(dir string) advice.Values {
+	return advice.Values{Conflict: advice.Conflict{DataDir: dir, QuotedDir: keytext.Command(dir)}}
+}
+
+// problemOf returns a problem of the member with the data directory dir.
+func problemOf(kind advice.Kind, reason, dir string) problem {
+	return problem{kind: kind, reason: reason, text: advice.Line(kind, reason, valuesOf(dir))}
+}
+
+// waitsFor returns the problem of a member that only has to wait.
+func waitsFor(reason string) problem { return problem{reason: reason, text: reason} }
 
 // describe returns the ids, members and revision of a member's cluster.
 func describe(c *peerInfo) string {
@@ -30,130 +75,152 @@ func describe(c *peerInfo) string {
 	return fmt.Sprintf("cluster %v (%s)", member.ID(c.ClusterId), text)
 }
 
-// describeBoth describes our side and another one.
-func (f facts) describeBoth(a answer, id sideID) string {
-	relation := "a different cluster"
-	switch {
-	case id.Fork != 0:
-		relation = fmt.Sprintf("which has committed other entries since term %d, as happens when a member returns from an old copy of its disk", id.Fork)
-	case slices.Contains(f.self.GetPredecessor().GetRebuild().GetGivenUp(), a.Info.Origin):
-		relation = errtext.GivenUp
-	case succeeds(a.Info, f.self):
-		relation = errtext.RunningSuccessor
-	case succeeds(f.self, a.Info):
-		relation = errtext.Predecessor
-	case a.Info.ClusterId == f.self.ClusterId:
-		relation = "which was bootstrapped separately with the same ids"
+// describeIDs describes our side and another one by their ids and their relation.
+func (f facts) describeIDs(a answer, id sideID) string {
+	words := "a different cluster"
+	switch f.relationOf(a, id) {
+	case fork:
+		words = fmt.Sprintf("which has committed other entries since term %d, "+
+			"as happens when a member returns from an old copy of its disk", id.Fork)
+	case givenUp:
+		words = errtext.GivenUp
+	case successor:
+		words = errtext.RunningSuccessor
+	case predecessor:
+		words = errtext.Predecessor
+	case separate:
+		if a.Info.ClusterId == f.self.ClusterId {
+			words = "which was bootstrapped separately with the same ids"
+		}
 	}
-	return fmt.Sprintf("this member has data of %s, but the member at %s answered for %s, %s", describe(f.self), a.URL, describe(a.Info), relation)
+	return fmt.Sprintf("this member has data of %s, but the member at %s answered for %s, %s",
+		describe(f.self), a.URL, describe(a.Info), words)
+}
+
+// describeBoth describes our side and a conflicting cluster. If either may have begun empty in the place of the other,
+// ids do not tell people which one has their data, so it adds keys and times.
+func (f facts) describeBoth(a answer, id sideID) string {
+	text := f.describeIDs(a, id)
+	if f.relationOf(a, id) != separate || isSuccessor(f.self) && isSuccessor(a.Info) {
+		return text
+	}
+	ours, theirs := lineage.ProfileOf(f.self).String(), lineage.ProfileOf(a.Info).String()
+	switch {
+	case f.otherBeganEmpty(a) || seemsYounger(a.Info, f.self):
+		return fmt.Sprintf("%s; that cluster began empty (%s), and has none of the data of this member (%s)",
+			text, theirs, ours)
+	case beganEmpty(f.self, a.Info) || seemsYounger(f.self, a.Info):
+		return fmt.Sprintf("%s; the cluster of this member began empty (%s), and has none of the data of that one (%s)",
+			text, ours, theirs)
+	}
+	return fmt.Sprintf("%s; neither has the data of the other (here: %s; there: %s)", text, ours, theirs)
 }
 
 // describeSuccessor describes our side and a successor in the archive.
 func (f facts) describeSuccessor(a answer) string {
-	return fmt.Sprintf("this member has data of %s, but the archive %s shows that a later cluster (origin %016x) was restored or recovered, "+
-		"and %s", describe(f.self), a.URL, a.Info.Origin, errtext.NotedSuccessor)
+	return fmt.Sprintf("this member has data of %s, but the archive %s shows that a later cluster (origin %016x) "+
+		"was restored or recovered, and %s", describe(f.self), a.URL, a.Info.Origin, errtext.NotedSuccessor)
 }
 
-func (f facts) sharedWith(a answer) string {
-	return f.describeSuccessor(a) + ". If clients have used that cluster, this one has undone their writes, and its fencing tokens are too low: " +
-		"stop it, and follow docs/split.md#old-disks-return. If that cluster was only a drill, stop it, and choose the timeline of this one with coordd backup choose"
+func (f facts) sharedWith(a answer) problem {
+	return problemOf(advice.SplitByNoted, f.describeSuccessor(a), f.dir)
 }
 
-func (f facts) quarantinedFor(a answer, id sideID) string {
+func (f facts) quarantinedFor(a answer, id sideID) problem {
 	if a.Noted {
-		return fmt.Sprintf("%s. This member keeps its files. Compare both with coordd backup list. If clients have used the later cluster, "+
-			"go on with its data, which a volume at %s may hide now (docs/split.md#old-disks-return). "+
-			"If it serves on other machines, stop this member and run `coordd rejoin`. If it was only a drill, run %s",
-			f.describeSuccessor(a), f.dir, f.overrule())
+		return problemOf(advice.QuarantinedForNoted, f.describeSuccessor(a), f.dir)
 	}
-	kept := "This member keeps its files, which may have writes that the other cluster lacks"
-	if f.self.Unused {
-		kept = "This member has started empty, and has no writes"
-	}
-	return fmt.Sprintf("%s. %s. Compare both clusters, and choose one. To use the other cluster, stop this member, run %s, and start it again. "+
-		"To use the data of this member, stop the other cluster and run %s", f.describeBoth(a, id), kept, f.rejoin(), f.overrule())
+	return problemOf(f.quarantineKind(a, id), f.describeBoth(a, id), f.dir)
 }
 
-func (f facts) copied(url string, presumed bool) string {
+func (f facts) contestedBy(a answer, id sideID) problem {
+	return problemOf(advice.Contested, f.describeBoth(a, id), f.dir)
+}
+
+// noticeOf returns the decision for a conflicting cluster of which no answer counts.
+func (f facts) noticeOf(a answer, id sideID) decision {
+	if !f.mayDisplace(a, id) {
+		return decision{notice: f.contestedBy(a, id)}
+	}
+	p := problemOf(advice.ContestedByQuarantined, f.describeBoth(a, id), f.dir)
+	p.peerURL = a.URL
+	if urls := find(a.Info.Members, a.Info.MemberId).GetClientURLs(); len(urls) > 0 {
+		p.clientURL = urls[0]
+	}
+	return decision{notice: p, contested: true}
+}
+
+func (f facts) copied(url string, presumed bool) problem {
 	seen := "has answered at its stored address"
 	if presumed {
 		seen = "has once answered at the address that the cluster has now stored for it,"
 	}
-	return fmt.Sprintf("member %v %s %s, so %s is a copy of its data directory. "+
-		"To keep that member, stop this process for good and move the directory to a safe place. "+
-		"To let this process take its place and get the later writes from the other members, stop that member and run %s", member.ID(f.self.MemberId), seen, url, f.dir, f.overrule())
+	reason := fmt.Sprintf("member %v %s %s, so %s is a copy of its data directory",
+		member.ID(f.self.MemberId), seen, url, f.dir)
+	return problemOf(advice.QuarantinedCopy, reason, f.dir)
 }
 
-func (f facts) splitBy(a answer, id sideID) string {
-	return "two clusters serve clients: " + f.describeBoth(a, id) + ". Save a snapshot of each, choose one, and stop all members of the other. " +
-		"Then run `coordd rejoin` on their machines"
+func (f facts) splitBy(a answer, id sideID) problem {
+	return problemOf(advice.Split, "two clusters serve clients: "+f.describeBoth(a, id), f.dir)
 }
 
 // namesakeAnswers describes a namesake that runs at the address of our member m.
-func (f facts) namesakeAnswers(a answer, m *rpcpb.Member) string {
+func (f facts) namesakeAnswers(a answer, m *rpcpb.Member) problem {
 	return f.describeNamesake(a, m, "this cluster")
 }
 
 // namesakeCalls describes a namesake that lists its member m at the address of this member.
-func (f facts) namesakeCalls(a answer, m *rpcpb.Member) string {
+func (f facts) namesakeCalls(a answer, m *rpcpb.Member) problem {
 	return f.describeNamesake(a, m, "the other cluster")
 }
 
 // describeNamesake describes our side and a namesake. loser is the cluster whose member m no longer runs at its address.
-// The removal comes last, because it would also end the alarm of a real split brain.
-func (f facts) describeNamesake(a answer, m *rpcpb.Member, loser string) string {
-	return fmt.Sprintf("two clusters serve, and %s, %s at %s: %s. "+
-		"If one was built to replace the other, save a snapshot of each, choose one, and stop all members of the other. "+
-		"Only if they are separate services, take that machine out of the endpoints of the clients of %s, "+
-		"and remove or move member %v in %[5]s (docs/backup.md#two-clusters-list-the-same-member)",
-		errtext.Namesake, m.GetName(), strings.Join(m.GetPeerURLs(), "+"), f.describeBoth(a, sideID{}), loser, member.ID(m.GetID()))
+func (f facts) describeNamesake(a answer, m *rpcpb.Member, loser string) problem {
+	reason := fmt.Sprintf("two clusters serve, and %s, %s at %s: %s",
+		errtext.Namesake, m.GetName(), strings.Join(m.GetPeerURLs(), "+"), f.describeIDs(a, sideID{}))
+	v := valuesOf(f.dir)
+	v.Conflict.Double = advice.Double{ID: member.ID(m.GetID()).String(), Cluster: loser}
+	return problem{kind: advice.SplitByNamesake, reason: reason, text: advice.Line(advice.SplitByNamesake, reason, v)}
 }
 
-func (f facts) behind(floor uint64) string {
-	// A learner never campaigns, so coordd overrule would change nothing.
+func (f facts) behind(floor uint64) problem {
+	reason := fmt.Sprintf("another member has committed the entries up to %d, and this one only those up to %d, "+
+		"so it waits for a leader that has them", floor, committed(f.self))
 	if find(f.self.Members, f.self.MemberId).GetIsLearner() {
-		return fmt.Sprintf("another member has committed the entries up to %d, and this one only those up to %d, "+
-			"so it waits for a leader that has them. If the voters work and this lasts, run coordd doctor", floor, committed(f.self))
+		return problemOf(advice.LearnerBehind, reason, f.dir)
 	}
-	return fmt.Sprintf("another member has committed the entries up to %d, and this one only those up to %d, so it waits for a leader that has them: "+
-		"start the other members. If they are lost for good, give up these entries with %s", floor, committed(f.self), f.overrule())
+	// The released output of coordd overrule has these words in the reason.
+	return problemOf(advice.VoterBehind, reason+": start the other members", f.dir)
 }
 
-// overrule returns the command that overrules a decision, for a shell.
-func (f facts) overrule() string {
-	return "`coordd overrule --data-dir " + keytext.Command(f.dir) + "`"
+func (f facts) removed() problem {
+	reason := fmt.Sprintf("the member has been %s: member %v, cluster %v",
+		errtext.Removed, member.ID(f.self.MemberId), member.ID(f.self.ClusterId))
+	return problemOf(advice.MemberRemoved, reason, f.dir)
 }
 
-// rejoin returns the command that replaces this member by a new one, as part of a sentence.
-func (f facts) rejoin() string {
-	return "`coordd rejoin --data-dir " + keytext.Command(f.dir) + "` with the member's settings"
+func (f facts) bootstrapped(why string) problem {
+	reason := fmt.Sprintf("member %s (%v) has already been bootstrapped: it %s, but %s does not contain its data; "+
+		"it has lost entries that it had acknowledged, so it must not take part again",
+		f.name, member.ID(f.self.MemberId), why, f.dir)
+	return problemOf(advice.MemberLostFiles, reason, f.dir)
 }
 
-func (f facts) removed() string {
-	return fmt.Sprintf("the member has been permanently removed from the cluster: member %v, cluster %v; "+
-		"to use this server again, run %s", member.ID(f.self.MemberId), member.ID(f.self.ClusterId), f.rejoin())
-}
-
-func (f facts) bootstrapped(why string) string {
-	return fmt.Sprintf("member %s (%v) has already been bootstrapped: it %s, but %s does not contain its data; it has lost entries that it had acknowledged, "+
-		"so it must not take part again; restore its latest files, not an older copy, or remove the member and add it again with an empty data directory "+
-		"(coordd member remove, coordd member add); `coordd rejoin` does both", f.name, member.ID(f.self.MemberId), why, f.dir)
-}
-
-func (f facts) foreign(a answer) string {
-	if c := a.Info; f.self.Predecessor != nil && c.Predecessor != nil && len(c.Members) == len(f.self.Members) && claims(c, f.self) {
-		return fmt.Sprintf("member %s and the member at %s were restored from different snapshots, or with different flags: this one has %s, and the other one %s; "+
-			"choose one snapshot, stop all members, run `coordd rebuild --use FILE` on one machine, start its member, "+
-			"and run `coordd rejoin` on the others", f.name, a.URL, describe(f.self), describe(c))
+func (f facts) foreign(a answer) problem {
+	c := a.Info
+	bothRestored := f.self.Predecessor != nil && c.Predecessor != nil
+	if bothRestored && len(c.Members) == len(f.self.Members) && claims(c, f.self) {
+		reason := fmt.Sprintf("member %s and the member at %s were restored from different snapshots, or with "+
+			"different flags: this one has %s, and the other one %s", f.name, a.URL, describe(f.self), describe(c))
+		return problemOf(advice.RestoredDifferently, reason, f.dir)
 	}
-	return fmt.Sprintf("member %s is new in %s, but the member at %s belongs to %s; start all members of a cluster with the same "+
-		"Config.InitialCluster (--initial-cluster) and Config.ClusterToken (--initial-cluster-token), and each new member with an empty data directory; "+
-		"to join that cluster, as after a rebuild, run %s",
-		f.name, describe(f.self), a.URL, describe(a.Info), f.rejoin())
+	reason := fmt.Sprintf("member %s is new in %s, but the member at %s belongs to %s",
+		f.name, describe(f.self), a.URL, describe(c))
+	return problemOf(advice.NewInOtherCluster, reason, f.dir)
 }
 
 // unconfirmed returns what a member without a log waits for.
-func (f facts) unconfirmed() string {
+func (f facts) unconfirmed() problem {
 	parts := []string{"it has no data and waits until the other members confirm that it is new, or a majority is new"}
 	for _, a := range f.answers {
 		switch {
@@ -167,5 +234,5 @@ func (f facts) unconfirmed() string {
 			parts = append(parts, a.URL+" has data, but no leader that lists this member")
 		}
 	}
-	return strings.Join(parts, "; ")
+	return waitsFor(strings.Join(parts, "; "))
 }

@@ -6,11 +6,12 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/lineage"
@@ -29,7 +30,9 @@ type record struct {
 	Predecessor *peerpb.Predecessor `json:"predecessor,omitempty"`
 	Conflict    *answer             `json:"rival,omitempty"` // the conflicting cluster for which this member is quarantined
 	Floor       uint64              `json:"floor,omitempty"`
-	Reason      string              `json:"reason,omitempty"` // explains Original, Conflict or Floor
+	Reason      string              `json:"reason,omitempty"` // Facts and the advice, for release 0.8
+	Kind        advice.Kind         `json:"kind,omitempty"`   // release 0.8 stores none
+	Facts       string              `json:"facts,omitempty"`  // explains Original, Conflict or Floor
 	Overruled   []sideID            `json:"overruled,omitempty"`
 	Choice      *Choice             `json:"choice,omitempty"`
 	Original    string              `json:"original,omitempty"` // the address of the member of which this one is a copy
@@ -58,10 +61,28 @@ func (r record) quarantined() bool { return r.Original != "" || r.Conflict != ni
 // own side.
 func (r *record) forgetConflict(f facts) {
 	r.Conflict = nil
-	r.Reason = ""
+	r.explain(problem{})
 	if r.Floor != 0 {
-		r.Reason = f.behind(r.Floor)
+		r.explain(f.behind(r.Floor))
 	}
+}
+
+// explain replaces the explanation of Original, Conflict or Floor.
+func (r *record) explain(p problem) {
+	r.Kind = p.kind
+	r.Facts = p.reason
+	r.Reason = p.text
+}
+
+// explanation returns the kind and the facts that bar the member.
+func (r record) explanation() (advice.Kind, string) {
+	switch {
+	case r.Kind != "":
+		return r.Kind, r.Facts
+	case r.quarantined():
+		return errtext.Conflict(advice.Quarantined, r.Reason)
+	}
+	return errtext.Conflict(advice.VoterBehind, r.Reason)
 }
 
 // load returns the record in a member's directory, or the zero value if there is none.
@@ -134,37 +155,42 @@ func Diverged(files vfs.FS, a, b string) (term uint64, err error) {
 // ErrNotBarred is returned by Overrule for a member that is not quarantined and has no floor.
 var ErrNotBarred = errors.New("the member does not stand aside")
 
-// Overrule orders the member with the directory dir to take part in its cluster, and returns the reason why it did
+// Bar says why a member is barred.
+type Bar struct {
+	Kind   advice.Kind
+	Reason string // the facts, without advice
+}
+
+// Overrule orders the member with the directory dir to take part in its cluster, and returns why it did
 // not. A running member follows the order within seconds, and any other at its next start. Against a successor, the
 // order becomes a [Choice].
-func Overrule(files vfs.FS, dir string) (reason string, err error) {
-	r, reason, err := loadBarred(files, dir)
+func Overrule(files vfs.FS, dir string) (Bar, error) {
+	r, bar, err := loadBarred(files, dir)
 	if err != nil {
-		return "", err
+		return Bar{}, err
 	}
 	if err := askForChoice(files, dir, r); err != nil {
-		return "", err
+		return Bar{}, err
 	}
-	return reason, createEmpty(files, dir, overruleFile)
+	return bar, createEmpty(files, dir, overruleFile)
 }
 
 // WhyBarred returns what [Overrule] would return, and changes nothing.
-func WhyBarred(files vfs.FS, dir string) (reason string, err error) {
-	_, reason, err = loadBarred(files, dir)
-	return reason, err
+func WhyBarred(files vfs.FS, dir string) (Bar, error) {
+	_, bar, err := loadBarred(files, dir)
+	return bar, err
 }
 
 // loadBarred returns the record in dir and the reason why it bars its member, or [ErrNotBarred].
-func loadBarred(files vfs.FS, dir string) (r record, reason string, err error) {
+func loadBarred(files vfs.FS, dir string) (r record, bar Bar, err error) {
 	if r, err = load(files, dir); err != nil {
-		return r, "", err
+		return r, bar, err
 	}
 	if !r.barred() {
-		return r, "", ErrNotBarred
+		return r, bar, ErrNotBarred
 	}
-	// Only the first sentence is the reason. The rest is advice.
-	reason, _, _ = strings.Cut(r.Reason, ". ")
-	return r, reason, nil
+	bar.Kind, bar.Reason = r.explanation()
+	return r, bar, nil
 }
 
 // createEmpty creates an empty file durably.

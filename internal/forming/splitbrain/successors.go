@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 )
@@ -30,9 +31,9 @@ type Successor struct {
 // Noted replaces the successors that the archive shows. The latest comes first.
 func (det *Detector) Noted(successors []Successor) {
 	old := det.noted.Swap(&successors)
-	if later := det.describeLater(&successors); later != "" && later != det.describeLater(old) {
-		det.o.Logger.Warn("another cluster may have replaced this one", zap.String("reason", later),
-			zap.String("next-step", "unless that was a drill, stop the old members, and run `coordd rejoin` on their machines"))
+	if later := det.describeLater(&successors); later.exists() && later != det.describeLater(old) {
+		det.o.Logger.Warn("another cluster may have replaced this one", zap.String("reason", later.reason),
+			zap.String("next-step", advice.Steps(later.kind, advice.Values{})[0].Text))
 	}
 	switch {
 	case old == nil:
@@ -45,19 +46,20 @@ func (det *Detector) Noted(successors []Successor) {
 	}
 }
 
-// describeLater describes the latest successor at other addresses that our cluster has not outlived, or returns "".
+// describeLater describes the latest successor at other addresses that our cluster has not outlived, if there is one.
 // It may be a drill, so it changes no verdict.
-func (det *Detector) describeLater(successors *[]Successor) string {
+func (det *Detector) describeLater(successors *[]Successor) problem {
 	if successors == nil {
-		return ""
+		return problem{}
 	}
 	for _, s := range *successors {
 		if !s.Here && !s.Outlived {
-			return fmt.Sprintf("the archive %s shows that a later cluster (origin %016x) %s",
+			reason := fmt.Sprintf("the archive %s shows that a later cluster (origin %016x) %s",
 				det.o.Archive, s.Origin, errtext.LaterCluster)
+			return problemOf(advice.ContestedByLater, reason, det.o.DataDir)
 		}
 	}
-	return ""
+	return problem{}
 }
 
 // awaitArchive waits for the first call of Noted, unless the cluster of this member already has a leader.
@@ -110,7 +112,7 @@ func (f facts) noted(origin uint64) (Successor, bool) {
 // onlyNoted reports whether the decision d raises the alarm SPLIT, but would not without the successors in the archive.
 func (f facts) onlyNoted(d decision) bool {
 	f.successors = nil
-	return d.split != "" && decide(f).split == ""
+	return d.split.exists() && !decide(f).split.exists()
 }
 
 // notedConflict returns the latest successor at our addresses, with an answer that the archive gives in its place. So

@@ -42,7 +42,7 @@ func TestSuccessorsElsewhere(t *testing.T) {
 		"the alarm outlasts the restart": {f: factsOf(1, "good", "led"), successors: outlived, want: Serve, split: true},
 		"overruled when it answered":     {f: chosen, successors: append(here, Successor{Origin: 83, Here: true}), want: Serve},
 	} {
-		if d := decide(x.f.withSuccessors(x.successors)); d.verdict != x.want || (d.split != "") != x.split {
+		if d := decide(x.f.withSuccessors(x.successors)); d.verdict != x.want || d.split.exists() != x.split {
 			t.Errorf("%s: %+v, want verdict %d, alarm %t", name, d, x.want, x.split)
 		}
 	}
@@ -104,7 +104,7 @@ func TestAlarmFromANoteAlone(t *testing.T) {
 		"a successor that serves":            {factsOf(1, "good", "led", serving), false},
 		"both":                               {factsOf(1, "good", "led", serving).withSuccessors(here), false},
 	} {
-		if d := decide(x.f); d.split == "" || x.f.onlyNoted(d) != x.want {
+		if d := decide(x.f); !d.split.exists() || x.f.onlyNoted(d) != x.want {
 			t.Errorf("%s: %+v, want an alarm for which onlyNoted is %t", name, d, x.want)
 		}
 	}

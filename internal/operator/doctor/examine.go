@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 )
@@ -228,8 +229,8 @@ func (e *exam) starts() {
 func (e *exam) differentClusters(sides [][]Answer) {
 	var seen []string
 	next := []Step{{Text: "Give each client the endpoints of only one cluster. " +
-		"If both claim to be the same cluster, save a snapshot of each, and choose one. " + rejoinLosers}}
-	next = append(next, Step{Text: raiseRevisions})
+		"If both claim to be the same cluster, save a snapshot of each, and choose one. " + advice.RejoinLosers}}
+	next = append(next, Step{Text: advice.RaiseRevisions})
 	for _, side := range sides {
 		var endpoints []string
 		for _, a := range side {

@@ -8,13 +8,12 @@ import (
 	"strings"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // AddSettings completes a step with rebuild or rejoin. No report shows where a member's settings come from.
-const AddSettings = "Unless the member's settings are in /etc/coordd/coordd.env, add its --env-file or --config-file, " +
-	"or -- and its flags"
+const AddSettings = advice.AddSettings
 
 // onMachine returns a command for the files of m.
 func (e *exam) onMachine(m *member, command string, flags ...string) string {
@@ -97,23 +96,8 @@ func (e *exam) rejoinStep(text string, m *member) Step {
 	}
 }
 
-// rejoinLosers is the advice for a split brain, after the operator has chosen one cluster.
-const rejoinLosers = "Stop all members of the other. On each of their machines, run `coordd rejoin` with the member's " +
-	"settings, and start the member. That command keeps the old files, and needs --force to give up their writes " +
-	"(docs/split.md#split-brain). " + copyBack
-
-// undoStep returns the step that goes back to the data of m, after clients have used a later cluster.
-func (e *exam) undoStep(condition string, m *member) Step {
-	return Step{
-		fmt.Sprintf("%s: stop both clusters, and rebuild from the old data (docs/undo.md#undo-a-restore). "+
-			"That raises the revision, so fencing tokens do not repeat. Copy the directories of the other old members, "+
-			"and one of the later cluster, to the machine of %s, and run there:", condition, m.name),
-		e.onMachine(m, "rebuild", "--use", m.dataDir(), "--from", "COPY1,COPY2"),
-	}
-}
-
 // seesLaterCluster reports whether the archive of m shows a cluster that may have replaced this one.
-func (m *member) seesLaterCluster() bool { return errtext.NamesLaterCluster(m.Report.GetContested()) }
+func (m *member) seesLaterCluster() bool { return m.contest().kind == advice.ContestedByLater }
 
 // laterCluster returns a sentence about such a cluster, or "".
 func (c *cluster) laterCluster() string {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/advice"
 )
 
 // copyReported is how long a copy that no longer answers is reported.
@@ -26,38 +27,53 @@ func (e *exam) quarantinedCopies() (all []*member) {
 	return all
 }
 
-// markDisplaced finds the members at whose addresses an endpoint is quarantined, such as a machine with an old disk.
+// markDisplaced finds the members at whose addresses a process is quarantined, such as a machine with an old disk.
 func (c *cluster) markDisplaced(answers []Answer) {
+	var urls []string
 	for _, a := range answers {
 		self := newCluster(a.Description).self
 		if self.Report.GetAside() == "" || self.Report.OriginalUrl != "" {
 			continue
 		}
-		urls := self.Report.GetSetup().GetPeerUrls()
-		if len(urls) == 0 {
-			urls = self.Member.GetPeerURLs()
+		own := self.Report.GetSetup().GetPeerUrls()
+		if len(own) == 0 {
+			own = self.Member.GetPeerURLs()
 		}
-		same := func(u string) bool { return slices.Contains(urls, u) }
-		for _, m := range c.members {
-			m.displaced = m.displaced || m.Report == nil && slices.ContainsFunc(m.Member.GetPeerURLs(), same)
-		}
+		urls = append(urls, own...)
 	}
+	for _, witness := range c.contestedBy(advice.ContestedByQuarantined) {
+		urls = append(urls, witness.Report.GetContestedConflict().GetOtherPeerUrl())
+	}
+	taken := func(u string) bool { return slices.Contains(urls, u) }
+	for _, m := range c.members {
+		m.displaced = m.displaced || m.Report == nil && slices.ContainsFunc(m.Member.GetPeerURLs(), taken)
+	}
+}
+
+// contestedBy returns the members that report a contest of a kind.
+func (c *cluster) contestedBy(kind advice.Kind) []*member {
+	return c.those(func(m *member) bool { return m.contest().kind == kind })
 }
 
 // sides reports members that know of another cluster in the place of theirs.
 func (e *exam) sides() {
+	quarantined := false
 	for _, m := range slices.Concat(e.members, e.quarantinedCopies()) {
-		if why := m.Report.GetAside(); why != "" && m.Report.OriginalUrl == "" {
-			e.add("stands-aside", Broken, fmt.Sprintf("%s stands aside: %s", m.name, sentence(why)),
-				"It has quarantined itself: it serves nobody and does not vote. "+
-					"It keeps its files, which may have the only copy of some writes.", e.quarantineSteps(m)...)
+		if m.Report.GetAside() != "" && m.Report.OriginalUrl == "" {
+			e.quarantined(m)
+			quarantined = true
 		}
 	}
-	contested := e.those(func(m *member) bool { return m.Report.GetContested() != "" && !m.seesLaterCluster() })
-	if len(contested) > 0 {
-		e.add("place-contested", Urgent, fmt.Sprintf("%s knows of another cluster in the place of this one: %s", contested[0].name, sentence(contested[0].Report.Contested)),
+	// A quarantined member that has answered knows best what to do.
+	if witnesses := e.contestedBy(advice.ContestedByQuarantined); len(witnesses) > 0 && !quarantined {
+		e.quarantinedNearby(witnesses[0])
+	}
+	if contested := e.contestedBy(advice.Contested); len(contested) > 0 {
+		m := contested[0]
+		e.add("place-contested", Urgent,
+			fmt.Sprintf("%s knows of another cluster in the place of this one: %s", m.name, sentence(m.contest().reason)),
 			"They do not both serve now. Clients that reach the wrong one read and write other data.",
-			Step{Text: "Compare the members and revisions of both, choose one, and start all its members. " + rejoinLosers})
+			e.conflictSteps(advice.Contested, m)...)
 	}
 	if split := e.those(func(m *member) bool { return m.Report.GetSplit() != "" }); len(split) > 0 {
 		// A namesake may be harmless, so it must not hide what another member knows.
@@ -103,13 +119,8 @@ func (e *exam) copied(severity Severity, name, original string, c *coorddpb.Memb
 	case c.DataDir == "":
 		state = "does not stand aside, so it may serve other data"
 	}
-	keepOriginal := Step{Text: fmt.Sprintf("To keep the one at %s, stop the one at %s, disable its service, "+
-		"and move its data directory and its WAL to a safe place (docs/split.md#split-brain).", original, at)}
-	keepCopy := fmt.Sprintf("To keep the one at %s, stop the one at %s and disable its service. "+
-		"The other members must keep running, since only they have the later writes. "+
-		"Run this on the machine that you keep, and wait until it serves before you replace another member.", at, original)
 	e.add("member-copied", severity,
 		fmt.Sprintf("Two processes have the data of %s. The cluster uses the one at %s. The one at %s %s.", name, original, at, state),
 		"A machine or its disk was copied. A copy that first starts while its member is down takes its place, so check which machine should be the member.",
-		append([]Step{keepOriginal}, overruleSteps(cmp.Or(c.DataDir, "DATA_DIR"), keepCopy)...)...)
+		stepsFor(advice.QuarantinedCopy, advice.Conflict{DataDir: c.DataDir, Original: original, Copy: at})...)
 }

@@ -15,12 +15,6 @@ import (
 	"github.com/coordd/coordd/internal/base/spelling"
 )
 
-// copyBack is the advice for the writes that only the losing cluster has.
-const copyBack = "To copy back the keys that only the old files have, run " +
-	"`coordd revert '' --prefix --only-missing --from-snapshot KEPT_DIR` with the endpoints of the cluster that you keep. " +
-	"KEPT_DIR is the newest member.before-* in the data directory, on the machine that has served last. " +
-	"Deletions, users, roles, quotas and leases are not copied."
-
 // onlyMissing explains the limits of revert --only-missing.
 const onlyMissing = "That keeps the values of existing keys, and also brings back keys that were deleted on purpose"
 

@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -57,7 +58,7 @@ func NewOverrule(s *Settings) *cobra.Command {
 		if *dryRun {
 			overrule = splitbrain.WhyBarred
 		}
-		reason, err := overrule(vfs.OS(), dir.Member())
+		bar, err := overrule(vfs.OS(), dir.Member())
 		if errors.Is(err, splitbrain.ErrNotBarred) {
 			return fmt.Errorf("nothing to overrule in %s: %w; if it has the alarm SPLIT, stop the other cluster, and if they share an archive, "+
 				"record your choice with coordd backup choose (docs/split.md#the-alarm-split); otherwise run coordd doctor", dir.Root, err)
@@ -68,13 +69,17 @@ func NewOverrule(s *Settings) *cobra.Command {
 		if *dryRun {
 			preview := overrulePreview{
 				dir:         dir.Root,
-				reason:      reason,
+				reason:      bar.Reason,
+				kind:        bar.Kind,
 				isCopy:      isCopy,
 				quarantined: floorKept,
 				floor:       floor,
 				successor:   successor,
 			}
 			return s.Printer(cmd).Show(preview.view())
+		}
+		if bar.Kind == advice.QuarantinedEmpty {
+			cmd.PrintErrln("Warning: " + emptyWins)
 		}
 		if floor != 0 {
 			cmd.PrintErrln(floorWarning(floor, floorKept))
@@ -89,7 +94,7 @@ func NewOverrule(s *Settings) *cobra.Command {
 		}
 		return s.Printer(cmd).Show(output.View{
 			Simple: func(w *output.Lines) {
-				w.Line("Overruled: %s", reason)
+				w.Line("Overruled: %s", bar.Reason)
 				if isCopy {
 					w.Line("If that member still answers, this one stands aside again. Otherwise it takes its place, and gets the later writes from the others")
 					w.Line("With --keep-peer-urls, also store the new address with coordd member update")
@@ -97,7 +102,7 @@ func NewOverrule(s *Settings) *cobra.Command {
 				}
 				w.Line("The member follows within seconds, or at its next start. It serves when its cluster has a quorum")
 				if choice == nil || !choice.serves {
-					w.Line("If too few members are left for that, stop it and use coordd recover")
+					w.Line("If too few members are left for that, stop it and use coordd rebuild")
 				}
 				if choice != nil {
 					choice.write(w)
@@ -107,7 +112,7 @@ func NewOverrule(s *Settings) *cobra.Command {
 				DataDir string          `json:"data_dir"`
 				Reason  string          `json:"reason"`
 				Archive *archivedChoice `json:"archive,omitempty"`
-			}{dir.Root, reason, choice},
+			}{dir.Root, bar.Reason, choice},
 		})
 	}
 	return c

@@ -4,20 +4,33 @@ import (
 	"fmt"
 
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/advice"
 )
 
 // overrulePreview has the facts from which overrule --dry-run concludes what the order would do.
 type overrulePreview struct {
 	dir, reason string
+	kind        advice.Kind
 	isCopy      bool
 	quarantined bool   // whether the member is quarantined
 	floor       uint64 // the last committed entry for which it waits, or 0
 	successor   uint64 // the origin of a cluster that may have been restored from its own, or 0
 }
 
+// emptyWins is the consequence of an order for a member without writes.
+const emptyWins = "This member has started empty, so its cluster would serve none of the data of the other one. " +
+	"To keep these data, stop this member, and run `coordd rejoin` instead."
+
+// mayBeReplaced reports whether the other cluster may have been restored from that of the member.
+func (p overrulePreview) mayBeReplaced() bool {
+	return p.kind != advice.QuarantinedForPredecessor && p.kind != advice.QuarantinedForEmpty
+}
+
 // effects returns a paragraph for each consequence of the order.
 func (p overrulePreview) effects() (all []string) {
+	if p.kind == advice.QuarantinedEmpty {
+		all = append(all, emptyWins)
+	}
 	switch {
 	case p.isCopy:
 		all = append(all, "This copy would take the place of its original. Stop the original first, and disable its "+
@@ -27,7 +40,7 @@ func (p overrulePreview) effects() (all []string) {
 			"This command does not check that the other cluster is stopped. Save a snapshot of it, and stop all its "+
 			"members first, or both clusters accept writes.")
 	}
-	if p.quarantined && !p.isCopy && !errtext.NamesPredecessor(p.reason) {
+	if p.quarantined && !p.isCopy && p.mayBeReplaced() {
 		all = append(all, "If the other cluster was restored from this one and clients have used it, revisions and "+
 			"fencing tokens would fall. In that case, follow docs/undo.md#undo-a-restore instead.")
 	}

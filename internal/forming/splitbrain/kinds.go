@@ -1,0 +1,107 @@
+package splitbrain
+
+import (
+	"slices"
+
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/forming/lineage"
+)
+
+// This file chooses the kind of a conflict, and with it the advice. Nothing here changes a verdict.
+
+// relation is what another side is to ours.
+type relation int
+
+const (
+	separate relation = iota // neither has begun with data of the other, as far as the peer infos show
+	fork
+	givenUp // the rebuild of our cluster was meant to replace it
+	successor
+	predecessor
+)
+
+func (f facts) relationOf(a answer, id sideID) relation {
+	switch {
+	case id.Fork != 0:
+		return fork
+	case lineage.Of(f.self).GaveUp(lineage.Of(a.Info)):
+		return givenUp
+	case succeeds(a.Info, f.self):
+		return successor
+	case succeeds(f.self, a.Info):
+		return predecessor
+	}
+	return separate
+}
+
+// quarantineKind returns the kind of a quarantine for the side that has given an answer.
+func (f facts) quarantineKind(a answer, id sideID) advice.Kind {
+	switch r := f.relationOf(a, id); {
+	case f.self.Unused:
+		return advice.QuarantinedEmpty
+	case r == givenUp:
+		return advice.QuarantinedForGivenUp
+	case r == successor:
+		return advice.QuarantinedForSuccessor
+	case r == predecessor:
+		return advice.QuarantinedForPredecessor
+	case r == fork:
+		return advice.Quarantined
+	case f.otherBeganEmpty(a):
+		return advice.QuarantinedForEmpty
+	case isSuccessor(a.Info) && isSuccessor(f.self):
+		return advice.Quarantined
+	}
+	return advice.QuarantinedForSeparate
+}
+
+// otherBeganEmpty reports whether a separate cluster began empty in the place of ours. Once this member was quarantined
+// for that, no number of later writes to that cluster changes the result.
+func (f facts) otherBeganEmpty(a answer) bool {
+	known := f.conflict != nil && f.conflictKind == advice.QuarantinedForEmpty && sameIdentity(f.conflict.Info, a.Info)
+	return known || beganEmpty(a.Info, f.self)
+}
+
+// beganEmpty reports whether, of two separate clusters, young began empty in the place of old.
+//
+// Each cluster that is no successor has begun empty once, and the advice to keep the wrong one would lose the real
+// data. So young must have no writes, lack a member of old, or have fewer writes, and nothing may point the other way.
+// A time alone is not enough: the clock may be wrong, or an old disk may have returned long after a new beginning.
+func beganEmpty(young, old *peerInfo) bool {
+	switch {
+	case isSuccessor(young) || old.Unused:
+		return false
+	case young.Unused:
+		return true
+	case !young.Served: // its revision and its members may be behind those of its cluster
+		return false
+	}
+	fewerWrites := young.Revision < old.Revision && committed(young) < committed(old)
+	oldMayBeYounger := seemsYounger(old, young) || beganWithout(old, young) || intrudes(old, young, sideID{})
+	return (fewerWrites || beganWithout(young, old)) && !oldMayBeYounger
+}
+
+// beganWithout reports whether the cluster of a runs at addresses at which voters of b have run, and lists another of
+// these for a voter that has never started. That happens if wiped members bootstrap a cluster without the one that has
+// kept its disk.
+func beganWithout(a, b *peerInfo) bool {
+	neverRan := func(m *rpcpb.Member) bool { return m.GetName() == "" }
+	ranInB := slices.DeleteFunc(voters(b), neverRan)
+	shared := slices.DeleteFunc(voters(a), func(m *rpcpb.Member) bool { return !lists(ranInB, m) })
+	return slices.ContainsFunc(shared, neverRan) && len(slices.DeleteFunc(shared, neverRan)) > 0
+}
+
+// seemsYounger reports whether the times of their first writes show that the cluster of a began empty after that of b.
+func seemsYounger(a, b *peerInfo) bool {
+	dated := b.GetContents().GetFirstWriteMs() != 0
+	return dated && !isSuccessor(a) && lineage.ProfileOf(a).BeganEmptyAfter(lineage.ProfileOf(b))
+}
+
+// mayDisplace reports whether an answer comes from a quarantined member in whose place our cluster may have begun
+// empty. Our cluster is then the one that clients and doctor reach, so it must say where the real data may be.
+func (f facts) mayDisplace(a answer, id sideID) bool {
+	c := a.Info
+	holdsData := c.Aside && !c.Unused && f.evidence(a) && f.relationOf(a, id) == separate
+	return holdsData && !isSuccessor(f.self) && !intrudes(c, f.self, id)
+}

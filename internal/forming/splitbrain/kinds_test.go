@@ -1,0 +1,200 @@
+package splitbrain
+
+import (
+	"encoding/json"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// releasedTexts returns what release 0.8.0 has made of the facts in exampleProblems.
+func releasedTexts(t *testing.T) (texts map[string]string) {
+	t.Helper()
+	file := must.Get(os.ReadFile("../../base/errtext/testdata/conflicts-0.8.0.json"))(t)
+	if err := json.Unmarshal(file, &texts); err != nil {
+		t.Fatal(err)
+	}
+	return texts
+}
+
+func exampleProblems() map[string]problem {
+	at := func(disk string) answer { return answerOf(2, disk, "led", true) }
+	good, restored := factsOf(1, "good", "starting"), factsOf(1, "successor", "starting")
+	rebuilt, learner := factsOf(1, "successor", "starting"), factsOf(1, "good", "starting")
+	rebuilt.self.Predecessor.Rebuild = &coorddpb.Rebuild{GivenUp: []uint64{70}}
+	learner.self.Members[0].IsLearner = true
+	noted := answer{URL: "/archive", Noted: true, Info: &peerInfo{Origin: 81}}
+	det := &Detector{o: Options{Archive: "/archive"}}
+	return map[string]problem{
+		"fork":         good.quarantinedFor(at("forked"), sideID{Fork: 3}),
+		"sibling":      restored.quarantinedFor(at("successor"), sideID{}),
+		"successor":    good.quarantinedFor(at("successor"), sideID{}),
+		"predecessor":  restored.quarantinedFor(at("good"), sideID{}),
+		"given up":     rebuilt.quarantinedFor(at("good"), sideID{}),
+		"noted":        good.quarantinedFor(noted, sideID{}),
+		"same ids":     good.quarantinedFor(at("refounded"), sideID{}),
+		"other ids":    good.quarantinedFor(at("unrelated"), sideID{}),
+		"empty":        factsOf(1, "wiped", "led").quarantinedFor(at("good"), sideID{}),
+		"copy":         good.copied(urlOf(4), false),
+		"split":        good.splitBy(at("successor"), sideID{}),
+		"noted split":  good.sharedWith(noted),
+		"namesake":     good.namesakeAnswers(at("unrelated"), good.self.Members[1]),
+		"contested":    good.contestedBy(at("successor"), sideID{}),
+		"later":        det.describeLater(&[]Successor{{Origin: 81}}),
+		"behind":       good.behind(30),
+		"learner":      learner.behind(30),
+		"removed":      good.removed(),
+		"lost files":   good.bootstrapped("has taken part in this cluster before"),
+		"foreign":      good.foreign(at("unrelated")),
+		"two restores": restored.foreign(answerOf(1, "successor", "led", true)),
+	}
+}
+
+// Release 0.8.0 and scripts read these texts. Only the advice about a cluster that may have begun empty has changed.
+func TestTextsOfTheRelease(t *testing.T) {
+	released := releasedTexts(t)
+	unquoted := strings.NewReplacer("`", "", "'", "") // the release quotes commands and paths differently
+	changed := map[string]bool{"same ids": true, "other ids": true, "empty": true}
+	for name, p := range exampleProblems() {
+		facts, _, _ := strings.Cut(released[name], ". ")
+		same := unquoted.Replace(p.text) == unquoted.Replace(released[name])
+		if !same && !(changed[name] && strings.HasPrefix(p.text, facts)) {
+			t.Errorf("%s: got\n%s\nwant\n%s", name, p.text, released[name])
+		}
+	}
+}
+
+// An old member and a new one get the same advice for the same facts.
+func TestKindsAgreeWithTheFallback(t *testing.T) {
+	released, problems := releasedTexts(t), exampleProblems()
+	for general, names := range map[advice.Kind]string{
+		advice.Quarantined: "fork,successor,predecessor,given up,noted,same ids,other ids,empty,copy",
+		advice.Split:       "split,noted split,namesake",
+		advice.Contested:   "contested,later",
+		advice.VoterBehind: "behind",
+	} {
+		for name := range strings.SplitSeq(names, ",") {
+			p := problems[name]
+			if kind, reason := errtext.Conflict(general, released[name]); kind != p.kind || !strings.HasPrefix(p.reason, reason) {
+				t.Errorf("%s: the fallback has %s and %q, the member %s and %q", name, kind, reason, p.kind, p.reason)
+			}
+		}
+	}
+}
+
+// written returns the answer of a wiped machine whose cluster has taken writes. The good cluster has 49.
+func written(machine uint64, writes int64) answer {
+	a := answerOf(machine, "wiped", "led", true)
+	a.Info.Unused = writes == 0
+	a.Info.Revision = 1 + writes
+	a.Info.Spans = []*peerpb.Span{{Term: 2, First: 2, Last: 3 + uint64(writes)}}
+	return a
+}
+
+func dated(c *peerInfo, firstWriteMs int64) {
+	c.Contents = &peerpb.Contents{Keys: 1, BeganEmpty: true, FirstWriteMs: firstWriteMs, LastWriteMs: firstWriteMs}
+}
+
+// Two of three machines were wiped, and serve. The third one boots with the real data, whose first write was at 1000.
+func TestRealDataMeetAnEmptyCluster(t *testing.T) {
+	for name, x := range map[string]struct {
+		writes, firstWriteMs int64
+		want                 advice.Kind
+		saysEmpty            bool
+	}{
+		"no write":                 {0, 0, advice.QuarantinedForEmpty, true},
+		"one write":                {1, 2000, advice.QuarantinedForEmpty, true},
+		"one write to an old one":  {1, 0, advice.QuarantinedForEmpty, true},
+		"more writes than we have": {500, 2000, advice.QuarantinedForSeparate, true},
+		"more writes, no times":    {500, 0, advice.QuarantinedForSeparate, false},
+		"its clock is behind":      {1, 500, advice.QuarantinedForSeparate, false},
+	} {
+		f := factsOf(1, "good", "starting", written(2, x.writes), written(3, x.writes))
+		dated(f.self, 1000)
+		for _, a := range f.answers {
+			if x.firstWriteMs != 0 {
+				dated(a.Info, x.firstWriteMs)
+			}
+		}
+		d := decide(f)
+		if d.verdict != Quarantine || d.reason.kind != x.want || strings.Contains(d.reason.text, "coordd rejoin") ||
+			strings.Contains(d.reason.reason, "that cluster began empty") != x.saysEmpty {
+			t.Errorf("%s: got %+v", name, d)
+		}
+
+		// The wiped members say where the real data are.
+		survivor := answerOf(1, "good", "quarantined", true)
+		d = decide(facts{self: written(2, x.writes).Info, answers: []answer{survivor, written(3, x.writes)}})
+		if d.verdict != Serve || !d.contested || d.notice.kind != advice.ContestedByQuarantined || d.notice.peerURL != urlOf(1) {
+			t.Errorf("%s, at a wiped member: got %+v", name, d)
+		}
+	}
+}
+
+// The reverse: the member of the cluster that began empty must not be told to stop the real one.
+func TestEmptyMemberMeetsRealData(t *testing.T) {
+	for writes, want := range map[int64]advice.Kind{
+		0:   advice.QuarantinedEmpty,
+		1:   advice.QuarantinedForSeparate,
+		500: advice.QuarantinedForSeparate,
+	} {
+		self, other := written(1, writes).Info, answerOf(2, "good", "led", true)
+		dated(self, 2000)
+		dated(other.Info, 1000)
+		p := facts{self: self}.quarantinedFor(other, sideID{})
+		if p.kind != want || strings.Contains(p.text, "overrule") || !strings.Contains(p.reason, "this member began empty") {
+			t.Errorf("%d writes: got %+v", writes, p)
+		}
+	}
+}
+
+// A cluster with a missing initial member stays at format level 1, and so has no times. Its members show what it is.
+func TestEmptyClusterLacksTheSurvivor(t *testing.T) {
+	wiped, survivor := written(2, 500), answerOf(1, "good", "led", true)
+	wiped.Info.Members[0].Name = ""
+	if p := (facts{self: survivor.Info}).quarantinedFor(wiped, sideID{}); p.kind != advice.QuarantinedForEmpty {
+		t.Errorf("at the survivor: got %+v", p)
+	}
+	// The real cluster has fewer writes, which must not make it the one that began empty.
+	if p := (facts{self: wiped.Info}).quarantinedFor(survivor, sideID{}); p.kind != advice.QuarantinedForSeparate {
+		t.Errorf("at a wiped member: got %+v", p)
+	}
+}
+
+func TestLaterWritesDoNotChangeTheKind(t *testing.T) {
+	first := decide(factsOf(1, "good", "starting", written(2, 1), written(3, 1)))
+	f := factsOf(1, "good", "quarantined", written(2, 500), written(3, 500))
+	f.conflict, f.conflictKind = first.conflict, first.reason.kind
+	if d := decide(f); d.reason.kind != advice.QuarantinedForEmpty {
+		t.Errorf("got %+v", d)
+	}
+}
+
+func TestReasonInTheRecord(t *testing.T) {
+	conflict := answerOf(2, "good", "led", true)
+	old := record{Conflict: &conflict, Reason: releasedTexts(t)["predecessor"]}
+	oldFacts, _, _ := strings.Cut(old.Reason, ". ")
+	// A full stop in a path does not end the reason.
+	p := facts{self: conflict.Info, dir: "/No. 1"}.copied(urlOf(4), false)
+	current := record{Original: urlOf(4)}
+	current.explain(p)
+	for want, r := range map[Bar]record{
+		{advice.QuarantinedForPredecessor, oldFacts}: old,
+		{advice.QuarantinedCopy, p.reason}:           current,
+	} {
+		dir := t.TempDir()
+		if err := store(vfs.OS(), dir, r); err != nil {
+			t.Fatal(err)
+		}
+		if got := must.Get(WhyBarred(vfs.OS(), dir))(t); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+}
