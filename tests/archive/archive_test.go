@@ -310,7 +310,7 @@ func TestBucketDown(t *testing.T) {
 	awaitArchived(t, c)
 	var printed struct{ Verified []struct{ Revision int64 } }
 	if run(t, &printed, "backup", "verify", b.url); len(printed.Verified) != 1 || printed.Verified[0].Revision != last {
-		t.Errorf("the archive has %+v, want one period up to revision %d", printed, last)
+		t.Errorf("the archive has %+v, want one window up to revision %d", printed, last)
 	}
 
 	c.Kill()
