@@ -1,0 +1,89 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/member"
+)
+
+// leads is a Leader that only knows whether it is this member.
+type leads struct {
+	Leader
+	self bool
+}
+
+func (l leads) IsSelf() bool { return l.self }
+
+// unchanged is a ChangeLog that fails the test at the first change.
+type unchanged struct{ t *testing.T }
+
+func (u unchanged) ChangeMembers(context.Context, uint64, func(member.Request) *raftpb.ConfChange) error {
+	u.t.Error("the members were changed")
+	return errors.New("unexpected change")
+}
+
+// A refused request removes and adds nobody. Member 1 leads, member 2 is connected, and member 3 is not.
+func TestRefusedAdmissions(t *testing.T) {
+	ctx := t.Context()
+	at := func(id member.ID) []string { return []string{"http://" + id.String() + ":2380"} }
+	type request func(c *Changes) ([]*rpcpb.Member, error)
+	admit := func(id uint64, place member.ID) request {
+		return func(c *Changes) ([]*rpcpb.Member, error) { return c.Admit(ctx, id, at(place)) }
+	}
+	readmit := func(old, id uint64, place member.ID) request {
+		return func(c *Changes) ([]*rpcpb.Member, error) { return c.Readmit(ctx, old, id, at(place)) }
+	}
+	admitReplica := func(c *Changes) ([]*rpcpb.Member, error) { return c.AdmitReplica(ctx, 9, at(3)) }
+	addReplica := func(c *Changes) ([]*rpcpb.Member, error) {
+		_, members, err := c.AddReplica(ctx, at(9))
+		return members, err
+	}
+	removeZero := func(c *Changes) ([]*rpcpb.Member, error) { return c.Remove(ctx, 0) }
+	// namesake has the low 16 bits of member 2.
+	const namesake = 1<<16 + 2
+
+	for name, c := range map[string]struct {
+		request request
+		blank   uint64 // the id of the member without data that answers
+		follows bool
+		want    any
+	}{
+		"place of a connected member":   {admit(9, 2), 9, false, "still runs"},
+		"place of the leader":           {admit(9, 1), 9, false, "still runs"},
+		"replica below its level":       {admitReplica, 9, false, errs.ErrReplicasUnsupported},
+		"added replica below its level": {addReplica, 9, false, errs.ErrReplicasUnsupported},
+		"removal of the id 0":           {removeZero, 0, false, errs.ErrMemberNotFound},
+		"rejoin at a follower":          {readmit(3, 9, 3), 9, true, errs.ErrNotLeader},
+		"rejoin of a removed member":    {readmit(8, 9, 3), 9, false, errs.ErrMemberNotFound},
+		"rejoin of a connected member":  {readmit(2, 9, 2), 9, false, "still runs"},
+		"rejoin with similar id":        {readmit(3, namesake, 3), namesake, false, ErrTaken},
+		"rejoin with a started id":      {readmit(3, 2, 3), 2, false, ErrTaken},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m, peers := newMembership(t)
+			peers.active = []uint64{2}
+			for id := member.ID(1); id <= 3; id++ {
+				must.Get(peers.set.ApplyChange(member.NewUpdate(member.Request{}, id, at(id))))(t)
+				must.OK(t, peers.set.SetAttributes(id, "m"+id.String(), nil))
+			}
+			_, err := c.request(NewChanges(m, ChangeOptions{
+				Replicated:  unchanged{t},
+				Leader:      leads{self: !c.follows},
+				MaxLearners: 2,
+				Blank:       func(context.Context, string) (uint64, error) { return c.blank, nil },
+			}))
+			if err == nil || !strings.Contains(err.Error(), fmt.Sprint(c.want)) {
+				t.Errorf("got %v, want %v", err, c.want)
+			}
+		})
+	}
+}
