@@ -149,26 +149,41 @@ func (c *Config) completeGuesser(g *ownaddr.Guesser, tls security) *ownaddr.Gues
 	return g
 }
 
+// derivesFromWildcard reports whether advertised URLs were derived from a listener on all addresses.
+func derivesFromWildcard(derived, listen []string) bool {
+	return derived != nil && slices.ContainsFunc(listen, listensAtAll)
+}
+
+// guessesAddress reports whether the member needs a guess. c must be resolved.
+func (c *Config) guessesAddress() bool {
+	forPeers := derivesFromWildcard(c.derivedPeerURLs, c.ListenPeerURLs)
+	forClients := derivesFromWildcard(c.derivedClientURLs, c.ListenClientURLs)
+	return (forPeers || forClients) && !c.joinedLoopback().IsValid()
+}
+
+// lookUpAndGuess returns the guess of g after it has waited for DNS up to a limit. The result may be the zero value.
+func lookUpAndGuess(ctx context.Context, g *ownaddr.Guesser, limit time.Duration) netip.Addr {
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	g.LookUp(limited)
+	return g.Guess()
+}
+
 // awaitAddress returns the first guess, or "" if the member needs none. It waits until the machine has an address,
 // if a new member would otherwise ask other machines to contact it at localhost. c must be resolved.
 func (c *Config) awaitAddress(ctx context.Context, g *ownaddr.Guesser, lg *zap.Logger) (string, error) {
-	forPeers := c.derivedPeerURLs != nil && slices.ContainsFunc(c.ListenPeerURLs, listensAtAll)
-	forClients := c.derivedClientURLs != nil && slices.ContainsFunc(c.ListenClientURLs, listensAtAll)
-	if !forPeers && !forClients || c.joinedLoopback().IsValid() {
+	if !c.guessesAddress() {
 		return "", nil
 	}
 	hasOthers := len(g.Listed) > 0 || c.DiscoverySRV != "" || slices.ContainsFunc(c.Discovery.Endpoints, isRemote)
-	required := forPeers && hasOthers && !c.hasWAL()
+	required := derivesFromWildcard(c.derivedPeerURLs, c.ListenPeerURLs) && hasOthers && !c.hasWAL()
 	limit := firstLookUp
 	if required && len(c.Join) == 0 { // the guess must match Config.InitialCluster at once
 		limit = nettimeout.Longest
 	}
 	const step = "start the network, or set --initial-advertise-peer-urls and --advertise-client-urls"
 	for looks := 0; ; looks++ {
-		limited, cancel := context.WithTimeout(ctx, limit)
-		g.LookUp(limited)
-		cancel()
-		if ip := g.Guess(); ip.IsValid() || !required {
+		if ip := lookUpAndGuess(ctx, g, limit); ip.IsValid() || !required {
 			return hostOf(ip), nil
 		}
 		if looks%30 == 0 {

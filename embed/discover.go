@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/ownurls"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -34,6 +35,12 @@ func (c *Config) hasWAL() bool {
 	})
 }
 
+// rejoins reports whether `coordd rejoin` has recorded the cluster that the member joins. c must be resolved.
+func (c *Config) rejoins() bool {
+	seed, _ := restored.ReadSeed(vfs.OS(), c.memberDir()) // the start of the member reports the error
+	return seed.Rejoin != nil
+}
+
 // discover sets the initial cluster from DNS or from a discovery service, or finds this member in the given one.
 // A member with data does not need it. discover may wait for the other members until ctx ends.
 func (c *Config) discover(ctx context.Context, lg *zap.Logger) (err error) {
@@ -46,11 +53,12 @@ func (c *Config) discover(ctx context.Context, lg *zap.Logger) (err error) {
 		return err
 	}
 	if c.DiscoverySRV != "" {
-		c.InitialCluster, c.AdvertisePeerURLs, err = discovery.Members(ctx, net.DefaultResolver, c.DiscoverySRV,
-			c.DiscoverySRVName, c.Name, c.AdvertisePeerURLs)
-		if err != nil {
-			return fmt.Errorf("--discovery-srv: %w", err)
+		if err := c.discoverSRV(ctx); err != nil {
+			return err
 		}
+	} else if c.rejoins() {
+		// The discovery service knows only the initial members, and may be gone.
+		return nil
 	} else if err := c.register(ctx, lg); err != nil {
 		return fmt.Errorf("--discovery-endpoints: %w", err)
 	}
@@ -58,9 +66,20 @@ func (c *Config) discover(ctx context.Context, lg *zap.Logger) (err error) {
 	return nil
 }
 
-// register registers this member with the discovery service, and waits for the other members.
-func (c *Config) register(ctx context.Context, lg *zap.Logger) error {
-	d := c.Discovery
+// discoverSRV sets the initial cluster, and this member's URLs in it, from DNS. After an error, c is unchanged.
+func (c *Config) discoverSRV(ctx context.Context) error {
+	cluster, self, err := discovery.Members(ctx, net.DefaultResolver, c.DiscoverySRV, c.DiscoverySRVName, c.Name,
+		c.AdvertisePeerURLs)
+	if err != nil {
+		return fmt.Errorf("--discovery-srv: %w", err)
+	}
+	c.InitialCluster = cluster
+	c.AdvertisePeerURLs = self
+	return nil
+}
+
+// connect returns a client of the discovery service.
+func (d DiscoveryOptions) connect(lg *zap.Logger) (*client.Client, error) {
 	opts := []client.Option{
 		client.WithDialTimeout(d.DialTimeout),
 		client.WithKeepAlive(d.KeepAliveTime, d.KeepAliveTimeout),
@@ -77,7 +96,13 @@ func (c *Config) register(ctx context.Context, lg *zap.Logger) error {
 	if d.User != "" {
 		opts = append(opts, client.WithCredentials(d.User, d.Password))
 	}
-	service, err := client.New(d.Endpoints, opts...)
+	return client.New(d.Endpoints, opts...)
+}
+
+// register registers this member with the discovery service, and waits for the other members.
+func (c *Config) register(ctx context.Context, lg *zap.Logger) error {
+	d := c.Discovery
+	service, err := d.connect(lg)
 	if err != nil {
 		return err
 	}

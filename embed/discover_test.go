@@ -5,14 +5,22 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"go.uber.org/zap"
 	"golang.org/x/net/dns/dnsmessage"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/coordd/coordd/client/discovery"
+	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testport"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // serveDNS makes this process resolve names with a server on loopback. It answers with the SRV records of
@@ -173,4 +181,20 @@ func withoutListeners(c *Config) *Config {
 	other := *c
 	other.PeerListeners = nil
 	return &other
+}
+
+// A replacement is not among the initial members, which the discovery service lists.
+func TestRejoiningMemberDoesNotRegister(t *testing.T) {
+	c := NewTestConfig(t.TempDir())
+	c.Discovery.Endpoints = []string{"unix://" + filepath.Join(t.TempDir(), "gone")}
+	c.Discovery.Token = "t"
+	record := &restored.Rejoin{
+		Cluster:  1,
+		Origin:   1,
+		PeerURLs: []string{"http://m1:2380"},
+		Self:     []string{"http://m2:2380"},
+	}
+	must.OK(t, os.MkdirAll(c.memberDir(), 0o700))
+	must.OK(t, statefile.Write(vfs.OS(), filepath.Join(c.memberDir(), layout.Seed), restored.Seed{Rejoin: record}))
+	must.OK(t, c.resolved().discover(testContext(t), zap.NewNop()))
 }

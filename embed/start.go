@@ -80,6 +80,10 @@ func Open(ctx context.Context, dir string) (*Node, error) {
 //	ZapLoggerBuilder                Config.Logger
 //	ClientTLSInfo, PeerTLSInfo      Config.ClientTLS, PeerTLS
 func Start(ctx context.Context, cfg *Config) (*Node, error) {
+	if p := memberconfig.PreviewOf(ctx); p != nil {
+		cfg.preview(ctx, p)
+		return nil, memberconfig.ErrPreviewed
+	}
 	n, err := prepare(ctx, cfg)
 	if err != nil {
 		for _, ln := range cfg.PeerListeners {
@@ -199,7 +203,7 @@ func newNode(lg *zap.Logger, closeLog func() error) *Node {
 }
 
 // resolveConfig sets n.typed and n.cfg, whose relative paths begin in dir. It may wait until the machine has an
-// address, and returns the part that has guessed it.
+// address, and returns the part that has guessed it. Config.preview takes the same steps.
 func (n *Node) resolveConfig(ctx context.Context, cfg *Config, dir workdir.Dir) (_ *ownaddr.Guesser, err error) {
 	given, _ := cfg.mergeGroups() // Validate has reported the error
 	guesser := given.newGuesser()

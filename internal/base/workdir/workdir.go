@@ -44,6 +44,9 @@ func Current() Dir {
 	return Dir{physical: physical, logical: logical}
 }
 
+// At returns the working directory of another process, from an absolute path without symbolic links.
+func At(path string) Dir { return Dir{physical: path, logical: path} }
+
 // Hidden returns the path of the working directory if a later mount has put another directory there, or "".
 func Hidden() string {
 	physical, err := syscall.Getwd()
