@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/forming/ask"
 )
 
@@ -29,10 +30,14 @@ type settings struct {
 
 	// peers is passed on as offline.Settings.PeerNetwork.
 	peers ask.Network
+	// packaged returns the settings of the member that the packages run on this machine, or nil. It is nil in tests.
+	packaged func(context.Context) (*embed.Config, error)
 }
 
 // Commands returns new sub-commands for a root command.
-func Commands() []*cobra.Command { return commands(&settings{lookup: os.LookupEnv}) }
+func Commands() []*cobra.Command {
+	return commands(&settings{lookup: os.LookupEnv, packaged: offline.PackagedMember})
+}
 
 // commands returns the sub-commands with the given settings.
 func commands(s *settings) []*cobra.Command {

@@ -40,6 +40,7 @@ func newDoctor(s *settings) *cobra.Command {
 			"endpoint is enough. With several, it also sees members that are cut off, and endpoints of different clusters.\n" +
 			"The exit code is 1 if something is broken or about to break. Advice alone does not change it.\n" +
 			"Problems of periodic jobs and groups are advice. `coordd manual docs/checks.md` lists the checks.\n\n" +
+			packagedHelp +
 			"With --data-dir, it examines the files of a stopped member instead.\n\n" +
 			"It cannot know that a write or a restore was a mistake. `coordd revert` undoes writes while the cluster runs.\n" +
 			"`coordd rebuild` takes the whole cluster back to a point in time, or undoes a rebuild.",
@@ -76,7 +77,11 @@ func (s *settings) describeForDoctor(ctx context.Context) ([]doctor.Answer, erro
 }
 
 func (s *settings) examineCluster(cmd *cobra.Command, prefix string) error {
-	answers, err := s.describeForDoctor(cmd.Context())
+	var answers []doctor.Answer
+	err := s.orPackagedMember(cmd, func() (err error) {
+		answers, err = s.describeForDoctor(cmd.Context())
+		return err
+	})
 	if err == nil && doctor.AwaitsLookup(answers) && backoff.Sleep(cmd.Context(), nettimeout.Slow) == nil {
 		answers, err = s.describeForDoctor(cmd.Context())
 	}

@@ -1,12 +1,10 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/offline"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/embed"
@@ -30,28 +29,12 @@ func (r rejoinedCluster) hasEndpoints(cmd *cobra.Command) bool {
 	return cmd.Flags().Changed("endpoints") || variable != "" || r.s.srv != ""
 }
 
-// adopt takes the member's secret or certificates, unless the flags name others.
-func (r rejoinedCluster) adopt(member *embed.Config) error {
-	s, files := r.s, member.ClientTLS
-	plain := slices.ContainsFunc(s.endpoints, func(e string) bool { return strings.HasPrefix(e, "http:") })
-	if plain || cmp.Or(s.secretFile, s.credentials, s.ca, s.cert) != "" {
-		return nil
-	}
-	s.secretFile = member.SecretFile
-	s.ca = files.TrustedCAFile
-	if s.secretFile == "" && s.ca != "" {
-		s.cert = cmp.Or(files.ClientCertFile, files.CertFile)
-		s.key = cmp.Or(files.ClientKeyFile, files.KeyFile)
-	}
-	return s.readIdentity("--")
-}
-
 // PeerURLs implements offline.Cluster.
 func (r rejoinedCluster) PeerURLs(cmd *cobra.Command, member *embed.Config) (urls []string, err error) {
 	if !r.hasEndpoints(cmd) {
 		return nil, nil
 	}
-	if err := r.adopt(member); err != nil {
+	if err := r.s.adopt(member); err != nil {
 		return nil, err
 	}
 	err = r.s.run(cmd, func(ctx context.Context, c *client.Client, _ *output.Printer) error {
@@ -61,7 +44,24 @@ func (r rejoinedCluster) PeerURLs(cmd *cobra.Command, member *embed.Config) (url
 		}
 		return err
 	})
+	if refusesLogin(err) {
+		err = exit.AdviseFurther(fmt.Errorf("%w: %w", offline.ErrLoginRefused, err), loginStep+
+			". Or add the peer address of that server to the member's --join")
+	}
 	return urls, err
+}
+
+// Endpoints implements offline.Cluster.
+func (r rejoinedCluster) Endpoints() []string { return r.s.endpoints }
+
+// loginStep is the advice if the credentials of the member do not suffice.
+const loginStep = "log in as the cluster's user root: add --user root, or --cacert, --cert and --key, or --secret-file"
+
+// refusesLogin reports whether a server has answered, but one side has not accepted the other's credentials.
+func refusesLogin(err error) bool {
+	_, tls := errors.AsType[tlsError](err)
+	refusals := []error{errs.ErrPermissionDenied, errs.ErrUserEmpty, errs.ErrAuthFailed, errs.ErrInvalidAuthToken}
+	return tls || slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
 // Enroll implements offline.Cluster.
@@ -72,7 +72,7 @@ func (r rejoinedCluster) Enroll(cmd *cobra.Command, member *embed.Config, e rebu
 	if len(r.s.endpoints) == 0 {
 		return exit.Errorf(exit.Arguments, "it advertises no client URL: set --endpoints, or give the member's --join after --")
 	}
-	if err := r.adopt(member); err != nil {
+	if err := r.s.adopt(member); err != nil {
 		return err
 	}
 	defer waiting.Begin(cmd.Context(), "waiting for the cluster to accept another member")()
@@ -85,6 +85,9 @@ func (r rejoinedCluster) Enroll(cmd *cobra.Command, member *embed.Config, e rebu
 			early = errors.Is(err, errs.ErrUnhealthy) || errors.Is(err, errs.ErrMemberNotEnoughStarted)
 			return err
 		})
+		if refusesLogin(err) {
+			return exit.AdviseFurther(err, loginStep)
+		}
 		if !early || attempt == attempts || backoff.Sleep(cmd.Context(), time.Second) != nil {
 			return err
 		}

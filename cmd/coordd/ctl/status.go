@@ -34,13 +34,18 @@ func newStatus(s *settings) *cobra.Command {
 			"it has no leader or no endpoint answers.\n\n" +
 			"It asks each endpoint. The standard error names those that fail, are quarantined or belong to another cluster, unless\n" +
 			"the table shows why. In JSON, all of them are in endpoints.\n\n" +
+			packagedHelp +
 			"In JSON, the findings are in degraded_by, and gray failures in faults and leader_moves. For a member that is behind,\n" +
 			"catch_up.phase is checking (the leader verifies its file), receiving or opening during a snapshot, entries afterwards,\n" +
 			"and waiting after a failed transfer. Go programs call Client.Describe.",
 		Example: "  coordd status\n  coordd status -w json | jq -r '.members[] | select(.may_restart).name'",
 		Args:    cliargs.Arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			sum, _, err := s.summarize(cmd.Context(), statusTarget)
+			var sum doctor.Summary
+			err := s.orPackagedMember(cmd, func() (err error) {
+				sum, _, err = s.summarize(cmd.Context(), statusTarget)
+				return err
+			})
 			if err != nil {
 				return err
 			}

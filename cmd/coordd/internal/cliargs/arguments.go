@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -171,10 +174,33 @@ func LeaseID(text string) (client.LeaseID, error) {
 	return client.LeaseID(id), nil
 }
 
-// SplitMemberFlags returns the arguments of a command, and the flags of a member after "--".
+// SplitMemberFlags returns the arguments of a command, and the flags of a member after "--". It drops the name of the
+// program before those flags, which a pasted command line has.
 func SplitMemberFlags(cmd *cobra.Command, args []string) (own, flags []string) {
-	if dash := cmd.ArgsLenAtDash(); dash >= 0 && dash < len(args) && strings.HasPrefix(args[dash], "--") {
-		return args[:dash], args[dash:]
+	dash := cmd.ArgsLenAtDash()
+	if dash < 0 {
+		return args, nil
 	}
-	return args, nil
+	// Without a program, one dash may begin the name of a file. In the image, a program may follow the entry point.
+	flags, prefix := args[dash:], "--"
+	for len(flags) > 0 && namesServer(flags[0]) {
+		flags, prefix = flags[1:], "-"
+	}
+	if len(flags) == 0 || !strings.HasPrefix(flags[0], prefix) {
+		return args, nil
+	}
+	return args[:dash], flags
+}
+
+// serverName matches the file name of coordd or etcd, also with a version.
+var serverName = regexp.MustCompile(`^(coordd|etcd)([-_]v?[0-9.]+)?(\.exe)?$`)
+
+// namesServer reports whether an argument is the program of a member. An archive may have the same name.
+func namesServer(arg string) bool {
+	name := filepath.Base(arg)
+	if !serverName.MatchString(name) || strings.Contains(arg, "://") {
+		return false
+	}
+	info, err := os.Stat(arg)
+	return name == arg || err != nil || !info.IsDir()
 }

@@ -46,8 +46,8 @@ var (
 
 // parseEnvFile returns the variables in an EnvironmentFile of systemd, in the form of os.Environ. It also accepts
 // "export" before a name. The last line for a name counts. Like systemd, it skips the lines that are neither variables
-// nor comments, and takes a comment after a value as a part of that. It calls warn for both, without the text of the
-// line, which may have a secret.
+// nor comments, and takes a comment after a value as a part of that. It expands no variables. It calls warn for all
+// three, without the text of the line, which may have a secret.
 func parseEnvFile(text string, warn func(line int, doubt string)) []string {
 	all := map[string]string{}
 	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)
@@ -57,6 +57,10 @@ func parseEnvFile(text string, warn func(line int, doubt string)) []string {
 			// The blank before a comment may be the last character before the plain part.
 			if envRemark.MatchString(v[0][len(v[0])-len(v[3])-1:]) {
 				warn(line, "has a # that becomes part of the value: move a comment to its own line, or quote the value")
+			}
+			if shellExpands(v[2], v[3]) {
+				warn(line, "has a variable or a command that a shell would expand, unlike this command: "+
+					"if a shell reads the file, load it in this one, and use --from-env; otherwise use single quotes")
 			}
 			line, text = line+strings.Count(v[0], "\n"), text[len(v[0]):]
 		} else if !envComment.MatchString(text) {
@@ -77,4 +81,12 @@ func envValue(quotedParts, plain string) (value string) {
 		}
 	}
 	return value + envEscape.ReplaceAllString(plain, "$1")
+}
+
+// shellExpands reports whether a shell would expand a part of the value that [envValue] returns.
+func shellExpands(quotedParts, plain string) bool {
+	parts := slices.DeleteFunc(envQuoted.FindAllString(quotedParts, -1), func(q string) bool { return q[0] == '\'' })
+	return slices.ContainsFunc(append(parts, plain), func(part string) bool {
+		return expansion.MatchString(envEscape.ReplaceAllString(part, " "))
+	})
 }

@@ -27,8 +27,9 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/base/userfile"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/memberconfig"
 	"github.com/coordd/coordd/internal/forming/ownurls"
 	"github.com/coordd/coordd/internal/forming/rebuild"
 	"github.com/coordd/coordd/internal/secret"
@@ -37,14 +38,8 @@ import (
 	"github.com/coordd/coordd/server/founding"
 )
 
-// The unit of the packages uses these paths.
-const (
-	unitEnvFile = "/etc/coordd/coordd.env"
-	unitDataDir = "/var/lib/coordd"
-)
-
 const machineHelp = `The command needs the member's settings. With the packages, it finds them in /etc/coordd/coordd.env.
-Otherwise give --env-file, --config-file, --from-env, or the member's flags after --. Run it as root or as the
+Otherwise give --env-file, --config-file, --from-env, or the member's command line after --. Run it as root or as the
 member's user. The old files stay in the data directory and in any --wal-dir, under a dated name.
 If the command is interrupted, repeat it.`
 
@@ -94,62 +89,97 @@ func (o *machineFlags) confirm(cmd *cobra.Command, question string) error {
 	return err
 }
 
-// useUnit selects the environment file of the packages if the command line names no other member. It adds the name
-// that the unit sets, and reports whether that file is in use.
-func (o *machineFlags) useUnit(cmd *cobra.Command, args []string) (bool, error) {
+// useUnit selects the environment file of the packages if the command line names no other member.
+func (o *machineFlags) useUnit(cmd *cobra.Command, args []string) error {
 	_, flags := cliargs.SplitMemberFlags(cmd, args)
-	named := filepath.Clean(o.settings.envFile) == unitEnvFile
-	if !named && (o.settings.given(cmd, flags) || o.dir != "" && filepath.Clean(o.dir) != unitDataDir) {
-		return false, nil
+	u := o.settings.unit
+	if o.settings.given(cmd, flags) || o.dir != "" && filepath.Clean(o.dir) != u.dataDir() {
+		return nil
 	}
-	content, err := userfile.Read(unitEnvFile)
-	if errors.Is(err, os.ErrNotExist) {
-		return false, nil
+	in, err := u.read()
+	if in == nil {
+		return err
 	}
-	if err != nil {
-		return false, exit.Advise(exit.OfFile(err), "run the command as root")
-	}
-	variables := map[string]string{}
-	for _, v := range parseEnvFile(string(content), func(int, string) {}) {
-		name, value, _ := strings.Cut(v, "=")
-		variables[name] = value
-	}
-	if !named && variables["COORDD_JOIN"] == "" {
-		return false, nil
-	}
-	host, _ := os.Hostname()
-	if cmp.Or(o.name, variables["COORDD_NAME"], variables["COORDD_CONFIG_FILE"]) == "" {
-		err = cmd.Flags().Set("name", host)
-	}
-	return true, errors.Join(err, cmd.Flags().Set("env-file", unitEnvFile))
+	return cmd.Flags().Set("env-file", u.envFile())
 }
 
-// load returns the member's settings, completed by the flags of the command.
+// load returns the member's settings as its start would settle them, completed by the flags of the command.
 func (o *machineFlags) load(cmd *cobra.Command, args []string) (*embed.Config, error) {
-	unit, err := o.useUnit(cmd, args)
-	if err != nil {
+	if err := o.useUnit(cmd, args); err != nil {
 		return nil, err
 	}
 	c, err := o.settings.load(cmd, args)
 	if err != nil {
 		return nil, err
 	}
-	if c == nil {
-		c = new(embed.Config)
-		o.lacksSettings = true
+	if o.lacksSettings = c == nil; o.lacksSettings {
+		c = &embed.Config{Name: o.name}
+	} else if c, err = o.settle(cmd, c); err != nil {
+		return nil, err
 	}
-	c.Name = cmp.Or(o.name, c.Name)
 	c.Dir = cmp.Or(o.dir, c.Dir)
 	c.WALDir = cmp.Or(o.walDir, c.WALDir)
 	c.SecretFile = cmp.Or(c.SecretFile, cmd.Flags().Lookup("secret-file").Value.String())
-	if unit {
-		c.Dir = cmp.Or(c.Dir, unitDataDir)
-	}
 	if c.Dir == "" {
 		return nil, exit.Errorf(exit.Arguments, "the member's data directory is unknown: give its settings with --env-file, "+
 			"--config-file, --from-env or after --, and add --data-dir if they name none")
 	}
+	warnOfLinks(cmd, datadir.Dir{Root: c.Dir})
 	return c, nil
+}
+
+// settle returns what a start makes of the loaded settings. Dir is empty in the result if only the working directory
+// suggests one.
+func (o *machineFlags) settle(cmd *cobra.Command, loaded *embed.Config) (*embed.Config, error) {
+	used := []string{"data-dir", "wal-dir", "initial-advertise-peer-urls", "initial-cluster", "join", "discovery-srv"}
+	if !o.settings.withoutArchive {
+		used = append(used, "backup-url", "backup-dir")
+	}
+	if err := checkExpanded(cmd, loaded, used...); err != nil {
+		return nil, err
+	}
+	loaded.Name = cmp.Or(o.name, loaded.Name)
+	p := &memberconfig.Preview{Discover: true}
+	if o.settings.unit.has(o.settings.envFile) {
+		p.WorkDir = o.settings.unit.workDir()
+	}
+	c := preview(cmd.Context(), loaded, p)
+	if p.DiscoveryErr != nil {
+		terminal.Warn(cmd, "cannot discover the other members, so some may be overlooked: "+p.DiscoveryErr.Error())
+	}
+	switch {
+	case o.dir != "", layout.MayExist(datadir.Dir{Root: c.Dir}.Member()):
+	case loaded.Dir == "":
+		// A unit may set the directory, so the default counts only if a member has used it.
+		if !layout.MayExist(filepath.Join(c.Dir, layout.NewMember)) {
+			c.Dir = ""
+		}
+	case !filepath.IsAbs(c.Dir):
+		terminal.Warn(cmd, fmt.Sprintf("the data directory %s is a relative path, and has no member here: "+
+			"run this command in the working directory of the member", c.Dir))
+	}
+	return c, nil
+}
+
+// preview returns the configuration with which a member would run. It takes the steps of a start, see
+// [memberconfig.Preview].
+func preview(ctx context.Context, loaded *embed.Config, p *memberconfig.Preview) *embed.Config {
+	defer waiting.Begin(ctx, "looking up the addresses in the member's settings")()
+	// The error only says that no member was started.
+	_, _ = embed.Start(memberconfig.WithPreview(ctx, p), loaded)
+	return p.Config.(*embed.Config)
+}
+
+// warnOfLinks warns of the symbolic links that keep files of a member on another disk. They are set aside with the old
+// files. The member's user can create them, so root must not follow them to place the new files.
+func warnOfLinks(cmd *cobra.Command, d datadir.Dir) {
+	for _, path := range []string{d.Member(), d.WALDir(), d.Snap(), d.Data()} {
+		if target, err := os.Readlink(path); err == nil {
+			terminal.Warn(cmd, fmt.Sprintf("%s is a symbolic link to %s, but new files will be on the disk of %s: "+
+				"to keep them on the other disk, name that in the member's --data-dir or --wal-dir",
+				path, target, d.Root))
+		}
+	}
 }
 
 // warnOfDefaults warns if the member gets the default address because its settings were not given.
@@ -158,6 +188,11 @@ func (o *machineFlags) warnOfDefaults(w *output.Lines, peerURLs []string) {
 		w.Line("Warning: the member's settings are missing, so it has the default address %s.", embed.DefaultPeerURL)
 		w.Line("Unless that is right, add --env-file, --config-file, or -- and the member's flags.\n")
 	}
+}
+
+// isDefaultPeerURL reports whether urls has only the default address, with or without TLS.
+func isDefaultPeerURL(urls []string) bool {
+	return len(urls) == 1 && strings.Replace(urls[0], "https", "http", 1) == embed.DefaultPeerURL
 }
 
 // machineOf translates the settings of a member.
@@ -172,7 +207,7 @@ func (s *Settings) machineOf(ctx context.Context, c *embed.Config) (m rebuild.Ma
 		Dial:            ask.Dial,
 	}
 	m.Host, _ = os.Hostname()
-	if len(m.PeerURLs) == 1 && strings.Replace(m.PeerURLs[0], "https", "http", 1) == embed.DefaultPeerURL {
+	if isDefaultPeerURL(m.PeerURLs) {
 		// The default is no setting.
 		m.DefaultPeerURLs = m.PeerURLs
 		m.PeerURLs = nil

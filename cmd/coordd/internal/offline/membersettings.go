@@ -1,15 +1,20 @@
 package offline
 
 import (
+	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/embed"
 )
 
@@ -17,6 +22,9 @@ import (
 type memberSettings struct {
 	configFile, envFile string
 	fromEnv             bool
+	// withoutArchive is set for a command that reads no backups.
+	withoutArchive bool
+	unit           unit
 }
 
 const memberSettingsHelp = "With --config-file, --env-file, --from-env, or the member's flags after --, the command takes the member's own settings,\n" +
@@ -54,8 +62,30 @@ func (o *memberSettings) load(cmd *cobra.Command, args []string) (*embed.Config,
 	if err != nil {
 		return nil, err
 	}
-	start.exportForBucket()
-	return start.load()
+	if !o.withoutArchive {
+		start.exportForBucket()
+	}
+	loaded, err := start.load()
+	if err != nil {
+		return nil, err
+	}
+	for _, note := range loaded.Notes {
+		if note.Level >= zap.WarnLevel {
+			terminal.Warn(cmd, "in the settings of the member: "+noteText(note))
+		}
+	}
+	return loaded.Config, start.checkFlagsInVariables(cmd, loaded.Config)
+}
+
+// noteText returns an entry of the member's log as one line.
+func noteText(note embed.Note) string {
+	fields := zapcore.NewMapObjectEncoder()
+	text := note.Text
+	for _, f := range note.Fields {
+		f.AddTo(fields)
+		text += fmt.Sprintf(", %s=%v", f.Key, fields.Fields[f.Key])
+	}
+	return text
 }
 
 // invocation is the input with which a member starts.
@@ -65,22 +95,58 @@ type invocation struct {
 }
 
 // load returns the settings that the member takes from its input. It changes nothing in this process.
-func (in invocation) load() (*embed.Config, error) {
+func (in invocation) load() (*embed.Loaded, error) {
 	loaded, err := embed.Load(in.args, in.environ)
 	if err != nil {
 		return nil, exit.Errorf(exit.Arguments, "in the settings of the member: %w", err)
 	}
-	return loaded.Config, nil
+	return loaded, nil
 }
 
-// exportForBucket gives this process the member's variables for S3. They cannot be passed in another way, because the
-// S3 library prefers the variables of the process to its own fields, and so does a credential_process that it starts.
+// sets reports whether an argument or a variable sets a flag.
+func (in invocation) sets(flag string) bool {
+	variable := strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+	return slices.ContainsFunc(in.args, func(arg string) bool {
+		name, _, _ := strings.Cut(arg, "=")
+		return name == "-"+flag || name == "--"+flag
+	}) || slices.ContainsFunc(in.environ, func(v string) bool {
+		name, value, _ := strings.Cut(v, "=")
+		return value != "" && (name == "COORDD_"+variable || name == "ETCD_"+variable)
+	})
+}
+
+// bucketVariable matches the variables that decide how a process reaches a bucket: its keys, proxy and CAs.
+var bucketVariable = regexp.MustCompile(`^(AWS_.*|SSL_CERT_(FILE|DIR)|(?i:(HTTPS?|NO)_PROXY))$`)
+
+var proxyVariables = []string{"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "no_proxy"}
+
+// displaced has the variables of a shell that would defeat a variable of the member, by its name in upper case.
+var displaced = map[string][]string{
+	"AWS_SECRET_ACCESS_KEY": {"AWS_SESSION_TOKEN"},
+	"HTTP_PROXY":            proxyVariables,
+	"HTTPS_PROXY":           proxyVariables,
+	"NO_PROXY":              {"NO_PROXY", "no_proxy"},
+}
+
+// exportForBucket gives this process the member's variables for a bucket. They cannot be passed in another way, because
+// the S3 library prefers the variables of the process to its own fields, and so does a credential_process that it
+// starts. Go reads those for proxies and CAs only once, so call exportForBucket before the first connection.
 func (in invocation) exportForBucket() {
+	own := map[string]string{}
 	for _, v := range in.environ {
-		if name, value, _ := strings.Cut(v, "="); strings.HasPrefix(name, "AWS_") {
-			// This fails only for a zero byte.
-			_ = os.Setenv(name, value)
+		if name, value, _ := strings.Cut(v, "="); bucketVariable.MatchString(name) {
+			own[name] = value
 		}
+	}
+	for name := range own {
+		for _, other := range displaced[strings.ToUpper(name)] {
+			// The names are valid.
+			_ = os.Unsetenv(other)
+		}
+	}
+	for name, value := range own {
+		// This fails only for a zero byte.
+		_ = os.Setenv(name, value)
 	}
 }
 
@@ -101,21 +167,24 @@ func (o *memberSettings) invocation(cmd *cobra.Command, flags []string) (in invo
 			return in, err
 		}
 	}
+	if cmd.Flags().Changed("config-file") {
+		if o.configFile == "" {
+			return in, exit.Errorf(exit.Arguments, "--config-file is empty: name the configuration file of the member")
+		}
+		if !hasEnvFile && !o.fromEnv {
+			// The variable is meant for commands, not for the member.
+			in.unset("COORDD_SECRET_FILE")
+		}
+		in.args = append([]string{"--config-file=" + o.configFile}, in.args...)
+	}
 	// A unit may set the name, and the server checks it against --initial-cluster.
-	if name := cmd.Flags().Lookup("name"); name.Changed {
+	if name := cmd.Flags().Lookup("name"); name.Changed && !in.sets("config-file") {
 		in.unset("ETCD_NAME", "COORDD_NAME")
 		in.args = append(in.args, "--name="+name.Value.String())
 	}
-	if !cmd.Flags().Changed("config-file") {
-		return in, nil
+	if o.unit.has(o.envFile) {
+		o.unit.complete(&in)
+		o.unit.warnOfChanges(cmd)
 	}
-	if o.configFile == "" {
-		return in, exit.Errorf(exit.Arguments, "--config-file is empty: name the configuration file of the member")
-	}
-	if !hasEnvFile && !o.fromEnv {
-		// The variable is meant for commands, not for the member.
-		in.unset("COORDD_SECRET_FILE")
-	}
-	in.args = append([]string{"--config-file=" + o.configFile}, in.args...)
 	return in, nil
 }

@@ -3,6 +3,8 @@ package offline
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,7 +13,6 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/rebuild"
 )
 
@@ -28,21 +29,29 @@ On a member of the serving cluster, it changes nothing.
 
 It looks for the cluster at the addresses in the member's settings and data, and at --endpoints. Without --join, a
 rebuilt cluster admits only its former voters, so the command adds any other member through the client API, with the
-member's secret or certificate, or with the flags below. Start each such member before you prepare the next.
+member's secret or certificate. With authentication and your own CA, add --user root, or root's certificate.
+Start each such member before you prepare the next.
 
 ` + machineHelp
 
 // Cluster is the client API of the cluster that a member rejoins. The member's settings supply default credentials.
 type Cluster interface {
-	// PeerURLs returns the peer URLs of the cluster at --endpoints, or nil without that flag.
+	// PeerURLs returns the peer URLs of the cluster at --endpoints, or nil without that flag. Its error has
+	// [ErrLoginRefused] if a server has refused the connection's certificate or user.
 	PeerURLs(cmd *cobra.Command, member *embed.Config) ([]string, error)
+	// Endpoints returns the client addresses that PeerURLs has asked.
+	Endpoints() []string
 	// Enroll adds the member.
 	Enroll(cmd *cobra.Command, member *embed.Config, e rebuild.Enrollment) error
 }
 
+// ErrLoginRefused means that a server runs at --endpoints, but does not let the command in.
+var ErrLoginRefused = errors.New("a server runs at --endpoints, but the login has failed")
+
 // NewRejoin returns the command rejoin. The caller adds the flags of the connection.
 func NewRejoin(s *Settings, cluster Cluster) *cobra.Command {
 	var o machineFlags
+	o.settings.withoutArchive = true
 	c := &cobra.Command{
 		Use:   "rejoin",
 		Short: "Set this member's data aside, to join the rebuilt cluster",
@@ -63,10 +72,7 @@ func NewRejoin(s *Settings, cluster Cluster) *cobra.Command {
 			return err
 		}
 		// A variable may name endpoints that are lost, so their failure matters only if no cluster is found.
-		urls, unreachable := cluster.PeerURLs(cmd, config)
-		for _, url := range urls {
-			m.Addresses = append(m.Addresses, ask.Address{URL: url})
-		}
+		unreachable := addEndpoints(cmd, cluster, config, &m)
 		var pause func()
 		m.Progress, pause = showStages(cmd)
 		plan, err := rebuild.Rejoin(cmd.Context(), m, rebuild.RejoinOptions{
@@ -75,6 +81,7 @@ func NewRejoin(s *Settings, cluster Cluster) *cobra.Command {
 			Enroll: func(_ context.Context, e rebuild.Enrollment) error { return cluster.Enroll(cmd, config, e) },
 			Confirm: func(p *rebuild.RejoinPlan) error {
 				pause()
+				warnOfLocalhost(cmd, m, p)
 				if s.Format == "json" {
 					return nil
 				}
@@ -85,13 +92,27 @@ func NewRejoin(s *Settings, cluster Cluster) *cobra.Command {
 			},
 		})
 		pause()
-		if err != nil && unreachable != nil {
+		switch {
+		case rebuild.FoundNoCluster(err) && errors.Is(unreachable, ErrLoginRefused):
+			err = unreachable
+		case err != nil && unreachable != nil:
 			terminal.Note(cmd, "Warning: cannot use --endpoints: %v", unreachable)
+		case err == nil && o.dryRun:
+			warnOfLocalhost(cmd, m, plan)
 		}
 		shown := s.Printer(cmd).Show(rejoinView(plan, err, o.dryRun))
 		return cmp.Or(exit.OrInterrupted(cmd.Context(), err), shown)
 	}
 	return c
+}
+
+// warnOfLocalhost warns if the member would join with the default address. That is right only if all members share one
+// machine, and otherwise shows that a part of the settings is missing.
+func warnOfLocalhost(cmd *cobra.Command, m rebuild.Machine, p *rebuild.RejoinPlan) {
+	if len(m.PeerURLs) == 0 && !p.Member && isDefaultPeerURL(p.PeerURLs) {
+		terminal.Warn(cmd, fmt.Sprintf("this member has the default address %s, which other machines cannot reach: "+
+			"unless that is right, give all its settings with --env-file, --config-file, or after --", p.PeerURLs[0]))
+	}
 }
 
 func rejoinView(p *rebuild.RejoinPlan, err error, dryRun bool) output.View {

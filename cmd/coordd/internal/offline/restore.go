@@ -102,6 +102,13 @@ func (o *restoreFlags) restoring(cmd *cobra.Command, c *embed.Config) (r snapsho
 		if r.Join, err = o.adopt(cmd, c); err != nil {
 			return r, err
 		}
+		used := []string{"data-dir", "wal-dir"}
+		if !r.Join {
+			used = append(used, "initial-advertise-peer-urls", "initial-cluster")
+		}
+		if err := checkExpanded(cmd, c, used...); err != nil {
+			return r, err
+		}
 	}
 	urls, cluster := strings.Split(o.advertised, ","), o.cluster
 	if cluster == "" && !cmd.Flags().Changed("initial-cluster") {

@@ -1,0 +1,103 @@
+package offline
+
+// This file finds the settings that a shell or a unit completes before the member sees them. The commands run neither,
+// so they would act on another directory or address than the member.
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
+	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/embed"
+)
+
+// expansion matches the beginning of a variable or a command that a shell would replace.
+var expansion = regexp.MustCompile("\\$[{(]\\w*[})]?|\\$[A-Za-z_]\\w*|`")
+
+// usedSettings returns the settings on which the commands act, by their flags. It omits those that a flag of
+// the command replaces.
+func usedSettings(cmd *cobra.Command, c *embed.Config) map[string]string {
+	files := func(o embed.TLSOptions) string {
+		return fmt.Sprintln(o.CertFile, o.ClientCertFile, o.TrustedCAFile, o.Auto)
+	}
+	all := map[string]string{
+		"name":                        c.Name,
+		"data-dir":                    c.Dir,
+		"wal-dir":                     c.WALDir,
+		"initial-advertise-peer-urls": strings.Join(c.AdvertisePeerURLs, ","),
+		"initial-cluster":             c.InitialCluster,
+		"initial-cluster-token":       c.ClusterToken,
+		"join":                        strings.Join(c.Join, ","),
+		"expect":                      fmt.Sprint(c.Expect),
+		"replica":                     fmt.Sprint(c.Replica),
+		"discovery-srv":               c.DiscoverySRV,
+		"discovery-endpoints":         strings.Join(c.Discovery.Endpoints, ","),
+		"backup-url":                  c.Archive.URL,
+		"backup-dir":                  c.Backup.Dir,
+		"secret-file":                 c.SecretFile,
+		"peer-cert-file":              files(c.PeerTLS),
+	}
+	maps.DeleteFunc(all, func(flag, _ string) bool { return cmd.Flags().Changed(flag) })
+	return all
+}
+
+// checkExpanded returns an error if the path or address of one of the flags has a variable. A path that exists is meant
+// literally.
+func checkExpanded(cmd *cobra.Command, c *embed.Config, flags ...string) error {
+	used := usedSettings(cmd, c)
+	for _, flag := range flags {
+		variable := expansion.FindString(used[flag])
+		if variable == "" {
+			continue
+		}
+		if _, err := os.Stat(used[flag]); err == nil {
+			continue
+		}
+		step := "write out the value, or load the variables in this shell, and use --from-env"
+		if flag == "backup-dir" {
+			step += "; if the name is meant literally, create the directory"
+		} else if cmd.Flags().Lookup(flag) != nil {
+			step += "; if the value is meant literally, give it to this command's own --" + flag
+		}
+		return exit.Advise(exit.Errorf(exit.Arguments, "the member's --%s has %s, which this command cannot expand",
+			flag, variable), step)
+	}
+	return nil
+}
+
+// daemonArgs is the variable whose words Debian's unit for etcd passes to the member as flags.
+const daemonArgs = "DAEMON_ARGS"
+
+// checkFlagsInVariables looks for variables with flags that would change the settings c. It returns an error for
+// [daemonArgs], and warns of others, because a unit may or may not pass them on.
+func (in invocation) checkFlagsInVariables(cmd *cobra.Command, c *embed.Config) error {
+	for _, v := range in.environ {
+		name, value, _ := strings.Cut(v, "=")
+		words := strings.Fields(value)
+		if len(words) == 0 || name != daemonArgs && !strings.HasPrefix(words[0], "--") {
+			continue
+		}
+		with, err := invocation{args: slices.Concat(words, in.args), environ: in.environ}.load()
+		if err == nil && maps.Equal(usedSettings(cmd, with.Config), usedSettings(cmd, c)) {
+			continue
+		}
+		problem := name + " has flags that this command does not read"
+		step := "if the member gets them, append -- and these flags to the command"
+		switch _, flags := cliargs.SplitMemberFlags(cmd, cmd.Flags().Args()); {
+		// Words with quotes or variables cannot be compared, so flags after -- are taken for them.
+		case name == daemonArgs && (err == nil || len(flags) == 0):
+			return exit.Advise(exit.Errorf(exit.Arguments, "%s", problem), step+"; otherwise remove that variable")
+		case err == nil:
+			terminal.Warn(cmd, problem+": "+step)
+		}
+	}
+	return nil
+}
