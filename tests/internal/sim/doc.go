@@ -187,12 +187,16 @@
 //
 // In a ninth drill, [Rebuilding], the operator gets through one of the disasters with the commands rebuild and rejoin,
 // and also runs them too early, twice, on the wrong machine, on all at once, and while the rebuilt member is down. The
-// commands work on a copy of the simulated disk (station). The checks compare keys, and no positions.
+// commands work on a copy of the simulated disk (station). In three disasters, the operator meets data of several
+// clusters, and follows only the codes of the refusals (rebuildByRefusals): wiped members have served and taken writes,
+// a snapshot of staging lies among the sources, or the rebuilt member loses its disk. The checks compare keys, and no
+// positions.
 //
 //   - Without an explicit choice, a rebuild has each acknowledged write of its sources and of the members that it can
 //     ask (checkRebuilt), and a rejoin sets none aside that the cluster lacks.
 //   - Each slip gets the refusal that is meant for it, and no command changes or deletes the old data file.
-//   - No member serves a cluster that has begun empty, and no revision is used again.
+//   - No command leads to a cluster that has begun empty, or to the data of staging. No revision is used again.
+//   - The steps that the refusals name end in a rebuild, and a refusal lists a source with the data of production.
 //   - In the end, all machines form one cluster in their old roles, and its archive needs no choice. A write is
 //     missing only if the disaster has left no copy, or if the operator has given it up (checkEnd).
 //

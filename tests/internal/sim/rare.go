@@ -66,6 +66,9 @@ const (
 	rebuiltOnWrongMachine
 	rejoinedWithoutRebuilt
 	walOntoOtherCopy
+	wipedMembersServe
+	snapshotOfStaging
+	rebuiltMemberLost
 	releasedLockEnded
 	releasedLockKept
 	restoredUnderSameID
@@ -135,6 +138,9 @@ var combinationNames = [combinations]string{
 	rebuiltOnWrongMachine:  "second rebuild on a machine with newer data",
 	rejoinedWithoutRebuilt: "prepared members start while the rebuilt one is down",
 	walOntoOtherCopy:       "rebuild on a machine with a damaged data file",
+	wipedMembersServe:      "wiped members serve before the rebuild",
+	snapshotOfStaging:      "rebuild meets a snapshot of another cluster",
+	rebuiltMemberLost:      "rebuilt member loses its disk",
 
 	releasedLockEnded:   "restore ends the session of a lock that was released",
 	releasedLockKept:    "restore that keeps the leases brings back a released lock",

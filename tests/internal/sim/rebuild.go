@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/coordd/coordd/server"
@@ -37,6 +38,10 @@ type rebuilder struct {
 	undoing bool
 	// split is set if the operator has let two clusters serve.
 	split bool
+	// servesEmpty is set while wiped members may serve an empty cluster. Nobody is owed the writes to that.
+	servesEmpty atomic.Bool
+	// emptyFrom and emptyUntil enclose the beginnings of those writes.
+	emptyFrom, emptyUntil time.Duration
 }
 
 func newRebuilder(d *drill) *rebuilder {
@@ -122,9 +127,10 @@ func (u *rebuilder) keepUsing(m *member) {
 	var checked *server.Node
 	for u.stop.Err() == nil {
 		if n, _ := m.serving(); n != nil && n != checked {
+			excused := u.servesEmpty.Load()
 			if keys := m.servedKeys(true); keys[u.first.key] {
 				checked = n
-			} else if keys != nil {
+			} else if keys != nil && !excused {
 				u.violate("%s serves a cluster that has begun empty", m.name)
 			}
 		}

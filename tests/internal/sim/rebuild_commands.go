@@ -32,6 +32,8 @@ type reply struct {
 	code string
 	err  error
 	kept []string
+	// sources are those that a rebuild lists.
+	sources []*rebuild.Source
 }
 
 // expect reports whether a command has ended with one of the codes, and records a violation otherwise.
@@ -114,7 +116,7 @@ func (u *rebuilder) rebuild(f rebuildFlags, group ...*station) reply {
 			}
 		}
 		plan, err := rebuild.Rebuild(u.stop, m, o)
-		return reply{code: string(plan.Outcome), err: err, kept: plan.Kept}
+		return reply{code: string(plan.Outcome), err: err, kept: plan.Kept, sources: plan.Sources}
 	})
 	for _, r := range replies {
 		if f.On != "" && f.On != r.at.title {
@@ -153,6 +155,8 @@ func (u *rebuilder) checkRebuilt(s *station, f rebuildFlags) {
 	switch {
 	case !got[u.first.key]:
 		u.violate("the rebuild on %s has created an empty cluster", s.name)
+	case got[stagingKey]:
+		u.violate("the rebuild on %s has taken the data of staging", s.name)
 	case len(u.owed(u.holds[f.Use].without(got))) > 0:
 		u.violate("the rebuild on %s lacks writes of the chosen source: %v", s.name, u.holds[f.Use].without(got))
 	case f.Target != archive.Target{}, f.Use == "snapshot", f.Use != "" && len(dropped) > 0, f.Undo:

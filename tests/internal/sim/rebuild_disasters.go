@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )
@@ -23,6 +24,9 @@ var disasters = []struct {
 	{"damage on most members", (*rebuilder).damageMost},
 	{"split brain", (*rebuilder).splitBrain},
 	{"undo", (*rebuilder).undo},
+	{"wiped members serve", (*rebuilder).beginEmpty},
+	{"snapshots of another cluster", (*rebuilder).shareBackups},
+	{"loss of the rebuilt member", (*rebuilder).loseRebuilt},
 }
 
 // strike crashes members in the middle of their work. Before that, a member and the archive may fall behind.
@@ -83,17 +87,22 @@ func (u *rebuilder) gather(s *station) (f rebuildFlags) {
 	var preview rebuildFlags
 	preview.DryRun = true
 	r := u.rebuild(preview, s)
-	if u.expect(r, "planned", "newer-elsewhere"); r.code == "planned" {
-		return f
+	if u.expect(r, "planned", "newer-elsewhere"); r.code != "planned" {
+		f.From = u.stopOthers(s)
 	}
+	return f
+}
+
+// stopOthers stops the members that run on other machines, and returns their directories.
+func (u *rebuilder) stopOthers(s *station) (dirs []datadir.Dir) {
 	for _, other := range u.shuffled(s) {
 		if other.runs() {
 			u.shutDown(other)
 			u.export(other)
-			f.From = append(f.From, other.disk)
+			dirs = append(dirs, other.disk)
 		}
 	}
-	return f
+	return dirs
 }
 
 // loseDisks loses the disks of all voters. The backups remain, and perhaps a read replica.

@@ -59,11 +59,13 @@ func (s keySet) without(other keySet) keySet {
 // String returns the keys in order.
 func (s keySet) String() string { return fmt.Sprint(slices.Sorted(maps.Keys(s))) }
 
-// acknowledged returns all writes that were acknowledged so far.
+// acknowledged returns all writes that were acknowledged so far, except by a cluster that has begun empty.
 func (u *rebuilder) acknowledged() keySet {
 	keys := keySet{}
 	for _, w := range u.writes() {
-		keys[w.key] = true
+		if w.began < u.emptyFrom || w.began >= u.emptyUntil {
+			keys[w.key] = true
+		}
 	}
 	return keys
 }
@@ -82,7 +84,10 @@ func (u *rebuilder) keysOfFile(path string) keySet {
 
 // archivedKeys returns the keys of the newest state of the archive. It returns nil without an archive, or if that is
 // empty or has diverged timelines.
-func (u *rebuilder) archivedKeys() keySet {
+func (u *rebuilder) archivedKeys() keySet { return u.keysAt(archive.Target{}) }
+
+// keysAt is like archivedKeys for any state.
+func (u *rebuilder) keysAt(target archive.Target) keySet {
 	if u.bucket == nil {
 		return nil
 	}
@@ -90,7 +95,7 @@ func (u *rebuilder) archivedKeys() keySet {
 	if err != nil {
 		return nil
 	}
-	plan, err := catalog.Choose(u.stop, archive.Target{})
+	plan, err := catalog.Choose(u.stop, target)
 	if err != nil {
 		return nil
 	}

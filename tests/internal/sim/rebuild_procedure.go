@@ -170,6 +170,8 @@ func (u *rebuilder) prepare(winner *station, group ...*station) bool {
 			}
 			u.beginAgain(r.at, r.at.firstFiles().Root)
 			return false
+		case r.at.beganEmpty:
+			r = u.rejoin(winner, true, r.at)[0]
 		// Without its WAL, a data file does not show whether its last entries were writes.
 		case !u.split && !r.at.unreadableWAL && len(u.holds[r.at.disk.Root].without(u.awaitKeys(winner))) == 0:
 			u.violate("rejoin refuses on %s, although the cluster has all its writes: %v", r.at.name, r.err)

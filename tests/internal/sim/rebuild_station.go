@@ -29,6 +29,8 @@ type station struct {
 	kept []datadir.Dir
 	// rebuilt is set if the command rebuild has created the member.
 	rebuilt bool
+	// beganEmpty is set while the files belong to a cluster that the wiped members have bootstrapped.
+	beganEmpty bool
 	// These describe what the disaster has done to the files.
 	damagedData, unreadableWAL bool
 	// enrolled is set once the command rejoin has added the member through the client API.
@@ -110,6 +112,7 @@ func (u *rebuilder) adopt(s *station, kept []string) {
 		u.violate("a command has replaced the files of %s, which runs", s.name)
 		return
 	}
+	s.beganEmpty = false
 	if len(kept) > 0 {
 		old := datadir.Dir{Root: kept[0]}
 		if len(kept) > 1 {
@@ -133,6 +136,7 @@ func (u *rebuilder) wipe(s *station) {
 		s.exported = s.lives
 	})
 	delete(u.holds, s.disk.Root)
+	s.kept, s.rebuilt = nil, false
 	u.must(errors.Join(os.RemoveAll(s.disk.Root), os.RemoveAll(s.disk.WALDir())))
 }
 
