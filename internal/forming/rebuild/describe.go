@@ -160,11 +160,14 @@ func (s *Source) ancestry(all []*Source) (traits []string) {
 	return append(traits, fmt.Sprintf("origin %016x", s.Origin))
 }
 
-// beganAnew reports whether the cluster of s has begun without data after one of the others, as the archive or the
-// times of their first writes show.
+// beganAnew reports whether the cluster of s has begun without data after one of the others, as the archive or
+// their contents show.
 func (s *Source) beganAnew(timelines, others []*Source) bool {
 	archived := func(t *Source) bool { return t.beganEmpty && sameCluster(s, t) }
-	older := func(o *Source) bool { return o.contents != nil && s.Profile().BeganEmptyAfter(o.Profile()) }
+	older := func(o *Source) bool {
+		// A description advises nothing, so the times alone are enough for it.
+		return s.Profile().BeganEmptyAfter(o.Profile()) || beginningOf(s, o.asPeerInfo()) == ownBeganEmpty
+	}
 	return slices.ContainsFunc(timelines, archived) || slices.ContainsFunc(others, older)
 }
 

@@ -6,7 +6,9 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/forming/lineage"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 )
 
 // sides describes the data of a source and of another cluster, in keys and times.
@@ -17,8 +19,8 @@ func sides(s *Source, other lineage.Profile) []string {
 	}
 }
 
-// beginning says which of two clusters has begun empty in the place of the other, as after lost disks. It rests on
-// clocks, so it only chooses the words of a refusal.
+// beginning says which of two clusters has begun empty in the place of the other, as after lost disks. It only chooses
+// the words of a refusal, see [splitbrain.BeganEmpty].
 type beginning int
 
 const (
@@ -29,16 +31,42 @@ const (
 
 // beginningOf compares a source with the cluster of a member.
 func beginningOf(own *Source, other *peerpb.InfoResponse) beginning {
-	theirs := lineage.ProfileOf(other)
 	switch {
 	case own.Empty || lineage.Relate(own.lineage(), lineage.Of(other)) != lineage.Unrelated:
 		return neitherIsYounger
-	case other.GetUnused() || theirs.BeganEmptyAfter(own.Profile()):
+	case splitbrain.BeganEmpty(other, own.asPeerInfo()):
 		return otherBeganEmpty
-	case own.Profile().BeganEmptyAfter(theirs):
+	case splitbrain.BeganEmpty(own.asPeerInfo(), other):
 		return ownBeganEmpty
 	}
 	return neitherIsYounger
+}
+
+// asPeerInfo returns what a member with the data of s would say about their age and size.
+func (s *Source) asPeerInfo() *peerpb.InfoResponse {
+	info := &peerpb.InfoResponse{
+		ClusterId:    uint64(s.cluster),
+		MemberId:     uint64(s.id),
+		Origin:       s.Origin,
+		Predecessor:  s.record.Predecessor,
+		AppliedIndex: s.Index,
+		Revision:     s.Revision,
+		Contents:     s.contents,
+		Unused:       s.Empty,
+		// Without a process, a member would count as one of format level 1.
+		Process: 1,
+		// An archive or a damaged source may have far more than it shows.
+		Served: s.Kind != Archive && s.Problem == "",
+	}
+	for _, m := range s.members {
+		info.Members = append(info.Members, &rpcpb.Member{
+			ID:        uint64(m.ID),
+			Name:      m.Name,
+			PeerURLs:  m.PeerURLs,
+			IsLearner: m.IsLearner,
+		})
+	}
+	return info
 }
 
 // olderThan returns a source in whose place the cluster of a member has begun empty, or nil.

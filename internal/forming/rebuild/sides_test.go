@@ -27,6 +27,8 @@ func anew(contents *peerpb.Contents) peer {
 	p := survivor(2, 5, true)
 	p.peerInfo.Origin = newOrigin
 	p.peerInfo.Contents = contents
+	p.peerInfo.Process = 1
+	p.peerInfo.Served = true
 	return p
 }
 
@@ -49,6 +51,25 @@ func TestNoAdviceLeadsToAClusterThatBeganEmpty(t *testing.T) {
 		}
 		if !strings.Contains(text, "these data:   50 keys") || !strings.Contains(text, "that cluster: 1 key") {
 			t.Errorf("%s does not show both sides: %s", name, text)
+		}
+	}
+}
+
+// Two of three members were wiped. Without the third, their cluster stays at a format level that dates no write.
+func TestUndatedClusterBeganEmpty(t *testing.T) {
+	own := dir(3, "11", func(s *Source) { s.contents = realContents })
+	wiped := anew(&peerpb.Contents{Keys: 900})
+	for i, m := range own.members {
+		m.Name = fmt.Sprint("m", m.ID)
+		m.PeerURLs = []string{"http://" + m.Name}
+		wiped.peerInfo.Members[i].PeerURLs = m.PeerURLs
+		if m.ID != own.id {
+			wiped.peerInfo.Members[i].Name = m.Name
+		}
+	}
+	for name, err := range refusalsBeside(own, wiped) {
+		if text := fmt.Sprint(err); strings.Contains(text, adviseRejoin) || !strings.Contains(text, "began empty") {
+			t.Errorf("%s: %s", name, text)
 		}
 	}
 }

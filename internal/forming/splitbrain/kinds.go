@@ -3,6 +3,7 @@ package splitbrain
 import (
 	"slices"
 
+	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/forming/lineage"
@@ -60,15 +61,16 @@ func (f facts) quarantineKind(a answer, id sideID) advice.Kind {
 // for that, no number of later writes to that cluster changes the result.
 func (f facts) otherBeganEmpty(a answer) bool {
 	known := f.conflict != nil && f.conflictKind == advice.QuarantinedForEmpty && sameIdentity(f.conflict.Info, a.Info)
-	return known || beganEmpty(a.Info, f.self)
+	return known || BeganEmpty(a.Info, f.self)
 }
 
-// beganEmpty reports whether, of two separate clusters, young began empty in the place of old.
+// BeganEmpty reports whether, of two separate clusters, young began empty in the place of old. It only chooses
+// the words and the advice of logs, doctor, rebuild and rejoin.
 //
 // Each cluster that is no successor has begun empty once, and the advice to keep the wrong one would lose the real
-// data. So young must have no writes, lack a member of old, or have fewer writes, and nothing may point the other way.
+// data. So young must have no writes, lack a member of old, or be smaller, and nothing may point the other way.
 // A time alone is not enough: the clock may be wrong, or an old disk may have returned long after a new beginning.
-func beganEmpty(young, old *peerInfo) bool {
+func BeganEmpty(young, old *peerpb.InfoResponse) bool {
 	switch {
 	case isSuccessor(young) || old.Unused:
 		return false
@@ -78,8 +80,10 @@ func beganEmpty(young, old *peerInfo) bool {
 		return false
 	}
 	fewerWrites := young.Revision < old.Revision && committed(young) < committed(old)
+	// The revision and the index of a rebuilt cluster do not count its writes.
+	laterAndSmaller := seemsYounger(young, old) && young.Contents.GetKeys() < old.Contents.GetKeys()
 	oldMayBeYounger := seemsYounger(old, young) || beganWithout(old, young) || intrudes(old, young, sideID{})
-	return (fewerWrites || beganWithout(young, old)) && !oldMayBeYounger
+	return (fewerWrites || laterAndSmaller || beganWithout(young, old)) && !oldMayBeYounger
 }
 
 // beganWithout reports whether the cluster of a runs at addresses at which voters of b have run, and lists another of
@@ -94,8 +98,7 @@ func beganWithout(a, b *peerInfo) bool {
 
 // seemsYounger reports whether the times of their first writes show that the cluster of a began empty after that of b.
 func seemsYounger(a, b *peerInfo) bool {
-	dated := b.GetContents().GetFirstWriteMs() != 0
-	return dated && !isSuccessor(a) && lineage.ProfileOf(a).BeganEmptyAfter(lineage.ProfileOf(b))
+	return !isSuccessor(a) && lineage.ProfileOf(a).BeganEmptyAfter(lineage.ProfileOf(b))
 }
 
 // mayDisplace reports whether an answer comes from a quarantined member in whose place our cluster may have begun

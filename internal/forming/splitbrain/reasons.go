@@ -109,7 +109,7 @@ func (f facts) describeBoth(a answer, id sideID) string {
 	case f.otherBeganEmpty(a) || seemsYounger(a.Info, f.self):
 		return fmt.Sprintf("%s; that cluster began empty (%s), and has none of the data of this member (%s)",
 			text, theirs, ours)
-	case beganEmpty(f.self, a.Info) || seemsYounger(f.self, a.Info):
+	case BeganEmpty(f.self, a.Info) || seemsYounger(f.self, a.Info):
 		return fmt.Sprintf("%s; the cluster of this member began empty (%s), and has none of the data of that one (%s)",
 			text, ours, theirs)
 	}
