@@ -2,7 +2,8 @@
 // data on one machine, and [Rejoin] prepares each other machine to join that cluster.
 //
 // Both have three steps. A survey reads the files and asks the other members. A pure function decides: choose and
-// check for a rebuild, and admit for a rejoin. Then a swap replaces the files.
+// check for a rebuild, and admit for a rejoin. Then a swap replaces the files. Package ask says who is at an address,
+// and package lineage how two clusters are related.
 //
 // # Terms
 //
@@ -12,7 +13,9 @@
 //     log of one origin prove that. Times and revisions order nothing.
 //   - Salvaged source: the intact WAL of a directory whose data file is damaged, together with a base. That is an
 //     intact earlier state, from another source or any timeline of the archive, which this WAL provably continues.
-//   - Explicit choice: the operator has named a source or a state. Only that gives up writes of a visible source.
+//   - Explicit choice: the operator has named a source or a state, or asked for an undo. Only that gives up writes
+//     of a visible source.
+//   - Undo: a rebuild from the kept files of the cluster that the member's present one has replaced.
 //   - Peer info: what a running member answers about itself.
 //   - Guard: one reason to refuse, see [Guard].
 //   - Objection: the refusal of a guard that lacks proof, which --force overrides.
@@ -23,6 +26,11 @@
 //   - A source that cannot be read is never treated as missing, and an address that answers unclearly never as down.
 //   - A refusal that names --force lists all that the flag overrides. If a replay shows more, the operator is asked
 //     again.
+//   - Whoever must choose between two clusters sees the keys and times of both, as far as they are known. No advice
+//     leads from data to a cluster that began empty in their place.
+//   - A time can cause an objection, and can change the words of a refusal. It never chooses a source.
+//   - A rebuild cannot see stopped members on other machines. So each rejoin compares the files of its machine with
+//     the entry from which the cluster was made. After an undo, these are its kept files.
 //   - A state from before the cluster's first key takes both an explicit choice and --force.
 //   - The new cluster has none of the old sessions, unless the operator keeps them: see package sessions.
 //   - Sources are only read. The new files are complete and durable before an old one moves.
