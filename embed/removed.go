@@ -3,7 +3,7 @@ package embed
 import (
 	"errors"
 
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/advice"
 )
 
 // ErrRemoved means that the cluster has removed the member, which cannot run on its data directory again. Use errors.Is
@@ -13,7 +13,7 @@ var ErrRemoved = errors.New("embed: the member was removed from its cluster")
 
 // markRemoved makes err match ErrRemoved if it reports the removal of the member.
 func markRemoved(err error) error {
-	if errtext.WasRemoved(err) {
+	if advice.Has(err, advice.MemberRemoved) || advice.Has(err, advice.DamagedAndRemoved) {
 		return removedError{err}
 	}
 	return err

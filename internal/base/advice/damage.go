@@ -20,6 +20,8 @@ const (
 	SnapshotMissing Kind = "snapshot-missing"
 	// TakeoverDamaged is a damaged or missing file of a takeover from etcd.
 	TakeoverDamaged Kind = "takeover-damaged"
+	// DamagedAndRemoved is a member with damaged files that its cluster has removed. [Values.File] is its directory.
+	DamagedAndRemoved Kind = "damaged-and-removed"
 )
 
 const (
@@ -64,6 +66,12 @@ func damageRows() []row {
 			check: ": check the disk",
 			remedy: says("; if the other members serve, " + replace +
 				"; otherwise stop them, and run coordd abort-takeover --force on each member"),
+		},
+		{
+			kind: DamagedAndRemoved,
+			remedy: func(v Values) string {
+				return "; to use " + v.File + " again, run `coordd rejoin` with the settings of this member"
+			},
 		},
 	}
 }

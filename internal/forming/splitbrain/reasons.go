@@ -194,8 +194,8 @@ func (f facts) behind(floor uint64) problem {
 }
 
 func (f facts) removed() problem {
-	reason := fmt.Sprintf("the member has been %s: member %v, cluster %v",
-		errtext.Removed, member.ID(f.self.MemberId), member.ID(f.self.ClusterId))
+	reason := fmt.Sprintf("the member has been permanently removed from the cluster: member %v, cluster %v",
+		member.ID(f.self.MemberId), member.ID(f.self.ClusterId))
 	return problemOf(advice.MemberRemoved, reason, f.dir)
 }
 

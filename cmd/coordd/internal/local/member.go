@@ -17,7 +17,6 @@ import (
 	"github.com/coordd/coordd/console"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/embed/offsite"
-	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -54,11 +53,15 @@ func RunMember(ctx context.Context, flags []string) error {
 	err := runNode(ctx, flags, started)
 	if err != nil {
 		failure := "has stopped: " + keytext.OneLine(err.Error())
-		last := state{Failure: failure, Ends: true, Removed: errtext.WasRemoved(err)}
+		removed := errors.Is(err, embed.ErrRemoved) || errors.Is(err, errLeft)
+		last := state{Failure: failure, Ends: true, Removed: removed}
 		_ = json.NewEncoder(os.Stdout).Encode(last) // as above
 	}
 	return err
 }
+
+// errLeft is the error of a member that has ended by itself and without an error, as it does only after its removal.
+var errLeft = errors.New("it was permanently removed from the cluster")
 
 // runNode runs the member until it ends, and sends it to started once it exists.
 func runNode(ctx context.Context, flags []string, started chan<- *embed.Node) error {
@@ -88,7 +91,7 @@ func runNode(ctx context.Context, flags []string, started chan<- *embed.Node) er
 	started <- node
 	select {
 	case <-node.Done():
-		return cmp.Or(node.Err(), errors.New("it was "+errtext.Removed))
+		return cmp.Or(node.Err(), errLeft)
 	case <-ctx.Done():
 		return node.Close()
 	}

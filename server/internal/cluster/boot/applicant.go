@@ -223,7 +223,11 @@ func (a *applicant) apply(ctx context.Context, peerInfo *peerpb.InfoResponse) er
 	case err != nil:
 		return final{err}
 	case old == nil && next == nil, next.GetName() != "":
-		return final{fmt.Errorf("member %v has been permanently removed from the cluster; to use %s again, run `coordd rejoin` with the settings of this member", a.state.Old, a.Dir.Root)}
+		return &advice.Error{
+			Kind:   advice.DamagedAndRemoved,
+			Reason: final{fmt.Errorf("member %v has been permanently removed from the cluster", a.state.Old)},
+			Values: advice.Values{File: a.Dir.Root},
+		}
 	case len(leader.GetPeerURLs()) == 0:
 		return errors.New("the cluster is electing a leader")
 	case next == nil && (!usable(peerInfo, a.state.New) || !slices.Equal(a.state.PeerURLs, old.PeerURLs)):
