@@ -10,7 +10,7 @@ import (
 	"github.com/coordd/coordd/internal/base/keytext"
 )
 
-// maxChoices is the number of an archive's latest timelines, or of the snapshots of other clusters, that a refusal lists.
+// maxChoices is the number of an archive's latest timelines, or of neighbours' snapshots, that a refusal lists.
 const maxChoices = 8
 
 // waysAround returns the next steps for a source with a problem. newest has the best usable sources.

@@ -69,6 +69,8 @@ type Plan struct {
 	Overridden []string `json:"overridden,omitempty"`
 	// Sides describes the chosen data, and a cluster that Options.Force gives up for them.
 	Sides []string `json:"sides,omitempty"`
+	// LittleSpace is set by a dry run if the disk has room for the archive's snapshot, but perhaps not for its logs.
+	LittleSpace bool `json:"little_space,omitempty"`
 	// Alarmed is set if the new cluster keeps an alarm CORRUPT, because a client has raised it.
 	Alarmed bool `json:"alarmed,omitempty"`
 	// Kept has the directories with the old files, and KeptBefore those of earlier commands that are no sources.

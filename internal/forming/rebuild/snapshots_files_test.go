@@ -60,7 +60,8 @@ func TestSharedBackupDirectory(t *testing.T) {
 		}
 
 		_, err := Rebuild(t.Context(), wipedMachine("renamed"), Options{BackupDir: backups, Use: use})
-		if text := fmt.Sprint(err); !strings.Contains(text, newer) || !strings.Contains(text, neighbour) || strings.Contains(text, older) {
+		text := fmt.Sprint(err)
+		if !strings.Contains(text, newer) || !strings.Contains(text, neighbour) || strings.Contains(text, older) {
 			t.Errorf("--use %q with another name: got %v", use, err)
 		}
 	}

@@ -2,7 +2,6 @@ package rebuild
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -33,6 +32,7 @@ func TestWhoseSnapshots(t *testing.T) {
 		return func(s *Source) { s.record.Predecessor = &peerpb.Predecessor{Origin: other, Rebuild: r} }
 	}
 	rebuilt := rebuiltBy(&coorddpb.Rebuild{Index: 2, Term: 1})
+	wentBack := rebuiltBy(&coorddpb.Rebuild{Earlier: true})
 	wiped := all{dir(1, "", func(s *Source) { s.Origin, s.cluster = 0, 0 })}
 	restoredArchive := backup(Archive, "111", func(s *Source) { s.replay.Snapshot.Parent = other })
 	broken := func(id string, revision int) *Source {
@@ -59,7 +59,7 @@ func TestWhoseSnapshots(t *testing.T) {
 		"before a restore":   {own(rebuiltBy(nil)), all{of("a", other, "1111", here)}, "[] [a] [] []"},
 		"before the archive": {append(wiped, restoredArchive), all{of("a", other, "1111", here)}, "[] [a] [] []"},
 		"unseen by it":       {own(rebuilt), all{of("a", other, "111", here)}, "[a] [] [] []"},
-		"given up by it":     {own(rebuiltBy(&coorddpb.Rebuild{Earlier: true})), all{of("a", other, "111", here)}, "[] [a] [] []"},
+		"given up by it":     {own(wentBack), all{of("a", other, "111", here)}, "[] [a] [] []"},
 		"after it":           {own(rebuilt), all{of("a", third, "1111", here)}, "[a] [] [] []"},
 		"its result is lost": {own(rebuilt, damaged), all{of("a", other, "11", here)}, "[a] [] [] []"},
 		"original of a copy": {own(rebuilt), all{of("a", other, "1111", "m1@nine")}, "[] [] [a] []"},
@@ -92,7 +92,8 @@ func TestWhoseSnapshots(t *testing.T) {
 
 // The damage of a snapshot's rows shows only when it is verified.
 func TestDamagedSnapshotOffersThePreviousOne(t *testing.T) {
-	files := []*Source{scheduled("a", 7, "1", "m1@one"), scheduled("c", 7, "111", "m1@one"), scheduled("b", 7, "11", "m1@one")}
+	const here = "m1@one"
+	files := []*Source{scheduled("a", 7, "1", here), scheduled("c", 7, "111", here), scheduled("b", 7, "11", here)}
 	m := Machine{Name: "m1", PeerURLs: []string{"http://one:2380"}}
 	found := m.sortOut(files, nil, nil).own
 	damaged(found[0])
@@ -125,9 +126,9 @@ func TestDescriptions(t *testing.T) {
 			}
 		}
 	}
-	wiped := all{dir(1, "1", counted(2e12)), backup(Snapshot, "11", foreign, counted(1e12))}
-	i := slices.IndexFunc(wiped, func(s *Source) bool { return !strings.Contains(s.describe(wiped).Relation, "BEGUN WITHOUT") })
-	if i != 1 {
+	wiped := all{dir(1, "1", counted(2e12)), backup(Snapshot, "11", foreign, counted(1e12)), backup(Snapshot, "1")}
+	says := func(i int, text string) bool { return strings.Contains(wiped[i].describe(wiped).Relation, text) }
+	if !says(0, "BEGUN WITHOUT") || says(1, "BEGUN WITHOUT") || says(0, theNewest) {
 		t.Errorf("only the younger cluster has begun without data: %s", listChoices(wiped, wiped))
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// checkSpace returns the error with which the copy of a source's data file would fail on a full disk. The entries of a
-// WAL or of the archive may need more room.
+// checkSpace returns the error with which the copy of a source's data file would fail on a full disk. If only the
+// archive's logs may not fit, the plan warns: they also have the writes that were compacted since.
 func (r *rebuilding) checkSpace(ctx context.Context, s *Source) error {
 	size, known := r.sizeOf(ctx, s)
 	if !known {
@@ -27,7 +27,14 @@ func (r *rebuilding) checkSpace(ctx context.Context, s *Source) error {
 	for !layout.MayExist(dir) && dir != filepath.Dir(dir) {
 		dir = filepath.Dir(dir)
 	}
-	return vfs.CheckSpace(r.Dir.FS.Free, dir, size)
+	if err := vfs.CheckSpace(r.Dir.FS.Free, dir, size); err != nil || s.Kind != Archive {
+		return err
+	}
+	for _, log := range s.replay.Window.LogsBetween(s.replay.Snapshot.At.Index+1, s.replay.Until) {
+		size += log.Size
+	}
+	r.plan.LittleSpace = vfs.CheckSpace(r.Dir.FS.Free, dir, size) != nil
+	return nil
 }
 
 // sizeOf returns the size of the data in the file of a source. It reads only the beginning, so the member may run.

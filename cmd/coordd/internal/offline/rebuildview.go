@@ -74,7 +74,11 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 	if cmp.Or(p.Chosen.Base, p.Chosen).Kind == rebuild.Archive {
 		w.Line("  The archive is not verified yet. If the rebuild finds damage, it changes nothing.")
 	}
-	w.Filled("  ", "  ", fmt.Sprintf("Make %s at %s the only member of a new cluster.", p.Name, strings.Join(p.PeerURLs, ",")),
+	if p.LittleSpace {
+		w.Line("  The disk may be too small for the writes since the archive's snapshot. Make room on it first.")
+	}
+	urls := strings.Join(p.PeerURLs, ",")
+	w.Filled("  ", "  ", fmt.Sprintf("Make %s at %s the only member of a new cluster.", p.Name, urls),
 		sessionStep(v.flags.options.KeepLeases))
 	if len(p.Kept) > 0 {
 		w.Filled("  ", "  ", sentence("Keep the old files in", p.Kept)...)

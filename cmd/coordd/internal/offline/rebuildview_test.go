@@ -21,11 +21,14 @@ const (
 
 // afterLostQuorum returns the plan of the survivor among five voters with an archive and a shared --backup-dir.
 func afterLostQuorum() *rebuild.Plan {
-	keys := lineage.Profile{Contents: &peerpb.Contents{Keys: 1_234_567, FirstWriteMs: 1e12, LastWriteMs: 2e12, BeganEmpty: true}}
-	own := &rebuild.Source{Kind: rebuild.Directory, Path: "/var/lib/coordd", Revision: 48211, Description: rebuild.Description{
+	keys := lineage.Profile{
+		Contents: &peerpb.Contents{Keys: 1_234_567, FirstWriteMs: 1e12, LastWriteMs: 2e12, BeganEmpty: true},
+	}
+	own := &rebuild.Source{Kind: rebuild.Directory, Path: "/var/lib/coordd", Revision: 48211}
+	own.Description = rebuild.Description{
 		Relation: "data of coordd-1, up to entry 12345678 of term 12, the newest",
 		Contents: keys.String(),
-	}}
+	}
 	var others []string
 	for _, n := range []string{"2", "3", "4", "5"} {
 		others = append(others, "coordd-"+n+" (https://10.100.20.1"+n+":2380)")
