@@ -15,7 +15,7 @@ var write = flag.Bool("write", false, "write docs/checks.md")
 
 const pageHead = `# Checks
 
-<!-- make gen writes this page from internal/operator/doctor/checks.go. -->
+<!-- make gen writes this page from internal/operator/doctor/checks*.go. -->
 
 [` + "`doctor`" + `](monitoring.md#doctor) makes these checks. ` + "`status`" + `, the console and [Prometheus](monitoring.md#prometheus) use the
 same findings. The names never change, so scripts can use them.
