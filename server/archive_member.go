@@ -34,6 +34,8 @@ func (m archivedMember) Leadership() (term uint64, vacant bool) {
 	return st.Term, false
 }
 
+func (m archivedMember) Leaderless() bool { return !m.n.admitter.Connected(m.n.Leader()) }
+
 func (m archivedMember) Origins() (own, parent uint64) {
 	return m.n.Origin(), m.n.admitter.Detector.Info().GetPredecessor().GetOrigin()
 }

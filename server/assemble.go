@@ -42,6 +42,8 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Watchdog)
 		leadership: leadership.NewTracker(),
 		ending:     make(chan struct{}),
 		done:       make(chan struct{}),
+
+		bootstrapsEmpty: bootstrapsEmpty(store),
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/server/internal/cluster/admission"
+	"github.com/coordd/coordd/server/internal/data/emptystart"
 	"github.com/coordd/coordd/server/internal/observe/catchup"
 	"github.com/coordd/coordd/server/internal/observe/report"
 	"github.com/coordd/coordd/server/retention"
@@ -33,6 +34,8 @@ type reporting struct {
 	catchUps   catchup.Tracker
 	// lastBackup is the outcome of the latest backup, or nil before the first.
 	lastBackup atomic.Pointer[backupAttempt]
+	// emptyStart follows the snapshots without whose data the cluster has begun.
+	emptyStart emptystart.Finder
 	// oldFiles describes the files that an automatic rejoin after damage has kept, see followOldFiles.
 	oldFiles atomic.Pointer[oldfiles.Summary]
 	// leftBehind lists the read replicas that remain in the earlier cluster, see followFormerReplicas.
@@ -137,6 +140,7 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 		ElectionTimeoutMs: n.cfg.electionTimeout().Milliseconds(),
 		Lagging:           h.Lagging,
 		SlowLookup:        lookup,
+		Position:          n.position(),
 		Setup: &coorddpb.Setup{
 			DataDir:         absolute(n.cfg.DataDir),
 			WalDir:          absolute(n.cfg.WALDir),
@@ -181,6 +185,21 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 	}
 	report.Clean(r)
 	return r
+}
+
+// position returns the last entry of this member, which is what `coordd rebuild` finds in its files. It does not wait
+// for the disk, as the WAL's own method Last would.
+func (n *Node) position() *coorddpb.LogPosition {
+	at := &coorddpb.LogPosition{Origin: n.admitter.Origin.Get()}
+	applied := n.data.File().Position()
+	at.Index = applied.Index
+	at.Term = applied.Term
+	for span, ok := n.store.Log.SpanAt(at.Index + 1); ok; span, ok = n.store.Log.SpanAt(at.Index + 1) {
+		at.Index = span.Last
+		at.Term = span.Term
+	}
+	at.CommitIndex = min(n.raft.Status().Commit, at.Index)
+	return at
 }
 
 // slowLookup tries the host names of the other members, and returns the slowest look-up, or nil if all are quick.

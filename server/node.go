@@ -61,6 +61,8 @@ type Node struct {
 	leadership *leadership.Tracker
 	lag        health.LagProbe
 	reporting  reporting
+	// bootstrapsEmpty is set if this start bootstraps a cluster without data.
+	bootstrapsEmpty bool
 
 	// assembleStorage sets these parts.
 	admitter   *admission.Controller

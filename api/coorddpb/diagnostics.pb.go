@@ -94,7 +94,7 @@ func (x Symptom_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Symptom_Kind.Descriptor instead.
 func (Symptom_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14, 0}
 }
 
 // Phase is what the catch-up waits for.
@@ -155,7 +155,7 @@ func (x CatchUp_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CatchUp_Phase.Descriptor instead.
 func (CatchUp_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17, 0}
 }
 
 // Kinship is how its cluster is related to that of the member.
@@ -212,7 +212,7 @@ func (x ArchiveTimeline_Kinship) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ArchiveTimeline_Kinship.Descriptor instead.
 func (ArchiveTimeline_Kinship) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{28, 0}
 }
 
 // DescribeRequest asks for the state of all members.
@@ -515,7 +515,9 @@ func (x *ErrorKind) GetKind() string {
 type Waiting struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// reason is what the process waits for, as a clause for people. Details follow after a colon.
-	Reason        string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	// position is the end of its WAL, if it waits with a damaged data file and that WAL is intact.
+	Position      *LogPosition `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -557,6 +559,87 @@ func (x *Waiting) GetReason() string {
 	return ""
 }
 
+func (x *Waiting) GetPosition() *LogPosition {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+// LogPosition is the last entry of a Raft log. Positions order data only if they have the same
+// origin. Releases before 0.9 report none.
+type LogPosition struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// origin is the origin of the data, or 0 if they have none.
+	Origin uint64 `protobuf:"fixed64,1,opt,name=origin,proto3" json:"origin,omitempty"`
+	// index is the index of the entry, which may be uncommitted.
+	Index uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	// term is the term of the entry, or 0 if it is unknown, as in an archive.
+	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	// commit_index is the index of the last entry that is known to be committed.
+	CommitIndex   uint64 `protobuf:"varint,4,opt,name=commit_index,json=commitIndex,proto3" json:"commit_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogPosition) Reset() {
+	*x = LogPosition{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogPosition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogPosition) ProtoMessage() {}
+
+func (x *LogPosition) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogPosition.ProtoReflect.Descriptor instead.
+func (*LogPosition) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *LogPosition) GetOrigin() uint64 {
+	if x != nil {
+		return x.Origin
+	}
+	return 0
+}
+
+func (x *LogPosition) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *LogPosition) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *LogPosition) GetCommitIndex() uint64 {
+	if x != nil {
+		return x.CommitIndex
+	}
+	return 0
+}
+
 // StoredAlarm is an alarm in the replicated state.
 type StoredAlarm struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -572,7 +655,7 @@ type StoredAlarm struct {
 
 func (x *StoredAlarm) Reset() {
 	*x = StoredAlarm{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -584,7 +667,7 @@ func (x *StoredAlarm) String() string {
 func (*StoredAlarm) ProtoMessage() {}
 
 func (x *StoredAlarm) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -597,7 +680,7 @@ func (x *StoredAlarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredAlarm.ProtoReflect.Descriptor instead.
 func (*StoredAlarm) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StoredAlarm) GetMemberId() uint64 {
@@ -723,14 +806,16 @@ type MemberReport struct {
 	// crowding is set if the member has lacked room for connections of clients in the last ten minutes.
 	Crowding *Crowding `protobuf:"bytes,101,opt,name=crowding,proto3" json:"crowding,omitempty"`
 	// slow_lookup is its slowest look-up of the name of another member, if that took 100 ms or more.
-	SlowLookup    *SlowLookup `protobuf:"bytes,110,opt,name=slow_lookup,json=slowLookup,proto3" json:"slow_lookup,omitempty"`
+	SlowLookup *SlowLookup `protobuf:"bytes,110,opt,name=slow_lookup,json=slowLookup,proto3" json:"slow_lookup,omitempty"`
+	// position is the end of its log.
+	Position      *LogPosition `protobuf:"bytes,120,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MemberReport) Reset() {
 	*x = MemberReport{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -742,7 +827,7 @@ func (x *MemberReport) String() string {
 func (*MemberReport) ProtoMessage() {}
 
 func (x *MemberReport) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -755,7 +840,7 @@ func (x *MemberReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberReport.ProtoReflect.Descriptor instead.
 func (*MemberReport) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *MemberReport) GetRelease() string {
@@ -1066,6 +1151,13 @@ func (x *MemberReport) GetSlowLookup() *SlowLookup {
 	return nil
 }
 
+func (x *MemberReport) GetPosition() *LogPosition {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
 // Conflict describes what a member knows of another cluster in the place of its own, or of its original.
 type Conflict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1083,7 +1175,7 @@ type Conflict struct {
 
 func (x *Conflict) Reset() {
 	*x = Conflict{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1095,7 +1187,7 @@ func (x *Conflict) String() string {
 func (*Conflict) ProtoMessage() {}
 
 func (x *Conflict) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1108,7 +1200,7 @@ func (x *Conflict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Conflict.ProtoReflect.Descriptor instead.
 func (*Conflict) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Conflict) GetKind() string {
@@ -1158,7 +1250,7 @@ type Crowding struct {
 
 func (x *Crowding) Reset() {
 	*x = Crowding{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1170,7 +1262,7 @@ func (x *Crowding) String() string {
 func (*Crowding) ProtoMessage() {}
 
 func (x *Crowding) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1183,7 +1275,7 @@ func (x *Crowding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Crowding.ProtoReflect.Descriptor instead.
 func (*Crowding) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Crowding) GetClient() string {
@@ -1254,7 +1346,7 @@ type Rebuild struct {
 
 func (x *Rebuild) Reset() {
 	*x = Rebuild{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1266,7 +1358,7 @@ func (x *Rebuild) String() string {
 func (*Rebuild) ProtoMessage() {}
 
 func (x *Rebuild) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1279,7 +1371,7 @@ func (x *Rebuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rebuild.ProtoReflect.Descriptor instead.
 func (*Rebuild) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Rebuild) GetSource() string {
@@ -1379,7 +1471,7 @@ type FormerVoter struct {
 
 func (x *FormerVoter) Reset() {
 	*x = FormerVoter{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1391,7 +1483,7 @@ func (x *FormerVoter) String() string {
 func (*FormerVoter) ProtoMessage() {}
 
 func (x *FormerVoter) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1404,7 +1496,7 @@ func (x *FormerVoter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerVoter.ProtoReflect.Descriptor instead.
 func (*FormerVoter) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *FormerVoter) GetName() string {
@@ -1436,7 +1528,7 @@ type FormerReplica struct {
 
 func (x *FormerReplica) Reset() {
 	*x = FormerReplica{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1448,7 +1540,7 @@ func (x *FormerReplica) String() string {
 func (*FormerReplica) ProtoMessage() {}
 
 func (x *FormerReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1461,7 +1553,7 @@ func (x *FormerReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerReplica.ProtoReflect.Descriptor instead.
 func (*FormerReplica) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *FormerReplica) GetName() string {
@@ -1503,7 +1595,7 @@ type Fitness struct {
 
 func (x *Fitness) Reset() {
 	*x = Fitness{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1515,7 +1607,7 @@ func (x *Fitness) String() string {
 func (*Fitness) ProtoMessage() {}
 
 func (x *Fitness) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1528,7 +1620,7 @@ func (x *Fitness) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fitness.ProtoReflect.Descriptor instead.
 func (*Fitness) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Fitness) GetSymptoms() []*Symptom {
@@ -1581,7 +1673,7 @@ type Symptom struct {
 
 func (x *Symptom) Reset() {
 	*x = Symptom{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1593,7 +1685,7 @@ func (x *Symptom) String() string {
 func (*Symptom) ProtoMessage() {}
 
 func (x *Symptom) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1606,7 +1698,7 @@ func (x *Symptom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Symptom.ProtoReflect.Descriptor instead.
 func (*Symptom) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Symptom) GetKind() Symptom_Kind {
@@ -1668,7 +1760,7 @@ type LeaderMove struct {
 
 func (x *LeaderMove) Reset() {
 	*x = LeaderMove{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1680,7 +1772,7 @@ func (x *LeaderMove) String() string {
 func (*LeaderMove) ProtoMessage() {}
 
 func (x *LeaderMove) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1693,7 +1785,7 @@ func (x *LeaderMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderMove.ProtoReflect.Descriptor instead.
 func (*LeaderMove) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LeaderMove) GetCause() *Symptom {
@@ -1741,7 +1833,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1753,7 +1845,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1766,7 +1858,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Hold) GetMember() uint64 {
@@ -1832,7 +1924,7 @@ type CatchUp struct {
 
 func (x *CatchUp) Reset() {
 	*x = CatchUp{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1844,7 +1936,7 @@ func (x *CatchUp) String() string {
 func (*CatchUp) ProtoMessage() {}
 
 func (x *CatchUp) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1857,7 +1949,7 @@ func (x *CatchUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatchUp.ProtoReflect.Descriptor instead.
 func (*CatchUp) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CatchUp) GetMember() uint64 {
@@ -1962,7 +2054,7 @@ type ClientsAhead struct {
 
 func (x *ClientsAhead) Reset() {
 	*x = ClientsAhead{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1974,7 +2066,7 @@ func (x *ClientsAhead) String() string {
 func (*ClientsAhead) ProtoMessage() {}
 
 func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1987,7 +2079,7 @@ func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsAhead.ProtoReflect.Descriptor instead.
 func (*ClientsAhead) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ClientsAhead) GetAgeMs() int64 {
@@ -2045,7 +2137,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2057,7 +2149,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2070,7 +2162,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Link) GetTo() uint64 {
@@ -2146,7 +2238,7 @@ type MemberCopy struct {
 
 func (x *MemberCopy) Reset() {
 	*x = MemberCopy{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2158,7 +2250,7 @@ func (x *MemberCopy) String() string {
 func (*MemberCopy) ProtoMessage() {}
 
 func (x *MemberCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2171,7 +2263,7 @@ func (x *MemberCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberCopy.ProtoReflect.Descriptor instead.
 func (*MemberCopy) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *MemberCopy) GetPeerUrls() []string {
@@ -2237,7 +2329,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2249,7 +2341,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2262,7 +2354,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Sample) GetAgeMs() int64 {
@@ -2382,7 +2474,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2394,7 +2486,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2407,7 +2499,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Space) GetFileBytes() int64 {
@@ -2483,14 +2575,18 @@ type Backups struct {
 	// archive is set if the member has a continuous archive.
 	Archive *Archive `protobuf:"bytes,6,opt,name=archive,proto3" json:"archive,omitempty"`
 	// mistakes describes the settings of the member that evidently miss their purpose.
-	Mistakes      []string `protobuf:"bytes,7,rep,name=mistakes,proto3" json:"mistakes,omitempty"`
+	Mistakes []string `protobuf:"bytes,7,rep,name=mistakes,proto3" json:"mistakes,omitempty"`
+	// earlier is set if the member has bootstrapped an empty cluster although its directory for backups
+	// had the data of other clusters at the same addresses. It contains the newest snapshot of up to 8
+	// of them, as long as one is there. Releases before 0.9 do not report it.
+	Earlier       []*EarlierSnapshot `protobuf:"bytes,8,rep,name=earlier,proto3" json:"earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Backups) Reset() {
 	*x = Backups{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2502,7 +2598,7 @@ func (x *Backups) String() string {
 func (*Backups) ProtoMessage() {}
 
 func (x *Backups) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2515,7 +2611,7 @@ func (x *Backups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backups.ProtoReflect.Descriptor instead.
 func (*Backups) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Backups) GetIntervalMs() int64 {
@@ -2567,6 +2663,77 @@ func (x *Backups) GetMistakes() []string {
 	return nil
 }
 
+func (x *Backups) GetEarlier() []*EarlierSnapshot {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
+}
+
+// EarlierSnapshot is a snapshot of a cluster in whose place another one has begun empty.
+type EarlierSnapshot struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// path is the path of the file.
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// position is the last entry whose effects it includes.
+	Position *LogPosition `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
+	// last_write_unix_ms is the time of its last write, or 0 if that is unknown.
+	LastWriteUnixMs int64 `protobuf:"varint,3,opt,name=last_write_unix_ms,json=lastWriteUnixMs,proto3" json:"last_write_unix_ms,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *EarlierSnapshot) Reset() {
+	*x = EarlierSnapshot{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EarlierSnapshot) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EarlierSnapshot) ProtoMessage() {}
+
+func (x *EarlierSnapshot) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EarlierSnapshot.ProtoReflect.Descriptor instead.
+func (*EarlierSnapshot) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *EarlierSnapshot) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *EarlierSnapshot) GetPosition() *LogPosition {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+func (x *EarlierSnapshot) GetLastWriteUnixMs() int64 {
+	if x != nil {
+		return x.LastWriteUnixMs
+	}
+	return 0
+}
+
 // Archive describes the continuous archive of a cluster, as one member sees it.
 type Archive struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2609,14 +2776,19 @@ type Archive struct {
 	RetentionMs int64 `protobuf:"varint,30,opt,name=retention_ms,json=retentionMs,proto3" json:"retention_ms,omitempty"`
 	// url is the location with its parameters, for commands. It never has a secret. Releases before
 	// 0.7 do not report it.
-	Url           string `protobuf:"bytes,31,opt,name=url,proto3" json:"url,omitempty"`
+	Url string `protobuf:"bytes,31,opt,name=url,proto3" json:"url,omitempty"`
+	// end is where the archive of the member's cluster ends. Its index is 0 if the archive has nothing
+	// of that cluster. A member looks for the end only while it has no leader.
+	End *LogPosition `protobuf:"bytes,32,opt,name=end,proto3" json:"end,omitempty"`
+	// end_error is the reason why the member has not found that end.
+	EndError      string `protobuf:"bytes,33,opt,name=end_error,json=endError,proto3" json:"end_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Archive) Reset() {
 	*x = Archive{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2628,7 +2800,7 @@ func (x *Archive) String() string {
 func (*Archive) ProtoMessage() {}
 
 func (x *Archive) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2641,7 +2813,7 @@ func (x *Archive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Archive.ProtoReflect.Descriptor instead.
 func (*Archive) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Archive) GetLocation() string {
@@ -2777,6 +2949,20 @@ func (x *Archive) GetUrl() string {
 	return ""
 }
 
+func (x *Archive) GetEnd() *LogPosition {
+	if x != nil {
+		return x.End
+	}
+	return nil
+}
+
+func (x *Archive) GetEndError() string {
+	if x != nil {
+		return x.EndError
+	}
+	return ""
+}
+
 // ArchiveVerdict says whether a restore without options, from the place that a member sees, would
 // return the recent state of its cluster.
 type ArchiveVerdict struct {
@@ -2805,7 +2991,7 @@ type ArchiveVerdict struct {
 
 func (x *ArchiveVerdict) Reset() {
 	*x = ArchiveVerdict{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2817,7 +3003,7 @@ func (x *ArchiveVerdict) String() string {
 func (*ArchiveVerdict) ProtoMessage() {}
 
 func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2830,7 +3016,7 @@ func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveVerdict.ProtoReflect.Descriptor instead.
 func (*ArchiveVerdict) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ArchiveVerdict) GetProblem() string {
@@ -2902,7 +3088,7 @@ type UndecidedTimelines struct {
 
 func (x *UndecidedTimelines) Reset() {
 	*x = UndecidedTimelines{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2914,7 +3100,7 @@ func (x *UndecidedTimelines) String() string {
 func (*UndecidedTimelines) ProtoMessage() {}
 
 func (x *UndecidedTimelines) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2927,7 +3113,7 @@ func (x *UndecidedTimelines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndecidedTimelines.ProtoReflect.Descriptor instead.
 func (*UndecidedTimelines) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *UndecidedTimelines) GetCause() string {
@@ -2959,7 +3145,7 @@ type ArchiveTimeline struct {
 
 func (x *ArchiveTimeline) Reset() {
 	*x = ArchiveTimeline{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2971,7 +3157,7 @@ func (x *ArchiveTimeline) String() string {
 func (*ArchiveTimeline) ProtoMessage() {}
 
 func (x *ArchiveTimeline) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2984,7 +3170,7 @@ func (x *ArchiveTimeline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveTimeline.ProtoReflect.Descriptor instead.
 func (*ArchiveTimeline) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ArchiveTimeline) GetPosition() string {
@@ -3021,7 +3207,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3033,7 +3219,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3046,7 +3232,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{27}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Refusal) GetClient() string {
@@ -3119,7 +3305,7 @@ type Setup struct {
 
 func (x *Setup) Reset() {
 	*x = Setup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3131,7 +3317,7 @@ func (x *Setup) String() string {
 func (*Setup) ProtoMessage() {}
 
 func (x *Setup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3144,7 +3330,7 @@ func (x *Setup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setup.ProtoReflect.Descriptor instead.
 func (*Setup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{28}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Setup) GetDataDir() string {
@@ -3295,7 +3481,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3307,7 +3493,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3320,7 +3506,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{29}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Setting) GetFlag() string {
@@ -3372,7 +3558,7 @@ type UsedCredentials struct {
 
 func (x *UsedCredentials) Reset() {
 	*x = UsedCredentials{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3384,7 +3570,7 @@ func (x *UsedCredentials) String() string {
 func (*UsedCredentials) ProtoMessage() {}
 
 func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3397,7 +3583,7 @@ func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsedCredentials.ProtoReflect.Descriptor instead.
 func (*UsedCredentials) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{30}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *UsedCredentials) GetUser() string {
@@ -3487,7 +3673,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3499,7 +3685,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3512,7 +3698,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{31}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Certificate) GetFile() string {
@@ -3578,7 +3764,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3590,7 +3776,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3603,7 +3789,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{32}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ActivityRequest) GetDurationMs() int64 {
@@ -3650,7 +3836,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3662,7 +3848,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3675,7 +3861,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{33}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ActivityResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -3760,7 +3946,7 @@ type MethodActivity struct {
 
 func (x *MethodActivity) Reset() {
 	*x = MethodActivity{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[34]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3772,7 +3958,7 @@ func (x *MethodActivity) String() string {
 func (*MethodActivity) ProtoMessage() {}
 
 func (x *MethodActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[34]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3785,7 +3971,7 @@ func (x *MethodActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodActivity.ProtoReflect.Descriptor instead.
 func (*MethodActivity) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{34}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MethodActivity) GetMethod() string {
@@ -3836,7 +4022,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[35]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3848,7 +4034,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[35]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3861,7 +4047,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{35}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Tally) GetName() []byte {
@@ -3893,7 +4079,7 @@ type SlowLookup struct {
 
 func (x *SlowLookup) Reset() {
 	*x = SlowLookup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[36]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3905,7 +4091,7 @@ func (x *SlowLookup) String() string {
 func (*SlowLookup) ProtoMessage() {}
 
 func (x *SlowLookup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[36]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3918,7 +4104,7 @@ func (x *SlowLookup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowLookup.ProtoReflect.Descriptor instead.
 func (*SlowLookup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{36}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SlowLookup) GetName() string {
@@ -3968,13 +4154,19 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\awaiting\x18\x06 \x01(\v2\x16.coordd.native.WaitingR\awaiting\x12!\n" +
 	"\fsilence_kind\x18\a \x01(\tR\vsilenceKind\"\x1f\n" +
 	"\tErrorKind\x12\x12\n" +
-	"\x04kind\x18\x01 \x01(\tR\x04kind\"!\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\"Y\n" +
 	"\aWaiting\x12\x16\n" +
-	"\x06reason\x18\x01 \x01(\tR\x06reason\"Z\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x126\n" +
+	"\bposition\x18\x02 \x01(\v2\x1a.coordd.native.LogPositionR\bposition\"r\n" +
+	"\vLogPosition\x12\x16\n" +
+	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\x12!\n" +
+	"\fcommit_index\x18\x04 \x01(\x04R\vcommitIndex\"Z\n" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xa9\x0e\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xe1\x0e\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -4022,7 +4214,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\acrashes\x18d \x01(\rR\acrashes\x123\n" +
 	"\bcrowding\x18e \x01(\v2\x17.coordd.native.CrowdingR\bcrowding\x12:\n" +
 	"\vslow_lookup\x18n \x01(\v2\x19.coordd.native.SlowLookupR\n" +
-	"slowLookup\"\x86\x01\n" +
+	"slowLookup\x126\n" +
+	"\bposition\x18x \x01(\v2\x1a.coordd.native.LogPositionR\bposition\"\x86\x01\n" +
 	"\bConflict\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12$\n" +
@@ -4162,7 +4355,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x0fauto_compaction\x18\x05 \x01(\bR\x0eautoCompaction\x12'\n" +
 	"\x0fcompaction_wait\x18\x06 \x01(\tR\x0ecompactionWait\x12,\n" +
 	"\x12compaction_wait_ms\x18\a \x01(\x03R\x10compactionWaitMs\x12+\n" +
-	"\x11compaction_advice\x18\b \x01(\tR\x10compactionAdvice\"\xf6\x01\n" +
+	"\x11compaction_advice\x18\b \x01(\tR\x10compactionAdvice\"\xb0\x02\n" +
 	"\aBackups\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\x03R\n" +
 	"intervalMs\x12\"\n" +
@@ -4173,7 +4366,12 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\fsent_unix_ms\x18\x05 \x01(\x03R\n" +
 	"sentUnixMs\x120\n" +
 	"\aarchive\x18\x06 \x01(\v2\x16.coordd.native.ArchiveR\aarchive\x12\x1a\n" +
-	"\bmistakes\x18\a \x03(\tR\bmistakes\"\xd3\x04\n" +
+	"\bmistakes\x18\a \x03(\tR\bmistakes\x128\n" +
+	"\aearlier\x18\b \x03(\v2\x1e.coordd.native.EarlierSnapshotR\aearlier\"\x8a\x01\n" +
+	"\x0fEarlierSnapshot\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x126\n" +
+	"\bposition\x18\x02 \x01(\v2\x1a.coordd.native.LogPositionR\bposition\x12+\n" +
+	"\x12last_write_unix_ms\x18\x03 \x01(\x03R\x0flastWriteUnixMs\"\x9e\x05\n" +
 	"\aArchive\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12\x18\n" +
 	"\awriting\x18\x02 \x01(\bR\awriting\x12$\n" +
@@ -4200,7 +4398,9 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x0fmay_begin_empty\x18\x0f \x01(\bR\rmayBeginEmpty\x12\x1a\n" +
 	"\brestores\x18\x10 \x01(\bR\brestores\x12!\n" +
 	"\fretention_ms\x18\x1e \x01(\x03R\vretentionMs\x12\x10\n" +
-	"\x03url\x18\x1f \x01(\tR\x03url\"\xb7\x02\n" +
+	"\x03url\x18\x1f \x01(\tR\x03url\x12,\n" +
+	"\x03end\x18  \x01(\v2\x1a.coordd.native.LogPositionR\x03end\x12\x1b\n" +
+	"\tend_error\x18! \x01(\tR\bendError\"\xb7\x02\n" +
 	"\x0eArchiveVerdict\x12\x18\n" +
 	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\x18\n" +
 	"\achecked\x18\x02 \x01(\bR\achecked\x12\x15\n" +
@@ -4316,7 +4516,7 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(Symptom_Kind)(0),            // 0: coordd.native.Symptom.Kind
 	(CatchUp_Phase)(0),           // 1: coordd.native.CatchUp.Phase
@@ -4326,99 +4526,106 @@ var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(*MemberDescription)(nil),    // 5: coordd.native.MemberDescription
 	(*ErrorKind)(nil),            // 6: coordd.native.ErrorKind
 	(*Waiting)(nil),              // 7: coordd.native.Waiting
-	(*StoredAlarm)(nil),          // 8: coordd.native.StoredAlarm
-	(*MemberReport)(nil),         // 9: coordd.native.MemberReport
-	(*Conflict)(nil),             // 10: coordd.native.Conflict
-	(*Crowding)(nil),             // 11: coordd.native.Crowding
-	(*Rebuild)(nil),              // 12: coordd.native.Rebuild
-	(*FormerVoter)(nil),          // 13: coordd.native.FormerVoter
-	(*FormerReplica)(nil),        // 14: coordd.native.FormerReplica
-	(*Fitness)(nil),              // 15: coordd.native.Fitness
-	(*Symptom)(nil),              // 16: coordd.native.Symptom
-	(*LeaderMove)(nil),           // 17: coordd.native.LeaderMove
-	(*Hold)(nil),                 // 18: coordd.native.Hold
-	(*CatchUp)(nil),              // 19: coordd.native.CatchUp
-	(*ClientsAhead)(nil),         // 20: coordd.native.ClientsAhead
-	(*Link)(nil),                 // 21: coordd.native.Link
-	(*MemberCopy)(nil),           // 22: coordd.native.MemberCopy
-	(*Sample)(nil),               // 23: coordd.native.Sample
-	(*Space)(nil),                // 24: coordd.native.Space
-	(*Backups)(nil),              // 25: coordd.native.Backups
-	(*Archive)(nil),              // 26: coordd.native.Archive
-	(*ArchiveVerdict)(nil),       // 27: coordd.native.ArchiveVerdict
-	(*UndecidedTimelines)(nil),   // 28: coordd.native.UndecidedTimelines
-	(*ArchiveTimeline)(nil),      // 29: coordd.native.ArchiveTimeline
-	(*Refusal)(nil),              // 30: coordd.native.Refusal
-	(*Setup)(nil),                // 31: coordd.native.Setup
-	(*Setting)(nil),              // 32: coordd.native.Setting
-	(*UsedCredentials)(nil),      // 33: coordd.native.UsedCredentials
-	(*Certificate)(nil),          // 34: coordd.native.Certificate
-	(*ActivityRequest)(nil),      // 35: coordd.native.ActivityRequest
-	(*ActivityResponse)(nil),     // 36: coordd.native.ActivityResponse
-	(*MethodActivity)(nil),       // 37: coordd.native.MethodActivity
-	(*Tally)(nil),                // 38: coordd.native.Tally
-	(*SlowLookup)(nil),           // 39: coordd.native.SlowLookup
-	(*rpcpb.ResponseHeader)(nil), // 40: coordd.rpc.ResponseHeader
-	(*Quota)(nil),                // 41: coordd.native.Quota
-	(*rpcpb.Member)(nil),         // 42: coordd.rpc.Member
+	(*LogPosition)(nil),          // 8: coordd.native.LogPosition
+	(*StoredAlarm)(nil),          // 9: coordd.native.StoredAlarm
+	(*MemberReport)(nil),         // 10: coordd.native.MemberReport
+	(*Conflict)(nil),             // 11: coordd.native.Conflict
+	(*Crowding)(nil),             // 12: coordd.native.Crowding
+	(*Rebuild)(nil),              // 13: coordd.native.Rebuild
+	(*FormerVoter)(nil),          // 14: coordd.native.FormerVoter
+	(*FormerReplica)(nil),        // 15: coordd.native.FormerReplica
+	(*Fitness)(nil),              // 16: coordd.native.Fitness
+	(*Symptom)(nil),              // 17: coordd.native.Symptom
+	(*LeaderMove)(nil),           // 18: coordd.native.LeaderMove
+	(*Hold)(nil),                 // 19: coordd.native.Hold
+	(*CatchUp)(nil),              // 20: coordd.native.CatchUp
+	(*ClientsAhead)(nil),         // 21: coordd.native.ClientsAhead
+	(*Link)(nil),                 // 22: coordd.native.Link
+	(*MemberCopy)(nil),           // 23: coordd.native.MemberCopy
+	(*Sample)(nil),               // 24: coordd.native.Sample
+	(*Space)(nil),                // 25: coordd.native.Space
+	(*Backups)(nil),              // 26: coordd.native.Backups
+	(*EarlierSnapshot)(nil),      // 27: coordd.native.EarlierSnapshot
+	(*Archive)(nil),              // 28: coordd.native.Archive
+	(*ArchiveVerdict)(nil),       // 29: coordd.native.ArchiveVerdict
+	(*UndecidedTimelines)(nil),   // 30: coordd.native.UndecidedTimelines
+	(*ArchiveTimeline)(nil),      // 31: coordd.native.ArchiveTimeline
+	(*Refusal)(nil),              // 32: coordd.native.Refusal
+	(*Setup)(nil),                // 33: coordd.native.Setup
+	(*Setting)(nil),              // 34: coordd.native.Setting
+	(*UsedCredentials)(nil),      // 35: coordd.native.UsedCredentials
+	(*Certificate)(nil),          // 36: coordd.native.Certificate
+	(*ActivityRequest)(nil),      // 37: coordd.native.ActivityRequest
+	(*ActivityResponse)(nil),     // 38: coordd.native.ActivityResponse
+	(*MethodActivity)(nil),       // 39: coordd.native.MethodActivity
+	(*Tally)(nil),                // 40: coordd.native.Tally
+	(*SlowLookup)(nil),           // 41: coordd.native.SlowLookup
+	(*rpcpb.ResponseHeader)(nil), // 42: coordd.rpc.ResponseHeader
+	(*Quota)(nil),                // 43: coordd.native.Quota
+	(*rpcpb.Member)(nil),         // 44: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	40, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	42, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
 	5,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
-	8,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	41, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
-	42, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
-	9,  // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
+	9,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
+	43, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
+	44, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	10, // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
 	7,  // 6: coordd.native.MemberDescription.waiting:type_name -> coordd.native.Waiting
-	22, // 7: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
-	10, // 8: coordd.native.MemberReport.aside_conflict:type_name -> coordd.native.Conflict
-	10, // 9: coordd.native.MemberReport.split_conflict:type_name -> coordd.native.Conflict
-	10, // 10: coordd.native.MemberReport.contested_conflict:type_name -> coordd.native.Conflict
-	21, // 11: coordd.native.MemberReport.links:type_name -> coordd.native.Link
-	23, // 12: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
-	24, // 13: coordd.native.MemberReport.space:type_name -> coordd.native.Space
-	25, // 14: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
-	30, // 15: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
-	31, // 16: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	38, // 17: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
-	20, // 18: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
-	19, // 19: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
-	18, // 20: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
-	15, // 21: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
-	14, // 22: coordd.native.MemberReport.left_behind:type_name -> coordd.native.FormerReplica
-	12, // 23: coordd.native.MemberReport.rebuild:type_name -> coordd.native.Rebuild
-	11, // 24: coordd.native.MemberReport.crowding:type_name -> coordd.native.Crowding
-	39, // 25: coordd.native.MemberReport.slow_lookup:type_name -> coordd.native.SlowLookup
-	13, // 26: coordd.native.Rebuild.voters:type_name -> coordd.native.FormerVoter
-	13, // 27: coordd.native.Rebuild.missing:type_name -> coordd.native.FormerVoter
-	16, // 28: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
-	17, // 29: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
-	0,  // 30: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
-	16, // 31: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
-	1,  // 32: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
-	26, // 33: coordd.native.Backups.archive:type_name -> coordd.native.Archive
-	27, // 34: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
-	29, // 35: coordd.native.ArchiveVerdict.others:type_name -> coordd.native.ArchiveTimeline
-	28, // 36: coordd.native.ArchiveVerdict.undecided:type_name -> coordd.native.UndecidedTimelines
-	2,  // 37: coordd.native.ArchiveTimeline.kinship:type_name -> coordd.native.ArchiveTimeline.Kinship
-	34, // 38: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	33, // 39: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
-	33, // 40: coordd.native.Setup.refused_credentials:type_name -> coordd.native.UsedCredentials
-	34, // 41: coordd.native.Setup.caller_certificates:type_name -> coordd.native.Certificate
-	32, // 42: coordd.native.Setup.shared:type_name -> coordd.native.Setting
-	40, // 43: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	37, // 44: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	38, // 45: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	38, // 46: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	38, // 47: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	38, // 48: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	38, // 49: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	38, // 50: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
-	51, // [51:51] is the sub-list for method output_type
-	51, // [51:51] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	8,  // 7: coordd.native.Waiting.position:type_name -> coordd.native.LogPosition
+	23, // 8: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
+	11, // 9: coordd.native.MemberReport.aside_conflict:type_name -> coordd.native.Conflict
+	11, // 10: coordd.native.MemberReport.split_conflict:type_name -> coordd.native.Conflict
+	11, // 11: coordd.native.MemberReport.contested_conflict:type_name -> coordd.native.Conflict
+	22, // 12: coordd.native.MemberReport.links:type_name -> coordd.native.Link
+	24, // 13: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
+	25, // 14: coordd.native.MemberReport.space:type_name -> coordd.native.Space
+	26, // 15: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
+	32, // 16: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
+	33, // 17: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
+	40, // 18: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	21, // 19: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
+	20, // 20: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
+	19, // 21: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
+	16, // 22: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
+	15, // 23: coordd.native.MemberReport.left_behind:type_name -> coordd.native.FormerReplica
+	13, // 24: coordd.native.MemberReport.rebuild:type_name -> coordd.native.Rebuild
+	12, // 25: coordd.native.MemberReport.crowding:type_name -> coordd.native.Crowding
+	41, // 26: coordd.native.MemberReport.slow_lookup:type_name -> coordd.native.SlowLookup
+	8,  // 27: coordd.native.MemberReport.position:type_name -> coordd.native.LogPosition
+	14, // 28: coordd.native.Rebuild.voters:type_name -> coordd.native.FormerVoter
+	14, // 29: coordd.native.Rebuild.missing:type_name -> coordd.native.FormerVoter
+	17, // 30: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
+	18, // 31: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
+	0,  // 32: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
+	17, // 33: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
+	1,  // 34: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
+	28, // 35: coordd.native.Backups.archive:type_name -> coordd.native.Archive
+	27, // 36: coordd.native.Backups.earlier:type_name -> coordd.native.EarlierSnapshot
+	8,  // 37: coordd.native.EarlierSnapshot.position:type_name -> coordd.native.LogPosition
+	29, // 38: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
+	8,  // 39: coordd.native.Archive.end:type_name -> coordd.native.LogPosition
+	31, // 40: coordd.native.ArchiveVerdict.others:type_name -> coordd.native.ArchiveTimeline
+	30, // 41: coordd.native.ArchiveVerdict.undecided:type_name -> coordd.native.UndecidedTimelines
+	2,  // 42: coordd.native.ArchiveTimeline.kinship:type_name -> coordd.native.ArchiveTimeline.Kinship
+	36, // 43: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	35, // 44: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
+	35, // 45: coordd.native.Setup.refused_credentials:type_name -> coordd.native.UsedCredentials
+	36, // 46: coordd.native.Setup.caller_certificates:type_name -> coordd.native.Certificate
+	34, // 47: coordd.native.Setup.shared:type_name -> coordd.native.Setting
+	42, // 48: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	39, // 49: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	40, // 50: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	40, // 51: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	40, // 52: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	40, // 53: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	40, // 54: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	40, // 55: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	56, // [56:56] is the sub-list for method output_type
+	56, // [56:56] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -4433,7 +4640,7 @@ func file_coordd_native_diagnostics_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   37,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

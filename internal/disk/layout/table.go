@@ -91,6 +91,7 @@ var files = []struct {
 	{InMember, Runs, fates{Refused, SetAside, SetAside, Stays}},
 	{InMember, Backups, fates{Refused, SetAside, SetAside, Stays}},
 	{InMember, Backups + ".*.part", fates{Refused, SetAside, SetAside, Stays}},
+	{InMember, EmptyStart, fates{Refused, SetAside, SetAside, Stays}},
 	{InMember, ArchiveVolume, fates{Refused, SetAside, SetAside, Stays}},
 	{InMember, ArchiveUptime, fates{Refused, SetAside, SetAside, Stays}},
 	{InMember, Forced, fates{Refused, SetAside, SetAside, Stays}},

@@ -30,6 +30,8 @@ const (
 type Member interface {
 	// Leadership returns the term in which this member leads and may archive, or 0. vacant is set if it knows no leader.
 	Leadership() (term uint64, vacant bool)
+	// Leaderless reports whether this member is connected to no leader, and does not lead.
+	Leaderless() bool
 	// Votes reports whether this member could lead.
 	Votes() bool
 	// LeaderArchive asks the leader for its report. That is nil if it has no archive.
@@ -124,6 +126,7 @@ type Archiver struct {
 	failed   uint64
 	gap      time.Time
 	verdict  verdict
+	sighted  sighting
 	uptime   uptime
 	cures    cures
 	listable bool     // the last look for successors has succeeded

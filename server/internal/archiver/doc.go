@@ -65,6 +65,8 @@
 // whole archive, and a fork or several live clusters cost more. A check is old after two minutes. If a predecessor has
 // grown since the restore, each listing of it also reads its last log. The looks for successors come on top of that.
 //
+// A member without a leader lists the snapshots and the newest logs every 10 s, to report the end of the archive.
+//
 // A check lists only the oldest 1,000 snapshots and the new ones, unless the cluster has a fork. Listings fold old logs
 // into runs, so the memory of a member hardly grows with the archive.
 //

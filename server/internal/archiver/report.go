@@ -26,6 +26,10 @@ func (a *Archiver) Report() *coorddpb.Archive {
 		TidyError:  message(a.failures[tidying].err),
 		GapUnixMs:  unixMs(a.gap),
 		OnDataDisk: v.onDataDisk,
+		EndError:   message(a.sighted.err),
+	}
+	if at := a.sighted.at; at.Origin != 0 {
+		r.End = &coorddpb.LogPosition{Origin: at.Origin, Index: at.Index, CommitIndex: at.Index}
 	}
 	if s := a.session; s != nil {
 		r.Writing = true

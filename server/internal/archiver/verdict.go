@@ -28,12 +28,13 @@ type verdict struct {
 	encrypted, plain, fork, shared, onDataDisk bool
 }
 
-// judge keeps the verdict of a voter up to date, until ctx ends.
+// judge keeps the verdict of a voter and the end of the archive up to date, until ctx ends.
 func (a *Archiver) judge(ctx context.Context) {
 	survey := &archive.Survey{Archive: a.Archive, Wait: a.Policy.Review / 4}
 	defer survey.Close()
 	beside := &company{review: a.Policy.Review}
 	for pause := poll; wakeup.Sleep(ctx, pause, a.recheck); pause = min(pause+pause/4, a.Policy.Review/30) {
+		a.followEnd(ctx)
 		var s *session
 		var last verdict
 		a.locked(func() { s, last = a.session, a.verdict })

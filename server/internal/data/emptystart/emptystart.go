@@ -1,0 +1,149 @@
+// Package emptystart finds the snapshots without whose data a cluster has begun, for doctor and status.
+//
+// Wiped members bootstrap an empty cluster, and its snapshots soon lie beside those of the real one. Neither the names
+// nor the times of the files show which is which, and several clusters may share a directory. So this package uses two
+// facts:
+//
+//   - A snapshot is of this place if it contains a member with a name and a peer URL that this cluster has, too.
+//   - Its cluster is earlier if the snapshot was in the directory when this member bootstrapped an empty cluster. The
+//     member records these origins in its data directory, so the record is lost exactly when the data are.
+//
+// So a cluster whose disks return after an empty one has served in its place does not take that one for its past.
+//
+// [Finder.Run] ends when the directory has no snapshot of an earlier cluster. It reads the directory in one more
+// goroutine, which outlasts Run if the disk hangs. There are no locks.
+package emptystart
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/internal/disk/watchdog"
+	"github.com/coordd/coordd/internal/forming/lineage"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+const (
+	// pause is the time between two looks at the directory.
+	pause = 5 * time.Second
+	// maxClusters is the number of earlier clusters that a member reports.
+	maxClusters = 8
+)
+
+// Options are the options of [Finder.Run].
+type Options struct {
+	// Dir is the directory of the scheduled snapshots, or "".
+	Dir string
+	// Record is the path of the record, in the file system FS.
+	Record string
+	FS     vfs.FS
+	// Bootstraps is set if this start of the member bootstraps an empty cluster.
+	Bootstraps bool
+	// Ready is closed when the member has caught up. One that starts late knows its origin only then.
+	Ready <-chan struct{}
+	// Members returns the current members and their origin.
+	Members func() *member.Set
+	Logger  *zap.Logger
+}
+
+// record lists the earlier clusters.
+type record struct {
+	Origins []uint64 `json:"origins"`
+}
+
+// Check implements statefile.Value.
+func (record) Check() error { return nil }
+
+// Finder follows the snapshots of earlier clusters. Any goroutine may call its methods.
+type Finder struct {
+	found atomic.Pointer[[]snapshot]
+}
+
+// Report returns the newest snapshot of each earlier cluster. It does not wait for the disk.
+func (f *Finder) Report() (all []*coorddpb.EarlierSnapshot) {
+	if found := f.found.Load(); found != nil {
+		for _, s := range *found {
+			all = append(all, s.report())
+		}
+	}
+	return all
+}
+
+// Run follows the snapshots until they are gone or ctx ends. It returns nil.
+func (f *Finder) Run(ctx context.Context, o Options) error {
+	if o.Dir == "" {
+		return nil
+	}
+	earlier, _, err := statefile.Read[record](o.FS, o.Record)
+	if err != nil {
+		o.Logger.Warn("failed to read whether this cluster has begun without the data in --backup-dir", zap.Error(err))
+	}
+	if o.Bootstraps {
+		select {
+		case <-o.Ready:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+	dir := &directory{path: o.Dir}
+	slot := make(chan struct{}, 1)
+	for first := o.Bootstraps; first || len(earlier.Origins) > 0; {
+		// A directory that cannot be listed proves nothing. The attempts to save a backup report it.
+		if all, err := watchdog.Run(ctx, slot, func() ([]snapshot, error) { return dir.list(ctx) }); err == nil {
+			if first {
+				earlier = o.note(all)
+				first = false
+			}
+			found := newest(all, earlier.Origins)
+			if f.found.Store(&found); len(found) == 0 {
+				return nil
+			}
+		}
+		if backoff.Sleep(ctx, pause) != nil {
+			break
+		}
+	}
+	return nil
+}
+
+// note records the other clusters of this place that have snapshots.
+func (o Options) note(all []snapshot) (earlier record) {
+	own := o.Members()
+	for _, s := range all {
+		same := lineage.Relate(s.cluster, lineage.Cluster{Origin: own.Origin()}).OneOrigin()
+		if !same && s.sharesMember(own.Members()) && !slices.Contains(earlier.Origins, s.cluster.Origin) {
+			earlier.Origins = append(earlier.Origins, s.cluster.Origin)
+		}
+	}
+	if len(earlier.Origins) == 0 {
+		return earlier
+	}
+	o.Logger.Warn("this cluster begins empty, although --backup-dir has the data of an earlier cluster at its addresses",
+		zap.String("directory", o.Dir), zap.String("next-step", "run coordd doctor before clients write"))
+	if err := statefile.Write(o.FS, o.Record, earlier); err != nil {
+		o.Logger.Warn("failed to record the empty start; doctor reports it only until a restart", zap.Error(err))
+	}
+	return earlier
+}
+
+// newest returns the snapshot with the last position for each of some origins. If there are too many, it keeps those
+// with the most entries, since repeated empty starts leave clusters with few.
+func newest(all []snapshot, origins []uint64) []snapshot {
+	best := map[uint64]snapshot{}
+	for _, s := range all {
+		if origin := s.cluster.Origin; slices.Contains(origins, origin) && s.at.Index > best[origin].at.Index {
+			best[origin] = s
+		}
+	}
+	found := slices.SortedFunc(maps.Values(best), longestFirst)
+	return found[:min(len(found), maxClusters)]
+}
