@@ -137,6 +137,12 @@ var alsoAllowed = []edge{
 		why:   "it decides by the codes in errors and reports",
 	},
 	{
+		from:  []string{"internal/operator/doctor"},
+		to:    []string{"internal/forming/lineage"},
+		exact: true,
+		why:   "doctor compares only positions of one cluster, by the same rule as a rebuild",
+	},
+	{
 		from:  []string{"pkg/transport", "internal/base/hangup", "internal/disk/diskfull"},
 		to:    []string{"internal/base/syserr"},
 		exact: true,

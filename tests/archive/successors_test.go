@@ -30,7 +30,7 @@ func TestLateDisksWait(t *testing.T) {
 	must.OK(t, m.Start())
 	awaitLog(t, "has served at the same addresses", m)
 	refused(t, "a later cluster", "get", "k", "--consistency", "s", "--endpoints", m.ClientURL, "--command-timeout", "1s")
-	awaitOutput(t, "undo-a-restore", "doctor", "--endpoints", m.ClientURL)
+	awaitOutput(t, "undo-a-restore", "doctor", "--details", "--endpoints", m.ClientURL)
 
 	run(t, nil, "overrule", "--data-dir", m.Dir)
 	must.OK(t, m.WaitReady(waitTimeout))

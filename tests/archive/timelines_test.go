@@ -63,7 +63,7 @@ func TestOldMachineReturns(t *testing.T) {
 	awaitOutput(t, `"Count" : 0`, "get", "leased", "-w", "fields", at)
 	awaitArchived(t, old)
 	awaitOutput(t, "archive-shared", "doctor", at)
-	advice := strings.Join(strings.Fields(cluster.Run(t, waitTimeout, "doctor", at).Stdout), " ")
+	advice := strings.Join(strings.Fields(cluster.Run(t, waitTimeout, "doctor", "--details", at).Stdout), " ")
 	for _, want := range []string{
 		"a later cluster was rebuilt or restored in its place",
 		"restores take the later cluster: coordd backup choose " + dir + " --position " + newest,

@@ -54,7 +54,7 @@ func TestBackupsOfCutOffMember(t *testing.T) {
 					l.t.Errorf("%s has replaced %s", now, before)
 				}
 				l.want("snapshot verify "+files("*-4.db.unconfirmed", 1)[0], 0)
-				l.want("doctor --endpoints "+name+":2379", 1, "cannot confirm with a quorum")
+				l.want("doctor --details --endpoints "+name+":2379", 1, "cannot confirm with a quorum")
 				l.write(2, 1, time.Second)
 				sever(false)
 				l.wait(90 * time.Second)

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/api/coorddpb"
@@ -17,7 +15,6 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/inspect"
-	"github.com/coordd/coordd/cmd/coordd/internal/manual"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/nettimeout"
@@ -33,11 +30,13 @@ const doctorTimeout = 3 * time.Second
 func newDoctor(s *settings) *cobra.Command {
 	var dir datadir.Dir
 	var prefix string
+	var details bool
 	c := &cobra.Command{
 		Use:   "doctor",
 		Short: "Find faults and risks, and show what to do next",
 		Long: "Examines the cluster, and changes nothing. Each finding says what was seen, what it means, and what to do next. One\n" +
 			"endpoint is enough. With several, it also sees members that are cut off, and endpoints of different clusters.\n" +
+			"It prints one next step for each finding, and only names those that follow from another. --details and JSON have all.\n" +
 			"The exit code is 1 if something is broken or about to break. Advice alone does not change it.\n" +
 			"Problems of periodic jobs and groups are advice. `coordd manual docs/checks.md` lists the checks.\n\n" +
 			packagedHelp +
@@ -50,6 +49,7 @@ func newDoctor(s *settings) *cobra.Command {
 	c.Flags().StringVar(&dir.Root, "data-dir", "", "data directory of a stopped member to examine")
 	c.Flags().StringVar(&dir.WAL, "wal-dir", "", "directory of its WAL (default within the data directory)")
 	c.Flags().StringVar(&prefix, "service-prefix", "", "prefix of the periodic jobs and groups to examine (default all keys)")
+	c.Flags().BoolVar(&details, "details", false, "print every finding with all its evidence and steps")
 	s.online(c)
 	connect := c.PersistentPreRunE
 	c.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
@@ -63,9 +63,9 @@ func newDoctor(s *settings) *cobra.Command {
 	}
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
 		if dir.Root != "" {
-			return s.examineDirectory(cmd, dir)
+			return s.examineDirectory(cmd, dir, details)
 		}
-		return s.examineCluster(cmd, prefix)
+		return s.examineCluster(cmd, prefix, details)
 	}
 	return c
 }
@@ -76,7 +76,7 @@ func (s *settings) describeForDoctor(ctx context.Context) ([]doctor.Answer, erro
 	return s.describeAll(ctx, 0, func(*coorddpb.DescribeResponse) time.Duration { return time.Until(deadline) })
 }
 
-func (s *settings) examineCluster(cmd *cobra.Command, prefix string) error {
+func (s *settings) examineCluster(cmd *cobra.Command, prefix string, details bool) error {
 	var answers []doctor.Answer
 	err := s.orPackagedMember(cmd, func() (err error) {
 		answers, err = s.describeForDoctor(cmd.Context())
@@ -102,7 +102,7 @@ func (s *settings) examineCluster(cmd *cobra.Command, prefix string) error {
 	return s.showFindings(cmd, result.Findings, output.View{
 		JSON: result,
 		Simple: func(w *output.Lines) {
-			writeFindings(w, result.Findings)
+			writeFindings(w, result.Findings, details)
 			if result.Restricted {
 				w.Line("Flags, listeners and certificates were not examined: that needs the role root.")
 			}
@@ -143,7 +143,7 @@ func (s *settings) examineServices(ctx context.Context, answers []doctor.Answer,
 	return search.Report().Findings(endpoints, s.connectionFlags()), false, ctx.Err()
 }
 
-func (s *settings) examineDirectory(cmd *cobra.Command, dir datadir.Dir) error {
+func (s *settings) examineDirectory(cmd *cobra.Command, dir datadir.Dir, details bool) error {
 	d, err := inspect.Examine(cmd.Context(), dir)
 	if err != nil {
 		return exit.OrInterrupted(cmd.Context(), err)
@@ -165,7 +165,7 @@ func (s *settings) examineDirectory(cmd *cobra.Command, dir datadir.Dir) error {
 			if w.Len() > 0 {
 				w.Line("")
 			}
-			writeFindings(w, d.Findings)
+			writeFindings(w, d.Findings, details)
 		},
 	})
 }
@@ -179,27 +179,4 @@ func (s *settings) showFindings(cmd *cobra.Command, findings []doctor.Finding, v
 		return &exit.Error{Code: exit.Failed}
 	}
 	return nil
-}
-
-func writeFindings(w *output.Lines, findings []doctor.Finding) {
-	count := map[doctor.Severity]int{}
-	for _, f := range findings {
-		count[f.Severity]++
-		w.Line("%s: %s", strings.ToUpper(string(f.Severity)), f.Check)
-		w.Wrapped("  Seen:   ", f.Seen)
-		w.Wrapped("  Means:  ", f.Means)
-		for _, step := range f.Next {
-			w.Wrapped("  Next:   ", step.Text)
-			if step.Command != "" {
-				w.Line("            %s", step.Command)
-			}
-		}
-		w.Line("  Manual: coordd manual %s", cmp.Or(manual.Cited(fmt.Sprint(f.Next, f.Means)), "docs/checks.md#"+f.Check))
-		w.Line("")
-	}
-	if len(findings) == 0 {
-		w.Line("No findings.")
-		return
-	}
-	w.Line("%s: %d broken, %d urgent, %d advice.", english.Plural(len(findings), "finding", ""), count[doctor.Broken], count[doctor.Urgent], count[doctor.Advice])
 }

@@ -62,7 +62,7 @@ func TestDoctorLaterClusterElsewhere(t *testing.T) {
 			l.settle()
 		}
 		l.want("status", 1, "shows that a later cluster")
-		l.want("doctor", 1, "Start no further old member", "coordd rejoin --data-dir "+l.path("m1"))
+		l.want("doctor --details", 1, "Start no further old member", "coordd rejoin --data-dir "+l.path("m1"))
 		l.start("m2")
 		l.settle()
 		l.want("get k", 0, "old")

@@ -64,7 +64,7 @@ func TestDoctorLostMembers(t *testing.T) {
 		l.stop("m2", "m3")
 		l.settle()
 		lost := l.findings("", "quorum-lost")[0]
-		if !strings.Contains(lost.Seen, "m1 has the data up to revision 2") {
+		if !strings.Contains(fmt.Sprint(lost.Details), "m1 has the data up to revision 2") {
 			l.t.Error(lost.Seen)
 		}
 		l.stop("m1")
@@ -495,7 +495,7 @@ func TestDoctorRecoversFromAll(t *testing.T) {
 		l.stop(all[:2]...)
 		_, command, _ := strings.Cut(out, "coordd rebuild")
 		command, _, _ = strings.Cut(command, "--dry-run")
-		l.want("rebuild --yes --on m1"+command, 0)
+		l.want("rebuild --yes --on m1"+strings.ReplaceAll(command, "\\\n", ""), 0) // as a shell joins the lines
 		l.start("m1")
 		l.settle()
 		l.want("status", 2, "1 of 5 voters")

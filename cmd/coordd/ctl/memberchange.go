@@ -111,7 +111,7 @@ func newMemberRemove(s *settings) *cobra.Command {
 		Short: "Remove a member from the cluster",
 		Long: "Removes a member, which then stops. It cannot rejoin with its old data directory.\n\n" +
 			"While the voters have different data, a removal can give some of them a majority, which overwrites the data of\n" +
-			"the others. Such a removal needs --keep. `coordd doctor` prints a safe order.",
+			"the others. Such a removal needs --keep. `coordd doctor --details` prints a safe order.",
 		Example: "  coordd member remove m3",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if missing {

@@ -132,6 +132,7 @@ func writeStatus(w *output.Lines, s doctor.Summary) {
 	w.Line("Voters:       %d of %d work", s.Working, s.Voters)
 	if s.Condition == doctor.Unavailable { // Without a leader, a voter that runs does not count as working.
 		w.Line("Answering:    %d of %d voters; a quorum needs %d", answeringVoters(s.Members), s.Voters, s.Voters/2+1)
+		writeNewest(w, s.Newest)
 	}
 	w.Line("Tolerates:    %s", english.Plural(s.Tolerates, "more failure", ""))
 	w.Line("May restart:  %s", restart)
@@ -155,6 +156,21 @@ func writeStatus(w *output.Lines, s doctor.Summary) {
 		w.Wrapped("Findings:     ", strings.Join(s.DegradedBy, ", "))
 		w.Line("\nThis is the view of %s. For causes and next steps, run coordd doctor with the same flags.", s.SeenBy)
 	}
+}
+
+// writeNewest writes where the newest data are, if that is known.
+func writeNewest(w *output.Lines, n *doctor.Newest) {
+	if n == nil || n.Member == "" {
+		return
+	}
+	text := fmt.Sprintf("%s, up to entry %d", n.Member, n.Index)
+	if n.ArchiveIndex > n.Index {
+		text = fmt.Sprintf("the archive, up to entry %d; then %s", n.ArchiveIndex, text)
+	}
+	if len(n.Unseen) > 0 {
+		text += "; not seen: " + strings.Join(n.Unseen, ", ")
+	}
+	w.Wrapped("Newest data:  ", text)
 }
 
 // answeringVoters returns the number of voters that have answered.

@@ -22,6 +22,8 @@ type Values struct {
 	Choices string
 	// Member is the name of the member that has the problem, and Caller that of one that cannot connect to it.
 	Member, Caller string
+	// Model is the name of a member whose setting most voters share, or empty.
+	Model string
 }
 
 // Step is something that an operator can do.

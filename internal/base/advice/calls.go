@@ -62,9 +62,17 @@ func examineOtherCluster(v Values) []Step {
 	return []Step{{text, v.Command}}
 }
 
+// shareSecret advises only the secret of [Values.Model], because that of a minority may have been removed after a leak.
 func shareSecret(v Values) []Step {
-	return []Step{{Text: "Give " + v.Member + " the same --secret-file as " + v.Caller + ", and restart it " +
-		"(docs/secret.md). But if another cluster now uses that machine, leave it alone, and follow " +
+	text := "Give " + v.Member + " the same --secret-file as " + v.Model + ", like most voters, and restart " + v.Member +
+		" (docs/secret.md). Only if the secret of " + v.Model + " has leaked, follow " +
+		"docs/secret.md#a-lost-or-leaked-secret instead."
+	if v.Model == "" {
+		text = "Neither " + v.Caller + " nor " + v.Member + " is known to have the secret of most voters. Copy no file " +
+			"before you know which one is current, since the other may have leaked. `coordd secret list FILE` shows the " +
+			"ids on each machine (docs/secret.md)."
+	}
+	return []Step{{Text: text + " But if another cluster now uses one of these machines, leave it alone, and follow " +
 		"docs/backup.md#two-clusters-list-the-same-member."}}
 }
 

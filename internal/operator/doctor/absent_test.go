@@ -78,11 +78,11 @@ func TestWaitingMembers(t *testing.T) {
 	}
 
 	d.Members[1].Report = nil
-	if text := fmt.Sprint(Examine(answers, nil)); !strings.Contains(text, "start m2 with the same data directory") {
+	if text := fmt.Sprint(Examine(answers, nil)); !strings.Contains(text, "start m2 with its data, and fix why m3 must wait") {
 		t.Errorf("with a member that is down: %s", text)
 	}
 	d.Members[1].Waiting = &coorddpb.Waiting{Reason: "it has no data"}
-	if text := fmt.Sprint(Examine(answers, nil)); strings.Contains(text, "same data directory") || !strings.Contains(text, "it has no data") {
+	if text := fmt.Sprint(Examine(answers, nil)); strings.Contains(text, "start m2") || !strings.Contains(text, "it has no data") {
 		t.Errorf("with a member without data: %s", text)
 	}
 	d.Members[1].Waiting.Reason = errtext.RestoredWaits + ": m1 belongs to a cluster"

@@ -93,8 +93,8 @@ func (e *exam) archiveSettings() {
 		e.add("archive-on-data-disk", Advice,
 			fmt.Sprintf("The archive %s is in the same file system as the data of %s.", near[0].archive().Location, names(near)),
 			"A lost disk takes the archive with it. Its volume may not be mounted, or a bucket may lack its s3://.",
-			Step{Text: "If its volume is missing, stop the member, move the files away that would lie beneath that volume, and mount it."},
-			e.restart(near, "with a --backup-url on another disk"))
+			e.restart(near, "with a --backup-url on another disk. If its volume is only missing, instead stop the member, "+
+				"move the files away that would lie beneath that volume, and mount it"))
 	}
 	if few := e.those(func(m *member) bool {
 		founders := int(m.Report.GetSetup().GetFounders())

@@ -14,6 +14,11 @@ type Check struct {
 	Alerts   string
 	Hides    string // name of a check whose findings follow from this one, and are left out beside it
 	Searched bool   // whether its findings come from a search of the keys, see [Services]
+	// Follows names the checks from which this one usually follows, separated by spaces. Beside such a finding, the text
+	// only names this one, see [Condense].
+	Follows string
+	// Foremost gives the screen to its finding: the text only names the findings that do not degrade the cluster.
+	Foremost bool
 	// Meaning explains the check, in Markdown.
 	Meaning string
 }

@@ -118,11 +118,20 @@ var diskChecks = []Check{
 // backupChecks are about backups and the archive.
 var backupChecks = []Check{
 	{
+		Name:       "empty-start",
+		Severities: of(Urgent),
+		Degrades:   Urgent,
+		Section:    "backup.md#scheduled-backups",
+		Meaning: "The members have bootstrapped an empty cluster while `--backup-dir` had snapshots of another cluster " +
+			"with one of their names and peer URLs. The finding ends with a rebuild, or when you move those snapshots away.",
+	},
+	{
 		Name:       "backup-fails",
 		Severities: of(Urgent),
 		Degrades:   Urgent,
 		Section:    "backup.md#scheduled-backups",
 		Alerts:     "BackupFails BackupMissing StandsAside MemberWithoutLeader DiskHangs",
+		Follows:    "quorum-lost no-leader",
 		Meaning:    "The last attempt has failed, or the newest backup is more than two intervals and ten minutes old.",
 	},
 	{
@@ -160,6 +169,7 @@ var backupChecks = []Check{
 		Degrades:   Urgent,
 		Section:    "backup.md#check-the-archive",
 		Alerts:     "ArchiveFails ArchiveNotRestorable ArchiveBehind",
+		Follows:    "quorum-lost no-leader",
 		Meaning:    "A member cannot use the archive.",
 	},
 	{
@@ -168,6 +178,7 @@ var backupChecks = []Check{
 		Degrades:   Urgent,
 		Section:    "backup.md#check-the-archive",
 		Alerts:     "ArchiveBehind ArchiveNotRestorable ArchiveFails",
+		Follows:    "quorum-lost no-leader",
 		Meaning:    "The archive lacks the writes of more than a minute and two intervals.",
 	},
 	{

@@ -12,6 +12,7 @@ var clusterChecks = []Check{
 		Name:       "endpoint-fails",
 		Severities: of(Urgent, Advice),
 		Section:    "commands.md#connection",
+		Follows:    "quorum-lost",
 		Meaning: "An endpoint has an error that no finding about its member explains, or it leads to a former " +
 			"member. It is advice for a proxy with a namespace, which cannot be examined.",
 	},
@@ -53,7 +54,9 @@ var memberChecks = []Check{
 		Severities: of(Broken),
 		Section:    "recovery.md#lost-quorum",
 		Alerts:     "QuorumLost NoLeader MemberWithoutLeader",
-		Meaning:    "Too few voters answer.",
+		Foremost:   true,
+		Meaning: "Too few voters answer. The finding names the member with the newest data, compares it with the " +
+			"archive, and lists the members whose data it cannot see.",
 	},
 	{
 		Name:       "rebuild-unfinished",

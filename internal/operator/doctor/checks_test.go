@@ -60,6 +60,16 @@ func pageOfChecks() string {
 		if c.Hides != "" {
 			text += fmt.Sprintf(" It hides [%s](#%[1]s).", c.Hides)
 		}
+		var causes []string
+		for name := range strings.FieldsSeq(c.Follows) {
+			causes = append(causes, fmt.Sprintf("[%s](#%[1]s)", name))
+		}
+		if len(causes) > 0 {
+			text += " Beside " + strings.Join(causes, " or ") + ", only `--details` prints more than its name."
+		}
+		if c.Foremost {
+			text += " Beside it, only `--details` prints more than the names of findings that do not degrade the cluster."
+		}
 		page += fmt.Sprintf("\n## %s\n\n%s\n", c.Name, wrap(text))
 	}
 	return page
@@ -94,6 +104,12 @@ func TestChecksAreDeclared(t *testing.T) {
 		}
 	}
 	for i, c := range Checks {
+		// A cause must be printed whole, and so must all that is broken.
+		for name := range strings.FieldsSeq(c.Follows) {
+			if cause := declared(name); !slices.Equal(cause.Severities, of(Broken)) || c.Severities[0] == Broken {
+				t.Errorf("%s follows from %s, but only a broken finding may fold others, and none may be folded", c.Name, name)
+			}
+		}
 		if slices.IndexFunc(Checks, func(o Check) bool { return o.Name == c.Name }) != i || c.Hides != "" && declared(c.Hides).Name == "" ||
 			c.Degrades != "" && !slices.Contains(c.Severities, c.Degrades) {
 			t.Errorf("%s is declared twice, hides an unknown check, or degrades at a severity that it lacks", c.Name)

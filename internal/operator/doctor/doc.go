@@ -27,6 +27,16 @@
 // and are listed in checks. symptoms.go merges the symptoms that the voters report, for slow.go and links.go. The
 // commands produce the findings about a stopped member. Those about jobs and groups come from [Services].
 //
+// # Steps
+//
+// The first step of a finding is the one that comes next, and the only one that the command prints by default. So it
+// names its own conditions. [Condense] folds and merges findings for that text, as the table of checks declares.
+//
+// # The newest data
+//
+// Without a leader, newest.go compares the ends of the members' logs and of the archive. It names a machine on which
+// package rebuild accepts the data: no member that answers has committed an entry that they lack.
+//
 // # Restarts
 //
 // A member may not be restarted if writes would then stop, or wait for something slow. If they wait already, the sick

@@ -295,7 +295,7 @@ func TestAdviceFits(t *testing.T) {
 			s := d.Members[0].Report.Samples[2]
 			s.Revision, s.UsedBytes = 60, 1536<<20
 		}},
-		{"plan on the machine of m1", "machine of m3", func(d described) { // the replacement of one of two voters has no data yet
+		{"rebuild on the machine of m1", "machine of m3", func(d described) { // the replacement of one of two voters has no data yet
 			d.Members[0].Report.Leader, d.Members[0].Report.Links[0].Connected, d.Members[1].Report = 0, false, nil
 			d.Members[2].Member.IsLearner, d.Members[2].Report = true, &coorddpb.MemberReport{Samples: []*coorddpb.Sample{{}}}
 		}},

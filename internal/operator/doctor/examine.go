@@ -33,7 +33,10 @@ type Finding struct {
 	Severity Severity `json:"severity"`
 	Seen     string   `json:"seen"`
 	Means    string   `json:"means"`
-	Next     []Step   `json:"next"`
+	// Next begins with the one step that comes next. Later steps and alternatives follow.
+	Next []Step `json:"next"`
+	// Details has the evidence that Seen sums up, if there is more.
+	Details []string `json:"details,omitempty"`
 }
 
 // Step is something to do.
@@ -48,7 +51,13 @@ func NewFinding(check string, severity Severity, seen, means string, next ...Ste
 	for i, s := range next {
 		next[i] = Step{keytext.Printable(s.Text), keytext.Printable(s.Command)}
 	}
-	return Finding{check, severity, keytext.Printable(seen), keytext.Printable(means), next}
+	return Finding{
+		Check:    check,
+		Severity: severity,
+		Seen:     keytext.Printable(seen),
+		Means:    keytext.Printable(means),
+		Next:     next,
+	}
 }
 
 // Answer is what an endpoint has answered to Describe.
@@ -84,7 +93,7 @@ var checks = []func(*exam){
 	(*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).slowDNS, (*exam).slowMembers,
 	(*exam).progress, (*exam).rebuilds, (*exam).leftBehind, (*exam).voterCount, (*exam).timeouts, (*exam).priorities,
 	(*exam).disks, (*exam).autoRejoins, (*exam).space, (*exam).quotas, (*exam).history, (*exam).compactions,
-	(*exam).integrity, (*exam).backupSettings, (*exam).backups, (*exam).archive,
+	(*exam).integrity, (*exam).emptyStarts, (*exam).backupSettings, (*exam).backups, (*exam).archive,
 	(*exam).addresses, (*exam).foundingFlags, (*exam).outdatedExpect,
 	(*exam).releases, (*exam).heldLevel, (*exam).sharedSettings, (*exam).clocks,
 	(*exam).certificates, (*exam).callerCertificates,
@@ -237,8 +246,12 @@ func (e *exam) differentClusters(sides [][]Answer) {
 			endpoints = append(endpoints, a.Endpoint)
 		}
 		c := newCluster(merge(side).Description)
-		seen = append(seen, fmt.Sprintf("%s: cluster %s with %s, at revision %d",
-			strings.Join(endpoints, ", "), c.identity(), names(c.members), c.GetHeader().GetRevision()))
+		var empty string
+		if c.emptyStart() != "" {
+			empty = ", which has begun empty in the place of an earlier cluster"
+		}
+		seen = append(seen, fmt.Sprintf("%s: cluster %s with %s, at revision %d%s",
+			strings.Join(endpoints, ", "), c.identity(), names(c.members), c.GetHeader().GetRevision(), empty))
 		next = append(next, Step{"Examine the cluster of " + endpoints[0] + " alone:", e.at(endpoints, "doctor")})
 	}
 	e.add("different-clusters", Broken, "The endpoints belong to different clusters. "+strings.Join(seen, "; ")+".",
@@ -247,6 +260,14 @@ func (e *exam) differentClusters(sides [][]Answer) {
 
 func (e *exam) add(check string, severity Severity, seen, means string, next ...Step) {
 	e.findings = append(e.findings, NewFinding(check, severity, seen, means, next...))
+}
+
+// addDetails completes the last finding.
+func (e *exam) addDetails(details []string) {
+	f := &e.findings[len(e.findings)-1]
+	for _, text := range details {
+		f.Details = append(f.Details, keytext.Printable(text))
+	}
 }
 
 // command returns a command of coordd for the cluster.
@@ -267,7 +288,8 @@ func (e *exam) at(endpoints []string, args ...string) string {
 // save returns the command that saves a snapshot, which accepts only one endpoint.
 func (e *exam) save(file string) string { return e.at(first(e.endpoints), "snapshot", "save", file) }
 
-func first(endpoints []string) []string { return endpoints[:min(len(endpoints), 1)] }
+// first returns a list with the first item of another one, if that has any.
+func first[T any](list []T) []T { return list[:min(len(list), 1)] }
 
 // again returns the step that checks the result of earlier steps.
 func (e *exam) again() Step { return Step{"Then check the result:", e.command("doctor")} }

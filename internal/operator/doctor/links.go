@@ -131,9 +131,9 @@ func (e *exam) links() {
 		var next string
 		switch {
 		case len(o.from) > 0:
-			next = linkAdvice(o.from[0].linkError(o.m), o.from[0], o.m)
+			next = e.linkAdvice(o.from[0].linkError(o.m), o.from[0], o.m)
 		case len(o.to) > 0:
-			next = linkAdvice(o.m.linkError(o.to[0]), o.m, o.to[0])
+			next = e.linkAdvice(o.m.linkError(o.to[0]), o.m, o.to[0])
 		default:
 			next = fmt.Sprintf("Check the network between %s and %s in both directions, and read their logs.", o.m.name, e.leader.name)
 		}
@@ -143,10 +143,10 @@ func (e *exam) links() {
 }
 
 // linkAdvice returns what to do about the error of a connection.
-func linkAdvice(why string, from, to *member) string {
+func (c *cluster) linkAdvice(why string, from, to *member) string {
 	switch {
 	case errcode.Reported(from.link(to).GetErrorKind(), why, advice.SecretsDiffer):
-		return firstStep(advice.SecretsDiffer, advice.Values{Member: to.name, Caller: from.name}).Text
+		return c.secretAdvice(why, from, to)
 	case errtext.AboutTLS(why):
 		return fmt.Sprintf("Correct the peer certificates and CAs of %s and %s (docs/tls.md). "+
 			"Members read changed files without a restart. "+

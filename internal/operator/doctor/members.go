@@ -19,79 +19,6 @@ func (m *member) dataDir() string { return cmp.Or(m.Report.GetSetup().GetDataDir
 // start or to replace them would be wrong then.
 func (e *exam) displaced() bool { return e.self.Report.GetAside() != "" }
 
-// leadership reports a cluster without a leader.
-func (e *exam) leadership() {
-	if e.serves() || e.displaced() {
-		return
-	}
-	silent := e.those(func(m *member) bool { return m.votes() && m.Report == nil && len(e.reachedBy(m)) == 0 })
-	if len(e.voters())-len(silent) >= e.quorum() {
-		next := []Step{{"Follow the other findings, wait ten seconds, and check again:", e.command("doctor")}}
-		if len(e.those((*member).damaged)) >= e.quorum() {
-			next = append(next, e.rebuildSteps("Only if this lasts, because most members have damaged data", e.bestSurvivor())...)
-		}
-		e.add("no-leader", Broken, fmt.Sprintf("The cluster has no working leader, although %d of %d voters run.", len(e.voters())-len(silent), len(e.voters())),
-			"Nobody can write. An election takes a few seconds. If this lasts, the members do not reach each other, or their disks do not work.",
-			next...)
-		return
-	}
-	seen := fmt.Sprintf("%s reaches %d of %d voters, and the cluster needs %d.", e.self.name, len(e.voters())-len(silent), len(e.voters()), e.quorum())
-	answering := e.those(func(m *member) bool { return m.Report != nil && m.Report.Aside == "" })
-	for _, m := range answering {
-		seen += fmt.Sprintf(" %s has the data up to revision %d (entry %d).", m.name, m.now().GetRevision(), m.now().GetAppliedIndex())
-	}
-	endpoints := slices.Clone(e.endpoints)
-	for _, m := range silent {
-		seen += " " + e.absence(m)
-		endpoints = append(endpoints, m.Member.GetClientURLs()...)
-	}
-	const means = "Nobody can write here, and most reads fail. If the missing members reach each other, they may still serve."
-	if witnesses := e.those((*member).seesLaterCluster); len(witnesses) > 0 {
-		e.add("quorum-lost", Broken, e.laterCluster()+" "+seen, means, e.laterClusterSteps(witnesses[0])...)
-		return
-	}
-	if i := slices.IndexFunc(silent, e.refuses); i >= 0 { // it runs, so a recovery would make a second cluster
-		e.add("quorum-lost", Broken, seen, means, Step{Text: linkAdvice(e.silence(silent[i]), e.self, silent[i])},
-			Step{"Check that no other cluster has replaced this one, for example by a restore at other addresses. " +
-				"Only then start the members that are down. To ask the others for their view:",
-				e.at(endpoints, "doctor")})
-		return
-	}
-	if restored := e.those(func(m *member) bool { return errtext.WaitsForFounders(m.waitsFor()) }); len(restored) > 0 { // a recovery would undo that
-		e.add("quorum-lost", Broken, seen, means, Step{Text: fmt.Sprintf("A restore is unfinished: it was done for %s, but not for %s. "+
-			"Stop the members with the old data, and restore them in the same way (docs/recovery.md#restore-a-cluster).", names(restored), names(answering))},
-			Step{Text: "To give up the restore instead, stop " + names(restored) + ", and put their old files back."})
-		return
-	}
-	next := []Step{notReplacedYet(answering)}
-	waiting := e.those((*member).waits)
-	if len(waiting) > 0 {
-		next = append(next, waitStep(waiting))
-	}
-	if down := slices.DeleteFunc(silent, (*member).waits); len(down) > 0 || len(waiting) == 0 {
-		next = append(next, Step{"If no such cluster exists, start " + names(down) + " with the same data directory " +
-			"as before. Nothing is lost then. A member that runs already is cut off, so ask it, too:",
-			e.at(endpoints, "doctor")})
-	}
-	const lost = "Only if no such cluster exists, and the data of the missing members are permanently lost or damaged"
-	next = append(next, e.rebuildSteps(lost, e.bestSurvivor())...)
-	e.add("quorum-lost", Broken, seen, means, next...)
-}
-
-// notReplacedYet returns the step that must precede the advice to start or to recover members. Members that were away
-// during a restore at other addresses are not quarantined, and their reports do not show the restored cluster.
-func notReplacedYet(left []*member) Step {
-	const text = "Before you start or rebuild anything, check that nobody has rebuilt or restored this cluster " +
-		"already, perhaps at other addresses. Ask the other operators, and check which endpoints the clients use. " +
-		"If such a cluster exists, stop the old members and run `coordd rejoin` on their machines, or you can get two clusters " +
-		"(docs/recovery.md#lost-quorum)."
-	if i := slices.IndexFunc(left, func(m *member) bool { return m.archive() != nil }); i >= 0 {
-		return left[i].archiveStep(text+` In the archive, look for a window with "restored from" that begins after `+
-			"the failure", "backup", "list")
-	}
-	return Step{Text: text}
-}
-
 // refuses reports whether a silent member runs, but TLS fails between it and the answering one.
 func (e *exam) refuses(m *member) bool {
 	return !m.waits() && errtext.AboutTLS(e.self.link(m).GetError()+m.Silence)
@@ -139,7 +66,7 @@ func (e *exam) silentMembers() {
 		seen := e.absence(m)
 		if e.refuses(m) {
 			e.add("member-unreachable", Broken, fmt.Sprintf("%s runs, but nobody can connect to it %s", m.name, e.silence(m)),
-				"It takes no part in the cluster.", Step{Text: linkAdvice(e.silence(m), e.self, m)}, e.again())
+				"It takes no part in the cluster.", Step{Text: e.linkAdvice(e.silence(m), e.self, m)}, e.again())
 			continue
 		}
 		remove := e.command("member", "remove", m.argument())
@@ -191,6 +118,9 @@ func (e *exam) startSteps(m *member) []Step {
 		v.Command = e.at(urls, "doctor")
 	}
 	ask := firstStep(advice.OtherCluster, v)
+	if e.emptyStart() != "" { // that member may have the real data
+		return []Step{ask}
+	}
 	return []Step{ask, e.rejoinStep("To keep this cluster (docs/split.md#keep-the-other-cluster),", m)}
 }
 

@@ -31,19 +31,19 @@ func (e *exam) quotas() {
 // quota reports the nearer limit of a quota.
 func (e *exam) quota(q *coorddpb.Quota) {
 	prefix := string(q.Prefix)
-	raise := func(flag string, to int64) Step {
-		return Step{"Or raise the limit as root, if the members have the space:", e.command("quota", "set", flag, fmt.Sprint(to)) + " -- " + keytext.Command(prefix)}
+	raise := func(free, flag string, to int64) Step {
+		return Step{free + " Or raise the limit as root, if the members have the space:", e.command("quota", "set", flag, fmt.Sprint(to)) + " -- " + keytext.Command(prefix)}
 	}
 	if keys := (&coorddpb.Quota{Keys: q.Keys, MaxKeys: q.MaxKeys}); keys.Fullness() == q.Fullness() {
 		e.add("prefix-quota", Urgent, fmt.Sprintf("The prefix %s has %d of %d keys.", keytext.Key(q.Prefix), q.Keys, q.MaxKeys),
 			"At the limit, new keys below it are refused. Other prefixes are not affected.",
-			Step{Text: "Delete keys below it that are no longer needed."}, raise("--keys", 2*max(q.Keys, q.MaxKeys)))
+			raise("Delete keys below it that are no longer needed.", "--keys", 2*max(q.Keys, q.MaxKeys)))
 		return
 	}
 	e.add("prefix-quota", Urgent, fmt.Sprintf("The prefix %s has %s of %s, with its history.", keytext.Key(q.Prefix), size(q.Bytes), size(q.MaxBytes)),
 		"At the limit, puts below it are refused. Other prefixes are not affected.",
-		Step{Text: "Delete keys below it that are no longer needed. Their bytes, and those of old versions, are free after the next compaction (docs/rbac.md#when-a-prefix-is-full)."},
-		raise("--bytes", 2*max(q.Bytes, q.MaxBytes)))
+		raise("Delete keys below it that are no longer needed. Their bytes, and those of old versions, are free after "+
+			"the next compaction (docs/rbac.md#when-a-prefix-is-full).", "--bytes", 2*max(q.Bytes, q.MaxBytes)))
 }
 
 // quotaSum reports limits that together do not protect the store. A description may lack some, so it errs on the quiet side.

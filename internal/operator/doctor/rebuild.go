@@ -3,6 +3,7 @@ package doctor
 // This file has the steps that lead to the commands rebuild and rejoin, and the check for an unfinished rebuild.
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -33,20 +34,27 @@ func (e *exam) onMachine(m *member, command string, flags ...string) string {
 	return keytext.Command(append(words, flags...)...)
 }
 
-// rebuildSteps returns the whole procedure, beginning on the machine of m. The condition has no final stop.
-func (e *exam) rebuildSteps(condition string, m *member) []Step {
+// rebuildSteps returns the whole procedure, beginning on the machine with the newest data. The condition has no final
+// stop.
+func (e *exam) rebuildSteps(condition string) []Step {
+	x := e.compare()
+	m := cmp.Or(x.machine(), e.self)
 	if m.inKubernetes() {
-		return []Step{{Text: condition + ", follow docs/helm.md#recover-from-the-loss-of-a-majority, " +
-			"or restore the archive if that is newer. Without the Helm chart, see `coordd rebuild --help`."}}
+		return []Step{{Text: condition + ", follow docs/helm.md#recover-from-the-loss-of-a-majority with " + m.name +
+			", or restore the archive if that is newer. Without the Helm chart, see `coordd rebuild --help`."}}
+	}
+	var flags []string
+	if x.archiveLeads() {
+		flags = m.identityFlags()
 	}
 	next := []Step{{
-		fmt.Sprintf("%s, rebuild the cluster. First see the plan on the machine of %s, while the members run. "+
-			"That changes nothing. %s:", condition, m.name, AddSettings),
-		e.onMachine(m, "rebuild", "--dry-run"),
+		fmt.Sprintf("%s, preview a rebuild on the machine of %s. %s:", condition, m.name, AddSettings),
+		e.onMachine(m, "rebuild", append(slices.Clone(flags), "--dry-run")...),
 	}}
-	if others := without(e.members, m); len(others) > 0 {
+	// Without positions, only the plans compare the entries that are not known to be committed.
+	if others := without(slices.Concat(x.unseen, x.older), m); len(others) > 0 {
 		next = append(next, Step{
-			"That plan cannot see the files of stopped members, and even damaged files may have the only copy of the last " +
+			"That plan cannot see the files on other machines, and even damaged files may have the only copy of the last " +
 				"writes. So see the plan on EACH other machine (" + names(others) + "), unless its disk is lost or empty, " +
 				"with its member's settings:",
 			"coordd rebuild --dry-run",
@@ -57,7 +65,7 @@ func (e *exam) rebuildSteps(condition string, m *member) []Step {
 			"reaches the latest term and entry, and start its member. If in doubt, copy the other data directories there, and add " +
 			"--from COPY1,COPY2, which compares them. Writes that none of the listed sources has are lost. " +
 			"If that machine is the one of " + m.name + ":",
-		e.onMachine(m, "rebuild"),
+		e.onMachine(m, "rebuild", flags...),
 	}, rejoinOthers)
 }
 
@@ -73,19 +81,6 @@ func (m *member) inKubernetes() bool {
 		return strings.Contains(url, ".svc.") || strings.Contains(url, ".svc:")
 	})
 }
-
-// bestSurvivor returns the member on whose machine a rebuild should begin.
-func (e *exam) bestSurvivor() *member {
-	intact := e.those(func(m *member) bool {
-		return m.Report != nil && m.Report.Aside == "" && !m.damaged() && (m.votes() || m.now().GetAppliedIndex() > 0)
-	})
-	if len(intact) == 0 {
-		return e.self
-	}
-	return mostAdvanced(intact)
-}
-
-func (m *member) damaged() bool { return m.Report.GetRepairing() || m.Report.GetDamage() != "" }
 
 // rejoinStep returns the step that makes m a member of another cluster. It continues the sentence in text.
 func (e *exam) rejoinStep(text string, m *member) Step {

@@ -2,12 +2,15 @@ package doctor
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/secret"
 )
 
@@ -46,7 +49,9 @@ func (e *exam) secrets() {
 	}
 	if faults := e.secretFaults(); len(faults) > 0 {
 		e.add(faults[0].Check, Urgent, faults[0].Evidence, faults[0].Response,
-			Step{Text: "Give all members the same file in --secret-file. They read a changed file without a restart (docs/secret.md)."}, e.again())
+			Step{"Give all members the same --secret-file, but never one that brings back a removed secret. They read a " +
+				"changed file without a restart (docs/secret.md). To see which file to copy:", e.command("secret", "status")},
+			e.again())
 	}
 	if ids := holders[0].secrets(); len(ids) > 1 {
 		e.oldSecrets(ids[:len(ids)-1])
@@ -65,6 +70,30 @@ func (c *cluster) secretFaults() []Fault {
 	}
 	return []Fault{newFault("secrets-differ", known, "The members have different secrets: "+strings.Join(each, ", ")+".",
 		"A program may be able to connect to some members only. A secret gives the rights of root while any member has it.")}
+}
+
+// secretAdvice returns what to do if two members have no secret in common. Only the secret of most voters may be copied,
+// whichever member has answered: the other one may have been removed after a leak.
+func (c *cluster) secretAdvice(why string, from, to *member) string {
+	hasMajority := func(side []*member) bool {
+		return len(slices.DeleteFunc(slices.Clone(side), func(m *member) bool { return !m.votes() })) >= c.quorum()
+	}
+	shown := errtext.OtherSecret(errors.New(why))
+	ours := c.those(func(m *member) bool { return m == from || from.link(m).GetConnected() })
+	theirs := c.those(func(m *member) bool {
+		showsSame := shown != "" && errtext.OtherSecret(errors.New(cmp.Or(from.link(m).GetError(), m.Silence))) == shown
+		return m == to || to.link(m).GetConnected() || showsSame
+	})
+	v := advice.Values{Member: to.name, Caller: from.name}
+	switch {
+	case hasMajority(ours) == hasMajority(theirs):
+	case hasMajority(ours):
+		v.Model = from.name
+	default:
+		v.Member = names(ours)
+		v.Model = to.name
+	}
+	return firstStep(advice.SecretsDiffer, v).Text
 }
 
 // oldSecrets reports the secrets that a change has not removed yet.

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -83,6 +84,39 @@ func TestRefusedCredentials(t *testing.T) {
 		got := Examine([]Answer{{Description: d}}, nil)
 		if (len(got) > 0) != c.found || c.found && (got[0].Check != "credentials-refused" || !strings.Contains(got[0].Seen, `"shop\x1b[2J"`)) {
 			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
+// Whichever member answers, nobody is told to copy the secret of a minority.
+func TestSecretOfTheMajority(t *testing.T) {
+	const undecided = "Copy no file"
+	for secrets, want := range map[string]string{ // m1 answers; ? is down
+		"aab":   "Give m3 the same --secret-file as m1",
+		"baa":   "Give m1 the same --secret-file as m2",
+		"bbaaa": "Give m1 and m2 the same --secret-file as m3",
+		"aaabb": "the same --secret-file as m1",
+		"ba?":   undecided,
+		"abc":   undecided,
+		"aabb":  undecided,
+		"bbaa?": undecided,
+	} {
+		d := healthy(len(secrets))
+		for i, m := range d.Members {
+			for _, l := range m.Report.Links {
+				if other := secrets[l.To-1]; other == '?' {
+					l.Connected, l.Error = false, "connection refused"
+				} else if other != secrets[i] {
+					l.Connected = false
+					l.Error = fmt.Sprintf("the secrets differ: the other end has %c, and this one has %c: tls: bad", other, secrets[i])
+				}
+			}
+			if secrets[i] != secrets[0] {
+				m.Report = nil
+			}
+		}
+		if f := Examine([]Answer{{Description: d}}, nil)[0]; !strings.Contains(f.Next[0].Text, want) {
+			t.Errorf("%s: want %q, got %+v", secrets, want, f)
 		}
 	}
 }

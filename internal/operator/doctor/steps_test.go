@@ -87,12 +87,12 @@ func TestSteps(t *testing.T) {
 		}, []string{"backup choose 's3://b/p?endpoint=https://minio:9000&region=r' --position " + position}, "add them"},
 		"recovery": {3, "", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) }, []string{"coordd rebuild --data-dir /data"}, "--secret-file"},
 		"check before a start or a recovery": {3, "", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) },
-			[]string{"check that nobody has rebuilt or restored", "start m2 and m3", "coordd rebuild"},
+			[]string{"If nobody has rebuilt", "start m2 and m3", "coordd rebuild", "check that nobody has rebuilt or restored"},
 			"backup list"},
 		"check of the archive before a start": {3, "", "quorum-lost", func(d *described, _ *report) {
 			archive(d, "/archive")
 			loseQuorum(d)
-		}, []string{"nobody has rebuilt or restored", "coordd backup list /archive", "start m2 and m3"}, "coordd recover"},
+		}, []string{"If nobody has rebuilt", "start m2 and m3", "nobody has rebuilt or restored", "coordd backup list /archive"}, "coordd recover"},
 		"rebuild with an archive": {3, "", "quorum-lost", func(d *described, _ *report) {
 			archive(d, "/archive")
 			loseQuorum(d)

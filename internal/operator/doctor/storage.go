@@ -65,9 +65,9 @@ func (e *exam) awaitWrites() []Step {
 func (e *exam) compactFirst(alternative Step) []Step {
 	alternative.Text = "Instead of giving up keys or the history: " + alternative.Text
 	return slices.Concat([]Step{
-		{"Compact the history (docs/recovery.md#out-of-space). That discards all old revisions, which a revert needs, " +
-			"so first save them, on another disk:", e.save("before-compaction.db")},
-		{"Then compact. Current values stay:", e.compaction()},
+		{"Compact the history (docs/recovery.md#out-of-space). Current values stay. That discards all old revisions, " +
+			"which a revert needs, so this command first saves them. Run it on another disk than that of the data:",
+			e.save("before-compaction.db") + " && " + e.compaction()},
 	}, e.awaitWrites(), []Step{alternative})
 }
 
@@ -226,7 +226,7 @@ func (e *exam) integrity() {
 					e.at(first(m.Member.GetClientURLs()), "snapshot", "save", "--force", "damaged-"+m.argument()+".db"),
 				},
 			}
-			next = append(next, e.rebuildSteps("To use the archive or a backup instead", e.bestSurvivor())...)
+			next = append(next, e.rebuildSteps("To use the archive or a backup instead")...)
 			e.add("data-damaged", Broken, fmt.Sprintf("%s has found damage: %s", m.name, sentence(m.Report.Damage)),
 				"No running member can repair it. Its damaged keys fail, and it saves no backups.", next...)
 		}

@@ -55,8 +55,10 @@ type Summary struct {
 	Rebuild *UnfinishedRebuild `json:"unfinished_rebuild,omitempty"`
 	// LaterCluster describes a cluster in the archive that may have replaced this one.
 	LaterCluster string `json:"later_cluster,omitempty"`
-	// EmptyStart describes an earlier cluster in the archive, without whose data this one has begun.
+	// EmptyStart describes an earlier cluster in the archive or the snapshots, without whose data this one has begun.
 	EmptyStart string `json:"empty_start,omitempty"`
+	// Newest is set while the cluster is unavailable.
+	Newest *Newest `json:"newest_data,omitempty"`
 }
 
 // Member is the state of one member. Its figures are 0 if it has not answered.
@@ -183,6 +185,7 @@ func (c *cluster) figures() Summary {
 		s.BackupAge = new(int64(age.Seconds()))
 	}
 	if s.Archive = c.summarizeArchive(); !c.serves() {
+		s.Newest = c.summarizeNewest()
 		return s
 	}
 	s.Leader = keytext.Printable(c.leader.name)

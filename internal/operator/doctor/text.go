@@ -24,6 +24,20 @@ func names(list []*member) string {
 	return strings.Join(all, "")
 }
 
+// verb returns the form of a word that fits the number of some members.
+func verb(list []*member, one, several string) string {
+	if len(list) == 1 {
+		return one
+	}
+	return several
+}
+
+// cause returns the innermost cause in the text of an error, such as "connection refused".
+func cause(why string) string {
+	parts := strings.Split(why, ": ")
+	return strings.TrimRight(parts[len(parts)-1], ". ")
+}
+
 // sentence returns a reason from a member with a full stop.
 func sentence(reason string) string { return strings.TrimRight(reason, ". ") + "." }
 

@@ -24,8 +24,8 @@ func (m *member) timelines(kinship coorddpb.ArchiveTimeline_Kinship) []*coorddpb
 	return slices.DeleteFunc(all, func(t *coorddpb.ArchiveTimeline) bool { return t.GetKinship() != kinship })
 }
 
-// emptyStart describes the data in the archive without which this cluster has begun, or returns "".
-func (c *cluster) emptyStart() string {
+// ignoredTimeline describes the data in the archive without which this cluster has begun, or returns "".
+func (c *cluster) ignoredTimeline() string {
 	for _, m := range c.doubters() {
 		if len(m.timelines(coorddpb.ArchiveTimeline_IGNORED)) > 0 && c.laterCluster() == "" {
 			return m.divergence()
@@ -108,25 +108,19 @@ func (e *exam) newSideSteps(m *member, old *coorddpb.ArchiveTimeline) []Step {
 
 // emptyStartSteps returns the steps for a cluster that has begun without the data in its archive.
 func (e *exam) emptyStartSteps(m *member, ignored []*coorddpb.ArchiveTimeline) []Step {
-	next := []Step{m.archiveStep("Check that the earlier cluster has stopped writing. If it still serves elsewhere, "+
-		"do not rebuild: stop this one, or give it another --backup-url", "backup", "list")}
-	for i, t := range ignored {
-		text := fmt.Sprintf("To get the earlier data back, stop all members, run this on the machine of %s, and start %[1]s. "+
-			"It shows its plan, asks, and keeps the present files. %s:", m.name, AddSettings)
-		if i > 0 {
-			text = "Or, if the list shows that your data are in this other timeline (" + describeTimeline(t) + "):"
+	next := []Step{m.archiveStep("Check that the earlier cluster has stopped writing, and which timeline has your data. "+
+		"If it still serves elsewhere, do not rebuild: stop this one, or give it another --backup-url", "backup", "list")}
+	for _, t := range ignored {
+		purpose := "To get the earlier data back (" + describeTimeline(t) + ")"
+		if len(ignored) == 1 {
+			purpose = "To get the earlier data back, unless their cluster still serves elsewhere"
 		}
-		next = append(next, Step{text, e.onMachine(m, "rebuild", append(m.identityFlags(), "--position", t.Position)...)})
+		next = append(next, e.returnStep(m, purpose, append(m.identityFlags(), "--position", t.Position)...))
 	}
-	next = append(next, rejoinOthers, Step{
-		"If clients have written to this cluster, copy their new keys from the directory that rebuild has kept. " +
-			"See the preview:",
-		e.command("revert", "", "--prefix", "--only-missing", "--dry-run", "--from-snapshot", "KEPT_DIR"),
-	})
-	if m.inKubernetes() {
-		next = append(next[:1], Step{Text: "To get the earlier data back, restore its restore point " +
-			"(docs/helm.md#restore-a-backup). Without the Helm chart, see `coordd rebuild --help`."})
+	if len(ignored) == 1 { // there is nothing to choose
+		slices.Reverse(next)
 	}
+	next = append(next, e.afterReturn(m)...)
 	return append(next, e.chooseOwnLine(m, "Only if you want NONE of the earlier data, skip those steps, "+
 		"and record that restores take this new cluster"))
 }

@@ -63,11 +63,12 @@ func (e *exam) sharedAuthority() {
 	if e.AuthEnabled {
 		severity = Urgent
 	}
+	restart := e.restart(open, "with all these names in --peer-cert-allowed-cn, separated by commas")
 	e.add("clients-pass-as-members", severity,
 		fmt.Sprintf("The peer port of %s trusts a CA of clients, and allows any name.", names(open)),
 		"A client that reaches this port can act as a member. It can then read and change all data, whatever its roles permit.",
-		Step{Text: paragraph("For each member, take the common name (CN) in --peer-cert-file, or in --peer-client-cert-file if that is set.", e.subjects())},
-		e.restart(open, "with all these names in --peer-cert-allowed-cn, separated by commas"),
+		Step{paragraph("For each member, take the common name (CN) in --peer-cert-file, or in --peer-client-cert-file if "+
+			"that is set.", e.subjects(), restart.Text), restart.Command},
 		Step{Text: "If a client has one of these names, give the members a CA of their own instead (SECURITY.md)."})
 }
 

@@ -182,7 +182,7 @@ func (in *inspection) readData(ctx context.Context) error {
 			in.step("To use this machine again, run this, and start the member", "rejoin"))
 	}
 	if _, diverged := m.Alarms.Diverged(uint64(in.id)); diverged && in.id != 0 {
-		in.add("data-differ", doctor.Urgent, "The cluster has found that the data of this member differ from those of the majority.", "Do not recover a cluster from them.",
+		in.add("data-differ", doctor.Urgent, "The cluster has found that the data of this member differ from those of the majority.", "Do not rebuild a cluster from them.",
 			doctor.Step{Text: "Start the member. It replaces its data with those of the leader " +
 				"(docs/integrity.md#corrupt-data)."})
 	}

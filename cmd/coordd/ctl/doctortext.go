@@ -1,0 +1,131 @@
+package ctl
+
+// This file prints findings. Scripts read the heading of each, and the last line.
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/coordd/coordd/cmd/coordd/internal/manual"
+	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/internal/operator/doctor"
+)
+
+const (
+	commandIndent = "            "
+	// screenWidth is the width at which output.Lines wraps texts.
+	screenWidth = 100
+)
+
+// writeFindings writes each finding with all its steps if details is set, and otherwise their digest.
+func writeFindings(w *output.Lines, findings []doctor.Finding, details bool) {
+	if len(findings) == 0 {
+		w.Line("No findings.")
+		return
+	}
+	if details {
+		for _, f := range findings {
+			writeWhole(w, f)
+		}
+	} else {
+		writeDigest(w, doctor.Condense(findings))
+	}
+	count := map[doctor.Severity]int{}
+	for _, f := range findings {
+		count[f.Severity]++
+	}
+	w.Line("%s: %d broken, %d urgent, %d advice.", english.Plural(len(findings), "finding", ""),
+		count[doctor.Broken], count[doctor.Urgent], count[doctor.Advice])
+}
+
+func writeWhole(w *output.Lines, f doctor.Finding) {
+	writeHeading(w, f)
+	w.Wrapped("  Seen:   ", f.Seen)
+	for _, detail := range f.Details {
+		w.Wrapped("  Detail: ", detail)
+	}
+	w.Wrapped("  Means:  ", f.Means)
+	for _, step := range f.Next {
+		writeStep(w, step.Text, step.Command)
+	}
+	writeManual(w, f)
+}
+
+func writeDigest(w *output.Lines, d doctor.Digest) {
+	for _, f := range d.Shown {
+		writeHeading(w, f.Finding)
+		for _, seen := range f.AllSeen {
+			w.Wrapped("  Seen:   ", seen)
+		}
+		w.Wrapped("  Means:  ", f.Means)
+		if len(f.Next) > 0 && f.Foremost {
+			writeStep(w, f.Next[0].Text, breakCommand(f.Next[0].Command)...)
+		} else if len(f.Next) > 0 {
+			writeStep(w, f.Next[0].Text, f.Next[0].Command)
+		}
+		if more := len(f.Next) - 1; more > 0 {
+			w.Line("  More:   Add --details to see %s.", english.Plural(more, "more step", ""))
+		}
+		writeManual(w, f.Finding)
+	}
+	if len(d.Folded) > 0 {
+		w.Wrapped("", "These findings follow from "+english.WordSeries(d.Causes, "or")+
+			", or can wait. Add --details to read them.")
+	}
+	for _, f := range d.Folded {
+		writeHeading(w, f)
+	}
+}
+
+func writeHeading(w *output.Lines, f doctor.Finding) {
+	w.Line("%s: %s", strings.ToUpper(string(f.Severity)), f.Check)
+}
+
+// writeStep writes the text of a step, and the lines of its command.
+func writeStep(w *output.Lines, text string, command ...string) {
+	w.Wrapped("  Next:   ", text)
+	for _, line := range command {
+		if line != "" {
+			w.Line("%s%s", commandIndent, line)
+		}
+	}
+}
+
+// writeManual ends a finding.
+func writeManual(w *output.Lines, f doctor.Finding) {
+	w.Line("  Manual: coordd manual %s", cmp.Or(manual.Cited(fmt.Sprint(f.Next, f.Means)), "docs/checks.md#"+f.Check))
+	w.Line("")
+}
+
+// shellWord matches a word of a command line that keytext.Command has quoted.
+var shellWord = regexp.MustCompile(`(?:\$'(?:\\.|[^'\\])*'|'[^']*'|\\.|\S)+`)
+
+// breakCommand returns the lines of a command that fit the screen, and that a shell joins again. A line ends only
+// before a flag.
+func breakCommand(command string) (lines []string) {
+	var parts []string
+	for _, word := range shellWord.FindAllString(command, -1) {
+		if len(parts) == 0 || strings.HasPrefix(word, "--") {
+			parts = append(parts, word)
+		} else {
+			parts[len(parts)-1] += " " + word
+		}
+	}
+	const continued = ` \`
+	for _, part := range parts {
+		switch last := len(lines) - 1; {
+		case last < 0:
+			lines = append(lines, part)
+		case len(commandIndent+lines[last]+" "+part+continued) <= screenWidth:
+			lines[last] += " " + part
+		default:
+			lines[last] += continued
+			lines = append(lines, "  "+part)
+		}
+	}
+	return lines
+}

@@ -1,0 +1,49 @@
+package doctor
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/api/coorddpb"
+)
+
+func TestEmptyStart(t *testing.T) {
+	snapshot := func(path string, origin, index uint64) *coorddpb.EarlierSnapshot {
+		return &coorddpb.EarlierSnapshot{Path: path, Position: &coorddpb.LogPosition{Origin: origin, Index: index}}
+	}
+	for name, c := range map[string]struct {
+		m1, m2  *coorddpb.EarlierSnapshot
+		command string
+	}{
+		"the last position on any machine": {snapshot("/z", 1, 20), snapshot("/a", 1, 30), "coordd rebuild --data-dir /m2 --use /a"},
+		"two clusters need a choice":       {snapshot("/z", 1, 20), snapshot("/a", 2, 30), "coordd backup open /z"},
+		"the own cluster":                  {snapshot("/z", ownOrigin, 20), snapshot("/a", ownOrigin, 30), ""},
+	} {
+		d := healthy(3)
+		d.Origin = ownOrigin
+		d.Members[0].Report.Backups.Earlier = []*coorddpb.EarlierSnapshot{c.m1}
+		d.Members[1].Report.Backups.Earlier = []*coorddpb.EarlierSnapshot{c.m2}
+		d.Members[1].Report.Setup.DataDir = "/m2"
+		found, s := Examine([]Answer{{Description: d}}, nil), Summarize(d)
+		if c.command == "" && len(found) == 0 && s.EmptyStart == "" {
+			continue
+		}
+		if len(found) != 1 || found[0].Next[0].Command != c.command || s.Condition != Degraded || s.EmptyStart != found[0].Seen {
+			t.Errorf("%s: got %+v and %+v", name, found, s)
+		}
+	}
+}
+
+// The member of another cluster may have the only real data.
+func TestNoRejoinToEmptyStart(t *testing.T) {
+	d := healthy(3)
+	d.Members[2].Report = nil
+	for _, m := range d.Members[:2] {
+		m.Report.Links[1] = &coorddpb.Link{To: 3, Error: "peer: member 1 of cluster 7 called member a of cluster 8: check"}
+		m.Report.Backups.Earlier = []*coorddpb.EarlierSnapshot{{Path: "/a", Position: at(20, 2, 20)}}
+	}
+	if f := Examine([]Answer{{Description: d}}, nil)[0]; f.Check != "member-down" || strings.Contains(fmt.Sprint(f.Next), "rejoin") {
+		t.Errorf("%+v", f)
+	}
+}

@@ -1,0 +1,212 @@
+package doctor
+
+// This file compares the data of the members and the archive. Only positions in the Raft log of one origin order them,
+// as in package rebuild. Times and revisions order nothing.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/forming/lineage"
+)
+
+// Newest says where the newest data of a cluster without a leader are.
+type Newest struct {
+	// Member has the newest data of all members that have reported a position. It is "" if the data cannot be compared,
+	// as with a member of release 0.8.
+	Member string `json:"member"`
+	Index  uint64 `json:"raft_index,omitempty"`
+	Term   uint64 `json:"raft_term,omitempty"`
+	// ArchiveIndex is the last entry in the archive, or 0 if that is unknown.
+	ArchiveIndex uint64 `json:"archive_index,omitempty"`
+	// Unseen has the members whose data may be newer.
+	Unseen []string `json:"unseen"`
+}
+
+// comparison is the result of comparing the data.
+type comparison struct {
+	// compared have data of the cluster, and newest is one of them. It is nil if there are none.
+	compared []*member
+	newest   *member
+	// older are those of compared whose release reports no position.
+	older []*member
+	// unseen may have data of the cluster, too.
+	unseen []*member
+	// witness has seen the latest end of the archive. It is nil if no member has seen one.
+	witness *member
+}
+
+// position returns the end of the log of m, or nil if that is unknown.
+func (m *member) position() *coorddpb.LogPosition {
+	return cmp.Or(m.Report.GetPosition(), m.Waiting.GetPosition())
+}
+
+// reach is like position, but returns what an older release has committed, without a term.
+func (m *member) reach() *coorddpb.LogPosition {
+	committed := max(m.now().GetCommitIndex(), m.now().GetAppliedIndex())
+	return cmp.Or(m.position(), &coorddpb.LogPosition{Index: committed, CommitIndex: committed})
+}
+
+func (m *member) damaged() bool { return m.Report.GetRepairing() || m.Report.GetDamage() != "" }
+
+// intact reports whether nothing is known against the data file of m.
+func (m *member) intact() bool { return m.Report != nil && !m.damaged() }
+
+// accused reports whether the data of m differ from those of the majority.
+func (c *cluster) accused(m *member) bool {
+	return m.Report.GetRepairing() || slices.ContainsFunc(c.GetAlarms(), func(a *coorddpb.StoredAlarm) bool {
+		return a.Type == "CORRUPT" && a.MemberId == m.id
+	})
+}
+
+// inLog reports whether a position is one in the log of the cluster. A new member has no origin yet, so it takes that
+// of the others.
+func (c *cluster) inLog(at *coorddpb.LogPosition) bool {
+	own := lineage.Cluster{ID: c.GetHeader().GetClusterId(), Origin: c.GetOrigin()}
+	for _, m := range c.representatives() {
+		own.Origin = cmp.Or(own.Origin, m.position().GetOrigin())
+	}
+	return at != nil && lineage.Relate(lineage.Cluster{ID: own.ID, Origin: at.Origin}, own).OneOrigin()
+}
+
+// compare finds the newest data. Of equal ones, it takes the same at each endpoint, so that two operators do not
+// rebuild on different machines.
+func (c *cluster) compare() (x comparison) {
+	var committed uint64
+	for _, m := range c.members {
+		switch at := m.position(); {
+		case m.Report.GetAside() != "" || m.Report == nil && m.Member.GetName() == "": // it has other data, or none
+		case m.Report != nil && (m.reach().Index == 0 || c.accused(m)):
+		case m.Report != nil && at == nil:
+			x.older = append(x.older, m)
+			x.compared = append(x.compared, m)
+		case c.inLog(at):
+			x.compared = append(x.compared, m)
+		default:
+			x.unseen = append(x.unseen, m)
+		}
+	}
+	for _, m := range x.compared {
+		committed = max(committed, m.reach().CommitIndex)
+	}
+	// A later term does not make up for committed entries that a log lacks.
+	rank := func(m *member) []uint64 {
+		at := m.reach()
+		return []uint64{bit(at.Index >= committed), at.Term, at.Index, bit(m.intact()), bit(m.votes())}
+	}
+	if len(x.compared) > 0 {
+		x.newest = slices.MaxFunc(x.compared, func(a, b *member) int { return slices.Compare(rank(a), rank(b)) })
+	}
+	if witnesses := c.those(func(m *member) bool { return c.inLog(m.archive().GetEnd()) }); len(witnesses) > 0 {
+		sight := func(m *member) []uint64 { return []uint64{m.archive().End.Index, bit(m == x.newest)} }
+		x.witness = slices.MaxFunc(witnesses, func(a, b *member) int { return slices.Compare(sight(a), sight(b)) })
+	}
+	return x
+}
+
+func bit(b bool) uint64 {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// archiveEnd returns the last entry in the archive, or 0.
+func (x comparison) archiveEnd() uint64 {
+	if x.witness == nil {
+		return 0
+	}
+	return x.witness.archive().End.Index
+}
+
+// archiveLeads reports whether the archive has entries that all compared members lack.
+func (x comparison) archiveLeads() bool {
+	return x.archiveEnd() > 0 && (x.newest == nil || x.archiveEnd() > x.newest.reach().Index)
+}
+
+// machine returns the member on whose machine a rebuild finds the newest data, or nil.
+func (x comparison) machine() *member {
+	if x.archiveLeads() {
+		return x.witness
+	}
+	return x.newest
+}
+
+// describe returns the result of a comparison in sentences.
+func (c *cluster) describe(x comparison) string {
+	var unseen string
+	if len(x.unseen) > 0 {
+		unseen = fmt.Sprintf("Doctor cannot see whether %s %s newer data.", names(x.unseen), verb(x.unseen, "has", "have"))
+	}
+	return paragraph(x.describeMembers(), c.describeArchive(x), unseen)
+}
+
+func (x comparison) describeMembers() string {
+	switch {
+	case x.newest == nil:
+		return "No member that answers has usable data."
+	case len(x.older) > 0:
+		return fmt.Sprintf("Doctor cannot compare the data, because the release of %s reports no position.", names(x.older))
+	}
+	at := x.newest.position()
+	text := fmt.Sprintf("%s has the data up to entry %d", x.newest.name, at.Index)
+	if len(x.compared) > 1 {
+		text = fmt.Sprintf("Of %s, %s has the newest data, up to entry %d", names(x.compared), x.newest.name, at.Index)
+	}
+	if !x.newest.intact() {
+		text += ", but its data file is damaged"
+	}
+	return text + "."
+}
+
+func (c *cluster) describeArchive(x comparison) string {
+	failing := c.those(func(m *member) bool { return m.archive().GetEndError() != "" })
+	switch {
+	case x.archiveLeads() && len(x.older) == 0:
+		return fmt.Sprintf("The archive is newer, up to entry %d, so a rebuild takes it.", x.archiveEnd())
+	case x.archiveEnd() > 0:
+		return fmt.Sprintf("The archive ends at entry %d.", x.archiveEnd())
+	case len(failing) > 0:
+		return fmt.Sprintf("%s cannot read the archive (%s).", failing[0].name, cause(failing[0].archive().EndError))
+	case x.witness != nil:
+		return "The archive has no data of this cluster."
+	case len(c.archiving()) > 0:
+		return "No member has reported where the archive ends."
+	}
+	return ""
+}
+
+// evidence returns a sentence for each position and error on which a comparison rests.
+func (c *cluster) evidence() (all []string) {
+	for _, m := range c.members {
+		if m.Report != nil && m.Report.Aside == "" {
+			all = append(all, fmt.Sprintf("%s has the data up to revision %d (entry %d).",
+				m.name, m.now().GetRevision(), m.now().GetAppliedIndex()))
+		}
+		if at := m.position(); at != nil {
+			all = append(all, fmt.Sprintf("The log of %s ends at entry %d of term %d.", m.name, at.Index, at.Term))
+		}
+		if why := m.archive().GetEndError(); why != "" {
+			all = append(all, fmt.Sprintf("%s cannot read the archive: %s", m.name, sentence(why)))
+		}
+	}
+	return all
+}
+
+// summarizeNewest returns the comparison for a [Summary].
+func (c *cluster) summarizeNewest() *Newest {
+	x := c.compare()
+	n := &Newest{ArchiveIndex: x.archiveEnd(), Unseen: []string{}}
+	if x.newest != nil && len(x.older) == 0 {
+		n.Member = keytext.Printable(x.newest.name)
+		n.Index = x.newest.position().Index
+		n.Term = x.newest.position().Term
+	}
+	for _, m := range x.unseen {
+		n.Unseen = append(n.Unseen, keytext.Printable(m.name))
+	}
+	return n
+}

@@ -1,0 +1,143 @@
+package doctor
+
+// This file reports a cluster without a leader. Its first step must be enough for an operator who reads nothing else.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/coordd/coordd/internal/base/errtext"
+)
+
+// leadership reports a cluster without a leader.
+func (e *exam) leadership() {
+	if e.serves() || e.displaced() {
+		return
+	}
+	silent := e.those(func(m *member) bool { return m.votes() && m.Report == nil && len(e.reachedBy(m)) == 0 })
+	running := len(e.voters()) - len(silent)
+	if running >= e.quorum() {
+		e.noLeader(running)
+		return
+	}
+	reached := fmt.Sprintf("%s reaches %d of %d voters, and the cluster needs %d.",
+		e.self.name, running, len(e.voters()), e.quorum())
+	remark, next := e.quorumSteps(silent)
+	e.add("quorum-lost", Broken, paragraph(reached, e.absences(silent), remark),
+		"Nobody can write here. If the missing members run, they may still serve: ask them, too.", next...)
+	var details []string
+	for _, m := range silent {
+		details = append(details, e.absence(m))
+	}
+	e.addDetails(append(details, e.evidence()...))
+}
+
+// noLeader reports a cluster in which enough voters run.
+func (e *exam) noLeader(running int) {
+	next := []Step{{"Follow the other findings, wait ten seconds, and check again:", e.command("doctor")}}
+	if len(e.those((*member).damaged)) >= e.quorum() {
+		next = append(next, e.rebuildSteps("Only if this lasts, because most members have damaged data")...)
+	}
+	e.add("no-leader", Broken,
+		fmt.Sprintf("The cluster has no working leader, although %d of %d voters run.", running, len(e.voters())),
+		"Nobody can write. An election takes a few seconds. "+
+			"If this lasts, the members do not reach each other, or their disks do not work.", next...)
+}
+
+// quorumSteps returns the steps after a lost quorum, and sentences about the facts that have chosen them.
+func (e *exam) quorumSteps(silent []*member) (remark string, _ []Step) {
+	endpoints := slices.Clone(e.endpoints)
+	for _, m := range silent {
+		endpoints = append(endpoints, m.Member.GetClientURLs()...)
+	}
+	askAll := e.at(endpoints, "doctor")
+	answering := e.those(func(m *member) bool { return m.Report != nil && m.Report.Aside == "" })
+
+	if witnesses := e.those((*member).seesLaterCluster); len(witnesses) > 0 {
+		return e.laterCluster(), e.laterClusterSteps(witnesses[0])
+	}
+	if i := slices.IndexFunc(silent, e.refuses); i >= 0 { // it runs, so a rebuild would make a second cluster
+		return "", []Step{
+			{Text: e.linkAdvice(e.silence(silent[i]), e.self, silent[i])},
+			{"Check that no other cluster has replaced this one, for example by a restore at other addresses. " +
+				"Only then start the members that are down. To ask the others for their view:", askAll},
+		}
+	}
+	restored := e.those(func(m *member) bool { return errtext.WaitsForFounders(m.waitsFor()) })
+	if len(restored) > 0 { // a rebuild would undo that
+		return "", []Step{
+			{Text: fmt.Sprintf("A restore is unfinished: it was done for %s, but not for %s. Stop the members with the "+
+				"old data, and restore them in the same way (docs/recovery.md#restore-a-cluster).",
+				names(restored), names(answering))},
+			{Text: "To give up the restore instead, stop " + names(restored) + ", and put their old files back."},
+		}
+	}
+
+	rebuild := e.rebuildSteps("If nobody has rebuilt the cluster elsewhere, " + revival(silent) +
+		", which loses nothing. Only if too few can return")
+	begin := []Step{rebuild[0], {"A missing member that runs is cut off. To ask it for its view:", askAll}}
+	if foreign := slices.IndexFunc(silent, e.answersForOther); foreign >= 0 {
+		begin = []Step{{"Change nothing yet. The cluster at the address of " + silent[foreign].name + " may have " +
+			"replaced this one, or it may have begun empty while this one has the real data. Compare both:", askAll}, rebuild[0]}
+	}
+	return e.describe(e.compare()), slices.Concat(begin, []Step{notReplacedYet(answering)}, rebuild[1:])
+}
+
+// revival returns a clause that says how to get the silent voters back.
+func revival(silent []*member) string {
+	down := slices.DeleteFunc(slices.Clone(silent), (*member).waits)
+	waiting := slices.DeleteFunc(slices.Clone(silent), func(m *member) bool { return !m.waits() })
+	var clauses []string
+	if len(down) > 0 {
+		clauses = append(clauses, fmt.Sprintf("start %s with %s data", names(down), verb(down, "its", "their")))
+	}
+	if len(waiting) > 0 {
+		clauses = append(clauses, fmt.Sprintf("fix why %s must wait", names(waiting)))
+	}
+	return strings.Join(clauses, ", and ")
+}
+
+// notReplacedYet returns the step that looks for a cluster which has replaced this one. Members that were away during a
+// restore at other addresses are not quarantined, and their reports do not show the restored cluster.
+func notReplacedYet(left []*member) Step {
+	const text = "Before you start or rebuild anything, check that nobody has rebuilt or restored this cluster " +
+		"already, perhaps at other addresses. Ask the other operators, and check which endpoints the clients use. " +
+		"If such a cluster exists, stop the old members and run `coordd rejoin` on their machines, " +
+		"or you can get two clusters (docs/recovery.md#lost-quorum)."
+	if i := slices.IndexFunc(left, func(m *member) bool { return m.archive() != nil }); i >= 0 {
+		return left[i].archiveStep(text+` In the archive, look for a window with "restored from" that begins after `+
+			"the failure", "backup", "list")
+	}
+	return Step{Text: text}
+}
+
+// absences returns a sentence for each reason for which some members have no report.
+func (e *exam) absences(silent []*member) string {
+	var sentences []string
+	for len(silent) > 0 {
+		one, several := e.absenceInShort(silent[0])
+		alike := func(m *member) bool { other, _ := e.absenceInShort(m); return other == one }
+		group := slices.DeleteFunc(slices.Clone(silent), func(m *member) bool { return !alike(m) })
+		sentences = append(sentences, names(group)+" "+verb(group, one, several)+".")
+		silent = slices.DeleteFunc(slices.Clone(silent), alike)
+	}
+	return paragraph(sentences...)
+}
+
+// absenceInShort returns the predicate of a sentence about a member without a report, in the singular and the plural.
+// It has no address, so that it is equal for members with the same fault.
+func (e *exam) absenceInShort(m *member) (one, several string) {
+	why := cmp.Or(e.self.link(m).GetError(), m.Silence, "no answer")
+	switch {
+	case m.waits():
+		return "waits (" + m.waitsFor() + ")", "wait (" + m.waitsFor() + ")"
+	case e.answersForOther(m):
+		return "has data of another cluster", "have data of another cluster"
+	case e.refuses(m):
+		why = strings.TrimPrefix(why, strings.Join(m.Member.GetPeerURLs(), ", ")+": ")
+		return "runs, but TLS fails (" + why + ")", "run, but TLS fails (" + why + ")"
+	}
+	return "does not answer (" + cause(why) + ")", "do not answer (" + cause(why) + ")"
+}
