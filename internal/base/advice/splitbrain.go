@@ -71,17 +71,19 @@ const (
 	RestoredDifferently Kind = "restored-differently"
 )
 
-// Conflict has the values for the kinds of this file. A line needs only the directory and Double.
+// Conflict has the values for the kinds of this file. The owner of the problem composes the commands.
 type Conflict struct {
 	// Name and DataDir are those of the member. QuotedDir is DataDir as one word for a shell.
 	Name, DataDir, QuotedDir string
 	// Double is the member that both a namesake and the member's cluster list.
 	Double Double
+	// Overrule, Rejoin and Rebuild are these commands for the member's files. Only lines use Overrule.
+	Overrule, Rejoin, Rebuild string
+
+	// Only lists use the fields below.
 
 	// Origin is the origin of the member's cluster.
 	Origin uint64
-	// Rejoin and Rebuild are these commands with the member's flags.
-	Rejoin, Rebuild string
 	// Save is the command that saves a snapshot of the member, and Examine the one that runs doctor for the other side.
 	Save, Examine string
 	// Archive describes the member's archive.
@@ -129,6 +131,9 @@ const (
 )
 
 const beganEmptyPage = "docs/split.md#a-cluster-began-empty"
+
+// forceRebuild completes the advice to rebuild from a quarantined member, after the other cluster was stopped.
+const forceRebuild = "If it objects only that the member stands aside, add --force"
 
 // rejoinOthers is the step after a rebuild.
 var rejoinOthers = Step{
@@ -251,7 +256,7 @@ const stopEmpty = "Unless that empty start was intended, stop all members of the
 
 func (c Conflict) forEmptyLine() string {
 	return ". This member keeps its files, which may be the only copy of the real data, so do not rejoin or wipe it. " +
-		stopEmpty + "stop this member, and run " + c.rebuild() + " (" + beganEmptyPage + ")"
+		stopEmpty + "stop this member, and run " + c.rebuild() + " (" + beganEmptyPage + "). " + forceRebuild
 }
 
 func (c Conflict) forEmptySteps() []Step {
@@ -391,17 +396,13 @@ func (c Conflict) otherClusterLine() string {
 
 // The parts of lines.
 
-func (c Conflict) overrule() string {
-	return "`coordd overrule --data-dir " + c.dir() + "`"
-}
+func (c Conflict) overrule() string { return "`" + c.Overrule + "`" }
 
-func (c Conflict) rejoin() string {
-	return "`coordd rejoin --data-dir " + c.dir() + "` with the member's settings"
-}
+func (c Conflict) rejoin() string { return withSettings(c.Rejoin) }
 
-func (c Conflict) rebuild() string {
-	return "`coordd rebuild --data-dir " + c.dir() + " --use " + c.dir() + "` with the member's settings"
-}
+func (c Conflict) rebuild() string { return withSettings(c.rebuildFrom(c.dir())) }
+
+func withSettings(command string) string { return "`" + command + "` with the member's settings" }
 
 // open returns the command that serves a copy of the keys of the stopped member.
 func (c Conflict) open() string { return "coordd backup open " + c.dir() }
@@ -445,7 +446,7 @@ func (c Conflict) rebuildSteps(text string) []Step {
 	return []Step{
 		{
 			text + "stop " + c.Name + ", rebuild the cluster from its data, and start it again. The command shows its " +
-				"plan, and asks before it changes anything. " + AddSettings + ":",
+				"plan, and asks before it changes anything. " + forceRebuild + ". " + AddSettings + ":",
 			c.rebuildFrom(c.dir()),
 		},
 		rejoinOthers,

@@ -47,7 +47,14 @@ func (p problem) toProto() *coorddpb.Conflict {
 }
 
 func valuesOf(dir string) advice.Values {
-	return advice.Values{Conflict: advice.Conflict{DataDir: dir, QuotedDir: keytext.Command(dir)}}
+	command := func(name string) string { return keytext.Command("coordd", name, "--data-dir", dir) }
+	return advice.Values{Conflict: advice.Conflict{
+		DataDir:   dir,
+		QuotedDir: keytext.Command(dir),
+		Overrule:  command("overrule"),
+		Rejoin:    command("rejoin"),
+		Rebuild:   command("rebuild"),
+	}}
 }
 
 // problemOf returns a problem of the member with the data directory dir.
