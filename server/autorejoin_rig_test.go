@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
@@ -132,6 +133,9 @@ func (c *cluster) stays(i int, reason string) (waited bool) {
 	}
 	if !strings.Contains(err.Error(), reason) {
 		c.t.Errorf("the error lacks %q: %v", reason, err)
+	}
+	if advice.Has(err, advice.DamagedAndRemoved) != strings.Contains(err.Error(), "permanently removed") {
+		c.t.Errorf("the kind and the text of the error disagree about a removal: %v", err)
 	}
 	if text := err.Error(); strings.Contains(text, "damaged before") && strings.Contains(text, "add it again") {
 		c.t.Errorf("the error gives two instructions: %v", err)
