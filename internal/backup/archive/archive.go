@@ -17,8 +17,8 @@ type Archive struct {
 	// Recipients is a checksum of those for whom Encrypt encrypts, or 0.
 	Recipients uint32
 	Decrypt    Decrypt // nil = encrypted objects can only be listed
-	// URL and IdentityFile are those of [Access], for commands in messages. A valid URL has no secret.
-	URL, IdentityFile string
+	// URL is that of [Access], for commands in messages. A valid URL has no secret.
+	URL string
 
 	volume  *volume // nil unless it is in a directory
 	folding folding // zero = defaultFolding
@@ -48,7 +48,7 @@ func (x Access) Open(d Driver) (*Archive, error) {
 	if d == nil && (l.Dir == "" || len(x.Recipients) > 0 || x.IdentityFile != "") {
 		return nil, errors.New("buckets and encryption need a driver: set Config.Archive.Driver to offsite.Driver()")
 	}
-	a := &Archive{Location: l.String(), URL: cmp.Or(l.Dir, x.URL), IdentityFile: x.IdentityFile}
+	a := &Archive{Location: l.String(), URL: cmp.Or(l.Dir, x.URL)}
 	if l.Dir != "" {
 		a.volume = &volume{dir: newDir(l.Dir)}
 		a.Store = a.volume.dir
