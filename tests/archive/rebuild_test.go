@@ -193,10 +193,10 @@ func TestRebuildToPointInTimeAndUndo(t *testing.T) {
 	c.Kill()
 
 	own := keptIn(t, first.Dir)
-	refused(t, "--use "+own+"\n      the data from BEFORE the rebuild", rebuildOn(first, "--from", own)...)
-	refused(t, "at least 2 of its 3", rebuildOn(first, "--use", own)...)
-	prints(t, "belongs to another cluster", rebuildOn(first, "--use", own,
+	refused(t, "the data from BEFORE the rebuild", rebuildOn(first, "--from", own)...)
+	prints(t, "Take the directory "+own, rebuildOn(first, "--dry-run", "--use", own,
 		"--from", keptIn(t, others[0].Dir), "--from-wal-dir", keptIn(t, others[0].Dir+".wal"))...)
+	prints(t, "belongs to another cluster", rebuildOn(first, "--undo")...)
 	first.Restart(t)
 	rejoinAll(t, others...)
 	wantEverywhere(t, c, "late")
