@@ -45,7 +45,7 @@ func (m archivedMember) Recovered() bool {
 }
 
 func (m archivedMember) Inherited() uint64 {
-	return m.n.admitter.Detector.Info().GetPredecessor().GetRebuild().GetIndex()
+	return m.n.admitter.Detector.Info().GetPredecessor().GetRebuild().GetCommitted()
 }
 
 func (m archivedMember) CatchUp(ctx context.Context) error { return m.n.reads.Wait(ctx) }

@@ -1339,7 +1339,9 @@ type Rebuild struct {
 	// missing contains those of voters that have not joined, while unfinished is true.
 	Missing []*FormerVoter `protobuf:"bytes,11,rep,name=missing,proto3" json:"missing,omitempty"`
 	// first_write_ms is the time of the oldest write in the source that is still dated, or 0.
-	FirstWriteMs  int64 `protobuf:"varint,12,opt,name=first_write_ms,json=firstWriteMs,proto3" json:"first_write_ms,omitempty"`
+	FirstWriteMs int64 `protobuf:"varint,12,opt,name=first_write_ms,json=firstWriteMs,proto3" json:"first_write_ms,omitempty"`
+	// committed is the index up to which the entries of the source are known to have been committed, or 0.
+	Committed     uint64 `protobuf:"varint,13,opt,name=committed,proto3" json:"committed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1454,6 +1456,13 @@ func (x *Rebuild) GetMissing() []*FormerVoter {
 func (x *Rebuild) GetFirstWriteMs() int64 {
 	if x != nil {
 		return x.FirstWriteMs
+	}
+	return 0
+}
+
+func (x *Rebuild) GetCommitted() uint64 {
+	if x != nil {
+		return x.Committed
 	}
 	return 0
 }
@@ -4227,7 +4236,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x05total\x18\x03 \x01(\x03R\x05total\x12\x1d\n" +
 	"\n" +
 	"file_limit\x18\x04 \x01(\x03R\tfileLimit\x12\x15\n" +
-	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\"\x8a\x03\n" +
+	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\"\xa8\x03\n" +
 	"\aRebuild\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06origin\x18\x02 \x01(\x06R\x06origin\x12\x14\n" +
@@ -4243,7 +4252,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	" \x01(\bR\n" +
 	"unfinished\x124\n" +
 	"\amissing\x18\v \x03(\v2\x1a.coordd.native.FormerVoterR\amissing\x12$\n" +
-	"\x0efirst_write_ms\x18\f \x01(\x03R\ffirstWriteMs\">\n" +
+	"\x0efirst_write_ms\x18\f \x01(\x03R\ffirstWriteMs\x12\x1c\n" +
+	"\tcommitted\x18\r \x01(\x04R\tcommitted\">\n" +
 	"\vFormerVoter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\"T\n" +

@@ -68,7 +68,10 @@ func TestRebuildNamesLostRevocations(t *testing.T) {
 		do("credentials", "late", "--revoke")
 		do("user", "delete", "deleted")
 	})
-	const want = "--revoke` for:\n  deleted\n  early\n  late\n"
+	const want = "as root:\n" +
+		"  The deleted user deleted is back: coordd user delete deleted\n" +
+		"  The revoked credentials of early work: coordd credentials early --revoke\n" +
+		"  The revoked credentials of late work: coordd credentials late --revoke\n"
 	prints(t, want, rebuildOn(m, "--use", file, "--dry-run")...)
 	prints(t, want, rebuildOn(m, "--use", file)...)
 }

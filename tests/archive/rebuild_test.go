@@ -98,6 +98,7 @@ func TestRebuildAfterLostQuorum(t *testing.T) {
 	prints(t, "Nothing was changed", rejoinOn(stale)...)
 	refused(t, "coordd rejoin", rebuildOn(newest)...)
 	refused(t, "has writes that the cluster", rejoinOn(newest)...)
+	put(t, c.Native(t, 0), "k", "on the wrong machine")
 
 	stale.Stop()
 	prints(t, "Rebuilt", rebuildOn(newest, "--use", newest.Dir)...)

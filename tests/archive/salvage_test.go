@@ -128,7 +128,10 @@ func TestRejoinWasForgotten(t *testing.T) {
 	refused(t, "coordd overrule", rejoinOn(others.Members[0])...)
 	run(t, nil, "overrule", "--data-dir", rebuilt.Dir)
 	awaitOutput(t, "precious", "get", "k", "--endpoints", rebuilt.ClientURL)
-	prints(t, "AFTER the rebuild", rejoinOn(others.Members[0], "--dry-run")...)
+	for _, m := range others.Members {
+		refused(t, "AFTER the rebuild", rejoinOn(m)...)
+		prints(t, "that cluster: 1 key", rejoinOn(m, "--force")...)
+	}
 	rejoinAll(t, others.Members...)
 	wantEverywhere(t, c, "precious")
 }

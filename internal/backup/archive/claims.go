@@ -19,7 +19,7 @@ type Beginning struct {
 	Parent    uint64 // the origin with whose data it has begun, or 0
 	Began     Moment // when it had its first leader
 	Recovered bool   // it has the data of a stopped member of Parent, and not those of a backup
-	// Inherited is the index of the last entry of Parent in its data, or 0 if that is unknown.
+	// Inherited is the index of the last entry in its data that Parent is known to have committed, or 0.
 	Inherited uint64
 }
 

@@ -28,7 +28,7 @@
 // A restore without options takes the only timeline that does not yield. Claims decide that, and clocks do not:
 //
 //   - Before its first log, a restored cluster records where its parent ends, and the timelines that came after the
-//     parent ([Archive.NoteBeginning]). They yield to it. If a rebuild has taken entries that the archive
+//     parent ([Archive.NoteBeginning]). They yield to it. If a rebuild has taken committed entries that the archive
 //     still lacks, the parent ends with those.
 //   - A recovered cluster does the same, but its operator has not chosen among the timelines. So only its parent
 //     yields, and those timelines that have begun empty or with the data of the parent, and have no write of a client

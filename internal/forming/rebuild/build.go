@@ -74,6 +74,7 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	done := receipt{
 		Request:   r.request(),
 		Replaced:  replacedFiles(r.replaced, r.plan.Kept),
+		Undo:      r.Undo,
 		Plan:      r.plan,
 		LastWrite: chosen.findLastWrite(),
 	}
@@ -273,6 +274,7 @@ func (r *rebuilding) report(chosen, state *Source) *coorddpb.Rebuild {
 		Origin:         state.Origin,
 		Index:          state.Index,
 		Term:           state.Term,
+		Committed:      min(chosen.committed, state.Index),
 		Earlier:        r.earlier(chosen),
 		UnixMs:         r.Now().UnixMilli(),
 		ExpectedVoters: uint32(r.plan.Voters),

@@ -69,8 +69,8 @@ func unusedSibling(own *Source, cluster peer) bool {
 	if ours == nil || theirs == nil || lineage.Relate(own.lineage(), cluster.lineage()) != lineage.Sibling {
 		return false
 	}
-	// Within one term, the longer log contains the shorter one.
-	contained := ours.Term == theirs.Term && ours.Index <= theirs.Index
+	// As in an election, the log with the later last entry has all committed entries of the other.
+	contained := cmp.Or(cmp.Compare(ours.Term, theirs.Term), cmp.Compare(ours.Index, theirs.Index)) <= 0
 	return contained && own.Problem == "" && !own.writesAfter(raftnode.FoundingIndex, 0)
 }
 

@@ -200,6 +200,29 @@ func TestGuards(t *testing.T) {
 	}
 }
 
+// Only the choice of an earlier state lets rejoin give up the later writes of other machines without --force.
+func TestChoiceOfAClusterIsNoEarlierState(t *testing.T) {
+	wiped := func() *Source { return dir(1, "1", foreign, func(s *Source) { s.contents = wipedContents }) }
+	snapshot := backup(Snapshot, "11", func(s *Source) { s.contents = realContents })
+	end := backup(Archive, "11")
+	for name, c := range map[string]struct {
+		facts facts
+		want  bool
+	}{
+		"snapshot on an empty machine":   {facts{sources: []*Source{dir(1, ""), snapshot}, explicit: snapshot}, true},
+		"snapshot beside an empty start": {facts{sources: []*Source{wiped(), snapshot}, explicit: snapshot}, false},
+		"time":                           {facts{sources: []*Source{wiped(), end}, explicit: end, pointInTime: true}, true},
+		"end of a timeline":              {facts{explicit: end, pointInTime: true, wholeTimeline: true}, false},
+		"end of an earlier window": {
+			facts{explicit: end, pointInTime: true, wholeTimeline: true, timelines: []*Source{backup(Archive, "111")}}, true,
+		},
+	} {
+		if got := c.facts.earlier(c.facts.explicit); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
+
 // Whoever adds --force has read about all that it overrides.
 func TestRefusalNamesAllThatForceOverrides(t *testing.T) {
 	own := dir(1, "11")

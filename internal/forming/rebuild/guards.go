@@ -30,6 +30,8 @@ type facts struct {
 	// explicit is the source that the operator has chosen, or nil. pointInTime is set for a chosen state of the archive.
 	explicit    *Source
 	pointInTime bool
+	// wholeTimeline is set if that state is the end of one of several timelines, as a refusal offers them.
+	wholeTimeline bool
 	// undone has the kept files of the cluster to which an undo returns, or is nil.
 	undone []*Source
 	force  bool
@@ -91,9 +93,19 @@ func (f *facts) earlier(chosen *Source) bool {
 	if f.explicit == nil {
 		return false
 	}
-	return f.pointInTime || chosen.Kind == Snapshot || slices.ContainsFunc(f.sources, func(s *Source) bool {
+	hasLater := func(s *Source) bool {
 		return sameCluster(chosen, s) && s.Problem == "" && s.writesAfter(chosen.Index, chosen.Term)
-	})
+	}
+	switch {
+	case slices.ContainsFunc(f.sources, hasLater):
+		return true
+	case f.wholeTimeline:
+		return slices.ContainsFunc(f.timelines, hasLater)
+	case chosen.Kind == Snapshot:
+		// Beside a cluster that began empty, a snapshot is the way back to the real data, of which others may have more.
+		return !slices.ContainsFunc(f.sources, func(s *Source) bool { return beginningOf(s, chosen.asPeerInfo()) == ownBeganEmpty })
+	}
+	return f.pointInTime
 }
 
 // undoes reports whether the rebuild returns from the member's files to earlier ones, or to another cluster.

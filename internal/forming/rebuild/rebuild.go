@@ -93,6 +93,8 @@ type rebuilding struct {
 	plan Plan
 	// replaced names the kept files of an earlier command whose result was never used.
 	replaced string
+	// unusedUndo is set if that command was an undo.
+	unusedUndo bool
 }
 
 // Rebuild replaces the member of a machine by the only member of a new cluster, which has the best available data.
@@ -192,6 +194,7 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 		}
 	case unused:
 		r.replaced = before.Replaced
+		r.unusedUndo = before.Undo
 	case before != nil:
 		r.repeated = before.Request == r.request() && (r.Use != "" || r.pointInTime || r.Undo)
 	}

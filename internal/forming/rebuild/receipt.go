@@ -21,7 +21,9 @@ type receipt struct {
 	Request string `json:"request"`
 	// Replaced has the last files with which a member has run on this machine, or is empty.
 	Replaced string `json:"replaced,omitempty"`
-	Plan     Plan   `json:"plan"`
+	// Undo is set if the rebuild was an undo.
+	Undo bool `json:"undo,omitempty"`
+	Plan Plan `json:"plan"`
 	// LastWrite is the index after which the source had no write of a client, or 0 if that is unknown.
 	LastWrite uint64 `json:"last_write,omitempty"`
 }

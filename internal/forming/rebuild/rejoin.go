@@ -184,15 +184,19 @@ func (r *rejoining) run(ctx context.Context) error {
 	return err
 }
 
-// decide calls admit with the files that this machine has kept, unless their fate was decided before.
+// decide calls admit with the files that this machine has kept, unless it has joined the serving cluster or
+// the predecessor since, or has been prepared for one of them.
 func (r *rejoining) decide(ctx context.Context, peers []peer) (admission, error) {
 	cluster, err := findCluster(r.own, peers)
 	if err != nil {
 		return admission{}, err
 	}
 	recorded := lineage.Relate(cluster.lineage(), lineage.Cluster{ID: r.before.Cluster, Origin: r.before.Origin})
-	// This machine has joined that cluster or the one from which it was made, or has been prepared for one of them.
-	if cluster.belongsTo(r.own) || cluster.succeeds(r.own) || recorded.OneOrigin() || recorded == lineage.Successor {
+	// The unused result of a rebuild stands for its source, which may lack writes of the files that it has replaced.
+	standsForOwn := !r.rebuilt || slices.Contains([]string{r.Dir.Root, r.before.Replaced}, r.own.builtFrom.Path)
+	ranInIt := standsForOwn && (cluster.belongsTo(r.own) || cluster.succeeds(r.own))
+	preparedForIt := recorded.OneOrigin() || recorded == lineage.Successor
+	if ranInIt || preparedForIt {
 		return admit(r.own, nil, peers, r.Force)
 	}
 	own := r.own

@@ -179,7 +179,8 @@ func TestUnusedRebuildJoinsItsSibling(t *testing.T) {
 		"from older data":   {4, 2, false, ""},
 		"has taken a write": {4, 2, true, guardUnrelated},
 		"from newer data":   {6, 2, false, guardUnrelated},
-		"from another term": {4, 1, false, guardUnrelated},
+		"from an old term":  {6, 1, false, ""},
+		"from a later term": {4, 3, false, guardUnrelated},
 	} {
 		own := dir(1, "111", foreign)
 		own.record.Predecessor = &peerpb.Predecessor{Origin: oldOrigin, Rebuild: &coorddpb.Rebuild{Index: c.index, Term: c.term}}

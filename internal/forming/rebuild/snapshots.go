@@ -285,9 +285,23 @@ func replaced(s *Source, known []*Source) bool {
 			return true
 		}
 		// A record names only the last predecessor. But a rebuilt cluster begins above the revisions of all earlier ones,
-		// and one that replaces it begins above its own.
-		return slices.ContainsFunc(known, func(o *Source) bool { return sameCluster(o, heir) && o.Revision > s.Revision })
+		// and one that replaces it begins above its own. A cluster that has begun empty since has low revisions, too, so
+		// the times must agree. If they do not, or are unknown, the operator chooses.
+		above := slices.ContainsFunc(known, func(o *Source) bool { return sameCluster(o, heir) && o.Revision > s.Revision })
+		return above && !s.Time.IsZero() && s.Time.Before(heir.began())
 	})
+}
+
+// began returns the earliest time that a source shows for its cluster, or the zero time.
+func (s *Source) began() time.Time {
+	unixMs := cmp.Or(s.record.Predecessor.GetRebuild().GetUnixMs(), s.contents.GetFirstWriteMs())
+	if w := s.replay.Window; w != nil && len(w.Snapshots) > 0 {
+		unixMs = w.Snapshots[0].UnixMs
+	}
+	if unixMs == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(unixMs)
 }
 
 // claimsToBeNewer reports whether the name of an unreadable file has the cluster id of a source, and a higher revision

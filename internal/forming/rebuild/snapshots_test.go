@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
@@ -31,7 +32,11 @@ func TestWhoseSnapshots(t *testing.T) {
 	rebuiltBy := func(r *coorddpb.Rebuild) func(*Source) {
 		return func(s *Source) { s.record.Predecessor = &peerpb.Predecessor{Origin: other, Rebuild: r} }
 	}
-	rebuilt := rebuiltBy(&coorddpb.Rebuild{Index: 2, Term: 1})
+	rebuilt := rebuiltBy(&coorddpb.Rebuild{Index: 2, Term: 1, UnixMs: 2000})
+	at := func(unixMs int64, s *Source) *Source {
+		s.Time = time.UnixMilli(unixMs)
+		return s
+	}
 	wentBack := rebuiltBy(&coorddpb.Rebuild{Earlier: true})
 	wiped := all{dir(1, "", func(s *Source) { s.Origin, s.cluster = 0, 0 })}
 	restoredArchive := backup(Archive, "111", func(s *Source) { s.replay.Snapshot.Parent = other })
@@ -55,7 +60,9 @@ func TestWhoseSnapshots(t *testing.T) {
 		"before a wipe":      {own(), all{of("a", other, "11", here), of("b", 7, "1", here)}, "[b a] [] [] []"},
 		"wiped twice":        {wiped, all{of("a", other, "11", here), of("b", 7, "1", here)}, "[a b] [] [] []"},
 		"before a rebuild":   {own(rebuilt), all{of("a", other, "11", here)}, "[] [a] [] []"},
-		"before two":         {own(rebuilt), all{of("a", third, "11", here)}, "[] [a] [] []"},
+		"before two":         {own(rebuilt), all{at(1000, of("a", third, "11", here))}, "[] [a] [] []"},
+		"began empty since":  {own(rebuilt), all{at(3000, of("a", third, "11", here))}, "[a] [] [] []"},
+		"without a time":     {own(rebuilt), all{of("a", third, "11", here)}, "[a] [] [] []"},
 		"before a restore":   {own(rebuiltBy(nil)), all{of("a", other, "1111", here)}, "[] [a] [] []"},
 		"before the archive": {append(wiped, restoredArchive), all{of("a", other, "1111", here)}, "[] [a] [] []"},
 		"unseen by it":       {own(rebuilt), all{of("a", other, "111", here)}, "[a] [] [] []"},

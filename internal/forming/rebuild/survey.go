@@ -46,6 +46,7 @@ func (r *rebuilding) listSources(ctx context.Context) (err error) {
 			return errors.New("the member has no archive with backups: name one with --backup-url")
 		}
 		r.explicit = s
+		r.wholeTimeline = r.Target == archive.Target{Position: s.end} && len(r.timelines) > 1
 	}
 	if err == nil {
 		err = r.addSnapshots(ctx)

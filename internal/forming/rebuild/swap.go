@@ -88,19 +88,6 @@ func (s *swap) keptPaths() (paths []string) {
 	return paths
 }
 
-// listKept returns the kept directories that have a data file.
-func listKept(d datadir.Dir) (paths []string) {
-	// The list is only a hint.
-	entries, _ := os.ReadDir(d.Root)
-	for _, e := range entries {
-		kept := datadir.Dir{Root: filepath.Join(d.Root, e.Name())}
-		if strings.HasPrefix(e.Name(), layout.KeptPrefix) && layout.MayExist(kept.Source().Data()) {
-			paths = append(paths, kept.Root)
-		}
-	}
-	return paths
-}
-
 // checkMounts returns an error if the directory member has a mount point, or is one. Linux moves a mount along with its
 // parent. So the new files would be on another disk, and after the next boot, the old ones would hide them.
 func (s *swap) checkMounts() error {

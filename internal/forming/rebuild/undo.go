@@ -13,11 +13,16 @@ import (
 
 // addUndone adds the kept files of the cluster that the member's present one has replaced.
 func (r *rebuilding) addUndone(ctx context.Context) error {
+	present := r.own
 	if last := earlierFiles(r.Dir, r.replaced); last != "" {
 		// The member has not run since these were set aside.
 		s, err := r.addPath(ctx, datadir.Dir{Root: last})
-		r.undone = []*Source{s}
-		return err
+		if err != nil || !r.unusedUndo {
+			r.undone = []*Source{s}
+			return err
+		}
+		// The operator repeats an undo with other flags, and does not take it back.
+		present = s
 	}
 	kept, err := r.readKept(ctx)
 	if err != nil {
@@ -25,7 +30,7 @@ func (r *rebuilding) addUndone(ctx context.Context) error {
 	}
 	var others []*Source
 	for _, s := range kept {
-		if undoReturnsTo(r.own.lineage(), s.lineage()) {
+		if undoReturnsTo(present.lineage(), s.lineage()) {
 			r.undone = append(r.undone, s)
 		} else {
 			others = append(others, s)
@@ -75,27 +80,4 @@ func (f *facts) undoable() []*Source {
 	return slices.DeleteFunc(slices.Clone(f.sources), func(s *Source) bool {
 		return !slices.ContainsFunc(f.undone, func(kept *Source) bool { return s == kept || sameCluster(s, kept) })
 	})
-}
-
-// readKept reads the kept files of this machine that have data. The caller must close them.
-func (m *Machine) readKept(ctx context.Context) (kept []*Source, _ error) {
-	for _, path := range listKept(m.Dir) {
-		s, err := m.readOther(ctx, datadir.Dir{Root: path})
-		switch {
-		case err != nil:
-			closeAll(kept)
-			return nil, err
-		case s.Empty:
-			s.close()
-		default:
-			kept = append(kept, s)
-		}
-	}
-	return kept, nil
-}
-
-func closeAll(sources []*Source) {
-	for _, s := range sources {
-		s.close()
-	}
 }

@@ -88,3 +88,49 @@ func TestRejoinAfterAnUndoComparesTheKeptFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestRepeatedUndoWithOtherFlagsIsStillAnUndo(t *testing.T) {
+	d := rebuiltToOneWrite(t)
+	putEmbedded(t, d)
+	must.Get(Rebuild(t.Context(), machineAt(d, nil), Options{Undo: true}))(t)
+	must.Get(Rebuild(t.Context(), machineAt(d, nil), Options{Undo: true, Voters: 3}))(t)
+	if got := putEmbedded(t, d); got != 4 {
+		t.Errorf("the version is %d", got)
+	}
+}
+
+// The operator has abandoned a rebuild to an early state, and has rebuilt another machine that lacks the last write.
+func TestRejoinComparesTheFilesBehindAnUnusedResult(t *testing.T) {
+	d := rebuiltToOneWrite(t)
+	m := machineAt(d, nil)
+	must.OK(t, m.prepare())
+	kept := must.Get(m.readKept(t.Context()))(t)
+	closeAll(kept)
+	cluster := rebuiltFrom(kept[0], kept[0].findLastWrite()-1)
+	if _, err := Rejoin(t.Context(), machineAt(d, cluster), RejoinOptions{DryRun: true}); guardOf(err) != guardLostWrites {
+		t.Errorf("got %v", err)
+	}
+
+	// Their WAL still shows the write.
+	must.OK(t, os.Remove(kept[0].data))
+	if got := listKept(d); len(got) != 1 {
+		t.Errorf("without the data file, the kept files are %q", got)
+	}
+}
+
+func TestKeptFilesOfARemovedMemberDoNotMatter(t *testing.T) {
+	for name, c := range map[string]struct {
+		old, later *Source
+		want       bool
+	}{
+		"replaced after damage": {dir(4, "1", unreadable), dir(1, "11"), true},
+		"still a member":        {dir(2, "1", unreadable), dir(1, "11"), false},
+		"added later":           {dir(4, "111", unreadable), dir(1, "11"), false},
+		"another cluster":       {dir(4, "1", foreign), dir(1, "11"), false},
+		"no intact witness":     {dir(4, "1"), dir(1, "11", damaged), false},
+	} {
+		if got := c.old.removedBefore(c.later); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}

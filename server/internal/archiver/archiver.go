@@ -40,7 +40,7 @@ type Member interface {
 	Origins() (own, parent uint64)
 	// Recovered reports whether the data have begun with a recovery of that cluster, and not with a restore.
 	Recovered() bool
-	// Inherited returns the index of the last entry of that cluster with which a rebuild has begun, or 0.
+	// Inherited returns the index of the last committed entry of that cluster with which a rebuild has begun, or 0.
 	Inherited() uint64
 	// CatchUp returns when this member has applied all that was committed before the call.
 	CatchUp(ctx context.Context) error
