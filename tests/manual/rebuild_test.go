@@ -1,8 +1,6 @@
 package manual
 
 import (
-	"fmt"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -111,10 +109,9 @@ func (d disaster) goBackAndUndo() {
 	own := strings.NewReplacer(
 		"2026-12-26T14:05:00Z", time.Now().Format(time.RFC3339Nano),
 		"URL", d.archive,
-		"/safe/", "safe/",
 		"--rev N", "--rev 3",
 		"app/", "/shop/",
-		"DIRECTORY", "data/member.before-*",
+		"/var/lib/coordd", "data/member.before-*",
 	).Replace
 	m.do(closeShop)
 	d.awaitUpload()
@@ -127,16 +124,7 @@ func (d disaster) goBackAndUndo() {
 	m.await(own(kept.code("coordd backup open")), "/shop/open\nno")
 
 	d.kill()
-	for _, each := range d.machines[:2] {
-		m.do(fmt.Sprintf("mkdir -p safe; cp -r %q/data/member.before-* safe/%s", each.dir, each.name))
-	}
-	page = readPassage(d.t, "docs/undo.md", "Undo a restore")
-	choices := m.do("! " + own(page.code("coordd rebuild --dry-run")) + d.settings(m) + " 2>&1")
-	offered := regexp.MustCompile(`--use \S*safe/m\d'?`).FindString(choices)
-	if offered == "" {
-		d.t.Fatalf("no old directory is offered:\n%s", choices)
-	}
-	d.follow(strings.Replace(own(page.code("coordd rebuild --from")), "--use safe/m1", offered, 1), "no")
+	d.follow(readPassage(d.t, "docs/undo.md", "Undo a restore").code("coordd rebuild --undo"), "no")
 }
 
 func (d disaster) restoreSnapshot() {
