@@ -7,7 +7,9 @@ import "github.com/coordd/coordd/internal/disk/layout"
 func (d Dir) Source() Dir {
 	bare := d
 	bare.bare = true
-	if !layout.MayExist(d.Member()) && layout.MayExist(bare.Data()) {
+	// A member that has lost its data file may still have writes in its WAL.
+	hasFiles := layout.MayExist(bare.Snap()) || d.WAL == "" && layout.MayExist(bare.WALDir())
+	if !layout.MayExist(d.Member()) && hasFiles {
 		return bare
 	}
 	return d

@@ -114,17 +114,17 @@ func TestVerdict(t *testing.T) {
 		want    string
 		lost    bool
 	}{
-		"emptied":        {func(_ side, o objects, _ []Log, _ Snapshot) { clear(o) }, "nothing of this cluster", true},
-		"no snapshot":        {func(_ side, o objects, _ []Log, b Snapshot) { delete(o, b.Name()) }, "lacks the snapshot", true},
-		"no middle log":  {func(_ side, o objects, l []Log, _ Snapshot) { delete(o, l[1].Name()) }, "some entries", true},
-		"no last log":    {func(_ side, o objects, l []Log, _ Snapshot) { delete(o, l[2].Name()) }, "lacks the newest writes", true},
-		"damaged snapshot":   {func(_ side, o objects, _ []Log, b Snapshot) { o[b.Name()][len(o[b.Name()])-1]++ }, "is damaged", true},
-		"damaged middle": {func(_ side, o objects, l []Log, _ Snapshot) { o[l[1].Name()][0]++ }, "is damaged", true},
-		"damaged last":   {func(_ side, o objects, l []Log, _ Snapshot) { o[l[2].Name()][0]++ }, "is damaged", true},
-		"successor":      {func(s side, _ objects, _ []Log, _ Snapshot) { s.successor() }, "another cluster has written", false},
-		"stranger":       {func(s side, _ objects, _ []Log, _ Snapshot) { s.origin = 50; s.successor() }, "several clusters", false},
-		"fork":           {func(s side, _ objects, _ []Log, _ Snapshot) { s.name, s.shared = "b", 5; s.logs(5, 7) }, "has a fork", false},
-		"new key":        {func(s side, _ objects, _ []Log, _ Snapshot) { s.a.Recipients = 1 }, "--backup-recipients", false},
+		"emptied":          {func(_ side, o objects, _ []Log, _ Snapshot) { clear(o) }, "nothing of this cluster", true},
+		"no snapshot":      {func(_ side, o objects, _ []Log, b Snapshot) { delete(o, b.Name()) }, "lacks the snapshot", true},
+		"no middle log":    {func(_ side, o objects, l []Log, _ Snapshot) { delete(o, l[1].Name()) }, "some entries", true},
+		"no last log":      {func(_ side, o objects, l []Log, _ Snapshot) { delete(o, l[2].Name()) }, "lacks the newest writes", true},
+		"damaged snapshot": {func(_ side, o objects, _ []Log, b Snapshot) { o[b.Name()][len(o[b.Name()])-1]++ }, "is damaged", true},
+		"damaged middle":   {func(_ side, o objects, l []Log, _ Snapshot) { o[l[1].Name()][0]++ }, "is damaged", true},
+		"damaged last":     {func(_ side, o objects, l []Log, _ Snapshot) { o[l[2].Name()][0]++ }, "is damaged", true},
+		"successor":        {func(s side, _ objects, _ []Log, _ Snapshot) { s.successor() }, "another cluster has written", false},
+		"stranger":         {func(s side, _ objects, _ []Log, _ Snapshot) { s.origin = 50; s.successor() }, "several clusters", false},
+		"fork":             {func(s side, _ objects, _ []Log, _ Snapshot) { s.name, s.shared = "b", 5; s.logs(5, 7) }, "has a fork", false},
+		"new key":          {func(s side, _ objects, _ []Log, _ Snapshot) { s.a.Recipients = 1 }, "--backup-recipients", false},
 		"logs for another key": {func(s side, _ objects, _ []Log, b Snapshot) {
 			must.OK(s.t, (&Archive{Store: s.a.Store, Recipients: 1}).NoteRecipients(s.t.Context(), b, 9))
 		}, "--backup-recipients", false},

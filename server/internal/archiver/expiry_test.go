@@ -39,9 +39,9 @@ func TestChoiceOfOldSnapshots(t *testing.T) {
 		"idle, with nothing to delete": {weekly(9, 0, 1), 0, ""},
 		"a write after an idle month":  {weekly(31, 0, 1, 30), 0, ""},
 		"idle, and in 1970":            {weekly(epoch, 5, 1), 0, "before"},
-		"a snapshot of 1970":               {weekly(epoch, 0, 1, epoch), 0, "before"},
+		"a snapshot of 1970":           {weekly(epoch, 0, 1, epoch), 0, "before"},
 		"the clock was ahead long ago": {weekly(9, 2, 3000, 1), 2, ""},
-		"no snapshot":                      {weekly(9, 0), 0, ""},
+		"no snapshot":                  {weekly(9, 0), 0, ""},
 	} {
 		keep, ok, doubt := x.choose(confirmed)
 		if !ok {

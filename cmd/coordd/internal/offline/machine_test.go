@@ -62,8 +62,8 @@ func TestCommandsSeeWhatTheMemberSees(t *testing.T) {
 		flags   = "--name m1 --data-dir d --wal-dir w --backup-url archive" + urls
 		inURLs  = " X_LISTEN_PEER_URLS=http://PEER X_LISTEN_CLIENT_URLS=http://CLIENT" +
 			" X_ADVERTISE_CLIENT_URLS=http://CLIENT"
-		inAll   = "X_NAME=m1 X_DATA_DIR=d X_WAL_DIR=w X_BACKUP_URL=archive" + inURLs
-		yaml    = "name: m1\ndata-dir: d\nwal-dir: w\nbackup-url: archive\n" +
+		inAll = "X_NAME=m1 X_DATA_DIR=d X_WAL_DIR=w X_BACKUP_URL=archive" + inURLs
+		yaml  = "name: m1\ndata-dir: d\nwal-dir: w\nbackup-url: archive\n" +
 			"listen-peer-urls: http://PEER\nlisten-client-urls: http://CLIENT"
 	)
 	own, etcds := strings.ReplaceAll(inAll, "X_", "COORDD_"), strings.ReplaceAll(inAll, "X_", "ETCD_")
