@@ -471,9 +471,9 @@ func (c Conflict) rejoinStep(text string) Step {
 func (c Conflict) undoStep(condition string) Step {
 	return Step{
 		fmt.Sprintf("%s: stop both clusters, and rebuild from the old data (docs/undo.md#undo-a-restore). "+
-			"That raises the revision, so fencing tokens do not repeat. Copy the directories of the other old members, "+
-			"and one of the later cluster, to the machine of %s, and run there:", condition, c.Name),
-		c.rebuildFrom(c.dir()) + " --from COPY1,COPY2",
+			"That raises the revision, so fencing tokens do not repeat. Run this on the machine of %s, "+
+			"and then `coordd rejoin` on the others:", condition, c.Name),
+		c.rebuildFrom(c.dir()),
 	}
 }
 

@@ -14,6 +14,8 @@ import (
 type Rights struct {
 	// Regained has the rights that come back, in the order of their kinds.
 	Regained []Right `json:"regained,omitempty"`
+	// Restored is set if a newer source has begun with an earlier state, so it may never have had some of these rights.
+	Restored bool `json:"restored,omitempty"`
 	// FailingLogins names the users whose password or credentials only a newer source has.
 	FailingLogins []string `json:"failing_logins,omitempty"`
 	// LoginRequired is set if a newer source has authentication off, and the new cluster has it on.
@@ -68,7 +70,10 @@ func (f *facts) rights(chosen, state *Source) (r Rights) {
 			r.NotCompared = append(r.NotCompared, s.whyNotCompared())
 		}
 		if s.access != nil && s.hasChangesAfter(chosen, state) {
+			before := len(r.Regained)
 			r.compare(state.access, s.access)
+			wentBack := s.succeeds(chosen) && s.record.Predecessor.GetRebuild().GetEarlier()
+			r.Restored = r.Restored || wentBack && len(r.Regained) > before
 		}
 	}
 	if foreign {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/forming/lineage"
 )
 
@@ -41,12 +42,16 @@ func (r *rebuilding) addUndone(ctx context.Context) error {
 	if len(r.undone) > 0 {
 		return nil
 	}
-	const none = "%s has no kept files of a cluster that the present one has replaced: run the command on a machine " +
-		"that has them, or choose an earlier state with --at, --rev or --use"
-	if len(others) == 0 {
-		return refuse(guardNoData, none, r.Dir.Root)
+	text := keytext.Sprintf("%s has no kept files of a cluster that the present one has replaced: run the command on "+
+		"a machine that has them, or choose an earlier state with --at, --rev or --use", r.Dir.Root)
+	if !present.Empty && present.record.Predecessor == nil {
+		text += keytext.Sprintf(".\nIf this member has never joined the rebuilt cluster, its own data are the old ones: "+
+			"give %s instead of --undo", present.option())
 	}
-	return refuse(guardNoData, none+". Its other kept files are:%s", r.Dir.Root, listChoices(others, slices.Concat(r.sources, others)))
+	if len(others) > 0 {
+		text += ".\nIts other kept files are:" + string(listChoices(others, slices.Concat(r.sources, others)))
+	}
+	return &Refusal{Guard: guardNoData, Text: text}
 }
 
 // undoReturnsTo reports whether an undo of the present cluster returns to an earlier one. That is the cluster which was

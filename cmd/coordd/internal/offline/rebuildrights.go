@@ -46,7 +46,12 @@ func printRights(w *output.Lines, p, shown *rebuild.Plan) {
 			len(r.Regained))
 		printMergedRights(w, r.Regained)
 	case long && finished, r.Exceeds(before):
-		w.Line("These RIGHTS COME BACK. When the member serves, take them away again as root:")
+		if r.Restored {
+			w.Line("These RIGHTS COME BACK. The undone restore may have removed them, and not an administrator.")
+			w.Line("So when the member serves, take away only those that were revoked on purpose, as root:")
+		} else {
+			w.Line("These RIGHTS COME BACK. When the member serves, take them away again as root:")
+		}
 		for _, right := range r.Regained {
 			printRight(w, right)
 		}

@@ -21,6 +21,8 @@ func TestPrintedRights(t *testing.T) {
 	}
 	none, waiting := plan(rebuild.Planned, 0), plan(rebuild.Planned, 0)
 	waiting.Rights.AfterReplay = true
+	undo := plan(rebuild.Planned, 1)
+	undo.Rights.Restored = true
 	for name, c := range map[string]struct {
 		plan, shown *rebuild.Plan
 		lines       int
@@ -28,6 +30,7 @@ func TestPrintedRights(t *testing.T) {
 	}{
 		"nothing":           {none, none, 0, ""},
 		"short plan":        {plan(rebuild.Planned, 2), none, 3, ": step"},
+		"undo":              {undo, none, 3, "only those that were revoked on purpose"},
 		"its result":        {plan(rebuild.Done, 2), plan(rebuild.Planned, 2), 0, ""},
 		"long plan":         {plan(rebuild.Planned, 100), none, 2, `"u002\n" and 97 more`},
 		"its long result":   {plan(rebuild.Done, 100), plan(rebuild.Planned, 100), 101, "u099"},

@@ -115,7 +115,8 @@ func (s *Storage) removeOthers(ctx context.Context, cfg Config) error {
 		return err
 	}
 	if len(members) > 1 && s.Machine.Members.Origin() == origin {
-		return errors.New("the other members were removed, but the revision could not be raised; run coordd recover --force before you start this member again")
+		return errors.New("the other members were removed, but the revision could not be raised; " +
+			"run `coordd rebuild --force` before you start this member again")
 	}
 	if len(members) > 1 && sessions.Any(s.Machine.Leases) {
 		cfg.Logger.Warn("--force-new-cluster keeps the sessions, so a lock that was released in lost writes can have two holders: " +
