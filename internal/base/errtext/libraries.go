@@ -170,6 +170,15 @@ func CertificateExpired(err error) bool {
 
 var otherSecret = regexp.MustCompile(`the secrets differ: the other end has ([[:xdigit:]]+),`)
 
+// Innermost returns the last cause in the text of a wrapped error, such as "connection refused". It is only for display.
+func Innermost(text string) string {
+	parts := strings.Split(text, ": ")
+	return strings.TrimRight(parts[len(parts)-1], ". ")
+}
+
+// WithoutAddress returns the text of a failed connection without the address at its beginning. It is only for display.
+func WithoutAddress(text, address string) string { return strings.TrimPrefix(text, address+": ") }
+
 // OtherSecret returns the id of the server's oldest secret, if err says that a dialer of package secret has no secret
 // in common with it. Otherwise it returns "".
 func OtherSecret(err error) string {

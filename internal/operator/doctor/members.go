@@ -48,7 +48,7 @@ func (c *cluster) answersForOther(m *member) bool {
 // failure returns the end of a sentence about a failed connection to m.
 func failure(m *member, why string) string {
 	urls := strings.Join(m.Member.GetPeerURLs(), ", ")
-	return "at " + urls + ": " + sentence(strings.TrimPrefix(why, urls+": "))
+	return "at " + urls + ": " + sentence(errtext.WithoutAddress(why, urls))
 }
 
 const replicaMissing = "It is a read replica, so only its own clients depend on it. But the cluster's format level cannot rise without it."

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/forming/lineage"
 )
@@ -170,7 +171,8 @@ func (c *cluster) describeArchive(x comparison) string {
 	case x.archiveEnd() > 0:
 		return fmt.Sprintf("The archive ends at entry %d.", x.archiveEnd())
 	case len(failing) > 0:
-		return fmt.Sprintf("%s cannot read the archive (%s).", failing[0].name, cause(failing[0].archive().EndError))
+		m := failing[0]
+		return fmt.Sprintf("%s cannot read the archive (%s).", m.name, errtext.Innermost(m.archive().EndError))
 	case x.witness != nil:
 		return "The archive has no data of this cluster."
 	case len(c.archiving()) > 0:

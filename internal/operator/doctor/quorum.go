@@ -136,8 +136,9 @@ func (e *exam) absenceInShort(m *member) (one, several string) {
 	case e.answersForOther(m):
 		return "has data of another cluster", "have data of another cluster"
 	case e.refuses(m):
-		why = strings.TrimPrefix(why, strings.Join(m.Member.GetPeerURLs(), ", ")+": ")
+		why = errtext.WithoutAddress(why, strings.Join(m.Member.GetPeerURLs(), ", "))
 		return "runs, but TLS fails (" + why + ")", "run, but TLS fails (" + why + ")"
 	}
-	return "does not answer (" + cause(why) + ")", "do not answer (" + cause(why) + ")"
+	why = errtext.Innermost(why)
+	return "does not answer (" + why + ")", "do not answer (" + why + ")"
 }

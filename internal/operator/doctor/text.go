@@ -32,12 +32,6 @@ func verb(list []*member, one, several string) string {
 	return several
 }
 
-// cause returns the innermost cause in the text of an error, such as "connection refused".
-func cause(why string) string {
-	parts := strings.Split(why, ": ")
-	return strings.TrimRight(parts[len(parts)-1], ". ")
-}
-
 // sentence returns a reason from a member with a full stop.
 func sentence(reason string) string { return strings.TrimRight(reason, ". ") + "." }
 
