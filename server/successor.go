@@ -25,7 +25,7 @@ const silentReplicaReported = 24 * time.Hour
 
 // inviteMissingVoters invites the voters that an unfinished rebuild still lacks. If the cluster had grown, their
 // settings may list only each other, and they would bootstrap an empty cluster. It ends when the rebuild is finished,
-// also by the command member remove --missing.
+// also by the command member remove --missing, or when it is too old, see [restored.Invited].
 func (n *Node) inviteMissingVoters(ctx context.Context) error {
 	if !n.awaitInviting(ctx) {
 		return nil
@@ -45,7 +45,7 @@ func (n *Node) inviteMissingVoters(ctx context.Context) error {
 
 // invitedVoters returns the peer URLs of the missing voters that this member claims for its cluster.
 func (n *Node) invitedVoters() []string {
-	return restored.Invited(n.describeRebuild(), n.admitter.Advertised())
+	return restored.Invited(n.describeRebuild(), n.admitter.Advertised(), time.Now())
 }
 
 // inviteToReplica invites the addresses of the predecessor and those in the settings, if this member is in the place

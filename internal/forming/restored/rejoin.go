@@ -2,6 +2,7 @@ package restored
 
 import (
 	"slices"
+	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
@@ -56,16 +57,20 @@ func Awaits(peerInfo *peerpb.InfoResponse, urls []string) bool {
 		slices.ContainsFunc(rebuild.Voters, func(v *coorddpb.FormerVoter) bool { return slices.Equal(v.GetPeerUrls(), urls) })
 }
 
+// invitationTime is the time after a rebuild for which its members invite the missing voters. Later, their addresses
+// may belong to another cluster, whose empty members must not join this one.
+const invitationTime = 7 * 24 * time.Hour
+
 // Invited returns the peer URLs of the missing voters that a member of a rebuilt cluster invites. self has the peer URLs
 // of that member. rebuild is nil for other clusters.
 //
 // Only a member at the address of a former voter invites. A copy for staging runs at other addresses, but lists the
 // voters of production as missing if it was rebuilt from a copy of their directory.
-func Invited(rebuild *coorddpb.Rebuild, self []string) (urls []string) {
+func Invited(rebuild *coorddpb.Rebuild, self []string, now time.Time) (urls []string) {
 	isSelf := func(v *coorddpb.FormerVoter) bool {
 		return slices.ContainsFunc(v.GetPeerUrls(), func(url string) bool { return slices.Contains(self, url) })
 	}
-	if !slices.ContainsFunc(rebuild.GetVoters(), isSelf) {
+	if !slices.ContainsFunc(rebuild.GetVoters(), isSelf) || now.Sub(time.UnixMilli(rebuild.UnixMs)) > invitationTime {
 		return nil
 	}
 	for _, v := range rebuild.Missing {

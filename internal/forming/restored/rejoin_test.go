@@ -3,6 +3,7 @@ package restored
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
@@ -49,7 +50,11 @@ func TestInvited(t *testing.T) {
 		"a finished rebuild":     {&coorddpb.Rebuild{Voters: voters}, []string{"a"}, nil},
 		"no rebuild":             {nil, []string{"a"}, nil},
 	} {
-		if got := Invited(c.rebuild, c.self); !slices.Equal(got, c.want) {
+		rebuilt := time.UnixMilli(c.rebuild.GetUnixMs())
+		if got := Invited(c.rebuild, c.self, rebuilt.Add(invitationTime+time.Second)); got != nil {
+			t.Errorf("%s: after the time of invitations, got %v", name, got)
+		}
+		if got := Invited(c.rebuild, c.self, rebuilt.Add(time.Hour)); !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
