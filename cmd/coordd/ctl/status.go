@@ -166,6 +166,8 @@ func writeNewest(w *output.Lines, n *doctor.Newest) {
 	text := fmt.Sprintf("%s, up to entry %d", n.Member, n.Index)
 	if n.ArchiveIndex > n.Index {
 		text = fmt.Sprintf("the archive, up to entry %d; then %s", n.ArchiveIndex, text)
+	} else if n.ArchiveMayLead {
+		text += fmt.Sprintf(", or the archive, up to entry %d", n.ArchiveIndex)
 	}
 	if len(n.Unseen) > 0 {
 		text += "; not seen: " + strings.Join(n.Unseen, ", ")

@@ -19,6 +19,8 @@ type Check struct {
 	Follows string
 	// Foremost gives the screen to its finding: the text only names the findings that do not degrade the cluster.
 	Foremost bool
+	// Cautions keeps a finding that is more than advice on that screen, because it may make the foremost step unsafe.
+	Cautions bool
 	// Meaning explains the check, in Markdown.
 	Meaning string
 }

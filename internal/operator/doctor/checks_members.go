@@ -33,6 +33,7 @@ var clusterChecks = []Check{
 	},
 	{
 		Name:       "place-contested",
+		Cautions:   true,
 		Severities: of(Urgent),
 		Section:    "split.md#split-brain",
 		Alerts:     "StandsAside Split",
@@ -40,6 +41,7 @@ var clusterChecks = []Check{
 	},
 	{
 		Name:       "member-copied",
+		Cautions:   true,
 		Severities: of(Broken, Urgent, Advice),
 		Section:    "split.md#a-cloned-machine",
 		Alerts:     "StandsAside",

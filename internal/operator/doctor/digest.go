@@ -52,7 +52,8 @@ func Condense(findings []Finding) (d Digest) {
 // foldsInto reports whether f follows from another finding, or can wait for it.
 func (f Finding) foldsInto(other Finding) bool {
 	follows := slices.Contains(strings.Fields(declared(f.Check).Follows), other.Check)
-	return follows || declared(other.Check).Foremost && !f.degrades()
+	cautions := declared(f.Check).Cautions && f.Severity != Advice
+	return follows || declared(other.Check).Foremost && !f.degrades() && !cautions
 }
 
 func (f Finding) sameKind(other Finding) bool {

@@ -19,6 +19,7 @@ func TestCondense(t *testing.T) {
 		"quorum-lost[lost] +archive-fails +clocks-differ":           {lost, archive1, archive2, clocks},
 		"no-leader[none] clocks-differ[clocks] +archive-fails":      {f("no-leader", Broken, "none", ""), archive1, clocks},
 		"quorum-lost[lost] disk-full[full] secrets-differ[secrets]": {lost, f("disk-full", Broken, "full", ""), f("secrets-differ", Urgent, "secrets", "")},
+		"quorum-lost[lost] place-contested[rival]":                  {lost, f("place-contested", Urgent, "rival", "")},
 		"member-down[m2] member-down[m3]":                           {f("member-down", Broken, "m2", "start m2"), f("member-down", Broken, "m3", "start m3")},
 		"member-down[voter] member-down[replica]":                   {f("member-down", Broken, "voter", ""), f("member-down", Urgent, "replica", "")},
 	} {

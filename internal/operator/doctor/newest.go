@@ -23,6 +23,8 @@ type Newest struct {
 	Term   uint64 `json:"raft_term,omitempty"`
 	// ArchiveIndex is the last entry in the archive, or 0 if that is unknown.
 	ArchiveIndex uint64 `json:"archive_index,omitempty"`
+	// ArchiveMayLead is set if the archive may have writes that Member lacks, even with a lower index.
+	ArchiveMayLead bool `json:"archive_may_lead,omitempty"`
 	// Unseen has the members whose data may be newer.
 	Unseen []string `json:"unseen"`
 }
@@ -77,10 +79,13 @@ func (c *cluster) inLog(at *coorddpb.LogPosition) bool {
 // rebuild on different machines.
 func (c *cluster) compare() (x comparison) {
 	var committed uint64
+	var accused []*member
 	for _, m := range c.members {
 		switch at := m.position(); {
 		case m.Report.GetAside() != "" || m.Report == nil && m.Member.GetName() == "": // it has other data, or none
-		case m.Report != nil && (m.reach().Index == 0 || c.accused(m)):
+		case m.Report != nil && m.reach().Index == 0:
+		case m.Report != nil && c.accused(m):
+			accused = append(accused, m)
 		case m.Report != nil && at == nil:
 			x.older = append(x.older, m)
 			x.compared = append(x.compared, m)
@@ -100,6 +105,12 @@ func (c *cluster) compare() (x comparison) {
 	}
 	if len(x.compared) > 0 {
 		x.newest = slices.MaxFunc(x.compared, func(a, b *member) int { return slices.Compare(rank(a), rank(b)) })
+	}
+	// The keys of such a member are wrong, but its WAL may have the only copy of the last writes.
+	for _, m := range accused {
+		if x.newest == nil || m.reach().Index > x.newest.reach().Index {
+			x.unseen = append(x.unseen, m)
+		}
 	}
 	if witnesses := c.those(func(m *member) bool { return c.inLog(m.archive().GetEnd()) }); len(witnesses) > 0 {
 		sight := func(m *member) []uint64 { return []uint64{m.archive().End.Index, bit(m == x.newest)} }
@@ -126,6 +137,12 @@ func (x comparison) archiveEnd() uint64 {
 // archiveLeads reports whether the archive has entries that all compared members lack.
 func (x comparison) archiveLeads() bool {
 	return x.archiveEnd() > 0 && (x.newest == nil || x.archiveEnd() > x.newest.reach().Index)
+}
+
+// archiveMayLead reports whether the archive reaches beyond the entries that the newest member knows to be committed.
+// Its later entries may be those of a deposed leader, in whose place the archive has others. Only a rebuild compares them.
+func (x comparison) archiveMayLead() bool {
+	return x.archiveLeads() || x.newest != nil && x.archiveEnd() > x.newest.reach().CommitIndex
 }
 
 // machine returns the member on whose machine a rebuild finds the newest data, or nil.
@@ -168,6 +185,8 @@ func (c *cluster) describeArchive(x comparison) string {
 	switch {
 	case x.archiveLeads() && len(x.older) == 0:
 		return fmt.Sprintf("The archive is newer, up to entry %d, so a rebuild takes it.", x.archiveEnd())
+	case x.archiveMayLead():
+		return fmt.Sprintf("The archive ends at entry %d, and may be newer; a rebuild compares both.", x.archiveEnd())
 	case x.archiveEnd() > 0:
 		return fmt.Sprintf("The archive ends at entry %d.", x.archiveEnd())
 	case len(failing) > 0:
@@ -201,7 +220,7 @@ func (c *cluster) evidence() (all []string) {
 // summarizeNewest returns the comparison for a [Summary].
 func (c *cluster) summarizeNewest() *Newest {
 	x := c.compare()
-	n := &Newest{ArchiveIndex: x.archiveEnd(), Unseen: []string{}}
+	n := &Newest{ArchiveIndex: x.archiveEnd(), ArchiveMayLead: x.archiveMayLead(), Unseen: []string{}}
 	if x.newest != nil && len(x.older) == 0 {
 		n.Member = keytext.Printable(x.newest.name)
 		n.Index = x.newest.position().Index

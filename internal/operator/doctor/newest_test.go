@@ -68,7 +68,11 @@ func TestNewestData(t *testing.T) {
 			"/m2 --dry-run", "m2 has the newest"},
 		"wrong data": {func(d *described, _, m2, _ *report) {
 			d.Alarms, m2.Position = []*coorddpb.StoredAlarm{{Type: "CORRUPT", MemberId: 2, Compared: true}}, at(101, 2, 100)
-		}, "/m1 --dry-run", "Of m1 and m3, m1"},
+		}, "/m1 --dry-run", "Of m1 and m3, m1 has the newest data, up to entry 100. Doctor cannot see whether m4, m5, m6, m7 and m2"},
+		"an archive within uncommitted entries": {func(_ *described, m1, _, _ *report) {
+			m1.Position = at(200, 2, 100)
+			archive(m1, at(150, 0, 150)).Recipients = 1
+		}, "/m1 --backup-url /archive --identity-file IDENTITY_FILE --dry-run", "ends at entry 150, and may be newer"},
 		"the WAL of a member that waits": {func(d *described, _, _, _ *report) {
 			d.Members[3].Waiting = &coorddpb.Waiting{Reason: "its files are damaged", Position: at(120, 2, 0)}
 		}, "coordd rebuild --dry-run", "m4 has the newest data, up to entry 120, but its data file is damaged."},
@@ -102,7 +106,7 @@ func TestNewestData(t *testing.T) {
 func TestNewestDataInSummary(t *testing.T) {
 	d := survivors()
 	d.Members[1].Report.Position = at(101, 3, 100)
-	if got := fmt.Sprint(Summarize(d).Newest); got != "&{m2 101 3 0 [m4 m5 m6 m7]}" {
+	if got := fmt.Sprint(Summarize(d).Newest); got != "&{m2 101 3 0 false [m4 m5 m6 m7]}" {
 		t.Error(got)
 	}
 	d.Members[2].Report.Position = nil

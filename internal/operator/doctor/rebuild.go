@@ -44,7 +44,7 @@ func (e *exam) rebuildSteps(condition string) []Step {
 			", or restore the archive if that is newer. Without the Helm chart, see `coordd rebuild --help`."}}
 	}
 	var flags []string
-	if x.archiveLeads() {
+	if x.archiveMayLead() {
 		flags = m.identityFlags()
 	}
 	next := []Step{{
