@@ -38,7 +38,7 @@ func TestTarFileIsTheDirectoryOfItsMember(t *testing.T) {
 	get := []string{"--", cluster.Program(t), "get", "k"}
 	prints(t, "in the WAL", append([]string{"backup", "open", file}, get...)...)
 	prints(t, "may lack the latest writes", append([]string{"backup", "open", withoutWAL}, get...)...)
-	refused(t, "there is no WAL of coordd in "+withoutWAL, rebuildOn(m, "--from", withoutWAL)...)
+	prints(t, "may lack the latest writes", rebuildOn(m, "--use", withoutWAL, "--force", "--dry-run")...)
 	prints(t, "Take the directory "+file, rebuildOn(m, "--from", file, "--force")...)
 	m.Restart(t)
 	wantEverywhere(t, c, "in the WAL")

@@ -158,10 +158,12 @@ func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error
 	}()
 	o.options.Unpack = func(path string) (string, error) {
 		plain, remove, err := unpackFile(cmd, unpack.Source, path)
-		if err == nil {
-			removals = append(removals, remove)
+		if err != nil {
+			return "", err
 		}
-		return plain, err
+		removals = append(removals, remove)
+		pause()
+		return withoutMissingWAL(cmd, path, plain), nil
 	}
 	view := rebuildView{flags: o}
 	o.options.Confirm = func(p *rebuild.Plan) error {
