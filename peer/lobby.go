@@ -107,6 +107,12 @@ func walEnd(ctx context.Context, service services.PeerServer, request any) *coor
 	if r, _ := request.(*peerpb.InfoRequest); !r.GetReport() || h.found == nil {
 		return nil
 	}
+	// The reason must reach the caller even if the disk hangs, so half of its time is left for that.
+	if end, limited := ctx.Deadline(); limited {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/2)
+		defer cancel()
+	}
 	_, err := h.found(ctx, &peerpb.FoundRequest{})
 	for _, detail := range status.Convert(err).Details() {
 		if wal, ok := detail.(*peerpb.InfoResponse); ok && len(wal.Spans) > 0 {

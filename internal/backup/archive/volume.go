@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/coordd/coordd/internal/base/userfile"
 	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -116,7 +117,11 @@ func (v *volume) recorded(file *volumeRecord) string {
 	if file == nil {
 		return ""
 	}
-	text, _ := os.ReadFile(file.path) // may be missing
+	// The file may be missing. Root reads it for a rebuild, and the member's user may have put anything in its place.
+	if info, err := os.Lstat(file.path); err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	text, _ := userfile.Read(file.path)
 	if lines := strings.Split(string(text), "\n"); len(lines) == 3 && lines[0] == v.dir.root {
 		return lines[1]
 	}

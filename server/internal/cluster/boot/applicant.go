@@ -39,8 +39,10 @@ type applicant struct {
 	state  autoRejoin
 	own    []string      // its peer URLs
 	asking atomic.Uint64 // the new id while the leader is asked to admit it, and otherwise 0
-	// refusal returns the answer to those who look for a cluster.
-	refusal func() error
+	// refusal is the answer to those who look for a cluster. The first call of readWAL begins to make it, in a goroutine
+	// that a hanging disk may block. The channel is closed when refusal is set.
+	refusal error
+	readWAL func() <-chan struct{}
 }
 
 var errAlone = errors.New(`it knows no other member; keep its files, and see "A member does not start" in docs/recovery.md ` +
@@ -67,7 +69,14 @@ func newApplicant(cfg Config, former splitbrain.Former, stored autoRejoin, damag
 		damage: damage,
 		state:  stored,
 	}
-	a.refusal = sync.OnceValue(a.describeWAL)
+	a.readWAL = sync.OnceValue(func() <-chan struct{} {
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			a.refusal = a.describeWAL()
+		}()
+		return done
+	})
 	a.own, _ = member.ParsePeerURLs(cfg.PeerURLs) // a member with data runs without valid ones
 	if old := member.ID(former.Member); stored.Old != old {
 		a.state = autoRejoin{Old: old, Cluster: member.ID(former.Cluster)}
@@ -117,10 +126,15 @@ func (a *applicant) run(ctx context.Context) (_ autoRejoin, err error) {
 
 // answer shows the leader that the new id is at the address of the old one. Members without data get no answer, since
 // they must not count this one among the founders of a cluster.
-func (a *applicant) answer(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+func (a *applicant) answer(ctx context.Context, _ *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 	id := a.asking.Load()
 	if id == 0 {
-		return nil, a.refusal()
+		select {
+		case <-a.readWAL():
+			return nil, a.refusal
+		case <-ctx.Done():
+			return nil, status.FromContextError(ctx.Err()).Err()
+		}
 	}
 	return &peerpb.FoundResponse{
 		Member: &peerpb.FoundingMember{Id: id, PeerUrls: a.own},
