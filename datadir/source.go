@@ -1,15 +1,20 @@
 package datadir
 
-import "github.com/coordd/coordd/internal/disk/layout"
+import (
+	"path/filepath"
+	"strings"
+
+	"github.com/coordd/coordd/internal/disk/layout"
+)
 
 // Source returns the Dir from which to read a stopped member. Root may also name the directory of the
 // member's files itself, such as [Dir.Old].
 func (d Dir) Source() Dir {
 	bare := d
 	bare.bare = true
-	// A member that has lost its data file may still have writes in its WAL.
-	hasFiles := layout.MayExist(bare.Snap()) || d.WAL == "" && layout.MayExist(bare.WALDir())
-	if !layout.MayExist(d.Member()) && hasFiles {
+	// Kept files that lack their data file may still have writes in their WAL.
+	kept := strings.HasPrefix(filepath.Base(d.Root), layout.KeptPrefix)
+	if !layout.MayExist(d.Member()) && (kept || layout.MayExist(bare.Data())) {
 		return bare
 	}
 	return d

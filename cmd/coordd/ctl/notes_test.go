@@ -52,7 +52,7 @@ func TestMemberChangesPrintNewSettings(t *testing.T) {
 		l.want("member remove m1", 0, "--join m2:2380,m3:2380 on", "--expect 2")
 		l.settle()
 		l.want("member add m4 --peer-urls http://m4:2380 --endpoints m2:2379", 0,
-			"--join m2:2380,m3:2380,m4:2380 on all members, and")
+			"--join m2:2380,m3:2380,m4:2380 on all members. The restarts can wait")
 	})
 }
 

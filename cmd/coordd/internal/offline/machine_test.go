@@ -134,6 +134,13 @@ func TestCommandsSeeWhatTheMemberSees(t *testing.T) {
 			self := must.Get(node.Client().MemberList(testnode.Context(t)))(t).Members[0]
 			must.OK(t, node.Close())
 
+			// The member has not seen the variables that choose the tests, so the command must not warn of them.
+			for _, v := range os.Environ() {
+				if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, "COORDD_") || strings.HasPrefix(name, "ETCD_") {
+					t.Setenv(name, "") // restores it later
+					must.OK(t, os.Unsetenv(name))
+				}
+			}
 			for _, v := range variables {
 				if name, value, _ := strings.Cut(v, "="); row.exported {
 					t.Setenv(name, value)
