@@ -19,6 +19,8 @@ type admission struct {
 	member bool
 	// loss describes the writes that only the old files have, or is empty.
 	loss string
+	// lossIn has the files with these writes.
+	lossIn []*Source
 	// sides describes these files and the cluster, if there is a loss.
 	sides []string
 }
@@ -43,6 +45,7 @@ func admit(own *Source, kept []*Source, peers []peer, force bool) (a admission, 
 		loss, found := judge(s, a.cluster)
 		if loss != "" {
 			losses = append(losses, loss)
+			a.lossIn = append(a.lossIn, s)
 		}
 		if loss != "" && (a.sides == nil || len(objections) == 0 && len(found) > 0) {
 			a.sides = sides(s, a.cluster.profile())

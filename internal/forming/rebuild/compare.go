@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/raftnode"
 )
@@ -57,7 +56,7 @@ func givenUp(own *Source, cluster peer, loss string) (string, []objection) {
 	reason := fmt.Sprintf("%s has writes from AFTER the rebuild, which the cluster of %v lacks (the last is of %s)",
 		own.Path, cluster, timeText(written))
 	advice := "their cluster has served again, and no plan has shown them. " +
-		"To look at them, run `coordd backup open " + keytext.Operands(own.Path) + "`"
+		"To look at them, run `" + own.openCommand() + "`"
 	return loss + ", and writes from AFTER the rebuild", objectToLoss(guardLostWrites, reason, advice)
 }
 
@@ -93,7 +92,7 @@ func objectToUnrelated(own *Source, cluster peer) []objection {
 		advice = adviseReplacing
 	case began == ownBeganEmpty:
 		reason = fmt.Sprintf("%s is of a cluster that began empty, whose writes the cluster of %v lacks", own.Path, cluster)
-		advice = "to look at them, run `coordd backup open " + keytext.Operands(own.Path) + "`"
+		advice = "to look at them, run `" + own.openCommand() + "`"
 	}
 	return objectToLoss(guardUnrelated, reason, advice)
 }
@@ -101,7 +100,7 @@ func objectToUnrelated(own *Source, cluster peer) []objection {
 // adviseKeeping returns the way to a cluster with the writes of own.
 func adviseKeeping(own *Source) string {
 	advice := "to keep them, stop that cluster, run `coordd rebuild " + cmp.Or(own.builtFrom, own).option() + "` here, " +
-		"and `coordd rejoin` there. " +
+		"with the same settings, and `coordd rejoin` there. " +
 		"If that rebuild objects that the cluster was rebuilt already, add --force to it. " +
 		"That gives up the writes since the first rebuild, which `coordd revert` can copy back"
 	switch {

@@ -139,6 +139,14 @@ func TestGuards(t *testing.T) {
 		f.own.record.Predecessor = &peerpb.Predecessor{Origin: newOrigin}
 		f.explicit = f.own
 	}
+	waitsHere := func(f *facts) {
+		self := waitsWithDamage(2, 1)
+		self.peerInfo.MemberId = 1
+		f.own.Running = true
+		members := f.own.members
+		f.own.describeRunning([]peer{self})
+		f.own.members = members
+	}
 	changing := func(f *facts) { f.own.electors = []*member.Member{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4}} }
 	has := func(s *Source) func(*facts) { return func(f *facts) { f.sources = append(f.sources, s) } }
 	uses := func(s ...*Source) func(*facts) {
@@ -148,46 +156,47 @@ func TestGuards(t *testing.T) {
 		change        func(*facts)
 		guard, forced Guard
 	}{
-		"serves":                 {runs(survivor(2, 2, true)), guardServes, guardServes},
-		"successor runs":         {runs(successor(oldOrigin, nil)), guardRebuilt, guardRebuilt},
-		"reused address":         {runs(successor(newOrigin, nil)), "", ""},
-		"archived successor":     {func(f *facts) { f.successor = newOrigin }, guardRebuilt, ""},
-		"prepared to rejoin":     {func(f *facts) { f.awaited = []string{"url"} }, guardRebuilt, ""},
-		"repeated":               {func(f *facts) { f.repeated = true }, guardRebuilt, ""},
-		"hangs":                  {runs(peer{unclear: "timeout"}), guardUnclear, ""},
-		"voter runs":             {runs(survivor(2, 1, false)), guardQuorum, ""},
-		"majority of disks":      {has(dir(2, "1")), guardQuorum, ""},
-		"copy of this member":    {has(dir(1, "1")), "", ""},
-		"damaged voter":          {has(dir(2, "1", damaged)), "", ""},
-		"quarantined voter":      {has(dir(2, "1", func(s *Source) { s.barred = true })), "", ""},
-		"newer read replica":     {runs(survivor(4, 3, false)), guardNewer, guardNewer},
-		"newer WAL elsewhere":    {runs(waitsWithDamage(3, 1)), guardNewer, guardNewer},
-		"equal WAL elsewhere":    {runs(waitsWithDamage(2, 1)), "", ""},
-		"replaced WAL elsewhere": {both(has(dir(1, "112")), runs(waitsWithDamage(5, 1))), "", ""},
-		"stranger in --join":     {runs(stranger), guardServes, guardServes},
-		"election":               {both(uses(backup(Snapshot, "1")), runs(survivor(2, 2, false), survivor(3, 2, false))), guardServes, guardServes},
-		"old copy of survivor":   {both(both(wiped, has(dir(2, "1"))), runs(survivor(2, 5, false))), guardNewer, guardNewer},
-		"successor survives":     {both(both(wiped, has(backup(Snapshot, "1"))), runs(lonely)), guardNewer, guardNewer},
-		"has met a successor":    {func(f *facts) { f.own.record.QuarantineReason = "it stands aside" }, guardRebuilt, ""},
-		"other has met one":      {runs(quarantined), guardRebuilt, ""},
-		"alarm":                  {uses(dir(2, "11", alarmed)), "", ""},
-		"alarm and removed":      {uses(dir(4, "11", alarmed)), guardRemoved, ""},
-		"change is unfinished":   {both(changing, has(dir(2, "1"))), "", ""},
-		"other knows its end":    {both(changing, has(dir(2, "11"))), guardQuorum, ""},
-		"removed":                {has(dir(4, "111")), guardRemoved, ""},
-		"earlier on purpose":     {uses(backup(Snapshot, "1"), dir(2, "11")), "", ""},
-		"newest on purpose":      {uses(dir(2, "111")), guardQuorum, ""},
-		"stalled archive":        {uses(dir(2, "111", released), backup(Archive, "1")), guardQuorum, ""},
-		"named by the alarm":     {uses(dir(2, "11", func(s *Source) { s.alarms = map[member.ID]uint64{2: 1} })), guardCorrupt, ""},
-		"unused on purpose":      {uses(dir(1, "11", func(s *Source) { s.Empty = true })), guardNoData, ""},
-		"encrypted on purpose":   {uses(backup(Archive, "11", damaged)), guardUnusable, guardUnusable},
-		"damaged on purpose":     {uses(dir(2, "11", damaged, func(s *Source) { s.damage = errors.New("bit") })), guardUnusable, ""},
-		"other may know its end": {both(changing, runs(survivor(2, 1, false))), guardQuorum, ""},
-		"empty on purpose":       {uses(dir(2, "")), guardNoData, guardNoData},
-		"undo by a minority":     {uses(dir(1, "1", foreign)), "", ""},
-		"undo by a majority":     {uses(dir(1, "1", foreign), dir(2, "1", foreign)), "", ""},
-		"archive of predecessor": {both(inherits, has(backup(Archive, "1", foreign))), "", ""},
-		"force is no choice":     {has(dir(2, "1", unreadable)), guardUnusable, guardUnusable},
+		"serves":                  {runs(survivor(2, 2, true)), guardServes, guardServes},
+		"successor runs":          {runs(successor(oldOrigin, nil)), guardRebuilt, guardRebuilt},
+		"reused address":          {runs(successor(newOrigin, nil)), "", ""},
+		"archived successor":      {func(f *facts) { f.successor = newOrigin }, guardRebuilt, ""},
+		"prepared to rejoin":      {func(f *facts) { f.awaited = []string{"url"} }, guardRebuilt, ""},
+		"repeated":                {func(f *facts) { f.repeated = true }, guardRebuilt, ""},
+		"hangs":                   {runs(peer{unclear: "timeout"}), guardUnclear, ""},
+		"voter runs":              {runs(survivor(2, 1, false)), guardQuorum, ""},
+		"majority of disks":       {has(dir(2, "1")), guardQuorum, ""},
+		"copy of this member":     {has(dir(1, "1")), "", ""},
+		"damaged voter":           {has(dir(2, "1", damaged)), "", ""},
+		"quarantined voter":       {has(dir(2, "1", func(s *Source) { s.barred = true })), "", ""},
+		"newer read replica":      {runs(survivor(4, 3, false)), guardNewer, guardNewer},
+		"newer WAL elsewhere":     {runs(waitsWithDamage(3, 1)), guardNewer, guardNewer},
+		"this one waits, damaged": {both(waitsHere, runs(survivor(3, 1, false))), "", ""},
+		"equal WAL elsewhere":     {runs(waitsWithDamage(2, 1)), "", ""},
+		"replaced WAL elsewhere":  {both(has(dir(1, "112")), runs(waitsWithDamage(5, 1))), "", ""},
+		"stranger in --join":      {runs(stranger), guardServes, guardServes},
+		"election":                {both(uses(backup(Snapshot, "1")), runs(survivor(2, 2, false), survivor(3, 2, false))), guardServes, guardServes},
+		"old copy of survivor":    {both(both(wiped, has(dir(2, "1"))), runs(survivor(2, 5, false))), guardNewer, guardNewer},
+		"successor survives":      {both(both(wiped, has(backup(Snapshot, "1"))), runs(lonely)), guardNewer, guardNewer},
+		"has met a successor":     {func(f *facts) { f.own.record.QuarantineReason = "it stands aside" }, guardRebuilt, ""},
+		"other has met one":       {runs(quarantined), guardRebuilt, ""},
+		"alarm":                   {uses(dir(2, "11", alarmed)), "", ""},
+		"alarm and removed":       {uses(dir(4, "11", alarmed)), guardRemoved, ""},
+		"change is unfinished":    {both(changing, has(dir(2, "1"))), "", ""},
+		"other knows its end":     {both(changing, has(dir(2, "11"))), guardQuorum, ""},
+		"removed":                 {has(dir(4, "111")), guardRemoved, ""},
+		"earlier on purpose":      {uses(backup(Snapshot, "1"), dir(2, "11")), "", ""},
+		"newest on purpose":       {uses(dir(2, "111")), guardQuorum, ""},
+		"stalled archive":         {uses(dir(2, "111", released), backup(Archive, "1")), guardQuorum, ""},
+		"named by the alarm":      {uses(dir(2, "11", func(s *Source) { s.alarms = map[member.ID]uint64{2: 1} })), guardCorrupt, ""},
+		"unused on purpose":       {uses(dir(1, "11", func(s *Source) { s.Empty = true })), guardNoData, ""},
+		"encrypted on purpose":    {uses(backup(Archive, "11", damaged)), guardUnusable, guardUnusable},
+		"damaged on purpose":      {uses(dir(2, "11", damaged, func(s *Source) { s.damage = errors.New("bit") })), guardUnusable, ""},
+		"other may know its end":  {both(changing, runs(survivor(2, 1, false))), guardQuorum, ""},
+		"empty on purpose":        {uses(dir(2, "")), guardNoData, guardNoData},
+		"undo by a minority":      {uses(dir(1, "1", foreign)), "", ""},
+		"undo by a majority":      {uses(dir(1, "1", foreign), dir(2, "1", foreign)), "", ""},
+		"archive of predecessor":  {both(inherits, has(backup(Archive, "1", foreign))), "", ""},
+		"force is no choice":      {has(dir(2, "1", unreadable)), guardUnusable, guardUnusable},
 	} {
 		for force, want := range map[bool]Guard{false: c.guard, true: c.forced} {
 			own := dir(1, "11")

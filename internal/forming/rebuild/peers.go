@@ -88,6 +88,8 @@ func (s *Source) describeRunning(peers []peer) {
 		s.Empty = p.peerInfo.Unused
 		s.members = p.members()
 		s.contents = p.peerInfo.Contents
+		// A member that waits with damaged files cannot help to form a quorum.
+		s.barred = s.barred || p.damaged
 	}
 }
 

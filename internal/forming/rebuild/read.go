@@ -35,6 +35,7 @@ func readDirectory(ctx context.Context, d datadir.Dir) (*Source, error) {
 	}
 	s := &Source{Kind: Directory, Path: d.Root}
 	s.data = d.Data()
+	s.walDir = d.WAL
 	s.lock, err = d.LockToRead()
 	s.Running = errors.Is(err, vfs.ErrLocked)
 	if err != nil && !s.Running {

@@ -52,6 +52,7 @@ type Plan struct {
 	// Name is the name of this machine for Options.On.
 	Name     string    `json:"name"`
 	DataDir  string    `json:"data_dir"`
+	WALDir   string    `json:"wal_dir,omitempty"`
 	PeerURLs []string  `json:"peer_urls,omitempty"`
 	Member   member.ID `json:"member_id,omitempty"`
 	Sources  []*Source `json:"sources,omitempty"`
@@ -155,6 +156,7 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 		return err
 	}
 	r.plan.DataDir = r.Dir.Root
+	r.plan.WALDir = r.Dir.WAL
 	resumed, err := resume(r.Dir, r.DryRun)
 	if err != nil {
 		return err

@@ -44,6 +44,7 @@ type Enrollment struct {
 type RejoinPlan struct {
 	Outcome  Outcome   `json:"outcome"`
 	DataDir  string    `json:"data_dir"`
+	WALDir   string    `json:"wal_dir,omitempty"`
 	PeerURLs []string  `json:"peer_urls,omitempty"`
 	Cluster  member.ID `json:"cluster_id,omitempty"`
 	// Via names a member of the cluster, and Source the data from which that was rebuilt, if it was.
@@ -56,6 +57,8 @@ type RejoinPlan struct {
 	Replaces string `json:"replaces,omitempty"`
 	// Loss describes the writes that only the old files have.
 	Loss string `json:"lost_writes,omitempty"`
+	// LossIn has the files with these writes that are intact, under the paths that they have afterwards.
+	LossIn []string `json:"lost_writes_in,omitempty"`
 	// Sides then describes these files and the cluster, in keys and times.
 	Sides []string `json:"sides,omitempty"`
 	Kept  []string `json:"kept,omitempty"`
@@ -94,6 +97,7 @@ func (r *rejoining) begin(ctx context.Context) (err error) {
 		return err
 	}
 	r.plan.DataDir = r.Dir.Root
+	r.plan.WALDir = r.Dir.WAL
 	if r.resumed, err = resume(r.Dir, r.DryRun); err != nil {
 		return err
 	}
@@ -158,6 +162,15 @@ func (r *rejoining) run(ctx context.Context) error {
 		return err
 	}
 	r.plan.Kept = swap.keptPaths()
+	for _, s := range a.lossIn {
+		switch {
+		case s.Problem != "":
+		case s != r.own:
+			r.plan.LossIn = append(r.plan.LossIn, s.Path)
+		case len(r.plan.Kept) > 0:
+			r.plan.LossIn = append(r.plan.LossIn, r.plan.Kept[0])
+		}
+	}
 	record.Replaced = replacedFiles(r.before.Replaced, r.plan.Kept)
 	if r.DryRun {
 		return nil

@@ -77,6 +77,8 @@ type raftLog struct {
 	lastWrite uint64
 	// openEnded is set if the source may have entries after its Index. It then has a Problem.
 	openEnded bool
+	// walDir is the separate directory of the WAL, or empty.
+	walDir string
 	// noWAL is set for a directory with a data file whose WAL is missing.
 	noWAL bool
 }
@@ -233,6 +235,14 @@ func (s *Source) option() string {
 		return "--use archive"
 	}
 	return "--use " + keytext.Command(s.Path)
+}
+
+// openCommand returns the command that serves a copy of the keys of a directory.
+func (s *Source) openCommand() string {
+	if s.walDir == "" {
+		return "coordd backup open " + keytext.Operands(s.Path)
+	}
+	return "coordd backup open " + keytext.WithFlags(s.Path, "--wal-dir", s.walDir)
 }
 
 // String returns the kind and the path.

@@ -75,8 +75,11 @@ func (e *exam) quorumSteps(silent []*member) (remark string, _ []Step) {
 		}
 	}
 
-	rebuild := e.rebuildSteps("If nobody has rebuilt the cluster elsewhere, " + revival(silent) +
-		", which loses nothing. Only if too few can return")
+	condition := "If nobody has rebuilt the cluster elsewhere"
+	if clause := revival(silent); clause != "" {
+		condition += ", " + clause + ", which loses nothing. Only if too few can return"
+	}
+	rebuild := e.rebuildSteps(condition)
 	begin := []Step{rebuild[0], {"A missing member that runs is cut off. To ask it for its view:", askAll}}
 	if foreign := slices.IndexFunc(silent, e.answersForOther); foreign >= 0 {
 		begin = []Step{{"Change nothing yet. The cluster at the address of " + silent[foreign].name + " may have " +
@@ -85,10 +88,11 @@ func (e *exam) quorumSteps(silent []*member) (remark string, _ []Step) {
 	return e.describe(e.compare()), slices.Concat(begin, []Step{notReplacedYet(answering)}, rebuild[1:])
 }
 
-// revival returns a clause that says how to get the silent voters back.
+// revival returns a clause that says how to get the silent voters back, or "". One that waits with damaged files
+// needs a quorum to return.
 func revival(silent []*member) string {
 	down := slices.DeleteFunc(slices.Clone(silent), (*member).waits)
-	waiting := slices.DeleteFunc(slices.Clone(silent), func(m *member) bool { return !m.waits() })
+	waiting := slices.DeleteFunc(slices.Clone(silent), func(m *member) bool { return !m.waits() || m.position() != nil })
 	var clauses []string
 	if len(down) > 0 {
 		clauses = append(clauses, fmt.Sprintf("start %s with %s data", names(down), verb(down, "its", "their")))

@@ -149,7 +149,7 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 	printKept(w, p)
 	if len(p.Writes) > 0 {
 		if hasKeysToCopy(p) {
-			printCopyBack(w, p.Replaced)
+			printCopyBack(w, p.Replaced, p.WALDir)
 		}
 		w.Line("If other machines have lost writes, too, `coordd rejoin` there says how to copy them back.")
 	}
@@ -190,11 +190,16 @@ func hasKeysToCopy(p *rebuild.Plan) bool {
 	return p.Replaced != "" && old.Problem == "" && !old.Empty && old.Path != p.Chosen.Path
 }
 
-// printCopyBack names the command that brings back keys that only the kept files have.
-func printCopyBack(w *output.Lines, kept string) {
+// printCopyBack names the command that brings back keys that only the kept files have. walDir is the member's
+// separate directory for the WAL, or empty.
+func printCopyBack(w *output.Lines, kept, walDir string) {
+	var wal string
+	if walDir != "" {
+		wal = " --wal-dir " + keytext.Command(walDir)
+	}
 	w.Line("When the cluster serves, this lists the keys that only the old files have, and can copy them back:")
-	w.Line("  coordd revert '' --prefix --only-missing --from-snapshot %s", keytext.Command(kept))
+	w.Line("  coordd revert '' --prefix --only-missing --from-snapshot %s%s", keytext.Command(kept), wal)
 	w.Line("Add your usual --endpoints and credentials. The list includes keys that were deleted on purpose.")
 	w.Line("It copies no deletions, users, roles, quotas or leases. To look at those:")
-	w.Line("  coordd backup open %s", keytext.Operands(kept))
+	w.Line("  coordd backup open %s%s", keytext.Operands(kept), wal)
 }

@@ -130,8 +130,8 @@ func rejoinView(p *rebuild.RejoinPlan, err error, dryRun bool) output.View {
 				w.Line("To leave that cluster for another one, stop all its members, and name the other with --endpoints.")
 			case p.Outcome != rebuild.Planned:
 				w.Line("%s is ready to join the cluster of %s.", p.DataDir, p.Via)
-				if p.Loss != "" && len(p.Kept) > 0 && !p.Damaged {
-					printCopyBack(w, p.Kept[0])
+				for _, kept := range p.LossIn {
+					printCopyBack(w, kept, p.WALDir)
 				}
 				w.Line("Next: start this member with its usual settings (with the packages: systemctl start coordd).")
 			default:
