@@ -74,6 +74,24 @@ func TestUndatedClusterBeganEmpty(t *testing.T) {
 	}
 }
 
+// The survivor of that disaster has been rebuilt, and a wiped member is to join it.
+func TestUndatedFilesBeganEmpty(t *testing.T) {
+	own := dir(1, "11", foreign, func(s *Source) { s.contents = &peerpb.Contents{Keys: 1} })
+	made := new(coorddpb.Rebuild)
+	for _, m := range own.members {
+		name := fmt.Sprint("m", m.ID)
+		m.PeerURLs = []string{"http://" + name}
+		made.Voters = append(made.Voters, &coorddpb.FormerVoter{Name: name, PeerUrls: m.PeerURLs})
+		if m.ID != 3 {
+			m.Name = name
+		}
+	}
+	_, err := admit(own, nil, []peer{successor(oldOrigin, made)}, false)
+	if text := fmt.Sprint(err); strings.Contains(text, adviseReplacing) || !strings.Contains(text, "began empty") {
+		t.Errorf("got %s", text)
+	}
+}
+
 func TestNoAdviceLeadsFromTheRealCluster(t *testing.T) {
 	own := dir(1, "11", func(s *Source) { s.contents = wipedContents })
 	all := refusalsBeside(own, anew(realContents))

@@ -91,7 +91,11 @@ func BeganEmpty(young, old *peerpb.InfoResponse) bool {
 // kept its disk.
 func beganWithout(a, b *peerInfo) bool {
 	neverRan := func(m *rpcpb.Member) bool { return m.GetName() == "" }
-	ranInB := slices.DeleteFunc(voters(b), neverRan)
+	ofB := voters(b)
+	for _, former := range b.Predecessor.GetRebuild().GetVoters() { // a rebuild begins with only one of them
+		ofB = append(ofB, &rpcpb.Member{Name: former.GetName(), PeerURLs: former.GetPeerUrls()})
+	}
+	ranInB := slices.DeleteFunc(ofB, neverRan)
 	shared := slices.DeleteFunc(voters(a), func(m *rpcpb.Member) bool { return !lists(ranInB, m) })
 	return slices.ContainsFunc(shared, neverRan) && len(slices.DeleteFunc(shared, neverRan)) > 0
 }
