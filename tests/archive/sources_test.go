@@ -81,3 +81,23 @@ func TestRebuildOffersTheSnapshotFromBeforeAWipe(t *testing.T) {
 	m.Stop()
 	prints(t, "Take the directory", rebuildOn(m, "--force", "--dry-run")...)
 }
+
+// The survivor is older than the archive, which an empty cluster has continued since.
+func TestTimelineBehindAnEmptyStartIsASource(t *testing.T) {
+	t.Parallel()
+	c := cluster.New(t, 1, "--backup-url", t.TempDir())
+	m := c.Members[0]
+	put(t, c.Native(t), "k", "old")
+	m.Stop()
+	stale := m.Dir + ".stale"
+	must.OK(t, os.CopyFS(stale, os.DirFS(m.Dir)))
+	c.Start(t)
+	put(t, c.Native(t), "k", "archived")
+	awaitArchived(t, c)
+	wipe(t, m)
+	c.Start(t)
+	put(t, c.Native(t), "k", "accident")
+	awaitArchived(t, c)
+	m.Stop()
+	prints(t, "superseded by the archive", rebuildOn(m, "--use", stale, "--force", "--dry-run")...)
+}

@@ -19,6 +19,7 @@ func waysAround(s *Source, newest, all []*Source) keytext.Layout {
 	switch {
 	case len(s.timelines) > 0:
 		latest := s.timelines[max(len(s.timelines)-maxChoices, 0):]
+		newest = slices.DeleteFunc(slices.Clone(newest), func(other *Source) bool { return slices.Contains(latest, other) })
 		steps = append(steps,
 			"Choose a state of the archive, and give up the writes that it lacks:"+string(listChoices(latest, all)),
 			fmt.Sprintf("`coordd backup open %s` shows the keys of each", keytext.WithFlags(s.Path, "--position", "POSITION")))

@@ -51,6 +51,10 @@ func (f *facts) losses(chosen, state *Source, here []string) (l Losses) {
 	if f.membersOf(state) == nil && chosen.stored().Kind == Archive {
 		l.Unseen = []string{"all other members, which the archive names only after its replay"}
 	}
+	if chosen.Running && f.membersOf(state) == nil {
+		// Its data file is locked, and it has not answered at the address in the settings.
+		l.Unseen = slices.Clone(chosen.record.Others)
+	}
 	seen := f.seen(chosen)
 	for _, m := range f.membersOf(state) {
 		switch {

@@ -50,12 +50,14 @@ type Options struct {
 type Plan struct {
 	Outcome Outcome `json:"outcome"`
 	// Name is the name of this machine for Options.On.
-	Name     string    `json:"name"`
-	DataDir  string    `json:"data_dir"`
-	WALDir   string    `json:"wal_dir,omitempty"`
-	PeerURLs []string  `json:"peer_urls,omitempty"`
-	Member   member.ID `json:"member_id,omitempty"`
-	Sources  []*Source `json:"sources,omitempty"`
+	Name string `json:"name"`
+	// NameUnknown is set if Name is only that of the host, because the settings have none and the member runs.
+	NameUnknown bool      `json:"name_unknown,omitempty"`
+	DataDir     string    `json:"data_dir"`
+	WALDir      string    `json:"wal_dir,omitempty"`
+	PeerURLs    []string  `json:"peer_urls,omitempty"`
+	Member      member.ID `json:"member_id,omitempty"`
+	Sources     []*Source `json:"sources,omitempty"`
 	// Chosen is the state with which the cluster begins, or nil. Its revision is exact after the rebuild.
 	Chosen *Source `json:"chosen,omitempty"`
 	Losses
@@ -169,6 +171,7 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 	if err := r.identify(r.own); err != nil {
 		return err
 	}
+	r.plan.NameUnknown = r.own.Running && !named
 	before, unused := readReceipt(r.Dir, r.own)
 	if unused {
 		r.own = before.unusedResult(r.own)
@@ -218,7 +221,7 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 	if err := r.listSources(ctx); err != nil {
 		return err
 	}
-	if err := r.addUndoneTimelines(ctx); err != nil {
+	if err := r.addNewerTimelines(ctx); err != nil {
 		return err
 	}
 	if r.peers, err = r.askAll(ctx, r.sources); err != nil {

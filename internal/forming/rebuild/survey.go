@@ -170,6 +170,27 @@ func (r *rebuilding) readArchive(ctx context.Context, s *Source) error {
 	return r.compareArchive(ctx, s)
 }
 
+// addNewerTimelines adds the end of each timeline that reaches beyond a directory of its cluster, unless that is the
+// archive's newest state already. After an empty start or a rebuild, it may have writes that this machine has missed.
+func (r *rebuilding) addNewerTimelines(ctx context.Context) error {
+	for _, s := range slices.Backward(r.timelines) {
+		listed := slices.ContainsFunc(r.sources, func(other *Source) bool {
+			return other.Kind == Archive && sameCluster(s, other)
+		})
+		ahead := slices.ContainsFunc(r.sources, func(other *Source) bool {
+			return other.Kind == Directory && !other.Empty && sameCluster(s, other) && s.Index > other.Index
+		})
+		if listed || !ahead {
+			continue
+		}
+		if err := r.compareArchive(ctx, s); err != nil {
+			return err
+		}
+		r.sources = append(r.sources, s)
+	}
+	return nil
+}
+
 // listTimelines notes the last state of each restore window of the archive.
 func (r *rebuilding) listTimelines(catalog *archive.Catalog, path string) {
 	for i, c := range catalog.Clusters {

@@ -63,23 +63,6 @@ func undoReturnsTo(present, earlier lineage.Cluster) bool {
 	return lineage.Relate(present, earlier) == lineage.Successor
 }
 
-// addUndoneTimelines adds what the archive has of the cluster to which an undo returns. It may have writes that this
-// machine has missed.
-func (r *rebuilding) addUndoneTimelines(ctx context.Context) error {
-	for _, s := range r.timelines {
-		listed := slices.ContainsFunc(r.sources, func(other *Source) bool { return other.Kind == Archive && other.end == s.end })
-		ahead := slices.ContainsFunc(r.undone, func(kept *Source) bool { return sameCluster(s, kept) && s.Index > kept.Index })
-		if listed || !ahead {
-			continue
-		}
-		if err := r.compareArchive(ctx, s); err != nil {
-			return err
-		}
-		r.sources = append(r.sources, s)
-	}
-	return nil
-}
-
 // undoable returns the sources among which an undo chooses.
 func (f *facts) undoable() []*Source {
 	return slices.DeleteFunc(slices.Clone(f.sources), func(s *Source) bool {

@@ -49,6 +49,7 @@ type rebuildFlags struct {
 	archive     ArchiveFlags
 	at          cliargs.TimeFlag
 	url, digits string
+	backupDir   string
 }
 
 // NewRebuild returns the command rebuild.
@@ -82,6 +83,7 @@ func NewRebuild(s *Settings) *cobra.Command {
 		"can get two holders whose fences both pass")
 	f.BoolVar(&o.options.Force, "force", false, "override all reasons of a refusal that names this flag; run without it first")
 	f.StringVar(&o.url, "backup-url", "", "URL or directory of the archive (default that in the member's settings)")
+	f.StringVar(&o.backupDir, "backup-dir", "", "directory of the scheduled snapshots (default that in the member's settings)")
 	f.StringVar(&o.digits, "revision-digits", "", "16 if clients have seen revisions of 16 digits that no source shows; "+
 		"14 for data of etcd whose clients round larger numbers")
 	f.String("secret-file", "", "file with the secret of the cluster, if the member's settings name none")
@@ -92,7 +94,7 @@ func NewRebuild(s *Settings) *cobra.Command {
 func (o *rebuildFlags) resolve(cmd *cobra.Command, c *embed.Config) (err error) {
 	r := &o.options
 	r.DryRun = o.dryRun
-	r.BackupDir = c.Backup.Dir
+	r.BackupDir = cmp.Or(o.backupDir, c.Backup.Dir)
 	r.Clock = clockByDigits[o.digits]
 	r.Target.Position = o.archive.position.Position
 	url := cmp.Or(o.url, c.Archive.URL)

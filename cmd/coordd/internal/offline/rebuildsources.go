@@ -19,7 +19,7 @@ import (
 const listedPaths = 2
 
 // printSources prints the sources, the superseded ones last, and what was not compared with them. refusal may be nil.
-func printSources(w *output.Lines, p *rebuild.Plan, hasArchive bool, refusal error) {
+func printSources(w *output.Lines, p *rebuild.Plan, o rebuild.Options, refusal error) {
 	w.Line("Sources on %s:", p.Name)
 	for _, superseded := range []bool{false, true} {
 		for _, s := range p.Sources {
@@ -28,7 +28,9 @@ func printSources(w *output.Lines, p *rebuild.Plan, hasArchive bool, refusal err
 			}
 		}
 	}
-	if !hasArchive {
+	if o.Archive == nil && o.BackupDir == "" {
+		w.Line("  No backups are known, but they may be newer. If there are any, add --backup-url or --backup-dir.")
+	} else if o.Archive == nil {
 		w.Line("  No archive is known. If the cluster has one, it may be newer: add --backup-url.")
 	}
 	if older := slices.Concat(p.KeptBefore, p.PassedOver.Replaced); len(older) > 0 {

@@ -34,13 +34,14 @@ func (v *rebuildView) of(p *rebuild.Plan, err error) output.View {
 			case p.Outcome == rebuild.Skipped:
 				w.Line("Nothing was changed: this is %s, and not %s. When the rebuilt member serves, run `coordd rejoin` here.",
 					p.Name, v.flags.options.On)
+				w.Line("Only if this is the one machine that is to rebuild, give --on %s.", keytext.Command(p.Name))
 			case p.Outcome != rebuild.Planned:
 				v.result(w, p)
 			case v.shown != nil && err == nil:
 				v.warnings(w, p)
 			case v.shown == nil && len(p.Sources) > 0:
 				v.flags.warnOfDefaults(w, p.PeerURLs)
-				printSources(w, p, v.flags.options.Archive != nil, err)
+				printSources(w, p, v.flags.options, err)
 				if o := v.flags.options; err != nil && (p.Preview || !o.Target.At.IsZero() || o.Target.Revision != 0) {
 					w.Line("To bring back only some keys, with no outage and no lost writes, see `coordd revert --help`.")
 				}
@@ -97,7 +98,11 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 	w.Line("Stop lock holders that do not use fencing tokens before you start the member.")
 	if v.flags.dryRun {
 		w.Line("Nothing was changed. To go on, stop all members, and repeat the command here without --dry-run")
-		w.Line("(in a script: --yes --on %s).", keytext.Command(p.Name))
+		name := keytext.Command(p.Name)
+		if p.NameUnknown {
+			name = "and the member's name"
+		}
+		w.Line("(in a script: --yes --on %s).", name)
 	}
 }
 
