@@ -23,6 +23,8 @@ type admission struct {
 	lossIn []*Source
 	// sides describes these files and the cluster, if there is a loss.
 	sides []string
+	// rights has those that only the old files have taken away.
+	rights Rights
 }
 
 // admit decides whether the member with the files own may give them up for the cluster that serves. kept are earlier
@@ -45,6 +47,7 @@ func admit(own *Source, kept []*Source, peers []peer, force bool) (a admission, 
 		loss, found := judge(s, a.cluster)
 		if loss != "" {
 			losses = append(losses, loss)
+			a.rights.addGivenUp(s, a.cluster)
 			a.lossIn = append(a.lossIn, s)
 		}
 		if loss != "" && (a.sides == nil || len(objections) == 0 && len(found) > 0) {

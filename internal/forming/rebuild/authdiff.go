@@ -44,7 +44,8 @@ type Right struct {
 	Kind RightKind `json:"kind"`
 	User string    `json:"user,omitempty"`
 	Role string    `json:"role,omitempty"`
-	// Permission is the one of the chosen state, of which the newer role lacks all or a part.
+	// Permission is the one of the chosen state, of which the newer role lacks all or a part. A rejoin does not
+	// know that state, and leaves it nil.
 	Permission *authpb.Permission `json:"permission,omitempty"`
 	// Text is a printable sentence that names the right. It differs for different rights.
 	Text string `json:"text"`
@@ -103,11 +104,14 @@ func (r *Rights) compare(chosen, newer *auth.State) {
 }
 
 func (r *Rights) compareEnabled(chosen, newer *auth.State) {
-	if chosen.Enabled || !newer.Enabled {
-		return
+	if !chosen.Enabled && newer.Enabled {
+		r.authenticationOff(chosen.User(auth.Root) != nil)
 	}
+}
+
+func (r *Rights) authenticationOff(hasRoot bool) {
 	steps := []string{"coordd auth enable"}
-	if chosen.User(auth.Root) == nil {
+	if !hasRoot {
 		steps = append(step("user add", auth.Root), steps...)
 	}
 	r.add(Right{Kind: AuthenticationOff}, steps, "Authentication is OFF, so everybody may do everything")
@@ -119,33 +123,62 @@ func (r *Rights) compareUser(chosen, newer *auth.State, name string) {
 	protected := chosen.Enabled && name == auth.Root
 	if is == nil {
 		if !protected {
-			r.add(Right{Kind: DeletedUser, User: name}, step("user delete", name), "The deleted user %s is back", name)
+			r.deletedUser(name)
 		}
 		return
 	}
 	if password(was) != "" && password(was) != password(is) {
-		r.add(Right{Kind: OldPassword, User: name}, step("user passwd", name), "The old password of %s works", name)
+		r.oldPassword(name)
 	}
 	if was.Generation != "" && was.Generation != is.Generation {
-		revoke := []string{"coordd credentials " + keytext.WithFlags(name, "--revoke")}
-		r.add(Right{Kind: RevokedCredentials, User: name}, revoke, "The revoked credentials of %s work", name)
+		r.revokedCredentials(name)
 	}
 	for _, role := range was.Roles {
 		_, exists := newer.Permissions(role)
 		switch {
 		case slices.Contains(is.Roles, role), protected && role == auth.Root:
 		case exists || role == auth.Root:
-			right := Right{Kind: RevokedRole, User: name, Role: role}
-			r.add(right, step("user revoke-role", name, role), "The user %s has the role %s", name, role)
+			r.revokedRole(name, role)
 		}
 	}
-	if limit := fmt.Sprint(is.MaxLeases); is.MaxLeases != 0 && (was.MaxLeases == 0 || was.MaxLeases > is.MaxLeases) {
-		format := "The user %s may have more than %s leases"
+	if is.MaxLeases != 0 && (was.MaxLeases == 0 || was.MaxLeases > is.MaxLeases) {
+		format := moreLeases
 		if was.MaxLeases == 0 {
 			format = "The leases of %s are not isolated, nor limited to %s"
 		}
-		r.add(Right{Kind: LeaseLimit, User: name}, step("lease isolate --leases "+limit, name), format, name, limit)
+		r.leaseLimit(name, is.MaxLeases, format)
 	}
+}
+
+func (r *Rights) deletedUser(name string) {
+	r.add(Right{Kind: DeletedUser, User: name}, step("user delete", name), "The deleted user %s is back", name)
+}
+
+func (r *Rights) oldPassword(name string) {
+	r.add(Right{Kind: OldPassword, User: name}, step("user passwd", name), "The old password of %s works", name)
+}
+
+func (r *Rights) revokedCredentials(name string) {
+	revoke := []string{"coordd credentials " + keytext.WithFlags(name, "--revoke")}
+	r.add(Right{Kind: RevokedCredentials, User: name}, revoke, "The revoked credentials of %s work", name)
+}
+
+func (r *Rights) revokedRole(name, role string) {
+	right := Right{Kind: RevokedRole, User: name, Role: role}
+	r.add(right, step("user revoke-role", name, role), "The user %s has the role %s", name, role)
+}
+
+func (r *Rights) deletedRole(name string) {
+	r.add(Right{Kind: DeletedRole, Role: name}, step("role delete", name), "The deleted role %s is back", name)
+}
+
+// moreLeases is a format for leaseLimit.
+const moreLeases = "The user %s may have more than %s leases"
+
+// leaseLimit adds a limit that is lost. The user and the limit fill the format.
+func (r *Rights) leaseLimit(name string, leases int64, format string) {
+	limit := fmt.Sprint(leases)
+	r.add(Right{Kind: LeaseLimit, User: name}, step("lease isolate --leases "+limit, name), format, name, limit)
 }
 
 // password returns the hash of the password with which a user can log in, or "".
@@ -167,7 +200,7 @@ func (r *Rights) compareRole(chosen, newer *auth.State, name string) {
 	was, _ := chosen.Permissions(name)
 	is, exists := newer.Permissions(name)
 	if !exists {
-		r.add(Right{Kind: DeletedRole, Role: name}, step("role delete", name), "The deleted role %s is back", name)
+		r.deletedRole(name)
 		return
 	}
 	var readable, writable interval.Tree[struct{}]

@@ -36,6 +36,9 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	if err != nil {
 		return err
 	}
+	if err := r.readLaterAccess(ctx, chosen, state); err != nil {
+		return err
+	}
 	// Windows does not rename a directory with an open file.
 	for _, s := range r.sources {
 		s.closeFile()

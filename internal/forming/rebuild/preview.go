@@ -38,18 +38,14 @@ var errTooLarge = errors.New("it is too large to count its keys")
 
 // readAccess reads the users, the roles and the alarms CORRUPT. It reads no row, because no key affects them.
 func (s *Source) readAccess() error {
-	m, err := apply.Open(s.data, apply.Options{Backend: backend.Options{ReadOnly: true, TablesOnly: true}})
+	m, err := openTables(s.data)
 	if err != nil {
 		return err
 	}
 	defer m.Close() // error ignored: The file is only read.
 	for _, e := range s.after(s.applied) {
-		// The entries that a member with wrong keys may propose still count. One of them sets the format level.
-		if entrykind.EntryHas(e, entrykind.NeedsKeys) && !entrykind.EntryHas(e, entrykind.AllowedIfDiverged) {
-			e = &raftpb.Entry{Index: e.Index, Term: e.Term}
-		}
 		// The machine stops at an entry of a newer release. A rebuild from this source reports that.
-		applyEntry(m, e)
+		applyToTables(m, e)
 	}
 	s.access = m.Auth.Current()
 	s.alarms = map[member.ID]uint64{}
@@ -59,6 +55,20 @@ func (s *Source) readAccess() error {
 		}
 	}
 	return nil
+}
+
+// openTables opens a data file without its rows, and read-only.
+func openTables(path string) (*apply.Machine, error) {
+	return apply.Open(path, apply.Options{Backend: backend.Options{ReadOnly: true, TablesOnly: true}})
+}
+
+// applyToTables applies an entry to a machine from openTables, or only advances its position if the entry needs keys.
+func applyToTables(m *apply.Machine, e *raftpb.Entry) {
+	// The entries that a member with wrong keys may propose still count. One of them sets the format level.
+	if entrykind.EntryHas(e, entrykind.NeedsKeys) && !entrykind.EntryHas(e, entrykind.AllowedIfDiverged) {
+		e = &raftpb.Entry{Index: e.Index, Term: e.Term}
+	}
+	applyEntry(m, e)
 }
 
 // count describes the keys of a source whose tables have been read. It leaves them unknown if the source is damaged,

@@ -24,6 +24,8 @@ type Rights struct {
 	AfterReplay bool `json:"after_replay,omitempty"`
 	// NotCompared names the sources that may have taken further rights away, each with the reason.
 	NotCompared []string `json:"not_compared,omitempty"`
+	// UnlistedIn has the directories of a rejoin that may have taken further rights away.
+	UnlistedIn []string `json:"unlisted_in,omitempty"`
 	// Omitted is the number of rights and logins that the receipt of an earlier run had no room for.
 	Omitted int `json:"omitted,omitempty"`
 }
@@ -76,12 +78,24 @@ func (f *facts) rights(chosen, state *Source) (r Rights) {
 			r.Restored = r.Restored || wentBack && len(r.Regained) > before
 		}
 	}
+	if chosen.Kind == Archive && f.hasUnseenWindowAfter(chosen) {
+		r.NotCompared = append(r.NotCompared, fmt.Sprintf("the later restore windows of %v", chosen))
+	}
 	if foreign {
 		r.compareEnabled(state.access, f.own.access)
 		r.NotCompared = append(r.NotCompared, fmt.Sprintf("%v, which belongs to another cluster", f.own))
 	}
 	r.tidy()
 	return r
+}
+
+// hasUnseenWindowAfter reports whether the cluster of a chosen archive goes on in another restore window, as after a
+// gap, and no source shows the rights at its end.
+func (f *facts) hasUnseenWindowAfter(chosen *Source) bool {
+	return slices.ContainsFunc(f.timelines, func(window *Source) bool {
+		shows := func(s *Source) bool { return s.showsAllRights() && s.covers(window) }
+		return sameCluster(window, chosen) && window.Index > chosen.Index && !slices.ContainsFunc(f.sources, shows)
+	})
 }
 
 // replacesProtectedCluster reports whether this machine has served an unrelated cluster with authentication. Its users
@@ -142,7 +156,8 @@ func (s *Source) hasChangesAfter(chosen, state *Source) bool {
 
 // showsAllRights reports whether the users and roles of s are known up to its end.
 func (s *Source) showsAllRights() bool {
-	return s.access != nil && !s.openEnded && (s.Index <= s.applied || s.log != nil || s.builtFrom != nil)
+	readable := s.access != nil && !s.openEnded && s.unread == ""
+	return readable && (s.Index <= s.applied || s.log != nil || s.builtFrom != nil)
 }
 
 // whyNotCompared describes a source that does not show all rights.
@@ -150,6 +165,8 @@ func (s *Source) whyNotCompared() string {
 	switch {
 	case s.Running:
 		return fmt.Sprintf("%v, which is in use", s)
+	case s.unread != "":
+		return s.unread
 	case s.Kind == Archive && s.Problem == "":
 		return fmt.Sprintf("the later entries of %v", s)
 	}

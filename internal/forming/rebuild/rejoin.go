@@ -62,6 +62,8 @@ type RejoinPlan struct {
 	// Sides then describes these files and the cluster, in keys and times.
 	Sides []string `json:"sides,omitempty"`
 	Kept  []string `json:"kept,omitempty"`
+	// Rights has those that only the old files have taken away. The cluster may never have had some of them.
+	Rights Rights `json:"rights,omitzero"`
 	// Damaged is set if the old files are known to be unusable.
 	Damaged bool `json:"damaged,omitempty"`
 }
@@ -193,6 +195,7 @@ func (r *rejoining) run(ctx context.Context) error {
 	})
 	if err == nil {
 		r.plan.Outcome = Done
+		r.plan.Rights.moved(r.Dir.Root, r.plan.Kept)
 	}
 	return err
 }
@@ -243,6 +246,7 @@ func (r *rejoining) describe(a admission) *restored.Rejoin {
 	r.plan.Member = a.member
 	r.plan.Loss = a.loss
 	r.plan.Sides = a.sides
+	r.plan.Rights = a.rights
 	r.plan.Damaged = r.own.Problem != ""
 	r.plan.Replica = r.Replica || r.before.Replica || self != nil && self.IsReplica || r.wasReplica(a.cluster)
 	record := &restored.Rejoin{

@@ -128,6 +128,8 @@ type archived struct {
 	contradicted []*Source
 	// replay is the plan for its state.
 	replay archive.Plan
+	// unread describes the entries that readLaterAccess could not read, or is empty.
+	unread string
 	// founded is the time of its first snapshot, if the cluster had no keys then.
 	founded time.Time
 	// timelines has the choices of an archive that has no single newest state.

@@ -1,6 +1,6 @@
 package offline
 
-// This file prints the rights that a rebuild brings back.
+// This file prints the rights that a rebuild or a rejoin brings back.
 
 import (
 	"cmp"
@@ -35,11 +35,7 @@ var mergedRights = map[rebuild.RightKind]struct{ title, command string }{
 // screen, so only the result of a rebuild has all commands of a long list.
 func printRights(w *output.Lines, p, shown *rebuild.Plan) {
 	r, before := p.Rights, shown.Rights
-	steps := 0
-	for _, right := range r.Regained {
-		steps += len(right.Steps)
-	}
-	long, finished := steps > listedSteps, p.Outcome != rebuild.Planned
+	long, finished := isLong(r.Regained), p.Outcome != rebuild.Planned
 	switch {
 	case long && !finished && r.Exceeds(before):
 		w.Line("%d RIGHTS COME BACK. The result lists the commands that take them away, and so does -w json:",
@@ -62,17 +58,52 @@ func printRights(w *output.Lines, p, shown *rebuild.Plan) {
 		w.Line("Only the first run has listed %d further rights and logins.", r.Omitted)
 	}
 	if len(r.FailingLogins) > 0 && !slices.Equal(r.FailingLogins, before.FailingLogins) {
-		w.Line("Logins that were added or changed since will fail: %s.", someNames(r.FailingLogins))
+		printFailingLogins(w, r.FailingLogins)
 	}
 	if r.LoginRequired && !before.LoginRequired {
 		w.Line("Authentication is on again, so clients without a login will fail.")
 	}
 	if r.AfterReplay && !before.AfterReplay {
-		w.Line("Rights that come back are known only after the replay, and are shown before anything changes.")
+		w.Line("The search for rights that come back runs after the replay, before anything changes.")
 	}
 	if len(r.NotCompared) > 0 && !slices.Equal(r.NotCompared, before.NotCompared) {
 		w.Line("Users and roles were not compared with %s.", strings.Join(r.NotCompared, ", nor with "))
 	}
+}
+
+// printRejoinRights prints the rights that only the old files of a rejoin have taken away.
+func printRejoinRights(w *output.Lines, p *rebuild.RejoinPlan) {
+	r := p.Rights
+	switch {
+	case isLong(r.Regained) && p.Outcome == rebuild.Planned:
+		w.Line("%d RIGHTS MAY BE BACK. The result lists the commands that take them away, and so does -w json:",
+			len(r.Regained))
+		printMergedRights(w, r.Regained)
+	case len(r.Regained) > 0:
+		w.Line("These RIGHTS MAY BE BACK in that cluster. Unless you have done so, take them away again as root:")
+		for _, right := range r.Regained {
+			printRight(w, right)
+		}
+	}
+	if len(r.FailingLogins) > 0 {
+		printFailingLogins(w, r.FailingLogins)
+	}
+	for _, path := range r.UnlistedIn {
+		w.Line("Changes of users and roles may be lost. To look at them: coordd backup open %s", keytext.Operands(path))
+	}
+}
+
+// isLong reports whether rights have too many commands for a plan.
+func isLong(rights []rebuild.Right) bool {
+	steps := 0
+	for _, right := range rights {
+		steps += len(right.Steps)
+	}
+	return steps > listedSteps
+}
+
+func printFailingLogins(w *output.Lines, names []string) {
+	w.Line("Logins that were added or changed since will fail: %s.", someNames(names))
 }
 
 func printRight(w *output.Lines, right rebuild.Right) {

@@ -45,3 +45,17 @@ func TestPrintedRights(t *testing.T) {
 		}
 	}
 }
+
+func TestRejoinPrintsRights(t *testing.T) {
+	p := &rebuild.RejoinPlan{}
+	right := rebuild.Right{Kind: rebuild.DeletedUser, User: "al", Text: "al is back", Steps: []string{"step"}}
+	p.Rights = rebuild.Rights{Regained: []rebuild.Right{right}, UnlistedIn: []string{"old"}}
+	for _, p.Outcome = range []rebuild.Outcome{rebuild.Planned, rebuild.Done} {
+		w := new(output.Lines)
+		rejoinView(p, nil, false).Simple(w)
+		text := w.String()
+		if !strings.Contains(text, "al is back: step") || !strings.Contains(text, "backup open old") {
+			t.Errorf("%v: got %q", p.Outcome, text)
+		}
+	}
+}

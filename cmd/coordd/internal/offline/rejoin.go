@@ -133,6 +133,7 @@ func rejoinView(p *rebuild.RejoinPlan, err error, dryRun bool) output.View {
 				for _, kept := range p.LossIn {
 					printCopyBack(w, kept, p.WALDir)
 				}
+				printRejoinRights(w, p)
 				w.Line("Next: start this member with its usual settings (with the packages: systemctl start coordd).")
 			default:
 				printRejoinPlan(w, p)
@@ -166,5 +167,6 @@ func printRejoinPlan(w *output.Lines, p *rebuild.RejoinPlan) {
 	for _, side := range p.Sides {
 		w.Line("  %s", side)
 	}
+	printRejoinRights(w, p)
 	w.Line("")
 }
