@@ -21,6 +21,11 @@
 // spans of about a megabyte ([Span]). Appends and Open build it. [Log.ReadSpan] reads only what the index
 // lists, and checks each record.
 //
+// # The rest of a damaged log
+//
+// [Read] refuses the same damage as Open. Its error lets offline tools read the records after the last
+// damage, if these provably continue a data file: see package walrest. No member starts from them.
+//
 // # Callers
 //
 // The drive loop of package raftnode writes the log. A background job of the server calls Release.

@@ -89,7 +89,7 @@ func Read(fs vfs.FS, dir string) (rec *Recovered, err error) {
 	o := &opener{Log: &Log{fs: fs, dir: dir}}
 	err = errors.Join(o.read(), o.leave())
 	if err != nil {
-		return nil, err
+		return nil, withRest(err, fs, dir)
 	}
 	return o.recovered(), nil
 }

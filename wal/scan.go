@@ -21,7 +21,7 @@ type scanner struct {
 type record struct {
 	header
 	payload []byte
-	next    int64 // offset of the record after it
+	next    int64 // offset of the record after it, which a damaged record has too if its header is intact
 }
 
 // damage is the error for a record that has changed since it was written.

@@ -37,6 +37,7 @@ var layers = []layer{
 	{"internal/disk/scratch", 0, "the temporary copies of data that a program removes before an abrupt end"},
 	{"internal/disk/diskfull", 0, "recognizes the errors of a full disk"},
 	{"internal/disk/watchdog", 0, "abandons an operation on a disk or store that hangs"},
+	{"internal/disk/walrest", 0, "the error through which offline tools reach the rest of a damaged WAL"},
 	{"internal/disk/pace", 1, "the limits of bulk work, which yields to the WAL"},
 	{"internal/secret", 1, "the certificates that follow from the secret of a cluster"},
 	{"internal/disk/statefile", 1, "small files with a checksum, which are replaced as a whole"},

@@ -35,7 +35,8 @@ func admit(own *Source, kept []*Source, peers []peer, force bool) (a admission, 
 	}
 	if a.cluster.continues(own) {
 		listed := slices.ContainsFunc(a.cluster.peerInfo.Members, func(m *rpcpb.Member) bool { return m.ID == uint64(own.id) })
-		a.member = listed && (own.Running || own.Problem == "" && own.record.QuarantineReason == "")
+		canStart := own.Problem == "" && !own.damagedWAL && own.record.QuarantineReason == ""
+		a.member = listed && (own.Running || canStart)
 	}
 	if a.member {
 		return a, nil

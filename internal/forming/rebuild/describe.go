@@ -59,6 +59,7 @@ func (s *Source) describe(all []*Source) Description {
 	add(s.Base != nil, fmt.Sprintf("its WAL replayed onto %v", s.Base))
 	add(s.Index != 0 && s.Term == 0, fmt.Sprintf("up to entry %d", s.Index))
 	add(s.Index != 0 && s.Term != 0, fmt.Sprintf("up to entry %d of term %d", s.Index, s.Term))
+	add(s.damagedWAL && s.Problem == "", "its WAL is damaged but no write is missing")
 	add(s.Running, "in use and not verified")
 	add(rank != "", rank)
 	d := Description{Relation: strings.Join(traits, ", "), Superseded: superseded}

@@ -15,7 +15,9 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/disk/datafile"
+	"github.com/coordd/coordd/internal/disk/walrest"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/forming/sessions"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
@@ -85,6 +87,9 @@ func (s *Source) readWAL(ctx context.Context, d datadir.Dir) error {
 	}
 	log, err := wal.Read(d.FS, d.WALDir())
 	if err != nil {
+		log, err = s.readPastDamage(err)
+	}
+	if err != nil {
 		return err
 	}
 	s.id = member.ID(log.Meta.MemberID)
@@ -114,6 +119,30 @@ func (s *Source) readWAL(ctx context.Context, d datadir.Dir) error {
 		s.data = path
 	}
 	return nil
+}
+
+// readPastDamage returns the intact rest of a WAL for which wal.Read has returned cause, provided that this rest
+// continues the data file. Otherwise it returns that error.
+func (s *Source) readPastDamage(cause error) (*wal.Recovered, error) {
+	var damaged *walrest.Error[*wal.Recovered]
+	if !errors.As(cause, &damaged) {
+		return nil, cause
+	}
+	if s.Running {
+		return nil, fmt.Errorf("%w (stop its member to see whether the rest of the WAL has all writes)",
+			advice.WithoutRemedy(cause))
+	}
+	at, err := backend.PositionOf(s.data)
+	if err != nil {
+		return nil, cause
+	}
+	log, err := damaged.Continuing(at.Index, at.Term)
+	if err != nil {
+		return nil, cause
+	}
+	s.damagedWAL = true
+	s.barred = true
+	return log, nil
 }
 
 // readFile describes a snapshot or a data file. plain is the path of its unpacked form.

@@ -43,7 +43,7 @@ func readReceipt(d datadir.Dir, own *Source) (_ *receipt, unused bool) {
 		return nil, false
 	}
 	// A member gets its origin with its first entries.
-	return &r, own.Origin == 0 && own.Problem == "" && !own.Running
+	return &r, own.Origin == 0 && own.Problem == "" && !own.damagedWAL && !own.Running
 }
 
 // unusedResult describes the directory of a rebuilt member that has never served. It belongs to no cluster yet, so it

@@ -64,7 +64,7 @@ type RejoinPlan struct {
 	Kept  []string `json:"kept,omitempty"`
 	// Rights has those that only the old files have taken away. The cluster may never have had some of them.
 	Rights Rights `json:"rights,omitzero"`
-	// Damaged is set if the old files are known to be unusable.
+	// Damaged is set if the old files are known to be damaged.
 	Damaged bool `json:"damaged,omitempty"`
 }
 
@@ -247,7 +247,7 @@ func (r *rejoining) describe(a admission) *restored.Rejoin {
 	r.plan.Loss = a.loss
 	r.plan.Sides = a.sides
 	r.plan.Rights = a.rights
-	r.plan.Damaged = r.own.Problem != ""
+	r.plan.Damaged = r.own.Problem != "" || r.own.damagedWAL
 	r.plan.Replica = r.Replica || r.before.Replica || self != nil && self.IsReplica || r.wasReplica(a.cluster)
 	record := &restored.Rejoin{
 		Cluster: peerInfo.ClusterId,

@@ -81,13 +81,16 @@ type raftLog struct {
 	walDir string
 	// noWAL is set for a directory with a data file whose WAL is missing.
 	noWAL bool
+	// damagedWAL is set if the WAL is damaged only where the data file makes up for it. That is no Problem, but the
+	// member cannot start.
+	damagedWAL bool
 }
 
 // identity says whose data a directory has. It is zero for other sources.
 type identity struct {
 	id, cluster member.ID
 	record      splitbrain.Former
-	// barred is set for a member that would not lead, see [splitbrain.Barred].
+	// barred is set for a member that would not lead, see [splitbrain.Barred], or cannot start with its WAL.
 	barred bool
 }
 

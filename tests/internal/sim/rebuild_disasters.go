@@ -3,6 +3,7 @@ package sim
 // This file has the situations in which an operator needs the commands rebuild and rejoin.
 
 import (
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/walrest"
+	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )
@@ -203,6 +206,14 @@ func (u *rebuilder) damageMost() {
 	u.intact = minority[0]
 	u.strike(u.stations, u.intact)
 	inWAL := u.oneIn(4)
+	if inWAL && u.oneIn(2) && u.damageOldRecords(majority) {
+		u.excuseDestroyed()
+		// With this copy, the directories would be a quorum if both members could start.
+		var f rebuildFlags
+		f.From = append(f.From, u.intact.disk)
+		u.recoverAt(s, f)
+		return
+	}
 	for _, other := range majority {
 		u.export(other)
 		if inWAL {
@@ -251,6 +262,31 @@ func (u *rebuilder) damageData(s *station) {
 	}
 	u.timeline.add(s.name, "damage in the data file: %s", h.what)
 	u.must(h.apply(s.disk.Data()))
+}
+
+// damageOldRecords damages the first record in the WAL of each member. It reports whether all data files make up for
+// that, so that each directory still has all its writes.
+func (u *rebuilder) damageOldRecords(group []*station) bool {
+	// The first payload follows the header of the segment and that of its record.
+	const firstPayload = 512 + 24
+	for _, s := range group {
+		u.export(s)
+		segments, err := filepath.Glob(filepath.Join(s.disk.WALDir(), "*.wal"))
+		u.must(err)
+		h := harm{at: firstPayload, data: []byte("bad")}
+		u.must(h.apply(segments[0]))
+		u.timeline.add(s.name, "damage in the first record of the WAL")
+		at, err := backend.PositionOf(s.disk.Data())
+		u.must(err)
+		var damaged *walrest.Error[*wal.Recovered]
+		if _, err := wal.Read(vfs.OS(), s.disk.WALDir()); !errors.As(err, &damaged) {
+			return false
+		}
+		if _, err := damaged.Continuing(at.Index, at.Term); err != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // damageWAL makes the WAL unreadable, so that only the writes in the data file remain.

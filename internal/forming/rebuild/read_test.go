@@ -1,0 +1,80 @@
+//go:build unix
+
+package rebuild
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/must"
+)
+
+// withDamagedWrite returns a member with three writes, of which its data file has the first. One of them, counted
+// from 0, is damaged in the WAL. intact describes the member before that.
+func withDamagedWrite(t *testing.T, n int) (d datadir.Dir, intact *Source) {
+	d, _ = stoppedMember(t)
+	early := must.Get(os.ReadFile(d.Data()))(t)
+	putEmbedded(t, d)
+	putEmbedded(t, d)
+	must.OK(t, os.WriteFile(d.Data(), early, 0o600))
+	intact = must.Get(readDirectory(t.Context(), d))(t)
+	intact.close()
+
+	path := must.Get(filepath.Glob(filepath.Join(d.WALDir(), "*.wal")))(t)[0]
+	segment := must.Get(os.ReadFile(path))(t)
+	// The marks at the ends of sectors may interrupt a request.
+	var content []byte
+	for i := 0; i < len(segment); i += 512 {
+		content = append(content, segment[i:i+511]...)
+	}
+	at := -1
+	for range n + 1 {
+		at += 1 + bytes.Index(content[at+1:], []byte("\x0a\x01k\x12\x01v"))
+	}
+	segment[at+at/511] ^= 1
+	must.OK(t, os.WriteFile(path, segment, 0o600))
+	return d, intact
+}
+
+func TestDamagedRecordThatTheDataFileHas(t *testing.T) {
+	d, intact := withDamagedWrite(t, 0)
+	s := must.Get(readDirectory(t.Context(), d))(t)
+	s.close()
+	if text := s.describe([]*Source{s}).Relation; s.Index != intact.Index || !strings.Contains(text, "WAL is damaged") {
+		t.Fatalf("got %q with the problem %q, want entry %d", text, s.Problem, intact.Index)
+	}
+
+	dry := RejoinOptions{DryRun: true}
+	must.Get(Rejoin(t.Context(), machineAt(d, rebuiltFrom(s, s.Index)), dry))(t)
+	if _, err := Rejoin(t.Context(), machineAt(d, rebuiltFrom(s, s.applied)), dry); guardOf(err) != guardLostWrites {
+		t.Errorf("rejoin with a cluster that has only the data file: got %v", err)
+	}
+	same := &peerpb.InfoResponse{ClusterId: uint64(s.cluster), Origin: s.Origin, Leader: 1}
+	same.Members = []*rpcpb.Member{{ID: uint64(s.id)}}
+	cluster := []peer{{peerInfo: same, serves: true}}
+	if a, _ := admit(intact, nil, cluster, false); !a.member {
+		t.Error("the intact files are not those of a member")
+	}
+	if a, _ := admit(s, nil, cluster, false); a.member {
+		t.Error("rejoin leaves a member that cannot start as it is")
+	}
+
+	// The only voter would be a quorum if it could start.
+	must.Get(Rebuild(t.Context(), machineAt(d, nil), Options{}))(t)
+	if version := putEmbedded(t, d); version != 4 {
+		t.Errorf("the fourth write has version %d", version)
+	}
+}
+
+func TestDamagedRecordThatTheDataFileLacks(t *testing.T) {
+	d, _ := withDamagedWrite(t, 1)
+	if _, err := Rebuild(t.Context(), machineAt(d, nil), Options{Force: true}); guardOf(err) != guardUnusable {
+		t.Errorf("got %v", err)
+	}
+}
