@@ -214,12 +214,15 @@ func TestChoiceOfAClusterIsNoEarlierState(t *testing.T) {
 	wiped := func() *Source { return dir(1, "1", foreign, func(s *Source) { s.contents = wipedContents }) }
 	snapshot := backup(Snapshot, "11", func(s *Source) { s.contents = realContents })
 	end := backup(Archive, "11")
+	newest := backup(Snapshot, "111", func(s *Source) { s.scheduled = true })
 	for name, c := range map[string]struct {
 		facts facts
 		want  bool
 	}{
 		"snapshot on an empty machine":   {facts{sources: []*Source{dir(1, ""), snapshot}, explicit: snapshot}, true},
 		"snapshot beside an empty start": {facts{sources: []*Source{wiped(), snapshot}, explicit: snapshot}, false},
+		"the only snapshot":              {facts{sources: []*Source{dir(1, ""), newest}, explicit: newest}, true},
+		"snapshot ahead of the archive":  {facts{sources: []*Source{newest, end}, explicit: newest}, false},
 		"time":                           {facts{sources: []*Source{wiped(), end}, explicit: end, pointInTime: true}, true},
 		"end of a timeline":              {facts{explicit: end, pointInTime: true, wholeTimeline: true}, false},
 		"end of an earlier window": {

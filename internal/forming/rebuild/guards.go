@@ -102,10 +102,19 @@ func (f *facts) earlier(chosen *Source) bool {
 	case f.wholeTimeline:
 		return slices.ContainsFunc(f.timelines, hasLater)
 	case chosen.Kind == Snapshot:
-		// Beside a cluster that began empty, a snapshot is the way back to the real data, of which others may have more.
-		return !slices.ContainsFunc(f.sources, func(s *Source) bool { return beginningOf(s, chosen.asPeerInfo()) == ownBeganEmpty })
+		return !f.offers(chosen)
 	}
 	return f.pointInTime
+}
+
+// offers reports whether a refusal would offer a snapshot as a candidate for the newest data. Whoever takes it wants
+// these, of which other machines may have more.
+func (f *facts) offers(snapshot *Source) bool {
+	if _, refusal := choose(f.sources); refusal == nil {
+		return false
+	}
+	beganEmpty := func(s *Source) bool { return beginningOf(s, snapshot.asPeerInfo()) == ownBeganEmpty }
+	return snapshot.scheduled || slices.ContainsFunc(f.sources, beganEmpty)
 }
 
 // undoes reports whether the rebuild returns from the member's files to earlier ones, or to another cluster.

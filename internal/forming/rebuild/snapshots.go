@@ -51,6 +51,7 @@ var snapshotName = regexp.MustCompile(`([^-]*)-\d{8}T\d{6}Z-(\d+)\.db(\.unconfir
 func (r *rebuilding) addSnapshots(ctx context.Context) error {
 	files, err := r.peekAll(ctx)
 	found := r.sortOut(files, r.sources, r.timelines)
+	current := found.own
 	if r.Use == string(Snapshot) && len(found.own) == 0 {
 		found.own, found.replaced = found.replaced, nil
 	}
@@ -64,6 +65,7 @@ func (r *rebuilding) addSnapshots(ctx context.Context) error {
 			s = r.addUnreadable(file.Path, err)
 		}
 		s.previous = file.previous
+		s.scheduled = slices.Contains(current, file)
 		added = append(added, s)
 	}
 	r.moveArchiveBehind(added)

@@ -58,6 +58,8 @@ type Source struct {
 	builtFrom *Source
 	// previous is the next best file in --backup-dir after a scheduled snapshot, or nil.
 	previous *Source
+	// scheduled is set for the newest snapshot in --backup-dir of a cluster that was not replaced.
+	scheduled bool
 
 	raftLog
 	identity
