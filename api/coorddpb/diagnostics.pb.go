@@ -1165,8 +1165,8 @@ type Conflict struct {
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// reason states the facts for people, without advice.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	// other_peer_url and other_client_url are addresses of the other member. They are set for the kind
-	// contested-by-quarantined, as far as they are known.
+	// other_peer_url and other_client_url are addresses of the other member. They are set for the kinds
+	// contested-by-quarantined and contested-by-stranded, as far as they are known.
 	OtherPeerUrl   string `protobuf:"bytes,3,opt,name=other_peer_url,json=otherPeerUrl,proto3" json:"other_peer_url,omitempty"`
 	OtherClientUrl string `protobuf:"bytes,4,opt,name=other_client_url,json=otherClientUrl,proto3" json:"other_client_url,omitempty"`
 	unknownFields  protoimpl.UnknownFields

@@ -2,7 +2,8 @@ package advice
 
 // This file has the advice for a member that has met another cluster, or a copy of itself. The first step of a list is
 // the next one, and discards nothing that the operator has not chosen to give up. No step leads from data that clients
-// have written to a cluster that began empty.
+// have written to a cluster that began empty. No step chooses the source of a rebuild with --use: the archive or a
+// snapshot may be newer than the member's files, and only rebuild compares them.
 
 import (
 	"cmp"
@@ -53,6 +54,9 @@ const (
 	// ContestedByQuarantined is a quarantined process with data in whose place the member's cluster may have begun
 	// empty.
 	ContestedByQuarantined Kind = "contested-by-quarantined"
+	// ContestedByStranded is a process with data, such as a read replica, most of whose voters have the names and
+	// addresses of voters of the member's cluster.
+	ContestedByStranded Kind = "contested-by-stranded"
 )
 
 // The kinds of a member that must wait or stop because of what the others have answered.
@@ -126,14 +130,15 @@ const (
 	// RaiseRevisions is the advice for an operator who keeps the older side of a split brain.
 	RaiseRevisions = "If you choose a cluster from which the other was restored, and clients have used both, " +
 		"its revisions and fencing tokens are too low. " +
-		"To raise them, stop both, and run `coordd rebuild --use DIR` with its data first " +
+		"To raise them, stop both, and first run `coordd rebuild` with its newest data " +
 		"(docs/undo.md#undo-a-restore). If it objects only that the cluster was rebuilt already, add --force."
 )
 
 const beganEmptyPage = "docs/split.md#a-cluster-began-empty"
 
 // forceRebuild completes the advice to rebuild from a quarantined member, after the other cluster was stopped.
-const forceRebuild = "If it objects only that the member stands aside, add --force"
+const forceRebuild = "If it lists choices, take the newest data of this member's cluster. " +
+	"If it objects only that the member stands aside, add --force"
 
 // rejoinOthers is the step after a rebuild.
 var rejoinOthers = Step{
@@ -172,6 +177,7 @@ func splitBrainRows() []row {
 		conflictRow(Contested, nil, Conflict.contestedSteps),
 		conflictRow(ContestedByLater, nil, Conflict.laterSteps),
 		conflictRow(ContestedByQuarantined, Conflict.displacedLine, Conflict.displacedSteps),
+		conflictRow(ContestedByStranded, Conflict.strandedLine, Conflict.displacedSteps),
 
 		conflictRow(VoterBehind, Conflict.behindLine, nil),
 		// A learner never campaigns, so coordd overrule would change nothing.
@@ -371,6 +377,11 @@ func (Conflict) displacedLine() string {
 		"Follow the advice in its log (" + beganEmptyPage + ")"
 }
 
+func (Conflict) strandedLine() string {
+	return ". If the machines of this cluster have lost their disks, that member may have the only copy of the real " +
+		"data, so do not rejoin or wipe it. Run coordd doctor (" + beganEmptyPage + ")"
+}
+
 func (c Conflict) displacedSteps() []Step {
 	text := "Do not rejoin, remove or wipe that member: if the machines of this cluster have lost their disks, it " +
 		"may have the only copy of the real data (" + beganEmptyPage + "). "
@@ -400,7 +411,7 @@ func (c Conflict) overrule() string { return "`" + c.Overrule + "`" }
 
 func (c Conflict) rejoin() string { return withSettings(c.Rejoin) }
 
-func (c Conflict) rebuild() string { return withSettings(c.rebuildFrom(c.dir())) }
+func (c Conflict) rebuild() string { return withSettings(c.Rebuild) }
 
 func withSettings(command string) string { return "`" + command + "` with the member's settings" }
 
@@ -441,21 +452,16 @@ func (c Conflict) overruleSteps(text string) []Step {
 	}
 }
 
-// rebuildSteps returns a rebuild from the member's data. It continues the sentence in text.
+// rebuildSteps returns a rebuild of the member's cluster. It continues the sentence in text.
 func (c Conflict) rebuildSteps(text string) []Step {
 	return []Step{
 		{
-			text + "stop " + c.Name + ", rebuild the cluster from its data, and start it again. The command shows its " +
+			text + "stop " + c.Name + ", rebuild the cluster on its machine, and start it again. The command shows its " +
 				"plan, and asks before it changes anything. " + forceRebuild + ". " + AddSettings + ":",
-			c.rebuildFrom(c.dir()),
+			c.Rebuild,
 		},
 		rejoinOthers,
 	}
-}
-
-// rebuildFrom returns the command that rebuilds from a source, which is one word for a shell.
-func (c Conflict) rebuildFrom(source string) string {
-	return c.Rebuild + " --use " + source
 }
 
 // rejoinStep returns the step that makes the member one of the other cluster. It continues the sentence in text.
@@ -472,8 +478,9 @@ func (c Conflict) undoStep(condition string) Step {
 	return Step{
 		fmt.Sprintf("%s: stop both clusters, and rebuild from the old data (docs/undo.md#undo-a-restore). "+
 			"That raises the revision, so fencing tokens do not repeat. Run this on the machine of %s, "+
-			"and then `coordd rejoin` on the others:", condition, c.Name),
-		c.rebuildFrom(c.dir()),
+			"and then `coordd rejoin` on the others. If it lists choices, take the newest data of the old cluster:",
+			condition, c.Name),
+		c.Rebuild,
 	}
 }
 
@@ -485,8 +492,9 @@ func (c Conflict) undoInstead() Step {
 // laterDataSteps returns the steps that lead to the data of a restored cluster which only the archive shows.
 func (c Conflict) laterDataSteps() []Step {
 	restore := Step{
-		"If the later directories are lost, stop all members, and rebuild the later cluster from the archive:",
-		c.rebuildFrom("archive"),
+		"If the later directories are lost, stop all members, and rebuild the later cluster from its backups. " +
+			"Of the choices that the command lists, take the newest data of that cluster. " + AddSettings + ":",
+		c.Rebuild,
 	}
 	if c.Archive.Restores {
 		restore = Step{Text: "If the later directories are lost, keep the old ones, and start the members with empty " +

@@ -108,6 +108,7 @@ func decide(f facts) (d decision) {
 		d.add(f.remembered(own))
 	}
 	d.add(f.namesakes(own))
+	d.add(f.stranded())
 	if d.verdict >= Wait {
 		d.split = problem{}
 		d.namesake = problem{}

@@ -112,3 +112,28 @@ func (f facts) mayDisplace(a answer, id sideID) bool {
 	holdsData := c.Aside && !c.Unused && f.evidence(a) && f.relationOf(a, id) == separate
 	return holdsData && !isSuccessor(f.self) && !intrudes(c, f.self, id)
 }
+
+// stranded returns a warning if our cluster may have begun empty in the place of most voters of a member with data and
+// without a leader. Our settings lack the address of a read replica, so its answer is no evidence, and decides nothing.
+// A neighbour that has left us one of its machines, or only addresses, causes no warning.
+func (f facts) stranded() decision {
+	if !f.self.Served || isSuccessor(f.self) {
+		return decision{}
+	}
+	kept := func(theirs *rpcpb.Member) bool {
+		return !slices.ContainsFunc(voters(f.self), func(ours *rpcpb.Member) bool {
+			return ours.GetName() != "" && ours.GetName() == theirs.GetName() && overlap(ours.PeerURLs, theirs.PeerURLs)
+		})
+	}
+	for _, a := range f.answers {
+		if !f.counts(a) || !used(a) || hasLeader(a) {
+			continue
+		}
+		id, sameSide := f.sideOf(a.Info)
+		replaced := slices.DeleteFunc(voters(a.Info), kept)
+		if !sameSide && f.relationOf(a, id) == separate && 2*len(replaced) > len(voters(a.Info)) {
+			return f.pointTo(advice.ContestedByStranded, a, id)
+		}
+	}
+	return decision{}
+}

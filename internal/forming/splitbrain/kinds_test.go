@@ -198,3 +198,29 @@ func TestReasonInTheRecord(t *testing.T) {
 		}
 	}
 }
+
+// All voters were wiped, and serve. A read replica, whose address they do not know, contacts them with the real data.
+func TestReadReplicaOfWipedVoters(t *testing.T) {
+	for name, x := range map[string]struct {
+		change func(self, replica *peerInfo)
+		warns  bool
+	}{
+		"another cluster id":  {func(_, _ *peerInfo) {}, true},
+		"quarantined":         {func(self, c *peerInfo) { c.ClusterId, c.Aside = self.ClusterId, true }, true},
+		"it has no writes":    {func(_, c *peerInfo) { c.Unused = true }, false},
+		"it has a leader":     {func(_, c *peerInfo) { c.Leader = 3 }, false},
+		"ours was rebuilt":    {func(self, _ *peerInfo) { self.Revision = raisedRevision }, false},
+		"one reused machine":  {func(_, c *peerInfo) { copy(c.Members, listOf(1, 5, 6)) }, false},
+		"only reused address": {func(_, c *peerInfo) { c.Members[0].Name, c.Members[1].Name = "a", "b" }, false},
+	} {
+		self, replica := written(1, 1).Info, answerOf(4, "good", "starting", false)
+		replica.Info.ClusterId, replica.Info.Members = 8, listOf(1, 2, 3, 4)
+		replica.Info.Members[3].IsLearner = true
+		x.change(self, replica.Info)
+		d := decide(facts{self: self, answers: []answer{written(2, 1), written(3, 1), replica}})
+		warns := d.notice.kind == advice.ContestedByStranded && d.notice.peerURL == urlOf(4)
+		if d.verdict != Serve || d.alarm().exists() || d.contested != x.warns || warns != x.warns {
+			t.Errorf("%s: got %+v", name, d)
+		}
+	}
+}

@@ -149,7 +149,12 @@ func (f facts) noticeOf(a answer, id sideID) decision {
 	if !f.mayDisplace(a, id) {
 		return decision{notice: f.contestedBy(a, id)}
 	}
-	p := problemOf(advice.ContestedByQuarantined, f.describeBoth(a, id), f.dir)
+	return f.pointTo(advice.ContestedByQuarantined, a, id)
+}
+
+// pointTo returns the warning that the member which has given an answer may have the real data.
+func (f facts) pointTo(kind advice.Kind, a answer, id sideID) decision {
+	p := problemOf(kind, f.describeBoth(a, id), f.dir)
 	p.peerURL = a.URL
 	if urls := find(a.Info.Members, a.Info.MemberId).GetClientURLs(); len(urls) > 0 {
 		p.clientURL = urls[0]

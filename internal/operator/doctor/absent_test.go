@@ -99,3 +99,16 @@ func TestQuorumDoesNotRelyOnAFullDisk(t *testing.T) {
 		t.Errorf("got %+v", s)
 	}
 }
+
+// An initial member that has never run here may have the only copy of an earlier cluster's data.
+func TestOnlyAnAddedMemberIsToldToStartEmpty(t *testing.T) {
+	for added, want := range map[bool]string{true: "a new data directory", false: "the data directory that it has"} {
+		d := healthy(3)
+		m := d.Members[2]
+		m.Report, m.Member.Name, m.Member.IsLearner, m.Promoting = nil, "", added, added
+		found := Examine([]Answer{{Description: d}}, nil)
+		if len(found) != 1 || found[0].Check != "member-never-started" || !strings.Contains(found[0].Next[0].Text, want) {
+			t.Errorf("added %t: got %+v", added, found)
+		}
+	}
+}

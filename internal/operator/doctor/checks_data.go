@@ -123,7 +123,8 @@ var backupChecks = []Check{
 		Degrades:   Urgent,
 		Section:    "backup.md#scheduled-backups",
 		Meaning: "The members have bootstrapped an empty cluster while `--backup-dir` had snapshots of another cluster " +
-			"with one of their names and peer URLs. The finding ends with a rebuild, or when you move those snapshots away.",
+			"with one of their names and peer URLs. The finding ends with a rebuild, or when you move those snapshots away. " +
+			"It also appears while a member of an earlier cluster, such as a read replica, still contacts these voters as its own.",
 	},
 	{
 		Name:       "backup-fails",
@@ -195,6 +196,7 @@ var backupChecks = []Check{
 		Degrades:   Urgent,
 		Section:    "backup.md#check-the-archive",
 		Alerts:     "ArchiveNotRestorable ArchiveBehind ArchiveFails Split",
+		Follows:    "stands-aside",
 		Meaning:    "The archive also has the newest state of another cluster.",
 	},
 	{

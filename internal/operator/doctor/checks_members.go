@@ -105,7 +105,7 @@ var memberChecks = []Check{
 		Degrades:   Urgent,
 		Section:    "members.md#add-a-member",
 		Alerts:     "MemberDown PeerUnreachable",
-		Meaning:    "A member was added, and has never answered.",
+		Meaning:    "An added member has never answered, or the cluster was bootstrapped without one of its initial members.",
 	},
 	{
 		Name:       "member-starting",

@@ -47,3 +47,15 @@ func TestNoRejoinToEmptyStart(t *testing.T) {
 		t.Errorf("%+v", f)
 	}
 }
+
+// An archive that staging shares has two earlier clusters, which must not be offered in the same words.
+func TestLaterTimelineIsOfferedWithAWarning(t *testing.T) {
+	e := new(exam)
+	e.adopt([]Answer{{Description: healthy(1)}})
+	next := e.emptyStartSteps(e.self, []*coorddpb.ArchiveTimeline{{Position: "first"}, {Position: "second"}})
+	for i, want := range map[int]string{1: "the earliest cluster", 2: "may be staging"} {
+		if !strings.Contains(next[i].Text, want) {
+			t.Errorf("step %d lacks %q: %+v", i, want, next[i])
+		}
+	}
+}

@@ -85,6 +85,8 @@ type exam struct {
 	answers  []Answer
 	flags    []string
 	findings []Finding
+	// apart has the quarantined members that were reported with their own clusters.
+	apart []*member
 }
 
 // checks are all checks of one cluster. Findings of the same severity have this order.
@@ -148,6 +150,7 @@ func (e *exam) withoutQuarantined(sides [][]Answer) (rest [][]Answer) {
 		quarantined.adopt(side)
 		quarantined.sides()
 		quarantined.copies()
+		e.apart = append(e.apart, quarantined.members...)
 		// Members of different clusters may have the same name.
 		where := fmt.Sprintf("Its cluster %s answers at %s.", quarantined.identity(), strings.Join(quarantined.endpoints, ", "))
 		for _, f := range quarantined.findings {
@@ -240,6 +243,9 @@ func (e *exam) differentClusters(sides [][]Answer) {
 	next := []Step{{Text: "Give each client the endpoints of only one cluster. " +
 		"If both claim to be the same cluster, save a snapshot of each, and choose one. " + advice.RejoinLosers}}
 	next = append(next, Step{Text: advice.RaiseRevisions})
+	if keep := e.strandedSteps(sides); keep != nil {
+		next = keep
+	}
 	for _, side := range sides {
 		var endpoints []string
 		for _, a := range side {

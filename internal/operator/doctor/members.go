@@ -70,6 +70,16 @@ func (e *exam) silentMembers() {
 			continue
 		}
 		remove := e.command("member", "remove", m.argument())
+		// An added member gets its vote only after it has run, so a voter without a name is an initial member.
+		if m.Member.GetName() == "" && !m.waits() && m.votes() {
+			e.add("member-never-started", Urgent, "The voter "+seen+" It has never run in this cluster.",
+				"The cluster tolerates one failure fewer. If that machine has earlier data, the other members may have "+
+					"lost their disks and begun empty, and it may have the only copy of the real data.",
+				Step{Text: "Start it with the data directory that it has, and do not wipe or replace that directory. " +
+					"With earlier data, it quarantines itself, and doctor then says how to keep them."},
+				Step{"Only if its address is wrong, or you need neither the member nor its data:", remove})
+			continue
+		}
 		if m.Member.GetName() == "" && !m.waits() {
 			means := "It has no vote yet, so the cluster is not at risk. But no other member can be added meanwhile."
 			if m.Member.GetIsReplica() {

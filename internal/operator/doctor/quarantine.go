@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/base/advice"
@@ -101,6 +102,37 @@ func (e *exam) quarantinedNearby(witness *member) {
 	e.add("stands-aside", Broken, seen,
 		"If this cluster began empty because its machines have lost their disks, its clients miss all earlier data.",
 		e.conflictSteps(c.kind, witness)...)
+}
+
+// strandedNearby reports a process that has contacted a witness, and in the place of whose voters this cluster runs.
+func (e *exam) strandedNearby(witness *member) {
+	c := witness.contest()
+	seen := fmt.Sprintf("This cluster may have begun empty in the place of another. The member at %s has data that "+
+		"it lacks, and lists its voters by name and address. %s reports: %s",
+		witness.Report.GetContestedConflict().GetOtherPeerUrl(), witness.name, sentence(c.reason))
+	e.add("empty-start", Urgent, seen,
+		"Wiped members start empty, and clients then miss all earlier keys. "+
+			"If you meant to begin anew, stop that member, which ends this finding.",
+		e.conflictSteps(c.kind, witness)...)
+}
+
+// strandedSteps returns the steps for such a process, if it and a witness are among the endpoints of several clusters.
+func (e *exam) strandedSteps(sides [][]Answer) []Step {
+	var urls []string
+	for _, side := range sides {
+		for _, witness := range newCluster(merge(side).Description).contestedBy(advice.ContestedByStranded) {
+			urls = append(urls, witness.Report.GetContestedConflict().GetOtherPeerUrl())
+		}
+	}
+	named := func(url string) bool { return slices.Contains(urls, url) }
+	for _, side := range sides {
+		other := &exam{flags: e.flags}
+		other.adopt(side)
+		if slices.ContainsFunc(other.self.Member.GetPeerURLs(), named) {
+			return other.conflictSteps(advice.QuarantinedForSeparate, other.self)
+		}
+	}
+	return nil
 }
 
 // split reports the alarm SPLIT of a member.

@@ -30,6 +30,9 @@ func (e *exam) onMachine(m *member, command string, flags ...string) string {
 	if url, hint := m.archiveURL(); command == "rebuild" && m.archive() != nil && hint == "" {
 		add("--backup-url", url)
 	}
+	if command == "rebuild" {
+		add("--backup-dir", m.Report.GetSetup().GetBackupDir())
+	}
 	add("--secret-file", e.secretFile())
 	return keytext.Command(append(words, flags...)...)
 }
@@ -115,8 +118,8 @@ func (e *exam) laterClusterSteps(m *member) []Step {
 			"backup", "list"),
 		e.rejoinStep("If that cluster serves, join it, with its client address as --endpoints:", m),
 		{
-			"If it is lost, too, see the plan for a rebuild from its data:",
-			e.onMachine(m, "rebuild", "--use", "archive", "--dry-run"),
+			"If it is lost, too, list the choices for a rebuild, and take the newest data of that cluster:",
+			e.onMachine(m, "rebuild", "--dry-run"),
 		},
 		{Text: "Only if it was a drill, stop it, and start the missing members of this cluster. " +
 			"If they are lost, use `coordd rebuild`, which lists the choices."},

@@ -60,13 +60,20 @@ func (e *exam) sides() {
 	quarantined := false
 	for _, m := range slices.Concat(e.members, e.quarantinedCopies()) {
 		if m.Report.GetAside() != "" && m.Report.OriginalUrl == "" {
-			e.quarantined(m)
 			quarantined = true
+			// Two clusters that were bootstrapped with the same ids both have the report of that process.
+			same := func(o *member) bool { return o.id == m.id && o.Report.GetAside() == m.Report.Aside }
+			if !slices.ContainsFunc(e.apart, same) {
+				e.quarantined(m)
+			}
 		}
 	}
 	// A quarantined member that has answered knows best what to do.
 	if witnesses := e.contestedBy(advice.ContestedByQuarantined); len(witnesses) > 0 && !quarantined {
 		e.quarantinedNearby(witnesses[0])
+	}
+	if witnesses := e.contestedBy(advice.ContestedByStranded); len(witnesses) > 0 && !quarantined {
+		e.strandedNearby(witnesses[0])
 	}
 	if contested := e.contestedBy(advice.Contested); len(contested) > 0 {
 		m := contested[0]

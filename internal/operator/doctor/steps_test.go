@@ -39,7 +39,7 @@ func TestSteps(t *testing.T) {
 		"late disk": {3, "", "stands-aside", func(d *described, m2 *report) {
 			archive(d, "/it's; here")
 			m2.Aside, m2.Setup.DataDir = errtext.NotedSuccessor, "/data"
-		}, []string{`coordd backup list '/it'\''s; here'`, "late at /data hides", "--use archive", "#undo-a-restore", "coordd overrule --data-dir /data"}, "backup choose"},
+		}, []string{`coordd backup list '/it'\''s; here'`, "late at /data hides", "take the newest data of that cluster", "#undo-a-restore", "coordd overrule --data-dir /data"}, "backup choose"},
 		"old replica": {3, "", "stands-aside", func(d *described, m2 *report) {
 			d.Members[1].Member.IsLearner, d.Members[1].Member.IsReplica, m2.Aside = true, true, errtext.RunningSuccessor
 		}, []string{"start it as a new read replica"}, "overrule"},

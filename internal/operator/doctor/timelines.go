@@ -110,10 +110,14 @@ func (e *exam) newSideSteps(m *member, old *coorddpb.ArchiveTimeline) []Step {
 func (e *exam) emptyStartSteps(m *member, ignored []*coorddpb.ArchiveTimeline) []Step {
 	next := []Step{m.archiveStep("Check that the earlier cluster has stopped writing, and which timeline has your data. "+
 		"If it still serves elsewhere, do not rebuild: stop this one, or give it another --backup-url", "backup", "list")}
-	for _, t := range ignored {
-		purpose := "To get the earlier data back (" + describeTimeline(t) + ")"
-		if len(ignored) == 1 {
+	for i, t := range ignored { // in the order in which they have begun
+		purpose := "To get the data of the earliest cluster back (" + describeTimeline(t) + ")"
+		switch {
+		case len(ignored) == 1:
 			purpose = "To get the earlier data back, unless their cluster still serves elsewhere"
+		case i > 0:
+			purpose = "Another cluster began later (" + describeTimeline(t) + "). It may be staging, or another " +
+				"empty start. Only if you have seen that it has your data"
 		}
 		next = append(next, e.returnStep(m, purpose, append(m.identityFlags(), "--position", t.Position)...))
 	}
