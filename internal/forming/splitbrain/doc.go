@@ -112,6 +112,10 @@
 //
 // A member that serves raises the alarm SPLIT while the other cluster serves, too.
 //
+// The quarantine for a conflicting cluster outlasts restarts and silence. It ends when an operator overrules it, when
+// the member's side has taken the addresses of most voters of that cluster (unless that is a fork), when its side has
+// writes and the stored answer was no evidence, or when its side has had a leader and the rules let it serve.
+//
 // A member from an old disk image that only lacks entries catches up. One with committed entries that the leader
 // lacks is quarantined, since it may have their only copy. Members compare the last 256 terms, but after a crash they
 // can miss the very last entries. An initial member with an empty disk stops with "has already been bootstrapped". A

@@ -305,8 +305,3 @@ func (c *cluster) hasQuorum(working []*member, apart func(a, b *member) bool) bo
 func without(list []*member, m *member) []*member {
 	return slices.DeleteFunc(slices.Clone(list), func(other *member) bool { return other == m })
 }
-
-// mostAdvanced returns the member of a list that has applied the most entries.
-func mostAdvanced(list []*member) *member {
-	return slices.MaxFunc(list, func(a, b *member) int { return cmp.Compare(a.now().GetAppliedIndex(), b.now().GetAppliedIndex()) })
-}
