@@ -122,8 +122,8 @@ func searchedByCall(call *ast.CallExpr) []ast.Expr {
 	return nil
 }
 
-// comparedWith returns other if it is a string literal, and text is that of an error or a reason. A named constant counts
-// only for the text of an error, because a value with the name of a reason may be a code.
+// comparedWith returns other if it is a string literal, and text is that of an error or a reason. A named constant
+// counts only for the text of an error, because a value with the name of a reason may be a code.
 func comparedWith(text, other ast.Expr) []ast.Expr {
 	if text == nil {
 		return nil

@@ -49,8 +49,8 @@ func (a *Archive) RecordVolumeIn(file string, failed func(error)) {
 	}
 }
 
-// ReadVolumeFrom makes [Archive.CheckVolume] use the file that a member has written with [Archive.RecordVolumeIn]. It is
-// for commands, and never changes the file.
+// ReadVolumeFrom makes [Archive.CheckVolume] use the file that a member has written with [Archive.RecordVolumeIn]. It
+// is for commands, and never changes the file.
 func (a *Archive) ReadVolumeFrom(file string) { a.RecordVolumeIn(file, nil) }
 
 // CheckVolume returns an error if the archive is in a directory whose volume is not mounted: /etc/fstab lists that, or

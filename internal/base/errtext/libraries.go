@@ -170,7 +170,8 @@ func CertificateExpired(err error) bool {
 
 var otherSecret = regexp.MustCompile(`the secrets differ: the other end has ([[:xdigit:]]+),`)
 
-// Innermost returns the last cause in the text of a wrapped error, such as "connection refused". It is only for display.
+// Innermost returns the last cause in the text of a wrapped error, such as "connection refused". It is only for
+// display.
 func Innermost(text string) string {
 	parts := strings.Split(text, ": ")
 	return strings.TrimRight(parts[len(parts)-1], ". ")

@@ -1,6 +1,6 @@
 // Package lineage says how two clusters are related. A [Cluster] describes one as a running member, a directory, a
-// snapshot or an archive shows it, and [Relate] compares two of these records. Whoever decides whether data may be given
-// up asks this package, and compares no ids itself.
+// snapshot or an archive shows it, and [Relate] compares two of these records. Whoever decides whether data may be
+// given up asks this package, and compares no ids itself.
 //
 // # Terms
 //

@@ -123,8 +123,8 @@ func objectToLoss(g Guard, reason, advice string) []objection {
 	}}
 }
 
-// lastWriteTime returns the time of the last write of a client, by the clock of the leader, or the zero time. The end of
-// a lease is no such write.
+// lastWriteTime returns the time of the last write of a client, by the clock of the leader, or the zero time. The end
+// of a lease is no such write.
 func (s *Source) lastWriteTime() time.Time {
 	var stampMs, writtenMs int64
 	for _, e := range s.log {

@@ -144,8 +144,8 @@ func (f *facts) describeRival(rival *peerpb.InfoResponse) (reason, advice string
 	return standsAside + ", which was not made from these data", "compare both. To keep the other one, " + join
 }
 
-// withSurvivors adds the running member with the most entries to a refusal. Only entries of one cluster can be compared,
-// so it names a member of each.
+// withSurvivors adds the running member with the most entries to a refusal. Only entries of one cluster can be
+// compared, so it names a member of each.
 func (f *facts) withSurvivors(refusal error) error {
 	survives := func(p peer) bool {
 		return p.peerInfo.MemberId != uint64(f.own.id) && (p.belongsTo(f.own) || p.listed && f.own.Origin == 0)

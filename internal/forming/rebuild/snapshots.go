@@ -271,8 +271,8 @@ func hostsOf(urls ...string) (hosts []string) {
 	return hosts
 }
 
-// replaced reports whether a rebuild or a restore has put a cluster with usable data in the place of that of a snapshot.
-// Members never delete such snapshots, which would otherwise stop each later rebuild.
+// replaced reports whether a rebuild or a restore has put a cluster with usable data in the place of that of a
+// snapshot. Members never delete such snapshots, which would otherwise stop each later rebuild.
 func replaced(s *Source, known []*Source) bool {
 	return slices.ContainsFunc(known, func(heir *Source) bool {
 		usable := func(o *Source) bool { return sameCluster(o, heir) && hasData(o) && o.Problem == "" && !o.corrupt() }

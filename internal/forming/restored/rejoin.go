@@ -61,8 +61,8 @@ func Awaits(peerInfo *peerpb.InfoResponse, urls []string) bool {
 // may belong to another cluster, whose empty members must not join this one.
 const invitationTime = 7 * 24 * time.Hour
 
-// Invited returns the peer URLs of the missing voters that a member of a rebuilt cluster invites. self has the peer URLs
-// of that member. rebuild is nil for other clusters.
+// Invited returns the peer URLs of the missing voters that a member of a rebuilt cluster invites. self has the peer
+// URLs of that member. rebuild is nil for other clusters.
 //
 // Only a member at the address of a former voter invites. A copy for staging runs at other addresses, but lists the
 // voters of production as missing if it was rebuilt from a copy of their directory.

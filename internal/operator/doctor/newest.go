@@ -140,7 +140,8 @@ func (x comparison) archiveLeads() bool {
 }
 
 // archiveMayLead reports whether the archive reaches beyond the entries that the newest member knows to be committed.
-// Its later entries may be those of a deposed leader, in whose place the archive has others. Only a rebuild compares them.
+// Its later entries may be those of a deposed leader, in whose place the archive has others. Only a rebuild compares
+// them.
 func (x comparison) archiveMayLead() bool {
 	return x.archiveLeads() || x.newest != nil && x.archiveEnd() > x.newest.reach().CommitIndex
 }

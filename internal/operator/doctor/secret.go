@@ -72,8 +72,8 @@ func (c *cluster) secretFaults() []Fault {
 		"A program may be able to connect to some members only. A secret gives the rights of root while any member has it.")}
 }
 
-// secretAdvice returns what to do if two members have no secret in common. Only the secret of most voters may be copied,
-// whichever member has answered: the other one may have been removed after a leak.
+// secretAdvice returns what to do if two members have no secret in common. Only the secret of most voters may be
+// copied, whichever member has answered: the other one may have been removed after a leak.
 func (c *cluster) secretAdvice(why string, from, to *member) string {
 	hasMajority := func(side []*member) bool {
 		return len(slices.DeleteFunc(slices.Clone(side), func(m *member) bool { return !m.votes() })) >= c.quorum()

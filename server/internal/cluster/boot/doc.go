@@ -46,9 +46,9 @@
 //     the new id.
 //
 // The files are renamed after the admission, and not before. So a member that waits is unchanged, and every tool can
-// still read what may be the last copy. Steps 4 and 5 need no other member, and the file "returning" overrides all flags
-// for a new member, so no interruption leads to a new cluster. The leader, and not the member, checks the address and
-// copies the role. So a clone is refused, and a learner gets no vote.
+// still read what may be the last copy. Steps 4 and 5 need no other member, and the file "returning" overrides all
+// flags for a new member, so no interruption leads to a new cluster. The leader, and not the member, checks the address
+// and copies the role. So a clone is refused, and a learner gets no vote.
 //
 // The old files stay in their directories, which may be mount points, with the suffix .damaged. While they exist, the
 // member does not rejoin again. Package internal/disk/oldfiles removes them when the member has caught up.
