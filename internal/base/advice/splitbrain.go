@@ -131,7 +131,8 @@ const (
 	RaiseRevisions = "If you choose a cluster from which the other was restored, and clients have used both, " +
 		"its revisions and fencing tokens are too low. " +
 		"To raise them, stop both, and first run `coordd rebuild` with its newest data " +
-		"(docs/undo.md#undo-a-restore). If it objects only that the cluster was rebuilt already, add --force."
+		"(docs/undo.md#undo-a-restore). If it objects only that the cluster was rebuilt already, or that a member " +
+		"stands aside, add --force."
 )
 
 const beganEmptyPage = "docs/split.md#a-cluster-began-empty"

@@ -60,17 +60,21 @@ func givenUp(own *Source, cluster peer, loss string) (string, []objection) {
 	return loss + ", and writes from AFTER the rebuild", objectToLoss(guardLostWrites, reason, advice)
 }
 
-// unusedSibling reports whether own and the cluster were both rebuilt from one cluster, own from no later state, and
-// no client has written to own since. That is so when the operator has begun again on a machine with newer data.
-func unusedSibling(own *Source, cluster peer) bool {
+// laterSibling reports whether own and the cluster were both rebuilt from one cluster, and own from no later state.
+// That is so when the operator has begun again on a machine with newer data.
+func laterSibling(own *Source, cluster peer) bool {
 	ours := own.record.Predecessor.GetRebuild()
 	theirs := cluster.peerInfo.GetPredecessor().GetRebuild()
 	if ours == nil || theirs == nil || lineage.Relate(own.lineage(), cluster.lineage()) != lineage.Sibling {
 		return false
 	}
 	// As in an election, the log with the later last entry has all committed entries of the other.
-	contained := cmp.Or(cmp.Compare(ours.Term, theirs.Term), cmp.Compare(ours.Index, theirs.Index)) <= 0
-	return contained && own.Problem == "" && !own.writesAfter(raftnode.FoundingIndex, 0)
+	return cmp.Or(cmp.Compare(ours.Term, theirs.Term), cmp.Compare(ours.Index, theirs.Index)) <= 0
+}
+
+// unusedSibling reports whether the cluster is a later sibling of own, to which no client has written.
+func unusedSibling(own *Source, cluster peer) bool {
+	return laterSibling(own, cluster) && own.Problem == "" && !own.writesAfter(raftnode.FoundingIndex, 0)
 }
 
 // adviseComparing is the next step if only the operator knows which of two clusters is the real one.
@@ -87,6 +91,11 @@ func objectToUnrelated(own *Source, cluster peer) []objection {
 	case cluster.peerInfo.Unused:
 		reason = fmt.Sprintf("the cluster of %v is EMPTY, so it lacks all writes in %s", cluster, own.Path)
 		advice = adviseReplacing
+	case laterSibling(own, cluster):
+		// To rebuild here once more would only lead back to the other machine.
+		reason = fmt.Sprintf("the cluster of %v was not made from the data in %s, but by another rebuild from "+
+			"the same or newer data, so it lacks only the writes since the rebuild here", cluster, own.Path)
+		advice = "to keep the writes of both, add --force, and then run the `coordd revert` that this command prints"
 	case began == otherBeganEmpty:
 		reason = fmt.Sprintf("the cluster of %v began empty, so it lacks all writes in %s", cluster, own.Path)
 		advice = adviseReplacing
@@ -101,7 +110,7 @@ func objectToUnrelated(own *Source, cluster peer) []objection {
 func adviseKeeping(own *Source) string {
 	advice := "to keep them, stop that cluster, run `coordd rebuild " + cmp.Or(own.builtFrom, own).option() + "` here, " +
 		"with the same settings, and `coordd rejoin` there. " +
-		"If that rebuild objects that the cluster was rebuilt already, add --force to it. " +
+		"If that rebuild objects that the cluster was rebuilt already, or that a member stands aside, add --force to it. " +
 		"That gives up the writes since the first rebuild, which `coordd revert` can copy back"
 	switch {
 	case own.needsBase():

@@ -206,7 +206,8 @@ func TestUnusedRebuildJoinsItsSibling(t *testing.T) {
 		if !c.written {
 			own.log[2].Data = nil
 		}
-		if _, err := admit(own, nil, second, false); guardOf(err) != c.guard {
+		_, err := admit(own, nil, second, false)
+		if guardOf(err) != c.guard || c.written && strings.Contains(err.Error(), adviseReplacing) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
