@@ -214,6 +214,8 @@ func TestChoiceOfAClusterIsNoEarlierState(t *testing.T) {
 	wiped := func() *Source { return dir(1, "1", foreign, func(s *Source) { s.contents = wipedContents }) }
 	snapshot := backup(Snapshot, "11", func(s *Source) { s.contents = realContents })
 	end := backup(Archive, "11")
+	side := dir(1, "11")
+	otherSide := backup(Archive, "122", func(s *Source) { s.isTimeline, s.contradicted = true, []*Source{side} })
 	newest := backup(Snapshot, "111", func(s *Source) { s.scheduled = true })
 	for name, c := range map[string]struct {
 		facts facts
@@ -223,6 +225,7 @@ func TestChoiceOfAClusterIsNoEarlierState(t *testing.T) {
 		"snapshot beside an empty start": {facts{sources: []*Source{wiped(), snapshot}, explicit: snapshot}, false},
 		"the only snapshot":              {facts{sources: []*Source{dir(1, ""), newest}, explicit: newest}, true},
 		"snapshot ahead of the archive":  {facts{sources: []*Source{newest, end}, explicit: newest}, false},
+		"one side of a fork":             {facts{sources: []*Source{side, otherSide}, explicit: side}, false},
 		"time":                           {facts{sources: []*Source{wiped(), end}, explicit: end, pointInTime: true}, true},
 		"end of a timeline":              {facts{explicit: end, pointInTime: true, wholeTimeline: true}, false},
 		"end of an earlier window": {

@@ -94,7 +94,10 @@ func (f *facts) earlier(chosen *Source) bool {
 		return false
 	}
 	hasLater := func(s *Source) bool {
-		return sameCluster(chosen, s) && s.Problem == "" && s.writesAfter(chosen.Index, chosen.Term)
+		// The other side of a fork has no later writes of this side, however long it is.
+		otherSide := s.isTimeline && (slices.Contains(s.contradicted, cmp.Or(chosen.original, chosen)) ||
+			chosen.Kind == Archive && s.forked())
+		return sameCluster(chosen, s) && s.Problem == "" && !otherSide && s.writesAfter(chosen.Index, chosen.Term)
 	}
 	switch {
 	case slices.ContainsFunc(f.sources, hasLater):

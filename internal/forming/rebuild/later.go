@@ -20,6 +20,9 @@ import (
 // laterRetries limits the wait for a failing archive. It is short, because the restore does not need these entries.
 const laterRetries = 20 * time.Second
 
+// laterLimit is the time for reading those entries, since the cluster is down meanwhile. The plan names the rest.
+const laterLimit = time.Minute
+
 // readLaterAccess gives a chosen archive its last users and roles, unless another source shows them. state is what was
 // built from it. An earlier state is often chosen because later entries are damaged, so those are no error.
 func (r *rebuilding) readLaterAccess(ctx context.Context, chosen, state *Source) error {
@@ -30,7 +33,9 @@ func (r *rebuilding) readLaterAccess(ctx context.Context, chosen, state *Source)
 	if r.Retrying != nil {
 		ctx = archive.WithRetries(ctx, laterRetries, r.Retrying)
 	}
-	if last, err := chosen.followAccess(ctx, r.Archive, state); err != nil {
+	limited, cancel := context.WithTimeoutCause(ctx, laterLimit, fmt.Errorf("that takes longer than %v", laterLimit))
+	defer cancel()
+	if last, err := chosen.followAccess(limited, r.Archive, state); err != nil {
 		reason := keytext.OneLine(advice.WithoutRemedy(err).Error())
 		chosen.unread = fmt.Sprintf("the entries after %d of %v, which cannot be read (%s)", last, chosen, reason)
 	}

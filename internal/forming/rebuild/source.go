@@ -164,6 +164,9 @@ func (s *Source) fail(err error) {
 	s.Problem = cmp.Or(s.Problem, keytext.OneLine(advice.WithoutRemedy(err).Error()))
 }
 
+// forked reports whether s is a state of an archive on one side of a fork.
+func (s *Source) forked() bool { return s.replay.Window != nil && s.replay.Window.Fork }
+
 // corrupt reports whether the source has the alarm CORRUPT.
 func (s *Source) corrupt() bool { return len(s.alarms) > 0 }
 

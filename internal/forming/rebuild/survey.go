@@ -175,7 +175,8 @@ func (r *rebuilding) readArchive(ctx context.Context, s *Source) error {
 func (r *rebuilding) addNewerTimelines(ctx context.Context) error {
 	for _, s := range slices.Backward(r.timelines) {
 		listed := slices.ContainsFunc(r.sources, func(other *Source) bool {
-			return other.Kind == Archive && sameCluster(s, other)
+			anotherSide := other.isTimeline && s.forked()
+			return other.Kind == Archive && sameCluster(s, other) && !anotherSide
 		})
 		ahead := slices.ContainsFunc(r.sources, func(other *Source) bool {
 			return other.Kind == Directory && !other.Empty && sameCluster(s, other) && s.Index > other.Index
@@ -184,11 +185,12 @@ func (r *rebuilding) addNewerTimelines(ctx context.Context) error {
 			continue
 		}
 		if err := r.compareArchive(ctx, s); err != nil {
-			return err
+			s.fail(err)
+			s.openEnded = true
 		}
 		r.sources = append(r.sources, s)
 	}
-	return nil
+	return context.Cause(ctx)
 }
 
 // listTimelines notes the last state of each restore window of the archive.

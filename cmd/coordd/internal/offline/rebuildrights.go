@@ -89,7 +89,8 @@ func printRejoinRights(w *output.Lines, p *rebuild.RejoinPlan) {
 		printFailingLogins(w, r.FailingLogins)
 	}
 	for _, path := range r.UnlistedIn {
-		w.Line("Changes of users and roles may be lost. To look at them: coordd backup open %s", keytext.Operands(path))
+		w.Line("Changes of users and roles may be lost. To look at them: coordd backup open %s%s",
+			keytext.Operands(path), walDirFlag(p.WALDir))
 	}
 }
 

@@ -198,13 +198,18 @@ func hasKeysToCopy(p *rebuild.Plan) bool {
 // printCopyBack names the command that brings back keys that only the kept files have. walDir is the member's
 // separate directory for the WAL, or empty.
 func printCopyBack(w *output.Lines, kept, walDir string) {
-	var wal string
-	if walDir != "" {
-		wal = " --wal-dir " + keytext.Command(walDir)
-	}
+	wal := walDirFlag(walDir)
 	w.Line("When the cluster serves, this lists the keys that only the old files have, and can copy them back:")
 	w.Line("  coordd revert '' --prefix --only-missing --from-snapshot %s%s", keytext.Command(kept), wal)
 	w.Line("Add your usual --endpoints and credentials. The list includes keys that were deleted on purpose.")
 	w.Line("It copies no deletions, users, roles, quotas or leases. To look at those:")
 	w.Line("  coordd backup open %s%s", keytext.Operands(kept), wal)
+}
+
+// walDirFlag returns the end of a command that reads a member's files, if the member has a separate WAL.
+func walDirFlag(dir string) string {
+	if dir == "" {
+		return ""
+	}
+	return " --wal-dir " + keytext.Command(dir)
 }
