@@ -80,7 +80,7 @@ func (x FoundRequest_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FoundRequest_Step.Descriptor instead.
 func (FoundRequest_Step) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{19, 0}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{20, 0}
 }
 
 // Verdict is the outcome of a record.
@@ -133,7 +133,7 @@ func (x FoundRequest_Verdict) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FoundRequest_Verdict.Descriptor instead.
 func (FoundRequest_Verdict) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{19, 1}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{20, 1}
 }
 
 // SnapshotHeader is the first part of a snapshot.
@@ -1081,7 +1081,10 @@ type Predecessor struct {
 	// successors. Release 0.6 never sets it.
 	Recovered bool `protobuf:"varint,3,opt,name=recovered,proto3" json:"recovered,omitempty"`
 	// rebuild is set if the command rebuild has created the successor. Release 0.7 drops it.
-	Rebuild       *coorddpb.Rebuild `protobuf:"bytes,4,opt,name=rebuild,proto3" json:"rebuild,omitempty"`
+	Rebuild *coorddpb.Rebuild `protobuf:"bytes,4,opt,name=rebuild,proto3" json:"rebuild,omitempty"`
+	// copy_of is set if the cluster is a copy for staging or tests. The fields origin and members then describe only a
+	// cluster that the copy replaces, and never its source, because release 0.8 yields to a cluster that names it there.
+	CopyOf        *CopySource `protobuf:"bytes,5,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1144,6 +1147,68 @@ func (x *Predecessor) GetRebuild() *coorddpb.Rebuild {
 	return nil
 }
 
+func (x *Predecessor) GetCopyOf() *CopySource {
+	if x != nil {
+		return x.CopyOf
+	}
+	return nil
+}
+
+// CopySource is the cluster from whose data a copy was made, and beside which the copy runs.
+type CopySource struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// origin is its origin, or 0 if it had none.
+	Origin uint64 `protobuf:"fixed64,1,opt,name=origin,proto3" json:"origin,omitempty"`
+	// peer_urls contains the addresses of its members, which the copy does not contact.
+	PeerUrls      []string `protobuf:"bytes,2,rep,name=peer_urls,json=peerUrls,proto3" json:"peer_urls,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopySource) Reset() {
+	*x = CopySource{}
+	mi := &file_coordd_peer_peer_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopySource) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopySource) ProtoMessage() {}
+
+func (x *CopySource) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_peer_peer_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
+func (*CopySource) Descriptor() ([]byte, []int) {
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *CopySource) GetOrigin() uint64 {
+	if x != nil {
+		return x.Origin
+	}
+	return 0
+}
+
+func (x *CopySource) GetPeerUrls() []string {
+	if x != nil {
+		return x.PeerUrls
+	}
+	return nil
+}
+
 // Span describes committed entries of one term. The term may have more entries.
 type Span struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1162,7 +1227,7 @@ type Span struct {
 
 func (x *Span) Reset() {
 	*x = Span{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[11]
+	mi := &file_coordd_peer_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1174,7 +1239,7 @@ func (x *Span) String() string {
 func (*Span) ProtoMessage() {}
 
 func (x *Span) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[11]
+	mi := &file_coordd_peer_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1187,7 +1252,7 @@ func (x *Span) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Span.ProtoReflect.Descriptor instead.
 func (*Span) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{11}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Span) GetTerm() uint64 {
@@ -1241,7 +1306,7 @@ type Side struct {
 
 func (x *Side) Reset() {
 	*x = Side{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[12]
+	mi := &file_coordd_peer_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1253,7 +1318,7 @@ func (x *Side) String() string {
 func (*Side) ProtoMessage() {}
 
 func (x *Side) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[12]
+	mi := &file_coordd_peer_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1266,7 +1331,7 @@ func (x *Side) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Side.ProtoReflect.Descriptor instead.
 func (*Side) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{12}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Side) GetClusterId() uint64 {
@@ -1304,7 +1369,7 @@ type WindowsRequest struct {
 
 func (x *WindowsRequest) Reset() {
 	*x = WindowsRequest{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[13]
+	mi := &file_coordd_peer_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1316,7 +1381,7 @@ func (x *WindowsRequest) String() string {
 func (*WindowsRequest) ProtoMessage() {}
 
 func (x *WindowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[13]
+	mi := &file_coordd_peer_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1329,7 +1394,7 @@ func (x *WindowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowsRequest.ProtoReflect.Descriptor instead.
 func (*WindowsRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{13}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WindowsRequest) GetAfter() uint64 {
@@ -1364,7 +1429,7 @@ type WindowsResponse struct {
 
 func (x *WindowsResponse) Reset() {
 	*x = WindowsResponse{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[14]
+	mi := &file_coordd_peer_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1441,7 @@ func (x *WindowsResponse) String() string {
 func (*WindowsResponse) ProtoMessage() {}
 
 func (x *WindowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[14]
+	mi := &file_coordd_peer_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1454,7 @@ func (x *WindowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowsResponse.ProtoReflect.Descriptor instead.
 func (*WindowsResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{14}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WindowsResponse) GetVersion() uint32 {
@@ -1436,7 +1501,7 @@ type Window struct {
 
 func (x *Window) Reset() {
 	*x = Window{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[15]
+	mi := &file_coordd_peer_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1448,7 +1513,7 @@ func (x *Window) String() string {
 func (*Window) ProtoMessage() {}
 
 func (x *Window) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[15]
+	mi := &file_coordd_peer_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1461,7 +1526,7 @@ func (x *Window) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Window.ProtoReflect.Descriptor instead.
 func (*Window) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{15}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Window) GetSince() uint64 {
@@ -1514,7 +1579,7 @@ type DataRequest struct {
 
 func (x *DataRequest) Reset() {
 	*x = DataRequest{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[16]
+	mi := &file_coordd_peer_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1526,7 +1591,7 @@ func (x *DataRequest) String() string {
 func (*DataRequest) ProtoMessage() {}
 
 func (x *DataRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[16]
+	mi := &file_coordd_peer_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1539,7 +1604,7 @@ func (x *DataRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataRequest.ProtoReflect.Descriptor instead.
 func (*DataRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{16}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DataRequest) GetApplied() uint64 {
@@ -1592,7 +1657,7 @@ type FoundingMember struct {
 
 func (x *FoundingMember) Reset() {
 	*x = FoundingMember{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[17]
+	mi := &file_coordd_peer_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1669,7 @@ func (x *FoundingMember) String() string {
 func (*FoundingMember) ProtoMessage() {}
 
 func (x *FoundingMember) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[17]
+	mi := &file_coordd_peer_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1682,7 @@ func (x *FoundingMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingMember.ProtoReflect.Descriptor instead.
 func (*FoundingMember) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{17}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FoundingMember) GetId() uint64 {
@@ -1656,7 +1721,7 @@ type FoundingRecord struct {
 
 func (x *FoundingRecord) Reset() {
 	*x = FoundingRecord{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[18]
+	mi := &file_coordd_peer_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1668,7 +1733,7 @@ func (x *FoundingRecord) String() string {
 func (*FoundingRecord) ProtoMessage() {}
 
 func (x *FoundingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[18]
+	mi := &file_coordd_peer_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1681,7 +1746,7 @@ func (x *FoundingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingRecord.ProtoReflect.Descriptor instead.
 func (*FoundingRecord) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{18}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FoundingRecord) GetClusterId() uint64 {
@@ -1727,7 +1792,7 @@ type FoundRequest struct {
 
 func (x *FoundRequest) Reset() {
 	*x = FoundRequest{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[19]
+	mi := &file_coordd_peer_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1739,7 +1804,7 @@ func (x *FoundRequest) String() string {
 func (*FoundRequest) ProtoMessage() {}
 
 func (x *FoundRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[19]
+	mi := &file_coordd_peer_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1752,7 +1817,7 @@ func (x *FoundRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundRequest.ProtoReflect.Descriptor instead.
 func (*FoundRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{19}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FoundRequest) GetRecord() *FoundingRecord {
@@ -1830,7 +1895,7 @@ type FoundResponse struct {
 
 func (x *FoundResponse) Reset() {
 	*x = FoundResponse{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[20]
+	mi := &file_coordd_peer_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +1907,7 @@ func (x *FoundResponse) String() string {
 func (*FoundResponse) ProtoMessage() {}
 
 func (x *FoundResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[20]
+	mi := &file_coordd_peer_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +1920,7 @@ func (x *FoundResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundResponse.ProtoReflect.Descriptor instead.
 func (*FoundResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{20}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FoundResponse) GetMember() *FoundingMember {
@@ -1979,7 +2044,7 @@ type FoundingSeed struct {
 
 func (x *FoundingSeed) Reset() {
 	*x = FoundingSeed{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[21]
+	mi := &file_coordd_peer_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1991,7 +2056,7 @@ func (x *FoundingSeed) String() string {
 func (*FoundingSeed) ProtoMessage() {}
 
 func (x *FoundingSeed) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[21]
+	mi := &file_coordd_peer_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2004,7 +2069,7 @@ func (x *FoundingSeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingSeed.ProtoReflect.Descriptor instead.
 func (*FoundingSeed) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{21}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FoundingSeed) GetName() string {
@@ -2050,7 +2115,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[22]
+	mi := &file_coordd_peer_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2062,7 +2127,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[22]
+	mi := &file_coordd_peer_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2075,7 +2140,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{22}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JoinRequest) GetId() uint64 {
@@ -2126,7 +2191,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[23]
+	mi := &file_coordd_peer_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2138,7 +2203,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[23]
+	mi := &file_coordd_peer_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2151,7 +2216,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{23}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *JoinResponse) GetClusterId() uint64 {
@@ -2202,7 +2267,7 @@ type Pulse struct {
 
 func (x *Pulse) Reset() {
 	*x = Pulse{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[24]
+	mi := &file_coordd_peer_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2214,7 +2279,7 @@ func (x *Pulse) String() string {
 func (*Pulse) ProtoMessage() {}
 
 func (x *Pulse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[24]
+	mi := &file_coordd_peer_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2227,7 +2292,7 @@ func (x *Pulse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pulse.ProtoReflect.Descriptor instead.
 func (*Pulse) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{24}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Pulse) GetSentUs() int64 {
@@ -2333,7 +2398,7 @@ type PulseLink struct {
 
 func (x *PulseLink) Reset() {
 	*x = PulseLink{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[25]
+	mi := &file_coordd_peer_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2345,7 +2410,7 @@ func (x *PulseLink) String() string {
 func (*PulseLink) ProtoMessage() {}
 
 func (x *PulseLink) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[25]
+	mi := &file_coordd_peer_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2358,7 +2423,7 @@ func (x *PulseLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PulseLink.ProtoReflect.Descriptor instead.
 func (*PulseLink) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{25}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PulseLink) GetTo() uint64 {
@@ -2476,12 +2541,17 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x0efirst_write_ms\x18\x02 \x01(\x03R\ffirstWriteMs\x12\x1f\n" +
 	"\vbegan_empty\x18\x03 \x01(\bR\n" +
 	"beganEmpty\x12\"\n" +
-	"\rlast_write_ms\x18\x04 \x01(\x03R\vlastWriteMs\"\xa3\x01\n" +
+	"\rlast_write_ms\x18\x04 \x01(\x03R\vlastWriteMs\"\xd5\x01\n" +
 	"\vPredecessor\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12,\n" +
 	"\amembers\x18\x02 \x03(\v2\x12.coordd.rpc.MemberR\amembers\x12\x1c\n" +
 	"\trecovered\x18\x03 \x01(\bR\trecovered\x120\n" +
-	"\arebuild\x18\x04 \x01(\v2\x16.coordd.native.RebuildR\arebuild\"n\n" +
+	"\arebuild\x18\x04 \x01(\v2\x16.coordd.native.RebuildR\arebuild\x120\n" +
+	"\acopy_of\x18\x05 \x01(\v2\x17.coordd.peer.CopySourceR\x06copyOf\"A\n" +
+	"\n" +
+	"CopySource\x12\x16\n" +
+	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12\x1b\n" +
+	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\"n\n" +
 	"\x04Span\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x12\n" +
@@ -2607,7 +2677,7 @@ func file_coordd_peer_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_peer_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_coordd_peer_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_coordd_peer_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_coordd_peer_peer_proto_goTypes = []any{
 	(FoundRequest_Step)(0),         // 0: coordd.peer.FoundRequest.Step
 	(FoundRequest_Verdict)(0),      // 1: coordd.peer.FoundRequest.Verdict
@@ -2622,53 +2692,55 @@ var file_coordd_peer_peer_proto_goTypes = []any{
 	(*InfoResponse)(nil),           // 10: coordd.peer.InfoResponse
 	(*Contents)(nil),               // 11: coordd.peer.Contents
 	(*Predecessor)(nil),            // 12: coordd.peer.Predecessor
-	(*Span)(nil),                   // 13: coordd.peer.Span
-	(*Side)(nil),                   // 14: coordd.peer.Side
-	(*WindowsRequest)(nil),         // 15: coordd.peer.WindowsRequest
-	(*WindowsResponse)(nil),        // 16: coordd.peer.WindowsResponse
-	(*Window)(nil),                 // 17: coordd.peer.Window
-	(*DataRequest)(nil),            // 18: coordd.peer.DataRequest
-	(*FoundingMember)(nil),         // 19: coordd.peer.FoundingMember
-	(*FoundingRecord)(nil),         // 20: coordd.peer.FoundingRecord
-	(*FoundRequest)(nil),           // 21: coordd.peer.FoundRequest
-	(*FoundResponse)(nil),          // 22: coordd.peer.FoundResponse
-	(*FoundingSeed)(nil),           // 23: coordd.peer.FoundingSeed
-	(*JoinRequest)(nil),            // 24: coordd.peer.JoinRequest
-	(*JoinResponse)(nil),           // 25: coordd.peer.JoinResponse
-	(*Pulse)(nil),                  // 26: coordd.peer.Pulse
-	(*PulseLink)(nil),              // 27: coordd.peer.PulseLink
-	(*rpcpb.Member)(nil),           // 28: coordd.rpc.Member
-	(*coorddpb.MemberReport)(nil),  // 29: coordd.native.MemberReport
-	(*coorddpb.Rebuild)(nil),       // 30: coordd.native.Rebuild
-	(*coorddpb.LeaderMove)(nil),    // 31: coordd.native.LeaderMove
+	(*CopySource)(nil),             // 13: coordd.peer.CopySource
+	(*Span)(nil),                   // 14: coordd.peer.Span
+	(*Side)(nil),                   // 15: coordd.peer.Side
+	(*WindowsRequest)(nil),         // 16: coordd.peer.WindowsRequest
+	(*WindowsResponse)(nil),        // 17: coordd.peer.WindowsResponse
+	(*Window)(nil),                 // 18: coordd.peer.Window
+	(*DataRequest)(nil),            // 19: coordd.peer.DataRequest
+	(*FoundingMember)(nil),         // 20: coordd.peer.FoundingMember
+	(*FoundingRecord)(nil),         // 21: coordd.peer.FoundingRecord
+	(*FoundRequest)(nil),           // 22: coordd.peer.FoundRequest
+	(*FoundResponse)(nil),          // 23: coordd.peer.FoundResponse
+	(*FoundingSeed)(nil),           // 24: coordd.peer.FoundingSeed
+	(*JoinRequest)(nil),            // 25: coordd.peer.JoinRequest
+	(*JoinResponse)(nil),           // 26: coordd.peer.JoinResponse
+	(*Pulse)(nil),                  // 27: coordd.peer.Pulse
+	(*PulseLink)(nil),              // 28: coordd.peer.PulseLink
+	(*rpcpb.Member)(nil),           // 29: coordd.rpc.Member
+	(*coorddpb.MemberReport)(nil),  // 30: coordd.native.MemberReport
+	(*coorddpb.Rebuild)(nil),       // 31: coordd.native.Rebuild
+	(*coorddpb.LeaderMove)(nil),    // 32: coordd.native.LeaderMove
 }
 var file_coordd_peer_peer_proto_depIdxs = []int32{
 	2,  // 0: coordd.peer.SnapshotChunk.header:type_name -> coordd.peer.SnapshotHeader
-	28, // 1: coordd.peer.PromoteResponse.members:type_name -> coordd.rpc.Member
-	28, // 2: coordd.peer.InfoResponse.members:type_name -> coordd.rpc.Member
+	29, // 1: coordd.peer.PromoteResponse.members:type_name -> coordd.rpc.Member
+	29, // 2: coordd.peer.InfoResponse.members:type_name -> coordd.rpc.Member
 	12, // 3: coordd.peer.InfoResponse.predecessor:type_name -> coordd.peer.Predecessor
-	13, // 4: coordd.peer.InfoResponse.spans:type_name -> coordd.peer.Span
-	14, // 5: coordd.peer.InfoResponse.overruled:type_name -> coordd.peer.Side
-	29, // 6: coordd.peer.InfoResponse.report:type_name -> coordd.native.MemberReport
+	14, // 4: coordd.peer.InfoResponse.spans:type_name -> coordd.peer.Span
+	15, // 5: coordd.peer.InfoResponse.overruled:type_name -> coordd.peer.Side
+	30, // 6: coordd.peer.InfoResponse.report:type_name -> coordd.native.MemberReport
 	11, // 7: coordd.peer.InfoResponse.contents:type_name -> coordd.peer.Contents
-	28, // 8: coordd.peer.Predecessor.members:type_name -> coordd.rpc.Member
-	30, // 9: coordd.peer.Predecessor.rebuild:type_name -> coordd.native.Rebuild
-	17, // 10: coordd.peer.WindowsResponse.windows:type_name -> coordd.peer.Window
-	19, // 11: coordd.peer.FoundingRecord.members:type_name -> coordd.peer.FoundingMember
-	20, // 12: coordd.peer.FoundRequest.record:type_name -> coordd.peer.FoundingRecord
-	0,  // 13: coordd.peer.FoundRequest.step:type_name -> coordd.peer.FoundRequest.Step
-	1,  // 14: coordd.peer.FoundRequest.verdict:type_name -> coordd.peer.FoundRequest.Verdict
-	19, // 15: coordd.peer.FoundResponse.member:type_name -> coordd.peer.FoundingMember
-	1,  // 16: coordd.peer.FoundResponse.vote:type_name -> coordd.peer.FoundRequest.Verdict
-	23, // 17: coordd.peer.FoundResponse.seed:type_name -> coordd.peer.FoundingSeed
-	28, // 18: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
-	27, // 19: coordd.peer.Pulse.links:type_name -> coordd.peer.PulseLink
-	31, // 20: coordd.peer.Pulse.move:type_name -> coordd.native.LeaderMove
-	21, // [21:21] is the sub-list for method output_type
-	21, // [21:21] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	29, // 8: coordd.peer.Predecessor.members:type_name -> coordd.rpc.Member
+	31, // 9: coordd.peer.Predecessor.rebuild:type_name -> coordd.native.Rebuild
+	13, // 10: coordd.peer.Predecessor.copy_of:type_name -> coordd.peer.CopySource
+	18, // 11: coordd.peer.WindowsResponse.windows:type_name -> coordd.peer.Window
+	20, // 12: coordd.peer.FoundingRecord.members:type_name -> coordd.peer.FoundingMember
+	21, // 13: coordd.peer.FoundRequest.record:type_name -> coordd.peer.FoundingRecord
+	0,  // 14: coordd.peer.FoundRequest.step:type_name -> coordd.peer.FoundRequest.Step
+	1,  // 15: coordd.peer.FoundRequest.verdict:type_name -> coordd.peer.FoundRequest.Verdict
+	20, // 16: coordd.peer.FoundResponse.member:type_name -> coordd.peer.FoundingMember
+	1,  // 17: coordd.peer.FoundResponse.vote:type_name -> coordd.peer.FoundRequest.Verdict
+	24, // 18: coordd.peer.FoundResponse.seed:type_name -> coordd.peer.FoundingSeed
+	29, // 19: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
+	28, // 20: coordd.peer.Pulse.links:type_name -> coordd.peer.PulseLink
+	32, // 21: coordd.peer.Pulse.move:type_name -> coordd.native.LeaderMove
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_coordd_peer_peer_proto_init() }
@@ -2687,7 +2759,7 @@ func file_coordd_peer_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_peer_peer_proto_rawDesc), len(file_coordd_peer_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
