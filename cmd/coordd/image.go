@@ -29,18 +29,6 @@ var etcdWorkDirs = []string{"/", "/var/lib/etcd"}
 // etcdVolume matches the usual mount points for the data of etcd.
 var etcdVolume = regexp.MustCompile(`^/(bitnami/etcd|etcd([-_]data)?|var/(lib/)?etcd)(/data)?$|\.etcd$`)
 
-// splitProgram returns the name of the program that a command line calls, and its arguments. etcd's
-// image has no entry point, so its commands begin with a program. Here that follows the entry point.
-func splitProgram(args []string) (name string, rest []string) {
-	name = strings.TrimSuffix(filepath.Base(args[0]), ".exe")
-	if name == "coordd" && len(args) > 1 && !strings.HasPrefix(args[1], "-") {
-		if next := filepath.Base(args[1]); slices.Contains([]string{"coordd", "etcd", "etcdctl", "etcdutl"}, next) {
-			return next, args[2:]
-		}
-	}
-	return name, args[1:]
-}
-
 // dataDir returns the data directory of a member.
 func dataDir(cfg *embed.Config) string { return cmp.Or(cfg.Dir, cfg.Name+".etcd") }
 

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/coordd/coordd/cmd/coordd/ctl"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/fatal"
 	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/cmd/coordd/internal/job"
@@ -91,7 +92,7 @@ func main() {
 // withNotices makes commands say what they wait for. Scripts for etcd's programs get no lines that these lack.
 func withNotices(ctx context.Context) context.Context {
 	onTerminal := term.IsTerminal(int(os.Stderr.Fd()))
-	if name, _ := splitProgram(os.Args); !onTerminal && (name == "etcdctl" || name == "etcdutl") {
+	if name, _ := cliargs.SplitProgram(os.Args); !onTerminal && (name == "etcdctl" || name == "etcdutl") {
 		return ctx
 	}
 	return waiting.WithNotices(ctx, interrupt.Writer(ctx, os.Stderr), onTerminal)
@@ -128,7 +129,7 @@ func surviveClosedPipes() (stop func()) { return fatal.Claim(syscall.SIGPIPE) }
 // run runs the program with its arguments, of which the first is the name that it was called by,
 // and its environment. It returns the exit code, endedBySignal or interrupted.
 func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
-	name, args := splitProgram(args)
+	name, args := cliargs.SplitProgram(args)
 	if name != "etcd" && name != "etcdctl" && name != "etcdutl" {
 		args = commandFirst(args)
 	}

@@ -32,6 +32,7 @@ var additions = []string{
 	"etcdutl snapshot restore --keep-revisions",
 	"etcdctl snapshot restore --config-file", "etcdctl snapshot restore --env-file", "etcdctl snapshot restore --from-env",
 	"etcdutl snapshot restore --config-file", "etcdutl snapshot restore --env-file", "etcdutl snapshot restore --from-env",
+	"etcdctl snapshot restore --from-pid", "etcdutl snapshot restore --from-pid",
 	"etcdctl snapshot save --force", "etcdctl snapshot restore --force", "etcdutl snapshot restore --force",
 	"etcdctl snapshot save --for-etcd", "etcdctl snapshot restore --revision-clock", "etcdutl snapshot restore --revision-clock",
 	"etcdctl snapshot restore --keep-format-level", "etcdutl snapshot restore --keep-format-level",

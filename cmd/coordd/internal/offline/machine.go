@@ -40,7 +40,8 @@ import (
 
 const machineHelp = `The command needs the member's settings. With the packages, it finds them in /etc/coordd/coordd.env.
 Otherwise give --env-file, --config-file, --from-env, or the member's command line after --. Run it as root or as the
-member's user. The old files stay in the data directory and in any --wal-dir, under a dated name.
+member's user. In the container of a member that runs or waits, --from-pid 1 is enough.
+The old files stay in the data directory and in any --wal-dir, under a dated name.
 If the command is interrupted, repeat it.`
 
 // machineFlags are the flags that rebuild and rejoin share.
@@ -122,7 +123,7 @@ func (o *machineFlags) load(cmd *cobra.Command, args []string) (*embed.Config, e
 	c.SecretFile = cmp.Or(c.SecretFile, cmd.Flags().Lookup("secret-file").Value.String())
 	if c.Dir == "" {
 		return nil, exit.Errorf(exit.Arguments, "the member's data directory is unknown: give its settings with --env-file, "+
-			"--config-file, --from-env or after --, and add --data-dir if they name none")
+			"--config-file, --from-env, --from-pid or after --, and add --data-dir if they name none")
 	}
 	warnOfLinks(cmd, datadir.Dir{Root: c.Dir})
 	return c, nil
@@ -186,7 +187,7 @@ func warnOfLinks(cmd *cobra.Command, d datadir.Dir) {
 func (o *machineFlags) warnOfDefaults(w *output.Lines, peerURLs []string) {
 	if o.lacksSettings && slices.Equal(peerURLs, []string{embed.DefaultPeerURL}) {
 		w.Line("Warning: the member's settings are missing, so it has the default address %s.", embed.DefaultPeerURL)
-		w.Line("Unless that is right, add --env-file, --config-file, or -- and the member's flags.\n")
+		w.Line("Unless that is right, add --env-file, --config-file, --from-pid, or -- and the member's flags.\n")
 	}
 }
 

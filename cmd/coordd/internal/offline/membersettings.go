@@ -22,22 +22,30 @@ import (
 type memberSettings struct {
 	configFile, envFile string
 	fromEnv             bool
+	pid                 int
 	// withoutArchive is set for a command that reads no backups.
 	withoutArchive bool
 	unit           unit
 }
 
-const memberSettingsHelp = "With --config-file, --env-file, --from-env, or the member's flags after --, the command takes the member's own settings,\n" +
-	"also --join. It is then the same on each machine. Its own flags take precedence."
+const memberSettingsHelp = "With --config-file, --env-file, --from-env, --from-pid, or the member's flags after --, " +
+	"the command takes the\nmember's own settings, also --join. It is then the same on each machine. Its own flags take precedence."
 
 func (o *memberSettings) register(f *pflag.FlagSet) {
 	f.StringVar(&o.configFile, "config-file", "", "configuration file of the member, whose settings replace the flags of this command")
 	f.StringVar(&o.envFile, "env-file", "", "file with the variables of the member, such as /etc/coordd/coordd.env")
 	f.BoolVar(&o.fromEnv, "from-env", false, "take the settings of the member from the variables COORDD_* and ETCD_*")
+	f.IntVar(&o.pid, "from-pid", 0, "take the settings from the running member with this process id, "+
+		"which is 1 in a container (Linux)")
 }
 
 // given reports whether the command line names settings. An empty file name counts, and fails later.
 func (o *memberSettings) given(cmd *cobra.Command, flags []string) bool {
+	return cmd.Flags().Changed("from-pid") || o.written(cmd, flags)
+}
+
+// written reports whether the command line names settings in another way than by a process.
+func (o *memberSettings) written(cmd *cobra.Command, flags []string) bool {
 	return cmd.Flags().Changed("config-file") || cmd.Flags().Changed("env-file") || o.fromEnv || len(flags) > 0
 }
 
@@ -58,6 +66,9 @@ func (o *memberSettings) load(cmd *cobra.Command, args []string) (*embed.Config,
 	if !o.given(cmd, flags) {
 		return nil, nil
 	}
+	if cmd.Flags().Changed("from-pid") {
+		return o.loadProcess(cmd, flags)
+	}
 	start, err := o.invocation(cmd, flags)
 	if err != nil {
 		return nil, err
@@ -75,6 +86,23 @@ func (o *memberSettings) load(cmd *cobra.Command, args []string) (*embed.Config,
 		}
 	}
 	return loaded.Config, start.checkFlagsInVariables(cmd, loaded.Config)
+}
+
+// loadProcess returns the settings of the member that --from-pid names. It does not repeat the member's warnings about
+// them, because these are exactly the settings with which the member runs.
+func (o *memberSettings) loadProcess(cmd *cobra.Command, flags []string) (*embed.Config, error) {
+	if o.written(cmd, flags) {
+		return nil, exit.Errorf(exit.Arguments, "--from-pid takes all settings from the process: "+
+			"omit it, or omit --config-file, --env-file, --from-env and the flags after --")
+	}
+	p, err := memberProcess(o.pid)
+	if err != nil {
+		return nil, err
+	}
+	if !o.withoutArchive {
+		p.start.exportForBucket()
+	}
+	return p.load(cmd.Context())
 }
 
 // noteText returns an entry of the member's log as one line.
@@ -105,14 +133,30 @@ func (in invocation) load() (*embed.Loaded, error) {
 
 // sets reports whether an argument or a variable sets a flag.
 func (in invocation) sets(flag string) bool {
+	_, set := in.value(flag)
+	return set
+}
+
+// value returns the text that an argument, or else a variable, gives to a flag that takes a value.
+func (in invocation) value(flag string) (text string, set bool) {
+	for i, arg := range slices.Backward(in.args) {
+		name, text, joined := strings.Cut(arg, "=")
+		if name != "-"+flag && name != "--"+flag {
+			continue
+		}
+		if !joined && i+1 < len(in.args) {
+			text = in.args[i+1]
+		}
+		return text, true
+	}
 	variable := strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-	return slices.ContainsFunc(in.args, func(arg string) bool {
-		name, _, _ := strings.Cut(arg, "=")
-		return name == "-"+flag || name == "--"+flag
-	}) || slices.ContainsFunc(in.environ, func(v string) bool {
-		name, value, _ := strings.Cut(v, "=")
-		return value != "" && (name == "COORDD_"+variable || name == "ETCD_"+variable)
-	})
+	for _, v := range in.environ {
+		name, text, _ := strings.Cut(v, "=")
+		if text != "" && (name == "COORDD_"+variable || name == "ETCD_"+variable) {
+			return text, true
+		}
+	}
+	return "", false
 }
 
 // bucketVariable matches the variables that decide how a process reaches a bucket: its keys, proxy and CAs.

@@ -111,7 +111,8 @@ func NewRejoin(s *Settings, cluster Cluster) *cobra.Command {
 func warnOfLocalhost(cmd *cobra.Command, m rebuild.Machine, p *rebuild.RejoinPlan) {
 	if len(m.PeerURLs) == 0 && !p.Member && isDefaultPeerURL(p.PeerURLs) {
 		terminal.Warn(cmd, fmt.Sprintf("this member has the default address %s, which other machines cannot reach: "+
-			"unless that is right, give all its settings with --env-file, --config-file, or after --", p.PeerURLs[0]))
+			"unless that is right, give all its settings with --env-file, --config-file, --from-pid, or after --",
+			p.PeerURLs[0]))
 	}
 }
 

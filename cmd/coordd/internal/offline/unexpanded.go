@@ -50,8 +50,11 @@ func usedSettings(cmd *cobra.Command, c *embed.Config) map[string]string {
 }
 
 // checkExpanded returns an error if the path or address of one of the flags has a variable. A path that exists is meant
-// literally.
+// literally, and so is all that a running member has received.
 func checkExpanded(cmd *cobra.Command, c *embed.Config, flags ...string) error {
+	if cmd.Flags().Changed("from-pid") {
+		return nil
+	}
 	used := usedSettings(cmd, c)
 	for _, flag := range flags {
 		variable := expansion.FindString(used[flag])
