@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/forming/memberconfig"
+	"github.com/coordd/coordd/internal/forming/order"
 	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/pkg/verify"
 	"github.com/coordd/coordd/server"
@@ -56,8 +57,8 @@ func Open(ctx context.Context, dir string) (*Node, error) {
 // With Config.Join, Start returns when the member knows its cluster. The first start may have to wait
 // for the other members. So a program that starts several of them must do that concurrently. The same holds
 // for the first start on data directories of etcd, which the members take over together. A member with damaged
-// files waits until the others have admitted it with a new id, see Config.KeepDamagedMember. After 5 s, even
-// the default log says what the member waits for.
+// files waits until the others have admitted it with a new id, see Config.KeepDamagedMember. A member may
+// also wait because of Config.Rebuild. After 5 s, even the default log says what the member waits for.
 //
 // These names replace those of etcd's package embed:
 //
@@ -280,6 +281,7 @@ func (n *Node) openMember(ctx context.Context, tls security, guesser *ownaddr.Gu
 	if cfg.AutoCompaction, err = n.cfg.autoCompaction(); err != nil {
 		return nil, err
 	}
+	cfg.Internal.Order, _ = order.Parse(n.cfg.Rebuild) // Validate has reported the error
 	cfg.Internal.Frozen = memberconfig.IsFrozen(ctx)
 	cfg.Internal.NewPeerPorts = n.listeners.newPeerPorts(n.cfg.AdvertisePeerURLs)
 	cfg.Internal.Guesser = n.cfg.completeGuesser(guesser, tls)

@@ -144,6 +144,9 @@ func clusterSettings(t *table, c *Config) {
 	t.add("keep-damaged-member", boolean(&c.KeepDamagedMember),
 		"whether a member that finds its files damaged at the start exits, "+
 			"instead of setting them aside and rejoining automatically with a new id")
+	t.add("rebuild", text(&c.Rebuild),
+		"order to rebuild the cluster at this start, as coordd doctor or coordd rebuild --dry-run prints it; "+
+			"give it to all members, and remove it afterwards")
 	t.add("max-format-level", unsigned(&c.MaxFormatLevel),
 		"highest format level (version of the stored formats) to which the cluster may rise; "+
 			"set it to the current level during an upgrade, so that the previous release can still run; "+

@@ -208,6 +208,9 @@ func (c *Config) checkMaintenance() remarks {
 	if c.Backup.Keep < 1 || c.Backup.Keep > 1_000_000 {
 		return refuse("--backup-keep", "--backup-keep is %d: set it to a number from 1 to 1000000", c.Backup.Keep)
 	}
+	if r := c.checkOrder(); r != nil {
+		return r
+	}
 	if r := c.checkArchive(); r != nil {
 		return r
 	}

@@ -42,6 +42,9 @@ func (c Config) dir() datadir.Dir {
 
 // openStorage opens the data directory, or creates a member there.
 func openStorage(ctx context.Context, cfg Config, m *metrics) (*boot.Storage, error) {
+	if err := cfg.obeyOrder(ctx); err != nil {
+		return nil, err
+	}
 	start := cfg.bootConfig(m)
 	facts, err := boot.Inspect(start.Dir)
 	if err != nil {

@@ -149,6 +149,7 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 			Joins:           len(n.cfg.Join) > 0,
 			Founders:        uint32(n.cfg.founders()),
 			ForceNewCluster: n.cfg.ForceNewCluster,
+			Order:           n.cfg.orderText(),
 		},
 	}
 	if old := n.reporting.oldFiles.Load(); old != nil && old.Files > 0 {

@@ -3307,7 +3307,9 @@ type Setup struct {
 	// does not report them.
 	Shared []*Setting `protobuf:"bytes,30,rep,name=shared,proto3" json:"shared,omitempty"`
 	// join contains the addresses in its --join.
-	Join          []string `protobuf:"bytes,31,rep,name=join,proto3" json:"join,omitempty"`
+	Join []string `protobuf:"bytes,31,rep,name=join,proto3" json:"join,omitempty"`
+	// order is the value of its --rebuild.
+	Order         string `protobuf:"bytes,41,opt,name=order,proto3" json:"order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3473,6 +3475,13 @@ func (x *Setup) GetJoin() []string {
 		return x.Join
 	}
 	return nil
+}
+
+func (x *Setup) GetOrder() string {
+	if x != nil {
+		return x.Order
+	}
+	return ""
 }
 
 // Setting is the value of a flag.
@@ -4435,7 +4444,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\aIGNORED\x10\x03\"5\n" +
 	"\aRefusal\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
-	"\x04flag\x18\x02 \x01(\tR\x04flag\"\x9c\x06\n" +
+	"\x04flag\x18\x02 \x01(\tR\x04flag\"\xb2\x06\n" +
 	"\x05Setup\x12\x19\n" +
 	"\bdata_dir\x18\x01 \x01(\tR\adataDir\x12\x17\n" +
 	"\awal_dir\x18\x02 \x01(\tR\x06walDir\x12\x1d\n" +
@@ -4457,7 +4466,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x13refused_credentials\x18\x0f \x03(\v2\x1e.coordd.native.UsedCredentialsR\x12refusedCredentials\x12K\n" +
 	"\x13caller_certificates\x18\x14 \x03(\v2\x1a.coordd.native.CertificateR\x12callerCertificates\x12.\n" +
 	"\x06shared\x18\x1e \x03(\v2\x16.coordd.native.SettingR\x06shared\x12\x12\n" +
-	"\x04join\x18\x1f \x03(\tR\x04join\"K\n" +
+	"\x04join\x18\x1f \x03(\tR\x04join\x12\x14\n" +
+	"\x05order\x18) \x01(\tR\x05order\"K\n" +
 	"\aSetting\x12\x12\n" +
 	"\x04flag\x18\x01 \x01(\tR\x04flag\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x12\x16\n" +

@@ -731,7 +731,11 @@ type InfoResponse struct {
 	// majority of the voters.
 	Fit bool `protobuf:"varint,32,opt,name=fit,proto3" json:"fit,omitempty"`
 	// contents tells people which cluster this is. It decides nothing. Release 0.8 does not set it.
-	Contents      *Contents `protobuf:"bytes,33,opt,name=contents,proto3" json:"contents,omitempty"`
+	Contents *Contents `protobuf:"bytes,33,opt,name=contents,proto3" json:"contents,omitempty"`
+	// order is the value of --rebuild of a member that waits because of it.
+	Order string `protobuf:"bytes,40,opt,name=order,proto3" json:"order,omitempty"`
+	// order_spent_by names a backup of that member which shows that the order was carried out.
+	OrderSpentBy  string `protobuf:"bytes,41,opt,name=order_spent_by,json=orderSpentBy,proto3" json:"order_spent_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -995,6 +999,20 @@ func (x *InfoResponse) GetContents() *Contents {
 		return x.Contents
 	}
 	return nil
+}
+
+func (x *InfoResponse) GetOrder() string {
+	if x != nil {
+		return x.Order
+	}
+	return ""
+}
+
+func (x *InfoResponse) GetOrderSpentBy() string {
+	if x != nil {
+		return x.OrderSpentBy
+	}
+	return ""
 }
 
 // Contents describes the keys of a cluster. Times are in milliseconds since 1970, and 0 if they are unknown.
@@ -2497,7 +2515,7 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\tcaller_id\x18\x06 \x01(\x04R\bcallerId\x12\x1f\n" +
 	"\vcaller_urls\x18\a \x03(\tR\n" +
 	"callerUrls\x12\x18\n" +
-	"\aroutine\x18\b \x01(\bR\aroutine\"\x87\b\n" +
+	"\aroutine\x18\b \x01(\bR\aroutine\"\xc3\b\n" +
 	"\fInfoResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x1b\n" +
@@ -2535,7 +2553,9 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\bcopy_dir\x18\x1e \x01(\tR\acopyDir\x12\x1a\n" +
 	"\bpriority\x18\x1f \x01(\x03R\bpriority\x12\x10\n" +
 	"\x03fit\x18  \x01(\bR\x03fit\x121\n" +
-	"\bcontents\x18! \x01(\v2\x15.coordd.peer.ContentsR\bcontents\"\x89\x01\n" +
+	"\bcontents\x18! \x01(\v2\x15.coordd.peer.ContentsR\bcontents\x12\x14\n" +
+	"\x05order\x18( \x01(\tR\x05order\x12$\n" +
+	"\x0eorder_spent_by\x18) \x01(\tR\forderSpentBy\"\x89\x01\n" +
 	"\bContents\x12\x12\n" +
 	"\x04keys\x18\x01 \x01(\x03R\x04keys\x12$\n" +
 	"\x0efirst_write_ms\x18\x02 \x01(\x03R\ffirstWriteMs\x12\x1f\n" +

@@ -18,12 +18,14 @@ const (
 	// NotInNamespace is a call that would leave a namespace.
 	NotInNamespace Kind = "not-in-namespace"
 
-	// Waits is a member that runs, but takes no part in its cluster. The next two kinds also say why.
+	// Waits is a member that runs, but takes no part in its cluster. The next three kinds also say why.
 	Waits Kind = "waits"
 	// ReadsArchive is the only initial member of a cluster, which has no data and looks for them in its archive.
 	ReadsArchive Kind = "reads-archive"
 	// WaitsWithDamage is a member whose files are damaged, and that waits until its cluster replaces it.
 	WaitsWithDamage Kind = "waits-with-damage"
+	// WaitsWithOrder is a member that has an order to rebuild its cluster, and does not start on its files.
+	WaitsWithOrder Kind = "waits-with-order"
 )
 
 func callRows() []row {
@@ -49,6 +51,7 @@ func callRows() []row {
 		{kind: Waits, steps: fixWait},
 		{kind: ReadsArchive, steps: fixWait},
 		{kind: WaitsWithDamage, steps: fixWait},
+		{kind: WaitsWithOrder, steps: fixWait},
 	}
 }
 

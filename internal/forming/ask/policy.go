@@ -19,29 +19,29 @@ const (
 
 // policy has a verdict for each presence, and exceptions for single causes.
 type policy struct {
-	down, unclear, empty, damaged, running Verdict
-	except                                 except
+	down, unclear, empty, damaged, ordered, running Verdict
+	except                                          except
 }
 
 type except map[Cause]Verdict
 
-// The policies. Their columns are down, unclear, empty, damaged, running, and the exceptions.
+// The policies. Their columns are down, unclear, empty, damaged, ordered, running, and the exceptions.
 var (
 	// ForRebuild is the policy of rebuild and rejoin. An operator can resolve each doubt. A rebuild can use the WAL of
 	// a damaged member, and a quarantined member shows that the cluster was replaced.
-	ForRebuild = policy{Gone, Doubt, Gone, Counts, Counts, except{WithoutWAL: Gone}}
+	ForRebuild = policy{Gone, Doubt, Gone, Counts, Counts, Counts, except{WithoutWAL: Gone}}
 
 	// ForRecover asks whether a quorum is possible. A quarantined member cannot vote. A damaged one may be repaired.
-	ForRecover = policy{Gone, Doubt, Gone, Doubt, Counts, except{Quarantined: Gone}}
+	ForRecover = policy{Gone, Doubt, Gone, Doubt, Doubt, Counts, except{Quarantined: Gone}}
 
 	// ForForceNewCluster stops only for a member that follows a leader. etcd's flag asks nobody, and a start has no
 	// way to overrule a doubt.
-	ForForceNewCluster = policy{Gone, Gone, Gone, Gone, Counts, nil}
+	ForForceNewCluster = policy{Gone, Gone, Gone, Gone, Gone, Counts, nil}
 
 	// ForRestore is the policy of --backup-restore, which has no operator. A survivor may be restarting, so silence
 	// must last. A host that hangs must not prevent the restore for ever, but a process that refuses TLS runs. A member
 	// that reads the archive is about to have data.
-	ForRestore = policy{Wait, Wait, Gone, Counts, Counts,
+	ForRestore = policy{Wait, Wait, Gone, Counts, Counts, Counts,
 		except{RefusesTLS: Doubt, OnlyID: Doubt, ReadsArchive: Wait, WithoutWAL: Wait}}
 )
 
@@ -57,6 +57,8 @@ func (p policy) Judge(f Finding) Verdict {
 		return p.empty
 	case Damaged:
 		return p.damaged
+	case Ordered:
+		return p.ordered
 	case Running:
 		return p.running
 	}

@@ -29,6 +29,7 @@ const (
 	Unclear Presence = "unclear" // a process may be there, and may have data
 	Empty   Presence = "empty"   // a member waits without data
 	Damaged Presence = "damaged" // a member waits with damaged files
+	Ordered Presence = "ordered" // a member waits because of an order to rebuild
 	Running Presence = "running" // a member describes itself
 )
 
@@ -46,6 +47,7 @@ const (
 	ReadsArchive Cause = "reads-archive" // it is about to restore a cluster of its own
 	WithoutWAL   Cause = "without-wal"   // its files are damaged, and it has no readable entry
 	WithWAL      Cause = "with-wal"      // its files are damaged, but it has read its WAL
+	WithOrder    Cause = "with-order"    // it has the setting --rebuild, and does not start on its files
 	Quarantined  Cause = "quarantined"   // it has data, and neither votes nor serves
 	Answers      Cause = "answers"       // it takes part in its cluster
 )
@@ -55,7 +57,8 @@ type Finding struct {
 	Presence Presence
 	Cause    Cause
 	// Info is the peer info of a running member. With the cause WithWAL, it has only the ids, the origin and the last
-	// entry. With OnlyID, it has only the id of the cluster. Otherwise it is nil.
+	// entry. With WithOrder, it has these as far as they are known, and the order. With OnlyID, it has only the id of
+	// the cluster. Otherwise it is nil.
 	Info *peerpb.InfoResponse
 	// Err says why the member has not described itself. It is nil for a running member.
 	Err error
@@ -102,6 +105,8 @@ func (p Prober) probeWaiting(ctx context.Context, to Address, infoErr error) Fin
 		return Finding{Empty, NoData, nil, infoErr}
 	case errcode.Is(err, advice.ReadsArchive):
 		return Finding{Empty, ReadsArchive, nil, err}
+	case wal != nil && errcode.Is(err, advice.WaitsWithOrder):
+		return Finding{Ordered, WithOrder, wal, err}
 	case wal != nil:
 		return Finding{Damaged, WithWAL, wal, err}
 	case errcode.Is(err, advice.WaitsWithDamage):
@@ -127,7 +132,7 @@ func (p Prober) info(ctx context.Context, to Address) (*peerpb.InfoResponse, err
 	return p.Network.Info(ctx, to, &peerpb.InfoRequest{})
 }
 
-// describedWAL returns the detail with which a damaged member describes its WAL in a refusal, or nil.
+// describedWAL returns the detail with which a waiting member describes its WAL in a refusal, or nil.
 func describedWAL(err error) *peerpb.InfoResponse {
 	for _, detail := range status.Convert(err).Details() {
 		if wal, ok := detail.(*peerpb.InfoResponse); ok {

@@ -7,6 +7,7 @@ package memberconfig
 import (
 	"context"
 
+	"github.com/coordd/coordd/internal/forming/order"
 	"github.com/coordd/coordd/internal/forming/ownaddr"
 )
 
@@ -21,6 +22,8 @@ type Config struct {
 	// NewPeerPorts means that the kernel has just chosen the ports of all peer listeners. No running cluster knows them,
 	// so the member does not wait for such a cluster to contact it before it serves.
 	NewPeerPorts bool
+	// Order is the value of --rebuild, or nil.
+	Order *order.Order
 }
 
 type frozenKey struct{}

@@ -52,6 +52,10 @@ func (m *Machine) askOne(ctx context.Context, to ask.Address) (peer, error) {
 	case ask.Doubt, ask.Wait:
 		return peer{url: to.URL, unclear: status.Convert(found.Err).Message()}, nil
 	}
+	if found.Presence == ask.Ordered && overlap(found.Info.PeerUrls, m.PeerURLs) {
+		// This is the machine's own member, which is as good as stopped.
+		return peer{}, found.Err
+	}
 	if found.Cause == ask.Answers && found.Info.Leader != 0 {
 		ctx, cancel := nettimeout.WithTimeout(ctx, answerTime)
 		defer cancel()
@@ -59,5 +63,5 @@ func (m *Machine) askOne(ctx context.Context, to ask.Address) (peer, error) {
 			return peer{url: to.URL, peerInfo: confirmed, serves: true}, nil
 		}
 	}
-	return peer{url: to.URL, peerInfo: found.Info, damaged: found.Presence == ask.Damaged}, nil
+	return peer{url: to.URL, peerInfo: found.Info, waits: found.Presence != ask.Running}, nil
 }

@@ -24,7 +24,7 @@ func TestProbeCases(t *testing.T) {
 				got = "gone"
 			case peers[0].unclear != "":
 				got = "unclear"
-			case peers[0].damaged:
+			case peers[0].waits:
 				got = "damaged"
 			}
 			if got != c.Rebuild {

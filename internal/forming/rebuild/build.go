@@ -252,7 +252,7 @@ func (r *rebuilding) applyEntries(ctx context.Context, entries []*raftpb.Entry, 
 // raise makes the new cluster begin above the revisions of all sources. Usually the revision clock does that at the
 // start of the member. A revision ahead of the clock must be in the data.
 func (r *rebuilding) raise(path string, revision int64) error {
-	var floor int64
+	floor := r.Above
 	for _, s := range slices.Concat(r.sources, r.timelines) {
 		floor = max(floor, s.Revision)
 	}

@@ -66,7 +66,7 @@ func survivor(id, index uint64, serves bool) peer {
 // waitsWithDamage returns a voter that reports the end of its WAL.
 func waitsWithDamage(index, term uint64) peer {
 	p := survivor(2, 0, false)
-	p.damaged, p.peerInfo.Blank = true, true
+	p.waits, p.peerInfo.Blank = true, true
 	p.peerInfo.Spans = []*peerpb.Span{{Term: term, Last: index}}
 	return p
 }

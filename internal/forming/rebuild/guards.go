@@ -140,7 +140,7 @@ func (f *facts) givesUp(chosen, s *Source) bool {
 func (f *facts) newestPeer(matches func(peer) bool) (best peer, found bool) {
 	var most uint64
 	for _, p := range f.peers {
-		if index, _ := p.committed(); index > most && (p.damaged || !p.peerInfo.Blank) && matches(p) {
+		if index, _ := p.committed(); index > most && (p.waits || !p.peerInfo.Blank) && matches(p) {
 			best = p
 			most = index
 		}
@@ -276,7 +276,7 @@ func (f *facts) checkNewest(chosen *Source) error {
 	best, found := f.newestPeer(func(p peer) bool {
 		index, term := p.committed()
 		ahead := index > chosen.Index || chosen.Term != 0 && term > chosen.Term
-		if p.damaged && term < chosen.Term {
+		if p.waits && term < chosen.Term {
 			// Its last entries were never committed, and a later leader has replaced them.
 			return false
 		}
@@ -287,7 +287,11 @@ func (f *facts) checkNewest(chosen *Source) error {
 	if !found {
 		return nil
 	}
-	if best.damaged {
+	if best.peerInfo.Order != "" {
+		return refuse(guardNewer, "%v waits with an order, and its WAL is newer than %v: run `coordd rebuild --dry-run` "+
+			"on its machine, and give all members the order that it prints", best, chosen)
+	}
+	if best.waits {
 		return refuse(guardNewer, "%v has damaged files, but its WAL is intact, and newer than %v: stop that member, and "+
 			"run `coordd rebuild` on its machine, or copy its directory to this one and add --from", best, chosen)
 	}

@@ -59,6 +59,7 @@ func (f *facts) losses(chosen, state *Source, here []string) (l Losses) {
 	for _, m := range f.membersOf(state) {
 		switch {
 		case seen[m.ID] != "" || m.ID == chosen.id || overlap(m.PeerURLs, here):
+		case slices.ContainsFunc(f.peers, func(p peer) bool { return p.showsAllOf(m) }):
 		case m.IsReplica:
 			l.Unseen = append(l.Unseen, "read replica "+labelOf(m))
 		case m.Voter() || m.Started():

@@ -23,8 +23,8 @@ type peer struct {
 	serves bool
 	// listed is set if the settings have the address, and not only old data.
 	listed bool
-	// damaged is set for a member that waits with damaged files. Its peer info has only the end of its WAL.
-	damaged bool
+	// waits is set for a member that waits with damaged files, or with an order. Its peer info has only the end of its WAL.
+	waits bool
 }
 
 // String returns the name and the address.
@@ -74,6 +74,13 @@ func (p peer) committed() (index, term uint64) {
 	return index, term
 }
 
+// showsAllOf reports whether p waits with an order at the address of a member, and shows the end of its WAL or that it
+// has no data. A rebuild refuses if that end is newer than its source.
+func (p peer) showsAllOf(m *member.Member) bool {
+	info := p.peerInfo
+	return info.GetOrder() != "" && overlap(info.PeerUrls, m.PeerURLs) && (len(info.Spans) > 0 || info.MemberId == 0)
+}
+
 // describeRunning completes the source of a running member from its peer info, because its data file is locked.
 func (s *Source) describeRunning(peers []peer) {
 	for _, p := range peers {
@@ -89,7 +96,7 @@ func (s *Source) describeRunning(peers []peer) {
 		s.members = p.members()
 		s.contents = p.peerInfo.Contents
 		// A member that waits with damaged files cannot help to form a quorum.
-		s.barred = s.barred || p.damaged
+		s.barred = s.barred || p.waits
 	}
 }
 

@@ -32,6 +32,8 @@ type Options struct {
 	// Voters is the expected number of voters. The default is that of the source.
 	Voters int
 	Clock  apply.Clock
+	// Above is a revision above which the cluster begins, as it does above those of all sources.
+	Above int64
 	// KeepLeases leaves the sessions as they are, see package sessions.
 	KeepLeases bool
 	// Force overrides the guards that lack proof. It never chooses a source.
@@ -64,8 +66,10 @@ type Plan struct {
 	// Sessions describes the end of the sessions. It is nil with Options.KeepLeases, and until the keys are known: a dry
 	// run reads those of a stopped data file, without the last entries of its WAL.
 	Sessions *sessions.Report `json:"sessions,omitempty"`
-	// Preview is set for a dry run with an earlier state that is refused because the cluster still serves.
+	// Preview is set for a dry run with an explicit choice that is refused because the cluster still serves.
 	Preview bool `json:"preview,omitempty"`
+	// Order is set by a dry run if the members can carry out the plan at their start, see package order.
+	Order string `json:"order,omitempty"`
 	// Running names the other members of the old cluster that still run.
 	Running []string `json:"running_members,omitempty"`
 	// Overridden has the reasons to refuse that Options.Force overrides.
@@ -98,6 +102,8 @@ type rebuilding struct {
 	replaced string
 	// unusedUndo is set if that command was an undo.
 	unusedUndo bool
+	// superseded has the snapshots in Plan.PassedOver.Replaced.
+	superseded []*Source
 }
 
 // Rebuild replaces the member of a machine by the only member of a new cluster, which has the best available data.
@@ -130,6 +136,9 @@ func (r *rebuilding) request() string {
 	}
 	if r.Undo {
 		text += "undo\n"
+	}
+	if r.Above != 0 {
+		text += fmt.Sprintln("above", r.Above)
 	}
 	for _, d := range r.From {
 		text += absolute(d.Root) + "\n"
@@ -247,7 +256,10 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 	if chosen != nil {
 		r.describe(chosen, r.expectedState(chosen))
 		refusal, refused := errors.AsType[*Refusal](err)
-		r.plan.Preview = r.DryRun && refused && refusal.Guard == guardServes && r.earlier(chosen) && chosen.Problem == ""
+		r.plan.Preview = r.DryRun && refused && refusal.Guard == guardServes && r.byChoice() && chosen.Problem == ""
+		if r.DryRun && err == nil || r.plan.Preview {
+			r.plan.Order = r.order(chosen)
+		}
 	}
 	if err != nil {
 		return err

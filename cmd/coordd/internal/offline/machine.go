@@ -7,13 +7,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -29,13 +26,11 @@ import (
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/machine"
 	"github.com/coordd/coordd/internal/forming/memberconfig"
-	"github.com/coordd/coordd/internal/forming/ownurls"
 	"github.com/coordd/coordd/internal/forming/rebuild"
 	"github.com/coordd/coordd/internal/secret"
-	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/transport"
-	"github.com/coordd/coordd/server/founding"
 )
 
 const machineHelp = `The command needs the member's settings. With the packages, it finds them in /etc/coordd/coordd.env.
@@ -196,46 +191,31 @@ func isDefaultPeerURL(urls []string) bool {
 	return len(urls) == 1 && strings.Replace(urls[0], "https", "http", 1) == embed.DefaultPeerURL
 }
 
-// machineOf translates the settings of a member.
-func (s *Settings) machineOf(ctx context.Context, c *embed.Config) (m rebuild.Machine, err error) {
-	m = rebuild.Machine{
+// settingsOf translates the settings of a member.
+func settingsOf(c *embed.Config) machine.Settings {
+	s := machine.Settings{
 		Dir:             datadir.Dir{Root: c.Dir, WAL: c.WALDir},
 		Name:            c.Name,
 		PeerURLs:        c.AdvertisePeerURLs,
 		DefaultPeerURLs: []string{embed.DefaultPeerURL},
-		Joins:           len(c.Join) > 0,
+		InitialCluster:  c.InitialCluster,
+		Join:            c.Join,
+		Expect:          c.Expect,
 		Replica:         c.Replica,
-		Dial:            ask.Dial,
+		LookupHost:      nettimeout.LookupHost,
 	}
-	m.Host, _ = os.Hostname()
-	if isDefaultPeerURL(m.PeerURLs) {
+	if isDefaultPeerURL(s.PeerURLs) {
 		// The default is no setting.
-		m.DefaultPeerURLs = m.PeerURLs
-		m.PeerURLs = nil
+		s.DefaultPeerURLs = s.PeerURLs
+		s.PeerURLs = nil
 	}
-	// A member with data also runs with a list that is outdated or invalid.
-	initial, _ := member.ParseInitialCluster(c.InitialCluster, "")
-	for _, other := range initial {
-		for _, peerURL := range other.PeerURLs {
-			m.Addresses = append(m.Addresses, ask.Address{URL: peerURL})
-		}
-		if other.Name != c.Name {
-			continue
-		}
-		m.DefaultPeerURLs = other.PeerURLs
-		if urls, err := ownurls.Respell(ctx, net.DefaultResolver, c.Name, c.InitialCluster, m.PeerURLs); err == nil {
-			m.PeerURLs = urls
-		}
-	}
-	joined := founding.Resolve(ctx, founding.Config{
-		PeerURLs:   slices.Concat(m.PeerURLs, m.DefaultPeerURLs),
-		Join:       c.Join,
-		LookupHost: nettimeout.LookupHost,
-		Timeout:    5 * time.Second,
-	})
-	for _, name := range slices.Sorted(maps.Keys(joined)) {
-		m.Addresses = append(m.Addresses, ask.Address(joined[name]))
-	}
+	return s
+}
+
+// machineOf returns the machine of a member, with its network.
+func (s *Settings) machineOf(ctx context.Context, c *embed.Config) (m rebuild.Machine, err error) {
+	m = machine.Of(ctx, settingsOf(c))
+	m.Dial = ask.Dial
 	if s.PeerNetwork != nil {
 		m.Network = s.PeerNetwork
 		m.Dial = nil

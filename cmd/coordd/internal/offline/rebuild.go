@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/unpack"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/forming/rebuild"
 )
 
@@ -22,6 +23,9 @@ members, or for a point-in-time recovery. It shows a plan, and asks before it ac
   2. Stop all members, including read replicas.
   3. Run "coordd rebuild" on that ONE machine, and start its member. Clients can work again.
   4. On each other machine, run "coordd rejoin", and start its member.
+
+In containers, replace steps 2 to 4: give all members the order that step 1 prints, as --rebuild or COORDD_REBUILD,
+and restart them. Remove it when they have joined.
 
 The sources are this member's directory, those of --from, the archive of --backup-url, and the newest snapshot in
 --backup-dir. The command takes the newest if it can prove which that is. Otherwise it lists your choices.
@@ -50,6 +54,8 @@ type rebuildFlags struct {
 	at          cliargs.TimeFlag
 	url, digits string
 	backupDir   string
+	// unlikeStart is set if the command uses sources or flags that the start of the member would lack.
+	unlikeStart bool
 }
 
 // NewRebuild returns the command rebuild.
@@ -119,9 +125,9 @@ func (o *rebuildFlags) resolve(cmd *cobra.Command, c *embed.Config) (err error) 
 	case r.Target != archive.Target{} && r.Use != "" && r.Use != string(rebuild.Archive):
 		return exit.Errorf(exit.Arguments, "--at, --rev and --position choose a state of the archive: omit them, or --use")
 	}
-	if r.Voters == 0 && c.Expect >= len(c.Join) {
-		r.Voters = c.Expect
-	}
+	r.Voters = cmp.Or(r.Voters, settingsOf(c).Voters())
+	sameBackups := o.lacksSettings || sameArchive(url, c.Archive.URL) && sameDir(r.BackupDir, c.Backup.Dir)
+	o.unlikeStart = !sameBackups || cmd.Flags().Changed("voters")
 	if r.From, err = o.from.parse(cmd); err != nil {
 		return err
 	}
@@ -132,6 +138,18 @@ func (o *rebuildFlags) resolve(cmd *cobra.Command, c *embed.Config) (err error) 
 		}
 	}
 	return o.at.Excludes("rev", r.Target.Revision)
+}
+
+// sameArchive reports whether two URLs, which may be empty, name one archive. Doctor spells a URL in its own way.
+func sameArchive(a, b string) bool {
+	first, errA := archive.ParseLocation(a)
+	second, errB := archive.ParseLocation(b)
+	return a == b || errA == nil && errB == nil && first.String() == second.String()
+}
+
+// sameDir reports whether two paths, which may be empty, name one directory.
+func sameDir(a, b string) bool {
+	return a == b || a != "" && b != "" && workdir.Real(a) == workdir.Real(b)
 }
 
 func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error {
@@ -164,6 +182,7 @@ func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error
 			return "", err
 		}
 		removals = append(removals, remove)
+		o.unlikeStart = o.unlikeStart || plain != path
 		pause()
 		return withoutMissingWAL(cmd, path, plain), nil
 	}
@@ -181,6 +200,9 @@ func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error
 	}
 	plan, err := rebuild.Rebuild(cmd.Context(), m, o.options)
 	pause()
+	if o.unlikeStart || err != nil && !plan.Preview {
+		plan.Order = ""
+	}
 	warnOfClockInSources(cmd, plan) // a refusal and a dry run ask no question
 	if err == nil && plan.Outcome == rebuild.Done {
 		warnOfClockInData(cmd, m.Dir)

@@ -102,7 +102,12 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 		if p.NameUnknown {
 			name = "and the member's name"
 		}
-		w.Line("(in a script: --yes --on %s).", name)
+		if p.Order == "" {
+			w.Line("(in a script: --yes --on %s).", name)
+			return
+		}
+		w.Line("(in a script: --yes --on %s). In containers, restart all members with this order in --rebuild:", name)
+		w.Line("  %s", p.Order)
 	}
 }
 

@@ -148,7 +148,7 @@ func rareGuardMutations() []Mutation {
 			"case runs:",
 			"case false && runs:"},
 		{"rebuild-ignores-a-newer-wal", rebuildDir + "guards.go",
-			"(p.damaged || !p.peerInfo.Blank)",
+			"(p.waits || !p.peerInfo.Blank)",
 			"!p.peerInfo.Blank"},
 		{"rebuild-counts-on-a-damaged-wal", rebuildDir + "read.go",
 			"s.barred = true",

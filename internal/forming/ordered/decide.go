@@ -1,0 +1,194 @@
+package ordered
+
+// This file decides what a member with an order does next. It does no I/O.
+
+import (
+	"fmt"
+	"slices"
+
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/lineage"
+	"github.com/coordd/coordd/internal/forming/order"
+	"github.com/coordd/coordd/internal/forming/rebuild"
+	"github.com/coordd/coordd/internal/forming/restored"
+)
+
+// facts is all that the decision depends on.
+type facts struct {
+	order *order.Order
+	own   rebuild.Occupant
+	// answers has one item for each address of another member.
+	answers []answer
+	// unresolved is set if DNS shows fewer members than the settings expect.
+	unresolved bool
+	backups    []rebuild.Backup
+	// unreadable is the reason why backups may be incomplete, or nil.
+	unreadable error
+	// restores is set if the member has --backup-restore.
+	restores bool
+}
+
+// answer is what a probe has found at an address.
+type answer struct {
+	url string
+	ask.Finding
+}
+
+// action is what a member does next.
+type action string
+
+const (
+	doStart   action = "start"
+	doWait    action = "wait"
+	doRejoin  action = "rejoin"
+	doRebuild action = "rebuild"
+)
+
+// step is the result of a decision.
+type step struct {
+	action action
+	// reason is set for doWait.
+	reason string
+	// cluster is the id of the cluster to rejoin.
+	cluster uint64
+}
+
+func wait(format string, args ...any) step {
+	return step{action: doWait, reason: fmt.Sprintf(format, args...)}
+}
+
+// concerns reports whether an order may apply to the member with a directory.
+func concerns(o *order.Order, own rebuild.Occupant) bool { return own.Vacant || o.Names(own.Origin) }
+
+// decide returns the next step of a member that the order concerns.
+func (f *facts) decide() step {
+	if s, found := f.besideOthers(); found {
+		return s
+	}
+	inArchive := func(b rebuild.Backup) bool { return b.Kind == rebuild.Archive && f.isLaterBackup(b) }
+	if f.own.Vacant && f.restores && slices.ContainsFunc(f.backups, inArchive) {
+		// The member restores the newest state, as it would without the order.
+		return step{action: doStart}
+	}
+	if witness := f.spentBy(); witness != "" {
+		return wait("this order is spent, because %s shows a later cluster. Start the members of that cluster. "+
+			"Only if they are lost, replace the order by the one that `coordd rebuild --dry-run` prints", witness)
+	}
+	for _, a := range f.answers {
+		if theirs := a.Info.GetOrder(); theirs != "" && theirs != f.order.String() {
+			return wait("the member at %s has another order, %s. Give all members the same one", a.url, theirs)
+		}
+	}
+	if f.own.Name != f.order.On {
+		return wait("%s must rebuild the cluster first. Start that member with the same order, and read its log", f.order.On)
+	}
+	return f.asRebuilder()
+}
+
+// besideOthers returns the step of a member beside a running cluster that is not named.
+func (f *facts) besideOthers() (_ step, found bool) {
+	var leaderless string
+	for _, a := range f.answers {
+		switch {
+		case a.Presence != ask.Running, !f.isLater(a.Info):
+		case f.own.Vacant && !restored.Awaits(a.Info, f.own.PeerURLs):
+			// A vacant member needs a rejoin only for its admission to an unfinished rebuild.
+		case a.Info.Leader == 0 && !a.Info.Aside:
+			leaderless = a.url
+		default:
+			return step{action: doRejoin, cluster: a.Info.ClusterId}, true
+		}
+	}
+	if leaderless != "" {
+		return wait("the member at %s has the rebuilt cluster, which has no leader yet", leaderless), true
+	}
+	for _, a := range f.answers {
+		switch {
+		case !f.own.Vacant, a.Cause != ask.Answers, a.Info.Origin == 0, f.order.Names(a.Info.Origin):
+		case f.spentBy() != "" || !f.showsNamed():
+			return step{action: doStart}, true
+		default:
+			return wait("the cluster of the member at %s is neither the one in the order nor its result, so it may have "+
+				"begun empty. To join it, remove the order. To replace it, give all members the order that "+
+				"`coordd rebuild --dry-run` prints", a.url), true
+		}
+	}
+	return step{}, false
+}
+
+// asRebuilder returns the step of the member that an unspent order names.
+func (f *facts) asRebuilder() step {
+	for _, a := range f.answers {
+		switch {
+		case a.Presence == ask.Running && f.order.Names(a.Info.Origin):
+			return wait("the member at %s still runs on the old data. Restart it with the same order", a.url)
+		case a.Presence == ask.Unclear:
+			return wait("the member at %s may run, but does not answer (%s). Stop it, or restart it with the same order",
+				a.url, status.Convert(a.Err).Message())
+		case a.Presence == ask.Down && f.own.Vacant:
+			return wait("this member has no data, so it must hear from all others that the order is not spent, and "+
+				"nothing runs at %s. Start that member with the same order, or remove its address from the settings", a.url)
+		}
+	}
+	switch {
+	case !f.own.Vacant:
+	case f.unresolved:
+		return wait("this member has no data, so it must hear from all others that the order is not spent, and DNS " +
+			"lacks some of the members in --join. Start them with the same order")
+	case f.unreadable != nil:
+		return wait("this member has no data, and cannot see whether its backups show that the order is spent: %v",
+			f.unreadable)
+	case !f.showsNamed():
+		return wait("this member has no data, and no backup of the cluster in the order. Check its volumes and its " +
+			"settings for backups. If the order is for another cluster, remove it")
+	}
+	return step{action: doRebuild}
+}
+
+// isLater reports whether a member belongs to a later cluster.
+func (f *facts) isLater(info *peerpb.InfoResponse) bool {
+	if info == nil || f.order.Names(info.Origin) {
+		return false
+	}
+	replaced := func(origin uint64) bool { return lineage.Of(info).Replaces(lineage.Cluster{Origin: origin}) }
+	return info.Origin != 0 && info.Revision > f.order.Seen || slices.ContainsFunc(f.order.Clusters, replaced)
+}
+
+func (f *facts) isLaterBackup(b rebuild.Backup) bool {
+	return !f.order.Names(b.Origin) && b.Revision > f.order.Seen
+}
+
+// laterBackup names a backup of this member that shows a later cluster, or returns "".
+func (f *facts) laterBackup() string {
+	if i := slices.IndexFunc(f.backups, f.isLaterBackup); i >= 0 {
+		return f.backups[i].String()
+	}
+	return ""
+}
+
+// spentBy names a witness of a later cluster, or returns "".
+func (f *facts) spentBy() string {
+	if own := f.laterBackup(); own != "" {
+		return own
+	}
+	for _, a := range f.answers {
+		// A member that waits with damaged files shows no revision, so its cluster may be a later one.
+		unnamed := a.Cause == ask.WithWAL && a.Info.Origin != 0 && !f.order.Names(a.Info.Origin)
+		if unnamed || f.isLater(a.Info) {
+			return "the member at " + a.url
+		}
+		if a.Info.GetOrder() == f.order.String() && a.Info.OrderSpentBy != "" {
+			return fmt.Sprintf("%s of the member at %s", a.Info.OrderSpentBy, a.url)
+		}
+	}
+	return ""
+}
+
+// showsNamed reports whether a backup or a member shows that a named cluster has run here.
+func (f *facts) showsNamed() bool {
+	return slices.ContainsFunc(f.backups, func(b rebuild.Backup) bool { return f.order.Names(b.Origin) }) ||
+		slices.ContainsFunc(f.answers, func(a answer) bool { return f.order.Names(a.Info.GetOrigin()) })
+}

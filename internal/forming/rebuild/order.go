@@ -1,0 +1,70 @@
+package rebuild
+
+// This file translates between the options of a rebuild and an order.
+
+import (
+	"slices"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/forming/order"
+)
+
+// digitsOf has the number of digits of each clock.
+var digitsOf = map[apply.Clock]int{apply.ShortClock: 14, apply.LongClock: 16}
+
+// OptionsOf returns the choices in an order.
+func OptionsOf(o *order.Order) (options Options, err error) {
+	options = Options{
+		Use:        o.Use,
+		Target:     archive.Target{At: o.At, Revision: o.Rev},
+		Undo:       o.Undo,
+		On:         o.On,
+		Above:      o.Seen,
+		KeepLeases: o.KeepLeases,
+	}
+	for clock, digits := range digitsOf {
+		if digits == o.Digits {
+			options.Clock = clock
+		}
+	}
+	if o.Position != "" {
+		options.Target.Position, err = archive.ParsePosition(o.Position)
+	}
+	return options, err
+}
+
+// order returns the text of the order that carries out the plan of a dry run, or "" if no order can.
+func (r *rebuilding) order(chosen *Source) string {
+	o := order.Order{
+		On:         r.plan.Name,
+		Clusters:   []uint64{r.own.Origin, chosen.Origin},
+		At:         r.Target.At,
+		Rev:        r.Target.Revision,
+		Use:        r.Use,
+		Undo:       r.Undo,
+		KeepLeases: r.KeepLeases,
+		Digits:     digitsOf[r.Clock],
+	}
+	if r.Target.Position != (archive.Position{}) {
+		o.Position = r.Target.Position.String()
+	}
+	if r.Use != "" && r.Use != string(Archive) {
+		// --use snapshot could mean a later file by then.
+		o.Use = r.explicit.Path
+	}
+	for _, s := range slices.Concat(r.sources, r.timelines, r.superseded) {
+		o.Seen = max(o.Seen, s.Revision)
+	}
+	for _, p := range r.peers {
+		if p.listed || slices.ContainsFunc(r.sources, p.belongsTo) {
+			o.Clusters = append(o.Clusters, p.peerInfo.GetOrigin())
+			o.Seen = max(o.Seen, p.peerInfo.GetRevision())
+		}
+	}
+	o.Clusters = slices.DeleteFunc(o.Clusters, func(origin uint64) bool { return origin == 0 })
+	if len(o.Clusters) == 0 || len(r.From) > 0 || len(r.plan.Overridden) > 0 || r.plan.NameUnknown {
+		return ""
+	}
+	return o.String()
+}
