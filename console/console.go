@@ -24,5 +24,9 @@ import (
 // Do not pass it the connection of embed.Config.Handlers or of Node.Conn. Those connections are
 // trusted, so every visitor could do everything without a login.
 func Handler(conn grpc.ClientConnInterface, readOnly bool) http.Handler {
-	return console.New(console.Config{Conn: conn, ReadOnly: readOnly})
+	cfg := console.Config{Conn: conn, ReadOnly: readOnly}
+	if member, ok := conn.(interface{ MemoryBytes() int64 }); ok {
+		cfg.MemoryBytes = member.MemoryBytes()
+	}
+	return console.New(cfg)
 }

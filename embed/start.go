@@ -22,7 +22,6 @@ import (
 	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/pkg/verify"
 	"github.com/coordd/coordd/server"
-	"github.com/coordd/coordd/server/httpapi/gateway"
 	"github.com/coordd/coordd/server/rpc"
 )
 
@@ -344,7 +343,6 @@ func (n *Node) connect(s *rpc.Services, usable <-chan struct{}) (err error) {
 		Stream:          n.drain.intercept,
 		MaxRequestBytes: maxBytes,
 		Forwards:        true,
-		Hold:            gateway.Hold,
 	})
 	s.Register(n.web)
 	n.parent, err = client.NewFromConn(n.conn)

@@ -82,7 +82,7 @@ func (h *Hub) choose() *pass {
 	h.dropSettled()
 	var p *pass
 	for _, s := range h.late {
-		if s.queued.Load() >= int64(s.limit) {
+		if !s.takesPass() {
 			continue
 		}
 		s.lagging = slices.DeleteFunc(s.lagging, func(w *watcher) bool { return w.state != lagging })
@@ -199,6 +199,7 @@ func (h *Hub) finish(p *pass) {
 		h.failed(p)
 	default:
 		h.closeGap(p)
+		p.charge()
 		for _, e := range p.staged {
 			if e.w.state == lagging {
 				h.stage(e.w, e.event)

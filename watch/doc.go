@@ -68,6 +68,12 @@
 //   - A catch-up pass and a response end at PassBytes. Only a single revision may be larger, since its events are delivered
 //     together.
 //
+// The events of a pass are copies, so many streams that catch up need memory in proportion. A metered stream takes that
+// memory from a budget (metered.go). It gets a pass only while Next waits for one with a budget share. If the share
+// cannot grow, the stream drops the pass, and its watchers go on lagging. Next alternates between passes and the queue,
+// so that neither live nor lagging watchers starve. Live events never exceed the queue of a metered stream: if they
+// would, their watchers lag, and get them from a pass.
+//
 // # Revisions in headers
 //
 // [Response].Revision is the hub's revision at the time when the answer, the notice or the events were queued. It is 0 if a
@@ -87,5 +93,6 @@
 //	Hub.mu      guards the watchers' states, the index, the ring, the revision, and the staged events of streams
 //	Stream.mu   guards the stream's queue
 //
-// They are acquired in this order. Hub.mu is never held while reading history, or while writing to a network.
+// They are acquired in this order, and before the lock of a budget. Hub.mu is never held while reading history,
+// or while writing to a network.
 package watch

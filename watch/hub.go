@@ -183,6 +183,9 @@ func (h *Hub) Publish(rev int64, events []mvcc.Event) (queued int) {
 		e = forms{plain: plain}
 		h.index.match(plain.key, visit)
 	}
+	for _, s := range h.touched {
+		queued -= s.deferExcess()
+	}
 	h.flush()
 	if slowed {
 		h.kick()
@@ -237,6 +240,9 @@ func (h *Hub) lag(w *watcher, next int64) {
 	}
 	s.lagging = append(s.lagging, w)
 	s.nLagging++
+	if s.metered {
+		wakeup.Send(s.wake) // Next has to offer memory
+	}
 	h.stats.slow.Add(1)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/budget"
 )
 
 // Errors of streams.
@@ -37,33 +38,38 @@ type StreamOptions struct {
 	QueueBytes int
 	// Watchers bounds the watchers of the client; nil = no limit.
 	Watchers *Limit
+	// Metered makes catch-up passes take their memory from the budget share in the context of [Stream.Next].
+	Metered bool
 }
 
 // Stream is a set of watchers with a common queue of responses. Any goroutine may call its methods, but only one at a time
 // may call Next.
 type Stream struct {
-	hub    *Hub
-	client *Limit        // see StreamOptions.Watchers
-	limit  int           // size of the queue from which it is full, in bytes
-	wake   chan struct{} // wakes Next
-	room   chan struct{} // wakes WaitRoom
-	queued atomic.Int64  // memory of the events in queue, in bytes
-	behind atomic.Bool   // the stream is in Hub.late, so take wakes the catch-up goroutine
+	hub     *Hub
+	client  *Limit        // see StreamOptions.Watchers
+	metered bool          // see StreamOptions.Metered
+	limit   int           // size of the queue from which it is full, in bytes
+	wake    chan struct{} // wakes Next
+	room    chan struct{} // wakes WaitRoom
+	queued  atomic.Int64  // memory of the events in queue, in bytes
+	behind  atomic.Bool   // the stream is in Hub.late, so take wakes the catch-up goroutine
 
 	// Guarded by Hub.mu.
 	watchers map[int64]*watcher
 	nextID   int64
 	// lagging has watchers in the order in which passes serve them. Some of them may no longer lag.
 	lagging  []*watcher
-	nLagging int        // number of lagging watchers
-	nDead    int        // number of dead watchers
-	future   []*watcher // all watchers that start after the next revision, and some that did when they were created
-	served   uint64     // number of the last pass that served one of the watchers
-	staged   []entry    // events that Hub.flush will queue
-	stagedB  int        // memory of staged, in bytes
-	counted  *event     // the last event that stagedB includes
-	judged   int64      // the revision for which full holds
-	full     bool       // the queue had no room for the revision judged
+	nLagging int           // number of lagging watchers
+	nDead    int           // number of dead watchers
+	future   []*watcher    // all watchers that start after the next revision, and some that did when they were created
+	served   uint64        // number of the last pass that served one of the watchers
+	staged   []entry       // events that Hub.flush will queue
+	stagedB  int           // memory of staged, in bytes
+	counted  *event        // the last event that stagedB includes
+	judged   int64         // the revision for which full holds
+	full     bool          // the queue had no room for the revision judged
+	offer    *budget.Share // memory for the next pass of a metered stream, while Next waits for that pass
+	refusal  error         // why the last offer was not enough
 
 	mu       sync.Mutex
 	queue    []entry
@@ -77,6 +83,7 @@ type Stream struct {
 	convert  converter
 	ticks    <-chan time.Time
 	stopTick func()
+	passDue  bool // a metered stream gets a pass before its queue is taken again
 }
 
 // CreateOptions are the fields of a create request.
@@ -102,6 +109,7 @@ func (h *Hub) Open(o StreamOptions) *Stream {
 		hub:      h,
 		limit:    o.QueueBytes,
 		client:   o.Watchers,
+		metered:  o.Metered,
 		wake:     make(chan struct{}, 1),
 		room:     make(chan struct{}, 1),
 		watchers: make(map[int64]*watcher),
@@ -279,6 +287,9 @@ func (s *Stream) raiseNotice(rev int64) bool {
 // Next waits for responses and returns all that are queued, in order. They are valid until the next call. When ctx is done,
 // Next returns its cause, even if responses are queued. After Close it returns ErrClosed, and after Close of the hub
 // ErrHubClosed.
+//
+// If the stream is metered, Next may also return no responses, or an error of [budget.Share.Take]. The stream goes on
+// after both. The caller must wait for memory after such an error, and use a new share after a success.
 func (s *Stream) Next(ctx context.Context) ([]Response, error) {
 	for {
 		if ctx.Err() != nil {
@@ -289,12 +300,19 @@ func (s *Stream) Next(ctx context.Context) ([]Response, error) {
 			s.notify()
 		default:
 		}
+		if s.passDue {
+			return s.nextPass(ctx)
+		}
+		s.passDue = s.metered && s.lags()
 		got, err := s.take()
 		if err != nil {
 			return nil, s.stop(err)
 		}
 		if len(got) > 0 {
 			return got, nil
+		}
+		if s.passDue {
+			continue
 		}
 		select {
 		case <-s.wake:
@@ -312,9 +330,7 @@ func (s *Stream) take() ([]Response, error) {
 		s.mu.Unlock()
 		return nil, s.err
 	}
-	clear(s.taken)
-	clear(s.out)
-	s.convert.release()
+	s.release()
 	if len(s.queue) == 0 && cap(s.taken)+cap(s.queue) > keepEntries {
 		// Free what a burst needed.
 		s.taken = nil
@@ -345,6 +361,13 @@ func (s *Stream) take() ([]Response, error) {
 	s.hub.stats.sent.Add(int64(events))
 	s.out = s.convert.convert(s.out[:0], s.taken)
 	return s.out, nil
+}
+
+// release drops the references to the responses that Next has returned last.
+func (s *Stream) release() {
+	clear(s.taken)
+	clear(s.out)
+	s.convert.release()
 }
 
 // stop stops the ticker, because the stream has ended, and returns err.

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/codec"
+	"github.com/coordd/coordd/internal/base/undecoded"
 )
 
 // Options are the options of a Conn. The zero value is ready to use.
@@ -33,6 +34,8 @@ type Options struct {
 	Forwards bool
 	// Hold, if not nil, takes over the encoded response of each unary call, which was decoded for the
 	// caller. It must free the buffers. ctx is the context of the caller.
+	//
+	// Deprecated: The HTTP gateway, which was its only user, does not need it.
 	Hold func(ctx context.Context, data mem.BufferSlice)
 }
 
@@ -197,6 +200,10 @@ func (c *Conn) Invoke(ctx context.Context, name string, args, reply any, opts ..
 	if err != nil {
 		return status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
 	}
+	if call.take != nil {
+		call.take(data)
+		return nil
+	}
 	if c.opts.Hold == nil {
 		defer data.Free()
 	} else {
@@ -263,6 +270,8 @@ type call struct {
 	trailer []*metadata.MD // variables that receive the trailer
 	peers   []*peer.Peer   // variables that receive the peer
 	end     []func(error)  // functions to call at the end
+	// take gets the responses without decoding. It is nil unless the call has an [undecoded.Option].
+	take func(mem.BufferSlice)
 	sent
 }
 
@@ -283,6 +292,8 @@ func newCall(ctx context.Context, method string, opts []grpc.CallOption) (*call,
 			c.peers = append(c.peers, o.PeerAddr)
 		case grpc.OnFinishCallOption:
 			c.end = append(c.end, o.OnFinish)
+		case undecoded.Option:
+			c.take = o.Take
 		case grpc.PerRPCCredsCallOption:
 			if err := c.credentials(ctx, o); err != nil {
 				return nil, err

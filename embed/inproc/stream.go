@@ -230,11 +230,10 @@ func (c clientSide) receive(m any) error {
 			return io.EOF
 		}
 	}
-	defer data.Free()
 	if data.Len() >= largeFrom {
 		<-c.s.large
 	}
-	if err := c.s.conn.codec.Unmarshal(data, m); err != nil {
+	if err := c.s.pass(data, m); err != nil {
 		c.s.cancel()
 		return status.Errorf(codes.Internal, "grpc: failed to unmarshal the received message: %v", err)
 	}
@@ -243,6 +242,16 @@ func (c clientSide) receive(m any) error {
 	}
 	<-c.s.done // a single response is valid only if the handler returns no error
 	return c.s.err
+}
+
+// pass gives a response to the caller, usually by decoding it into m.
+func (s *stream) pass(data mem.BufferSlice, m any) error {
+	if s.take != nil {
+		s.take(data)
+		return nil
+	}
+	defer data.Free()
+	return s.conn.codec.Unmarshal(data, m)
 }
 
 // serverSide is a stream as the handler uses it.

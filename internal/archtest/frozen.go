@@ -69,7 +69,7 @@ var frozenExports = map[string]int{
 	"server/rpc":             189,
 	"snap":                   22,
 	"wal":                    54,
-	"watch":                  77,
+	"watch":                  78,
 }
 
 // frozenRule reports unsupported packages that lack the mark, or whose number of exported names has changed.

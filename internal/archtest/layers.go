@@ -26,6 +26,7 @@ var layers = []layer{
 	{"internal/base/spelling", 0, "numbers, paths and endpoints as people type them"},
 	{"internal/base/memnet", 0, "a network in memory, for embedded members and tests"},
 	{"internal/base/protocol", 0, "names, limits and formats on which clients, proxies and members agree"},
+	{"internal/base/undecoded", 0, "passes responses within a process without decoding them"},
 	{"internal/base/hangup", 0, "whether the client has ended a call or a connection"},
 	{"internal/base/slowness", 0, "when one member is slower than another"},
 	{"internal/base/nettimeout", 0, "look-ups, dials and time limits that tell slow from dead"},

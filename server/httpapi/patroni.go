@@ -105,7 +105,7 @@ func (h *heldError) WriteHeader(code int) {
 	h.status = code
 }
 
-// Write implements http.ResponseWriter. The gateway writes each object of a stream with one call.
+// Write implements http.ResponseWriter. The gateway writes each error of a stream with one call.
 func (h *heldError) Write(p []byte) (int, error) {
 	switch {
 	case h.status != 0:

@@ -123,6 +123,10 @@
 // response before it is proposed, and may be refused then. If the response has grown since and no
 // longer fits, the error says that the transaction was applied.
 //
+// The streams of HTTP clients count in the budget, too (httpstream.go): snapshots, observed elections, and the events
+// on which a watcher catches up or that exceed its queue. Such a stream waits for memory, and is never refused. Its
+// next responses wait until the gateway has written the previous ones.
+//
 // With Config.MemoryBytes, puts and transactions also wait for memory before they are read (intake.go).
 //
 // # Goroutines

@@ -2,9 +2,13 @@ package rpc
 
 import (
 	"context"
+	"slices"
+
+	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/api/electionpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/pkg/budget"
 	"github.com/coordd/coordd/server/lock"
 )
 
@@ -12,13 +16,29 @@ import (
 // call its methods, also without gRPC. Errors have the same codes as those of [LockService].
 type ElectionService struct {
 	services.UnimplementedElectionServer
-	locks *lock.Service
-	id    Identity
+	locks   *lock.Service
+	id      Identity
+	answers *budget.Budget // memory for proclaimed values
 }
 
 // NewElection returns the service.
 func NewElection(locks *lock.Service, id Identity) *ElectionService {
 	return &ElectionService{locks: locks, id: id}
+}
+
+// electionDesc returns the description of service Election. Its handlers bound the memory of responses.
+func electionDesc() *grpc.ServiceDesc {
+	d := services.Election_ServiceDesc
+	d.Methods = slices.Clone(d.Methods)
+	for i := range d.Methods {
+		if m := &d.Methods[i]; m.MethodName == "Leader" {
+			m.Handler = handler(services.Election_Leader_FullMethodName,
+				func(s *ElectionService, ctx context.Context, r *electionpb.LeaderRequest) (any, error) {
+					return bounded(ctx, s.answers, r, true, measured(s.Leader))
+				})
+		}
+	}
+	return &d
 }
 
 // Campaign waits until the caller is the leader.
@@ -68,7 +88,11 @@ func (s *ElectionService) Observe(r *electionpb.LeaderRequest, stream services.E
 		if n.Leader == nil {
 			return nil
 		}
-		return stream.Send(&electionpb.LeaderResponse{Header: headerAt(s.id, n.Revision), Kv: n.Leader})
+		resp := &electionpb.LeaderResponse{Header: headerAt(s.id, n.Revision), Kv: n.Leader}
+		if s.answers != nil && overHTTP(stream.Context()) {
+			return deliver(stream, s.answers, resp)
+		}
+		return stream.Send(resp)
 	})
 	return lockError(err)
 }

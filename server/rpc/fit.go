@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"github.com/coordd/coordd/api/codec"
+	"github.com/coordd/coordd/api/electionpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply/check"
@@ -38,11 +39,11 @@ func fit[T any](ctx context.Context, share *budget.Share, r any, read func(conte
 	}
 }
 
-// singleRange reports whether a request only reads one range, so that its response is no larger than
-// the data.
+// singleRange reports whether a request only reads one range, the keys of one lease, or one leader, so that its
+// response is no larger than the data.
 func singleRange(request any) bool {
 	switch r := request.(type) {
-	case *rpcpb.RangeRequest:
+	case *rpcpb.RangeRequest, *rpcpb.LeaseTimeToLiveRequest, *electionpb.LeaderRequest:
 		return true
 	case *rpcpb.TxnRequest:
 		return len(r.GetSuccess()) <= 1 && len(r.GetFailure()) <= 1 && check.ReadOnly(r)
@@ -75,6 +76,22 @@ func bounded[R any, M message](
 		return resp, err
 	}
 	return encode(resp, share)
+}
+
+// measured returns a read for [bounded] that takes the memory of its response afterwards. It is for reads that do not
+// know the budget.
+func measured[R any, M message](read func(context.Context, *R) (M, error)) func(context.Context, *R) (M, error) {
+	return func(ctx context.Context, r *R) (M, error) {
+		var none M // a call that waits keeps no response
+		resp, err := read(budget.NewContext(ctx, nil), r)
+		if err == nil {
+			err = budget.FromContext(ctx).Take(resp.SizeVT())
+		}
+		if err != nil {
+			return none, err
+		}
+		return resp, nil
+	}
 }
 
 // encodedPool is the pool of the one buffer of an encoded response. It closes the share when gRPC

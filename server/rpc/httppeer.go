@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"net"
 
 	"google.golang.org/grpc/peer"
@@ -17,6 +18,18 @@ type httpAddr struct {
 
 // close closes the connection.
 func (a httpAddr) close() error { return a.conn.Close() }
+
+// Conn returns the connection, on which the gateway writes large chunks.
+func (a httpAddr) Conn() net.Conn { return a.conn }
+
+// overHTTP reports whether the client of a call uses HTTP.
+func overHTTP(ctx context.Context) bool {
+	p, ok := peer.FromContext(ctx)
+	if ok {
+		_, ok = p.Addr.(httpAddr)
+	}
+	return ok
+}
 
 // Shared is for [connshare.FromContext].
 func (a httpAddr) Shared() *connshare.Conn { return connshare.Of(a.conn) }

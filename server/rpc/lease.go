@@ -66,7 +66,13 @@ func leaseDesc() *grpc.ServiceDesc {
 	d := services.Lease_ServiceDesc
 	d.Methods = slices.Clone(d.Methods)
 	for i := range d.Methods {
-		if m := &d.Methods[i]; m.MethodName == "LeaseLeases" {
+		switch m := &d.Methods[i]; m.MethodName {
+		case "LeaseTimeToLive":
+			m.Handler = handler(services.Lease_LeaseTimeToLive_FullMethodName,
+				func(s *LeaseService, ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest) (any, error) {
+					return bounded(ctx, s.answers, r, r.GetKeys(), measured(s.LeaseTimeToLive))
+				})
+		case "LeaseLeases":
 			m.Handler = handler(services.Lease_LeaseLeases_FullMethodName,
 				func(s *LeaseService, ctx context.Context, r *rpcpb.LeaseLeasesRequest) (any, error) {
 					return bounded(ctx, s.answers, r, true, s.LeaseLeases)

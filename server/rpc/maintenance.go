@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/budget"
 )
 
 // Operations has the methods of a member for operators. Any goroutine may call them.
@@ -38,8 +39,9 @@ type Snapshots interface {
 // also without gRPC.
 type MaintenanceService struct {
 	services.UnimplementedMaintenanceServer
-	node *fullNode
-	sent atomic.Int64 // Unix time in milliseconds at which the last whole snapshot was sent
+	answers *budget.Budget // memory for the snapshots of HTTP clients
+	node    *fullNode
+	sent    atomic.Int64 // Unix time in milliseconds at which the last whole snapshot was sent
 }
 
 // Status returns the status of this member.

@@ -179,7 +179,7 @@ func New(cfg Config) (*Services, error) {
 		}),
 		Lease:       newLease(cfg.Leases, n, n, answers, streams.failed("lease-keepalive")),
 		Cluster:     &ClusterService{node: full},
-		Maintenance: &MaintenanceService{node: full},
+		Maintenance: &MaintenanceService{node: full, answers: answers},
 		Auth:        &AuthService{node: full, credentials: cfg.Credentials},
 		Lock:        &LockService{locks: locks, id: n},
 		Election:    NewElection(locks, n),
@@ -194,6 +194,9 @@ func New(cfg Config) (*Services, error) {
 		handlers:    h,
 		health:      newHealthService(full.FollowHealth),
 	}
+	s.Watch.answers = answers
+	s.Watch.httpQueue = httpQueueBytes(cfg.MemoryBytes)
+	s.Election.answers = answers
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	s.SetMemory(cfg.MemoryBytes, cfg.MaxAllResponseBytes)
 	s.addDiagnostics()
@@ -262,7 +265,7 @@ func (s *Services) register(r registrar) {
 	services.RegisterClusterServer(r, s.Cluster)
 	services.RegisterMaintenanceServer(r, s.Maintenance)
 	services.RegisterLockServer(r, s.Lock)
-	services.RegisterElectionServer(r, s.Election)
+	r.RegisterService(electionDesc(), s.Election)
 	services.RegisterLocksServer(r, s.Locks)
 	services.RegisterElectionsServer(r, s.Elections)
 	services.RegisterHistoryServer(r, historyService{node: s.node})

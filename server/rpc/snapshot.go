@@ -16,11 +16,16 @@ import (
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/budget"
 )
 
 // snapshotChunk is the number of bytes of the data file in each message. With the other fields, it fits into a
 // buffer of 512 KiB. Short messages are expensive: Go's gRPC clients clear 1 MiB for each one above 32 KiB.
 const snapshotChunk = 508 << 10
+
+// snapshotMemory is the memory of a snapshot for an HTTP client. The reader has two chunks. Of three messages, one is
+// being written, one is queued, and one waits for the queue.
+const snapshotMemory = 5 * 512 << 10
 
 // Snapshot sends a snapshot of the data file. Each message says how many bytes remain. The last
 // message contains the SHA-256 sum of the file. Damaged data end the stream with an error instead.
@@ -29,6 +34,14 @@ func (s *MaintenanceService) Snapshot(
 	_ *rpcpb.SnapshotRequest,
 	stream grpc.ServerStreamingServer[rpcpb.SnapshotResponse],
 ) error {
+	var share *budget.Share
+	if overHTTP(stream.Context()) {
+		var err error
+		if share, err = reserve(stream.Context(), s.answers, snapshotMemory); err != nil {
+			return err
+		}
+		defer share.Close()
+	}
 	ctx, cancel := context.WithCancel(stream.Context())
 	snap, err := s.openSnapshot(ctx)
 	if err != nil {
@@ -53,6 +66,9 @@ func (s *MaintenanceService) Snapshot(
 			return err
 		}
 		in.empty <- chunk[:0]
+		if share != nil {
+			share.Complete() // the client is reading
+		}
 	}
 	if in.err != nil {
 		return snapshotError(in.err)

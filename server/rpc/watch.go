@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/pkg/budget"
 	"github.com/coordd/coordd/server/internal/observe/activity"
 	"github.com/coordd/coordd/watch"
 )
@@ -47,6 +48,9 @@ type WatchService struct {
 	services.UnimplementedWatchServer
 	o        WatchOptions
 	activity *activity.Recorder // may be nil
+	answers  *budget.Budget     // memory for the events that HTTP clients catch up on
+	// httpQueue is the size of the queue of an HTTP client, in bytes; 0 = that of the hub.
+	httpQueue int
 }
 
 // newWatch returns the service.
@@ -55,20 +59,35 @@ func newWatch(o WatchOptions) *WatchService {
 	return &WatchService{o: o}
 }
 
+// httpQueueBytes returns the size of the queue for the live events of an HTTP client, in a member that may use memory
+// bytes. It returns 0 if there is no limit. Events that do not fit are sent later, with memory from the budget.
+func httpQueueBytes(memory int64) int {
+	if memory == 0 {
+		return 0
+	}
+	return int(min(max(memory/4096, 64<<10), 1<<20))
+}
+
 // Watch serves one stream until the client cancels it, its context ends, or the member stops. A
 // client that has closed its sending side still gets responses. The HTTP gateway is such a client.
 func (s *WatchService) Watch(stream services.Watch_WatchServer) error {
 	ctx, end := context.WithCancelCause(stream.Context())
 	defer end(nil)
-	ws := s.o.Hub.Open(watch.StreamOptions{Watchers: watchersOf(stream.Context())})
-	defer ws.Close()
-	go s.receive(ctx, end, stream, ws)
 	sender := watchSender{
 		activity: s.activity,
 		stream:   stream,
 		header:   s.o.Header,
 		onSend:   s.o.OnSend,
 	}
+	o := watch.StreamOptions{Watchers: watchersOf(stream.Context())}
+	if overHTTP(ctx) {
+		o.Metered = true
+		o.QueueBytes = s.httpQueue
+		sender.answers = s.answers
+	}
+	ws := s.o.Hub.Open(o)
+	defer ws.Close()
+	go s.receive(ctx, end, stream, ws)
 	err, sending := sender.run(ctx, ws)
 	err = endOfWatch(stream.Context(), ctx, err)
 	if s.o.OnFail != nil && !errors.Is(err, errs.ErrWatchCanceled) && !errors.Is(err, errs.ErrStopped) {

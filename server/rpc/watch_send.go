@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"google.golang.org/grpc/mem"
@@ -11,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/pkg/budget"
 	"github.com/coordd/coordd/server/internal/observe/activity"
 	"github.com/coordd/coordd/watch"
 )
@@ -25,6 +27,9 @@ type watchSender struct {
 	header   func(revision int64) *rpcpb.ResponseHeader
 	onSend   func(events int, progress bool, took time.Duration)
 	activity *activity.Recorder // may be nil
+	// answers is the budget of a metered stream, and nil for others. delivery follows its current responses.
+	answers  *budget.Budget
+	delivery *delivery
 
 	parts   [][]byte // reused by send
 	message watchMessage
@@ -44,20 +49,55 @@ func (m *watchMessage) EncodedBuffers() mem.BufferSlice { return m.buffers }
 // error, and reports whether sending has failed.
 func (s *watchSender) run(ctx context.Context, ws *watch.Stream) (err error, sending bool) {
 	for {
-		responses, err := ws.Next(ctx)
+		responses, err := s.next(ctx, ws)
 		if err != nil {
 			return err, false
 		}
-		s.head = nil // the term may have changed
-		for i := range responses {
-			if err := s.send(&responses[i]); err != nil {
-				return err, true
-			}
-			if ctx.Err() != nil {
-				return context.Cause(ctx), false
-			}
+		err, sending = s.sendAll(ctx, responses)
+		if s.delivery != nil {
+			s.delivery.wait(ctx)
+		}
+		if err != nil {
+			return err, sending
 		}
 	}
+}
+
+// next returns the next responses. For a metered stream, it waits for their memory, and sets s.delivery.
+func (s *watchSender) next(ctx context.Context, ws *watch.Stream) ([]watch.Response, error) {
+	if s.answers == nil {
+		return ws.Next(ctx)
+	}
+	share := s.answers.Open()
+	for budgeted := budget.NewContext(ctx, share); ; {
+		responses, err := ws.Next(budgeted)
+		if err == nil {
+			share.Complete()
+			s.delivery = newDelivery(share)
+			return responses, nil
+		}
+		if errors.Is(err, budget.ErrFull) || errors.Is(err, budget.ErrTooLarge) {
+			err = awaitMemory(ctx, share, err)
+		}
+		if err != nil {
+			share.Close()
+			return nil, err
+		}
+	}
+}
+
+// sendAll sends some responses. Its results are those of run.
+func (s *watchSender) sendAll(ctx context.Context, responses []watch.Response) (err error, sending bool) {
+	s.head = nil // the term may have changed
+	for i := range responses {
+		if err := s.send(&responses[i]); err != nil {
+			return err, true
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx), false
+		}
+	}
+	return nil, false
 }
 
 // send sends one response.
@@ -78,12 +118,20 @@ func (s *watchSender) send(r *watch.Response) error {
 		s.message.buffers = nil
 	}()
 	if s.onSend == nil {
-		return s.stream.SendMsg(&s.message)
+		return s.sendMessage()
 	}
 	begin := time.Now()
-	err := s.stream.SendMsg(&s.message)
+	err := s.sendMessage()
 	s.onSend(r.Len(), r.Progress(), time.Since(begin))
 	return err
+}
+
+// sendMessage sends s.message.
+func (s *watchSender) sendMessage() error {
+	if s.delivery != nil {
+		return s.delivery.send(s.stream, s.message.buffers)
+	}
+	return s.stream.SendMsg(&s.message)
 }
 
 // encodeHeader sets s.head to the encoded header field for revision rev.

@@ -167,6 +167,8 @@ type Config struct {
 	// Conn calls the services, with the permissions of the metadata and the peer in the context.
 	// It must pass on [protocol.RequireLeader].
 	Conn grpc.ClientConnInterface
+	// MemoryBytes is the memory that the member may use, which bounds that of the console; 0 = no limit.
+	MemoryBytes int64
 	// ReadOnly refuses all changes.
 	ReadOnly bool
 	// User is the user whose credentials Conn adds to all calls, if it is known. It is only for [Local].
@@ -189,12 +191,16 @@ type handler struct {
 
 // New returns the handler for all paths that begin with /console/.
 func New(cfg Config) http.Handler {
-	h := &handler{cfg: cfg, memory: newMemory(maxMemory)}
+	h := &handler{cfg: cfg, memory: newMemory(memoryFor(cfg.MemoryBytes))}
 	h.load = sync.OnceValue(func() error {
 		var errFiles, errGateway error
 		h.files, errFiles = loadFiles()
 		conn := withCertificates{cfg.Conn, cfg.local}
-		h.gateway, errGateway = gateway.New(gateway.Config{Conn: conn, MaxRequestBytes: maxChangeBytes})
+		h.gateway, errGateway = gateway.New(gateway.Config{
+			Conn:            conn,
+			MemoryBytes:     cfg.MemoryBytes,
+			MaxRequestBytes: maxChangeBytes,
+		})
 		return cmp.Or(errFiles, errGateway)
 	})
 	return h

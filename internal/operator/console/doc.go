@@ -53,7 +53,8 @@
 // These routes share one budget (memory.go). A request takes from it for itself, its body, the messages
 // that it receives, and its response until the client has read it. If there is not enough, the request
 // fails. The size of a message is known only when it has arrived, so a request can briefly have one more
-// for each call in flight. The gateway has a budget of its own.
+// for each call in flight. With a memory limit, the budget is an eighth of it. The responses of the gateway count in
+// the budget of the member.
 //
 // # Permissions
 //

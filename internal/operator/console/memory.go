@@ -21,6 +21,8 @@ const (
 	// maxMemory limits the memory of all requests together, except those for the gateway. One client, and
 	// so one request, gets at most half of it. That is enough for a revision with a million short keys.
 	maxMemory = 512 << 20
+	// minMemory is the least that a memory limit of the member leaves of that. It is enough for several pages.
+	minMemory = 32 << 20
 	// visitBytes is the memory of a request without its messages. It limits the number of requests.
 	visitBytes = 64 << 10
 	// pairBytes and itemBytes are the memory of a decoded pair or event, and of an item of another list,
@@ -34,6 +36,14 @@ var (
 	errBusy     = status.Error(codes.ResourceExhausted, "the console has no memory for this request now: try again later, or use the CLI")
 	errTooLarge = status.Error(codes.ResourceExhausted, "this request needs more memory than the console has: use the CLI")
 )
+
+// memoryFor returns the limit for the console of a member that may use member bytes, or any amount if that is 0.
+func memoryFor(member int64) int64 {
+	if member == 0 {
+		return maxMemory
+	}
+	return min(max(member/8, minMemory), maxMemory)
+}
 
 // newMemory returns the memory of a console.
 func newMemory(bytes int64) *budget.Budget {

@@ -52,7 +52,12 @@
 // error.
 //
 // A large response takes memory from the budget of the server, and keeps it until the client has read
-// the response (memory.go).
+// the response. The gateway does not decode it (memory.go). It reads the server's buffers in place (wire.go),
+// writes the text in pieces of about 32 KiB (pieces.go), and frees each buffer when its text is written. So a slow
+// client needs one piece outside the budget. v3json.go has the format of the v3 API, and pairs.go that of /v1/kv/.
+//
+// Each object of a stream is one chunk of HTTP/1.1, even if it has many pieces (chunk.go). So handlers before the
+// gateway must not change the body of a successful response.
 //
 // # Goroutines
 //

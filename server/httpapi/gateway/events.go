@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,12 +9,12 @@ import (
 	"strconv"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
-	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/base/errtext"
@@ -50,11 +49,12 @@ func (k *keyRequest) watch() error {
 		return err
 	}
 	ctx, end := context.WithCancel(k.Context())
-	stream, err := services.NewWatchClient(k.g.cfg.Conn).Watch(ctx)
+	both := &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
+	stream, err := k.g.openStream(ctx, both, services.Watch_Watch_FullMethodName, new(rpcpb.WatchResponse))
 	if err == nil {
-		err = stream.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}})
+		err = stream.SendMsg(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}})
 	}
-	if err != nil && (stream == nil || !errors.Is(err, io.EOF)) { // after io.EOF, Recv returns the reason
+	if err != nil && (stream == nil || !errors.Is(err, io.EOF)) { // after io.EOF, next returns the reason
 		end()
 		return err
 	}
@@ -62,28 +62,24 @@ func (k *keyRequest) watch() error {
 	go func() { // ends with ctx
 		defer close(responses)
 		for {
-			resp, err := stream.Recv()
+			r := nextOfWatch(stream)
 			select {
-			case responses <- watchResult{resp, err}:
+			case responses <- r:
 			case <-ctx.Done():
+				r.w.free()
 			}
-			if err != nil {
+			if r.err != nil {
 				return
 			}
 		}
 	}()
 	defer func() {
 		end()
-		for range responses { // wait for the goroutine
+		for r := range responses { // wait for the goroutine
+			r.w.free()
 		}
 	}()
 	return k.sendEvents(responses, start)
-}
-
-// watchResult is what a watch stream has returned.
-type watchResult struct {
-	*rpcpb.WatchResponse
-	err error
 }
 
 // lastEvent returns the first revision to send, or 0 for the next one.
@@ -122,6 +118,7 @@ func (k *keyRequest) checkHistory(create *rpcpb.WatchCreateRequest) error {
 // returns an error only if nothing was sent before.
 func (k *keyRequest) sendEvents(responses <-chan watchResult, start int64) error {
 	first, ok := <-responses
+	first.w.free()                              // it has no events
 	if err := endOf(first); err != nil || !ok { // not ok: the client has disconnected
 		return err
 	}
@@ -147,15 +144,7 @@ func (k *keyRequest) sendEvents(responses <-chan watchResult, start int64) error
 			if !ok {
 				return nil // likewise
 			}
-			err := endOf(r)
-			if err == nil {
-				text, err = k.eventText(r.GetEvents())
-			}
-			if done = err != nil; done {
-				text = fmt.Appendf(nil, "event: end\ndata: %s\n\n", errorBody(status.Convert(grpcerr.ToStatus(err))))
-			} else if len(text) == 0 {
-				text = fmt.Appendf(nil, "id: %d\n\n", r.GetHeader().GetRevision())
-			}
+			text, done = k.writeEvents(r)
 			quiet.Reset(beat)
 		case <-quiet.C:
 			text = []byte(":\n\n")
@@ -180,30 +169,20 @@ func endOf(r watchResult) error {
 	return status.Error(codes.Unavailable, reason)
 }
 
-// eventText returns events in the form for the stream.
-func (k *keyRequest) eventText(events []*kvpb.Event) (text []byte, err error) {
-	keys := make([]keyValue, len(events))
-	for i, e := range events {
-		keys[i] = newKeyValue(e.GetKv(), e.GetType() == kvpb.Event_PUT)
-		keys[i].Expired = e.GetExpired()
+// writeEvents writes the events of a response, and frees it. It returns the text that must follow, and reports whether
+// the stream ends with that text.
+func (k *keyRequest) writeEvents(r watchResult) (text []byte, done bool) {
+	defer r.w.free()
+	err := endOf(r)
+	if err == nil && r.events == 0 {
+		return fmt.Appendf(nil, "id: %d\n\n", r.GetHeader().GetRevision()), false
 	}
-	if err := k.addTimes(keys); err != nil {
-		return nil, err
+	if err == nil {
+		p := newPrinter(r.w, k.w, eventEscapes)
+		err = p.events(k.times)
+		if _, failed := p.close(); err == nil {
+			return nil, failed != nil
+		}
 	}
-	for i, e := range events {
-		revision := e.GetKv().GetModRevision()
-		if i+1 == len(events) || events[i+1].GetKv().GetModRevision() != revision {
-			text = fmt.Appendf(text, "id: %d\n", revision)
-		}
-		kind := "put"
-		if e.GetType() == kvpb.Event_DELETE {
-			kind = "delete"
-		}
-		data, err := json.Marshal(keys[i])
-		if err != nil {
-			data = []byte("{}") // not reached: all fields can be encoded
-		}
-		text = fmt.Appendf(text, "event: %s\ndata: %s\n\n", kind, data)
-	}
-	return text, nil
+	return fmt.Appendf(nil, "event: end\ndata: %s\n\n", errorBody(status.Convert(grpcerr.ToStatus(err)))), true
 }

@@ -33,8 +33,7 @@ import (
 type Config struct {
 	// MemoryBytes is the memory that the member may use, which bounds that for bodies; 0 = no limit.
 	MemoryBytes int64
-	// Conn calls the services. The peer in the context of a call is that of the HTTP client. Conn
-	// should pass the memory of responses to [Hold].
+	// Conn calls the services. The peer in the context of a call is that of the HTTP client.
 	Conn grpc.ClientConnInterface
 	// MaxRequestBytes is the maximum size of a request that Conn accepts.
 	MaxRequestBytes int
@@ -205,24 +204,27 @@ func (g *Gateway) unary(w http.ResponseWriter, r *http.Request, p *services.HTTP
 		Refuse(w, err)
 		return
 	}
-	memory, ctx := newMemory(ctx)
-	defer memory.free()
 	response, err := g.call(ctx, p, request)
 	if err != nil {
 		Refuse(w, err)
 		return
 	}
+	defer response.w.free()
 	w.Header().Set("Content-Type", contentType)
-	memory.write(w, response)
+	_ = response.writeTo(w) // fails only if the client has disconnected
 }
 
-// call calls a unary method and returns the response as JSON.
-func (g *Gateway) call(ctx context.Context, p *services.HTTPPath, request proto.Message) ([]byte, error) {
-	response := newMessage(p.Response)
-	if err := g.cfg.Conn.Invoke(ctx, p.Method, request, response); err != nil {
+// call calls a unary method. The caller must free the wire of the response.
+func (g *Gateway) call(ctx context.Context, p *services.HTTPPath, request proto.Message) (*object, error) {
+	w, err := g.invoke(ctx, p.Method, request, p.Response)
+	if err != nil {
 		return nil, err
 	}
-	return encode(response)
+	response, err := newObject(w, p.Response, "", "")
+	if err != nil {
+		w.free()
+	}
+	return response, err
 }
 
 // newMessage returns a new message of the type of m, which may be nil.
@@ -230,16 +232,16 @@ func newMessage(m proto.Message) proto.Message { return m.ProtoReflect().New().I
 
 const contentType = "application/json"
 
-// encode returns a message as JSON.
+// encode returns a small message as JSON.
 func encode(m proto.Message) ([]byte, error) {
 	data, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(m)
 	if err != nil {
-		return nil, status.Errorf(codes.Internal, "encode the response as JSON: %v", err)
+		return nil, notEncoded(err)
 	}
 	// protojson adds spaces in some builds, so that nobody depends on its format.
 	var b bytes.Buffer
 	if err := json.Compact(&b, data); err != nil {
-		return nil, status.Errorf(codes.Internal, "encode the response as JSON: %v", err)
+		return nil, notEncoded(err)
 	}
 	return b.Bytes(), nil
 }

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -13,8 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
-	"unicode/utf8"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -22,6 +19,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
+	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
@@ -73,43 +71,38 @@ func (g *Gateway) keys(w http.ResponseWriter, r *http.Request) {
 			ctx = metadata.AppendToOutgoingContext(ctx, header, value)
 		}
 	}
-	memory, ctx := newMemory(ctx)
-	defer memory.free()
 	k := &keyRequest{
 		Request: r.WithContext(ctx),
 		g:       g,
 		w:       w,
 		kv:      services.NewKVClient(g.cfg.Conn),
 	}
-	body, err := k.serve(known)
-	if err != nil {
+	if err := k.serve(known); err != nil {
 		failKey(w, err)
-		return
 	}
-	memory.write(w, body)
 }
 
-// serve reads the key and the parameters, and returns the response.
-func (k *keyRequest) serve(known []string) ([]byte, error) {
+// serve reads the key and the parameters, and writes the response. It returns an error only if it has written nothing.
+func (k *keyRequest) serve(known []string) error {
 	key := strings.TrimPrefix(k.URL.Path, keysPrefix)
 	k.key = []byte(key)
 	var err error
 	if k.query, err = url.ParseQuery(k.URL.RawQuery); err != nil {
-		return nil, badRequest("the parameters are not encoded correctly: %v", err)
+		return badRequest("the parameters are not encoded correctly: %v", err)
 	}
 	for name := range k.query {
 		if !slices.Contains(known, name) {
-			return nil, badRequest("unknown parameter %q: %s has %s", name, k.Method, strings.Join(known, ", "))
+			return badRequest("unknown parameter %q: %s has %s", name, k.Method, strings.Join(known, ", "))
 		}
 	}
 	k.on = make(map[string]bool, len(switches))
 	for _, name := range switches {
 		if k.on[name], err = web.Switch(k.query, name); err != nil {
-			return nil, badRequest("%v", err)
+			return badRequest("%v", err)
 		}
 	}
 	if key == "" && !k.on["prefix"] {
-		return nil, errs.ErrEmptyKey
+		return errs.ErrEmptyKey
 	}
 	switch {
 	case k.Method == http.MethodPut:
@@ -117,7 +110,7 @@ func (k *keyRequest) serve(known []string) ([]byte, error) {
 	case k.Method == http.MethodDelete:
 		return k.delete()
 	case k.on["watch"]:
-		return nil, k.watch()
+		return k.watch()
 	case k.on["prefix"]:
 		return k.list()
 	}
@@ -143,112 +136,84 @@ func (k *keyRequest) number(name string) (int64, error) {
 // tag returns the entity tag of a key, which is the revision of its last change.
 func tag(revision int64) string { return `"` + strconv.FormatInt(revision, 10) + `"` }
 
-// get returns the value of a key.
-func (k *keyRequest) get() ([]byte, error) {
+// read calls Range. It returns the response without its pairs, and the whole response, which the caller must free.
+func (k *keyRequest) read(r *rpcpb.RangeRequest) (*rpcpb.RangeResponse, *wire, error) {
+	resp := new(rpcpb.RangeResponse)
+	w, err := k.g.invoke(k.Context(), services.KV_Range_FullMethodName, r, resp)
+	if err != nil {
+		return nil, nil, err
+	}
+	if _, err := w.decodeExcept(fieldnum.RangeResponseKvs, resp); err != nil {
+		w.free()
+		return nil, nil, err
+	}
+	return resp, w, nil
+}
+
+// get writes the value of a key.
+func (k *keyRequest) get() error {
 	revision, err := k.revision()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	resp, err := k.kv.Range(k.Context(), &rpcpb.RangeRequest{
+	_, w, err := k.read(&rpcpb.RangeRequest{
 		Key:          k.key,
 		Revision:     revision,
 		Serializable: k.on["serializable"],
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if len(resp.GetKvs()) == 0 {
-		return nil, errs.ErrKeyNotFound
+	defer w.free()
+	found := slices.Collect(w.pairs())
+	if len(found) == 0 {
+		return errs.ErrKeyNotFound
 	}
-	kv := resp.GetKvs()[0]
+	kv := found[0]
 	h := k.w.Header()
-	h.Set("ETag", tag(kv.GetModRevision()))
+	h.Set("ETag", tag(kv.revision))
 	if k.query.Has("at") {
 		h.Set("Coordd-Revision", strconv.FormatInt(revision, 10))
 	}
-	dated := []keyValue{{Revision: kv.GetModRevision()}}
-	if err := k.addTimes(dated); err != nil {
-		return nil, err
+	times, err := k.times([]int64{kv.revision})
+	if err != nil {
+		return err
 	}
-	if t := dated[0].Time; !t.IsZero() { // Last-Modified would let browsers answer from their caches
-		h.Set("Coordd-Time", t.Format(time.RFC3339Nano))
+	// Last-Modified would let browsers answer from their caches.
+	if at := times.at(0); at.GetUnixMs() != 0 && !at.GetBefore() {
+		h.Set("Coordd-Time", timeText(at))
 	}
-	if slices.Contains(tags(k.Header, "If-None-Match"), tag(kv.GetModRevision())) {
+	if slices.Contains(tags(k.Header, "If-None-Match"), tag(kv.revision)) {
 		k.w.WriteHeader(http.StatusNotModified)
-		return nil, nil
+		return nil
 	}
-	h.Set("Content-Type", valueType(kv.GetValue()))
-	return kv.GetValue(), nil
+	p := newPrinter(w, k.w, listEscapes)
+	h.Set("Content-Type", p.valueType(kv.value))
+	p.raw(kv.value)
+	_, _ = p.close() // fails only if the client has disconnected
+	return nil
 }
 
-// valueType returns the content type of a value.
-func valueType(value []byte) string {
-	switch {
-	case !utf8.Valid(value):
-		return "application/octet-stream"
-	case len(value) > 0 && (value[0] == '{' || value[0] == '[') && json.Valid(value):
+// valueType returns the content type of a value. It needs a copy of a value that may be JSON, but only for a moment.
+func (p *printer) valueType(value span) string {
+	switch begin := p.w.block(value, p.scratch[:]); {
+	case len(begin) > 0 && (begin[0] == '{' || begin[0] == '[') && p.isText(value) && json.Valid(p.w.bytes(value, nil)):
 		return contentType
+	case p.isText(value):
+		return "text/plain; charset=utf-8"
 	}
-	return "text/plain; charset=utf-8"
+	return "application/octet-stream"
 }
 
-// keyValue is a key in JSON. Keys and values that are not valid UTF-8 are in the fields for base64.
-type keyValue struct {
-	Key         string  `json:"key,omitempty"`
-	KeyBase64   []byte  `json:"key_base64,omitempty"`
-	Value       *string `json:"value,omitempty"`
-	ValueBase64 []byte  `json:"value_base64,omitempty"`
-	Revision    int64   `json:"revision"`
-	Created     int64   `json:"created,omitempty"`
-	Version     int64   `json:"version,omitempty"`
-	Lease       int64   `json:"lease,omitempty,string"`
-	// Expired is set in the event of a deletion if the key's lease has expired.
-	Expired bool `json:"expired,omitempty"`
-	// With the parameter times, one of these may be set.
-	Time   time.Time `json:"time,omitzero"`
-	Before time.Time `json:"before,omitzero"`
-}
-
-// newKeyValue returns a key in JSON, with its value if there is one.
-func newKeyValue(kv *kvpb.KeyValue, withValue bool) keyValue {
-	v := keyValue{
-		Revision: kv.GetModRevision(),
-		Created:  kv.GetCreateRevision(),
-		Version:  kv.GetVersion(),
-		Lease:    kv.GetLease(),
-	}
-	if utf8.Valid(kv.GetKey()) {
-		v.Key = string(kv.GetKey())
-	} else {
-		v.KeyBase64 = kv.GetKey()
-	}
-	if !withValue {
-		return v
-	}
-	if utf8.Valid(kv.GetValue()) {
-		v.Value = new(string(kv.GetValue()))
-	} else {
-		v.ValueBase64 = kv.GetValue()
-	}
-	return v
-}
-
-// keyList is a list of keys in JSON.
-type keyList struct {
-	Revision int64      `json:"revision"`
-	Keys     []keyValue `json:"keys"`
-	Next     string     `json:"next,omitempty"` // path of the rest of the list, as of the same revision
-}
-
-// list returns the keys with a prefix.
-func (k *keyRequest) list() ([]byte, error) {
+// list writes the keys with a prefix.
+func (k *keyRequest) list() error {
 	revision, err := k.revision()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	limit, err := k.number("limit")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if limit == 0 || limit > listLimit {
 		limit = listLimit
@@ -262,29 +227,43 @@ func (k *keyRequest) list() ([]byte, error) {
 	r.Key, r.RangeEnd = prefixRange(k.key)
 	if after := k.query.Get("after"); after != "" {
 		if !strings.HasPrefix(after, string(k.key)) { // a proxy may permit only some paths
-			return nil, badRequest("parameter after must begin with the key in the path")
+			return badRequest("parameter after must begin with the key in the path")
 		}
 		r.Key = append([]byte(after), 0)
 	}
-	resp, err := k.kv.Range(k.Context(), r)
+	resp, w, err := k.read(r)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	l := keyList{Revision: cmp.Or(revision, resp.GetHeader().GetRevision()), Keys: []keyValue{}}
-	for _, kv := range resp.GetKvs() {
-		l.Keys = append(l.Keys, newKeyValue(kv, !r.GetKeysOnly()))
+	defer w.free()
+	var revisions []int64
+	var last pair
+	for last = range w.pairs() {
+		revisions = append(revisions, last.revision)
 	}
-	if err := k.addTimes(l.Keys); err != nil {
-		return nil, err
+	times, err := k.times(revisions)
+	if err != nil {
+		return err
 	}
-	if n := len(resp.GetKvs()); n > 0 && resp.GetMore() {
-		next := k.query
-		next.Del("at")
-		next.Set("after", string(resp.GetKvs()[n-1].GetKey()))
-		next.Set("revision", strconv.FormatInt(l.Revision, 10))
-		l.Next = k.URL.EscapedPath() + "?" + next.Encode()
+	revision = cmp.Or(revision, resp.GetHeader().GetRevision())
+	next := ""
+	if len(revisions) > 0 && resp.GetMore() {
+		next = k.nextPage(w.bytes(last.key, nil), revision)
 	}
-	return k.json(l)
+	k.w.Header().Set("Content-Type", contentType)
+	p := newPrinter(w, k.w, listEscapes)
+	p.list(revision, !r.GetKeysOnly(), times, next)
+	_, _ = p.close() // fails only if the client has disconnected
+	return nil
+}
+
+// nextPage returns the path of the keys after last, as of a revision.
+func (k *keyRequest) nextPage(last []byte, revision int64) string {
+	next := k.query
+	next.Del("at")
+	next.Set("after", string(last))
+	next.Set("revision", strconv.FormatInt(revision, 10))
+	return k.URL.EscapedPath() + "?" + next.Encode()
 }
 
 // prefixRange returns the interval of the keys with a prefix.
@@ -296,14 +275,10 @@ func prefixRange(prefix []byte) (key, end []byte) {
 	return prefix, kvpb.PrefixEnd(prefix)
 }
 
-// json returns a response in JSON.
-func (k *keyRequest) json(v any) ([]byte, error) {
+// confirm writes the response to a change. A line break follows, for terminals.
+func (k *keyRequest) confirm(change written) {
 	k.w.Header().Set("Content-Type", contentType)
-	var b bytes.Buffer
-	e := json.NewEncoder(&b) // with a line break at the end, for terminals
-	e.SetEscapeHTML(false)
-	err := e.Encode(v)
-	return b.Bytes(), err
+	_ = json.NewEncoder(k.w).Encode(change) // fails only if the client has disconnected
 }
 
 // written is the response to a change.
@@ -313,51 +288,53 @@ type written struct {
 }
 
 // put writes the value of a key.
-func (k *keyRequest) put() ([]byte, error) {
+func (k *keyRequest) put() error {
 	if k.Header.Get("Content-Range") != "" { // a client that resumes an upload would store only its end
-		return nil, badRequest("header Content-Range is not supported: send the whole value")
+		return badRequest("header Content-Range is not supported: send the whole value")
 	}
 	value, err := io.ReadAll(http.MaxBytesReader(k.w, k.Body, int64(k.g.cfg.MaxRequestBytes)))
 	if err != nil {
-		return nil, badBody(err)
+		return badBody(err)
 	}
 	if kind, _, _ := mime.ParseMediaType(k.Header.Get("Content-Type")); kind == contentType && !json.Valid(value) {
-		return nil, badRequest("the value is not valid JSON: correct it, or send another content type")
+		return badRequest("the value is not valid JSON: correct it, or send another content type")
 	}
 	put := &rpcpb.PutRequest{Key: k.key, Value: value}
 	if put.Lease, err = k.number("lease"); err != nil {
-		return nil, err
+		return err
 	}
 	if k.query.Has("ttl") {
 		if put.TtlSeconds, err = spelling.Seconds(k.query.Get("ttl")); err != nil {
-			return nil, badRequest("parameter ttl: %v", err)
+			return badRequest("parameter ttl: %v", err)
 		} else if put.TtlSeconds == 0 { // the key would stay for ever
-			return nil, errs.ErrPutTTLInvalid
+			return errs.ErrPutTTLInvalid
 		}
 	}
 	resp, err := k.change(&rpcpb.RequestOp{Request: &rpcpb.RequestOp_RequestPut{RequestPut: put}})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	k.w.Header().Set("ETag", tag(resp.GetHeader().GetRevision()))
-	return k.json(written{Revision: resp.GetHeader().GetRevision()})
+	k.confirm(written{Revision: resp.GetHeader().GetRevision()})
+	return nil
 }
 
 // delete deletes a key, or all keys with a prefix.
-func (k *keyRequest) delete() ([]byte, error) {
+func (k *keyRequest) delete() error {
 	r := &rpcpb.DeleteRangeRequest{Key: k.key}
 	if k.on["prefix"] {
 		if len(k.key) == 0 {
-			return nil, badRequest("the prefix is empty: to delete all keys, use /v3/kv/deleterange")
+			return badRequest("the prefix is empty: to delete all keys, use /v3/kv/deleterange")
 		}
 		r.Key, r.RangeEnd = prefixRange(k.key)
 	}
 	resp, err := k.change(&rpcpb.RequestOp{Request: &rpcpb.RequestOp_RequestDeleteRange{RequestDeleteRange: r}})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	deleted := resp.GetResponses()[0].GetResponseDeleteRange().GetDeleted()
-	return k.json(written{Revision: resp.GetHeader().GetRevision(), Deleted: &deleted})
+	k.confirm(written{Revision: resp.GetHeader().GetRevision(), Deleted: &deleted})
+	return nil
 }
 
 // change carries out an operation if the conditions of the request are true.

@@ -2,54 +2,93 @@ package gateway
 
 import (
 	"context"
-	"io"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/coordd/coordd/api/codec"
+	"github.com/coordd/coordd/internal/base/undecoded"
 )
 
-// memory is the memory that a response has taken from the budget of the server. The response as JSON
-// needs memory, too, so it is returned only while the client reads the response.
-type memory struct{ data mem.BufferSlice }
+// Hold frees the buffers of a response.
+//
+// Deprecated: A Gateway takes the buffers of large responses from its connection by itself.
+func Hold(_ context.Context, data mem.BufferSlice) { data.Free() }
 
-type memoryKey struct{}
+// inbox receives the responses of one call in their encoded form.
+type inbox struct{ last *wire }
 
-// newMemory returns a memory, and a context for the call that produces the response.
-func newMemory(ctx context.Context) (*memory, context.Context) {
-	m := &memory{}
-	return m, context.WithValue(ctx, memoryKey{}, m)
+// option returns the option that the call needs.
+func (in *inbox) option() grpc.CallOption {
+	return undecoded.Option{Take: func(data mem.BufferSlice) { in.last = newWire(data) }}
 }
 
-// Hold takes over the memory of a response, which was decoded already. ctx is the context of the
-// call.
-func Hold(ctx context.Context, data mem.BufferSlice) {
-	if m, ok := ctx.Value(memoryKey{}).(*memory); ok {
-		m.data = append(m.data, data...)
-		return
+// take returns the response that the connection has just received for m. The caller must free it. A connection to
+// another process has decoded the response into m, so take encodes it again.
+func (in *inbox) take(m proto.Message) (*wire, error) {
+	if w := in.last; w != nil {
+		in.last = nil
+		return w, nil
 	}
-	data.Free()
-}
-
-// pieceSize is the number of bytes after which a part of the memory is returned.
-const pieceSize = 64 << 10
-
-// write writes a response, and returns the memory in proportion. It stops if the client has
-// disconnected.
-func (m *memory) write(w io.Writer, response []byte) {
-	pieces := (len(response) + pieceSize - 1) / pieceSize
-	for ; pieces > 0; pieces-- {
-		n := min(pieceSize, len(response))
-		if _, err := w.Write(response[:n]); err != nil {
-			return
-		}
-		response = response[n:]
-		n = len(m.data) / pieces
-		m.data[:n].Free()
-		m.data = m.data[n:]
+	data, err := codec.New().Marshal(m)
+	if err != nil {
+		return nil, notEncoded(err)
 	}
+	return newWire(data), nil
 }
 
-// free returns all memory.
-func (m *memory) free() {
-	m.data.Free()
-	m.data = nil
+// invoke calls a unary method, whose response has the type of like. The caller must free the response.
+func (g *Gateway) invoke(ctx context.Context, method string, request, like proto.Message) (*wire, error) {
+	var in inbox
+	m := newMessage(like)
+	if err := g.cfg.Conn.Invoke(ctx, method, request, m, in.option()); err != nil {
+		return nil, err
+	}
+	return in.take(m)
+}
+
+// callStream is a stream whose responses stay encoded.
+type callStream interface {
+	SendMsg(request any) error
+	CloseSend() error
+	// next returns the next response, which the caller must free. It returns io.EOF after the last one.
+	next() (*wire, error)
+}
+
+// wireStream is the callStream of a connection.
+type wireStream struct {
+	grpc.ClientStream
+	inbox
+	like proto.Message // has the type of the responses
+}
+
+// openStream calls a streaming method, whose responses have the type of like.
+func (g *Gateway) openStream(
+	ctx context.Context,
+	desc *grpc.StreamDesc,
+	method string,
+	like proto.Message,
+) (_ callStream, err error) {
+	s := &wireStream{like: like}
+	if s.ClientStream, err = g.cfg.Conn.NewStream(ctx, desc, method, s.option()); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// next implements callStream.
+func (s *wireStream) next() (*wire, error) {
+	m := newMessage(s.like)
+	if err := s.RecvMsg(m); err != nil {
+		return nil, err
+	}
+	return s.take(m)
+}
+
+// notEncoded returns the error for a response that has no JSON because of err.
+func notEncoded(err error) error {
+	return status.Errorf(codes.Internal, "encode the response as JSON: %v", err)
 }

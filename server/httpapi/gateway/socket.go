@@ -107,16 +107,16 @@ func (g *Gateway) callSocket(ctx context.Context, p *services.HTTPPath, c *socke
 	if errors.Is(err, io.EOF) {
 		return // the client has disconnected, or has sent no request in time
 	}
-	var response []byte
+	var response *object
 	if err == nil {
-		memory, held := newMemory(c.conn.CloseRead(ctx))
-		defer memory.free()
-		response, err = g.call(held, p, request)
+		response, err = g.call(c.conn.CloseRead(ctx), p, request)
 	}
 	if err != nil {
-		response = errorBody(status.Convert(err))
+		c.writeError(errorBody(status.Convert(err)))
+	} else {
+		_ = c.write(response) // fails only if the client has disconnected
+		response.w.free()
 	}
-	_ = c.write(response) // fails only if the client has disconnected
 	c.finish(nil)
 }
 
@@ -153,17 +153,43 @@ func (c *socketClient) read(m proto.Message) error {
 	return decode(data, m)
 }
 
-// write implements client.
-func (c *socketClient) write(response []byte) error {
-	return c.conn.Write(c.ctx, websocket.MessageText, response)
+// write implements client. A large message has a frame for each piece.
+func (c *socketClient) write(response *object) error {
+	if response.size <= pieceSize {
+		return response.writeTo(wholeMessage{c})
+	}
+	message, err := c.conn.Writer(c.ctx, websocket.MessageText)
+	if err == nil {
+		err = response.writeTo(message)
+	}
+	if err != nil {
+		return err
+	}
+	return message.Close()
+}
+
+// writeError writes the JSON of an error.
+func (c *socketClient) writeError(object []byte) {
+	_, _ = wholeMessage{c}.Write(object) // fails only if the client has disconnected
+}
+
+// wholeMessage makes a message with one frame of each write.
+type wholeMessage struct{ *socketClient }
+
+// Write implements io.Writer.
+func (m wholeMessage) Write(p []byte) (int, error) {
+	if err := m.conn.Write(m.ctx, websocket.MessageText, p); err != nil {
+		return 0, err
+	}
+	return len(p), nil
 }
 
 // finish implements client. It waits up to 5 s for the client to close the connection, too.
 func (c *socketClient) finish(err error) {
 	if err != nil {
-		_ = c.write(errorObject(err)) // fails only if the client has disconnected
+		c.writeError(errorObject(err))
 	}
-	_ = c.conn.Close(websocket.StatusNormalClosure, "") // likewise
+	_ = c.conn.Close(websocket.StatusNormalClosure, "") // fails only if the client has disconnected
 }
 
 // acceptSocket completes the handshake, whose SHA-1 protects nothing.

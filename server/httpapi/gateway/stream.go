@@ -5,7 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strconv"
 	"time"
@@ -23,8 +25,8 @@ import (
 type client interface {
 	// read reads the next request. It returns io.EOF after the last one.
 	read(m proto.Message) error
-	// write writes a response as JSON.
-	write(response []byte) error
+	// write writes a response.
+	write(response *object) error
 	// finish writes the error of the stream, if there is one. It makes read return.
 	finish(err error)
 }
@@ -37,6 +39,7 @@ func (g *Gateway) stream(w http.ResponseWriter, r *http.Request, p *services.HTT
 		return
 	}
 	c := &httpClient{gateway: g, w: w, control: http.NewResponseController(w)}
+	c.chunked = chunkedConn(r)
 	if err := c.open(r); err != nil {
 		Refuse(w, err)
 		return
@@ -55,16 +58,16 @@ const linger = 500 * time.Millisecond
 func (g *Gateway) pump(ctx context.Context, p *services.HTTPPath, c client) {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	stream, err := g.cfg.Conn.NewStream(ctx, &grpc.StreamDesc{
+	stream, err := g.openStream(ctx, &grpc.StreamDesc{
 		ClientStreams: p.Requests,
 		ServerStreams: p.Responses,
-	}, p.Method)
+	}, p.Method, p.Response)
 	if err != nil {
 		c.finish(err)
 		return
 	}
 	if p.Method == services.Watch_Watch_FullMethodName {
-		stream = &watchStream{ClientStream: stream, cancel: func() { end(nil) }}
+		stream = &watchStream{callStream: stream, cancel: func() { end(nil) }}
 	}
 	sent := make(chan struct{})
 	go func() { // ends when the client has sent everything, and at the latest after finish
@@ -82,26 +85,25 @@ func (g *Gateway) pump(ctx context.Context, p *services.HTTPPath, c client) {
 }
 
 // receive writes the responses of a stream. It returns the error of the stream.
-func receive(stream grpc.ClientStream, p *services.HTTPPath, c client) error {
+func receive(stream callStream, p *services.HTTPPath, c client) error {
 	for {
-		response := newMessage(p.Response)
-		if err := stream.RecvMsg(response); errors.Is(err, io.EOF) {
+		w, err := stream.next()
+		if errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
 			return err
 		}
-		data, err := encode(response)
-		if err != nil {
-			return err
-		}
-		if err := c.write(wrap("result", data)); err != nil {
-			return nil // the client has disconnected
+		response, err := newObject(w, p.Response, `{"result":`, "}\n")
+		written := err == nil && c.write(response) == nil
+		w.free()
+		if !written {
+			return err // nil if the client has disconnected
 		}
 	}
 }
 
 // send sends the requests of a client. It returns the error of a request.
-func send(stream grpc.ClientStream, p *services.HTTPPath, c client) error {
+func send(stream callStream, p *services.HTTPPath, c client) error {
 	for first := true; ; first = false {
 		request := newMessage(p.Request)
 		err := c.read(request)
@@ -113,7 +115,7 @@ func send(stream grpc.ClientStream, p *services.HTTPPath, c client) error {
 		// ignored.
 		if p.Requests && !last || !p.Requests && first {
 			if err := stream.SendMsg(request); err != nil {
-				return nil // RecvMsg returns the reason
+				return nil // next returns the reason
 			}
 		}
 		if last || !p.Requests {
@@ -127,20 +129,13 @@ func send(stream grpc.ClientStream, p *services.HTTPPath, c client) error {
 	}
 }
 
-// wrap returns an object with one field, and a line break.
-func wrap(field string, value []byte) []byte {
-	b := make([]byte, 0, len(field)+len(value)+6)
-	b = append(append(append(b, `{"`...), field...), `":`...)
-	return append(append(b, value...), "}\n"...)
-}
-
 // errorObject returns the last object of a stream that has failed.
 func errorObject(err error) []byte {
 	data, err := encode(status.Convert(err).Proto())
 	if err != nil {
 		data = []byte("{}")
 	}
-	return wrap("error", data)
+	return fmt.Appendf(nil, "{\"error\":%s}\n", data)
 }
 
 // httpClient is the client of a stream over HTTP.
@@ -148,6 +143,7 @@ type httpClient struct {
 	gateway *Gateway
 	w       http.ResponseWriter
 	control *http.ResponseController
+	chunked net.Conn // see chunkedConn
 	body    *json.Decoder
 	limit   *messageLimit // nil if the whole body was read before
 	started bool          // a response was written
@@ -180,16 +176,27 @@ func (c *httpClient) read(m proto.Message) error {
 }
 
 // write implements client.
-func (c *httpClient) write(response []byte) error {
+func (c *httpClient) write(response *object) error {
+	c.start()
+	if response.size > pieceSize && c.chunked != nil {
+		if err := c.control.Flush(); err != nil {
+			return err
+		}
+		return writeChunk(c.chunked, response)
+	}
+	if err := response.writeTo(c.w); err != nil {
+		return err
+	}
+	return c.control.Flush()
+}
+
+// start sets the headers before the first response.
+func (c *httpClient) start() {
 	if !c.started {
 		c.started = true
 		c.w.Header().Set("Content-Type", contentType)
 		c.w.Header().Set("X-Accel-Buffering", "no") // nginx would wait for more responses
 	}
-	if _, err := c.w.Write(response); err != nil {
-		return err
-	}
-	return c.control.Flush()
 }
 
 // finish implements client. The status of the response is that of the error if there was no other
@@ -202,7 +209,8 @@ func (c *httpClient) finish(err error) {
 			c.w.Header().Set("Content-Length", strconv.Itoa(len(object)))
 			c.w.WriteHeader(httpStatus(status.Convert(err)))
 		}
-		_ = c.write(object) // fails only if the client has disconnected
+		_, _ = c.w.Write(object) // fails only if the client has disconnected
+		_ = c.control.Flush()    // likewise
 	}
 	if c.limit != nil {
 		_ = c.control.SetReadDeadline(time.Now().Add(linger)) // likewise

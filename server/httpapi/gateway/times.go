@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"slices"
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
@@ -37,29 +36,22 @@ func (k *keyRequest) revision() (int64, error) {
 	return resp.GetRevision(), nil
 }
 
-// addTimes sets the time of each key, if the request asks for that.
-func (k *keyRequest) addTimes(keys []keyValue) error {
-	if !k.on["times"] {
-		return nil
-	}
-	for keys := range slices.Chunk(keys, listLimit) {
-		r := new(coorddpb.TimesRequest)
-		for _, kv := range keys {
-			r.Revisions = append(r.Revisions, kv.Revision)
-		}
-		resp, err := services.NewHistoryClient(k.g.cfg.Conn).Times(k.Context(), r)
-		if err != nil {
-			return err
-		}
-		for i, t := range resp.GetTimes() {
-			switch at := time.UnixMilli(t.GetUnixMs()).UTC(); {
-			case t.GetUnixMs() == 0:
-			case t.GetBefore():
-				keys[i].Before = at
-			default:
-				keys[i].Time = at
-			}
-		}
+// revisionTimes has the times of some revisions. It is empty if the request does not ask for times.
+type revisionTimes []*coorddpb.ChangeTime
+
+// at returns the time of the revision with an index, or nil.
+func (t revisionTimes) at(i int) *coorddpb.ChangeTime {
+	if i < len(t) {
+		return t[i]
 	}
 	return nil
+}
+
+// times returns the times of up to listLimit revisions.
+func (k *keyRequest) times(revisions []int64) (revisionTimes, error) {
+	if !k.on["times"] || len(revisions) == 0 {
+		return nil, nil
+	}
+	resp, err := services.NewHistoryClient(k.g.cfg.Conn).Times(k.Context(), &coorddpb.TimesRequest{Revisions: revisions})
+	return resp.GetTimes(), err
 }
