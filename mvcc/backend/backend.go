@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -217,6 +218,10 @@ func describe(path string, err error) error {
 		return lockedError(path)
 	case errors.Is(err, errDamaged):
 		return &DamagedError{path, err}
+	}
+	if limit, ok := addressLimit(); ok && errors.Is(err, syscall.ENOMEM) {
+		return fmt.Errorf("cannot open data file %s: %w: the process may use %d MiB of address space: "+
+			"raise that limit with ulimit -v or LimitAS", path, err, limit>>20)
 	}
 	return fmt.Errorf("cannot open data file %s: %w", path, err)
 }

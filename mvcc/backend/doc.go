@@ -44,8 +44,9 @@
 //
 // bbolt must move its memory map when the file outgrows it, and first waits for the end of all read
 // transactions. Therefore a slow commit near the end of the map retires the shared read transaction, and new
-// readers wait for that commit. This is very rare, since the map has at least 10 GiB and four times the size
-// of the file. It has one consequence for readers: a goroutine that holds a View must not take another one.
+// readers wait for that commit. This is very rare in a member, since its map has at least 10 GiB and four times the
+// size of the file, unless the address space is limited. It has one consequence for readers: a goroutine that holds a
+// View must not take another one.
 // On Windows, the map is only as large as the file, and new readers wait for each commit.
 //
 // # Sweeps

@@ -19,6 +19,7 @@ const (
 	defaultBatchBytes    = 8 << 20
 	defaultMaxTailBytes  = 64 << 20
 	defaultInitialMmap   = 10 << 30
+	defaultToolMmap      = 64 << 20
 	defaultLockTimeout   = time.Second
 )
 
@@ -37,7 +38,8 @@ type Options struct {
 	// the sealed batch. A single larger transaction may exceed the bound. Default 64 MiB.
 	MaxTailBytes int
 	// InitialMmap is the minimum size of the memory map, in bytes. It uses address space, not memory. Default
-	// 10 GiB, or 256 MiB on 32-bit systems. It has no effect on Windows, where the map takes disk space.
+	// 10 GiB with Member, or 256 MiB on 32-bit systems, and 64 MiB without Member. A limit for the address space of the
+	// process lowers it. It has no effect with ReadOnly, or on Windows, where the map takes disk space.
 	InitialMmap int
 	// LockTimeout is how long Open waits while another process has the file open. Default 1 s.
 	LockTimeout time.Duration
@@ -104,6 +106,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.MaxTailBytes <= 0 {
 		o.MaxTailBytes = defaultMaxTailBytes
+	}
+	if o.InitialMmap <= 0 && o.Member == 0 { // no client waits while a tool moves its map
+		o.InitialMmap = defaultToolMmap
 	}
 	if o.InitialMmap <= 0 {
 		o.InitialMmap = 256 << 20
