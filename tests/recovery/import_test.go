@@ -20,9 +20,13 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
+	"github.com/coordd/coordd/tests/faults"
 )
 
-func TestMain(m *testing.M) { cluster.MainWithEtcd(m) }
+func TestMain(m *testing.M) {
+	faults.Become()
+	cluster.MainWithEtcd(m)
+}
 
 // limit is the time limit for commands and calls, which only one that hangs reaches.
 const limit = 2 * time.Minute

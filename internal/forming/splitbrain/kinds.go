@@ -82,7 +82,10 @@ func BeganEmpty(young, old *peerpb.InfoResponse) bool {
 	fewerWrites := young.Revision < old.Revision && committed(young) < committed(old)
 	// The revision and the index of a rebuilt cluster do not count its writes.
 	laterAndSmaller := seemsYounger(young, old) && young.Contents.GetKeys() < old.Contents.GetKeys()
-	oldMayBeYounger := seemsYounger(old, young) || beganWithout(old, young) || intrudes(old, young, sideID{})
+	// A snapshot does not show that its cluster was rebuilt, which has raised its revision above that of its ancestors.
+	lastWriteMs := young.Contents.GetLastWriteMs()
+	endedBefore := lastWriteMs != 0 && lastWriteMs < old.Contents.GetFirstWriteMs()
+	oldMayBeYounger := endedBefore || seemsYounger(old, young) || beganWithout(old, young) || intrudes(old, young, sideID{})
 	return (fewerWrites || laterAndSmaller || beganWithout(young, old)) && !oldMayBeYounger
 }
 
