@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc/status"
 
@@ -67,4 +69,19 @@ func TestLobby(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Error(err)
 	}
+}
+
+// Doctor still gets the reason of a member whose disk hangs while it reads its WAL.
+func TestLobbyWithHangingDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hangs := lobbyHandler{found: func(ctx context.Context, _ *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if end := walEnd(ctx, hangs, &peerpb.InfoRequest{Report: true}); end != nil || ctx.Err() != nil {
+			t.Errorf("got %v, and the caller has %v", end, ctx.Err())
+		}
+	})
 }

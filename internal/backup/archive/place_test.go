@@ -79,3 +79,17 @@ func TestMissingVolume(t *testing.T) {
 	must.OK(t, os.Remove(point))
 	wantError(t, a.CheckVolume(t.Context()), "not mounted")
 }
+
+// Root reads the record for a rebuild, and the member's user may have replaced it.
+func TestVolumeRecordMustBeRegular(t *testing.T) {
+	root, dir := t.TempDir(), t.TempDir()
+	file, link, pipe := filepath.Join(dir, "file"), filepath.Join(dir, "link"), filepath.Join(dir, "pipe")
+	must.OK(t, os.WriteFile(file, []byte(root+"\n"+dir+"\n"), 0o600), os.Symlink(file, link), syscall.Mkfifo(pipe, 0o600))
+	for record, used := range map[string]bool{file: true, link: false, pipe: false} {
+		a := must.Get(Access{URL: root}.Open(nil))(t)
+		a.ReadVolumeFrom(record)
+		if err := a.CheckVolume(t.Context()); (err != nil) != used {
+			t.Errorf("with %s: %v", record, err)
+		}
+	}
+}

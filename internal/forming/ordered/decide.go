@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/internal/forming/order"
@@ -83,7 +84,8 @@ func (f *facts) decide() step {
 		}
 	}
 	if f.own.Name != f.order.On {
-		return wait("%s must rebuild the cluster first. Start that member with the same order, and read its log", f.order.On)
+		return wait("%s must rebuild the cluster first, and this is %s. Start that member with the same order, "+
+			"and read its log", f.order.On, f.own.Name)
 	}
 	return f.asRebuilder()
 }
@@ -125,6 +127,8 @@ func (f *facts) asRebuilder() step {
 		switch {
 		case a.Presence == ask.Running && f.order.Names(a.Info.Origin):
 			return wait("the member at %s still runs on the old data. Restart it with the same order", a.url)
+		case a.Presence == ask.Ordered && f.isNamesake(a.Info):
+			return wait("the member at %s has the same name, so it would rebuild, too. Give it another --name", a.url)
 		case a.Presence == ask.Unclear:
 			return wait("the member at %s may run, but does not answer (%s). Stop it, or restart it with the same order",
 				a.url, status.Convert(a.Err).Message())
@@ -146,6 +150,12 @@ func (f *facts) asRebuilder() step {
 			"settings for backups. If the order is for another cluster, remove it")
 	}
 	return step{action: doRebuild}
+}
+
+// isNamesake reports whether another waiter has the name of this member.
+func (f *facts) isNamesake(info *peerpb.InfoResponse) bool {
+	hasName := func(m *rpcpb.Member) bool { return m.Name == f.own.Name }
+	return slices.ContainsFunc(info.Members, hasName) && !slices.Equal(info.PeerUrls, f.own.PeerURLs)
 }
 
 // isLater reports whether a member belongs to a later cluster.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/order"
 	"github.com/coordd/coordd/internal/forming/rebuild"
@@ -43,6 +44,10 @@ func TestDecide(t *testing.T) {
 	damaged := func(origin uint64) answer {
 		return answer{"peer", ask.Finding{Presence: ask.Damaged, Cause: ask.WithWAL, Info: &peerpb.InfoResponse{Origin: origin}}}
 	}
+	named := func(url string) answer {
+		members := []*rpcpb.Member{{Name: "m1"}}
+		return waiting(&peerpb.InfoResponse{Order: theOrder.String(), Members: members, PeerUrls: []string{url}})
+	}
 	inviting := &peerpb.Predecessor{Origin: old, Rebuild: &coorddpb.Rebuild{
 		ExpectedVoters: 3,
 		Voters:         []*coorddpb.FormerVoter{{PeerUrls: urls}},
@@ -74,6 +79,8 @@ func TestDecide(t *testing.T) {
 		"old member runs":       {facts{own: survivor, answers: some(running(&peerpb.InfoResponse{Origin: old}))}, doWait, "still runs"},
 		"member hangs":          {facts{own: survivor, answers: some(hangs)}, doWait, "timeout"},
 		"another order":         {facts{own: survivor, answers: some(waiting(&peerpb.InfoResponse{Order: "x"}))}, doWait, "another order"},
+		"namesake":              {facts{own: survivor, answers: some(named("http://there"))}, doWait, "same name"},
+		"itself, through DNS":   {facts{own: survivor, answers: some(named(urls[0]))}, doRebuild, ""},
 		"result serves":         {facts{own: follower, answers: some(down, unfinished)}, doRejoin, ""},
 		"result starts":         {facts{own: follower, answers: some(starting)}, doWait, "no leader yet"},
 		"old image, successor":  {facts{own: survivor, answers: some(descendant)}, doRejoin, ""},

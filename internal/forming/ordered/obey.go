@@ -161,7 +161,10 @@ func (w *waiter) readDirectory(ctx context.Context) error {
 			w.description.Store(nil)
 			return err
 		}
-		w.own = own
+		if w.own = own; w.Name == w.Order.On {
+			// That may be the default name, for which the occupant has the name of the host.
+			w.own.Name = w.Name
+		}
 	}
 	w.machine.PeerURLs = w.own.PeerURLs
 	return nil

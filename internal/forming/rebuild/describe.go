@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize/english"
-
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/member"
 )
@@ -127,7 +125,11 @@ func (s *Source) owners(own *Source) string {
 	if len(members) > maxNames {
 		names = append(names, fmt.Sprint(len(members)-maxNames, " more"))
 	}
-	return "data of " + english.WordSeries(names, "and")
+	last := len(names) - 1
+	if last == 0 {
+		return "data of " + names[0]
+	}
+	return "data of " + strings.Join(names[:last], ", ") + " and " + names[last]
 }
 
 // ancestry describes how the cluster of s is related to the others. It returns nil if there are none.

@@ -15,8 +15,8 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -98,12 +98,10 @@ func TestRepeatedRebuildSeesAnotherCluster(t *testing.T) {
 // Two machines have rebuilt at once. This one had one more entry, which is no write.
 func TestUnusedResultKnowsItsLastWrite(t *testing.T) {
 	d := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
-	cfg := embed.NewConfig()
-	cfg.Dir = d.Root
-	node := must.Get(embed.Start(t.Context(), cfg))(t)
-	put := must.Get(node.Client().Put(t.Context(), "k", "v"))(t)
-	must.Get(node.Client().Compact(t.Context(), put.Header.Revision))(t)
-	must.OK(t, node.Close())
+	RunMember(t, d, func(c *client.Client) {
+		put := must.Get(c.Put(t.Context(), "k", "v"))(t)
+		must.Get(c.Compact(t.Context(), put.Header.Revision))(t)
+	})
 	s := must.Get(readDirectory(t.Context(), d))(t)
 	s.close()
 	write := s.findLastWrite()
@@ -190,9 +188,7 @@ func TestDataFileWithoutKeys(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
-			cfg := embed.NewConfig()
-			cfg.Dir = d.Root
-			must.OK(t, must.Get(embed.Start(t.Context(), cfg))(t).Close())
+			RunMember(t, d, func(*client.Client) {})
 			unused := must.Get(os.ReadFile(d.Data()))(t)
 			putEmbedded(t, d)
 			must.OK(t, os.WriteFile(d.Data(), unused, 0o600))
@@ -222,11 +218,7 @@ func TestDataFileWithoutKeys(t *testing.T) {
 // Only the replay shows that the write in this WAL has created no key.
 func TestNewReasonToRefuseNeedsConfirmation(t *testing.T) {
 	d := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
-	cfg := embed.NewConfig()
-	cfg.Dir = d.Root
-	node := must.Get(embed.Start(t.Context(), cfg))(t)
-	must.Get(node.Client().Delete(t.Context(), "missing"))(t)
-	must.OK(t, node.Close())
+	RunMember(t, d, func(c *client.Client) { must.Get(c.Delete(t.Context(), "missing"))(t) })
 	before := filesBelow(t, d.Snap())
 
 	declined := errors.New("declined")

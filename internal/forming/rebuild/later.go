@@ -21,7 +21,8 @@ import (
 const laterRetries = 20 * time.Second
 
 // laterLimit is the time for reading those entries, since the cluster is down meanwhile. The plan names the rest.
-const laterLimit = time.Minute
+// Tests lower it.
+var laterLimit = time.Minute
 
 // readLaterAccess gives a chosen archive its last users and roles, unless another source shows them. state is what was
 // built from it. An earlier state is often chosen because later entries are damaged, so those are no error.

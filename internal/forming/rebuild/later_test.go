@@ -4,9 +4,12 @@ package rebuild
 
 import (
 	"bytes"
+	"context"
+	"io"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -51,10 +54,34 @@ func TestEarlierStateIsComparedWithTheRestOfTheArchive(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 
+	// The limit ends the reading of the later entries, but not the restore.
+	store := a.Store
+	a.Store = slowObject{store, lastName}
+	defer func(limit time.Duration) { laterLimit = limit }(laterLimit)
+	laterLimit = time.Millisecond
+	if r := restore(); len(r.NotCompared) != 1 || !strings.Contains(r.NotCompared[0], "takes longer than") {
+		t.Errorf("with a slow log: got %+v", r)
+	}
+	a.Store, laterLimit = store, time.Minute
+
 	lastObject[len(lastObject)-1] ^= 1
 	must.OK(t, a.Remove(ctx, lastName), a.Write(ctx, lastName, lastObject))
 	r := restore()
 	if len(r.Regained) != 1 || len(r.NotCompared) != 1 || !strings.HasPrefix(r.NotCompared[0], "the entries after 6 ") {
 		t.Errorf("with a damaged log: got %+v", r)
 	}
+}
+
+// slowObject is a store that never delivers one object.
+type slowObject struct {
+	archive.Store
+	name string
+}
+
+func (s slowObject) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	if name != s.name {
+		return s.Store.Get(ctx, name)
+	}
+	<-ctx.Done()
+	return nil, context.Cause(ctx)
 }

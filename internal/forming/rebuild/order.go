@@ -13,13 +13,12 @@ import (
 // digitsOf has the number of digits of each clock.
 var digitsOf = map[apply.Clock]int{apply.ShortClock: 14, apply.LongClock: 16}
 
-// OptionsOf returns the choices in an order.
+// OptionsOf returns the choices in an order. The caller decides which member acts.
 func OptionsOf(o *order.Order) (options Options, err error) {
 	options = Options{
 		Use:        o.Use,
 		Target:     archive.Target{At: o.At, Revision: o.Rev},
 		Undo:       o.Undo,
-		On:         o.On,
 		Above:      o.Seen,
 		KeepLeases: o.KeepLeases,
 	}
@@ -45,6 +44,10 @@ func (r *rebuilding) order(chosen *Source) string {
 		Undo:       r.Undo,
 		KeepLeases: r.KeepLeases,
 		Digits:     digitsOf[r.Clock],
+	}
+	if len(r.plan.Others) == 0 && r.plan.Voters == 1 {
+		// The only member needs no host name to stand for the default name, and a new container has another one.
+		o.On = r.Name
 	}
 	if r.Target.Position != (archive.Position{}) {
 		o.Position = r.Target.Position.String()

@@ -16,7 +16,6 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -26,13 +25,7 @@ const oldValue = "a value in the data file"
 // crashedMember returns a directory whose data file has one key. The effects of write are only in its WAL.
 func crashedMember(t *testing.T, write func(*client.Client)) datadir.Dir {
 	d := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
-	run := func(f func(*client.Client)) {
-		cfg := embed.NewConfig()
-		cfg.Dir = d.Root
-		node := must.Get(embed.Start(t.Context(), cfg))(t)
-		defer node.Close()
-		f(node.Client())
-	}
+	run := func(f func(*client.Client)) { RunMember(t, d, f) }
 	run(func(c *client.Client) {
 		// A new cluster raises its format level in the background, and dates no write until then.
 		for err := error(errs.ErrOwnersUnsupported); errors.Is(err, errs.ErrOwnersUnsupported); {

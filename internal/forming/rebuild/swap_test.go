@@ -16,8 +16,8 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/restored"
@@ -29,14 +29,17 @@ import (
 // changing has the operations that change a disk.
 const changing = vfs.OpCreate | vfs.OpRename | vfs.OpRemove | vfs.OpMkdir | vfs.OpSyncDir | vfs.OpSync | vfs.OpWrite | vfs.OpLock
 
+// RunMember starts an embedded member, calls use, and closes the member. Package embed imports this package, so
+// member_test.go sets the function from outside.
+var RunMember func(t *testing.T, d datadir.Dir, use func(*client.Client))
+
 // putEmbedded starts an embedded member, writes a key, and returns its version.
-func putEmbedded(t *testing.T, d datadir.Dir) int64 {
-	cfg := embed.NewConfig()
-	cfg.Dir, cfg.WALDir = d.Root, d.WAL
-	node := must.Get(embed.Start(t.Context(), cfg))(t)
-	defer node.Close()
-	must.Get(node.Client().Put(t.Context(), "k", "v"))(t)
-	return must.Get(node.Client().Get(t.Context(), "k"))(t).Kvs[0].Version
+func putEmbedded(t *testing.T, d datadir.Dir) (version int64) {
+	RunMember(t, d, func(c *client.Client) {
+		must.Get(c.Put(t.Context(), "k", "v"))(t)
+		version = must.Get(c.Get(t.Context(), "k"))(t).Kvs[0].Version
+	})
+	return version
 }
 
 // machineAt returns a machine whose only neighbour answers with a peer info, unless that is nil.

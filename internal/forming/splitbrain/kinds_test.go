@@ -224,3 +224,15 @@ func TestReadReplicaOfWipedVoters(t *testing.T) {
 		}
 	}
 }
+
+// The snapshot of a rebuilt cluster has no predecessor. Its ancestor has the lower revision, but did not replace it.
+func TestAncestorHasNotBegunEmpty(t *testing.T) {
+	for writtenMs, want := range map[int64]bool{1000: false, 3000: true} {
+		small, rebuilt := written(1, 1).Info, written(2, 500).Info
+		dated(small, writtenMs)
+		rebuilt.Contents = &peerpb.Contents{Keys: 3, FirstWriteMs: 2000, LastWriteMs: 2500}
+		if got := BeganEmpty(small, rebuilt); got != want {
+			t.Errorf("with the last write at %d: got %t", writtenMs, got)
+		}
+	}
+}

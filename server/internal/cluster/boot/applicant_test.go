@@ -76,3 +76,15 @@ func TestAutoRejoinNamesOldRelease(t *testing.T) {
 		})
 	}
 }
+
+// A question does not outlast its caller if the disk hangs.
+func TestApplicantWithHangingDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := &applicant{readWAL: func() <-chan struct{} { return nil }}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := a.answer(ctx, nil); status.Code(err) != codes.DeadlineExceeded {
+			t.Errorf("got %v", err)
+		}
+	})
+}

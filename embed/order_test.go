@@ -1,0 +1,90 @@
+package embed
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/rebuild"
+	"github.com/coordd/coordd/internal/test/must"
+)
+
+const someOrder = "on=m2/cluster=5f3a9c0e12345678/seen=57/at=2026-12-26T14:05:00Z"
+
+func TestOrderAsFlagVariableAndKey(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "coordd.yaml")
+	must.OK(t, os.WriteFile(file, []byte("rebuild: "+someOrder+"\n"), 0o600))
+	for _, c := range []struct{ args, environ []string }{
+		{args: []string{"--rebuild", someOrder}},
+		{environ: []string{"COORDD_REBUILD=" + someOrder}},
+		{args: []string{"--config-file", file}},
+	} {
+		if cfg, err := Load(c.args, c.environ); err != nil || cfg.Config.Rebuild != someOrder {
+			t.Errorf("%v: got %v", c, err)
+		}
+	}
+	for want, args := range map[string][]string{
+		"is not an order":        {"--rebuild", "m2"},
+		"is not a restore point": {"--rebuild", someOrder + "/position=7"},
+		"omit one of them":       {"--rebuild", someOrder, "--force-new-cluster"},
+	} {
+		if _, err := Load(args, nil); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v", args, err)
+		}
+	}
+}
+
+// A program restores its only member, which has no listeners.
+func TestOrderInProgram(t *testing.T) {
+	cfg := NewConfig()
+	cfg.Dir, cfg.WALDir, cfg.Logger = t.TempDir(), t.TempDir(), zap.NewNop()
+	// put writes a key, and returns its version and the id of the cluster.
+	put := func() (version int64, cluster uint64) {
+		node := must.Get(Start(t.Context(), cfg))(t)
+		defer func() { must.OK(t, node.Close()) }()
+		must.Get(node.Client().Put(t.Context(), "k", "v"))(t)
+		for must.Get(node.Client().Describe(t.Context(), ""))(t).Origin == 0 {
+			must.Get(node.Client().Delete(t.Context(), "missing"))(t)
+		}
+		r := must.Get(node.Client().Get(t.Context(), "k"))(t)
+		return r.Kvs[0].Version, r.Header.ClusterId
+	}
+	_, before := put()
+	dir := datadir.Dir{Root: cfg.Dir, WAL: cfg.WALDir}
+	backup := filepath.Join(t.TempDir(), "backup.db")
+	must.OK(t, os.WriteFile(backup, must.Get(os.ReadFile(dir.Data()))(t), 0o600))
+	put()
+	m := rebuild.Machine{Dir: dir, Network: new(ask.Port), Dial: ask.Dial}
+	m.Host = "an-earlier-container"
+	order := must.Get(rebuild.Rebuild(t.Context(), m, rebuild.Options{Use: backup, DryRun: true}))(t).Order
+
+	// A start that waits ends with its context.
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	waiting := *cfg
+	waiting.Rebuild = strings.Replace(order, "on=", "on=other-", 1)
+	waiting.OnState = func(s State) {
+		if strings.Contains(s.Reason, "must rebuild the cluster first") {
+			cancel()
+		}
+	}
+	if _, err := Start(ctx, &waiting); !errors.Is(err, context.Canceled) {
+		t.Fatalf("got %v", err)
+	}
+
+	cfg.Rebuild = order
+	version, after := put()
+	if version != 2 || after == before {
+		t.Errorf("after the order, the key has the version %d in the cluster %x", version, after)
+	}
+	if version, cluster := put(); version != 3 || cluster != after {
+		t.Errorf("the order has acted again: the key has the version %d", version)
+	}
+}

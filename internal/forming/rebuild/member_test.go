@@ -1,0 +1,23 @@
+//go:build unix
+
+package rebuild_test
+
+import (
+	"testing"
+
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/forming/rebuild"
+	"github.com/coordd/coordd/internal/test/must"
+)
+
+func init() {
+	rebuild.RunMember = func(t *testing.T, d datadir.Dir, use func(*client.Client)) {
+		cfg := embed.NewConfig()
+		cfg.Dir, cfg.WALDir = d.Root, d.WAL
+		node := must.Get(embed.Start(t.Context(), cfg))(t)
+		defer func() { must.OK(t, node.Close()) }()
+		use(node.Client())
+	}
+}
