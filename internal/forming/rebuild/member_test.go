@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/internal/test/must"
 )
 
-func init() {
+func TestMain(m *testing.M) {
 	rebuild.RunMember = func(t *testing.T, d datadir.Dir, use func(*client.Client)) {
 		cfg := embed.NewConfig()
 		cfg.Dir, cfg.WALDir = d.Root, d.WAL
@@ -20,4 +20,5 @@ func init() {
 		defer func() { must.OK(t, node.Close()) }()
 		use(node.Client())
 	}
+	m.Run()
 }
