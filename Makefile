@@ -56,7 +56,7 @@
 #                    docs/performance.md. This takes about 35 minutes. BENCH has other flags, such as -help.
 #   make bench-sick  measure what clients of coordd and etcd lose beside a sick member, as root. This takes
 #                    about 24 minutes. SICK has other flags, such as -help.
-#   make bench-python compare the latency of the Python package with that of etcd3gw
+#   make bench-python compare the latency and CPU time of the Python package with that of etcd3gw
 #   make bench-embed measure one embedded member beside etcd's package embed. EMBED has flags, such as -help.
 #   make gen         generate the code in api/ (tools/), and the pages of checks and metrics
 

@@ -18,7 +18,7 @@ const checkInstalled = `
 import importlib.metadata, importlib.resources, sys
 assert coordd.__file__.startswith(sys.prefix)
 assert (importlib.resources.files(coordd) / "py.typed").is_file()
-assert any(name.startswith("httpx") for name in importlib.metadata.requires("coordd"))
+assert any(name.startswith("h11") for name in importlib.metadata.requires("coordd"))
 print(importlib.metadata.version("coordd"))`
 
 func TestPythonFromWheel(t *testing.T) {
@@ -35,8 +35,8 @@ func TestPythonFromGit(t *testing.T) {
 // testPython installs the Python package in a new environment, and runs the first program of its page.
 func testPython(t *testing.T, requirement string) {
 	needs(t, "tar")
-	if _, err := try(command(debianPython, "-c", "import httpx, wsproto, setuptools, wheel, pip")); err != nil {
-		missing(t, "the Debian packages python3-httpx, python3-wsproto, python3-setuptools, python3-wheel and python3-pip: %v", err)
+	if _, err := try(command(debianPython, "-c", "import h11, wsproto, setuptools, wheel, pip")); err != nil {
+		missing(t, "the Debian packages python3-h11, python3-wsproto, python3-setuptools, python3-wheel and python3-pip: %v", err)
 	}
 	dir := t.TempDir()
 	python := filepath.Join(dir, "bin", "python")

@@ -18,7 +18,7 @@ import (
 
 const source = "../../sdk/python/src"
 
-var pythonFlag = flag.String("python", "/usr/bin/python3", "interpreter that has httpx and wsproto")
+var pythonFlag = flag.String("python", "/usr/bin/python3", "interpreter that has h11 and wsproto")
 
 func TestMain(m *testing.M) {
 	faults.Become()
@@ -31,8 +31,8 @@ func TestMain(m *testing.M) {
 // deploy returns a deployment, or nil if the test has run in another process.
 func deploy(t *testing.T, secret bool) *hosts.Deployment {
 	t.Parallel()
-	if err := exec.Command(*pythonFlag, "-c", "import httpx, wsproto").Run(); err != nil {
-		testprog.Missing(t, "%s lacks a module (%v): apt-get install python3-httpx python3-wsproto", *pythonFlag, err)
+	if err := exec.Command(*pythonFlag, "-c", "import h11, wsproto").Run(); err != nil {
+		testprog.Missing(t, "%s lacks a module (%v): apt-get install python3-h11 python3-wsproto", *pythonFlag, err)
 	}
 	if !hosts.Isolated(t, "-python="+*pythonFlag, fmt.Sprint("-test.short=", testing.Short())) {
 		return nil

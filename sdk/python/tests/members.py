@@ -21,6 +21,8 @@ LIMIT = 90
 HOST = socket.inet_ntoa((127 << 24 | 1 << 23 | os.getpid()).to_bytes(4))
 _ports = itertools.count(12000)
 
+_KEPT = "COORDD_BINARY", "COORDD_VERIFY", "COORDD_TEST_SEED"
+
 
 def address():
     """Returns an address at which nothing listens."""
@@ -32,7 +34,7 @@ def address():
 def clear_variables():
     """Keeps the settings of the developer's own cluster out of the tests."""
     for name in list(os.environ):
-        if name.startswith(("COORDD_", "ETCD")) and name not in ("COORDD_BINARY", "COORDD_VERIFY"):
+        if name.startswith(("COORDD_", "ETCD")) and name not in _KEPT:
             del os.environ[name]
     os.environ["no_proxy"] = os.environ["NO_PROXY"] = "*"
 
@@ -113,9 +115,20 @@ class Relay:
         self._target = HOST, int(url.rpartition(":")[2])
         self._listener = socket.create_server((HOST, 0))
         self._sockets = []
+        self._ended = []
         self.url = f"http://{HOST}:{self._listener.getsockname()[1]}"
         self.heal()
         threading.Thread(target=self._accept, daemon=True).start()
+
+    @property
+    def connections(self):
+        """The number of connections so far."""
+        return len(self._sockets) // 2
+
+    @property
+    def open(self):
+        """The number of connections that have not ended."""
+        return self.connections - len(self._ended)
 
     def heal(self):
         self.up = self.down = lambda data: data
@@ -141,6 +154,8 @@ class Relay:
         with contextlib.suppress(OSError):
             while (data := source.recv(1 << 16)) and (data := getattr(self, direction)(data)) is not None:
                 sink.sendall(data)
+        if direction == "up":
+            self._ended.append(source)
         for s in source, sink:
             with contextlib.suppress(OSError):
                 s.shutdown(socket.SHUT_RDWR)

@@ -1,5 +1,4 @@
 import asyncio
-import contextlib
 import inspect
 
 import pytest
@@ -22,7 +21,7 @@ def run(shared):
     return lambda test, urls=shared.urls: asyncio.run(main(test, urls))
 
 
-@pytest.mark.parametrize("kind", ["Client", "Held", "Lock", "Registration", "View", "Watch"])
+@pytest.mark.parametrize("kind", ["Client", "Held", "Lock", "Observer", "Registration", "View", "Watch"])
 def test_same_calls(kind):
     def calls(cls):
         public = [(name, member) for name, member in inspect.getmembers(cls) if not name.startswith("_")]
@@ -114,13 +113,13 @@ def test_impatient_caller_leaves_a_frozen_member(run, relay, shared):
     run(test, [relay.url, *shared.urls])
 
 
-def test_burst_of_calls(run, name):
+def test_burst_of_calls(run, relay, name):
     async def test(c):
         revisions = await asyncio.gather(*(c.put(name, "") for _ in range(50)))
         assert len(set(revisions)) == (await c.get(name)).version == 50
-        assert len(c._core().caller.runtime.connections) <= _http.MAX_IDLE
+        assert relay.connections <= _http.MAX_IDLE
 
-    run(test)
+    run(test, [relay.url])
 
 
 def test_other_event_loop(run):
@@ -144,24 +143,19 @@ def test_second_reader_of_a_watch_is_refused(run, name):
     run(test)
 
 
-def test_burst_of_calls_has_few_connections(run):
+def test_burst_of_calls_has_few_connections(run, relay):
     async def test(c):
-        calls = asyncio.gather(*(c.get("ready") for _ in range(3 * _http.MAX_IDLE)))
-        most = 0
-        while not calls.done():
-            await asyncio.sleep(0)
-            most = max(most, len(c._core().caller.runtime.connections))
-        assert all(await calls)
-        assert most == _http.MAX_IDLE
+        assert all(await asyncio.gather(*(c.get("ready") for _ in range(3 * _http.MAX_IDLE))))
+        assert relay.connections == _http.MAX_IDLE
 
-    run(test)
+    run(test, [relay.url])
 
 
 def test_write_that_gets_no_turn_is_not_sent(shared, name):
     async def main():
-        async with coordd.AsyncClient(shared.urls, timeout=0.1) as c, contextlib.AsyncExitStack() as turns:
+        async with coordd.AsyncClient(shared.urls, timeout=0.1) as c:
             for _ in range(_http.MAX_IDLE):
-                await turns.enter_async_context(c._core().caller.runtime.turn(LIMIT))
+                assert await c._core().caller.turns.take(0)
             with pytest.raises(coordd.Unavailable, match="earlier calls"):
                 await c.put(name, "")
 

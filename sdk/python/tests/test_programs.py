@@ -19,12 +19,12 @@ with c.lock(name, ttl=6) as held, c.register(name + ".me", ""), c.follow(name) a
     if os.fork():
         view.wait(1 << 60)
     assert held.lost.is_set()
-    for call, error in (lambda: held.put(name, ""), coordd.LockLost), (view.snapshot, coordd.Closed):
-        try:
-            call()
-            sys.exit("the child has used an object of its parent")
-        except error:
-            pass
+    try:
+        held.put(name, "")
+        sys.exit("the child has used the lock of its parent")
+    except coordd.LockLost:
+        pass
+    assert held.key in view.snapshot()
 with c, c.lock(name + ".child"):
     print(held.key)
     sys.stdin.read()

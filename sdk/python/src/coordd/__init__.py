@@ -3,10 +3,20 @@
     with coordd.Client(["10.0.0.1:2379", "10.0.0.2:2379"]) as c, c.lock("jobs/report") as held:
         held.put("jobs/report.result", f"token {held.token}")
 
-Client is for threads, and AsyncClient is for asyncio. "coordd manual python" prints the guide.
+Client is for threads, and AsyncClient is for asyncio. "coordd manual python" prints the guide, and the module _core
+explains the design.
 """
 
-from ._async import AsyncClient, AsyncHeld, AsyncLock, AsyncRegistration, AsyncView, AsyncWatch
+from ._async import (
+    AsyncClient,
+    AsyncHeld,
+    AsyncListing,
+    AsyncLock,
+    AsyncObserver,
+    AsyncRegistration,
+    AsyncView,
+    AsyncWatch,
+)
 from ._errors import (
     AuthenticationFailed,
     Closed,
@@ -16,6 +26,7 @@ from ._errors import (
     FutureRevision,
     LimitExceeded,
     LockBusy,
+    LockCancelled,
     LockConflict,
     LockLost,
     NoSpace,
@@ -25,13 +36,17 @@ from ._errors import (
     UnknownOutcome,
 )
 from ._keys import Entry
-from ._sync import Client, Held, Lock, Registration, View, Watch
+from ._sync import Client, Held, Listing, Lock, Observer, Registration, View, Watch
 from ._watch import Event
+
+__version__ = "0.9.0"
 
 __all__ = [
     "AsyncClient",
     "AsyncHeld",
+    "AsyncListing",
     "AsyncLock",
+    "AsyncObserver",
     "AsyncRegistration",
     "AsyncView",
     "AsyncWatch",
@@ -46,11 +61,14 @@ __all__ = [
     "FutureRevision",
     "Held",
     "LimitExceeded",
+    "Listing",
     "Lock",
     "LockBusy",
+    "LockCancelled",
     "LockConflict",
     "LockLost",
     "NoSpace",
+    "Observer",
     "PermissionDenied",
     "Refused",
     "Registration",

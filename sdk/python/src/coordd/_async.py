@@ -1,18 +1,28 @@
 """The public classes for asyncio. Those in _sync describe the calls in full."""
 
 import asyncio
-import warnings
-from collections.abc import AsyncIterator, Awaitable, Callable, Generator
-from typing import Any, Generic, Self, TypeVar
+import inspect
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Generator, Iterable
+from datetime import timedelta
+from typing import Any, Generic, Self, TypeVar, cast
 
-from . import _keys, _locks
-from ._base import BaseClient, BaseHeld, BaseLock, Core
-from ._follow import BaseView, Follower, OnChange
-from ._keys import PAGE_SIZE, Data, Entry
+from . import _clock, _keys, _locks, _period, _tasks
+from ._base import BaseClient, BaseHeld, BaseListing, BaseLock, warn_if_unused
+from ._block import Block
+from ._callbacks import check_callback
+from ._core import Core, Resource
+from ._errors import Closed, LockLost
+from ._follow import BaseView, OnChange
+from ._guard import Guard, guarded, statement
+from ._keys import PAGE_SIZE, Data, Entry, Revisions, Values
 from ._leases import DEFAULT_TTL
+from ._observe import Leaders
 from ._register import Presence
-from ._tasks import Tasks
-from ._watch import Event, Watcher
+from ._tasks import can_wait, run
+from ._waits import FOREVER, Job
+from ._watch import Event, Reader, Watcher
+
+T = TypeVar("T")
 
 
 class _Closing:
@@ -21,9 +31,27 @@ class _Closing:
     async def close(self) -> None:
         raise NotImplementedError
 
+    def _resource(self) -> tuple[Core, Resource]:
+        raise NotImplementedError
+
+    def _guard(self, guard: Guard | None) -> None:
+        core, resource = self._resource()
+        core.guard(resource, guard)
+
+    async def _open(self, start: Callable[[], Job[None]]) -> Self:
+        core, resource = self._resource()
+        try:
+            await run(core, start())
+            return self
+        except BaseException as error:
+            await _tasks.close(core, resource, can_wait(error))
+            raise
+
     async def __aenter__(self) -> Self:
+        self._guard(statement(self))
         return self
 
+    @guarded
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
@@ -36,20 +64,19 @@ class Opening(Generic[C]):
 
     def __init__(self, start: Callable[[], Awaitable[C]]) -> None:
         self._start = start
-        self._used = False
-
-    def __del__(self) -> None:
-        if not self._used:
-            warnings.warn("watch, follow and register do nothing without await", RuntimeWarning, stacklevel=2)
+        self._use = warn_if_unused(self, "watch, observe, follow and register do nothing without await")
 
     def __await__(self) -> Generator[Any, None, C]:
-        self._used = True
+        self._use()
         return self._start().__await__()
 
     async def __aenter__(self) -> C:
+        guard = statement(self)
         self._opened = await self
+        self._opened._guard(guard)
         return self._opened
 
+    @guarded
     async def __aexit__(self, *_: object) -> None:
         await self._opened.close()
 
@@ -68,101 +95,168 @@ class AsyncHeld(BaseHeld):
             self._lost = asyncio.Event()
             self._lost.set()
         elif self._tenure.loss() and not self._lost.is_set():
-            self._tenure.caller.runtime.call(self._lost.set)
+            host = self._tenure.core.host
+            if host.attach():
+                self._lost.set()
+            else:
+                host.deliver(self._lost.set)
         return self._lost
 
     async def put(self, key: Data, value: Data, *, ttl: int | None = None, if_revision: int | None = None) -> int:
         """Writes a key while the lock is held; see Held.put."""
-        return await self._tenure.put(key, value, ttl, if_revision)
+        return await self._write(_keys.put(self._tenure, key, value, ttl, if_revision))
 
     async def delete(self, key: Data, *, prefix: bool = False, if_revision: int | None = None) -> int:
         """Deletes keys while the lock is held; see Held.delete."""
-        return await self._tenure.delete(key, prefix, if_revision)
+        return await self._write(_keys.delete(self._tenure, key, prefix, if_revision))
+
+    async def transaction(
+        self,
+        *,
+        put: Values | None = None,
+        delete: Iterable[Data] = (),
+        ttl: int | None = None,
+        if_revision: Revisions | None = None,
+    ) -> int:
+        """Changes several keys atomically while the lock is held; see Held.transaction."""
+        return await self._write(_keys.transaction(self._tenure, put, delete, ttl, if_revision))
 
     async def proclaim(self, value: Data) -> None:
         """Changes the leader's value without a new election."""
-        await self._tenure.proclaim(value)
+        await self._write(self._tenure.proclaim(value))
+
+    async def _write(self, job: Job[T]) -> T:
+        if self._tenure.caller.inherited:
+            job.close()
+            self.check()
+        return await run(self._tenure.core, job)
 
 
-class _Block:
-    """The body of an async with statement, which a lost lock cancels in the manner of asyncio.timeout."""
-
-    def __init__(self) -> None:
-        task = asyncio.current_task()
-        if task is None:
-            raise RuntimeError("a lock of AsyncClient must be used in a task")
-        self._task = task
-        self._earlier = task.cancelling()
-        self._inside = True
-        self._cancelled = False
-
-    def interrupt(self) -> None:
-        """Cancels the block at its next await.
-
-        The task itself may notice the loss, and leave the block without an await. An immediate cancellation would then
-        hit the code after the block.
-        """
-        self._task.get_loop().call_soon(self._cancel)
-
-    def leave(self) -> bool:
-        """Ends the block, and reports whether the lock, and nothing else, has cancelled it."""
-        self._inside = False
-        return self._cancelled and self._task.uncancel() <= self._earlier
-
-    def _cancel(self) -> None:
-        if self._inside:
-            self._cancelled = self._task.cancel()
+Work = Callable[[AsyncHeld], object]
 
 
 class AsyncLock(BaseLock):
-    """A lock, a semaphore or an election. If it is lost, async with cancels its block, and raises LockLost."""
+    """A lock, a semaphore or an election. If it is lost, async with cancels its block, and raises LockLost.
+
+    Like asyncio.timeout, it cancels the block once. A block that swallows the cancellation continues without the lock,
+    and gets LockLost at its end. A block that is also cancelled from outside ends with that cancellation.
+    """
 
     async def acquire(self) -> AsyncHeld:
         """Waits for the lock, in a program that cannot use async with. A loss then cancels nothing."""
-        lost = asyncio.Event()
-        return AsyncHeld(await self._acquire(lost.set), lost)
+        return await self._acquire(None, None)
 
     async def release(self) -> None:
         """Releases the lock, and raises LockLost if it was lost before."""
         self._check_acquired()
-        if loss := await self._release():
+        if loss := await self._release(None):
             raise loss
 
     async def __aenter__(self) -> AsyncHeld:
-        block = _Block()
-        held = await self.acquire()
+        guard = statement(self)
+        block = Block()
+        held = await self._acquire(guard, block.interrupt)
         self._block = block
-        held._tenure.lease.on_loss(block.interrupt)
+        block.enter()
         return held
 
+    @guarded
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        interrupted = self._block.leave() and isinstance(error, asyncio.CancelledError)
-        loss = await self._release()
+        interrupted = self._block.leave(error)
+        loss = await self._release(error)
         if loss and (error is None or interrupted):
             raise loss from error
 
+    async def _acquire(self, guard: Guard | None, interrupt: Callable[[], None] | None) -> AsyncHeld:
+        lost = asyncio.Event()
+        tenure = self._prepare(asyncio.current_task(), lost.set, guard)
+        try:
+            await run(tenure.core, self._take(tenure, interrupt))
+            self._held = tenure
+            return AsyncHeld(tenure, lost)
+        except BaseException as error:
+            self._forget(tenure)
+            await _tasks.close(tenure.core, tenure, can_wait(error))
+            raise
 
-class AsyncWatch(_Closing):
-    """An iterator of events for one task. A cancelled wait loses no event."""
+    async def _release(self, error: BaseException | None) -> LockLost | None:
+        if not (tenure := self._held):
+            return None
+        self._forget(tenure)
+        return await _tasks.finish(tenure.core, tenure.close(), can_wait(error, in_generator=True))
 
-    def __init__(self, watcher: Watcher) -> None:
+
+class AsyncListing(BaseListing, AsyncGenerator[Entry, None]):
+    """The entries with a prefix in order, all as of one revision."""
+
+    def __init__(self, core: Callable[[], Core], prefix: Data, revision: int, page_size: int) -> None:
+        super().__init__(prefix)
+        opened = self._pages
+
+        async def entries() -> AsyncGenerator[Entry, None]:
+            own = core()
+            pages = _keys.Pages(own.caller, prefix, revision, page_size)
+            opened.append(pages)
+            while pages.more:
+                for entry in await run(own, pages.next()):
+                    yield entry
+
+        self._entries = entries()
+
+    async def asend(self, value: None) -> Entry:
+        return await self._entries.asend(value)
+
+    async def athrow(self, *error: Any) -> Entry:
+        return await self._entries.athrow(*error)
+
+
+class _Iterator(_Closing, Generic[T]):
+    """An iterator for one task. A cancelled wait loses no item."""
+
+    def __init__(self, core: Core, watcher: Reader[T]) -> None:
+        self._core = core
         self._watcher = watcher
 
-    async def poll(self, timeout: float) -> Event | None:
-        """Returns the next event, or None after timeout seconds. A reconnection can add a few seconds."""
-        return await self._watcher.poll(timeout)
+    def __repr__(self) -> str:
+        return f"<coordd.{type(self).__name__} {self._watcher.key!r}>"
 
     async def close(self) -> None:
-        """Ends the watch."""
-        self._watcher.close()
+        """Ends the iteration."""
+        await _tasks.close(self._core, self._watcher)
 
     def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self) -> Event:
-        if event := await self._watcher.next():
-            return event
-        raise StopAsyncIteration
+    async def __anext__(self) -> T:
+        try:
+            while not await self._fill(FOREVER):
+                pass
+        except Closed:
+            if self._core.caller.inherited:
+                raise
+            raise StopAsyncIteration from None
+        return self._watcher.items.popleft()
+
+    async def _fill(self, deadline: float) -> bool:
+        self._watcher.check_open()
+        if not self._watcher.items:
+            await run(self._core, self._watcher.fill(deadline))
+        return bool(self._watcher.items)
+
+    def _resource(self) -> tuple[Core, Resource]:
+        return self._core, self._watcher
+
+
+class AsyncWatch(_Iterator[Event]):
+    """An iterator of events for one task. A cancelled wait loses no event."""
+
+    async def poll(self, timeout: float) -> Event | None:
+        """Returns the next event, or None after timeout seconds. A reconnection can add a few seconds."""
+        return self._watcher.items.popleft() if await self._fill(_clock.after(timeout)) else None
+
+
+class AsyncObserver(_Iterator[Entry | None]):
+    """An iterator of an election's leaders for one task."""
 
 
 class OpeningWatch(Opening[AsyncWatch]):
@@ -174,62 +268,99 @@ class OpeningWatch(Opening[AsyncWatch]):
                 yield event
 
 
+class OpeningObserver(Opening[AsyncObserver]):
+    """An observer for await, async with or async for."""
+
+    async def __aiter__(self) -> AsyncIterator[Entry | None]:
+        async with self as observer:
+            async for leader in observer:
+                yield leader
+
+
 class AsyncView(BaseView, _Closing):
-    """A mapping from whole keys to their entries, which a task keeps current."""
+    """A mapping from whole keys to their entries, which the client keeps current; see View."""
 
     async def wait(self, revision: int, timeout: float | None = None) -> bool:
         """Waits until the view has reached a revision, such as the result of a put, and reports whether it has."""
-        return await self._follower.wait(revision, timeout)
+        follower = self._feed.follower()
+        return await run(follower.core, follower.wait(revision, timeout))
 
     async def close(self) -> None:
         """Stops following the keys."""
-        self._follower.close()
+        follower = self._feed.retire()
+        await _tasks.close(follower.core, follower)
+
+    def _resource(self) -> tuple[Core, Resource]:
+        return self._feed.latest.core, self._feed.latest
 
 
 class AsyncRegistration(_Closing):
     """A key that exists while this process lives."""
 
-    def __init__(self, presence: Presence) -> None:
+    def __init__(self, core: Core, presence: Presence) -> None:
+        self._core = core
         self._presence = presence
+
+    def __repr__(self) -> str:
+        return f"<coordd.AsyncRegistration {self._presence.key!r}>"
+
+    async def update(self, value: Data) -> None:
+        """Changes the value; see Registration.update."""
+        await run(self._core, self._presence.update(value))
 
     async def close(self) -> None:
         """Deletes the key."""
-        await self._presence.close()
+        await _tasks.close(self._core, self._presence)
+
+    def _resource(self) -> tuple[Core, Resource]:
+        return self._core, self._presence
 
 
 class AsyncClient(BaseClient[AsyncLock], _Closing):
     """A client of one cluster, for the tasks of one event loop. Callbacks may be coroutine functions.
 
-    The event loop renews the leases, so a program that blocks it loses its locks. A cancelled write may still be
-    applied.
+    A thread of the client renews the leases, also while the event loop is blocked. The client closes when its event
+    loop does. A cancelled write may still be applied.
     """
 
     async def get(self, key: Data, *, revision: int = 0) -> Entry | None:
         """Returns a key, or None if it does not exist; see Client.get."""
-        return await _keys.get(self._core().caller, key, revision)
+        core = self._core()
+        return await run(core, _keys.get(core.caller, key, revision))
 
-    async def list(self, prefix: Data, *, revision: int = 0, page_size: int = PAGE_SIZE) -> AsyncIterator[Entry]:
-        """Yields the keys with a prefix in order; see Client.list."""
-        pages = _keys.Pages(self._core().caller, prefix, revision, page_size)
-        while pages.more:
-            for entry in await pages.next():
-                yield entry
+    def list(self, prefix: Data, *, revision: int = 0, page_size: int = PAGE_SIZE) -> AsyncListing:
+        """Yields the keys with a prefix in order, with async for; see Client.list."""
+        return AsyncListing(self._core, prefix, revision, page_size)
 
     async def put(self, key: Data, value: Data, *, ttl: int | None = None, if_revision: int | None = None) -> int:
         """Writes a key, and returns its new revision; see Client.put."""
-        return await _keys.put(self._core(), key, value, ttl, if_revision)
+        core = self._core()
+        return await run(core, _keys.put(core, key, value, ttl, if_revision))
 
     async def delete(self, key: Data, *, prefix: bool = False, if_revision: int | None = None) -> int:
         """Deletes keys, and returns their number; see Client.delete."""
-        return await _keys.delete(self._core(), key, prefix, if_revision)
+        core = self._core()
+        return await run(core, _keys.delete(core, key, prefix, if_revision))
+
+    async def transaction(
+        self,
+        *,
+        put: Values | None = None,
+        delete: Iterable[Data] = (),
+        ttl: int | None = None,
+        if_revision: Revisions | None = None,
+    ) -> int:
+        """Changes several keys atomically, and returns the new revision; see Client.transaction."""
+        core = self._core()
+        return await run(core, _keys.transaction(core, put, delete, ttl, if_revision))
 
     def watch(self, key: Data, *, prefix: bool = False, revision: int = 0) -> OpeningWatch:
         """Starts a watch with await, async with or async for; see Client.watch."""
 
         async def start() -> AsyncWatch:
-            watcher = Watcher(self._core().caller, key, prefix, revision)
-            await watcher.open()
-            return AsyncWatch(watcher)
+            core = self._core()
+            watcher = Watcher(core.caller, key, prefix, revision)
+            return await AsyncWatch(core, watcher)._open(watcher.open)
 
         return OpeningWatch(start)
 
@@ -237,9 +368,8 @@ class AsyncClient(BaseClient[AsyncLock], _Closing):
         """Starts a view with await or async with; see Client.follow."""
 
         async def start() -> AsyncView:
-            follower = Follower(self._core().caller, prefix, on_change)
-            await follower.open()
-            return AsyncView(follower)
+            feed = self._feed(prefix, on_change)
+            return await AsyncView(feed)._open(feed.open)
 
         return Opening(start)
 
@@ -247,26 +377,70 @@ class AsyncClient(BaseClient[AsyncLock], _Closing):
         """Registers a key with await or async with; see Client.register."""
 
         async def start() -> AsyncRegistration:
-            return AsyncRegistration(await self._core().register(key, value, ttl))
+            core = self._core()
+            presence = Presence(core, key, value, ttl)
+            return await AsyncRegistration(core, presence)._open(presence.open)
 
         return Opening(start)
 
     async def leader(self, name: str) -> Entry | None:
         """Returns the key of an election's leader with its value, or None if nobody leads."""
-        return await _locks.leader(self._core().caller, name)
+        core = self._core()
+        return await run(core, _locks.leader(core.caller, name))
+
+    def observe(self, name: str) -> OpeningObserver:
+        """Observes an election with await, async with or async for; see Client.observe."""
+
+        async def start() -> AsyncObserver:
+            core = self._core()
+            leaders = Leaders(core, name)
+            return await AsyncObserver(core, leaders)._open(leaders.open)
+
+        return OpeningObserver(start)
+
+    async def once_per(
+        self,
+        name: str,
+        period: float | timedelta,
+        work: "Work",
+        *,
+        timeout: float | None = None,
+        ttl: int = DEFAULT_TTL,
+        on_lost: _locks.OnLost | None = None,
+    ) -> bool:
+        """Runs work unless a run has succeeded in this period; see Client.once_per. A lost lock cancels work."""
+        check_callback("work", work)
+        every = _period.check_period(period)
+        lock = self.lock(name, timeout=timeout, ttl=ttl, on_lost=on_lost)
+        lock._use()
+        core = self._core()
+        await run(core, _period.check_name(core.caller, name))
+        async with lock as held:
+            offer = _period.Run(held._tenure, every)
+            if not await run(core, offer.begin()):
+                return False
+            try:
+                if inspect.isawaitable(result := work(held)):
+                    await result
+            except BaseException as error:
+                await _tasks.finish(core, offer.fail(error), can_wait(error))
+                raise
+            await _tasks.finish(core, offer.succeed())
+        return True
 
     async def close(self) -> None:
-        """Ends all watches, views and registrations; see Client.close."""
-        await self._core().close()
+        """Ends all watches, views, registrations and waits for locks; see Client.close."""
+        core = self._core()
+        core.caller.close()
+        if core.engine.used:
+            await _tasks.close(core, core)
+        await cast(_tasks.Tasks, core.host).cancel_callbacks()
 
-    def _core(self) -> Core:
-        core = super()._core()
-        if not core.caller.runtime.current():
-            raise RuntimeError("this AsyncClient belongs to another event loop: create one client for each loop")
-        return core
+    def _resource(self) -> tuple[Core, Resource]:
+        return self._process_core(), self._process_core()
 
-    def _runtime(self) -> Tasks:
-        return Tasks()
+    def _host(self) -> _tasks.Tasks:
+        return _tasks.Tasks()
 
     def _lock(self, claim: _locks.Claim) -> AsyncLock:
         return AsyncLock(self._core, claim)

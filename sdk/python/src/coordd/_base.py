@@ -1,57 +1,22 @@
 """What the public classes for threads and for asyncio have in common."""
 
 import os
-import sys
-import threading
 import warnings
+import weakref
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar, cast
 
 from . import _clock
-from ._calls import Caller
-from ._errors import LockLost
-from ._http import Message
-from ._keys import Data
-from ._leases import DEFAULT_TTL, Keeper
-from ._locks import Claim, OnLost, Tenure, Waiter
-from ._register import Presence
-from ._runtime import Runtime
-from ._settings import Certificates, File, Settings, resolve
+from ._core import Core, Host
+from ._follow import Feed, OnChange
+from ._guard import Guard
+from ._keys import Data, Pages
+from ._leases import DEFAULT_TTL
+from ._locks import Claim, OnLost, Tenure
+from ._settings import Certificates, File, resolve
 
 L = TypeVar("L")
-
-
-class Core:
-    """The state of a client in one process."""
-
-    def __init__(self, settings: Settings, runtime: Runtime) -> None:
-        self.caller = Caller(settings, runtime)
-        self.keeper = Keeper(self.caller)
-        self._presences: set[Presence] = set()
-
-    async def transact(self, conditions: list[Message], operation: Message) -> Message:
-        """Implements _keys.Writer."""
-        return await self.caller.write("kv/txn", {"compare": conditions, "success": [operation]})
-
-    async def register(self, key: Data, value: Data, ttl: int) -> Presence:
-        """Implements Client.register."""
-        presence = Presence(self.keeper, key, value, ttl, self._presences)
-        await presence.open()
-        return presence
-
-    async def close(self) -> None:
-        """Implements Client.close."""
-        # Without a cluster, each registration would take its own timeout. Those that remain expire.
-        deadline = _clock.after(self.caller.settings.timeout)
-        try:
-            for presence in self._presences.copy():
-                if _clock.now() < deadline:
-                    await presence.close()
-        finally:
-            self.caller.close()
-            self.keeper.close()
-            await self.caller.runtime.close()
 
 
 class BaseClient(ABC, Generic[L]):
@@ -80,6 +45,12 @@ class BaseClient(ABC, Generic[L]):
         self._settings = resolve(endpoints, Certificates(credentials, cacert, cert, key), user, password, timeout)
         # A forked child gets its own core. It keeps that of its parent, whose finalizers must not run.
         self._cores: dict[int, Core] = {}
+        self._feeds: set[Feed] = set()
+
+    def __repr__(self) -> str:
+        core = self._cores.get(os.getpid())
+        state = ": closed" if core and core.caller.closed else ""
+        return f"<coordd.{type(self).__name__} {','.join(self._settings.urls)}{state}>"
 
     def lock(
         self, name: str, *, timeout: float | None = None, ttl: int = DEFAULT_TTL, on_lost: OnLost | None = None
@@ -92,6 +63,15 @@ class BaseClient(ABC, Generic[L]):
         If the lock is lost, on_lost gets the LockLost in a thread or task of its own, and must stop the work.
         """
         return self._lock(Claim(name, ttl, timeout, on_lost))
+
+    def read_lock(
+        self, name: str, *, timeout: float | None = None, ttl: int = DEFAULT_TTL, on_lost: OnLost | None = None
+    ) -> L:
+        """Returns a lock that readers hold together. Writers take lock with the same name. See lock for the rest.
+
+        Readers and writers get the lock in order, so a waiting writer keeps later readers out.
+        """
+        return self._lock(Claim(name, ttl, timeout, on_lost, shared=True))
 
     def semaphore(
         self,
@@ -117,15 +97,41 @@ class BaseClient(ABC, Generic[L]):
         """Returns a lock whose holder is the leader. Others read its value with leader. See lock for the rest."""
         return self._lock(Claim(name, ttl, timeout, on_lost, value=value))
 
-    def _core(self) -> Core:
+    def _process_core(self) -> Core:
+        """Returns the core of this process. Its first use in a forked child continues the views."""
         pid = os.getpid()
-        return self._cores.get(pid) or self._cores.setdefault(pid, Core(self._settings, self._runtime()))
+        if core := self._cores.get(pid):
+            return core
+        core = self._cores.setdefault(pid, Core(self._settings, self._host()))
+        for feed in self._feeds.copy():
+            feed.resume(core)
+        return core
+
+    def _core(self) -> Core:
+        core = self._process_core()
+        if not core.host.attach():
+            raise RuntimeError("this AsyncClient belongs to another event loop: create one client for each loop")
+        return core
+
+    def _feed(self, prefix: Data, on_change: OnChange | None) -> Feed:
+        self._core()
+        return Feed(self._process_core, self._feeds, prefix, on_change)
 
     @abstractmethod
-    def _runtime(self) -> Runtime: ...
+    def _host(self) -> Host: ...
 
     @abstractmethod
     def _lock(self, claim: Claim) -> L: ...
+
+
+def warn_if_unused(thing: object, problem: str) -> Callable[[], object]:
+    """Warns when an object is collected, unless the program is exiting, or the returned function was called.
+
+    With __del__, each object would run Python code at its end, and swallow a signal handler's exception there.
+    """
+    finalizer: Any = weakref.finalize(thing, warnings.warn, problem, RuntimeWarning, stacklevel=2)
+    finalizer.atexit = False
+    return cast(Callable[[], object], finalizer.detach)
 
 
 class BaseLock:
@@ -134,44 +140,79 @@ class BaseLock:
     def __init__(self, core: Callable[[], Core], claim: Claim) -> None:
         self._core = core
         self._claim = claim
-        self._in_use = threading.Lock()
-        self._held: tuple[Tenure, Callable[[], None]] | None = None
-        self._used = False
+        # The engine sets the latest tenure. The caller sets the one that it has acquired and not released.
+        self._latest: Tenure | None = None
+        self._held: Tenure | None = None
+        self._cancelled = False
+        self._use = warn_if_unused(self, f"the lock {claim.name} was never acquired: use it in a with statement")
 
-    def __del__(self) -> None:
-        # A global lock that this run has not needed is no mistake.
-        if not self._used and not sys.is_finalizing():
-            problem = f"the lock {self._claim.name} was never acquired: use it in a with statement"
-            warnings.warn(problem, RuntimeWarning, stacklevel=2)
+    def __repr__(self) -> str:
+        tenure = self._latest
+        if not tenure or tenure.over:
+            state = "not held"
+        else:
+            state = _describe(tenure) if tenure.acquired else "waiting"
+        return f"<coordd.{type(self).__name__} {self._claim.name!r}: {state}>"
+
+    def cancel(self) -> None:
+        """Makes the present wait of this object, and all later ones, leave the queue and raise LockCancelled.
+
+        It does not release a lock that is held. It never blocks, so any thread, task or signal handler may call it.
+        """
+        self._use()
+        self._cancelled = True
+        if tenure := self._latest:
+            tenure.core.engine.submit(tenure.cancel)
+
+    def _prepare(self, holder: object, set_lost: Callable[[], object], guard: Guard | None) -> Tenure:
+        """Returns a new tenure, which the caller must close after any exception."""
+        self._use()
+        core = self._core()
+        tenure = Tenure(core, self._claim, holder, set_lost)
+        core.guard(tenure, guard)
+        return tenure
+
+    async def _take(self, tenure: Tenure, interrupt: Callable[[], object] | None = None) -> None:
+        """Acquires the lock in the engine."""
+        earlier = self._latest
+        if earlier and not earlier.over:
+            raise RuntimeError(f"this object for the lock {self._claim.name} is in use: get another from the client")
+        self._latest = tenure
+        if self._cancelled:
+            tenure.cancel()
+        await tenure.acquire(earlier, interrupt)
 
     def _check_acquired(self) -> None:
         if not self._held:
             raise RuntimeError(f"this object does not hold the lock {self._claim.name}, so it cannot release it")
 
-    async def _acquire(self, set_lost: Callable[[], None]) -> Tenure:
-        self._used = True
-        if not self._in_use.acquire(blocking=False):
-            raise RuntimeError(f"this object for the lock {self._claim.name} is in use: get another from the client")
-        try:
-            tenure = await Waiter(self._core().keeper, self._claim).acquire()
-        except BaseException:
-            self._in_use.release()
-            raise
-        self._held = tenure, set_lost
-        tenure.report_loss(set_lost)
-        return tenure
+    def _forget(self, tenure: Tenure) -> None:
+        """Records a release. Another thread may have acquired this object meanwhile."""
+        if self._held is tenure:
+            self._held = None
 
-    async def _release(self) -> LockLost | None:
-        if not self._held:
-            return None
-        tenure, set_lost = self._held
-        self._held = None
-        try:
-            if not tenure.caller.inherited:
-                set_lost()
-            return await tenure.release()
-        finally:
-            self._in_use.release()
+
+def _describe(tenure: Tenure) -> str:
+    return "lost or released" if tenure.loss() else f"held with token {tenure.lease.created}"
+
+
+class BaseListing:
+    """The part of a list that never waits."""
+
+    def __init__(self, prefix: Data) -> None:
+        self._prefix = prefix
+        # The generator adds its pages. It must not refer to the listing, or only the garbage collector could end it.
+        self._pages: list[Pages] = []
+
+    def __repr__(self) -> str:
+        return f"<coordd.{type(self).__name__} {self._prefix!r}>"
+
+    @property
+    def revision(self) -> int:
+        """The revision of all entries, also if there are none. A watch from revision + 1 misses no change."""
+        if not self._pages or not self._pages[0].revision:
+            raise RuntimeError("the list has no revision yet: iterate over it first")
+        return self._pages[0].revision
 
 
 class BaseHeld:
@@ -179,6 +220,9 @@ class BaseHeld:
 
     def __init__(self, tenure: Tenure) -> None:
         self._tenure = tenure
+
+    def __repr__(self) -> str:
+        return f"<coordd.{type(self).__name__} {self._tenure.claim.name!r}: {_describe(self._tenure)}>"
 
     @property
     def token(self) -> int:

@@ -1,19 +1,25 @@
 """Calls of the cluster: failover, logins and safe retries.
 
-A call consists of attempts. All calls of a client use one endpoint until an attempt fails there.
+A call consists of attempts. All calls of a client use one endpoint until an attempt fails there. A cancelled attempt
+has not failed. Only its time without an answer counts, so that a program which always cancels before the timeout still
+leaves a frozen member.
 
 All attempts of a write have the same idempotency key. Once an attempt may have reached a member, only a result settles
 the outcome. A later refusal does not, because the earlier attempt may still be applied.
+
+Calls run on any thread. What they share are only hints, such as the endpoint in use, and each changes in one step.
 """
 
 import itertools
 import json
 import os
 import random
+import weakref
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from . import _clock
+from ._engine import Engine, Scope, Task, Turns
 from ._errors import (
     AUTH_IS_OFF,
     NEEDS_LOGIN,
@@ -29,9 +35,11 @@ from ._errors import (
     Unavailable,
     UnknownOutcome,
 )
-from ._http import Message, Pool
-from ._runtime import Runtime, log
+from ._http import MAX_IDLE, MAX_RESPONSE, Message, Pool, Request
+from ._log import log
+from ._net import Connection
 from ._settings import Settings
+from ._waits import Flag, Job, Wait
 
 T = TypeVar("T")
 
@@ -39,6 +47,8 @@ T = TypeVar("T")
 Attempt = Callable[[str, dict[str, str], float], Awaitable[T]]
 
 ATTEMPT_TIMEOUT = 2.0
+
+MAX_CLEANUPS = 16
 
 # All members may reject new credentials for this time, because they may not know them yet.
 _TLS_PATIENCE = 2.0
@@ -50,24 +60,33 @@ _HEADERS = {"Grpc-Metadata-Hasleader": "true"}
 class Caller:
     """The access of one process to a cluster."""
 
-    def __init__(self, settings: Settings, runtime: Runtime) -> None:
+    def __init__(self, settings: Settings, engine: Engine) -> None:
         self.settings = settings
-        self.runtime = runtime
+        self.engine = engine
         self.closed = False
-        self._closing = runtime.signal()
-        self._pid = os.getpid()
-        self._pool = Pool(runtime, settings.certificates)
+        # Closing the client cancels the tasks of this scope, waits for the cleanups, and closes the streams.
+        self.scope = Scope(engine)
+        self.cleanups: set[Task[Any]] = set()
+        self.streams: weakref.WeakSet[Connection] = weakref.WeakSet()
+        self.pool = Pool(settings.urls, settings.certificates)
+        # Without these bounds, a burst of calls would take the descriptors and the CPU time that renewals need.
+        self.turns = Turns(MAX_IDLE)
+        self._cleanup_turns = Turns(MAX_CLEANUPS)
+        self._closing = Flag()
         self._urls = list(dict.fromkeys(settings.urls))
         self._current = self._urls[0]
         self._tokens: dict[str, str] = {}
         self._cluster = ""
+        self._answered = 0.0
         # This is the last failure of each endpoint, until the endpoint works again.
         self._failures: dict[str, str] = {}
+        # These are the seconds that cancelled attempts have waited since an endpoint's last answer, and their end.
+        self._silences: dict[str, tuple[float, float]] = {}
 
     @property
     def inherited(self) -> bool:
-        """Reports whether this is a copy in a forked child, which must not touch connections or mutexes."""
-        return os.getpid() != self._pid
+        """Reports whether this is a copy in a forked child, which must not touch the connections."""
+        return self.engine.inherited
 
     def check_open(self) -> None:
         """Raises Closed if the caller must not be used."""
@@ -80,11 +99,19 @@ class Caller:
         """Ends all calls before their next attempt, except for those that clean up."""
         self.closed = True
         self._closing.set()
-        self._pool.close()
+        self.pool.close()
+
+    def shield(self, job: Job[T]) -> Task[T]:
+        """Starts a cleanup in the engine. Nothing cancels it, and closing the client waits for it."""
+        task = self.engine.spawn(job)
+        if not task.done.is_set():
+            self.cleanups.add(task)
+            task.done.listeners[lambda: self.cleanups.discard(task)] = None
+        return task
 
     async def pause(self, seconds: float) -> None:
         """Waits for about that time, and raises Closed if the client is closed."""
-        await self._closing.sleep(seconds * random.uniform(0.5, 1))
+        await self._closing.until(_clock.after(seconds * random.uniform(0.5, 1)))
         self.check_open()
 
     def explain(self, problem: str) -> str:
@@ -95,16 +122,22 @@ class Caller:
         """Moves on to the next endpoint, unless another call has done so."""
         log.debug("%s has failed: %s", url, why)
         self._failures[url] = why
-        self._pool.drop(url)
-        self._advance(url)
+        self._silences.pop(url, None)
+        self.pool.drop(url)
+        if self._current == url:
+            self._current = self._urls[(self._urls.index(url) + 1) % len(self._urls)]
 
-    def post(self, path: str, *requests: Message) -> Attempt[list[Message]]:
+    def post(self, path: str, *requests: Message, limit: int = MAX_RESPONSE) -> Attempt[list[Message]]:
         """Returns an attempt that sends requests in one body. Only a stream takes more than one."""
         body = "\n".join(map(json.dumps, requests)).encode()
+        return self.send(Request("POST", "/v3/" + path, body, limit), len(requests))
+
+    def send(self, request: Request, count: int = 1) -> Attempt[list[Message]]:
+        """Returns an attempt whose response has count messages."""
 
         async def attempt(url: str, headers: dict[str, str], timeout: float) -> list[Message]:
-            responses = await self._pool.post(url, path, headers, body, timeout)
-            if len(responses) != len(requests):
+            responses = await self.pool.send(url, request, headers, timeout)
+            if len(responses) != count:
                 raise Failure("the response is incomplete")
             self._note_cluster(url, responses[0]["header"].get("cluster_id", self._cluster))
             return responses
@@ -149,14 +182,24 @@ class Caller:
         await self.pause(0.2)
         return None
 
-    async def retry_in_turn(self, attempt: Attempt[T], patience: float | None) -> T:
-        """Works like retry, but waits while many other calls run. Renewals and releases must not wait for those."""
-        self.check_open()
+    async def retry_in_turn(self, attempt: Attempt[T], patience: float | None = None, cleanup: bool = False) -> T:
+        """Works like retry, but waits while the engine runs many other calls. Cleanups wait only for each other."""
+        if not self.engine.current():
+            # The number of threads already bounds that of the calls.
+            return await self.retry(attempt, patience, cleanup=cleanup)
+        if not cleanup:
+            self.check_open()
         patience = patience or self.settings.timeout
         deadline = _clock.after(patience)
-        async with self.runtime.turn(patience):
+        turns = self._cleanup_turns if cleanup else self.turns
+        if not await turns.take(deadline):
+            raise Unavailable(f"the call has waited {patience:.3g} s for earlier calls of its client, and was not sent")
+        try:
             # A late write gets one whole attempt, or its outcome would be unknown in a healthy cluster.
-            return await self.retry(attempt, max(deadline - _clock.now(), min(patience, ATTEMPT_TIMEOUT)))
+            left = max(deadline - _clock.now(), min(patience, ATTEMPT_TIMEOUT))
+            return await self.retry(attempt, left, cleanup=cleanup)
+        finally:
+            turns.give()
 
     async def retry(
         self,
@@ -187,10 +230,10 @@ class Caller:
                 # A rejected certificate sometimes looks like a broken connection, which says less.
                 self.avoid(url, str(misfits.get(url, failure)))
             except Error:
+                self._silences.pop(url, None)
                 raise
             except BaseException:
-                # A user who always cancels before the timeout must not stay with a frozen member.
-                self._advance(url)
+                self._note_silence(url, began)
                 raise
             if _clock.now() - began >= timeout:
                 slow += 1
@@ -198,7 +241,7 @@ class Caller:
             if len(misfits) == len(self._urls) and (not distrusted or _clock.now() >= start + _TLS_PATIENCE):
                 break
             if count % len(self._urls) == 0:
-                await self.runtime.signal().sleep(min(0.02 * count, 0.4) * random.uniform(0.5, 1))
+                await Wait(_clock.after(min(0.02 * count, 0.4) * random.uniform(0.5, 1)))
         if len(misfits) < len(self._urls):
             raise Unavailable(self.explain(f"no member has served the call within {patience:.3g} s"))
         if distrusted:
@@ -206,9 +249,14 @@ class Caller:
             raise AuthenticationFailed(self.explain(f"TLS fails with all members: {advice}"))
         raise Refused(self.explain("no endpoint accepts the call"))
 
-    def _advance(self, url: str) -> None:
-        if self._current == url:
-            self._current = self._urls[(self._urls.index(url) + 1) % len(self._urls)]
+    def _note_silence(self, url: str, began: float) -> None:
+        """Counts the time for which a cancelled attempt has waited, unless it is counted already."""
+        now = _clock.now()
+        seconds, counted = self._silences.get(url, (0, self._answered))
+        seconds += now - max(began, counted)
+        self._silences[url] = seconds, now
+        if seconds >= ATTEMPT_TIMEOUT and not self.inherited:
+            self.avoid(url, f"no response to cancelled calls for {seconds:.3g} s")
 
     async def _as_user(self, attempt: Attempt[T], url: str, timeout: float) -> T:
         """Makes an attempt with the token for an endpoint, and logs in there if necessary."""
@@ -227,6 +275,8 @@ class Caller:
                 raise NotSent(str(error)) from error
             return await self._as_user(attempt, url, timeout)
         self._failures.pop(url, None)
+        self._silences.pop(url, None)
+        self._answered = _clock.now()
         return result
 
     async def _login(self, url: str, timeout: float) -> str:

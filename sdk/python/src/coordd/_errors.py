@@ -21,11 +21,15 @@ class Closed(Error):
 
 
 class CompareFailed(Error):
-    """The key does not have the revision in if_revision, so nothing was written."""
+    """A key does not have the revision in if_revision, so nothing was written."""
 
 
 class LockBusy(Error):
     """Others still held the lock at the end of the timeout."""
+
+
+class LockCancelled(Error):
+    """The method cancel has ended the wait for the lock."""
 
 
 class LockLost(Error):
@@ -83,7 +87,16 @@ NEEDS_LOGIN = ("invalid auth token", "revision of auth store is old", "user name
 AUTH_IS_OFF = "authentication is not enabled"
 _WRONG_PASSWORD = "etcdserver: authentication failed"
 _DENIED = "etcdserver: permission denied"
-_NOT_SERVED = ("coordd: this member is not ready", "etcdserver: rpc not supported for learner")
+
+# With these texts, a member or a proxy refuses a request before it has any effect. Another member may serve it.
+_NOT_SERVED = (
+    "coordd: this member is not ready",
+    "coordd: no member of the cluster can be reached",
+    "etcdserver: corrupt cluster",
+    "etcdserver: no leader",
+    "etcdserver: rpc not supported for learner",
+    "there is no connection available",
+)
 
 # These are codes of gRPC. The transient ones are Canceled, Unknown, DeadlineExceeded, Aborted, Internal, Unavailable
 # and DataLoss.
@@ -114,7 +127,7 @@ class Silence(Failure):
 
 
 @contextlib.contextmanager
-def naming(verb: str, key: str | bytes) -> Iterator[None]:
+def naming(verb: str, key: object) -> Iterator[None]:
     """Adds the operation and its key to PermissionDenied, because the member's message has neither."""
     try:
         yield

@@ -1,148 +1,214 @@
-"""Single HTTP requests, and the reuse of their connections.
+"""Single HTTP requests, and the reuse of their connections. h11 handles the syntax.
 
-Each request has a connection to itself. In httpx's shared pool, waiters for locks would compete with renewals, and
-renewed certificates could not replace the old ones while a request is open. Requests go to httpx's transports
-directly, so no redirect or proxy variable can send a token elsewhere.
+Each request has a connection to itself, which returns to the pool only after a complete exchange. The pool consists of
+deques, whose operations are atomic, so it needs no mutex. No redirect or proxy variable can send a token elsewhere.
 """
 
-import contextlib
-import functools
 import json
 import ssl
-import threading
-from collections.abc import Iterator
+from collections import deque
+from dataclasses import dataclass
 from typing import Any
+from urllib.parse import quote, urlsplit
 
-import httpcore
-import httpx
+import h11
 
-from ._errors import UNKNOWN, Distrusted, Failure, Misfit, NotSent, Silence, from_api
-from ._runtime import Connection, Runtime
+from . import _clock, _net
+from ._errors import UNKNOWN, Failure, LimitExceeded, Misfit, NotSent, Silence, from_api
 from ._settings import Certificates
 
 Message = dict[str, Any]
 
 MAX_IDLE = 32
 
+# No message of gRPC is larger as JSON.
+MAX_RESPONSE = 4 << 30
+
+# Proxies close connections that are idle for a minute.
+_IDLE_TIME = 30
+
 # This is the default of --max-request-bytes in base64.
 _LARGE = 2 << 20
 
 _ADVICE = {400: " (a secure cluster needs credentials= or cacert=)", 404: " (is that the peer port?)"}
 
-_parse_url = functools.lru_cache(maxsize=256)(httpx.URL)
 
+@dataclass(frozen=True, slots=True)
+class Request:
+    """A request for any endpoint. A response with more bytes than the limit raises LimitExceeded."""
 
-def request(method: str, url: str, headers: dict[str, str], body: bytes, timeout: float) -> httpx.Request:
-    """Returns a request, whose timeout applies to each wait for the network."""
-    timeouts = dict.fromkeys(("connect", "read", "write", "pool"), timeout)
-    return httpx.Request(method, _parse_url(url), headers=headers, content=body, extensions={"timeout": timeouts})
-
-
-@contextlib.contextmanager
-def failures() -> Iterator[None]:
-    """Turns errors of the network into a Failure."""
-    try:
-        yield
-    except (httpx.RequestError, httpcore.NetworkError, httpcore.TimeoutException, OSError) as error:
-        raise _classify(error) from error
-
-
-def _classify(error: Exception) -> Failure:
-    cause: BaseException | None = error
-    while cause:
-        # With TLS 1.3, a client learns only after its request that its certificate was rejected.
-        if isinstance(cause, ssl.SSLError):
-            reason = getattr(cause, "reason", None) or ""
-            if "CERTIFICATE" in reason or "UNKNOWN_CA" in reason:
-                return Distrusted(str(cause))
-            if reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE") and isinstance(error, httpx.ConnectError):
-                return Misfit(f"{cause}: this endpoint seems to have no TLS, so use http:// without certificates")
-            break
-        cause = cause.__cause__ or next((arg for arg in cause.args if isinstance(arg, Exception)), None)
-    text = str(error) or type(error).__name__
-    if isinstance(error, httpx.ConnectError | httpx.ConnectTimeout):
-        return NotSent(f"cannot connect: {text}")
-    if isinstance(error, httpx.ReadTimeout):
-        return Silence("no response in time")
-    return Failure(text)
+    method: str
+    path: str
+    body: bytes = b""
+    limit: int = MAX_RESPONSE
 
 
 def decode(data: bytes, status: int = 200) -> Message:
     """Returns a member's response, or one message of a stream. It raises the error that the data describe."""
     try:
         message = json.loads(data)
-    except ValueError:
+    except (json.JSONDecodeError, UnicodeDecodeError):
         message = None
     match message:
         case {"header": dict()} if status == 200:
             return dict(message)
         case {"result": {"header": dict()} as result} if status == 200:
             return dict(result)
+        case {"revision": int(), "keys": list()} if status == 200:
+            # This is a list from /v1/kv/.
+            return {"header": {}, **message}
         case {"message": str(text), "code": int(code)} | {"error": {"message": str(text), "code": int(code)}}:
             # Some errors have the code Unknown only for etcd's clients. Their status is more exact.
             final = code == UNKNOWN and 400 <= status < 500
             raise from_api(text, 0 if final else code, message.get("reason", ""))
     excerpt = " ".join(data[:200].decode(errors="replace").split())
     text = f"status {status}, but no response of coordd's API: {excerpt}"
-    if 300 <= status < 500 and status not in (408, 429):
+    if status in (408, 429):
+        raise NotSent(text)
+    if 300 <= status < 500:
         raise Misfit(text + _ADVICE.get(status, ""))
     raise Failure(text)
+
+
+class Endpoint:
+    """The parts of a URL, and the idle connections to it."""
+
+    def __init__(self, url: str) -> None:
+        parts = urlsplit(url)
+        self.tls = parts.scheme == "https"
+        self.host = _net.Host(parts.hostname or "", parts.port or (443 if self.tls else 80))
+        self.authority = parts.netloc if parts.netloc.isascii() else parts.netloc.encode("idna").decode()
+        self.prefix = quote(parts.path, safe="/%:@!$&'()*+,;=")
+        self.idle: deque[Channel] = deque()
+
+    def trim(self, count: int) -> None:
+        """Closes the oldest idle connections, until count remain."""
+        try:
+            while len(self.idle) > count:
+                self.idle.popleft().connection.close()
+        except IndexError:
+            pass
+
+
+class Channel:
+    """One HTTP connection. After an error, it must be closed."""
+
+    def __init__(self, endpoint: Endpoint, connection: _net.Connection, context: ssl.SSLContext | None) -> None:
+        self.connection = connection
+        self.context = context
+        # The channel can take another request until this time.
+        self.expires = 0.0
+        self._authority = endpoint.authority
+        self._prefix = endpoint.prefix
+        self._http = h11.Connection(h11.CLIENT)
+
+    async def exchange(self, request: Request, headers: dict[str, str], timeout: float) -> tuple[int, bytes]:
+        """Returns the status and the body. The timeout applies to each wait for the network."""
+        self.expires = 0
+        complete = await self.connection.write(self._encode(request, headers), timeout, until_answered=True)
+        try:
+            status, body = await self._response(timeout, request.limit)
+        except h11.RemoteProtocolError as error:
+            raise Failure(f"the response is invalid or incomplete: {error}") from None
+        rest, _ = self._http.trailing_data
+        if status == 101:
+            self.connection.unread = rest
+        elif complete and not rest and self._http.our_state is self._http.their_state is h11.DONE:
+            self._http.start_next_cycle()
+            self.expires = _clock.now() + _IDLE_TIME
+        return status, body
+
+    def _encode(self, request: Request, headers: dict[str, str]) -> bytes:
+        fields = [("Host", self._authority), *headers.items()]
+        if request.body:
+            fields.append(("Content-Length", str(len(request.body))))
+        try:
+            head = h11.Request(method=request.method, target=self._prefix + request.path, headers=fields)
+        except (h11.LocalProtocolError, UnicodeEncodeError):
+            # The text of the error would show the token.
+            raise Misfit("the endpoint or the token has a character that HTTP does not allow") from None
+        return b"".join(self._http.send(event) or b"" for event in (head, h11.Data(request.body), h11.EndOfMessage()))
+
+    async def _response(self, timeout: float, limit: int) -> tuple[int, bytes]:
+        status = 0
+        body = bytearray()
+        while True:
+            event = self._http.next_event()
+            if isinstance(event, h11.Response):
+                status = event.status_code
+            elif isinstance(event, h11.Data):
+                body += event.data
+                if len(body) > limit:
+                    raise LimitExceeded(f"the response has more than {limit} bytes")
+            elif isinstance(event, h11.EndOfMessage):
+                return status, bytes(body)
+            elif event is h11.PAUSED:
+                return 101, b""
+            elif event is h11.NEED_DATA:
+                data = await self.connection.read(_clock.now() + timeout)
+                if data is None:
+                    raise Silence("no response in time")
+                if not data and not status:
+                    raise Failure("the connection was closed without a response")
+                self._http.receive_data(data)
 
 
 class Pool:
     """The idle connections of a client, at most MAX_IDLE for each endpoint."""
 
-    def __init__(self, runtime: Runtime, certificates: Certificates) -> None:
-        self._runtime = runtime
+    def __init__(self, urls: list[str], certificates: Certificates) -> None:
         self._certificates = certificates
-        self._mutex = threading.RLock()
-        self._idle: dict[str, list[Connection]] = {}
+        self._endpoints = {url: Endpoint(url) for url in urls}
         self._closed = False
 
-    async def post(self, url: str, path: str, headers: dict[str, str], body: bytes, timeout: float) -> list[Message]:
+    async def connect(self, url: str, timeout: float) -> Channel:
+        """Returns a new connection."""
+        endpoint = self._endpoints[url]
+        context = self._context(endpoint)
+        return Channel(endpoint, await _net.connect(endpoint.host, context, timeout), context)
+
+    async def send(self, url: str, request: Request, headers: dict[str, str], timeout: float) -> list[Message]:
         """Sends one request, and returns the messages of its response."""
-        connection = self._take(url)
+        endpoint = self._endpoints[url]
+        channel = self._take(endpoint) or await self.connect(url, timeout)
         try:
-            with failures():
-                response = await connection.send(request("POST", f"{url}/v3/{path}", headers, body, timeout))
+            status, body = await channel.exchange(request, headers, timeout)
         except BaseException as error:
-            connection.close()
-            # A member refuses such a request before it has read all of it, so httpx may miss the response.
-            if type(error) is Failure and len(body) > _LARGE:
+            channel.connection.close()
+            # A proxy may hang up instead of passing on the member's refusal.
+            if type(error) is Failure and len(request.body) > _LARGE:
                 raise Failure(f"{error}: the request may be too large for --max-request-bytes") from error
             raise
-        self._give_back(url, connection)
-        if response.status_code != 200 or not response.content:
-            return [decode(response.content, response.status_code)]
-        return [decode(line) for line in response.content.splitlines()]
+        if channel.expires:
+            endpoint.idle.append(channel)
+            endpoint.trim(0 if self._closed else MAX_IDLE)
+        else:
+            channel.connection.close()
+        if status != 200 or not body:
+            return [decode(body, status)]
+        return [decode(line) for line in body.splitlines()]
 
     def drop(self, url: str) -> None:
         """Closes the idle connections to an endpoint."""
-        with self._mutex:
-            for connection in self._idle.pop(url, []):
-                connection.close()
+        self._endpoints[url].trim(0)
 
     def close(self) -> None:
         """Closes all idle connections, and the others when their requests end."""
-        with self._mutex:
-            self._closed = True
-            for url in list(self._idle):
-                self.drop(url)
+        self._closed = True
+        for endpoint in self._endpoints.values():
+            endpoint.trim(0)
 
-    def _take(self, url: str) -> Connection:
-        context = self._certificates.context()
-        with self._mutex:
-            while idle := self._idle.get(url):
-                connection = idle.pop()
-                if connection.context is context:
-                    return connection
-                connection.close()
-        return self._runtime.connect(context)
+    def _context(self, endpoint: Endpoint) -> ssl.SSLContext | None:
+        return self._certificates.context() if endpoint.tls else None
 
-    def _give_back(self, url: str, connection: Connection) -> None:
-        with self._mutex:
-            idle = self._idle.setdefault(url, [])
-            if self._closed or len(idle) >= MAX_IDLE:
-                connection.close()
-            else:
-                idle.append(connection)
+    def _take(self, endpoint: Endpoint) -> Channel | None:
+        """Returns an idle connection that is still open. A write on another one would have an unknown outcome."""
+        context = self._context(endpoint)
+        while True:
+            try:
+                channel = endpoint.idle.pop()
+            except IndexError:
+                return None
+            if channel.context is context and _clock.now() < channel.expires and channel.connection.quiet():
+                return channel
+            channel.connection.close()

@@ -4,23 +4,26 @@ A lease lives for at least its TTL after a successful renewal was sent. Its owne
 renewal counts only if a linearizable read then finds the lease's key, which somebody may have deleted, and which a
 restored cluster may lack. A lease that has ended here never becomes valid again, even if a late response arrives.
 
-A client has two background jobs for all its leases. One renews them in batches. The other only compares deadlines with
-the clock, so that no member, name server or callback can delay the news of a loss.
+One task renews all leases of a client in batches. The engine's tick compares their deadlines with the clock, so that no
+member, name server or callback can delay the news of a loss.
+
+Any thread may call valid and lose, which record the end in one step. Everything else belongs to the engine.
 """
 
 import contextlib
 import os
 import socket
 import sys
-import threading
 from collections.abc import Callable
 
 from . import _clock
-from ._calls import ATTEMPT_TIMEOUT, Caller
+from ._calls import ATTEMPT_TIMEOUT, Attempt, Caller
+from ._engine import TICK, Task
 from ._errors import Error, Refused
 from ._http import Message
-from ._keys import creation, span
-from ._runtime import log
+from ._keys import creation, first, span, unchanged
+from ._log import log
+from ._waits import Wait
 
 DEFAULT_TTL = 10
 
@@ -30,10 +33,14 @@ BATCH = 64
 # Even a long lease is renewed this often, so that its owner notices a revocation or a frozen member.
 _MAX_INTERVAL = 2.5
 
-# The jobs look at the clock this often. Timers cannot replace that, because they stop while the machine is suspended.
-_TICK = 0.1
-
 KEY_GONE = "its key was deleted, or its lease has ended"
+_RELEASED = "it was released"
+
+
+def process_name() -> str:
+    """Returns the name under which "coordd locks" shows this process."""
+    program = os.path.basename(sys.argv[0]) if sys.argv else "python"
+    return f"{socket.gethostname()} {program}[{os.getpid()}]".encode("ascii", "replace").decode()[-256:]
 
 
 class Lease:
@@ -43,18 +50,23 @@ class Lease:
         self.id = number
         self.ttl = ttl
         self.key = b""
-        self.actor = caller.runtime.actor()
-        # This is the create revision of the key, or 0 until the owner relies on the key.
+        # This is the thread or the task of asyncio that holds a lock with the lease.
+        self.holder: object = None
+        # This is the create revision of the key, or 0 until the key is written.
         self.created = 0
         # These are the revision and the encoded value of a leader's last proclamation.
         self.proclaimed: tuple[int, str] | None = None
-        # This says why the lease is no longer valid.
-        self.ended = ""
         self.refusal = ""
         self._caller = caller
-        self._mutex = threading.RLock()
-        self._listeners: list[Callable[[], None]] = []
+        self._ends: dict[str, str] = {}
+        self._listeners: list[Callable[[], object]] = []
+        self._revocation: Task[None] | None = None
         self.extend(sent)
+
+    @property
+    def ended(self) -> str:
+        """The first reason why the lease is no longer valid, or an empty text."""
+        return self._ends.get("why", "")
 
     def extend(self, sent: float) -> None:
         """Records a renewal that was sent at that time."""
@@ -68,23 +80,20 @@ class Lease:
             self.lose(self.refusal or self._caller.explain("its lease was not renewed in time"))
         return not self.ended
 
-    def on_loss(self, listener: Callable[[], None]) -> None:
-        """Calls a function once if the lease is lost, or was lost before. The function must not block."""
-        with self._mutex:
-            if not self.ended:
-                self._listeners.append(listener)
-                return
-        listener()
+    def on_loss(self, listener: Callable[[], object]) -> None:
+        """Lets the engine call a function once if the lease is lost, or was lost before. It must not block."""
+        self._listeners.append(listener)
+        self.announce()
 
     def lose(self, why: str) -> None:
-        """Ends the renewals, and calls the listeners. It revokes nothing, because the owner may still work."""
-        if self._end(why):
-            for listener in self._listeners:
-                try:
-                    self._caller.runtime.call(listener)
-                except Exception:
-                    # The caller may be a job on which all other leases depend.
-                    log.exception("cannot handle the loss of the key %r", self.key)
+        """Ends the renewals. It revokes nothing, because the owner may still work."""
+        self._ends.setdefault("why", why)
+        self._caller.engine.submit(self.announce)
+
+    def announce(self) -> None:
+        """Calls the remaining listeners if the lease is lost."""
+        while self._listeners and self.ended not in ("", _RELEASED):
+            self._listeners.pop(0)()
 
     def repair(self, kv: Message) -> Message | None:
         """Returns the fields of a put that repairs the key, or None if the key is intact."""
@@ -100,13 +109,16 @@ class Lease:
 
     async def revoke(self) -> None:
         """Ends the lease without a loss. If no member answers, the lease expires."""
-        self._end("it was released")
-        await self._caller.runtime.shield(self._revoke)
+        self._ends.setdefault("why", _RELEASED)
+        self._revocation = self._revocation or self._caller.shield(self._revoke())
+        self.announce()
+        self._listeners.clear()
+        await self._revocation.done.until()
 
     async def _revoke(self) -> None:
         attempt = self._caller.post("lease/revoke", {"ID": self.id})
         try:
-            await self._caller.retry(attempt, self.patience(), cleanup=True)
+            await self._caller.retry_in_turn(attempt, self.patience(), cleanup=True)
         except Error as error:
             if not (isinstance(error, Refused) and error.reason == "lease_not_found"):
                 log.info("cannot revoke the lease %x, which expires in about %d s: %s", self.id, self.ttl, error)
@@ -116,27 +128,18 @@ class Lease:
         useful = max(self.deadline - _clock.now(), 1)
         return min(useful, self._caller.settings.timeout)
 
-    def _end(self, why: str) -> bool:
-        with self._mutex:
-            first = not self.ended
-            self.ended = self.ended or why
-        return first
-
 
 class Keeper:
-    """Keeps the leases of a client alive. Its jobs run only while there are leases."""
+    """Keeps the leases of a client alive. Its task runs only while there are leases."""
 
     def __init__(self, caller: Caller) -> None:
         self.caller = caller
-        self._mutex = threading.RLock()
         self._leases: list[Lease] = []
-        self._running: set[str] = set()
+        self._renewing = False
 
     async def grant(self, ttl: int, patience: float | None = None) -> Lease:
         """Returns a new lease. Those of failed attempts have no keys, and expire."""
-        program = os.path.basename(sys.argv[0]) if sys.argv else "python"
-        name = f"{socket.gethostname()} {program}[{os.getpid()}]".encode("ascii", "replace").decode()
-        post = self.caller.post("lease/grant", {"TTL": ttl, "name": name[-256:]})
+        post = self.caller.post("lease/grant", {"TTL": ttl, "name": process_name()})
 
         async def attempt(url: str, headers: dict[str, str], timeout: float) -> Lease:
             sent = _clock.now()
@@ -144,61 +147,44 @@ class Keeper:
             return Lease(self.caller, int(granted["ID"]), int(granted["TTL"]), sent)
 
         lease = await self.caller.retry_in_turn(attempt, patience)
-        with self._mutex:
-            self.caller.check_open()
-            self._leases.append(lease)
-            for job, run in ("deadlines", self._watch_deadlines), ("renewals", self._renew_all):
-                if job not in self._running:
-                    # An eager task can end before spawn returns.
-                    self._running.add(job)
-                    try:
-                        self.caller.runtime.spawn(job, run)
-                    except BaseException:
-                        self._running.discard(job)
-                        lease.lose("its renewals could not start")
-                        raise
+        self._leases.append(lease)
+        if not self._renewing:
+            self.caller.engine.spawn(self._renew_all())
         return lease
 
-    def mine(self, number: int) -> bool:
-        """Reports whether the current thread or task holds a key with that lease."""
-        actor = self.caller.runtime.actor()
-        with self._mutex:
-            return any(lease.id == number and lease.created and lease.actor is actor for lease in self._leases)
+    def holds(self, holder: object, number: int) -> bool:
+        """Reports whether a thread or a task holds a lock with a lease."""
+        return any(lease.id == number and lease.holder is holder for lease in self._leases)
+
+    def tick(self) -> None:
+        """Tells the owners of the leases that have ended, and forgets those leases."""
+        ended = {lease for lease in self._leases if not lease.valid()}
+        self._leases = [lease for lease in self._leases if lease not in ended]
+        for lease in ended:
+            lease.announce()
 
     def close(self) -> None:
         """Tells the owners of all leases that nobody renews them any more."""
-        with self._mutex:
-            leases = list(self._leases)
-        for lease in leases:
+        for lease in self._leases:
             lease.lose("its client was closed")
-
-    def _work(self, job: str) -> list[Lease]:
-        """Returns the leases that have not ended. If there are none, the job must return."""
-        if self.caller.inherited:
-            return []
-        with self._mutex:
-            self._leases = [lease for lease in self._leases if not lease.ended]
-            if not self._leases:
-                self._running.discard(job)
-            return list(self._leases)
-
-    async def _watch_deadlines(self) -> None:
-        timer = self.caller.runtime.signal()
-        while leases := self._work("deadlines"):
-            first = min((lease.deadline for lease in leases if lease.valid()), default=0)
-            await timer.sleep(min(first - _clock.now(), _TICK))
+        self.tick()
 
     async def _renew_all(self) -> None:
-        timer = self.caller.runtime.signal()
-        while leases := self._work("renewals"):
-            due = [lease for lease in leases if lease.due <= _clock.now() and lease.valid()]
-            if not due:
-                await timer.sleep(_TICK)
-                continue
-            due.sort(key=lambda lease: lease.deadline)
-            # While an attempt waits for a frozen member, the shortest lease must not run out.
-            timeout = min(min(lease.ttl for lease in leases) / 6, 2 * ATTEMPT_TIMEOUT)
-            await self._renew(due[:BATCH], timeout)
+        self.caller.scope.join()
+        self._renewing = True
+        try:
+            while leases := self._leases:
+                now = _clock.now()
+                due = [lease for lease in leases if lease.due <= now and lease.valid()]
+                if not due:
+                    await Wait(now + TICK)
+                    continue
+                due.sort(key=lambda lease: lease.deadline)
+                # While an attempt waits for a frozen member, the shortest lease must not run out.
+                timeout = min(min(lease.ttl for lease in leases) / 6, 2 * ATTEMPT_TIMEOUT)
+                await self._renew(due[:BATCH], timeout)
+        finally:
+            self._renewing = False
 
     async def _renew(self, leases: list[Lease], timeout: float) -> None:
         """Renews leases, or plans the next try."""
@@ -215,9 +201,9 @@ class Keeper:
             await self._renew(leases[half:], timeout)
         except Exception as error:
             if not isinstance(error, Error):
-                log.exception("cannot renew leases")
+                log.error("cannot renew leases", cause=error)
             for lease in leases:
-                lease.due = _clock.now() + _TICK
+                lease.due = _clock.now() + TICK
 
     async def _confirm(self, leases: list[Lease], timeout: float) -> None:
         sent = _clock.now()
@@ -227,27 +213,35 @@ class Keeper:
         for lease in leases:
             if lease.id not in alive:
                 lease.lose("its lease has expired or was revoked")
-        await self.verify([lease for lease in leases if lease.created and not lease.ended], 4 * timeout, timeout)
+        if keyed := [lease for lease in leases if lease.created and not lease.ended]:
+            (response,) = await self.caller.retry(self._read(keyed), 4 * timeout, timeout)
+            await self._repair(self._compare(keyed, response), timeout)
         for lease in leases:
             if lease.valid():
                 lease.extend(sent)
 
-    async def verify(self, leases: list[Lease], patience: float, timeout: float = ATTEMPT_TIMEOUT) -> None:
-        """Reads the keys of leases, ends the leases whose key is gone, and repairs the other keys."""
-        if not leases:
-            return
-        read = self.caller.post("kv/txn", {"success": [{"request_range": span(lease.key)} for lease in leases]})
-        (response,) = await self.caller.retry(read, patience, timeout)
+    async def verify(self, lease: Lease) -> None:
+        """Ends a lease if its key is gone, as the first step of a release."""
+        (response,) = await self.caller.retry_in_turn(self._read([lease]), lease.patience(), cleanup=True)
+        await self._repair(self._compare([lease], response), ATTEMPT_TIMEOUT)
+
+    def _read(self, leases: list[Lease]) -> Attempt[list[Message]]:
+        return self.caller.post("kv/txn", {"success": [{"request_range": span(lease.key)} for lease in leases]})
+
+    def _compare(self, leases: list[Lease], response: Message) -> list[Message]:
+        """Ends the leases whose key is gone, and returns the transactions that repair the other keys."""
         repairs = []
         for lease, result in zip(leases, response["responses"], strict=True):
+            kv = first(result)
             if creation(result) != lease.created:
                 lease.lose(KEY_GONE)
-                continue
-            (kv,) = result["response_range"]["kvs"]
-            if put := lease.repair(kv):
-                unchanged = span(lease.key) | {"target": "MOD", "mod_revision": kv["mod_revision"]}
-                repairs.append({"compare": [unchanged], "success": [{"request_put": span(lease.key) | put}]})
+            elif put := lease.repair(kv):
+                operation = {"request_put": span(lease.key) | put}
+                repairs.append({"compare": [unchanged(lease.key, kv["mod_revision"])], "success": [operation]})
+        return repairs
+
+    async def _repair(self, repairs: list[Message], timeout: float) -> None:
         # After a failure, the next renewal tries again.
         with contextlib.suppress(Error):
             for repair in repairs:
-                await self.caller.retry(self.caller.post("kv/txn", repair), timeout, timeout)
+                await self.caller.retry(self.caller.post("kv/txn", repair), timeout, timeout, cleanup=True)

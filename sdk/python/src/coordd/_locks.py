@@ -5,6 +5,7 @@ create a key that nobody owns, nor release a later lock.
 
 A waiter writes its key itself, and then asks a member to wait for it. That request has a short timeout, because the
 member may be frozen. A member deletes only keys that it has created, so the waiter keeps its place between requests.
+_lines decides which waiters ask, and how.
 """
 
 import contextlib
@@ -12,17 +13,34 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from . import _clock, _keys
+from ._callbacks import check_callback
 from ._calls import ATTEMPT_TIMEOUT, Caller
-from ._errors import Error, LockBusy, LockConflict, LockLost, Refused, Unavailable, UnknownOutcome, naming
+from ._core import Core
+from ._engine import Interrupted, Scope, Task
+from ._errors import (
+    Error,
+    LockBusy,
+    LockCancelled,
+    LockConflict,
+    LockLost,
+    Refused,
+    Unavailable,
+    UnknownOutcome,
+    naming,
+)
 from ._http import Message
 from ._keys import Data, Entry, encode, raw, span
-from ._leases import KEY_GONE, Keeper, Lease
-from ._runtime import check_callback, log, notify
+from ._leases import KEY_GONE, Lease
+from ._lines import Place
+from ._log import log
 
 OnLost = Callable[[LockLost], object]
 
 _MODE_MARK = b"\0coordd-lock"
 _MAX_POLL = 5.0
+
+# A waiter that relies on hints also asks this often without one.
+_MAX_QUIET = 60.0
 
 
 @dataclass(frozen=True)
@@ -35,6 +53,14 @@ class Claim:
     on_lost: OnLost | None
     limit: int = 1
     value: Data = b""
+    shared: bool = False
+
+    @property
+    def mode(self) -> bytes:
+        """The value of a key that shares the lock, or no bytes for an exclusive one."""
+        if self.shared:
+            return _MODE_MARK + b" shared"
+        return b"%s limit=%d" % (_MODE_MARK, self.limit) if self.limit > 1 else b""
 
     def __post_init__(self) -> None:
         _keys.seconds(self.ttl)
@@ -54,19 +80,53 @@ def _check_value(value: Data) -> None:
 
 
 class Tenure:
-    """An acquired lock."""
+    """One acquisition of a lock, from its wait to its release. It is a _core.Resource, and the fenced writer.
 
-    def __init__(self, keeper: Keeper, claim: Claim, lease: Lease) -> None:
-        self.caller = keeper.caller
+    acquire, cancel and close run in the engine. The other methods run anywhere, once the lock is acquired.
+    """
+
+    lease: Lease
+
+    def __init__(self, core: Core, claim: Claim, holder: object, set_lost: Callable[[], object]) -> None:
+        self.core = core
+        self.caller = core.caller
         self.claim = claim
-        self.lease = lease
-        self._keeper = keeper
+        self.acquired = False
+        self._holder = holder
+        self._set_lost = set_lost
+        self._scope = Scope(core.engine, core.caller.scope)
+        self._release: Task[LockLost | None] | None = None
 
-    def report_loss(self, set_event: Callable[[], None]) -> None:
-        """Arranges that a loss sets an event, and then starts the user's callback."""
-        self.lease.on_loss(set_event)
+    @property
+    def over(self) -> bool:
+        """Reports whether the program has given up the wait or the lock."""
+        guard = self.core.guards.get(self)
+        return self.caller.inherited or self._release is not None or (guard is not None and guard() is None)
+
+    async def acquire(self, after: "Tenure | None", interrupt: Callable[[], object] | None) -> None:
+        """Waits for the end of an earlier tenure, and then for the lock. A loss calls interrupt before all else."""
+        self._scope.join()
+        if after and not after.caller.inherited:
+            await after.close()
+        self.lease = await Waiter(self.core, self.claim, self._holder).acquire()
+        self.acquired = True
+        host = self.core.host
+        if interrupt:
+            self.lease.on_loss(lambda: host.deliver(interrupt))
+        self.lease.on_loss(lambda: host.deliver(self._set_lost))
         if on_lost := self.claim.on_lost:
-            self.lease.on_loss(lambda: self.caller.runtime.detach("on_lost", lambda: notify(on_lost, self.loss())))
+            self.lease.on_loss(lambda: host.notify(on_lost, self.loss()))
+
+    def cancel(self) -> None:
+        """Ends the wait. It has no effect on a lock that is held."""
+        self._scope.cancel(LockCancelled(f"the wait for the lock {self.claim.name} was cancelled"))
+
+    async def close(self) -> LockLost | None:
+        """Leaves the queue or releases the lock, and returns the exception for a loss before that."""
+        self._release = self._release or self.caller.shield(self._let_go())
+        self.core.guards.pop(self, None)
+        await self._release.done.until()
+        return self._release.result()
 
     def loss(self) -> LockLost | None:
         """Returns the exception that says why the lock is not held, or None if it is."""
@@ -81,73 +141,71 @@ class Tenure:
         if loss := self.loss():
             raise loss
 
-    async def transact(self, conditions: list[Message], operation: Message) -> Message:
+    async def transact(self, conditions: list[Message], then: list[Message], otherwise: list[Message]) -> Message:
         """Implements _keys.Writer, with the further condition that the holder's key still exists."""
         self.check()
         fence = span(self.lease.key) | {"target": "CREATE", "create_revision": self.lease.created}
-        request = {
-            "compare": [fence, *conditions],
-            "success": [operation],
-            "failure": [_keys.read_creation(self.lease.key)],
-        }
-        response = await self.caller.write("kv/txn", request)
-        if not response.get("succeeded") and _keys.creation(response["responses"][0]) != self.lease.created:
+        otherwise = [*otherwise, _keys.read_creation(self.lease.key)]
+        response = await self.core.transact([fence, *conditions], then, otherwise)
+        if not response.get("succeeded") and _keys.creation(response["responses"][-1]) != self.lease.created:
             self.lease.lose(KEY_GONE)
             self.check()
         return response
 
-    async def put(self, key: Data, value: Data, ttl: int | None, if_revision: int | None) -> int:
-        """Implements Held.put."""
+    def check_put(self, key: Data) -> None:
+        """Implements _keys.Writer."""
         name = self.claim.name
         if raw(key).startswith(raw(name + "/")):
             raise ValueError(f"the key {key!r} would block the lock {name} forever: use a name such as {name}.result")
-        return await _keys.put(self, key, value, ttl, if_revision)
 
-    async def delete(self, key: Data, prefix: bool, if_revision: int | None) -> int:
-        """Implements Held.delete."""
+    def check_delete(self, key: Data, prefix: bool) -> None:
+        """Implements _keys.Writer."""
         own = self.lease.key
         if own == raw(key) or (prefix and own.startswith(raw(key))):
             raise ValueError(f"deleting {key!r} would release the lock {self.claim.name}: keep data at another prefix")
-        return await _keys.delete(self, key, prefix, if_revision)
 
     async def proclaim(self, value: Data) -> None:
         """Implements Held.proclaim."""
         _check_value(value)
-        if self.claim.limit > 1:
-            raise ValueError("the holder of a semaphore has no value")
+        if self.claim.mode:
+            raise ValueError("the holder of a semaphore or a read lock has no value")
         put = span(self.lease.key) | {"value": encode(value), "ignore_lease": True}
         self.lease.proclaimed = None
-        proclaimed = _keys.revision_of(await self.transact([], {"request_put": put})), encode(value)
+        proclaimed = _keys.revision_of(await self.transact([], [{"request_put": put}], [])), encode(value)
         # The responses to concurrent calls can arrive in any order.
         self.lease.proclaimed = max(proclaimed, self.lease.proclaimed or proclaimed)
 
-    async def release(self) -> LockLost | None:
-        """Releases the lock, and returns the exception for a loss before this call."""
-        if self.caller.inherited:
+    async def _let_go(self) -> LockLost | None:
+        await self._scope.end(LockCancelled("the caller has left"))
+        if not self.acquired:
             return None
+        self.core.host.deliver(self._set_lost)
         try:
-            if loss := self.loss():
-                return loss
-            # The key may have been deleted since the last renewal. Without an answer, the deadline above decides.
-            with contextlib.suppress(Error):
-                await self._keeper.verify([self.lease], self.lease.patience())
-                return self.loss()
-            return None
-        finally:
-            await self.lease.revoke()
+            if not (loss := self.loss()):
+                # The key may have been deleted since the last renewal. Without an answer, the deadline above decides.
+                with contextlib.suppress(Error):
+                    await self.core.keeper.verify(self.lease)
+                    loss = self.loss()
+        except Exception as error:
+            log.error("cannot read the key of the lock %s", self.claim.name, cause=error)
+        await self.lease.revoke()
+        return loss
 
 
 class Waiter:
-    """One acquisition of a lock."""
+    """The wait for a lock."""
 
-    def __init__(self, keeper: Keeper, claim: Claim) -> None:
-        self._keeper = keeper
-        self._caller = keeper.caller
+    def __init__(self, core: Core, claim: Claim, holder: object) -> None:
+        self._keeper = core.keeper
+        self._caller = core.caller
+        self._lines = core.lines
         self._claim = claim
+        self._holder = holder
         self._deadline = _clock.after(claim.timeout)
         self._obstacle = ""
+        self._inspected = False
 
-    async def acquire(self) -> Tenure:
+    async def acquire(self) -> Lease:
         """Waits for the lock. If the lease ends meanwhile, it queues again with a new one."""
         reported = ""
         while True:
@@ -176,64 +234,95 @@ class Waiter:
         """Returns the time for one call. Even a try has enough to pass a frozen member."""
         return min(max(self._deadline - _clock.now(), 2.5 * ATTEMPT_TIMEOUT), self._caller.settings.timeout)
 
-    async def _queue(self) -> Tenure:
+    async def _queue(self) -> Lease:
         lease = await self._keeper.grant(int(self._claim.ttl), self._patience())
         try:
-            lease.key = raw(f"{self._claim.name}/{lease.id:x}")
-            token = await self._enqueue(lease)
-            while not token and lease.valid():
-                token = await self._wait(lease)
+            if not await self._enqueue(lease):
+                await self._wait(lease)
             if not lease.valid():
                 raise Unavailable(lease.ended)
-            lease.created = token
-            return Tenure(self._keeper, self._claim, lease)
-        except GeneratorExit:
-            # The event loop is gone, so the lease must expire.
-            raise
-        except BaseException:
+        except (Exception, Interrupted):
             await lease.revoke()
             raise
+        lease.holder = self._holder
+        return lease
 
-    async def _enqueue(self, lease: Lease) -> int:
-        """Writes the key. It returns the fencing token if the queue has no other key, and otherwise 0."""
+    async def _enqueue(self, lease: Lease) -> bool:
+        """Writes the key, and reports whether the queue has no other."""
         claim = self._claim
-        value = claim.value if claim.limit == 1 else b"%s limit=%d" % (_MODE_MARK, claim.limit)
+        lease.key = raw(f"{claim.name}/{lease.id:x}")
         operations = [
-            {"request_put": span(lease.key) | {"value": encode(value), "lease": lease.id}},
+            {"request_put": span(lease.key) | {"value": encode(claim.mode or claim.value), "lease": lease.id}},
             {"request_range": span(claim.name + "/", True) | {"limit": 2, "keys_only": True}},
         ]
         response = await self._caller.write("kv/txn", {"success": operations}, self._patience())
-        queue = response["responses"][1]["response_range"]["kvs"]
-        return int(queue[0]["create_revision"]) if len(queue) == 1 else 0
+        lease.created = _keys.revision_of(response)
+        return len(response["responses"][1]["response_range"]["kvs"]) == 1
 
-    async def _wait(self, lease: Lease) -> int:
+    async def _wait(self, lease: Lease) -> None:
+        """Waits until the key holds the lock, or the lease has ended."""
+        with self._lines.join(self._claim.name, self._claim.mode, lease.created) as place:
+            lease.on_loss(place.news.set)
+            token = 0
+            while not token and lease.valid():
+                token = await self._step(lease, place)
+        # If the key was deleted, a request has created it again, at the end of the queue.
+        if token != lease.created:
+            lease.lose(KEY_GONE)
+
+    async def _step(self, lease: Lease, place: Place) -> int:
         """Waits for a while. It returns the fencing token, or 0 if the lock is not held yet."""
-        claim = self._claim
-        request = {"name": encode(claim.name), "lease": lease.id}
         timeout = min(self._deadline - _clock.now(), lease.ttl / 2, _MAX_POLL)
         if timeout <= 0:
-            return await self._try(request)
-        if claim.limit > 1:
-            if held := await self._caller.poll("lock/lock", request | {"limit": claim.limit}, timeout):
-                return int(held["fencing_token"])
+            if token := await self._try(lease):
+                return token
+            await self._inspect_holder()
+            raise LockBusy(self._obstacle or f"others hold the lock {self._claim.name}")
+        if place.first and not self._lines.listen(place):
+            return await self._poll(lease, timeout)
+        woken = await place.news.until(min(self._deadline, _clock.after(_MAX_QUIET if self._inspected else timeout)))
+        place.news.clear()
+        if not woken:
+            await self._inspect_holder()
+        if not (place.first and self._lines.listen(place) and lease.valid()):
+            return 0
+        try:
+            return await self._try(lease)
+        except Unavailable:
+            place.news.set()
+            return 0
+
+    def _request(self, lease: Lease) -> Message:
+        claim = self._claim
+        mode = {"shared": True} if claim.shared else {"limit": claim.limit}
+        return {"name": encode(claim.name), "lease": lease.id, **mode}
+
+    async def _poll(self, lease: Lease, timeout: float) -> int:
+        """Asks with a request that waits at the member."""
+        claim = self._claim
         # A campaign without a value is an ordinary lock, but does not write the key again with each repetition.
-        elif won := await self._caller.poll("election/campaign", request | {"value": encode(claim.value)}, timeout):
-            return int(won["leader"]["rev"])
+        campaign = {"name": encode(claim.name), "lease": lease.id, "value": encode(claim.value)}
+        self._lines.polls += 1
+        try:
+            if claim.mode:
+                if held := await self._caller.poll("lock/lock", self._request(lease), timeout):
+                    return int(held["fencing_token"])
+            elif won := await self._caller.poll("election/campaign", campaign, timeout):
+                return int(won["leader"]["rev"])
+        finally:
+            self._lines.polls -= 1
         await self._inspect_holder()
         return 0
 
-    async def _try(self, request: Message) -> int:
+    async def _try(self, lease: Lease) -> int:
         """Asks without waiting. Only this answer proves that the lock is busy, and not the member frozen."""
-        request = request | {"limit": self._claim.limit, "try": True}
-        response = await self._caller.call("lock/lock", request, self._patience())
-        if response.get("acquired"):
-            return int(response["fencing_token"])
-        await self._inspect_holder()
-        raise LockBusy(self._obstacle or f"others hold the lock {self._claim.name}")
+        response = await self._caller.call("lock/lock", self._request(lease) | {"try": True}, self._patience())
+        return int(response["fencing_token"]) if response.get("acquired") else 0
 
     async def _inspect_holder(self) -> None:
         """Warns if the first key of the queue will not go away, and raises LockConflict if it has another limit."""
         claim = self._claim
+        self._inspected = True
         try:
             first = await leader(self._caller, claim.name, self._patience())
         except Error:
@@ -243,7 +332,7 @@ class Waiter:
         obstacle = ""
         if not (first.lease and first.key.endswith(f"/{first.lease:x}")):
             obstacle = f"the key {first.key!r} is data, but blocks the lock: use a name that has no keys below it"
-        elif claim.limit == 1 and self._keeper.mine(first.lease):
+        elif claim.limit == 1 and self._keeper.holds(self._holder, first.lease):
             obstacle = f"this thread or task already holds the lock {claim.name}, which is not reentrant"
         # A member compares the limits for a request that waits, but not for a try whose key exists.
         elif claim.limit > 1 and b"limit=%d" % claim.limit not in first.value.split():

@@ -1,63 +1,135 @@
-"""Keys that exist while their process lives."""
+"""Keys that exist while their process lives.
 
-import contextlib
+One task writes the key, so the registration's values reach the cluster in order. An update is a compare-and-swap, so
+an attempt that arrives late cannot bring an older value back.
+"""
 
-from ._errors import Closed, Error, naming
-from ._keys import Data, creation, encode, raw, read_creation, seconds, span
-from ._leases import Keeper, Lease
-from ._runtime import log
+from dataclasses import dataclass
+
+from . import _clock
+from ._core import Core
+from ._engine import Interrupted, Scope
+from ._errors import Closed, Error, Refused, UnknownOutcome, naming
+from ._keys import Data, creation, encode, first, raw, read_creation, seconds, span, unchanged
+from ._leases import KEY_GONE, Lease
+from ._log import log
+from ._waits import Flag
+
+
+@dataclass(eq=False)
+class _Update:
+    """A value that the cluster does not have yet."""
+
+    value: str
+    awaited: bool = True
+    refusal: Refused | None = None
 
 
 class Presence:
-    """A key with a lease. After a loss, a background job writes the key again with a new lease."""
+    """A key with a lease. After a loss, a task writes the key again with a new lease."""
 
-    def __init__(self, keeper: Keeper, key: Data, value: Data, ttl: int, group: set["Presence"]) -> None:
-        self._keeper = keeper
-        self._caller = keeper.caller
-        self._key = key
-        self._put = span(key) | {"value": encode(value)}
+    def __init__(self, core: Core, key: Data, value: Data, ttl: int) -> None:
+        self.key = key
+        self._keeper = core.keeper
+        self._caller = core.caller
+        self._span = span(key)
+        self._value = encode(value)
         self._ttl = seconds(ttl)
-        self._group = group
-        self._lease: Lease | None = None
-        self._closed = False
+        self._scope = Scope(core.engine, core.caller.scope)
+        self._update: _Update | None = None
+        self._news = Flag()
+        self._settled = Flag()
 
     async def open(self) -> None:
-        """Writes the key, and joins the group that the client closes at its end."""
-        with naming("register", self._key):
-            await self._write()
-        self._group.add(self)
+        """Writes the key, and starts the task."""
+        self._scope.join()
+        with naming("register", self.key):
+            lease = await self._create(self._value)
+        self._caller.engine.spawn(self._keep(lease))
+
+    async def update(self, value: Data) -> None:
+        """Implements Registration.update."""
+        self._scope.join()
+        update = self._update = _Update(encode(value))
+        self._news.set()
+        try:
+            settled = await self._settled.until(_clock.after(self._caller.settings.timeout))
+        finally:
+            update.awaited = False
+        if update.refusal:
+            with naming("update", self.key):
+                raise update.refusal
+        if not settled:
+            problem = f"no member has confirmed the new value of {self.key!r} yet, and the client keeps trying"
+            raise UnknownOutcome(self._caller.explain(problem))
 
     async def close(self) -> None:
         """Deletes the key, unless somebody else has written it since."""
-        if self._closed or self._caller.inherited:
-            return
-        self._closed = True
-        self._group.discard(self)
-        if self._lease:
-            await self._lease.revoke()
+        await self._scope.end(Closed("the registration is closed"))
 
-    async def _write(self) -> None:
-        lease = await self._keeper.grant(self._ttl)
+    async def _keep(self, lease: Lease) -> None:
         try:
-            operations = [{"request_put": self._put | {"lease": lease.id}}, read_creation(self._key)]
-            response = await self._caller.write("kv/txn", {"success": operations})
-            lease.key = raw(self._key)
-            lease.created = creation(response["responses"][1])
-            # In this order, either close sees the lease, or this call sees that close has run.
-            self._lease = lease
-            if self._closed:
-                raise Closed("the registration is closed")
-        except BaseException:
+            self._scope.join()
+            while True:
+                self._news.clear()
+                if self._update or not lease.valid():
+                    lease = await self._write(lease)
+                else:
+                    await self._news.until()
+        except (Exception, Interrupted):
             await lease.revoke()
             raise
-        lease.on_loss(lambda: self._caller.runtime.spawn("register", lambda: self._restore(lease.ended)))
 
-    async def _restore(self, why: str) -> None:
-        with contextlib.suppress(Closed):
-            while not self._closed and not self._caller.closed:
-                log.warning("registering %r again: %s", self._key, why)
-                try:
-                    return await self._write()
-                except Error as error:
-                    why = str(error)
+    async def _write(self, lease: Lease) -> Lease:
+        """Makes one try to give the cluster the wanted state, and returns the lease of the key."""
+        update = self._update
+        value = update.value if update else self._value
+        try:
+            if not lease.valid():
+                log.warning("registering %r again: %s", self.key, lease.ended)
+                lease = await self._create(value)
+            elif not await self._swap(lease, value):
+                return lease
+            self._value = value
+        except Closed:
+            raise
+        except Error as error:
+            if isinstance(error, Refused) and error.reason == "lease_not_found":
+                lease.lose(KEY_GONE)
+                return lease
+            if not (isinstance(error, Refused) and update and update.awaited):
+                log.warning("cannot write the registration %r, and keeps trying: %s", self.key, error)
                 await self._caller.pause(2)
+                return lease
+            update.refusal = error
+        if update is self._update:
+            self._update = None
+            self._settled.set()
+            self._settled = Flag()
+        return lease
+
+    async def _create(self, value: str) -> Lease:
+        lease = await self._keeper.grant(self._ttl)
+        try:
+            operations = [{"request_put": self._span | {"value": value, "lease": lease.id}}, read_creation(self.key)]
+            response = await self._caller.write("kv/txn", {"success": operations})
+        except (Exception, Interrupted):
+            await lease.revoke()
+            raise
+        lease.key = raw(self.key)
+        lease.created = creation(response["responses"][1])
+        lease.on_loss(self._news.set)
+        return lease
+
+    async def _swap(self, lease: Lease, value: str) -> bool:
+        """Changes the value, and reports whether that is done. It leaves the key to a later registration."""
+        (result,) = (await self._caller.call("kv/txn", {"success": [{"request_range": self._span}]}))["responses"]
+        kv = first(result)
+        if creation(result) != lease.created:
+            lease.lose(KEY_GONE)
+            return False
+        if int(kv.get("lease", lease.id)) != lease.id:
+            return True
+        put = {"request_put": self._span | {"value": value, "lease": lease.id}}
+        request = {"compare": [unchanged(self.key, kv["mod_revision"])], "success": [put]}
+        return bool((await self._caller.write("kv/txn", request)).get("succeeded"))

@@ -8,7 +8,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from . import _clock
-from ._runtime import log
+from ._log import log
 
 File = str | os.PathLike[str]
 
@@ -51,6 +51,9 @@ class Certificates:
                 self._load()
                 self._problem = ""
             except OSError as error:
+                # This is the exception of a signal handler.
+                if error.errno is None:
+                    raise
                 if str(error) != self._problem:
                     log.warning("keeping the former certificates: cannot use %s: %s", ", ".join(self.files), error)
                 self._problem = str(error)
@@ -64,6 +67,7 @@ class Certificates:
         # Python's defaults have changed in 3.13. With these flags, all versions accept the same CAs as the CLI.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+        context.set_alpn_protocols(["http/1.1"])
         if self._cert:
             # Without a password, OpenSSL would ask the terminal for that of an encrypted key.
             context.load_cert_chain(self._cert, self._key, password="")

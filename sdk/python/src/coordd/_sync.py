@@ -2,17 +2,26 @@
 
 import inspect
 import threading
-from collections.abc import Iterator
-from typing import Self
+from collections.abc import Callable, Generator, Iterable
+from datetime import timedelta
+from typing import Any, Generic, Self, TypeVar
 
-from . import _keys, _locks
-from ._base import BaseClient, BaseHeld, BaseLock
-from ._follow import BaseView, Follower, OnChange
-from ._keys import PAGE_SIZE, Data, Entry
+from . import _clock, _keys, _locks, _period, _threads
+from ._base import BaseClient, BaseHeld, BaseListing, BaseLock
+from ._callbacks import check_callback
+from ._core import Core, Resource
+from ._engine import Task
+from ._errors import Closed, LockLost
+from ._follow import BaseView, OnChange
+from ._guard import Guard, guarded, statement
+from ._keys import PAGE_SIZE, Data, Entry, Revisions, Values
 from ._leases import DEFAULT_TTL
+from ._observe import Leaders
 from ._register import Presence
-from ._threads import Threads, run
-from ._watch import Event, Watcher
+from ._waits import FOREVER, Flag, Job, block
+from ._watch import Event, Reader, Watcher
+
+T = TypeVar("T")
 
 
 class _Closing:
@@ -21,9 +30,25 @@ class _Closing:
     def close(self) -> None:
         raise NotImplementedError
 
+    def _resource(self) -> tuple[Core, Resource]:
+        raise NotImplementedError
+
+    def _open(self, start: Callable[[], Job[None]]) -> Self:
+        core, _ = self._resource()
+        try:
+            _threads.run(core, start())
+            return self
+        except BaseException:
+            self.close()
+            raise
+
     def __enter__(self) -> Self:
+        guard = statement(self)
+        core, resource = self._resource()
+        core.guard(resource, guard)
         return self
 
+    @guarded
     def __exit__(self, *_: object) -> None:
         self.close()
 
@@ -39,108 +64,223 @@ class Held(BaseHeld):
     def lost(self) -> threading.Event:
         """An event that is set when the work must stop, because the lock is lost or released."""
         if self._tenure.caller.inherited:
-            self._lost = threading.Event()
+            self._lost = Flag()
         if self._tenure.loss():
             self._lost.set()
         return self._lost
 
     def put(self, key: Data, value: Data, *, ttl: int | None = None, if_revision: int | None = None) -> int:
         """Works like Client.put. If the lock is lost, it writes nothing, and raises LockLost."""
-        return run(self._tenure.put(key, value, ttl, if_revision))
+        return block(_keys.put(self._tenure, key, value, ttl, if_revision))
 
     def delete(self, key: Data, *, prefix: bool = False, if_revision: int | None = None) -> int:
         """Works like Client.delete. If the lock is lost, it deletes nothing, and raises LockLost."""
-        return run(self._tenure.delete(key, prefix, if_revision))
+        return block(_keys.delete(self._tenure, key, prefix, if_revision))
+
+    def transaction(
+        self,
+        *,
+        put: Values | None = None,
+        delete: Iterable[Data] = (),
+        ttl: int | None = None,
+        if_revision: Revisions | None = None,
+    ) -> int:
+        """Works like Client.transaction. If the lock is lost, it changes nothing, and raises LockLost."""
+        return block(_keys.transaction(self._tenure, put, delete, ttl, if_revision))
 
     def proclaim(self, value: Data) -> None:
         """Changes the leader's value without a new election."""
-        run(self._tenure.proclaim(value))
+        block(self._tenure.proclaim(value))
+
+
+Work = Callable[[Held], object]
 
 
 class Lock(BaseLock):
     """A lock, a semaphore or an election. If it is lost, the end of its with statement raises LockLost."""
 
     def acquire(self) -> Held:
-        """Waits for the lock, in a program that cannot use a with statement."""
-        lost = threading.Event()
-        return Held(run(self._acquire(lost.set)), lost)
+        """Waits for the lock, in a program that cannot use a with statement.
+
+        Only a with statement releases the lock after an exception from a signal handler at any point. Such an exception
+        can also arrive just after acquire has returned, or just before release begins.
+        """
+        return self._acquire(None)
 
     def release(self) -> None:
         """Releases the lock, and raises LockLost if it was lost before."""
         self._check_acquired()
-        if loss := run(self._release()):
+        if loss := self._release():
             raise loss
 
     def __enter__(self) -> Held:
-        return self.acquire()
+        return self._acquire(statement(self))
 
+    @guarded
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        loss = run(self._release())
+        loss = self._release()
         if loss and error is None:
             raise loss
 
+    def _acquire(self, guard: Guard | None) -> Held:
+        lost = Flag()
+        tenure = self._prepare(threading.current_thread(), lost.set, guard)
+        try:
+            _threads.run(tenure.core, self._take(tenure))
+            self._held = tenure
+            return Held(tenure, lost)
+        except BaseException:
+            self._forget(tenure)
+            _threads.close(tenure.core, tenure)
+            raise
 
-class Watch(_Closing):
-    """An iterator of events for one thread. Any thread may close it, which ends the iteration."""
+    def _release(self) -> LockLost | None:
+        if not (tenure := self._held):
+            return None
+        try:
+            loss = _threads.finish(tenure.core, tenure.close())
+        except BaseException:
+            # The exception may have come before the engine got the request.
+            tenure.core.engine.start(Task(tenure.close()))
+            raise
+        finally:
+            self._forget(tenure)
+        return loss
 
-    def __init__(self, watcher: Watcher) -> None:
+
+class Listing(BaseListing, Generator[Entry, None, None]):
+    """The entries with a prefix in order, all as of one revision."""
+
+    def __init__(self, core: Callable[[], Core], prefix: Data, revision: int, page_size: int) -> None:
+        super().__init__(prefix)
+        opened = self._pages
+
+        def entries() -> Generator[Entry, None, None]:
+            pages = _keys.Pages(core().caller, prefix, revision, page_size)
+            opened.append(pages)
+            while pages.more:
+                yield from block(pages.next())
+
+        self._entries = entries()
+
+    def send(self, value: None) -> Entry:
+        return self._entries.send(value)
+
+    def throw(self, *error: Any) -> Entry:
+        return self._entries.throw(*error)
+
+
+class _Iterator(_Closing, Generic[T]):
+    """An iterator for one thread. Any thread may close it, which ends the iteration."""
+
+    def __init__(self, core: Core, watcher: Reader[T]) -> None:
+        self._core = core
         self._watcher = watcher
 
-    def poll(self, timeout: float) -> Event | None:
-        """Returns the next event, or None after timeout seconds. A reconnection can add a few seconds."""
-        return run(self._watcher.poll(timeout))
+    def __repr__(self) -> str:
+        return f"<coordd.{type(self).__name__} {self._watcher.key!r}>"
 
     def close(self) -> None:
-        """Ends the watch."""
-        self._watcher.close()
+        """Ends the iteration."""
+        _threads.close(self._core, self._watcher)
 
     def __iter__(self) -> Self:
         return self
 
-    def __next__(self) -> Event:
-        if event := run(self._watcher.next()):
-            return event
-        raise StopIteration
+    def __next__(self) -> T:
+        try:
+            while not self._fill(FOREVER):
+                pass
+        except Closed:
+            if self._core.caller.inherited:
+                raise
+            raise StopIteration from None
+        return self._watcher.items.popleft()
+
+    def _fill(self, deadline: float) -> bool:
+        self._watcher.check_open()
+        if not self._watcher.items:
+            _threads.run(self._core, self._watcher.fill(deadline))
+        return bool(self._watcher.items)
+
+    def _resource(self) -> tuple[Core, Resource]:
+        return self._core, self._watcher
+
+
+class Watch(_Iterator[Event]):
+    """An iterator of events for one thread. Any thread may close it, which ends the iteration."""
+
+    def poll(self, timeout: float) -> Event | None:
+        """Returns the next event, or None after timeout seconds. A reconnection can add a few seconds."""
+        return self._watcher.items.popleft() if self._fill(_clock.after(timeout)) else None
+
+
+class Observer(_Iterator[Entry | None]):
+    """An iterator of an election's leaders for one thread. Any thread may close it, which ends the iteration."""
 
 
 class View(BaseView, _Closing):
-    """A mapping from whole keys to their entries, which a thread keeps current."""
+    """A mapping from whole keys to their entries, which the client keeps current.
+
+    In a forked child, the view continues with the child's first use of the view or the client, and calls on_change
+    there, too. The first read waits up to 5 s for current keys.
+    """
 
     def wait(self, revision: int, timeout: float | None = None) -> bool:
         """Waits until the view has reached a revision, such as the result of a put, and reports whether it has."""
-        return run(self._follower.wait(revision, timeout))
+        return block(self._feed.follower().wait(revision, timeout))
 
     def close(self) -> None:
         """Stops following the keys."""
-        self._follower.close()
+        follower = self._feed.retire()
+        _threads.close(follower.core, follower)
+
+    def _resource(self) -> tuple[Core, Resource]:
+        return self._feed.latest.core, self._feed.latest
 
 
 class Registration(_Closing):
     """A key that exists while this process lives."""
 
-    def __init__(self, presence: Presence) -> None:
+    def __init__(self, core: Core, presence: Presence) -> None:
+        self._core = core
         self._presence = presence
+
+    def __repr__(self) -> str:
+        return f"<coordd.Registration {self._presence.key!r}>"
+
+    def update(self, value: Data) -> None:
+        """Changes the value, also for each time that the client writes the key again.
+
+        In an outage, it raises UnknownOutcome after the client's timeout, and the client writes the value as soon as
+        it can. After Refused, the former value stays. A key that a later registration has taken over is not changed.
+        """
+        _threads.run(self._core, self._presence.update(value))
 
     def close(self) -> None:
         """Deletes the key."""
-        run(self._presence.close())
+        _threads.close(self._core, self._presence)
+
+    def _resource(self) -> tuple[Core, Resource]:
+        return self._core, self._presence
 
 
 class Client(BaseClient[Lock], _Closing):
     """A client of one cluster, for any number of threads.
 
-    A forked child can use the client, but none of the parent's locks, watches, views and registrations.
+    A forked child can use the client and its views, but none of the parent's locks, watches and registrations.
     """
 
     def get(self, key: Data, *, revision: int = 0) -> Entry | None:
         """Returns a key, or None if it does not exist. The read is linearizable, or at an earlier revision."""
-        return run(_keys.get(self._core().caller, key, revision))
+        return block(_keys.get(self._core().caller, key, revision))
 
-    def list(self, prefix: Data, *, revision: int = 0, page_size: int = PAGE_SIZE) -> Iterator[Entry]:
-        """Yields the keys with a prefix in order. It reads one page at a time, all at the same revision."""
-        pages = _keys.Pages(self._core().caller, prefix, revision, page_size)
-        while pages.more:
-            yield from run(pages.next())
+    def list(self, prefix: Data, *, revision: int = 0, page_size: int = PAGE_SIZE) -> Listing:
+        """Yields the keys with a prefix in order. It reads one page at a time, all at the same revision.
+
+        A page has at most page_size keys, and fewer if the values are large.
+        """
+        return Listing(self._core, prefix, revision, page_size)
 
     def put(self, key: Data, value: Data, *, ttl: int | None = None, if_revision: int | None = None) -> int:
         """Writes a key, and returns its new revision. With a ttl, the key is deleted after that many seconds.
@@ -148,20 +288,36 @@ class Client(BaseClient[Lock], _Closing):
         With if_revision, this is a compare-and-swap, which raises CompareFailed if the key has another revision.
         0 means that the key must not exist.
         """
-        return run(_keys.put(self._core(), key, value, ttl, if_revision))
+        return block(_keys.put(self._core(), key, value, ttl, if_revision))
 
     def delete(self, key: Data, *, prefix: bool = False, if_revision: int | None = None) -> int:
         """Deletes a key, or all keys with that prefix, and returns their number. See put for if_revision."""
-        return run(_keys.delete(self._core(), key, prefix, if_revision))
+        return block(_keys.delete(self._core(), key, prefix, if_revision))
+
+    def transaction(
+        self,
+        *,
+        put: Values | None = None,
+        delete: Iterable[Data] = (),
+        ttl: int | None = None,
+        if_revision: Revisions | None = None,
+    ) -> int:
+        """Writes and deletes several keys atomically, and returns the new revision.
+
+        put maps keys to values, which all get the ttl. if_revision maps any keys to the revisions that they must have,
+        or to 0 if they must not exist. Otherwise nothing changes, and CompareFailed names the first such key. By
+        default, a member accepts 128 changes and 128 conditions, of which a fence is one.
+        """
+        return block(_keys.transaction(self._core(), put, delete, ttl, if_revision))
 
     def watch(self, key: Data, *, prefix: bool = False, revision: int = 0) -> Watch:
         """Starts a watch, which yields each change once and in order, from now on or from a revision.
 
         The watch continues through outages. If changes that it has not received are gone, it raises Compacted.
         """
-        watcher = Watcher(self._core().caller, key, prefix, revision)
-        run(watcher.open())
-        return Watch(watcher)
+        core = self._core()
+        watcher = Watcher(core.caller, key, prefix, revision)
+        return Watch(core, watcher)._open(watcher.open)
 
     def follow(self, prefix: Data, *, on_change: OnChange | None = None) -> View:
         """Reads the keys with a prefix, and keeps that copy current, also after compactions and restores.
@@ -169,31 +325,85 @@ class Client(BaseClient[Lock], _Closing):
         on_change gets a snapshot at the start and after changes. The view does not advance while on_change runs.
         """
         _check_callback(on_change)
-        follower = Follower(self._core().caller, prefix, on_change)
-        run(follower.open())
-        return View(follower)
+        feed = self._feed(prefix, on_change)
+        return View(feed)._open(feed.open)
 
     def register(self, key: Data, value: Data, *, ttl: int = DEFAULT_TTL) -> Registration:
         """Writes a key that disappears with the registration, with the client, or ttl seconds after a crash.
 
         If the key is lost earlier, for example in an outage, the client writes it again.
         """
-        return Registration(run(self._core().register(key, value, ttl)))
+        core = self._core()
+        presence = Presence(core, key, value, ttl)
+        return Registration(core, presence)._open(presence.open)
 
     def leader(self, name: str) -> Entry | None:
         """Returns the key of an election's leader with its value, or None if nobody leads."""
-        return run(_locks.leader(self._core().caller, name))
+        return block(_locks.leader(self._core().caller, name))
+
+    def observe(self, name: str) -> Observer:
+        """Yields what leader returns: at once, and after each change of the leader or its value.
+
+        It continues through outages. After a compaction or a restore, it can skip leaders, but reaches the present one.
+        """
+        core = self._core()
+        leaders = Leaders(core, name)
+        return Observer(core, leaders)._open(leaders.open)
+
+    def once_per(
+        self,
+        name: str,
+        period: float | timedelta,
+        work: "Work",
+        *,
+        timeout: float | None = None,
+        ttl: int = DEFAULT_TTL,
+        on_lost: _locks.OnLost | None = None,
+    ) -> bool:
+        """Calls work under the lock with a name, unless a run has succeeded in this period. Reports whether it has.
+
+        work gets the held lock. A run succeeds if work returns while the lock is held. Otherwise this call raises the
+        exception, and the next caller repeats the run. Callers wait while another one runs; see lock for the other
+        arguments. The user needs permission for all keys that begin with the name.
+
+        The rules and the record are those of "coordd lock --once-per" and of Go's OncePer. Periods count from the first
+        run, by the clock of the cluster's leader, and a run may start an eighth of the period early.
+        """
+        check_callback("work", work)
+        _check_callback(work)
+        every = _period.check_period(period)
+        lock = self.lock(name, timeout=timeout, ttl=ttl, on_lost=on_lost)
+        lock._use()
+        block(_period.check_name(self._core().caller, name))
+        with lock as held:
+            run = _period.Run(held._tenure, every)
+            if not block(run.begin()):
+                return False
+            try:
+                _threads.complete(work(held))
+            except BaseException as error:
+                block(run.fail(error))
+                raise
+            block(run.succeed())
+        return True
 
     def close(self) -> None:
-        """Ends all watches, views and registrations.
+        """Ends all watches, views and registrations. Waiters leave their queues, and raise Closed.
 
         Locks that are still held count as lost. Others get them only after their release or their TTL, because the
         work may not have stopped yet.
         """
-        run(self._core().close())
+        core = self._core()
+        core.caller.close()
+        # A client that has only read and written keys needs no thread to end.
+        if core.engine.used:
+            _threads.close(core, core)
 
-    def _runtime(self) -> Threads:
-        return Threads()
+    def _resource(self) -> tuple[Core, Resource]:
+        return self._core(), self._core()
+
+    def _host(self) -> _threads.Threads:
+        return _threads.Threads()
 
     def _lock(self, claim: _locks.Claim) -> Lock:
         _check_callback(claim.on_lost)

@@ -1,135 +1,104 @@
-"""The runtime of Client, whose coroutines block and never suspend."""
+"""The host of Client: how threads call the engine, and how the engine calls them."""
 
 import contextlib
-import socket
-import ssl
+import inspect
+import sys
 import threading
-import weakref
-from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar, cast
+from collections.abc import Callable
+from typing import TypeVar
 
-import httpcore
-import httpx
-
-from ._runtime import LIMITS, Job, log
+from ._core import Callback, Core, Resource
+from ._engine import Task
+from ._log import Worker, log
+from ._waits import Flag, Job, NoThread
 
 T = TypeVar("T")
 
 
-def run(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Runs a coroutine of this runtime to its end."""
-    try:
-        coroutine.send(None)
-    except StopIteration as end:
-        return cast(T, end.value)
-    raise TypeError("a callback of Client must not await anything: use AsyncClient")
+def _blocked(core: Core) -> bool:
+    """Reports whether this thread would wait for the engine forever. Both cases occur in finalizers."""
+    return core.engine.current() or sys.is_finalizing()
 
 
-def _run_job(name: str, job: Job) -> None:
+def run(core: Core, job: Job[T]) -> T:
+    """Runs a job in the engine, and cancels the job if this thread is interrupted."""
+    if core.caller.inherited or _blocked(core):
+        job.close()
+        core.caller.check_open()
+        raise RuntimeError("a finalizer cannot wait for the client's thread")
+    task = Task(job)
     try:
-        run(job())
+        core.engine.start(task)
+        task.done.wait()
+    except BaseException:
+        core.engine.abandon(task)
+        raise
+    return task.result()
+
+
+def finish(core: Core, job: Job[T]) -> T | None:
+    """Runs a cleanup in the engine, which continues if this thread is interrupted or cannot wait."""
+    if core.caller.inherited:
+        job.close()
+        return None
+    task = Task(job)
+    # An engine without a thread has no leases.
+    with contextlib.suppress(NoThread):
+        core.engine.start(task)
+        if not _blocked(core):
+            task.done.wait()
+            return task.result()
+    return None
+
+
+def close(core: Core, resource: Resource) -> None:
+    """Closes a resource."""
+    finish(core, resource.close())
+    core.guards.pop(resource, None)
+
+
+def _call(callback: Callback, argument: object) -> None:
+    try:
+        complete(callback(argument))
     except SystemExit:
-        log.error("sys.exit in a callback (%s) ends only its thread, and the program continues: use os._exit", name)
+        log.error("sys.exit in the callback %r ends only that call, and the program continues: use os._exit", callback)
+    except BaseException as error:
+        log.error("the callback %r has failed", callback, cause=error)
 
 
-class Connection:
-    """Implements _runtime.Connection."""
-
-    def __init__(self, context: ssl.SSLContext) -> None:
-        self.context = context
-        self.upgrade: httpx.Response | None = None
-        self._transport = httpx.HTTPTransport(verify=context, limits=LIMITS, trust_env=False)
-        self._stream: Any = None
-        # The mutex keeps close from freeing a descriptor that another thread still uses.
-        self._mutex = threading.RLock()
-
-    async def send(self, request: httpx.Request) -> httpx.Response:
-        response = self._transport.handle_request(request)
-        stream = response.extensions["network_stream"]
-        if stream is not self._stream:
-            self._stream = stream
-            # Debian 12's httpcore leaves Nagle's algorithm on, which delays each further request by 40 ms.
-            with contextlib.suppress(OSError):
-                stream.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        if response.status_code == 101:
-            self.upgrade = response
-        else:
-            response.read()
-        return response
-
-    async def read(self, timeout: float) -> bytes | None:
-        try:
-            with self._mutex:
-                return cast(bytes, self._stream.read(1 << 16, timeout))
-        except httpcore.ReadTimeout:
-            return None
-
-    async def write(self, data: bytes, timeout: float) -> None:
-        with self._mutex:
-            self._stream.write(data, timeout)
-
-    def close(self) -> None:
-        if self.upgrade:
-            # The method of SSLSocket would discard the state of TLS during the read of another thread.
-            with contextlib.suppress(OSError):
-                socket.socket.shutdown(self._stream.get_extra_info("socket"), socket.SHUT_RDWR)
-        with self._mutex:
-            if self.upgrade:
-                self.upgrade.close()
-            self._transport.close()
+def complete(result: object) -> None:
+    """Runs the result of a callback if it is a coroutine, which must not suspend."""
+    if inspect.iscoroutine(result):
+        with contextlib.closing(result), contextlib.suppress(StopIteration):
+            result.send(None)
+            raise TypeError("a callback of Client must not await anything: use AsyncClient")
 
 
-class Signal(threading.Event):
-    """Implements _runtime.Signal."""
+class _Callbacks(Worker):
+    """Implements _core.Callbacks with one thread."""
 
-    async def sleep(self, seconds: float) -> None:
-        self.wait(min(seconds, threading.TIMEOUT_MAX))
+    def call(self, callback: Callback, argument: object) -> Flag:
+        return self.do(lambda: _call(callback, argument))
 
 
 class Threads:
-    """Implements _runtime.Runtime."""
+    """Implements _core.Host."""
 
-    def __init__(self) -> None:
-        self._mutex = threading.RLock()
-        self._connections: weakref.WeakSet[Connection] = weakref.WeakSet()
-
-    def connect(self, context: ssl.SSLContext) -> Connection:
-        connection = Connection(context)
-        with self._mutex:
-            self._connections.add(connection)
-        return connection
-
-    def signal(self) -> Signal:
-        return Signal()
-
-    def current(self) -> bool:
+    def attach(self) -> bool:
         return True
 
-    def actor(self) -> object:
-        return threading.current_thread()
+    def gone(self) -> bool:
+        return False
 
-    def call(self, function: Callable[[], None]) -> None:
+    def deliver(self, function: Callable[[], object]) -> None:
         function()
 
-    def spawn(self, name: str, job: Job) -> None:
-        threading.Thread(target=_run_job, args=(name, job), name=f"coordd {name}", daemon=True).start()
-
-    def detach(self, name: str, job: Job) -> None:
+    def notify(self, callback: Callback, argument: object) -> None:
         try:
-            threading.Thread(target=_run_job, args=(name, job), name=f"coordd {name}", daemon=False).start()
+            threading.Thread(target=_call, args=(callback, argument), name="coordd on_lost", daemon=False).start()
         except RuntimeError:
             # The process has too many threads, or is exiting. The callback must still stop the work.
-            _run_job(name, job)
+            _call(callback, argument)
 
-    async def shield(self, job: Job) -> None:
-        await job()
-
-    def turn(self, timeout: float) -> contextlib.nullcontext[None]:
-        # The number of threads already bounds that of the calls.
-        return contextlib.nullcontext()
-
-    async def close(self) -> None:
-        with self._mutex:
-            streams = [connection for connection in self._connections if connection.upgrade]
-        for connection in streams:
-            connection.close()
+    def callbacks(self) -> _Callbacks:
+        return _Callbacks("on_change")

@@ -9,19 +9,22 @@ sends a ping. If nothing arrives, the member counts as frozen. Server-sent event
 takes 30 s, and continues at a member that is cut off.
 """
 
-import asyncio
-import threading
 from collections import deque
 from dataclasses import dataclass
+from typing import Generic, Self, TypeVar
 
 from wsproto.events import Ping
 
 from . import _clock, _http, _websocket
 from ._calls import ATTEMPT_TIMEOUT, Caller
+from ._engine import Interrupted, Scope
 from ._errors import UNKNOWN, Closed, Compacted, Failure, Refused, Silence, Unavailable, from_api, naming
 from ._http import Message
 from ._keys import Data, Entry, fields, revision_of, span
-from ._runtime import Connection, log
+from ._log import log
+from ._net import Connection
+
+T = TypeVar("T")
 
 _QUIET = 1.0
 _ANSWER_TIMEOUT = 3.0
@@ -40,20 +43,37 @@ def _event(event: Message) -> Event:
 
 
 class Stream:
-    """The connection of a watcher to one member."""
+    """A WebSocket for watches at one member."""
 
-    def __init__(self, url: str, connection: Connection) -> None:
+    def __init__(self, caller: Caller, url: str, connection: Connection) -> None:
         self.url = url
-        self.connection = connection
         self.codec = _websocket.Codec()
+        self._streams = caller.streams
+        self._connection = connection
         self._asked = False
         # At this time, the stream asks for a sign of life, or gives up if it has asked before.
         self._alarm = _clock.now() + _QUIET
 
+    @classmethod
+    async def open(cls, caller: Caller, url: str, headers: dict[str, str], timeout: float) -> Self:
+        """Returns a new stream, which ends with the client at the latest."""
+        channel = await caller.pool.connect(url, timeout)
+        try:
+            await _websocket.upgrade(channel, url, headers, timeout)
+        except BaseException:
+            channel.connection.close()
+            raise
+        caller.streams.add(channel.connection)
+        return cls(caller, url, channel.connection)
+
+    def close(self) -> None:
+        """Ends the stream."""
+        self._streams.discard(self._connection)
+        self._connection.close()
+
     async def send(self, frames: bytes) -> None:
         """Sends frames."""
-        with _http.failures():
-            await self.connection.write(frames, ATTEMPT_TIMEOUT)
+        await self._connection.write(frames, ATTEMPT_TIMEOUT)
 
     async def receive(self, deadline: float) -> Message | None:
         """Returns the next message, or None at the deadline."""
@@ -69,8 +89,7 @@ class Stream:
 
     async def _read(self, deadline: float) -> bool:
         """Reports whether bytes have arrived before the deadline and the alarm."""
-        with _http.failures():
-            data = await self.connection.read(max(min(deadline, self._alarm) - _clock.now(), 0.001))
+        data = await self._connection.read(min(deadline, self._alarm))
         if data == b"":
             raise Failure("the connection of the watch was closed")
         if data:
@@ -86,98 +105,105 @@ class Stream:
         return bool(data)
 
 
-class Watcher:
-    """A watch for one reader. It reads from the network only on demand, so it keeps at most one message."""
+class Reader(Generic[T]):
+    """Items for one reader, which the engine fetches on demand.
+
+    The reader takes them from the deque itself, so a wait that is cancelled or interrupted loses none.
+    """
+
+    def __init__(self, caller: Caller, key: Data) -> None:
+        self.key = key
+        self.items: deque[T] = deque()
+        self._caller = caller
+        self._scope = Scope(caller.engine, caller.scope)
+        self._filling = False
+
+    def check_open(self) -> None:
+        """Raises Closed if the reader or its client is closed."""
+        self._caller.check_open()
+        self._scope.check()
+
+    async def open(self) -> None:
+        """Starts the watch."""
+        self._scope.join()
+        await self.connect()
+
+    async def fill(self, deadline: float) -> None:
+        """Waits until there are items, or until the deadline."""
+        self._scope.join()
+        if self._filling:
+            raise RuntimeError(f"another thread or task reads the watch of {self.key!r}: start one for each reader")
+        self._filling = True
+        try:
+            while not self.items and (items := await self.batch(deadline)) is not None:
+                self.items.extend(items)
+        finally:
+            self._filling = False
+
+    async def close(self) -> None:
+        """Ends the watch, also while its reader waits."""
+        await self._scope.end(Closed("the watch is closed"))
+        self.disconnect()
+
+    async def connect(self) -> None:
+        """Makes the first connection."""
+        raise NotImplementedError
+
+    async def batch(self, deadline: float) -> list[T] | None:
+        """Returns the items of the next message, which may be none. At the deadline, it returns None."""
+        raise NotImplementedError
+
+    def disconnect(self) -> None:
+        """Closes the connection."""
+        raise NotImplementedError
+
+
+class Watcher(Reader[Event]):
+    """A watch. It reads from the network only on demand, so it keeps at most one message."""
 
     def __init__(self, caller: Caller, key: Data, prefix: bool, revision: int = 0) -> None:
+        super().__init__(caller, key)
         if revision < 0:
             raise ValueError("revision must not be negative")
         self.position = revision - 1
-        self._caller = caller
-        self._key = key
         self._span = span(key, prefix)
         self._stream: Stream | None = None
-        self._events: deque[Event] = deque()
-        self._reader = threading.Lock()
-        self._closed = False
         self._warned = False
         # These identify the history that the watcher has seen so far.
         self._cluster = ""
         self._newest = 0
 
-    async def open(self) -> None:
-        """Starts the watch."""
-        with naming("watch", self._key):
+    async def connect(self) -> None:
+        with naming("watch", self.key):
             await self._caller.retry(self._connect)
 
-    def close(self) -> None:
-        """Ends the watch, also while its reader waits."""
-        self._closed = True
-        self._disconnect()
-
-    async def next(self) -> Event | None:
-        """Returns the next event, or None if the watch or its client is closed."""
-        try:
-            return await self.poll(None)
-        except Closed:
-            if self._caller.inherited:
-                raise
-            return None
-
-    async def poll(self, timeout: float | None) -> Event | None:
-        """Returns the next event, or None after the timeout."""
-        self._check_open()
-        deadline = _clock.after(timeout)
-        if not self._reader.acquire(blocking=False):
-            raise RuntimeError(f"another thread or task reads the watch of {self._key!r}: start one for each reader")
-        try:
-            while not self._events:
-                events = await self.batch(deadline)
-                if events is None:
-                    return None
-                self._events.extend(events)
-            return self._events.popleft()
-        finally:
-            self._reader.release()
-
     async def batch(self, deadline: float) -> list[Event] | None:
-        """Returns the events of the next message, which are none for a progress notification.
-
-        At the deadline, it returns None.
-        """
         while True:
-            self._check_open()
             if stream := self._stream or await self._resume(deadline):
                 try:
                     message = await stream.receive(deadline)
                     return None if message is None else self._accept(message)
                 except Compacted:
-                    self._disconnect()
+                    self.disconnect()
                     raise
                 except (Failure, Refused) as error:
                     # A refusal may be due to an expired token. If it is final, the next stream raises it.
-                    self._disconnect()
-                    self._check_open()
+                    self.disconnect()
                     self._caller.avoid(stream.url, str(error))
-                except asyncio.CancelledError:
+                except Interrupted:
                     raise
                 except BaseException:
-                    # Unlike a cancellation, a signal's exception can drop a message. The next stream repeats it.
-                    self._disconnect()
+                    # The message is dropped, and the next stream repeats it.
+                    self.disconnect()
                     raise
                 await self._caller.pause(0.1)
             if _clock.now() >= deadline:
                 return None
 
-    def _check_open(self) -> None:
-        self._caller.check_open()
-        if self._closed:
-            raise Closed("the watch is closed")
-
-    def _disconnect(self) -> None:
-        if not self._caller.inherited and (stream := self._stream):
+    def disconnect(self) -> None:
+        if stream := self._stream:
             self._stream = None
-            stream.connection.close()
+            stream.close()
 
     async def _resume(self, deadline: float) -> Stream | None:
         patience = min(max(deadline - _clock.now(), ATTEMPT_TIMEOUT), self._caller.settings.timeout)
@@ -186,12 +212,11 @@ class Watcher:
             self._warned = False
         except Unavailable as error:
             if not self._warned:
-                log.warning("the watch of %r is interrupted, and keeps trying: %s", self._key, error)
+                log.warning("the watch of %r is interrupted, and keeps trying: %s", self.key, error)
             self._warned = True
         return self._stream
 
     async def _connect(self, url: str, headers: dict[str, str], timeout: float) -> None:
-        self._check_open()
         # A linearizable read tells the true revision, which the member of the stream may not have reached yet.
         read = self._caller.post("kv/range", {"key": self._span["key"], "count_only": True})
         (present,) = await read(url, headers, timeout)
@@ -199,18 +224,16 @@ class Watcher:
         if self.position < 0:
             self.position = revision_of(present)
         request = self._span | {"start_revision": self.position + 1, "expired": True}
-        stream = Stream(url, self._caller.runtime.connect(self._caller.settings.certificates.context()))
+        stream = await Stream.open(self._caller, url, headers, timeout)
         try:
-            await _websocket.upgrade(stream.connection, f"{url}/v3/watch", headers, timeout)
             await stream.send(stream.codec.text({"create_request": request}))
             created = await stream.receive(_clock.after(timeout))
             if created is None:
                 raise Silence("the member has not started the watch in time")
             self._check_canceled(created)
             self._stream = stream
-            self._check_open()
         except BaseException:
-            stream.connection.close()
+            stream.close()
             raise
 
     def _check_history(self, present: Message) -> None:
@@ -228,7 +251,7 @@ class Watcher:
             raise from_api(message.get("cancel_reason", "the member has canceled the watch"), UNKNOWN)
 
     def _compacted(self, why: str) -> Compacted:
-        problem = f"the watch of {self._key!r} cannot continue after revision {self.position}"
+        problem = f"the watch of {self.key!r} cannot continue after revision {self.position}"
         return Compacted(f"{problem}, because {why}: read the keys again", "compacted")
 
     def _accept(self, message: Message) -> list[Event]:

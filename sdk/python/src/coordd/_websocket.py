@@ -1,4 +1,4 @@
-"""WebSockets. httpx makes the connection and the upgrade, and wsproto handles the frames."""
+"""WebSockets. wsproto handles the frames."""
 
 import base64
 import json
@@ -9,8 +9,7 @@ from wsproto.events import CloseConnection, Ping, TextMessage
 
 from . import _http
 from ._errors import Failure, Refused
-from ._http import Message
-from ._runtime import Connection
+from ._http import Channel, Message, Request
 
 # No message of gRPC is larger.
 MAX_MESSAGE = 2 << 30
@@ -58,21 +57,20 @@ class Codec:
         return None
 
 
-async def upgrade(connection: Connection, url: str, headers: dict[str, str], timeout: float) -> None:
-    """Turns a new connection into a WebSocket."""
+async def upgrade(channel: Channel, url: str, headers: dict[str, str], timeout: float) -> None:
+    """Turns a new connection into a WebSocket for watches."""
     headers = headers | {
         "Connection": "Upgrade",
         "Upgrade": "websocket",
         "Sec-WebSocket-Version": "13",
         "Sec-WebSocket-Key": base64.b64encode(os.urandom(16)).decode(),
     }
-    with _http.failures():
-        response = await connection.send(_http.request("GET", url, headers, b"", timeout))
-    if response.status_code in (200, 405, 426, 501):
+    status, body = await channel.exchange(Request("GET", "/v3/watch"), headers, timeout)
+    if status in (200, 405, 426, 501):
         raise Refused(
             f"{url} accepts no WebSocket, which a watch needs: let the proxy pass on the headers Upgrade and "
             "Connection with HTTP/1.1, as in coordd's examples/proxies/nginx.conf"
         )
-    if response.status_code != 101:
+    if status != 101:
         # With this status, decode always raises.
-        _http.decode(response.content, response.status_code)
+        _http.decode(body, status)

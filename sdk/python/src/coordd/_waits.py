@@ -1,0 +1,143 @@
+"""How the coroutines of this package wait, and how a thread drives one of them.
+
+A coroutine suspends only by awaiting a Wait. The function block drives it on the caller's thread, and an Engine drives
+many on its own. The coroutines do not know asyncio.
+
+An exception from a signal handler may interrupt everything here at any point. So no thread ever holds a mutex that
+another one waits for.
+"""
+
+import _thread
+import contextlib
+import selectors
+import sys
+import threading
+import time
+from collections.abc import Callable, Coroutine, Generator
+from dataclasses import dataclass
+from typing import Any, TypeVar, cast
+
+from . import _clock
+
+T = TypeVar("T")
+
+Job = Coroutine[Any, Any, T]
+
+FOREVER = float("inf")
+
+# Unlike epoll and kqueue, these keep no state in the kernel that a forked child would share with its parent.
+Selector: type[selectors.BaseSelector] = getattr(selectors, "PollSelector", selectors.SelectSelector)
+
+# Python postpones the handler of a signal that arrives just before a thread blocks. So threads wake up this often.
+_SLICE = 0.5
+
+
+class Flag(threading.Event):
+    """An event for threads and coroutines. An interrupted wait of its base class can block set forever."""
+
+    def __init__(self) -> None:
+        self._flag = False
+        # The method set calls these functions. They must not block, and must tolerate further calls.
+        self.listeners: dict[Callable[[], object], None] = {}
+
+    def is_set(self) -> bool:
+        return self._flag
+
+    def set(self) -> None:
+        self._flag = True
+        for listener in self.listeners.copy():
+            listener()
+
+    def clear(self) -> None:
+        self._flag = False
+
+    def wait(self, timeout: float | None = None) -> bool:
+        deadline = _clock.after(timeout)
+        gate = threading.Lock()
+        gate.acquire()
+
+        def open_gate() -> None:
+            with contextlib.suppress(RuntimeError):
+                gate.release()
+
+        try:
+            self.listeners[open_gate] = None
+            while not self._flag and (left := deadline - _clock.now()) > 0:
+                if gate.acquire(timeout=min(left, _SLICE)):
+                    return True
+        finally:
+            self.listeners.pop(open_gate, None)
+        return self._flag
+
+    async def until(self, deadline: float = FOREVER) -> bool:
+        """Waits in a coroutine, and reports whether the flag is set."""
+        if not self._flag:
+            await Wait(deadline, self)
+        return self._flag
+
+
+@dataclass(slots=True, eq=False)
+class Wait:
+    """A wait until a deadline. It ends earlier if its flag is set, or if its descriptor has one of the events."""
+
+    deadline: float
+    flag: Flag | None = None
+    descriptor: int = -1
+    events: int = 0
+
+    def __await__(self) -> Generator["Wait", None, None]:
+        yield self
+
+
+def block(job: Job[T]) -> T:
+    """Runs a coroutine to its end on this thread."""
+    try:
+        while True:
+            wait: Wait = job.send(None)
+            timeout = max(wait.deadline - _clock.now(), 0)
+            if wait.flag:
+                wait.flag.wait(timeout)
+            elif wait.events:
+                selector = Selector()
+                selector.register(wait.descriptor, wait.events)
+                selector.select(min(timeout, _SLICE))
+            else:
+                time.sleep(timeout)
+    except StopIteration as end:
+        return cast(T, end.value)
+    finally:
+        job.close()
+
+
+class NoThread(RuntimeError):
+    """The process has too many threads, or is exiting."""
+
+
+def start_once(running: _thread.LockType, name: str, function: Callable[[], None]) -> None:
+    """Runs a function in a daemon thread, unless running is locked. The thread locks it, and the function unlocks it.
+
+    An interrupted Thread.start can leave its thread blocked, so a bare thread makes that call.
+    """
+    started = Flag()
+
+    def launch() -> None:
+        first = running.acquire(blocking=False)
+        started.set()
+        if first:
+            try:
+                threading.Thread(target=function, name=f"coordd {name}", daemon=True).start()
+            except RuntimeError:
+                function()
+
+    if running.locked():
+        return
+    if sys.is_finalizing():
+        raise NoThread("the interpreter is exiting")
+    try:
+        _thread.start_new_thread(launch, ())
+    except RuntimeError as error:
+        # A subclass comes from a signal handler.
+        if type(error) is not RuntimeError:
+            raise
+        raise NoThread(f"cannot start the client's thread: {error}") from None
+    started.wait(_SLICE)
