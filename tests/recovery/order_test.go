@@ -349,6 +349,8 @@ func TestOrdersAfterLostDisks(t *testing.T) {
 	p.wipe(p.Members...)
 	p.Start(t)
 	p.put("in the empty cluster")
+	refused(t, []string{"serves", "choose the data", "--use " + backupDir(m)},
+		slices.Concat([]string{"rebuild", "--dry-run", "--"}, m.Args())...)
 	first := p.plan(m, "--use", file)
 	p.give(first, p.Members...)
 	p.serve(p.Members, "first", "saved")
@@ -391,6 +393,25 @@ func TestOrderForAnotherCluster(t *testing.T) {
 	p.give(order, p.Members...)
 	p.waits(p.Members[0], "If the order is for another cluster, remove it")
 	p.wantRebuilds(0)
+}
+
+// The order that fills staging with a snapshot of production does nothing to production.
+func TestOrderOfStagingInProduction(t *testing.T) {
+	t.Parallel()
+	production, staging := newPods(t, "join"), newPods(t, "join")
+	production.put("saved")
+	file := save(t, production.Leader(t))
+	production.put("later")
+	dryRun := slices.Concat([]string{"rebuild", "--dry-run", "--use", file, "--"}, staging.Members[0].Args())
+	if r := cluster.Run(t, limit, dryRun...); strings.Contains(r.Stdout, "on=") {
+		t.Errorf("the plan has an order although production serves: %+v", r)
+	}
+	production.Kill()
+	order := staging.plan(staging.Members[0], "--use", file)
+	staging.give(order, staging.Members...)
+	staging.serve(staging.Members, "first", "saved")
+	production.give(order, production.Members...)
+	production.serve(production.Members, "first", "saved", "later")
 }
 
 // Peers need the secret, also to see that a member waits.

@@ -29,8 +29,12 @@ func chooseAmong(some, all []*Source) (*Source, error) {
 	newest := newestOf(usable)
 	for _, s := range sources {
 		if s.Problem != "" && !coveredBy(s, usable) {
-			text := keytext.Sprintf("%v may have the newest writes, but cannot be used: %s.\n%s",
-				s, s.Problem, waysAround(s, newest, all))
+			obstacle := "cannot be used"
+			if len(s.timelines) > 0 {
+				obstacle = "needs a choice"
+			}
+			text := keytext.Sprintf("%v may have the newest writes, but %s: %s.\n%s",
+				s, obstacle, s.Problem, waysAround(s, newest, all))
 			return nil, &Refusal{Guard: guardUnusable, Text: text, Source: s}
 		}
 	}

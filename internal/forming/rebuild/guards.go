@@ -4,6 +4,7 @@ package rebuild
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -52,6 +53,10 @@ func (f *facts) decide() (*Source, error) {
 	if chosen != nil {
 		return chosen, f.check(chosen)
 	}
+	if serves, ok := errors.AsType[*Refusal](f.checkAlone()); ok && serves.Guard == guardServes && offersChoices(err) {
+		// Members in containers stop only with an order, and the plan prints that only for a choice.
+		return nil, refuse(guardServes, "%v.\nWith --dry-run, you can already choose the data: %v", serves, err)
+	}
 	err = f.withSurvivors(err)
 	if signs := f.signsOfOthers(); len(signs) > 0 && !f.force {
 		// This refusal does not name --force, because the objections to the source are not known yet.
@@ -59,6 +64,12 @@ func (f *facts) decide() (*Source, error) {
 		err = refuse(o.guard, "%s: %s.%s\nIf %s, this remains: %v", o.reason, o.advice, indented(o.sides), o.unless, err)
 	}
 	return nil, cmp.Or(f.checkAlone(), err)
+}
+
+// offersChoices reports whether a refusal lists sources among which the operator must choose.
+func offersChoices(err error) bool {
+	refusal, ok := errors.AsType[*Refusal](err)
+	return ok && (refusal.Guard == guardUndecided || refusal.Guard == guardUnusable)
 }
 
 // check returns the refusal of a rebuild from a source. What a running member proves cannot be overridden: the

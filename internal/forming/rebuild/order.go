@@ -37,7 +37,7 @@ func OptionsOf(o *order.Order) (options Options, err error) {
 func (r *rebuilding) order(chosen *Source) string {
 	o := order.Order{
 		On:         r.plan.Name,
-		Clusters:   []uint64{r.own.Origin, chosen.Origin},
+		Clusters:   r.clustersHere(chosen),
 		At:         r.Target.At,
 		Rev:        r.Target.Revision,
 		Use:        r.Use,
@@ -60,14 +60,34 @@ func (r *rebuilding) order(chosen *Source) string {
 		o.Seen = max(o.Seen, s.Revision)
 	}
 	for _, p := range r.peers {
-		if p.listed || slices.ContainsFunc(r.sources, p.belongsTo) {
-			o.Clusters = append(o.Clusters, p.peerInfo.GetOrigin())
+		if r.runsHere(p) {
 			o.Seen = max(o.Seen, p.peerInfo.GetRevision())
+		} else if p.serves && p.belongsTo(chosen) {
+			// No order of these members would stop that cluster.
+			return ""
 		}
 	}
-	o.Clusters = slices.DeleteFunc(o.Clusters, func(origin uint64) bool { return origin == 0 })
 	if len(o.Clusters) == 0 || len(r.From) > 0 || len(r.plan.Overridden) > 0 || r.plan.NameUnknown {
 		return ""
 	}
 	return o.String()
 }
+
+// clustersHere returns the origins that an order must name. A chosen file may come from a cluster that serves elsewhere,
+// on which the order must have no effect.
+func (r *rebuilding) clustersHere(chosen *Source) []uint64 {
+	origins := []uint64{r.own.Origin}
+	for _, p := range r.peers {
+		if r.runsHere(p) {
+			origins = append(origins, p.peerInfo.GetOrigin())
+		}
+	}
+	onlyWitness := slices.Max(origins) == 0
+	if chosen.Kind != Snapshot || r.ranHere(chosen) || onlyWitness {
+		origins = append(origins, chosen.Origin)
+	}
+	return slices.DeleteFunc(origins, func(origin uint64) bool { return origin == 0 })
+}
+
+// runsHere reports whether the settings or the data of this member know another one.
+func (r *rebuilding) runsHere(p peer) bool { return p.listed || p.belongsTo(r.own) }
