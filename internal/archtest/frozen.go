@@ -33,7 +33,7 @@ var frozenExports = map[string]int{
 	"member":                 96,
 	"mvcc":                   89,
 	"mvcc/backend":           206,
-	"mvcc/index":             45,
+	"mvcc/index":             46,
 	"mvcc/query":             10,
 	"peer":                   114,
 	"pkg/backoff":            5,

@@ -1,6 +1,10 @@
 package index
 
-import "github.com/coordd/coordd/mvcc/backend"
+import (
+	"iter"
+
+	"github.com/coordd/coordd/mvcc/backend"
+)
 
 // Has reports whether the row id is among the changes of key.
 func (s Snapshot) Has(key []byte, id backend.RowID) (ok bool) {
@@ -11,10 +15,33 @@ func (s Snapshot) Has(key []byte, id backend.RowID) (ok bool) {
 }
 
 // Touched reports whether a key in [from, to) has an entry, live or dead. A to of one zero byte is no upper end.
+//
+// Deprecated: Use [Snapshot.Rows].
 func (s Snapshot) Touched(from, to []byte) bool {
 	it := s.seek(from, walkAll, 0)
 	e := it.next()
 	return e != nil && (string(to) == "\x00" || e.key < string(to))
+}
+
+// Rows iterates over rows of the keys in [from, to), in the order of the keys: the row that each key had at main
+// revision base, and its later ones up to main revision last, including tombstones.
+func (s Snapshot) Rows(from, to []byte, base, last int64) iter.Seq2[*Entry, backend.CheckedRow] {
+	return func(yield func(*Entry, backend.CheckedRow) bool) {
+		it := s.seek(from, walkAll, 0)
+		for e := it.next(); e != nil && (to == nil || e.key < string(to)); e = it.next() {
+			if c, ok := e.changeAt(base); ok && !c.dead() && !yield(e, c.row()) {
+				return
+			}
+			for c, i := e.last, len(e.older); c.main > base; c = e.older[i] {
+				if c.main <= last && !yield(e, c.row()) {
+					return
+				}
+				if i--; i < 0 {
+					break
+				}
+			}
+		}
+	}
 }
 
 // ChangesAfter returns the number of changes after main revision main.

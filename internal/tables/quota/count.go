@@ -46,8 +46,8 @@ func (t *Table) Due() bool {
 	return t.due > 0
 }
 
-// Count returns the requests that end all counts that are due. It reads the rows once, unless the prefixes have no
-// versions at all. The errors are those of [mvcc.Store.EachVersion]. After errs.ErrFutureRev and
+// Count returns the requests that end all counts that are due. Its cost follows the number of versions below their
+// prefixes. The errors are those of [mvcc.Store.EachVersion]. After errs.ErrFutureRev and
 // errs.ErrCompacted, the apply loop was between two states, and the caller should try again.
 func (t *Table) Count(ctx context.Context) ([]*requestpb.QuotaCountRequest, error) {
 	quotas, at := t.copy(func(q *quota) bool { return q.counted < t.compacted })

@@ -14,7 +14,8 @@
 //
 // A count computes the base. It is due after a quota was created, after each compaction, and in a new cluster that has
 // the data of another one. The leader reads the rows at one revision ([Table.Count]), and proposes the result. That is
-// valid whenever it arrives, since later writes only change written.
+// valid whenever it arrives, since later writes only change written. The index leads to the rows below the prefixes, so
+// the cost of a count does not depend on the rest of the store.
 //
 // The member that receives a put usually refuses it before it is replicated if it does not fit. Its values then reach
 // neither the WAL nor the archive.
