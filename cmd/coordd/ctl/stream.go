@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/pkg/backoff"
@@ -29,8 +30,13 @@ const terminalCheckInterval = 3 * time.Second
 // member responds at first. If none responds later, the command waits until one does, and stream reports it.
 func (s *settings) stream(cmd *cobra.Command, do func(ctx context.Context, c *client.Client, p *output.Printer) error) error {
 	return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
-		if err := s.reach(ctx, c); err != nil {
+		answer := s.probe(ctx, c)
+		if err := unreached(c, answer); err != nil {
 			return err
+		}
+		if s.lacksGRPC(ctx, c, answer) {
+			terminal.Warn(cmd, "the endpoint answers gRPC calls with the HTTP status 404, "+
+				"so this command may wait forever: "+exit.NoGRPCStep+".")
 		}
 		checks, cancel := context.WithCancel(ctx)
 		var wg sync.WaitGroup
@@ -43,9 +49,32 @@ func (s *settings) stream(cmd *cobra.Command, do func(ctx context.Context, c *cl
 
 // reach returns an error if no member of a cluster with a quorum responds within --command-timeout.
 func (cn *connection) reach(ctx context.Context, c *client.Client) error {
+	return unreached(c, cn.probe(ctx, c))
+}
+
+// probe returns the error of a call that needs a quorum.
+func (cn *connection) probe(ctx context.Context, c *client.Client) error {
 	ctx, cancel := cn.callContext(ctx)
 	defer cancel()
 	_, err := c.MemberList(ctx)
+	return err
+}
+
+// lacksGRPC reports whether an endpoint, whose probe has returned err, seems to have no route for gRPC. A stream then
+// gets no error, because its request never ends. A gateway may pass on only the calls for keys, so one of those must
+// fail, too.
+func (cn *connection) lacksGRPC(ctx context.Context, c *client.Client, err error) bool {
+	if err == nil || !errtext.LacksGRPC(err) {
+		return false
+	}
+	ctx, cancel := cn.callContext(ctx)
+	defer cancel()
+	_, err = c.Get(ctx, "\x00", client.WithCountOnly())
+	return err != nil && errtext.LacksGRPC(err)
+}
+
+// unreached returns the error of a probe with advice, or nil if a member of a cluster with a quorum may have answered.
+func unreached(c *client.Client, err error) error {
 	switch {
 	case errors.Is(err, errs.ErrNoLeader):
 		return exit.AdviseDoctor(err, withoutLeader(c.Endpoints()))

@@ -3,6 +3,8 @@ package ctl
 import (
 	"bytes"
 	"context"
+	"net/http"
+	"path"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // silentConn is a connection to a member that does not respond until it is up.
@@ -62,5 +65,36 @@ func TestStreamReportsLostConnection(t *testing.T) {
 		}
 		cancel()
 		<-done
+	})
+}
+
+func TestWatchWarnsOfABalancerWithoutGRPC(t *testing.T) {
+	inLab(t, func(l *lab) {
+		for _, x := range []struct {
+			address string
+			// ranges is the status with which reads of keys are answered.
+			ranges int
+			warns  bool
+		}{{"balancer:2379", http.StatusNotFound, true}, {"gateway:2379", http.StatusForbidden, false}} {
+			server := &http.Server{Protocols: new(http.Protocols)}
+			server.Protocols.SetUnencryptedHTTP2(true)
+			server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				switch path.Base(r.URL.Path) {
+				case "Range":
+					w.WriteHeader(x.ranges)
+				case "Watch":
+					l.wait(20 * time.Second)
+					fallthrough
+				default:
+					w.WriteHeader(http.StatusNotFound)
+				}
+			})
+			go server.Serve(must.Get(l.network.Listen(x.address))(l.t))
+			out, _ := l.run("watch key --endpoints " + x.address)
+			if strings.HasPrefix(out, "Warning: the endpoint answers gRPC calls with the HTTP status 404") != x.warns {
+				l.t.Errorf("%s: %s", x.address, out)
+			}
+			must.OK(l.t, server.Close())
+		}
 	})
 }
