@@ -21,6 +21,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/fanout"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/operator/servicelist"
@@ -135,7 +136,8 @@ func (c *collector) search(ctx context.Context, cl *client.Client, now time.Time
 			Timeout: callTime,
 			Until:   begin.Add(searchTime),
 		}
-		_ = s.Prefix(ctx, "") // the report has the error
+		// The member is near, so one call at a time is fast enough, and needs the least of its memory.
+		_ = s.Prefix(fanout.WithWidth(ctx, 1), "") // the report has the error
 		c.searched = count(s.Report().Findings(nil, nil), true)
 		c.nextSearch = time.Now().Add(min(restFactor*time.Since(begin), maxRest))
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
@@ -74,15 +75,15 @@ func refuseAccount(format string, args ...any) error {
 }
 
 // plan finds what is missing, and changes nothing.
-func (a *account) plan(ctx context.Context, c *client.Client) error {
-	owners, err := c.LeaseOwners(ctx)
+func (a *account) plan(calls *calls, c *client.Client) error {
+	owners, err := c.LeaseOwners(calls.next())
 	if errors.Is(err, errs.ErrOwnersUnsupported) { // generations have the same format level
 		return errs.ErrCredentialsUnsupported
 	} else if err != nil {
 		return err
 	}
 	u := c.Users()
-	user, err := u.Get(ctx, a.name)
+	user, err := u.Get(calls.next(), a.name)
 	if err != nil && !errors.Is(err, errs.ErrUserNotFound) {
 		return err
 	}
@@ -92,14 +93,21 @@ func (a *account) plan(ctx context.Context, c *client.Client) error {
 	if a.name == root {
 		a.roles = append(a.roles, root)
 	}
-	for _, name := range slices.Concat(a.granted, a.roles) {
+	read := func(ctx context.Context, name string) (*rpcpb.AuthRoleGetResponse, error) {
 		role, err := u.Role(ctx, name)
 		if err != nil && name != root { // that role need not exist
-			return fmt.Errorf("role %q: %w", name, err)
+			return nil, fmt.Errorf("role %q: %w", name, err)
 		}
-		a.result[name] = role.GetPerm()
+		return role, nil
 	}
-	if err := a.planOwnRole(ctx, u); err != nil {
+	keep := func(name string, role *rpcpb.AuthRoleGetResponse) error {
+		a.result[name] = role.GetPerm()
+		return nil
+	}
+	if err := readEach(calls, "roles", slices.Concat(a.granted, a.roles), read, keep); err != nil {
+		return err
+	}
+	if err := a.planOwnRole(calls, u); err != nil {
 		return err
 	}
 	if len(a.missing) > 0 && findOwner(owners, a.name).GetMaxLeases() != 0 {
@@ -118,11 +126,11 @@ func (a *account) plan(ctx context.Context, c *client.Client) error {
 }
 
 // planOwnRole finds the missing prefixes. It returns an error if the role has another purpose.
-func (a *account) planOwnRole(ctx context.Context, u client.Users) error {
+func (a *account) planOwnRole(calls *calls, u client.Users) error {
 	if len(a.prefixes) == 0 {
 		return nil
 	}
-	role, err := u.Role(ctx, a.name)
+	role, err := u.Role(calls.next(), a.name)
 	if err != nil && !errors.Is(err, errs.ErrRoleNotFound) {
 		return err
 	}
@@ -147,38 +155,35 @@ func (a *account) planOwnRole(ctx context.Context, u client.Users) error {
 	if role == nil || owned && len(a.missing) == 0 {
 		return nil
 	}
-	return a.checkSoleUser(ctx, u)
+	return a.checkSoleUser(calls, u)
 }
 
 // checkSoleUser returns an error if another user has the role of the account.
-func (a *account) checkSoleUser(ctx context.Context, u client.Users) error {
-	all, err := u.List(ctx)
-	for _, name := range all.GetUsers() {
-		other, err := u.Get(ctx, name)
-		if err != nil && !errors.Is(err, errs.ErrUserNotFound) {
-			return err
-		}
+func (a *account) checkSoleUser(calls *calls, u client.Users) error {
+	return eachUser(calls, u, func(name string, other *rpcpb.AuthUserGetResponse) error {
 		if name != a.name && slices.Contains(other.GetRoles(), a.name) {
 			return refuseAccount("role %q exists, and user %q has it", a.name, name)
 		}
-	}
-	return err
+		return nil
+	})
 }
 
 // create carries out the plan in steps that can be repeated, and returns the user's generation.
-func (a *account) create(ctx context.Context, u client.Users) (generation string, err error) {
+func (a *account) create(calls *calls, u client.Users) (generation string, err error) {
 	if !a.exists {
-		if _, err := u.AddWithoutPassword(ctx, a.name); err != nil && !errors.Is(err, errs.ErrUserAlreadyExist) {
+		_, err := u.AddWithoutPassword(calls.next(), a.name)
+		if err != nil && !errors.Is(err, errs.ErrUserAlreadyExist) {
 			return "", err
 		}
 	}
 	if len(a.missing) > 0 {
-		if _, err := u.AddRole(ctx, a.name); err != nil && !errors.Is(err, errs.ErrRoleAlreadyExist) {
+		if _, err := u.AddRole(calls.next(), a.name); err != nil && !errors.Is(err, errs.ErrRoleAlreadyExist) {
 			return "", err
 		}
 	}
 	for _, prefix := range a.missing {
-		if _, err := u.Grant(ctx, a.name, a.permission(prefix).PermType, prefix, client.WithPrefix()); err != nil {
+		_, err := u.Grant(calls.next(), a.name, a.permission(prefix).PermType, prefix, client.WithPrefix())
+		if err != nil {
 			return "", err
 		}
 	}
@@ -186,11 +191,11 @@ func (a *account) create(ctx context.Context, u client.Users) (generation string
 		if slices.Contains(a.granted, role) {
 			continue
 		}
-		if _, err := u.GrantRole(ctx, a.name, role); err != nil {
+		if _, err := u.GrantRole(calls.next(), a.name, role); err != nil {
 			return "", err
 		}
 	}
-	return u.EnsureGeneration(ctx, a.name)
+	return u.EnsureGeneration(calls.next(), a.name)
 }
 
 // rights describes all that the user may do, including what it could do before.

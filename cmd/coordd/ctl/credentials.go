@@ -192,28 +192,25 @@ func (i *issuing) issue(ctx context.Context, c *client.Client, p *output.Printer
 		return exit.Errorf(exit.IO, "cannot use --out: %w", err)
 	}
 	var next credfiles.Folder
-	for _, step := range []func(context.Context) error{
-		func(ctx context.Context) error { return i.checkCluster(ctx, c) },
-		func(ctx context.Context) error { return i.checkFolder(ctx, c, old) },
-		func(ctx context.Context) error { return i.account.plan(ctx, c) },
-		func(ctx context.Context) (err error) {
+	for _, step := range []func(*calls) error{
+		func(calls *calls) error { return i.checkCluster(calls.next(), c) },
+		func(calls *calls) error { return i.checkFolder(calls.next(), c, old) },
+		func(calls *calls) error { return i.account.plan(calls, c) },
+		func(calls *calls) (err error) {
 			if i.revoke {
-				i.revoked, err = c.Users().RevokeCredentials(ctx, i.order.User)
+				i.revoked, err = c.Users().RevokeCredentials(calls.next(), i.order.User)
 			}
 			return err
 		},
-		func(ctx context.Context) (err error) {
-			if i.order.Generation, err = i.account.create(ctx, c.Users()); err == nil {
+		func(calls *calls) (err error) {
+			if i.order.Generation, err = i.account.create(calls, c.Users()); err == nil {
 				next, err = old.Renew(i.order)
 			}
 			return err
 		},
-		func(ctx context.Context) error { return i.try(ctx, next) },
+		func(calls *calls) error { return i.try(calls.next(), next) },
 	} {
-		ctx, cancel := i.s.callContext(ctx)
-		err := step(ctx)
-		cancel()
-		if err != nil {
+		if err := i.s.series(ctx, i.cmd, step); err != nil {
 			return asRoot(err, "credentials")
 		}
 	}

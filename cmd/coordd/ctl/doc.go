@@ -15,10 +15,14 @@
 //
 // Each command creates a client and sends one request, which must finish within --command-timeout.
 // The commands watch, lease keep-alive, lock, elect, snapshot save and make-mirror have no such
-// limit and can be interrupted. For history, revert and locks, it applies to each response.
+// limit and can be interrupted. For history, revert, locks, ls, dump and load, it applies to each response.
 // The command passes the response to a printer as a view, which has
 // one form for each format of --write-out. If the view lacks the form, the exit code is 4. All
 // output goes to the writers of the command, never directly to the standard output of the process.
+//
+// No command waits for a round trip for each object. Where the API reads only one role, user, lease or range at a time,
+// package fanout keeps many calls in flight. In tenant add, user get and credentials, the default of --command-timeout
+// applies to each call (calls.go). TestRoundTrips has a limit for each command.
 //
 // # Input
 //

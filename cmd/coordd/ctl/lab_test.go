@@ -38,6 +38,7 @@ type lab struct {
 	links   *testbed.Links
 	flags   func(*embed.Config) // changes the settings of each member that starts
 	env     map[string]string
+	stdin   string // of each command
 
 	mu    sync.Mutex
 	nodes map[string]*embed.Node
@@ -192,7 +193,7 @@ func (l *lab) runTo(out, errOut io.Writer, line string) int {
 	root := &cobra.Command{Use: "coordd", SilenceErrors: true, SilenceUsage: true}
 	root.SetOut(out)
 	root.SetErr(errOut)
-	root.SetIn(strings.NewReader(""))
+	root.SetIn(strings.NewReader(l.stdin))
 	peers := new(ask.Port)
 	peers.Dialing.Dialer = l.network.Dial
 	root.AddCommand(commands(&settings{

@@ -17,12 +17,11 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/lockview"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/internal/operator/locklist"
 	"github.com/coordd/coordd/internal/operator/servicelist"
 )
-
-// parallelLocks is the number of locks that the command locks reads at the same time.
-const parallelLocks = 8
 
 // searchTime is the time for which the commands locks and doctor search for jobs and groups.
 const searchTime = 10 * time.Second
@@ -69,14 +68,16 @@ The exit code is 1 if a listed lock could not be read. --command-timeout limits 
 				if forget {
 					return search.Forget(ctx, prefix)
 				}
-				l, err := s.findLocks(ctx, c, prefix, limit, entries)
+				l, err := s.findLocks(ctx, cmd, c, prefix, limit, entries)
 				if err != nil {
 					return err
 				}
 				if limit > 0 {
 					search.Until = time.Now().Add(searchTime)
 				}
+				searched := waiting.BeginUsual(ctx, "searching for periodic jobs and groups")
 				err = search.Prefix(ctx, prefix)
+				searched()
 				if err = cmp.Or(err, search.Unread); err != nil {
 					err = fmt.Errorf("cannot list the periodic jobs and groups: %w", err)
 				}
@@ -94,7 +95,9 @@ The exit code is 1 if a listed lock could not be read. --command-timeout limits 
 }
 
 // findLocks returns at most limit locks below a prefix, each with at most entries holders and waiters.
-func (s *settings) findLocks(ctx context.Context, c *client.Client, prefix string, limit, entries int64) (*lockview.Listing, error) {
+func (s *settings) findLocks(
+	ctx context.Context, cmd *cobra.Command, c *client.Client, prefix string, limit, entries int64,
+) (*lockview.Listing, error) {
 	list := func(ctx context.Context, r *coorddpb.ListLocksRequest) (*coorddpb.ListLocksResponse, error) {
 		ctx, cancel := s.callContext(ctx)
 		defer cancel()
@@ -109,10 +112,12 @@ func (s *settings) findLocks(ctx context.Context, c *client.Client, prefix strin
 	case err != nil:
 		return nil, err
 	}
+	progress := terminal.NewCount(cmd, "locks read")
+	defer progress.End()
 	locks, err := locklist.Read(ctx, list, names, locklist.Options{
 		Entries:  entries,
-		Parallel: parallelLocks,
 		Since:    true,
+		Progress: progress.Update,
 	})
 	released := func(l locklist.Lock) bool { return l.Holding == 0 && l.Err == nil }
 	return &lockview.Listing{Prefix: prefix, Locks: slices.DeleteFunc(locks, released), More: more}, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
@@ -29,23 +30,26 @@ func (cn *connection) readablePart(ctx context.Context, cmd *cobra.Command, keys
 		return nil, refusal
 	}
 	view := cn.viewOf(cmd, keys.Client, keyspace.Of)
-	ctx, cancel := context.WithTimeout(ctx, keys.Timeout)
-	defer cancel()
+	calls := cn.newCalls(ctx, cmd)
+	defer calls.end()
+	// A terminal would mix the progress into a dump.
+	calls.quiet = cmd.Name() == "dump" && terminal.Of(cmd.OutOrStdout()) != nil
 	if !view.Known {
 		terminal.Warn(cmd, "a proxy does not report its namespace. If it has one, keys that the user may read can be left out or refused: "+
 			"name a prefix that the user may read entirely, or connect to a member.")
 	}
-	user, err := keys.Client.Users().Get(ctx, cn.userName())
+	u := keys.Client.Users()
+	user, err := u.Get(calls.next(), cn.userName())
 	if err != nil {
 		return nil, err
 	}
 	var all []*authpb.Permission
-	for _, name := range user.Roles {
-		role, err := keys.Client.Users().Role(ctx, name)
-		if err != nil {
-			return nil, err
-		}
+	err = readEach(calls, "roles", user.Roles, u.Role, func(_ string, role *rpcpb.AuthRoleGetResponse) error {
 		all = append(all, role.Perm...)
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	sc, _ := keytree.Permitted(all)
 	if sc = sc.InNamespace(view.Namespace).Within(keys.Span()); len(sc) == 0 {

@@ -3,7 +3,6 @@ package ctl
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -48,7 +47,8 @@ func newTenantAdd(s *settings) *cobra.Command {
 		Long: "Creates a user and a role of this name, which may use only one prefix. Sets the quota of that prefix, and\n" +
 			"isolates the user's leases. The password is read as for `user add`.\n" +
 			"Repeat the command after an interruption. An existing user keeps its password.\n" +
-			"`quota set` and `lease isolate` change the limits.",
+			"`quota set` and `lease isolate` change the limits.\n" +
+			"The default of --command-timeout applies to each call. If you set the flag, it limits the whole command.",
 		Example: "  coordd tenant add shop --keys 100000 --bytes 256MiB --user root",
 		Args:    cliargs.Arguments(1, 1, "a name"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -67,8 +67,8 @@ func newTenantAdd(s *settings) *cobra.Command {
 				return exit.Errorf(exit.Arguments, "the role %s can read all keys: choose another name for the tenant", t.name)
 			}
 			t.prefix = cmp.Or(t.prefix, "/tenants/"+t.name+"/")
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
-				if err := t.add(ctx, c, p); err != nil || t.exists {
+			return s.runSeries(cmd, func(calls *calls, c *client.Client, p *output.Printer) error {
+				if err := t.add(calls, c, p); err != nil || t.exists {
 					return err
 				}
 				prefix := history.Keys{
@@ -77,7 +77,7 @@ func newTenantAdd(s *settings) *cobra.Command {
 					Prefix:  true,
 					Timeout: s.commandTimeout,
 				}
-				warnOfPredecessor(ctx, prefix, p)
+				warnOfPredecessor(calls.next(), prefix, p)
 				return nil
 			})
 		},
@@ -91,19 +91,19 @@ func newTenantAdd(s *settings) *cobra.Command {
 }
 
 // add checks the tenant against the cluster, and creates the parts that are missing.
-func (t *tenant) add(ctx context.Context, c *client.Client, p *output.Printer) error {
-	owners, err := c.LeaseOwners(ctx) // fails below the format level, before any change
+func (t *tenant) add(calls *calls, c *client.Client, p *output.Printer) error {
+	owners, err := c.LeaseOwners(calls.next()) // fails below the format level, before any change
 	if err == nil {
-		err = t.checkName(ctx, c.Users())
+		err = t.checkName(calls, c.Users())
 	}
 	if err == nil {
-		err = t.checkPrefix(ctx, c)
+		err = t.checkPrefix(calls, c)
 	}
 	if err != nil {
 		return asRoot(err, "tenants")
 	}
 	limit := t.leases.of(t.name, owners)
-	r, err := t.create(ctx, c, p, limit)
+	r, err := t.create(calls, c, p, limit)
 	if err != nil {
 		fmt.Fprintln(p.ErrOut, "Note: the tenant may be incomplete. It is safe to repeat the command.")
 		return asRoot(err, "tenants")
@@ -111,8 +111,8 @@ func (t *tenant) add(ctx context.Context, c *client.Client, p *output.Printer) e
 	if n := findOwner(owners, t.name).GetLeases(); n > 0 && !t.exists {
 		fmt.Fprintf(p.ErrOut, "Note: the tenant can use and revoke the leases that a user of its name has granted before (%d).\n", n)
 	}
-	noteIsolation(ctx, c, p, findOwner(owners, t.name).GetLeases(), limit)
-	for _, note := range storeNotes(ctx, c) {
+	noteIsolation(calls.next(), c, p, findOwner(owners, t.name).GetLeases(), limit)
+	for _, note := range storeNotes(calls, c) {
 		p.Note("Note: %s", note)
 	}
 	return p.Show(output.Done(r, "Tenant %s has the prefix %s, %s, and up to %d isolated leases",
@@ -135,9 +135,9 @@ func limitsText(q client.QuotaLimits) string {
 }
 
 // storeNotes returns the settings of members that do not suit tenants.
-func storeNotes(ctx context.Context, c *client.Client) (notes []string) {
-	quotas, failed := c.Quotas(ctx)
-	d, err := c.Describe(ctx, "")
+func storeNotes(calls *calls, c *client.Client) (notes []string) {
+	quotas, failed := c.Quotas(calls.next())
+	d, err := c.Describe(calls.next(), "")
 	if err = cmp.Or(failed, err); err != nil {
 		return []string{fmt.Sprintf("could not check the size of the store and its compaction: %v", err)}
 	}
@@ -176,9 +176,9 @@ func permittedBytes(quotas []*client.Quota) (sum uint64) {
 }
 
 // checkName returns an error if a user or a role of the tenant's name has another purpose.
-func (t *tenant) checkName(ctx context.Context, u client.Users) error {
+func (t *tenant) checkName(calls *calls, u client.Users) error {
 	const cure = "nothing was changed: repeat its --prefix, choose another name, or use `quota set` and `lease isolate`"
-	user, err := u.Get(ctx, t.name)
+	user, err := u.Get(calls.next(), t.name)
 	if err != nil && !errors.Is(err, errs.ErrUserNotFound) {
 		return err
 	}
@@ -188,7 +188,7 @@ func (t *tenant) checkName(ctx context.Context, u client.Users) error {
 			return exit.Advise(fmt.Errorf("user %q exists, and has the role %q", t.name, role), cure)
 		}
 	}
-	role, err := u.Role(ctx, t.name)
+	role, err := u.Role(calls.next(), t.name)
 	if err != nil && !errors.Is(err, errs.ErrRoleNotFound) {
 		return err
 	}
@@ -202,8 +202,8 @@ func (t *tenant) checkName(ctx context.Context, u client.Users) error {
 
 // checkPrefix returns an error if the keys of the prefix belong to another role: one with a permission within the prefix,
 // or for a wider prefix that has a quota. A role for all tenants has neither.
-func (t *tenant) checkPrefix(ctx context.Context, c *client.Client) error {
-	quotas, err := c.Quotas(ctx)
+func (t *tenant) checkPrefix(calls *calls, c *client.Client) error {
+	quotas, err := c.Quotas(calls.next())
 	if err != nil {
 		return err
 	}
@@ -211,38 +211,32 @@ func (t *tenant) checkPrefix(ctx context.Context, c *client.Client) error {
 	for _, q := range quotas {
 		wider[string(q.Prefix)] = strings.HasPrefix(t.prefix, string(q.Prefix))
 	}
-	roles, err := c.Users().Roles(ctx)
-	if err != nil {
-		return err
-	}
-	for _, name := range roles.Roles {
-		role, err := c.Users().Role(ctx, name)
-		if err != nil && !errors.Is(err, errs.ErrRoleNotFound) {
-			return err
-		}
+	return eachRole(calls, c.Users(), func(name string, role *rpcpb.AuthRoleGetResponse) error {
 		for _, p := range role.GetPerm() {
 			if key := string(p.Key); name != t.name && name != root && (wider[key] || strings.HasPrefix(key, t.prefix)) {
 				return exit.Advise(fmt.Errorf("the prefix overlaps with %s of role %q", keytext.Key(p.Key), name),
 					"nothing was changed: choose another --prefix, or use `quota set`, `lease isolate` and `role grant-permission` to share it")
 			}
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // create carries out steps that can be repeated. The user gets its role last, so it cannot write
 // before its limits apply.
-func (t *tenant) create(ctx context.Context, c *client.Client, p *output.Printer, leases int64) (*rpcpb.AuthUserGrantRoleResponse, error) {
+func (t *tenant) create(
+	calls *calls, c *client.Client, p *output.Printer, leases int64,
+) (*rpcpb.AuthUserGrantRoleResponse, error) {
 	u := c.Users()
-	if _, err := addUser(ctx, u, t.name, t.password, t.user.without); errors.Is(err, errs.ErrUserAlreadyExist) {
+	if _, err := addUser(calls.next(), u, t.name, t.password, t.user.without); errors.Is(err, errs.ErrUserAlreadyExist) {
 		fmt.Fprintln(p.ErrOut, "Note: the user exists already, and keeps its password. To change it:", keytext.Command("coordd", "user", "passwd", "--", t.name))
 	} else if err != nil {
 		return nil, err
 	}
-	if _, err := u.IsolateLeases(ctx, t.name, leases); err != nil {
+	if _, err := u.IsolateLeases(calls.next(), t.name, leases); err != nil {
 		return nil, err
 	}
-	q, err := c.SetQuota(ctx, t.prefix, t.quota)
+	q, err := c.SetQuota(calls.next(), t.prefix, t.quota)
 	if err != nil {
 		return nil, err
 	}
@@ -252,11 +246,11 @@ func (t *tenant) create(ctx context.Context, c *client.Client, p *output.Printer
 	} else if note := limitNote(q); note != "" {
 		p.Note("Note: %s", note)
 	}
-	if _, err := u.AddRole(ctx, t.name); err != nil && !errors.Is(err, errs.ErrRoleAlreadyExist) {
+	if _, err := u.AddRole(calls.next(), t.name); err != nil && !errors.Is(err, errs.ErrRoleAlreadyExist) {
 		return nil, err
 	}
-	if _, err := u.Grant(ctx, t.name, client.PermitReadWrite, t.prefix, client.WithPrefix()); err != nil {
+	if _, err := u.Grant(calls.next(), t.name, client.PermitReadWrite, t.prefix, client.WithPrefix()); err != nil {
 		return nil, err
 	}
-	return u.GrantRole(ctx, t.name, t.name)
+	return u.GrantRole(calls.next(), t.name, t.name)
 }

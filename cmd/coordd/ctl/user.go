@@ -221,45 +221,55 @@ func newUserGet(s *settings) *cobra.Command {
 			if detail && s.Format != "simple" {
 				return exit.Errorf(exit.Arguments, "--detail needs -w simple")
 			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
-				r, err := c.Users().Get(ctx, args[0])
+			return s.runSeries(cmd, func(calls *calls, c *client.Client, p *output.Printer) error {
+				r, err := c.Users().Get(calls.next(), args[0])
 				if err != nil {
 					return err
 				}
 				v := output.Done(r, "User: %s\n%s", args[0], strings.Join(append([]string{"Roles:"}, r.Roles...), " "))
-				if !detail {
-					return p.Show(v)
-				}
-				native := cmd.Root().Name() != "etcdctl"
-				roles := make([]*rpcpb.AuthRoleGetResponse, len(r.Roles))
-				for i, name := range r.Roles {
-					roles[i], err = c.Users().Role(ctx, name)
-					if native && name == root && errors.Is(err, errs.ErrRoleNotFound) { // it works without being added
-						roles[i] = new(rpcpb.AuthRoleGetResponse)
-					} else if err != nil {
+				if detail {
+					if v.Simple, err = userDetails(calls, c, args[0], r.Roles); err != nil {
 						return err
 					}
 				}
-				issued, err := hasCredentials(ctx, c, args[0])
-				if err != nil {
-					return err
-				}
-				v.Simple = func(w *output.Lines) {
-					w.Line("User: %s", args[0])
-					if issued && native {
-						w.Line("Credentials: issued")
-					}
-					for i, name := range r.Roles {
-						w.Line("")
-						writeRole(w, name, roles[i])
-					}
-				}
+				calls.end() // later delays may be those of a pager
 				return p.Show(v)
 			})
 		},
 	}
 	c.Flags().BoolVar(&detail, "detail", false, "also print the permissions of the roles and, for root, whether credentials are issued")
 	return c
+}
+
+// userDetails reads the roles of a user, and returns the function that prints them.
+func userDetails(calls *calls, c *client.Client, user string, names []string) (func(*output.Lines), error) {
+	native := calls.cmd.Root().Name() != "etcdctl"
+	read := func(ctx context.Context, name string) (*rpcpb.AuthRoleGetResponse, error) {
+		role, err := c.Users().Role(ctx, name)
+		if native && name == root && errors.Is(err, errs.ErrRoleNotFound) { // it works without being added
+			return new(rpcpb.AuthRoleGetResponse), nil
+		}
+		return role, err
+	}
+	var roles []*rpcpb.AuthRoleGetResponse
+	err := readEach(calls, "roles", names, read, func(_ string, role *rpcpb.AuthRoleGetResponse) error {
+		roles = append(roles, role)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	issued, err := hasCredentials(calls.next(), c, user)
+	return func(w *output.Lines) {
+		w.Line("User: %s", user)
+		if issued && native {
+			w.Line("Credentials: issued")
+		}
+		for i, name := range names {
+			w.Line("")
+			writeRole(w, name, roles[i])
+		}
+	}, err
 }
 
 // hasCredentials reports whether a user has credentials that are not revoked. It reports false if the

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/base/fanout"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/pkg/budget"
@@ -265,7 +266,7 @@ func (v *visit) serve(w http.ResponseWriter, r *http.Request, name string) error
 	if err := cmp.Or(err, v.meter.take(visitBytes)); err != nil {
 		return err
 	}
-	ctx := r.Context()
+	ctx := fanout.WithWidth(r.Context(), parallel)
 	if token := r.Header.Get("Authorization"); token != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, protocol.Authorization, token)
 	}

@@ -30,10 +30,16 @@ func (v *visit) list(ctx context.Context, q *query) (any, error) {
 	var found []keytree.Entry // read and not listed
 	rest := r.From(q.Cursor)  // not listed
 	var size weight
-	for len(rest) > 0 && len(p.Items) < keysPerPage && !size.full() && (len(p.Items) == 0 || !v.late()) {
+	longest := 1 // of the keys that were read
+	for len(rest) > 0 && len(p.Items) < keysPerPage && !size.full() {
 		if len(found) == 0 {
+			if len(p.Items) > 0 && v.late() {
+				break
+			}
+			// Each entry so far pays for a batch, so many small folders need few reads.
+			limit := max(keytree.Batch, min(keytree.Batch*len(p.Items), pageBytes/longest))
 			var unread keytree.Scope
-			if found, unread, err = v.reader().Level(ctx, q.Key, rest, keytree.Batch); err != nil {
+			if found, unread, err = v.reader().Level(ctx, q.Key, rest, int64(limit)); err != nil {
 				return nil, err
 			} else if len(found) == 0 {
 				rest = unread
@@ -42,7 +48,12 @@ func (v *visit) list(ctx context.Context, q *query) (any, error) {
 		}
 		next := found[0]
 		e := entry{Key: bytes.Clone(next.Key), Folder: next.Pair == nil, Leased: next.Pair.GetLease() != 0}
-		if e.Folder {
+		for _, kv := range next.Read {
+			longest = max(longest, len(kv.Key))
+		}
+		if e.Folder && len(found) > 1 { // only the last entry of a read may have more keys
+			e.Keys = int64(len(next.Read))
+		} else if e.Folder {
 			if e.Keys, _, err = v.reader().Count(ctx, r.Within(next.Span), true); err != nil {
 				return nil, err
 			}
@@ -93,7 +104,7 @@ func (v *visit) firstEntries(ctx context.Context, sc keytree.Scope) (found []ent
 	if len(sc) == 0 {
 		return nil, nil
 	}
-	kvs, _, err := v.reader().First(ctx, sc, keysPerPage)
+	kvs, _, err := v.reader().First(ctx, sc[:1], keysPerPage)
 	var size weight
 	for i := 0; i < len(kvs) && !size.full(); i++ {
 		found = append(found, entry{Key: kvs[i].Key, Leased: kvs[i].Lease != 0})

@@ -6,10 +6,9 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/fanout"
 	"github.com/coordd/coordd/internal/operator/keytree"
 )
 
@@ -69,7 +68,7 @@ func fromCursor(ids []int64, cursor []byte) []int64 {
 	return ids[i:]
 }
 
-// eachLease calls each with the index and the state of the leases that still exist, from several goroutines.
+// eachLease calls each with the index and the state of the leases that still exist.
 // With keys, the state has the keys, the name and the owner, if the user may read all of the keys.
 func (v *visit) eachLease(
 	ctx context.Context,
@@ -77,30 +76,26 @@ func (v *visit) eachLease(
 	keys bool,
 	each func(int, *rpcpb.LeaseTimeToLiveResponse),
 ) error {
-	g, ctx := errgroup.WithContext(ctx)
-	for worker := range min(parallel, len(ids)) {
-		g.Go(func() error {
-			for i := worker; i < len(ids); i += parallel {
-				resp, err := v.lease.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{
-					ID:        ids[i],
-					Keys:      keys,
-					WithName:  keys,
-					WithOwner: keys,
-				})
-				if keys && denied(err) {
-					resp, err = v.lease.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: ids[i]})
-				}
-				if err != nil {
-					return err
-				}
-				if resp.GrantedTTL > 0 {
-					each(i, resp)
-				}
-			}
-			return nil
+	read := func(ctx context.Context, id int64) (*rpcpb.LeaseTimeToLiveResponse, error) {
+		resp, err := v.lease.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{
+			ID:        id,
+			Keys:      keys,
+			WithName:  keys,
+			WithOwner: keys,
 		})
+		if keys && denied(err) {
+			return v.lease.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: id})
+		}
+		return resp, err
 	}
-	return g.Wait()
+	i := 0
+	return fanout.Each(ctx, ids, read, func(_ int64, resp *rpcpb.LeaseTimeToLiveResponse) error {
+		if resp.GrantedTTL > 0 {
+			each(i, resp)
+		}
+		i++
+		return nil
+	})
 }
 
 // lease describes a lease. Times are in seconds.

@@ -109,11 +109,7 @@ func (v *visit) queues(ctx context.Context, q *query) (any, error) {
 	if len(q.Names) > locksPerPage {
 		return nil, status.Errorf(codes.InvalidArgument, "ask for at most %d queues", locksPerPage)
 	}
-	locks, err := locklist.Read(ctx, v.listLocks, q.Names, locklist.Options{
-		Entries:  ownersPerLock,
-		Parallel: parallel,
-		Since:    true,
-	})
+	locks, err := locklist.Read(ctx, v.listLocks, q.Names, locklist.Options{Entries: ownersPerLock, Since: true})
 	var p page[queue]
 	for _, l := range locks {
 		item := queue{

@@ -14,6 +14,7 @@ import (
 
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/fanout"
 	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/internal/operator/keytree"
 	"github.com/coordd/coordd/internal/services/keyspace"
@@ -153,12 +154,14 @@ func (v *visit) roles(ctx context.Context) ([]string, error) {
 // permitted returns the keys that the roles may read, and those that they may write.
 func (v *visit) permitted(ctx context.Context, roles []string) (read, write keytree.Scope, err error) {
 	var all []*authpb.Permission
-	for _, name := range roles {
-		role, err := v.auth.RoleGet(ctx, &rpcpb.AuthRoleGetRequest{Role: name})
-		if err != nil {
-			return nil, nil, err
-		}
+	err = fanout.Each(ctx, roles, func(ctx context.Context, name string) (*rpcpb.AuthRoleGetResponse, error) {
+		return v.auth.RoleGet(ctx, &rpcpb.AuthRoleGetRequest{Role: name})
+	}, func(_ string, role *rpcpb.AuthRoleGetResponse) error {
 		all = append(all, role.Perm...)
+		return nil
+	})
+	if err != nil {
+		return nil, nil, err
 	}
 	read, write = keytree.Permitted(all)
 	return read, write, nil

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/internal/base/fanout"
 	"github.com/coordd/coordd/internal/operator/history"
 	"github.com/coordd/coordd/internal/operator/keytree"
 	"github.com/coordd/coordd/internal/operator/revert"
@@ -80,7 +81,8 @@ func (v *visit) undo(ctx context.Context, q *query, w http.ResponseWriter) error
 
 // revert implements preview and undo.
 func (v *visit) revert(ctx context.Context, q *query, w http.ResponseWriter, dryRun bool) error {
-	ctx, stop := context.WithCancel(ctx)
+	// A plan reads the old and the current keys side by side.
+	ctx, stop := context.WithCancel(fanout.WithWidth(ctx, parallel/2))
 	defer stop()
 	u := &undoing{w: w, stop: stop, shown: map[bool]int{}}
 	sc, err := v.undoScope(ctx, q, &u.line)

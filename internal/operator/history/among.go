@@ -2,9 +2,11 @@ package history
 
 import (
 	"context"
+	"errors"
 	"iter"
 
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/internal/base/fanout"
 )
 
 // Among scans a range if it has at most spareKeys keys, and keysPerName more for each name in it.
@@ -23,7 +25,8 @@ func (k Keys) Among(ctx context.Context, rev int64, names []string) iter.Seq2[*k
 	}
 }
 
-// among scans the range of the names, or each half of them. It reports whether the iteration continues.
+// among scans the range of the names. If that has too many other keys, it divides the names, or reads them singly. It
+// reports whether the iteration continues.
 func (k Keys) among(ctx context.Context, rev int64, names []string, yield func(*kvpb.KeyValue, error) bool) bool {
 	k.Key = names[0]
 	k.End = names[len(names)-1] + "\x00"
@@ -33,6 +36,9 @@ func (k Keys) among(ctx context.Context, rev int64, names []string, yield func(*
 		return false
 	}
 	if half := len(names) / 2; count > spareKeys+keysPerName*int64(len(names)) {
+		if len(names) <= fanout.Width {
+			return k.singly(ctx, rev, names, yield)
+		}
 		return k.among(ctx, rev, names[:half], yield) && k.among(ctx, rev, names[half:], yield)
 	}
 	for kv, err := range k.At(ctx, rev) {
@@ -48,4 +54,21 @@ func (k Keys) among(ctx context.Context, rev int64, names []string, yield func(*
 		}
 	}
 	return true
+}
+
+// singly is like among, with one call for each name.
+func (k Keys) singly(ctx context.Context, rev int64, names []string, yield func(*kvpb.KeyValue, error) bool) bool {
+	err := fanout.Each(ctx, names, func(ctx context.Context, name string) (*kvpb.KeyValue, error) {
+		kv, _, err := k.Get(ctx, []byte(name), rev)
+		return kv, err
+	}, func(_ string, kv *kvpb.KeyValue) error {
+		if kv != nil && !yield(kv, nil) {
+			return errStopped
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, errStopped) {
+		yield(nil, err)
+	}
+	return err == nil
 }

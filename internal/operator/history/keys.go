@@ -6,15 +6,10 @@ import (
 	"iter"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
 )
-
-// parallel is the number of single keys that are read at a time.
-const parallel = 16
 
 // Keys is a key, all keys with a prefix, or a range of keys in a cluster.
 type Keys struct {
@@ -79,16 +74,6 @@ func (k Keys) Get(ctx context.Context, key []byte, rev int64) (kv *kvpb.KeyValue
 		kv = resp.Kvs[0]
 	}
 	return kv, resp.GetHeader().GetRevision(), err
-}
-
-// Together calls read for the numbers from 0 to n-1, several at a time. It returns the first error.
-func Together(ctx context.Context, n int, read func(ctx context.Context, i int) error) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(parallel)
-	for i := range n {
-		g.Go(func() error { return read(ctx, i) })
-	}
-	return g.Wait()
 }
 
 // At iterates over the keys at revision rev, in their order. It ends after the first error.

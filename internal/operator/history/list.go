@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/fanout"
 )
 
 // Query selects versions.
@@ -140,21 +141,14 @@ func (l *Listing) findSurvivors(ctx context.Context, n int) error {
 	return nil
 }
 
-// Each calls visit for the versions, oldest first and a few at a time.
+// Each calls visit for the versions, oldest first and in groups.
 // A survivor appears as a put. PrevKv is the version
 // before the event. It is nil if the key did not exist, or if that version is compacted.
 func (l *Listing) Each(ctx context.Context, visit func([]*kvpb.Event) error) error {
-	var group []*kvpb.Event
-	flush := func() error {
-		err := Together(ctx, len(group), func(ctx context.Context, i int) error { return l.complete(ctx, group[i]) })
-		if err == nil && len(group) > 0 {
-			err = visit(group)
-		}
-		group = nil
-		return err
-	}
+	var g group
+	flush := func() error { return l.completeAll(ctx, g.take(), visit) }
 	add := func(e *kvpb.Event) error {
-		if group = append(group, &kvpb.Event{Type: e.Type, Kv: e.Kv, Expired: e.Expired}); len(group) < parallel {
+		if g.add(e); !g.full() {
 			return nil
 		}
 		return flush()
@@ -177,6 +171,47 @@ func (l *Listing) Each(ctx context.Context, visit func([]*kvpb.Event) error) err
 		return err
 	}
 	return flush()
+}
+
+// groupEvents is the largest number of events in a group.
+const groupEvents = 4 * fanout.Width
+
+// group collects events up to a number and a size.
+type group struct {
+	events []*kvpb.Event
+	bytes  int
+}
+
+func (g *group) add(e *kvpb.Event) {
+	g.events = append(g.events, e)
+	g.bytes += e.SizeVT()
+}
+
+func (g *group) full() bool { return len(g.events) >= groupEvents || g.bytes >= fanout.Bytes }
+
+// take returns the events, and empties the group.
+func (g *group) take() []*kvpb.Event {
+	events := g.events
+	*g = group{}
+	return events
+}
+
+// completeAll passes complete copies of the events to visit. These may be much larger, and then form several groups.
+func (l *Listing) completeAll(ctx context.Context, events []*kvpb.Event, visit func([]*kvpb.Event) error) error {
+	var g group
+	err := fanout.Each(ctx, events, func(ctx context.Context, e *kvpb.Event) (*kvpb.Event, error) {
+		e = &kvpb.Event{Type: e.Type, Kv: e.Kv, Expired: e.Expired}
+		return e, l.complete(ctx, e)
+	}, func(_, e *kvpb.Event) error {
+		if g.add(e); !g.full() {
+			return nil
+		}
+		return visit(g.take())
+	})
+	if err != nil || len(g.events) == 0 {
+		return err
+	}
+	return visit(g.take())
 }
 
 // complete reads the value of a survivor, or the version before an event.

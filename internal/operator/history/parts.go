@@ -2,9 +2,11 @@ package history
 
 import (
 	"context"
+	"errors"
 	"iter"
 
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/internal/base/fanout"
 	"github.com/coordd/coordd/internal/operator/keytree"
 )
 
@@ -37,25 +39,80 @@ func (k Keys) Span() keytree.Span {
 
 // Count is like [Keys.Count]. If rev is 0, the parts may be counted at different revisions.
 func (ps Parts) Count(ctx context.Context, rev int64) (count, current int64, err error) {
-	for _, k := range ps {
-		var n int64
-		if n, current, err = k.Count(ctx, rev); err != nil {
-			return 0, 0, err
-		}
-		count += n
+	type counted struct{ keys, current int64 }
+	err = fanout.Each(ctx, ps, func(ctx context.Context, k Keys) (c counted, err error) {
+		c.keys, c.current, err = k.Count(ctx, rev)
+		return c, err
+	}, func(_ Keys, c counted) error {
+		count += c.keys
+		current = max(current, c.current)
+		return nil
+	})
+	if err != nil {
+		return 0, 0, err
 	}
 	return count, current, nil
 }
 
-// At is like [Keys.At].
+// errStopped ends the reads of an iterator whose caller has left its loop.
+var errStopped = errors.New("the iteration has ended")
+
+// At is like [Keys.At]. It reads the heads of the next parts ahead, so a small part costs no round trip of its own.
 func (ps Parts) At(ctx context.Context, rev int64) iter.Seq2[*kvpb.KeyValue, error] {
+	if len(ps) == 1 {
+		return ps[0].At(ctx, rev)
+	}
 	return func(yield func(*kvpb.KeyValue, error) bool) {
-		for _, k := range ps {
-			for kv, err := range k.At(ctx, rev) {
-				if !yield(kv, err) || err != nil {
-					return
+		read := func(ctx context.Context, k Keys) (head, error) { return k.head(ctx, rev) }
+		err := fanout.Each(ctx, ps, read, func(_ Keys, h head) error {
+			for _, kv := range h.kvs {
+				if !yield(kv, nil) {
+					return errStopped
 				}
 			}
+			if h.rest == nil {
+				return nil
+			}
+			for kv, err := range h.rest.At(ctx, rev) {
+				if !yield(kv, err) || err != nil {
+					return errStopped
+				}
+			}
+			return nil
+		})
+		if err != nil && !errors.Is(err, errStopped) {
+			yield(nil, err)
 		}
 	}
+}
+
+// headBytes is the size after which a head ends.
+const headBytes = 256 << 10
+
+// head is the first pairs of a range.
+type head struct {
+	kvs   []*kvpb.KeyValue
+	bytes int
+	rest  *Keys // nil if kvs are all pairs
+}
+
+// SizeVT returns the size of the pairs, for package fanout.
+func (h head) SizeVT() int { return h.bytes }
+
+// head reads the first pairs at revision rev.
+func (k Keys) head(ctx context.Context, rev int64) (h head, _ error) {
+	for kv, err := range k.At(ctx, rev) {
+		if err != nil {
+			return head{}, err
+		}
+		if h.bytes >= headBytes {
+			_, k.End = k.Range()
+			k.Key = string(kv.Key)
+			h.rest = &k
+			break
+		}
+		h.kvs = append(h.kvs, kv)
+		h.bytes += kv.SizeVT()
+	}
+	return h, nil
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/internal/base/fanout"
 )
 
 const (
@@ -55,8 +56,8 @@ func (w *Walk) Step(
 	limit := crowd + (current-w.Last)/rowsPerEvent
 	var mu sync.Mutex // guards cost, crowded and the calls of visit
 	var cost, crowded int64
-	err = Together(ctx, len(sets), func(ctx context.Context, i int) error {
-		f, previous := sets[i].Follow(ctx, first), first
+	err = fanout.Do(ctx, sets, func(ctx context.Context, set Keys) error {
+		f, previous := set.Follow(ctx, first), first
 		defer f.Close()
 		return f.Until(ctx, w.Last, func(e *kvpb.Event) error {
 			mu.Lock()

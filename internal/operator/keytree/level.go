@@ -4,48 +4,104 @@
 // first keys of a folder, the next read begins behind that folder, so the cost does not depend on its size.
 //
 // All reads stay within a [Scope], such as the keys that a user may read. They are ordinary ranges, so they work at
-// etcd and through proxies. Each sees the current revision. The package has no goroutines and no locks.
+// etcd and through proxies. Each sees the current revision. The spans of a scope are read concurrently, with package
+// fanout. The package has no locks.
 package keytree
 
 import (
 	"bytes"
 	"context"
+	"errors"
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/fanout"
 )
 
-// Reader reads a range of keys.
+// Reader reads a range of keys. Several goroutines call it at the same time.
 type Reader func(context.Context, *rpcpb.RangeRequest) (*rpcpb.RangeResponse, error)
 
 // Count returns the number of keys in a scope, and the current revision.
 func (read Reader) Count(ctx context.Context, sc Scope, serializable bool) (keys, revision int64, err error) {
-	for _, s := range sc {
-		r := &rpcpb.RangeRequest{CountOnly: true, Serializable: serializable}
-		r.Key, r.RangeEnd = s.Bounds()
-		resp, err := read(ctx, r)
-		if err != nil {
-			return 0, 0, err
-		}
-		keys, revision = keys+resp.Count, resp.GetHeader().GetRevision()
+	err = read.countEach(ctx, sc, serializable, func(_ Span, resp *rpcpb.RangeResponse) error {
+		keys += resp.Count
+		revision = max(revision, resp.GetHeader().GetRevision())
+		return nil
+	})
+	if err != nil {
+		return 0, 0, err
 	}
 	return keys, revision, nil
 }
 
-// First returns the first keys of a scope that is not empty, without values. It also returns the rest
-// of the scope.
+// countEach counts the keys of each span, and passes the responses to use.
+func (read Reader) countEach(
+	ctx context.Context, sc Scope, serializable bool, use func(Span, *rpcpb.RangeResponse) error,
+) error {
+	return fanout.Each(ctx, sc, func(ctx context.Context, s Span) (*rpcpb.RangeResponse, error) {
+		r := &rpcpb.RangeRequest{CountOnly: true, Serializable: serializable}
+		r.Key, r.RangeEnd = s.Bounds()
+		return read(ctx, r)
+	}, use)
+}
+
+// errEnough ends the reads of further spans.
+var errEnough = errors.New("the limit is reached")
+
+// First returns some of the first keys of a scope that is not empty, without values. It returns at most limit keys, and
+// also the rest of the scope.
 func (read Reader) First(ctx context.Context, sc Scope, limit int64) (kvs []*kvpb.KeyValue, rest Scope, err error) {
-	r := &rpcpb.RangeRequest{KeysOnly: true, Limit: limit}
-	r.Key, r.RangeEnd = sc[0].Bounds()
-	resp, err := read(ctx, r)
+	requests, rest, err := read.divide(ctx, sc, limit)
 	if err != nil {
 		return nil, nil, err
 	}
-	if n := len(resp.Kvs); resp.More && n > 0 {
-		return resp.Kvs, sc.From(After(resp.Kvs[n-1].Key)), nil
+	err = fanout.Each(ctx, requests, read, func(_ *rpcpb.RangeRequest, resp *rpcpb.RangeResponse) error {
+		kvs = append(kvs, resp.Kvs...)
+		if n := len(resp.Kvs); resp.More && n > 0 {
+			rest = sc.From(After(resp.Kvs[n-1].Key))
+			return errEnough
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, errEnough) {
+		return nil, nil, err
 	}
-	return resp.Kvs, sc[1:], nil
+	return kvs, rest, nil
 }
+
+// divide returns the requests for the first spans of a scope that have keys, and the later spans. The limits of the
+// requests are at most limit together, so they can run at the same time.
+func (read Reader) divide(
+	ctx context.Context, sc Scope, limit int64,
+) (requests []*rpcpb.RangeRequest, rest Scope, err error) {
+	rest = sc
+	add := func(s Span, keys int64) error {
+		if rest = rest[1:]; keys == 0 {
+			return nil
+		}
+		r := &rpcpb.RangeRequest{KeysOnly: true, Limit: min(keys, limit)}
+		r.Key, r.RangeEnd = s.Bounds()
+		requests = append(requests, r)
+		if limit -= r.Limit; limit == 0 {
+			return errEnough
+		}
+		return nil
+	}
+	if len(sc) == 1 {
+		err = add(sc[0], limit)
+	} else {
+		err = read.countEach(ctx, sc[:min(len(sc), maxSpans)], false, func(s Span, resp *rpcpb.RangeResponse) error {
+			return add(s, resp.Count)
+		})
+	}
+	if err != nil && !errors.Is(err, errEnough) {
+		return nil, nil, err
+	}
+	return requests, rest, nil
+}
+
+// maxSpans is the largest number of spans that First reads.
+const maxSpans = 4 * fanout.Width
 
 // Batch is a good limit for the first read of a level. All but the first key of a folder are read in vain.
 const Batch = 25

@@ -10,12 +10,12 @@ import (
 	"errors"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/internal/base/fanout"
 	"github.com/coordd/coordd/internal/base/protocol"
 )
 
@@ -103,39 +103,48 @@ type Lock struct {
 	Err              error                 // why this queue could not be read
 }
 
-// Options bound the work of [Read].
+// Options are the settings of [Read].
 type Options struct {
-	Entries  int64 // maximum number of holders, and of waiters, of each lock; 0 for all
-	Parallel int   // number of concurrent calls; at least 1
-	Since    bool  // whether to ask when the holders got their locks
+	Entries int64 // maximum number of holders, and of waiters, of each lock; 0 for all
+	Since   bool  // whether to ask when the holders got their locks
+	// Progress, if set, is called with the number of locks that are read, and the total.
+	Progress func(done, total int64)
 }
 
 // Read returns the locks with some names, in that order. If a queue is too large, or the user may not
 // read it, only that lock has an error.
 func Read(ctx context.Context, list Source, names [][]byte, o Options) ([]Lock, error) {
-	locks := make([]Lock, len(names))
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(o.Parallel)
-	for i, name := range names {
-		g.Go(func() error {
-			resp, err := list(ctx, &coorddpb.ListLocksRequest{
-				Name:       name,
-				Limit:      o.Entries,
-				MaxHolders: o.Entries,
-				Since:      o.Since,
-			})
-			locks[i] = describe(name, resp, o.Entries)
-			if code := CodeOf(err); code == codes.PermissionDenied || code == codes.ResourceExhausted {
-				locks[i].Err = err
-				err = nil
-			}
-			return err
+	read := func(ctx context.Context, name []byte) (lockResult, error) {
+		resp, err := list(ctx, &coorddpb.ListLocksRequest{
+			Name:       name,
+			Limit:      o.Entries,
+			MaxHolders: o.Entries,
+			Since:      o.Since,
 		})
+		if code := CodeOf(err); code == codes.PermissionDenied || code == codes.ResourceExhausted {
+			return lockResult{refusal: err}, nil
+		}
+		return lockResult{ListLocksResponse: resp}, err
 	}
-	if err := g.Wait(); err != nil {
+	locks := make([]Lock, 0, len(names))
+	err := fanout.Each(ctx, names, read, func(name []byte, a lockResult) error {
+		l := describe(name, a.ListLocksResponse, o.Entries)
+		l.Err = a.refusal
+		if locks = append(locks, l); o.Progress != nil {
+			o.Progress(int64(len(locks)), int64(len(names)))
+		}
+		return nil
+	})
+	if err != nil {
 		return nil, err
 	}
 	return locks, nil
+}
+
+// lockResult is the response about one lock, or the reason why there is none.
+type lockResult struct {
+	*coorddpb.ListLocksResponse
+	refusal error
 }
 
 // CodeOf returns the code of an error of gRPC or of package client.

@@ -52,7 +52,7 @@ func TestOtherServers(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	}
-	locks, err := Read(t.Context(), earlier, [][]byte{nil}, Options{Entries: 2, Parallel: 1})
+	locks, err := Read(t.Context(), earlier, [][]byte{nil}, Options{Entries: 2})
 	if err != nil || locks[0].Holding != 3 || len(locks[0].Holders) != 2 {
 		t.Errorf("got %v, %v", locks, err)
 	}
@@ -62,7 +62,7 @@ func TestReadErrors(t *testing.T) {
 	for failure, ofOneLock := range map[error]bool{
 		errs.ErrPermissionDenied: true, errs.ErrResponseTooLarge: true, status.Error(codes.PermissionDenied, ""): true, errs.ErrNoLeader: false,
 	} {
-		locks, err := Read(t.Context(), answer(nil, failure), [][]byte{nil}, Options{Parallel: 1})
+		locks, err := Read(t.Context(), answer(nil, failure), [][]byte{nil}, Options{})
 		if err == nil {
 			if !ofOneLock || !errors.Is(locks[0].Err, failure) {
 				t.Errorf("%v: got %v", failure, locks)

@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/operator/history"
+	"github.com/coordd/coordd/internal/base/fanout"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -138,17 +140,23 @@ func (w *writer) step(ctx context.Context) error {
 
 // findDenied returns the first key of a batch that the user may not write, or nil. It writes nothing: the cluster
 // checks the permissions of a transaction even if its compare fails.
-func (w *writer) findDenied(ctx context.Context, batch []change) []byte {
-	for _, c := range batch {
+func (w *writer) findDenied(ctx context.Context, batch []change) (key []byte) {
+	// The error only ends the search.
+	_ = fanout.Each(ctx, batch, func(ctx context.Context, c change) (denied bool, err error) {
 		c.Mod = math.MaxInt64
 		c.Value = nil
-		if _, err := w.commit(ctx, []change{c}); errors.Is(err, errs.ErrPermissionDenied) {
-			return c.Key
-		} else if err != nil {
-			break
+		if _, err = w.send(ctx, []change{c}); errors.Is(err, errs.ErrPermissionDenied) {
+			return true, nil
 		}
-	}
-	return nil
+		return false, err
+	}, func(c change, denied bool) error {
+		if !denied {
+			return nil
+		}
+		key = c.Key
+		return errs.ErrPermissionDenied
+	})
+	return key
 }
 
 // halve limits further transactions to half the bytes of a batch.
@@ -162,6 +170,16 @@ func (w *writer) halve(batch []change) {
 
 // commit writes a batch if none of its keys has changed, and reports whether it has done so.
 func (w *writer) commit(ctx context.Context, batch []change) (bool, error) {
+	resp, err := w.send(ctx, batch)
+	if err != nil {
+		return false, err
+	}
+	w.known = max(w.known, resp.GetHeader().GetRevision())
+	return resp.Succeeded, nil
+}
+
+// send sends the transaction for a batch. Any goroutine may call it.
+func (w *writer) send(ctx context.Context, batch []change) (*rpcpb.TxnResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, w.keys.Timeout)
 	defer cancel()
 	txn := w.keys.Client.Txn(ctx)
@@ -174,12 +192,7 @@ func (w *writer) commit(ctx context.Context, batch []change) (bool, error) {
 			txn.Then(client.OpPut(key, string(c.Value), client.WithLease(client.LeaseID(c.Lease))))
 		}
 	}
-	resp, err := txn.Commit()
-	if err != nil {
-		return false, err
-	}
-	w.known = max(w.known, resp.GetHeader().GetRevision())
-	return resp.Succeeded, nil
+	return txn.Commit()
 }
 
 // Outcomes of a change, beside the reasons for leaving a key.
@@ -190,32 +203,42 @@ const (
 
 // settle reads the keys of a batch, and finishes the changes that are done or cannot be made.
 func (w *writer) settle(ctx context.Context, batch []change) error {
-	outcomes, revisions := make([]Action, len(batch)), make([]int64, len(batch))
-	err := history.Together(ctx, len(batch), func(ctx context.Context, i int) error {
-		c := batch[i]
-		now, rev, err := w.keys.Get(ctx, c.Key, 0)
-		switch revisions[i] = rev; {
-		case c.holds(now):
-			outcomes[i] = reverted
+	var outcomes []Action
+	var leases []int64
+	err := fanout.Each(ctx, batch, func(ctx context.Context, c change) (now reading, err error) {
+		now.KeyValue, now.revision, err = w.keys.Get(ctx, c.Key, 0)
+		return now, err
+	}, func(c change, now reading) error {
+		outcome := pending
+		switch {
+		case c.holds(now.KeyValue):
+			outcome = reverted
 		case now.GetModRevision() != c.Mod, w.changed[string(c.Key)]:
-			outcomes[i] = w.request.conflict()
+			outcome = w.request.conflict()
 		}
-		return err
+		outcomes = append(outcomes, outcome)
+		leases = append(leases, c.Lease)
+		w.known = max(w.known, now.revision)
+		return nil
 	})
+	if err == nil {
+		err = w.checkLeases(ctx, leases)
+	}
 	if err != nil {
 		return err
 	}
-	w.known = max(w.known, slices.Max(revisions))
 	for i, c := range batch {
-		alive, err := w.alive(ctx, c.Lease)
-		if err != nil {
-			return err
-		}
-		if !alive && outcomes[i] != reverted {
+		if !w.alive(c.Lease) && outcomes[i] != reverted {
 			outcomes[i] = LeaseEnded
 		}
 	}
 	return w.finish(outcomes)
+}
+
+// reading is a pair, or nil for a missing key, with the revision at which it was read.
+type reading struct {
+	*kvpb.KeyValue
+	revision int64
 }
 
 // finish records the outcomes of the first changes in the queue. Those that are pending stay there.

@@ -35,5 +35,6 @@
 //
 // A plan contains the old values, so a compaction after Prepare does not take them away. A large plan
 // is in a temporary file. The ids of the leases, and the names of the keys that have changed after the
-// base, stay in memory. So do the names of the keys of an undo.
+// base, stay in memory. So do the names of the keys of an undo. The comparison also keeps a backlog of differences,
+// whose leases it checks together.
 package revert

@@ -9,10 +9,11 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"sync"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
-	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/fanout"
 	"github.com/coordd/coordd/internal/operator/history"
 	"github.com/coordd/coordd/internal/operator/keytree"
 )
@@ -196,13 +197,10 @@ func Prepare(ctx context.Context, r Request, o Observer) (*Plan, error) {
 // range needs its own.
 func (p *Plan) follow(ctx context.Context, parts history.Parts) error {
 	for _, keys := range parts {
-		w := keys.Follow(ctx, p.Base+1)
-		p.watches = append(p.watches, w)
-		if err := w.Started(ctx); err != nil {
-			return previewError(err)
-		}
+		p.watches = append(p.watches, keys.Follow(ctx, p.Base+1))
 	}
-	return nil
+	started := func(ctx context.Context, w *history.Follower) error { return w.Started(ctx) }
+	return previewError(fanout.Do(ctx, p.watches, started))
 }
 
 // state is the keys at one revision.
@@ -237,14 +235,21 @@ func (p *Plan) compare(ctx context.Context, old, present state, o Observer) erro
 	if p.request.DryRun {
 		encoder = gob.NewEncoder(io.Discard)
 	}
+	var found backlog
+	flush := func() error { return p.addAll(ctx, encoder, found.take(), o) }
 	now, nowErr, _ := next()
 	// take handles one key. If current is set, it is now, and take reads the next key.
 	take := func(was, current *kvpb.KeyValue) error {
 		if err := cmp.Or(ctx.Err(), previewError(nowErr)); err != nil {
 			return err
 		}
-		if err := p.add(ctx, encoder, was, current, o); err != nil {
-			return err
+		if p.differs(was, current) {
+			found.add(Difference{Action: p.request.skipReason(was, current), Now: current, Old: was})
+		}
+		if found.full() {
+			if err := flush(); err != nil {
+				return err
+			}
 		}
 		if was != nil {
 			done++
@@ -276,7 +281,10 @@ func (p *Plan) compare(ctx context.Context, old, present state, o Observer) erro
 			return err
 		}
 	}
-	return previewError(nowErr)
+	if nowErr != nil {
+		return previewError(nowErr)
+	}
+	return flush()
 }
 
 // previewError distinguishes a compaction of the base from one of the old state.
@@ -287,34 +295,50 @@ func previewError(err error) error {
 	return err
 }
 
-// add adds the difference between two versions of a key, if there is one.
-func (p *Plan) add(ctx context.Context, to *gob.Encoder, old, now *kvpb.KeyValue, o Observer) error {
-	c := change{
+// changeTo returns the change from the version now of a key to the version old. A missing version is nil.
+func changeTo(old, now *kvpb.KeyValue) change {
+	return change{
 		Key:    cmp.Or(old, now).Key,
 		Value:  old.GetValue(),
 		Lease:  old.GetLease(),
 		Delete: old == nil,
 		Mod:    now.GetModRevision(),
 	}
-	if c.holds(now) || c.Delete && p.request.KeepExtra != nil && p.request.KeepExtra(c.Key) {
-		return nil
+}
+
+// differs reports whether two versions of a key have a difference that the request is about.
+func (p *Plan) differs(old, now *kvpb.KeyValue) bool {
+	c := changeTo(old, now)
+	return !c.holds(now) && !(c.Delete && p.request.KeepExtra != nil && p.request.KeepExtra(c.Key))
+}
+
+// addAll adds the differences of a backlog.
+func (p *Plan) addAll(ctx context.Context, to *gob.Encoder, found []Difference, o Observer) error {
+	var leases []int64
+	for _, d := range found {
+		if d.Action == "" {
+			leases = append(leases, d.Old.GetLease())
+		}
 	}
-	d := Difference{
-		Action: p.request.skipReason(old, now),
-		Key:    c.Key,
-		Now:    now,
-		Old:    old,
-	}
-	if d.Action != "" {
-		p.Counts[d.Action]++
-		return o.Found(d)
-	}
-	alive, err := p.alive(ctx, c.Lease)
-	if err != nil {
+	if err := p.checkLeases(ctx, leases); err != nil {
 		return err
 	}
+	for _, d := range found {
+		if err := p.add(to, d, o); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// add adds a difference. It has an action only if the request skips its key.
+func (p *Plan) add(to *gob.Encoder, d Difference, o Observer) error {
+	old, now := d.Old, d.Now
+	c := changeTo(old, now)
+	d.Key = c.Key
 	switch {
-	case !alive:
+	case d.Action != "":
+	case !p.alive(c.Lease):
 		d.Action = LeaseEnded
 	case c.Mod > p.Base, p.changed[string(c.Key)]:
 		d.Action = p.request.conflict()
@@ -355,24 +379,12 @@ func (c change) holds(kv *kvpb.KeyValue) bool {
 	return kv.Lease == c.Lease && bytes.Equal(kv.Value, c.Value)
 }
 
-// alive reports whether a key can be attached to a lease, where 0 is none. It asks once for each lease.
-func (p *Plan) alive(ctx context.Context, lease int64) (bool, error) {
-	if alive, ok := p.leases[lease]; ok || lease == 0 {
-		return alive || lease == 0, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, p.keys.Timeout)
-	defer cancel()
-	resp, err := p.keys.Client.TimeToLive(ctx, client.LeaseID(lease))
-	if err != nil && !errors.Is(err, errs.ErrLeaseNotFound) {
-		return false, err
-	}
-	p.leases[lease] = err == nil && resp.TTL >= 0
-	return p.leases[lease], p.reserve(nil)
-}
-
 // sync collects the changed keys up to the newest known revision. It ignores keys before from.
 func (p *Plan) sync(ctx context.Context, from []byte) error {
+	var mu sync.Mutex // guards the calls of collect
 	collect := func(e *kvpb.Event) error {
+		mu.Lock()
+		defer mu.Unlock()
 		key := e.Kv.Key
 		if bytes.Compare(key, from) < 0 || p.changed[string(key)] || !p.includes(key) {
 			return nil
@@ -380,12 +392,8 @@ func (p *Plan) sync(ctx context.Context, from []byte) error {
 		p.changed[string(key)] = true
 		return p.reserve(key)
 	}
-	for _, w := range p.watches {
-		if err := w.Until(ctx, p.known, collect); err != nil {
-			return previewError(err)
-		}
-	}
-	return nil
+	catchUp := func(ctx context.Context, w *history.Follower) error { return w.Until(ctx, p.known, collect) }
+	return previewError(fanout.Do(ctx, p.watches, catchUp))
 }
 
 // entryBytes is about the memory of an entry in a map, without the bytes of its name.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/services/groupkeys"
@@ -62,11 +63,20 @@ func (s Shards) String() string {
 	return strings.Join(parts, ",")
 }
 
-// addGroup adds a group as it is at a revision.
-func (s *Search) addGroup(ctx context.Context, name string, revision int64) error {
-	state, err := s.readGroup(ctx, name, revision)
+// size returns about the memory of the lists of a group.
+func (g *Group) size() int {
+	n := 8 * len(g.Unowned)
+	for _, in := range g.Instances {
+		n += itemBytes + len(in.Record) + 8*len(in.Shards)
+	}
+	return n
+}
+
+// examineGroup returns a group as it is at a revision.
+func (s *Search) examineGroup(ctx context.Context, name string, revision int64) examined {
+	state, size, err := s.readGroup(ctx, name, revision)
 	if err != nil {
-		return err
+		return examined{err: err, read: size}
 	}
 	g := Group{Name: []byte(name), Unowned: state.Unowned(), Instances: []Instance{}}
 	g.Shards, _ = state.Count()
@@ -88,7 +98,6 @@ func (s *Search) addGroup(ctx context.Context, name string, revision int64) erro
 			item.Note = fmt.Sprintf("waits until most instances have %d shards", in.Count)
 		}
 		g.Instances = append(g.Instances, item)
-		s.bytes += itemBytes + len(item.Record) + 8*len(item.Shards)
 	}
 	stuck, crashing, err := s.lookBack(ctx, name, state)
 	switch {
@@ -106,25 +115,25 @@ func (s *Search) addGroup(ctx context.Context, name string, revision int64) erro
 	case slices.ContainsFunc(state.Instances, func(in groupkeys.Instance) bool { return in.Failing || in.Yields != nil }):
 		g.Problem = doctor.Problem{Check: doctor.ShardsFail, Text: "Shards keep failing on at least one instance."}
 	}
-	s.Groups = append(s.Groups, g)
-	s.bytes += 8 * len(g.Unowned)
-	return err
+	return examined{group: &g, err: err, read: size}
 }
 
-// readGroup returns the state of a group at a revision.
-func (s *Search) readGroup(ctx context.Context, name string, revision int64) (*groupkeys.State, error) {
+// readGroup returns the state of a group at a revision, and the size of its pairs.
+func (s *Search) readGroup(ctx context.Context, name string, revision int64) (_ *groupkeys.State, size int, _ error) {
 	var pairs []*kvpb.KeyValue
-	prefix, size := groupkeys.Of(name), 0
-	err := s.each(ctx, string(prefix), prefixEnd(string(prefix)), func(kv *kvpb.KeyValue, _ int64) error {
-		if kv.Lease == 0 {
-			return nil
-		}
-		if pairs, size = append(pairs, kv), size+itemBytes+kv.SizeVT(); size > MaxBytes && !s.Until.IsZero() {
-			return errs.ErrResponseTooLarge
+	prefix := groupkeys.Of(name)
+	err := s.each(ctx, string(prefix), prefixEnd(string(prefix)), func(page *rpcpb.RangeResponse) error {
+		for _, kv := range page.Kvs {
+			if kv.Lease == 0 {
+				continue
+			}
+			if pairs, size = append(pairs, kv), size+itemBytes+kv.SizeVT(); size > MaxBytes && !s.Until.IsZero() {
+				return errs.ErrResponseTooLarge
+			}
 		}
 		return nil
 	}, client.WithRev(revision))
-	return prefix.Read(pairs), err
+	return prefix.Read(pairs), size, err
 }
 
 // lookBack returns the shards without an owner that are not moving. A released claim leaves no key, so it reads the
@@ -147,7 +156,7 @@ func (s *Search) lookBack(ctx context.Context, name string, now *groupkeys.State
 		if err != nil {
 			return nil, false, err
 		}
-		then, err := s.readGroup(ctx, name, revision)
+		then, _, err := s.readGroup(ctx, name, revision)
 		if err != nil {
 			return nil, false, err
 		}

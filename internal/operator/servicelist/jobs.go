@@ -35,14 +35,9 @@ type Job struct {
 	revision int64
 }
 
-// addJob adds a job, unless its key is gone or has other data.
-func (s *Search) addJob(ctx context.Context, name string) error {
-	job, err := s.readJob(ctx, name)
-	if job != nil {
-		s.Jobs = append(s.Jobs, *job)
-		s.bytes += itemBytes + len(name) + len(job.State) + len(job.Holder) + len(job.Error) + len(job.Problem.Text)
-	}
-	return err
+// size returns about the memory of a job.
+func (j *Job) size() int {
+	return itemBytes + len(j.Name) + len(j.State) + len(j.Holder) + len(j.Error) + len(j.Problem.Text)
 }
 
 // readJob returns a job, or nil if there is none.

@@ -9,7 +9,8 @@
 // Each check of doctor names ten jobs or groups, and counts the rest. go test -bench Search measures a search.
 //
 // Each job and group is read at a revision of its own. A search that leaves anything out sets [Search.Cut]. The package
-// keeps nothing between searches, and has no goroutines and no locks.
+// keeps nothing between searches. Package fanout reads several jobs and groups at a time, but only the goroutine of
+// the caller changes a [Search].
 package servicelist
 
 import (
@@ -18,6 +19,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -25,6 +27,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/fanout"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/operator/locklist"
@@ -71,25 +74,17 @@ func prefixEnd(prefix string) string { return string(kvpb.PrefixEnd([]byte(prefi
 // limit is no error.
 func (s *Search) Range(ctx context.Context, from, end string) error {
 	seen := map[string]bool{}
-	err := s.each(ctx, from, end, func(kv *kvpb.KeyValue, revision int64) error {
-		if name, ok := bytes.CutSuffix(kv.Key, []byte(period.RecordSuffix)); ok && s.hasRoom(len(s.Jobs)) {
-			err := s.addJob(ctx, string(name))
-			if !errors.Is(err, errLimit) {
-				s.Unread = cmp.Or(s.Unread, err)
+	err := s.each(ctx, from, end, func(page *rpcpb.RangeResponse) error {
+		var found []candidate
+		for _, kv := range page.Kvs {
+			if name, ok := bytes.CutSuffix(kv.Key, []byte(period.RecordSuffix)); ok {
+				found = append(found, candidate{name: string(name)})
+			} else if name, ok := wholeGroup(kv, from, end); ok && !seen[name] && s.hasRoom(len(s.Groups)) {
+				seen[name] = true
+				found = append(found, candidate{name: name, group: true})
 			}
-			return s.passOver(name, err)
 		}
-		if kv.Lease == 0 || !bytes.Contains(kv.Key, []byte(groupkeys.Suffix)) {
-			return nil
-		}
-		name, ok := groupkeys.Name(string(kv.Key), kv.Lease)
-		prefix := string(groupkeys.Of(name))
-		if !ok || seen[name] || prefix < from || end != "\x00" && end < prefixEnd(prefix) || !s.hasRoom(len(s.Groups)) {
-			return nil
-		}
-		seen[name] = true
-		s.bytes += itemBytes + len(name)
-		return s.passOver([]byte(name), s.addGroup(ctx, name, revision))
+		return s.addAll(ctx, found, page.Header.GetRevision())
 	}, client.WithKeysOnly())
 	if err != nil {
 		s.Cut = err.Error()
@@ -100,9 +95,95 @@ func (s *Search) Range(ctx context.Context, from, end string) error {
 	return err
 }
 
+// wholeGroup returns the name of the group that a key belongs to, if all keys of that group are in a range.
+func wholeGroup(kv *kvpb.KeyValue, from, end string) (name string, ok bool) {
+	if kv.Lease == 0 || !bytes.Contains(kv.Key, []byte(groupkeys.Suffix)) {
+		return "", false
+	}
+	name, ok = groupkeys.Name(string(kv.Key), kv.Lease)
+	prefix := string(groupkeys.Of(name))
+	return name, ok && prefix >= from && (end == "\x00" || end >= prefixEnd(prefix))
+}
+
+// candidate is a name that may be that of a job or a group.
+type candidate struct {
+	name  string
+	group bool
+}
+
+// examined is what the reads for a candidate have found. A group may have an error, too.
+type examined struct {
+	job   *Job
+	group *Group
+	err   error
+	// read is the size of the pairs.
+	read int
+}
+
+// SizeVT returns the size of the pairs, for package fanout.
+func (e examined) SizeVT() int { return e.read }
+
+// addAll examines the candidates of a page that was read at a revision, and adds the results in their order.
+func (s *Search) addAll(ctx context.Context, found []candidate, revision int64) error {
+	// The candidates for a full list are not read. Only the caller's goroutine may look at the lists.
+	var jobsFull, groupsFull atomic.Bool
+	noteFull := func() {
+		jobsFull.Store(s.full(len(s.Jobs)))
+		groupsFull.Store(s.full(len(s.Groups)))
+	}
+	noteFull()
+	return fanout.Each(ctx, found, func(ctx context.Context, c candidate) (e examined, _ error) {
+		switch {
+		case c.group && !groupsFull.Load():
+			e = s.examineGroup(ctx, c.name, revision)
+		case !c.group && !jobsFull.Load():
+			e.job, e.err = s.readJob(ctx, c.name)
+		}
+		return e, nil
+	}, func(c candidate, e examined) error {
+		defer noteFull()
+		return s.add(c, e)
+	})
+}
+
+// add adds what was found for a candidate, unless its list is full.
+func (s *Search) add(c candidate, e examined) error {
+	if c.group && !s.hasRoom(len(s.Groups)) || !c.group && !s.hasRoom(len(s.Jobs)) {
+		return nil
+	}
+	if !s.Until.IsZero() && s.bytes > MaxBytes {
+		return fmt.Errorf("%w of memory at the key %.200s", errLimit, keytext.Key([]byte(c.key())))
+	}
+	if c.group {
+		s.bytes += itemBytes + len(c.name) // also for a group that is left out, because Range remembers its name
+	} else if !errors.Is(e.err, errLimit) {
+		s.Unread = cmp.Or(s.Unread, e.err)
+	}
+	if e.job != nil {
+		s.Jobs = append(s.Jobs, *e.job)
+		s.bytes += e.job.size()
+	}
+	if e.group != nil {
+		s.Groups = append(s.Groups, *e.group)
+		s.bytes += e.group.size()
+	}
+	return s.passOver([]byte(c.name), e.err)
+}
+
+// key returns the first key that is read for a candidate.
+func (c candidate) key() string {
+	if c.group {
+		return string(groupkeys.Of(c.name))
+	}
+	return c.name + period.RecordSuffix
+}
+
+// full reports whether a list with n items has reached the limit.
+func (s *Search) full(n int) bool { return s.Limit > 0 && n == s.Limit }
+
 // hasRoom reports whether a list with n items may get another one. If not, the result is incomplete.
 func (s *Search) hasRoom(n int) bool {
-	if s.Limit > 0 && n == s.Limit {
+	if s.full(n) {
 		s.Cut = fmt.Sprintf("there are more than %d", n)
 		return false
 	}
@@ -119,25 +200,21 @@ func (s *Search) passOver(name []byte, err error) error {
 	return err
 }
 
-// get makes one call, unless the search has reached a limit.
+// get makes one call, unless the time of the search is over.
 func (s *Search) get(ctx context.Context, key string, opts ...client.GetOption) (*rpcpb.RangeResponse, error) {
-	switch {
-	case s.Until.IsZero():
-	case time.Now().After(s.Until):
+	if !s.Until.IsZero() && time.Now().After(s.Until) {
 		return nil, fmt.Errorf("%w of time at the key %.200s", errLimit, keytext.Key([]byte(key)))
-	case s.bytes > MaxBytes:
-		return nil, fmt.Errorf("%w of memory at the key %.200s", errLimit, keytext.Key([]byte(key)))
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	return s.Client.Get(ctx, key, opts...)
 }
 
-// each calls f for the pairs in a range, with the current revision when their page was read.
+// each calls f for the pages of a range.
 func (s *Search) each(
 	ctx context.Context,
 	from, end string,
-	f func(*kvpb.KeyValue, int64) error,
+	f func(*rpcpb.RangeResponse) error,
 	opt client.GetOption,
 ) error {
 	for size := int64(pageKeys); ; {
@@ -149,10 +226,8 @@ func (s *Search) each(
 		if err != nil {
 			return err
 		}
-		for _, kv := range page.Kvs {
-			if err := f(kv, page.Header.GetRevision()); err != nil {
-				return err
-			}
+		if err := f(page); err != nil {
+			return err
 		}
 		if !page.More || len(page.Kvs) == 0 {
 			return nil

@@ -247,7 +247,7 @@ func TestLimits(t *testing.T) {
 		}
 		want(s.search("g.group/instances/"), 0, "")
 
-		s.before = func(any) error { time.Sleep(time.Second); return nil }
+		s.before = func(any) error { time.Sleep(11 * time.Second); return nil }
 		want(s.search(""), 1, "limit of time")
 
 		for _, fitting := range []int64{0, 1, 500, pageKeys} {

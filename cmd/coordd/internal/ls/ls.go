@@ -1,8 +1,9 @@
 // Package ls reads the entries of the command ls through a client. Package keytree explains folders and levels.
 //
-// A folder that lies within one response is counted and opened from that response. Only the last folder of a response
-// needs further reads, so many small folders cost few calls. A listing keeps one response for each open folder. The
-// package has no goroutines and no locks.
+// A folder that lies within one response is counted and opened from that response. The last folder of a response is
+// carried over to the next one, and only a folder that fills a response needs reads of its own. So many small folders
+// cost few calls. A listing keeps at most two responses for each open folder. The package has no goroutines and no
+// locks of its own.
 package ls
 
 import (
@@ -16,13 +17,18 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/fanout"
 	"github.com/coordd/coordd/internal/operator/history"
 	"github.com/coordd/coordd/internal/operator/keytree"
 	"github.com/coordd/coordd/internal/operator/locklist"
 )
 
-// maxBatch is the largest number of keys in one read without values.
-const maxBatch = 5000
+const (
+	// maxBatch is the largest number of keys in one read without values.
+	maxBatch = 5000
+	// maxValues is the same with values.
+	maxValues = 500
+)
 
 // Entry is a key or a folder.
 type Entry struct {
@@ -74,10 +80,15 @@ func (l *Listing) level(
 	ctx context.Context, prefix []byte, kvs []*kvpb.KeyValue, unread keytree.Scope, depth int,
 ) error {
 	for {
-		found, before := keytree.Entries(prefix, kvs), l.shown
+		found := keytree.Entries(prefix, kvs)
+		var carried []*kvpb.KeyValue
 		for i, f := range found {
 			var more keytree.Scope
 			if i == len(found)-1 {
+				if i > 0 && l.needsKeys(depth) && len(unread.Within(f.Span)) > 0 {
+					carried = f.Read
+					break
+				}
 				more, unread = unread.Within(f.Span), unread.From(f.Span.To)
 			}
 			if err := l.entry(ctx, prefix, f, more, depth); err != nil {
@@ -88,19 +99,31 @@ func (l *Listing) level(
 			return nil
 		}
 		var err error
-		if kvs, unread, err = keytree.Reader(l.read).First(ctx, unread, l.limit(l.shown-before)); err != nil {
+		if kvs, unread, err = keytree.Reader(l.read).First(ctx, unread, l.limit(kvs)); err != nil {
 			return err
 		}
+		kvs = slices.Concat(carried, kvs)
 	}
 }
 
-// limit returns the number of keys for a read, after the previous one has given some entries. Each of them pays for a
+// needsKeys reports whether a folder at a depth is shown with more than its name.
+func (l *Listing) needsKeys(depth int) bool { return l.Count || l.Size || depth+1 < l.Depth }
+
+// limit returns the number of keys for the read after the one that has returned kvs. Each entry so far pays for a
 // batch, so a long list needs few reads, and a list of a few large folders reads few keys.
-func (l *Listing) limit(entries int64) int64 {
-	if l.Size { // the values may be large
+func (l *Listing) limit(kvs []*kvpb.KeyValue) int64 {
+	limit := min(keytree.Batch*max(l.shown, 1), maxBatch)
+	if !l.Size {
+		return limit
+	}
+	if len(kvs) == 0 { // the values may be large
 		return keytree.Batch
 	}
-	return min(keytree.Batch*max(entries, 1), maxBatch)
+	largest := 1
+	for _, kv := range kvs {
+		largest = max(largest, kv.SizeVT())
+	}
+	return min(limit, maxValues, max(keytree.Batch, int64(fanout.Bytes/largest)))
 }
 
 // entry shows an entry of the level below a prefix, and the contents of a folder. Its keys are in f.Read and unread.

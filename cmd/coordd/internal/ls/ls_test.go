@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -23,13 +24,16 @@ import (
 // meter counts the calls of a client, and the keys that it reads.
 type meter struct {
 	grpc.ClientConnInterface
+	mu                   sync.Mutex // guards the counts during a listing
 	calls, keys, largest int
 	refuse               int // if set, responses with more keys are too large
 }
 
 func (m *meter) Invoke(ctx context.Context, method string, in, out any, opts ...grpc.CallOption) error {
-	m.calls++
 	err := m.ClientConnInterface.Invoke(ctx, method, in, out, opts...)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.calls++
 	if r, ok := out.(*rpcpb.RangeResponse); ok {
 		if m.refuse > 0 && len(r.Kvs) > m.refuse {
 			return status.Error(codes.ResourceExhausted, "received message larger than max")

@@ -39,13 +39,16 @@ func NewProgress(cmd *cobra.Command) *Progress {
 	}
 }
 
-// NewKeyProgress returns the progress of a command that begins now to do something with keys.
-func NewKeyProgress(cmd *cobra.Command, done string) *Progress {
+// NewCount returns the progress of work on objects that begins now. unit follows their number, as in "roles read".
+func NewCount(cmd *cobra.Command, unit string) *Progress {
 	p := NewProgress(cmd)
 	p.amount = func(n uint64) string { return humanize.Comma(int64(n)) }
-	p.unit = " keys " + done
+	p.unit = " " + unit
 	return p
 }
+
+// NewKeyProgress returns the progress of a command that begins now to do something with keys.
+func NewKeyProgress(cmd *cobra.Command, done string) *Progress { return NewCount(cmd, "keys "+done) }
 
 // NewKeyBar is like NewKeyProgress, with a bar.
 func NewKeyBar(cmd *cobra.Command, done string) *Progress {

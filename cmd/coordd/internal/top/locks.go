@@ -15,7 +15,6 @@ import (
 const (
 	maxLocks      = 50 // whose holders a frame has
 	ownersPerLock = 3  // maximum number of holders, and of waiters
-	parallel      = 8  // number of locks that are read at the same time
 )
 
 // Queue describes a lock after the measurement.
@@ -54,10 +53,7 @@ func (f *Frame) AddHolders(ctx context.Context, list locklist.Source, measuremen
 			names = append(names, name)
 		}
 	}
-	locks, _ := locklist.Read(ctx, list, names[:min(len(names), maxLocks)], locklist.Options{
-		Entries:  ownersPerLock,
-		Parallel: parallel,
-	})
+	locks, _ := locklist.Read(ctx, list, names[:min(len(names), maxLocks)], locklist.Options{Entries: ownersPerLock})
 	for _, l := range locks {
 		if l.Holding > 0 {
 			r := row(&f.Locks, keytext.Key(l.Name))
