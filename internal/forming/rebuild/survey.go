@@ -226,7 +226,7 @@ func (r *rebuilding) describeArchive(s *Source, plan archive.Plan) {
 		s.founded = time.UnixMilli(first.UnixMs)
 	}
 	if plan.Snapshot.Recipients != 0 && r.Archive.Decrypt == nil {
-		s.Problem = "it is encrypted, and needs --identity-file"
+		s.Problem = "it is encrypted, and needs --identity-file, or --backup-identity-file in the settings of the member"
 	}
 }
 
