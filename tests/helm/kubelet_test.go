@@ -26,6 +26,7 @@ type kubelet struct {
 	namespace, program, dir string
 	basePort                int      // the member with ordinal n has three ports from basePort + 3n
 	images                  sync.Map // the program of each image that is not coordd's, by name
+	pids                    sync.Map // the process of each member's pod, by the pod's UID
 }
 
 // podRun is the goroutine of a pod.
@@ -146,6 +147,11 @@ func (k *kubelet) runContainer(ctx context.Context, p pod, c container, log *os.
 	if p.Spec.RestartPolicy != "Always" {
 		return cmd.Run()
 	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	k.pids.Store(p.Metadata.UID, cmd.Process.Pid)
+	defer k.pids.Delete(p.Metadata.UID)
 	running, ended := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -155,7 +161,7 @@ func (k *kubelet) runContainer(ctx context.Context, p pod, c container, log *os.
 		})
 		k.report(running, p, "Running", true)
 	})
-	err = cmd.Run()
+	err = cmd.Wait()
 	ended()
 	wg.Wait()
 	k.report(ctx, p, "Running", false)
@@ -236,7 +242,12 @@ func (k *kubelet) command(ctx context.Context, p pod, c container) (*exec.Cmd, e
 		cmd.Env, variables = append(cmd.Env, e.Name+"="+value), append(variables, "$("+e.Name+")", value)
 	}
 	for _, arg := range slices.Concat(c.Command, c.Args) {
-		cmd.Args = append(cmd.Args, k.local(p, paths.Replace(strings.NewReplacer(variables...).Replace(arg))))
+		arg = strings.NewReplacer(variables...).Replace(arg)
+		// An order comes from a plan in a pod, so its path is mapped already.
+		if !strings.HasPrefix(arg, "--rebuild=") {
+			arg = k.local(p, paths.Replace(arg))
+		}
+		cmd.Args = append(cmd.Args, arg)
 	}
 	return cmd, nil
 }

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -27,8 +25,10 @@ func TestOnKubernetes(t *testing.T) {
 	k := startKubernetes(t)
 	var wg sync.WaitGroup
 	stories := map[string]func(*site){
-		"scaling": scaling, "volumes": volumes, "backups": backups, "recovery": recovery, "rollback": rollback, "plain": plain, "secret": withSecret,
-		"adding": addSecret,
+		"scaling": scaling, "volumes": volumes, "rollback": rollback, "plain": plain,
+		"secret": withSecret, "adding": addSecret,
+		"quorum": lostQuorum, "empty": lostVolumes, "time": pointInTime, "crash": crashLoop,
+		"refusal": refusal, "directory": newDirectory,
 	}
 	maps.Copy(stories, takeovers())
 	for name, story := range stories {
@@ -162,50 +162,6 @@ func (s *site) awaitLog(name string, offset int, text string) {
 		}
 		return nil
 	})
-}
-
-func backups(s *site) {
-	install := s.commands(tlsInstall)
-	install[1] += " --set backups.interval=1s,backups.keep=1000"
-	s.run(install...)
-	first := s.serves(3)
-	dir, err := s.claimDir("backups-store-0")
-	must.OK(s.t, err)
-	before, _ := filepath.Glob(dir + "/*.db")
-	cluster.Eventually(s.t, waitTimeout, func() error {
-		files, _ := filepath.Glob(dir + "/*.db")
-		if len(files) < len(before)+2 { // the next one may have begun before the put
-			return fmt.Errorf("backups: %q", files)
-		}
-		s.file = filepath.Base(slices.Max(files))
-		return nil
-	})
-	s.run("kubectl exec -it store-0 -- coordd put greeting mistake --user root")
-	restore := s.commands("Restore a backup")
-	s.refused(restore[1], `run with the data in the directory "data"`)
-	s.refused(strings.Replace(restore[0], s.file, "missing.db", 1)+" --set hook.timeoutSeconds=1", "post-upgrade hooks failed")
-	s.refused(restore[1], "store-offline has not succeeded")
-	s.run(restore[0] + " --set data.directory=restore") // a typing error, while the members are stopped
-	s.refused(strings.Replace(restore[1], "=restored", "=restore", 1), "no Job shows that the new directory has data")
-	s.run("kubectl delete job store-offline") // as Kubernetes does after a while
-	s.refused(restore[1], `'offline.args=["doctor","--data-dir=/var/lib/coordd/restored"]'`)
-	s.run(upgrade+`--set-json 'offline.args=["doctor","--data-dir=/var/lib/coordd/restored"]'`, restore[1])
-	if s.serves(3).Header == first.Header {
-		s.t.Error("the old cluster still runs")
-	}
-}
-
-func recovery(s *site) {
-	s.follow(tlsInstall)
-	s.serves(3)
-	s.run("kubectl exec -it store-2 -- coordd get greeting --user root --endpoints https://store-2.store-members.recovery.svc:2379")
-	s.run(upgrade + `--set-json 'offline.args=["version"]'`)
-	s.awaitNoMembers()
-	logged := len(s.log("store-0"))
-	s.run("kubectl delete pvc data-store-0 data-store-1", upgrade+"--set-json 'offline.args=[]' --no-hooks")
-	s.awaitLog("store-0", logged, "which has no leader that could admit this member")
-	s.follow("Recover from the loss of a majority")
-	s.serves(3)
 }
 
 // rollback grows a single member to three, goes back, and grows again.

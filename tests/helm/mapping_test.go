@@ -20,6 +20,16 @@ func (k *kubelet) address(pod string, port int) string {
 
 var hostPort = regexp.MustCompile(`//(?:0\.0\.0\.0|(store-\d)\.store-members\.([\w-]+)\.svc):(2379|2380|2381)\b`)
 
+// member returns the name of the member's pod for which a pod works: its own, or for a Job that in the variable POD.
+func (p pod) member() string {
+	for _, e := range p.Spec.Containers[0].Env {
+		if e.Name == "POD" && e.Value != "" {
+			return e.Value
+		}
+	}
+	return p.Metadata.Name
+}
+
 // local replaces the addresses in a text of a pod.
 func (k *kubelet) local(p pod, text string) string {
 	return hostPort.ReplaceAllStringFunc(text, func(found string) string {
@@ -27,7 +37,7 @@ func (k *kubelet) local(p pod, text string) string {
 		port, _ := strconv.Atoi(m[3]) // it has only digits
 		switch {
 		case m[1] == "":
-			return "//" + k.address(p.Metadata.Name, port)
+			return "//" + k.address(p.member(), port)
 		case m[2] == k.namespace:
 			return "//" + k.address(m[1], port)
 		}

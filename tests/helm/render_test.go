@@ -112,6 +112,7 @@ func TestWrongValues(t *testing.T) {
 		"archive.url=/ab,extraVolumeMounts[0].mountPath=/a":                                                        "must be s3://",
 		"networkPolicy.enabled=false,networkPolicy.clients[0].a=b":                                                 "set networkPolicy.enabled",
 		"tls.peers.enabled=true,tls.peers.secret=s,tls.peers.name=n,tls.clients.enabled=true,tls.clients.secret=s": "a Secret of its own",
+		"rebuild=ORDER":             "rebuild",
 		"offline.member=3":          "below replicas",
 		"monitoring.rules=file.yml": "with --set-file",
 
@@ -198,6 +199,7 @@ func TestOnlyRestoresGetThePrivateKey(t *testing.T) {
 		{"archive.restore=true", "StatefulSet/store", true, false},
 		{"archive.restoreRequired=true", "StatefulSet/store", true, true},
 		{"extraArgs={--backup-restore,--backup-identity-file=/etc/coordd/archive/identity}", "StatefulSet/store", true, false},
+		{"rebuild=on=store-0/cluster=1/seen=1", "StatefulSet/store", true, false},
 		{"offline.args={backup}", "Job/store-offline", true, false},
 	} {
 		pod := fmt.Sprint(render(t, "store", values+c.more)[c.object])
@@ -206,6 +208,36 @@ func TestOnlyRestoresGetThePrivateKey(t *testing.T) {
 				t.Errorf("%s: %s has %q: %v", c.more, c.object, text, !want)
 			}
 		}
+	}
+}
+
+func TestOfflineJobHasSettingsOfMember(t *testing.T) {
+	const values = `--set-json={"extraArgs":["--log-level=debug"],"extraEnv":[{"name":"A","value":"member"},{"name":"B"}],
+"extraVolumes":[{"name":"v"}],"extraVolumeMounts":[{"name":"v","mountPath":"/v"}],
+"offline":{"member":1,"extraEnv":[{"name":"A","value":"job"}],"extraVolumes":[{"name":"v"}]}}`
+	pod := func(object string, more ...string) any {
+		return at(render(t, "store", append([]string{everything, values}, more...)...)[object], "spec", "template", "spec")
+	}
+	member, job := pod("StatefulSet/store"), pod("Job/store-offline", "--set=offline.args={rebuild,--}")
+	want := append([]any{"rebuild", "--"}, at(member, "containers", 0, "args").([]any)...)
+	if got := at(job, "containers", 0, "args"); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %q\nwant %q", got, want)
+	}
+	for _, mount := range at(member, "containers", 0, "volumeMounts").([]any) {
+		if !strings.Contains(fmt.Sprint(job), fmt.Sprint(mount)) {
+			t.Errorf("the Job lacks the mount %v", mount)
+		}
+	}
+	env := fmt.Sprint(at(job, "containers", 0, "env"))
+	if env != "[map[name:POD value:store-1] map[name:B] map[name:A value:job]]" {
+		t.Errorf("the Job has the variables %s", env)
+	}
+	if volumes := fmt.Sprint(at(job, "volumes")); strings.Count(volumes, "map[name:v]") != 1 {
+		t.Errorf("the Job has the volumes %s", volumes)
+	}
+	other := fmt.Sprint(pod("Job/store-offline", "--set=offline.args={rebuild}"))
+	if strings.Contains(other, "peers") || strings.Contains(other, "name:B") {
+		t.Errorf("without --, the Job has settings of the member: %s", other)
 	}
 }
 
@@ -219,7 +251,8 @@ func TestJobsOfOtherValuesHaveOtherNames(t *testing.T) {
 
 // The name of a Job can end with a hash, so the page must select its pods by the chart's labels.
 func TestPageSelectsOfflineJob(t *testing.T) {
-	_, command, _ := strings.Cut(string(read(t, root+"/docs/helm.md")), "kubectl logs -l ")
+	_, section, _ := strings.Cut(string(read(t, root+"/docs/helm.md")), "## Run a command while the members are stopped")
+	_, command, _ := strings.Cut(section, "kubectl logs -l ")
 	selector, _, _ := strings.Cut(command, " ")
 	labels := at(render(t, "store", "--set=offline.args={version}")["Job/store-offline"], "spec", "template", "metadata", "labels")
 	for label := range strings.SplitSeq(selector, ",") {
@@ -242,7 +275,7 @@ func TestFurtherValues(t *testing.T) {
 		t.Errorf("got  %swant %s", got, want)
 	}
 	// Values of an earlier release, with --reuse-values.
-	if render(t, "store", "--set=networkPolicy.enabled=null,networkPolicy.onlyListed=true,archive=null,service=null")["NetworkPolicy/store"] == nil {
+	if render(t, "store", "--set=networkPolicy.enabled=null,networkPolicy.onlyListed=true,archive=null,service=null,rebuild=null")["NetworkPolicy/store"] == nil {
 		t.Error("there is no NetworkPolicy")
 	}
 	names := at(objects["Certificate/store-clients"], "spec", "dnsNames").([]any)

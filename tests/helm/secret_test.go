@@ -50,10 +50,10 @@ func withSecret(s *site) {
 		must.OK(s.t, err)
 	}
 
-	s.run("kubectl exec -it store-2 -- coordd get greeting --endpoints https://store-2.store-members.secret.svc:2379")
-	s.follow("Recover from the loss of a majority")
+	s.lose("store-0", "store-1")
+	s.rebuild(s.plan(""))
 	recovered := s.serves(3)
-	s.run(upgrade + "--set replicas=1,offline.member=0")
+	s.run(upgrade + "--set replicas=1")
 	s.continues(recovered, 1)
 }
 

@@ -33,7 +33,6 @@ type site struct {
 	t     *testing.T
 	ca    *testcert.Authority
 	home  string   // working directory, with links into the repository
-	file  string   // replaces FILE in the commands of the page
 	login []string // flags with which commands in a pod are root
 }
 
@@ -79,7 +78,7 @@ func blocks(t *testing.T, heading, language string, pages ...string) (text strin
 func (s *site) commands(heading string) []string {
 	s.t.Helper()
 	text := blocks(s.t, heading, "sh", "helm.md")
-	return strings.Split(strings.TrimSpace(strings.NewReplacer("\\\n", "", "FILE", s.file).Replace(text)), "\n")
+	return strings.Split(strings.TrimSpace(strings.ReplaceAll(text, "\\\n", "")), "\n")
 }
 
 // follow runs the commands in a section of the page.
@@ -168,11 +167,22 @@ func (s *site) store(name string, data map[string][]byte) {
 // kubectl imitates the commands of that program which the page has.
 func (s *site) kubectl(args []string) (out string) {
 	s.t.Helper()
+	if args[0] == "exec" {
+		cluster.Eventually(s.t, waitTimeout, func() (err error) {
+			out, err = s.kubectlExec(args)
+			return err
+		})
+		return out
+	}
 	switch strings.Join(args[:2], " ") {
 	case "create secret":
 		s.store(args[3], map[string][]byte{args[5]: read(s.t, filepath.Join(s.home, args[5]))})
 	case "delete pvc", "delete pod":
 		objects := map[string]string{"pvc": "persistentvolumeclaims/", "pod": "pods/"}[args[1]]
+		if args[2] == "-l" {
+			s.must(s.t, http.MethodDelete, s.path("pods?labelSelector="+args[3]), "", nil)
+			break
+		}
 		for _, name := range slices.DeleteFunc(args[2:], func(a string) bool { return a == "--wait=false" }) {
 			s.must(s.t, http.MethodDelete, s.path(objects+name), "", nil)
 		}
@@ -180,30 +190,54 @@ func (s *site) kubectl(args []string) (out string) {
 		s.must(s.t, http.MethodDelete, "/apis/batch/v1/namespaces/"+s.namespace+"/jobs/"+args[2]+"?propagationPolicy=Background", "", nil)
 	case "wait pod":
 		s.awaitNoPods(args[3])
-	case "exec -it":
-		cluster.Eventually(s.t, waitTimeout, func() (err error) {
-			out, err = s.exec(args[2], args[5:]...)
-			return err
-		})
+	case "rollout status":
+		s.settled(s.replicas())
+	case "logs -l":
+		var pods struct{ Items []pod }
+		s.must(s.t, http.MethodGet, s.path("pods?labelSelector="+args[2]), "", &pods)
+		for _, p := range pods.Items {
+			out += s.log(p.Metadata.Name)
+		}
 	default:
 		s.t.Fatalf("cannot imitate kubectl %q", args)
 	}
 	return out
 }
 
+// kubectlExec imitates one attempt of "kubectl exec [-i|-it] POD -- coordd ARG... [<FILE]".
+func (s *site) kubectlExec(args []string) (string, error) {
+	dashes := slices.Index(args, "--")
+	name, args := args[dashes-1], args[dashes+2:]
+	if file, ok := strings.CutPrefix(args[len(args)-1], "<"); ok {
+		return s.execWithInput(name, string(read(s.t, filepath.Join(s.home, file))), args[:len(args)-1]...)
+	}
+	return s.exec(name, args...)
+}
+
 // exec runs coordd in a pod, and types the password.
 func (s *site) exec(name string, args ...string) (string, error) {
+	return s.execWithInput(name, password+"\n", args...)
+}
+
+func (s *site) execWithInput(name, input string, args ...string) (string, error) {
 	var p pod
 	if err := s.call(http.MethodGet, s.path("pods/"+name), "", &p); err != nil {
 		return "", err
 	}
 	c := p.Spec.Containers[0]
-	c.Args = args
+	c.Args = slices.Clone(args)
+	if i := slices.Index(args, "--from-pid"); i >= 0 && args[i+1] == "1" {
+		pid, runs := s.pids.Load(p.Metadata.UID)
+		if !runs {
+			return "", fmt.Errorf("the container of %s does not run", name)
+		}
+		c.Args[i+1] = fmt.Sprint(pid)
+	}
 	cmd, err := s.command(s.t.Context(), p, c)
 	if err != nil {
 		return "", err
 	}
-	cmd.Stdin = strings.NewReader(password + "\n")
+	cmd.Stdin = strings.NewReader(input)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("coordd %q: %w: %s", args, err, out)
@@ -231,6 +265,13 @@ func (s *site) members() (now state, err error) {
 		return now, err
 	}
 	return now, json.Unmarshal([]byte(out), &now)
+}
+
+// replicas returns the number of pods that the StatefulSet asks for.
+func (s *site) replicas() int {
+	var set struct{ Spec struct{ Replicas int } }
+	s.must(s.t, http.MethodGet, "/apis/apps/v1/namespaces/"+s.namespace+"/statefulsets/store", "", &set)
+	return set.Spec.Replicas
 }
 
 // settled waits until n pods are up to date and ready, and the cluster has exactly their members, as voters.

@@ -18,7 +18,7 @@ data:
   size: 10Gi
   # Empty stands for the default class.
   storageClass: ""
-  # Data directory within the volume. A restore needs a new one.
+  # Data directory within the volume.
   directory: data
   # Maximum size of the live data, as a number of bytes. Keep it below a third of the volume.
   quotaBytes: 2147483648
@@ -50,9 +50,6 @@ backups:
   size: 20Gi
   storageClass: ""
 
-# To go back to a time, follow docs/helm.md#restore-a-backup with these offline.args, and all parameters of the URL:
-#   ["backup","restore","s3://BUCKET/PREFIX","--at=TIME","--data-dir=/var/lib/coordd/restored"]
-# An encrypted archive also needs identitySecret and "--identity-file=/etc/coordd/archive/identity".
 archive:
   # s3://BUCKET/PREFIX for a continuous archive of all writes. See docs/backup.md#buckets for its parameters.
   url: ""
@@ -66,7 +63,7 @@ archive:
   # Like restore, but the members never begin empty. Set it after the first start.
   restoreRequired: false
   # Secret with the key "identity": the identity file of age, for restores from an encrypted archive.
-  # The offline Job mounts it. Members do so only with restore or restoreRequired.
+  # The offline Job mounts it. Members do so only with restore or restoreRequired, and while rebuild is set.
   identitySecret: ""
 
 compaction:
@@ -169,11 +166,16 @@ hook:
   resources:
     requests: {cpu: 50m, memory: 64Mi}
 
+# The order that "coordd rebuild --dry-run" or "coordd doctor" has printed, to recover or restore the cluster.
+# Delete the members' pods after you set it, and clear it afterwards. See docs/helm.md#recover-or-restore-the-cluster.
+rebuild: ""
+
 # With args, all members stop, and a Job runs coordd with these arguments on the volumes of one member.
+# If the last argument is "--", the Job adds the flags, variables and volumes of that member.
 offline:
   member: 0
   args: []
-  # Further variables and volumes of the Job, such as one with a snapshot. It lacks those of the members.
+  # Further variables and volumes of the Job, such as one with a snapshot.
   extraEnv: []
   extraVolumes: []
   extraVolumeMounts: []

@@ -93,7 +93,7 @@ func (e *exam) emptyStarts() {
 // purpose has no final stop.
 func (e *exam) returnStep(m *member, purpose string, flags ...string) Step {
 	if m.inKubernetes() {
-		return Step{Text: purpose + ", follow docs/helm.md#restore-a-backup. Without the Helm chart, run `" +
+		return Step{Text: purpose + ", follow docs/helm.md#recover-or-restore-the-cluster. Without the Helm chart, run `" +
 			keytext.Command(append([]string{"coordd", "rebuild"}, flags...)...) + "` while all members are stopped."}
 	}
 	return Step{

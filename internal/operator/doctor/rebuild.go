@@ -43,7 +43,7 @@ func (e *exam) rebuildSteps(condition string) []Step {
 	x := e.compare()
 	m := cmp.Or(x.machine(), e.self)
 	if m.inKubernetes() {
-		return []Step{{Text: condition + ", follow docs/helm.md#recover-from-the-loss-of-a-majority with " + m.name +
+		return []Step{{Text: condition + ", follow docs/helm.md#recover-or-restore-the-cluster with " + m.name +
 			", or restore the archive if that is newer. Without the Helm chart, see `coordd rebuild --help`."}}
 	}
 	var flags []string

@@ -28,11 +28,14 @@
 {{- if $restore }}
 - --backup-restore{{ if $archive.restoreRequired }}-required{{ end }}
 {{- if $archive.identitySecret }}
-{{- if not (or $archive.recipients (regexMatch "(?i)backup.recipients" (toJson (list .Values.extraArgs .Values.extraEnv)))) }}
+{{- if not (include "coordd.encrypts" .) }}
 {{- fail "set archive.recipients, or remove archive.identitySecret for a readable archive: members with only an identity upload nothing" }}
 {{- end }}
-- --backup-identity-file=/etc/coordd/archive/identity
 {{- end }}
+{{- end }}
+{{- $reads := or $restore .Values.rebuild (include "coordd.offlineAsMember" .) }}
+{{- if and $reads $archive.identitySecret (include "coordd.encrypts" .) }}
+- --backup-identity-file=/etc/coordd/archive/identity
 {{- end }}
 {{- else if or $restore $archive.secret $archive.recipients }}
 {{- fail "set archive.url, without which the other values of archive have no effect" }}
@@ -48,10 +51,17 @@
 {{- end }}
 {{- end }}
 
+{{/* Not empty if the archive is encrypted. */}}
+{{- define "coordd.encrypts" -}}
+{{- if or (.Values.archive).recipients (regexMatch "(?i)backup.recipients" (toJson (list .Values.extraArgs .Values.extraEnv))) }}
+true
+{{- end }}
+{{- end }}
+
 {{/* Not empty if members need the identity file, which decrypts the whole archive. */}}
 {{- define "coordd.membersDecrypt" -}}
 {{- $byHand := contains "/etc/coordd/archive/" (toJson (list .Values.extraArgs .Values.extraEnv)) }}
-{{- if or (.Values.archive).restore (.Values.archive).restoreRequired $byHand }}
+{{- if or (.Values.archive).restore (.Values.archive).restoreRequired .Values.rebuild $byHand }}
 true
 {{- end }}
 {{- end }}

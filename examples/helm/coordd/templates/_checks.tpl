@@ -84,6 +84,9 @@ The annotation has the number while the members are stopped.
 {{- if and .Values.offline.args (ne $before $after) }}
 {{- fail (printf "members cannot be added or removed while they are stopped: keep replicas at %d while offline.args is set" $before) }}
 {{- end }}
+{{- if and (include "coordd.awaitsRebuild" .) (ne $before $after) }}
+{{- fail (printf "members cannot be added or removed during a rebuild: keep replicas at %d until all pods are ready" $before) }}
+{{- end }}
 {{- end }}
 {{- end }}
 

@@ -1,5 +1,18 @@
 {{- if .Values.offline.args }}
-{{- $pod := printf "%s-%d" (include "coordd.name" .) (int .Values.offline.member) -}}
+{{- $pod := printf "%s-%d" (include "coordd.name" .) (int .Values.offline.member) }}
+{{- $asMember := include "coordd.offlineAsMember" . }}
+{{- /* With the flags of the member, the Job also has its extra items, unless offline has one in the same place. */}}
+{{- $extra := dict }}
+{{- range $list, $key := dict "extraEnv" "name" "extraVolumes" "name" "extraVolumeMounts" "mountPath" }}
+{{- $own := index $.Values.offline $list | default list }}
+{{- $taken := list }}
+{{- range $own }}{{ $taken = append $taken (index . $key) }}{{ end }}
+{{- $items := list }}
+{{- range index $.Values $list }}
+{{- if and $asMember (not (has (index . $key) $taken)) }}{{ $items = append $items . }}{{ end }}
+{{- end }}
+{{- $_ := set $extra $list (concat $items $own) }}
+{{- end -}}
 # Runs a command on the volumes of a stopped member. The Job remains for a while, because its log has the result.
 apiVersion: batch/v1
 kind: Job
@@ -27,9 +40,16 @@ spec:
             {{- range .Values.offline.args }}
             - {{ include "coordd.literal" . }}
             {{- end }}
-          {{- if or (include "coordd.archiveEnv" .) .Values.offline.extraEnv }}
-          env: {{- include "coordd.archiveEnv" . | trim | nindent 12 }}
-            {{- range .Values.offline.extraEnv }}
+            {{- if $asMember }}
+            {{- include "coordd.memberArgs" . | nindent 12 }}
+            {{- end }}
+          {{- if or $asMember (include "coordd.archiveEnv" .) $extra.extraEnv }}
+          env:
+            {{- if $asMember }}
+            - {name: POD, value: {{ $pod }}}
+            {{- end }}
+            {{- include "coordd.archiveEnv" . | trim | nindent 12 }}
+            {{- range $extra.extraEnv }}
             - {{ toJson . }}
             {{- end }}
           {{- end }}
@@ -38,11 +58,14 @@ spec:
             - {name: tmp, mountPath: /tmp}
             {{- include "coordd.dataMounts" . | nindent 12 }}
             {{- include "coordd.archiveMount" . | trim | nindent 12 }}
-            {{- range .Values.offline.extraVolumeMounts }}
+            {{- if $asMember }}
+            {{- include "coordd.keyMounts" . | trim | nindent 12 }}
+            {{- end }}
+            {{- range $extra.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
       volumes:
-        {{- range .Values.offline.extraVolumes }}
+        {{- range $extra.extraVolumes }}
         - {{ toJson . }}
         {{- end }}
         - {name: tmp, emptyDir: {}}
@@ -51,4 +74,7 @@ spec:
         - {name: backups, persistentVolumeClaim: {claimName: backups-{{ $pod }}}}
         {{- end }}
         {{- include "coordd.archiveVolume" . | trim | nindent 8 }}
+        {{- if $asMember }}
+        {{- include "coordd.keyVolumes" . | trim | nindent 8 }}
+        {{- end }}
 {{- end }}

@@ -3,6 +3,7 @@ This Job makes the cluster match the values: it removes the members that have no
 Each step may run again. The Job runs before pods are taken away, while these can still vote for their removal. A rollback
 uses the Job of the earlier release, which cannot know how many pods there will be. So it names all possible ones.
 Other upgrades do not wait for the Job, because they may have to repair a cluster that does not answer.
+An upgrade that orders a rebuild runs no Job, because there is no quorum. The upgrade that clears the order runs it.
 */}}
 {{- define "coordd.command" -}}
 {{ include "coordd.container" . }}
@@ -32,7 +33,11 @@ kind: Job
 metadata:
   {{- include "coordd.jobMetadata" (list . "-setup") | nindent 2 }}
   annotations:
+    {{- if include "coordd.awaitsRebuild" . }}
+    helm.sh/hook: pre-rollback
+    {{- else }}
     helm.sh/hook: post-install,{{ if $shrinks }}pre-upgrade,{{ end }}post-upgrade,pre-rollback
+    {{- end }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   activeDeadlineSeconds: {{ int64 .Values.hook.timeoutSeconds }}

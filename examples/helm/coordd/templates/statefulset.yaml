@@ -2,15 +2,11 @@
 {{- include "coordd.checkReplicas" . }}
 {{- include "coordd.checkOffline" . }}
 {{- $name := include "coordd.name" . }}
-{{- $domain := include "coordd.domain" . }}
-{{- $clients := include "coordd.scheme" (list . .Values.tls.clients) }}
-{{- $peers := include "coordd.scheme" (list . .Values.tls.peers) }}
 {{- /* While members are stopped, the annotation keeps their last directory, so that coordd.checkOffline sees a change. */}}
 {{- $directory := .Values.data.directory }}
 {{- if .Values.offline.args }}
 {{- $directory = dig "metadata" "annotations" "coordd/directory" $directory (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
-{{- end }}
-{{- $retention := .Values.compaction.retention -}}
+{{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -19,6 +15,7 @@ metadata:
     coordd/members: {{ int .Values.replicas | quote }}
     coordd/peer-scheme: {{ include "coordd.peerScheme" . }}
     coordd/directory: {{ quote $directory }}
+    coordd/rebuild: {{ .Values.rebuild | default "" | quote }}
 spec:
   replicas: {{ if .Values.offline.args }}0{{ else }}{{ int .Values.replicas }}{{ end }}
   serviceName: {{ $name }}-members
@@ -60,49 +57,9 @@ spec:
         - name: coordd
           {{- include "coordd.container" . | nindent 10 }}
           args:
-            - --name=$(POD)
-            - --data-dir=/var/lib/coordd/{{ .Values.data.directory }}
-            # Each member is listed, so no cluster is founded while a pod that may have data is missing.
-            - --join={{ include "coordd.urls" (list . .Values.tls.peers 2380) }}
-            - --expect={{ int .Values.replicas }}
-            - --listen-peer-urls={{ $peers }}://0.0.0.0:2380
-            - --initial-advertise-peer-urls={{ $peers }}://$(POD).{{ $domain }}:2380
-            - --listen-client-urls={{ $clients }}://0.0.0.0:2379
-            - --advertise-client-urls={{ $clients }}://$(POD).{{ $domain }}:2379
-            # Probes and Prometheus have no certificates.
-            - --listen-metrics-urls=http://0.0.0.0:2381
-            - --quota-backend-bytes={{ int64 .Values.data.quotaBytes }}
-            - --auto-compaction-mode={{ .Values.compaction.mode }}
-            - --auto-compaction-retention={{ kindIs "string" $retention | ternary $retention (int64 $retention) }}
-            {{- if .Values.backups.enabled }}
-            - --backup-dir=/var/backups/coordd
-            - --backup-interval={{ .Values.backups.interval }}
-            - --backup-keep={{ int64 .Values.backups.keep }}
-            {{- end }}
-            {{- include "coordd.archiveArgs" . | trim | nindent 12 }}
-            {{- if include "coordd.secret" . }}
-            - --secret-file={{ include "coordd.secretFile" . }}
-            - {{ print "--tls-san=" (include "coordd.secretHosts" .) | quote }}
-            {{- end }}
-            {{- if .Values.tls.clients.enabled }}
-            - --cert-file=/etc/coordd/clients/tls.crt
-            - --key-file=/etc/coordd/clients/tls.key
-            {{- if .Values.tls.clients.requireCertificate }}
-            - --client-cert-auth
-            - --trusted-ca-file=/etc/coordd/clients/ca.crt
-            {{- end }}
-            {{- end }}
-            {{- if .Values.tls.peers.enabled }}
-            - --peer-cert-file=/etc/coordd/peers/tls.crt
-            - --peer-key-file=/etc/coordd/peers/tls.key
-            - --peer-client-cert-auth
-            - --peer-trusted-ca-file=/etc/coordd/peers/ca.crt
-            # The addresses of pods change. A member is known by the name in its certificate instead.
-            - --peer-skip-client-san-verification
-            - --peer-cert-allowed-hostname={{ include "coordd.peerName" . }}
-            {{- end }}
-            {{- range .Values.extraArgs }}
-            - {{ include "coordd.literal" . }}
+            {{- include "coordd.memberArgs" . | nindent 12 }}
+            {{- with .Values.rebuild }}
+            - {{ include "coordd.literal" (print "--rebuild=" .) }}
             {{- end }}
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -132,28 +89,14 @@ spec:
             {{- include "coordd.archiveMount" . | trim | nindent 12 }}
             {{- end }}
             - {name: tmp, mountPath: /tmp}
-            {{- if include "coordd.secret" . }}
-            {{- include "coordd.secretMount" . | nindent 12 }}
-            {{- end }}
-            {{- range $use := list "clients" "peers" }}
-            {{- if (index $.Values.tls $use).enabled }}
-            {{- include "coordd.tlsMount" $use | nindent 12 }}
-            {{- end }}
-            {{- end }}
+            {{- include "coordd.keyMounts" . | trim | nindent 12 }}
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
       volumes:
         # The root file system is read-only, but a large revert and a snapshot for etcd need temporary files.
         - {name: tmp, emptyDir: {}}
-        {{- if include "coordd.secret" . }}
-        {{- include "coordd.secretVolume" . | nindent 8 }}
-        {{- end }}
-        {{- range $use := list "clients" "peers" }}
-        {{- if (index $.Values.tls $use).enabled }}
-        {{- include "coordd.tlsVolume" (list $ $use) | nindent 8 }}
-        {{- end }}
-        {{- end }}
+        {{- include "coordd.keyVolumes" . | trim | nindent 8 }}
         {{- if include "coordd.membersDecrypt" . }}
         {{- include "coordd.archiveVolume" . | trim | nindent 8 }}
         {{- end }}
