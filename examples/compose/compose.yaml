@@ -24,6 +24,8 @@ x-member: &member
     COORDD_LISTEN_PEER_URLS: http://0.0.0.0:2380
     COORDD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
     COORDD_AUTO_COMPACTION_RETENTION: 1h
+    # Without a value, Compose passes on the variable of your shell: an order to recover the cluster (docs/install.md).
+    COORDD_REBUILD:
   healthcheck:
     test: [CMD, coordd, endpoint, health]
     interval: 10s

@@ -2,6 +2,7 @@ package guest
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -104,13 +105,59 @@ func memory(t *testing.T, m *machine) {
 		`+state+"; systemctl stop limited; rm -r /var/tmp/limited", "Result=success", "ActiveState=active"))
 }
 
+// slowCompose gives the containers the time that an emulated processor on a busy host needs.
+const slowCompose = `x-slow: &slow
+  environment:
+    {COORDD_HEARTBEAT_INTERVAL: 500, COORDD_ELECTION_TIMEOUT: 5000, ETCDCTL_DIAL_TIMEOUT: 1m, ETCDCTL_COMMAND_TIMEOUT: 1m}
+  healthcheck: {interval: 10m, timeout: 5m, start_period: 15m, start_interval: 20s}
+services: {m1: *slow, m2: *slow, m3: *slow}`
+
+// patient keeps the commands of a script from timing out on an emulated processor.
+const patient = "export ETCDCTL_DIAL_TIMEOUT=1m ETCDCTL_COMMAND_TIMEOUT=1m\n"
+
 func compose(t *testing.T, m *machine) {
 	m.run(t, current+"systemctl start docker; cd /files/new\n"+manual(t, "install.md", "docker load --input coordd_*_linux_amd64.image.tar")+
 		"for m in m1 m2 m3; do docker tag localhost/coordd:"+embed.Version+" coordd-$m; done") // the guest cannot build
+	const (
+		begin = patient + `export COMPOSE_FILE=/files/compose.yaml:/run/slow.yaml
+			docker() { if [ "$2" = up ]; then command docker "$@" --no-build; else command docker "$@"; fi; }
+			`
+		check = "retry sh -c 'coordd status | grep \"3 of 3 work\"'; coordd get k\n"
+	)
+	up := manual(t, "install.md", "docker compose up --detach --wait")
 	// After a failure, the containers would keep the port and the processors from the next step.
-	defer m.run(t, "cd /files; docker compose down --volumes")
-	m.run(t, "cd /files\n"+strings.TrimSpace(manual(t, "install.md", "docker compose up --detach --wait"))+" --no-build --quiet-pull\n"+
+	defer m.run(t, begin+"docker compose down --volumes")
+	m.run(t, writeFile("/run/slow.yaml", slowCompose)+begin+up+
 		"retry "+manual(t, "install.md", "docker compose exec m1 coordd status")+"cat /run/retry; coordd put k v", "3 of 3 work")
+
+	plan := strings.TrimSpace(block(t, "install.md", "exec m1 coordd rebuild"))
+	set := block(t, "install.md", "COORDD_REBUILD=")
+	orders := "docker inspect $(docker compose ps --quiet) | grep -c COORDD_REBUILD=on= || true"
+
+	// Two members lose their volumes.
+	m.run(t, begin+`docker compose exec m1 coordd snapshot save /var/lib/coordd/backup.db; coordd put k later
+		docker compose rm --stop --force m2 m3; docker volume rm coordd_m2 coordd_m3; docker compose up --detach`)
+	order := orderIn(t, m.run(t, begin+"retry "+plan+"; cat /run/retry"))
+	m.run(t, begin+strings.Replace(set, "ORDER", order, 1)+check+"echo orders: $("+orders+")", "k\nlater", "orders: 3")
+	m.run(t, begin+up+check+"echo orders: $("+orders+")", "k\nlater", "orders: 0")
+
+	// A snapshot replaces the data of all members. The plan needs no running member.
+	plan = block(t, "install.md", "compose run")
+	plan = strings.Replace(plan, "--dry-run", "--dry-run --use /var/lib/coordd/backup.db", 1)
+	order = orderIn(t, m.run(t, begin+"docker compose stop m1\n"+plan))
+	m.run(t, begin+strings.Replace(set, "ORDER", order, 1)+check, "k\nv")
+}
+
+var orderLine = regexp.MustCompile(`(?m)^ +(on=\S+)\r?$`)
+
+// orderIn returns the order that a plan prints.
+func orderIn(t *testing.T, plan string) string {
+	t.Helper()
+	found := orderLine.FindStringSubmatch(plan)
+	if found == nil {
+		t.Fatalf("the plan has no order:\n%s", plan)
+	}
+	return found[1]
 }
 
 const (
@@ -163,4 +210,42 @@ func kubelet(t *testing.T, m *machine) {
 	m.run(t, client+"cp /usr/bin/coordd /usr/local/bin/coordd\n"+writeFile(patch, block(t, "kubernetes.md", "volumeMounts:"))+manifest+runs("etcd"), "k\netcd")
 	image := "localhost/coordd:" + embed.Version
 	m.run(t, client+writeFile(patch, "spec: {containers: [{name: etcd, image: '"+image+"'}]}")+manifest+runs(image), "k\netcd")
+	rebuildStaticPods(t, m, patient+client)
+}
+
+// secondPod adds a member on the same node, with the first one's manifest at other ports and in another directory.
+const secondPod = `cd /etc/kubernetes/manifests
+	retry coordd member add second --peer-urls https://10.0.0.1:2390
+	sed -e 's/2379/2389/g; s/2380/2390/g; s/2381/2391/g; s#/var/lib/etcd#&2#' \
+		-e 's/^  name: etcd$/&2/; s/--name=.*/--name=second/' \
+		-e 's#--initial-cluster=.*#--initial-cluster=guest=https://10.0.0.1:2380,second=https://10.0.0.1:2390#' \
+		-e '/^    - etcd$/a\    - --initial-cluster-state=existing' etcd.yaml >../etcd2.yaml
+	mv ../etcd2.yaml .
+`
+
+// rebuildStaticPods restores a snapshot in a cluster of two static pods, and then recovers it from a lost quorum.
+func rebuildStaticPods(t *testing.T, m *machine, client string) {
+	const (
+		first, second = "/etc/kubernetes/manifests/etcd.yaml", "/etc/kubernetes/manifests/etcd2.yaml"
+		ready         = "retry sh -c 'coordd status | grep \"2 of 2 work\"'\n" +
+			"retry curl -fs http://127.0.0.1:2381/readyz; retry curl -fs http://127.0.0.1:2391/readyz; coordd get k\n"
+	)
+	// restarted waits until both members run, and n of them have an order.
+	restarted := func(n int) string {
+		return fmt.Sprintf("count() { [ $(pgrep -cx etcd) = 2 ] && [ $(pgrep -ax etcd | grep -c -e --rebuild=) = %d ]; }\n"+
+			"retry count\n", n)
+	}
+	plan := block(t, "kubernetes.md", "coordd rebuild --dry-run")
+	set, remove := block(t, "kubernetes.md", "--rebuild=ORDER"), block(t, "kubernetes.md", "--rebuild=/d")
+	follow := func(plan, want string) {
+		set := strings.Replace(set, "ORDER", orderIn(t, m.run(t, client+plan)), 1)
+		m.run(t, client+strings.Replace(set, first, second, 1)+set+restarted(2)+ready, want)
+		m.run(t, client+remove+restarted(1)+ready+strings.Replace(remove, first, second, 1)+restarted(0)+ready, want)
+	}
+	m.run(t, client+secondPod+ready+"coordd snapshot save /var/lib/etcd/backup.db; coordd put k mistake")
+	follow(strings.Replace(plan, "--dry-run", "--dry-run --use /var/lib/etcd/backup.db", 1), "k\netcd")
+
+	m.run(t, client+"coordd put k later; mv "+second+" .; retry sh -c '[ $(pgrep -cx etcd) = 1 ]'\n"+
+		"rm -r /var/lib/etcd2; mv etcd2.yaml "+second)
+	follow("retry "+plan+"cat /run/retry", "k\nlater")
 }

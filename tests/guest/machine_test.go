@@ -131,7 +131,8 @@ func (m *machine) run(t *testing.T, script string, want ...string) string {
 		}
 	}
 	if code != 0 {
-		m.send(t, "{ journalctl --no-pager -n 15 -o cat; tail -n 5 /var/log/pods/*/*/*.log; } 2>/dev/null | cut -c1-400")
+		m.send(t, "{ journalctl --no-pager -n 15 -o cat; "+
+			"tail -n 5 /var/log/pods/*/*/*.log /var/lib/docker/containers/*/*.log; } 2>/dev/null | cut -c1-600")
 		journal, _ := m.result(t)
 		t.Fatalf("%s\ncode %d:\n%s\nend of the journal:\n%s", script, code, cluster.Tail(out, 40), journal)
 	}
