@@ -164,7 +164,9 @@ func (d Dir) createData(n New, o apply.Options) error {
 	if err == nil {
 		err = splitbrain.Begin(d.fs(), d.Member(), data.Members.Origin(), data.Members.Members(), urls, recovered)
 	}
-	if err == nil && n.Successor {
+	// A copy leaves no read replica of its source behind.
+	begun, _ := splitbrain.Recall(d.fs(), d.Member()) // Begin has just written the record
+	if err == nil && n.Successor && !begun.Lineage().IsCopy {
 		err = restored.NoteReplicas(d.fs(), d.Member(), data.Members.Members(), urls)
 	}
 	if err := errors.Join(err, data.Found(n.Start.Index, n.Start.Term, n.Members, n.Successor), data.Close()); err != nil {

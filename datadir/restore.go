@@ -145,8 +145,9 @@ func (d Dir) createAside(describe func(dir string) (New, error), o Options, make
 // restore creates all files in the incomplete directory d, which is locked. It replaces those of an
 // earlier attempt.
 func (d Dir) restore(n New, o Options) error {
-	for _, dir := range []string{d.Snap(), filepath.Join(d.Member(), layout.WAL)} {
-		if err := os.RemoveAll(dir); err != nil {
+	standing := filepath.Join(d.Member(), layout.Standing)
+	for _, path := range []string{d.Snap(), filepath.Join(d.Member(), layout.WAL), standing} {
+		if err := os.RemoveAll(path); err != nil {
 			return fmt.Errorf("cannot delete what an earlier attempt has left: %w", err)
 		}
 	}

@@ -37,7 +37,8 @@ func (m archivedMember) Leadership() (term uint64, vacant bool) {
 func (m archivedMember) Leaderless() bool { return !m.n.admitter.Connected(m.n.Leader()) }
 
 func (m archivedMember) Origins() (own, parent uint64) {
-	return m.n.Origin(), m.n.admitter.Detector.Info().GetPredecessor().GetOrigin()
+	p := m.n.admitter.Detector.Info().GetPredecessor()
+	return m.n.Origin(), cmp.Or(p.GetOrigin(), p.GetCopyOf().GetOrigin())
 }
 
 func (m archivedMember) Recovered() bool {

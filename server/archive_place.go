@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/server/internal/archiver"
 )
@@ -19,6 +20,14 @@ import (
 type archivedPlace struct{ n *Node }
 
 func (p archivedPlace) Origin() uint64 { return p.n.admitter.Origin.Get() }
+
+func (p archivedPlace) Copy() *archive.Copy {
+	own := lineage.Of(p.n.admitter.Detector.Info())
+	if !own.IsCopy {
+		return nil
+	}
+	return &archive.Copy{Source: own.Source, GivenUp: own.GivenUp, Addresses: p.Addresses()}
+}
 
 func (p archivedPlace) Noted(successors []archive.Successor) {
 	var all []splitbrain.Successor

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -13,6 +14,7 @@ import (
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/membership"
 )
@@ -63,12 +65,19 @@ func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.F
 // with Config.Join, too. A member that replaces itself after damage needs no such setting, and neither does a
 // voter for which a rebuild waits.
 func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
-	if len(s.n.cfg.Join) == 0 && r.Replaces == 0 && !restored.Awaits(s.n.admitter.Detector.Info(), r.PeerUrls) {
+	// A member of the source may have lost its disk, and still have this address in its --join.
+	info := s.n.admitter.Detector.Info()
+	if slices.ContainsFunc(r.PeerUrls, func(url string) bool { return splitbrain.BelongsToSource(info, url) }) {
+		return nil, status.Error(codes.FailedPrecondition, "this cluster is a copy for tests, and the new member has "+
+			"an address of the copied cluster; remove the copy's address from its --join. Only if it is to join the "+
+			"copy, stop it, and run `coordd rejoin --force` on its machine")
+	}
+	if len(s.n.cfg.Join) == 0 && r.Replaces == 0 && !restored.Awaits(info, r.PeerUrls) {
 		add := "coordd member add"
 		if r.Replica {
 			add += " --replica"
 		}
-		if s.n.admitter.Detector.Info().GetPredecessor().GetRebuild() != nil && !r.Replica {
+		if info.GetPredecessor().GetRebuild() != nil && !r.Replica {
 			return nil, status.Error(codes.FailedPrecondition, "this rebuilt cluster runs without --join, and does not wait for "+
 				"this address; stop the new member, and run `coordd rejoin` on its machine, with settings that have no --join")
 		}

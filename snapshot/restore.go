@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
@@ -28,6 +29,8 @@ type Restoring struct {
 	// Join is for a member that finds the other founders at its start, by --join and --expect. The four fields above
 	// are then ignored, and the result has no ids. See [datadir.New].Seed.
 	Join bool
+	// AsCopy makes a cluster for staging or tests, which runs beside that of the snapshot and does not replace it.
+	AsCopy bool
 
 	// KeepRevisions continues at the revision of the snapshot, instead of above all revisions that
 	// the old cluster can have used. Clients of the old cluster must not use the new one then.
@@ -65,6 +68,9 @@ func RestoreContext(ctx context.Context, r Restoring) (_ datadir.New, err error)
 		return datadir.New{}, err
 	}
 	n.Fill = func(path string) error { return r.fill(ctx, path) }
+	if r.AsCopy {
+		n.Fill = splitbrain.FillAsCopy(n.Fill)
+	}
 	return n, r.Dir.Restore(n, datadir.Options{})
 }
 
@@ -72,8 +78,11 @@ func RestoreContext(ctx context.Context, r Restoring) (_ datadir.New, err error)
 //
 // The ids differ from those of the old cluster, even if the URLs and the token are the same. So members of
 // one cluster that still run do not take part in the other. Founders also get different ids unless they
-// agree about the data, the revisions and the format level.
+// agree about the data, the revisions, the format level and AsCopy.
 func (r Restoring) Founder(data string) (datadir.New, error) {
+	if r.AsCopy {
+		data += " with --as-copy"
+	}
 	if r.Join {
 		seed := restored.SeedPrefix + data
 		if r.KeepRevisions {

@@ -21,6 +21,8 @@ type Beginning struct {
 	Recovered bool   // it has the data of a stopped member of Parent, and not those of a backup
 	// Inherited is the index of the last entry in its data that Parent is known to have committed, or 0.
 	Inherited uint64
+	// Copy is set for a copy. [Archive.CheckCopy] must have accepted it.
+	Copy *Copy
 }
 
 // NoteBeginning must be called before the first log of a cluster is written.
@@ -32,9 +34,17 @@ type Beginning struct {
 // The operator of a recovery may not know of those timelines. So they remain rivals of a recovered cluster, unless they
 // have no data of their own.
 func (a *Archive) NoteBeginning(ctx context.Context, b Beginning) error {
+	if b.Copy != nil {
+		if err := a.writeNote(ctx, note{origin: b.Origin, kind: copied, other: b.Copy.Source}); err != nil {
+			return err
+		}
+	}
 	c, err := a.Load(ctx)
 	if err != nil || len(c.Clusters) == 0 || c.cluster(b.Origin) != nil {
 		return err
+	}
+	if b.Copy != nil && b.Parent == b.Copy.Source {
+		return c.beginCopy(ctx, b)
 	}
 	var passed []*Window
 	from := c.cluster(b.Parent)

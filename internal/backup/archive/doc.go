@@ -35,6 +35,8 @@
 //     ([NoWrite]).
 //   - If the archive lacks the parent, the restore is a refresh, as of staging. The timelines that yield to it are the
 //     earlier copies of the same parent. Release 0.7 has also claimed other copies at its addresses, and those claims hold.
+//   - A cluster that was made with --as-copy notes that. All earlier copies yield to it, whatever their source. It does
+//     not write to an archive in which another cluster has a newest state ([Archive.CheckCopy]).
 //   - An operator can make all other timelines yield to one ([Catalog.Prefer]). That ends the earlier claims against
 //     it. A member does the same when an operator has overruled its successor ([Catalog.Overrule]).
 //   - A timeline stops yielding when it archives a write of a client after the recorded end ([Header.LastWrite]).

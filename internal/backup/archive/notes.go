@@ -23,6 +23,8 @@ const (
 	precedes noteKind = "precedes"
 	// encrypts: logs up to the entry note.index, and later ones, may be for the recipients note.other.
 	encrypts noteKind = "encrypts"
+	// copied: the cluster is a copy for staging or tests, and note.other is its source.
+	copied noteKind = "copied"
 
 	// The kinds below are those of a claim.
 

@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/snapshot"
 )
@@ -37,6 +38,9 @@ func Restore(ctx context.Context, a *archive.Archive, plan archive.Plan, r snaps
 		}
 		n, err = r.Founder(data)
 		n.Fill = func(to string) error { return os.Rename(path, to) }
+		if r.AsCopy {
+			n.Fill = splitbrain.FillAsCopy(n.Fill)
+		}
 		return n, err
 	}, datadir.Options{})
 	return n, s, err

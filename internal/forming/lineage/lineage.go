@@ -8,6 +8,8 @@
 //   - Origin: a random number that a cluster gets with its first entries. It names one Raft log, so positions are
 //     comparable only within it. Data of format level 1 have none.
 //   - Predecessor: the cluster with whose data another one has begun. A record names only the last one.
+//   - Copy: a cluster that was made with --as-copy, for staging or tests, or that continues such a cluster. It runs
+//     beside the cluster whose data it has begun with, its source, which is not its predecessor.
 //
 // Names, addresses, revisions and times are no part of a relation: they are reused, raised or set wrongly.
 //
@@ -31,6 +33,9 @@ type Cluster struct {
 	Predecessor uint64
 	// GivenUp has the origins of the clusters that an operator has given up for this one.
 	GivenUp []uint64
+	// IsCopy is set for a copy, and Source is then the origin of its source.
+	IsCopy bool
+	Source uint64
 
 	// Witness is the member whose data these are. Members are the ids of the members, and Former those of the
 	// predecessor's. These three stand in for origins that are missing.
@@ -55,6 +60,8 @@ func (c Cluster) After(p *peerpb.Predecessor) Cluster {
 	c.Predecessor = p.GetOrigin()
 	c.GivenUp = p.GetRebuild().GetGivenUp()
 	c.Former = idsOf(p.GetMembers())
+	c.IsCopy = p.GetCopyOf() != nil
+	c.Source = p.GetCopyOf().GetOrigin()
 	return c
 }
 
@@ -77,6 +84,9 @@ const (
 	// Successor has begun with data of the other cluster, and Predecessor is the reverse.
 	Successor   Relation = "successor"
 	Predecessor Relation = "predecessor"
+	// Copy was made from data of the other cluster to run beside it, and Source is the reverse.
+	Copy   Relation = "copy"
+	Source Relation = "source"
 	// SameID is one id, with an origin on only one side. That is a member that has not got the first entries of its
 	// cluster yet, or a cluster that has begun anew.
 	SameID Relation = "same-id"
@@ -94,6 +104,10 @@ func Relate(a, b Cluster) Relation {
 		return Fork
 	case oneOrigin(a, b):
 		return Same
+	case a.Copies(b):
+		return Copy
+	case b.Copies(a):
+		return Source
 	case a.Succeeds(b):
 		return Successor
 	case b.Succeeds(a):
@@ -126,6 +140,18 @@ func (c Cluster) Replaces(other Cluster) bool {
 // GaveUp reports whether an operator has chosen the data of c over those of another cluster.
 func (c Cluster) GaveUp(other Cluster) bool {
 	return other.Origin != 0 && slices.Contains(c.GivenUp, other.Origin)
+}
+
+// Copies reports whether c is a copy, and another cluster its source.
+func (c Cluster) Copies(other Cluster) bool { return c.Source != 0 && c.Source == other.Origin }
+
+// Beside reports whether an operator has meant two clusters to run side by side. That holds for a copy and any cluster
+// that is none, unless one has replaced the other: a record cannot show all clusters that have followed the source.
+func Beside(a, b Cluster) bool {
+	if a.MayBe(b) || a.Replaces(b) || b.Replaces(a) {
+		return false
+	}
+	return a.IsCopy != b.IsCopy || a.Copies(b) || b.Copies(a)
 }
 
 // oneOrigin reports whether both have the same origin. If neither has one, their ids decide.

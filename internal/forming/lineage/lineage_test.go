@@ -12,7 +12,7 @@ func TestRelate(t *testing.T) {
 	type c = Cluster
 	log := []Span{{Term: 2, First: 1, Last: 9}}
 	ids := func(all ...uint64) []uint64 { return all }
-	reverse := map[Relation]Relation{Successor: Predecessor, Predecessor: Successor}
+	reverse := map[Relation]Relation{Successor: Predecessor, Predecessor: Successor, Copy: Source, Source: Copy}
 	for name, r := range map[string]struct {
 		a, b Cluster
 		want Relation
@@ -33,6 +33,12 @@ func TestRelate(t *testing.T) {
 		"rebuilt twice":         {c{Origin: 9, Predecessor: 8}, c{Origin: 7}, Unrelated},
 		"two rebuilds":          {c{Origin: 8, Predecessor: 7}, c{Origin: 9, Predecessor: 7}, Sibling},
 		"copies of two others":  {c{Origin: 8, Predecessor: 7}, c{Origin: 9, Predecessor: 6}, Unrelated},
+		"copy":                  {c{ID: 2, Origin: 8, IsCopy: true, Source: 7}, c{ID: 1, Origin: 7}, Copy},
+		"copy, not started":     {c{ID: 2, IsCopy: true, Source: 7}, c{Origin: 7}, Copy},
+		"copy of etcd's data":   {c{ID: 2, Origin: 8, IsCopy: true}, c{ID: 1}, Unrelated},
+		"copy and rebuild":      {c{Origin: 8, IsCopy: true, Source: 7}, c{Origin: 9, Predecessor: 7}, Unrelated},
+		"two copies":            {c{Origin: 8, Source: 7}, c{Origin: 9, Source: 7}, Unrelated},
+		"rebuilt copy":          {c{Origin: 9, IsCopy: true, Source: 7, Predecessor: 8}, c{Origin: 7}, Copy},
 		"from level 1":          {c{ID: 2, Origin: 8, Former: ids(4, 5)}, c{ID: 1, Witness: 5}, Successor},
 		"its own member":        {c{ID: 2, Origin: 8, Former: ids(5), Members: ids(5)}, c{ID: 1, Witness: 5}, Unrelated},
 		"twice from level 1":    {c{Origin: 8, Former: ids(4, 5)}, c{Origin: 9, Former: ids(5)}, Sibling},
@@ -64,6 +70,31 @@ func TestUndoReplacesBothClusters(t *testing.T) {
 	}
 	if got := Relate(Of(nil), undone); got != Unrelated {
 		t.Errorf("without a peer info: got %s", got)
+	}
+}
+
+func TestBeside(t *testing.T) {
+	type c = Cluster
+	production := c{ID: 1, Origin: 7, Witness: 4}
+	staging := c{ID: 2, Origin: 8, IsCopy: true, Source: 7}
+	for name, r := range map[string]struct {
+		a, b Cluster
+		want bool
+	}{
+		"copy and source":              {staging, production, true},
+		"the source is rebuilt twice":  {staging, c{ID: 3, Origin: 10, Predecessor: 9}, true},
+		"copy of a copy":               {c{ID: 3, Origin: 9, IsCopy: true, Source: 8}, staging, true},
+		"copy of a copy, and source":   {c{ID: 3, Origin: 9, IsCopy: true, Source: 8}, production, true},
+		"no copy":                      {c{ID: 3, Origin: 9}, production, false},
+		"two copies":                   {c{ID: 3, Origin: 9, IsCopy: true, Source: 7}, staging, false},
+		"member without the record":    {c{ID: 2, Origin: 8}, staging, false},
+		"restored from the copy":       {c{ID: 3, Origin: 9, Predecessor: 8}, staging, false},
+		"the copy has given it up":     {c{ID: 3, IsCopy: true, Source: 6, GivenUp: []uint64{7}}, production, false},
+		"the copy replaces its member": {c{ID: 3, IsCopy: true, Source: 6, Former: []uint64{4}}, production, false},
+	} {
+		if Beside(r.a, r.b) != r.want || Beside(r.b, r.a) != r.want {
+			t.Errorf("%s: want %t in both directions", name, r.want)
+		}
 	}
 }
 

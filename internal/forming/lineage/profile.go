@@ -22,6 +22,8 @@ type Profile struct {
 	Rebuilt time.Time
 	// Inherited is the time of the oldest known write in the data with which that rebuild has begun.
 	Inherited time.Time
+	// IsCopy is set for a copy.
+	IsCopy bool
 }
 
 // ProfileOf returns the profile of the cluster of a running member.
@@ -33,6 +35,7 @@ func ProfileOf(info *peerpb.InfoResponse) Profile {
 func (p Profile) After(predecessor *peerpb.Predecessor) Profile {
 	p.Rebuilt = timeOf(predecessor.GetRebuild().GetUnixMs())
 	p.Inherited = timeOf(predecessor.GetRebuild().GetFirstWriteMs())
+	p.IsCopy = predecessor.GetCopyOf() != nil
 	return p
 }
 
@@ -47,6 +50,9 @@ func (p Profile) BeganEmptyAfter(other Profile) bool {
 // String returns a text such as "50 keys, first written 2026-12-01 09:00:00 +01:00, last 2026-12-26 14:05:00 +01:00".
 func (p Profile) String() string {
 	var parts []string
+	if p.IsCopy {
+		parts = append(parts, "a copy for tests")
+	}
 	switch c := p.Contents; {
 	case c.GetKeys() == 1:
 		parts = append(parts, "1 key")

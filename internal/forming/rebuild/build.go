@@ -60,6 +60,9 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	n.Successor = !ended.Final
 	n.Clock = r.Clock
 	n.Lowering.KeepLevel = true
+	if err := r.planCopy(state, staged); err != nil {
+		return err
+	}
 	// The index of the last pass is garbage, and need not stay in memory beside the next one.
 	runtime.GC()
 	log, err := staged.Create(n, datadir.Options{})
@@ -73,6 +76,11 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	// Without an explicit choice, the writes to other successors in the archive are not given up.
 	if err := splitbrain.NoteRebuild(staged.FS, staged.Member(), r.report(chosen, state), !r.byChoice()); err != nil {
 		return err
+	}
+	if source := r.continuedCopy(chosen); source != nil {
+		if err := splitbrain.KeepCopy(staged.FS, staged.Member(), source); err != nil {
+			return err
+		}
 	}
 	done := receipt{
 		Request:   r.request(),
@@ -109,7 +117,7 @@ func (r *rebuilding) reconsider(ctx context.Context, chosen, state *Source) (err
 			return err
 		}
 	}
-	if r.peers, err = r.askAll(ctx, r.sources); err != nil {
+	if err := r.askPeers(ctx); err != nil {
 		return err
 	}
 	r.describe(chosen, state)
@@ -290,6 +298,9 @@ func (r *rebuilding) report(chosen, state *Source) *coorddpb.Rebuild {
 	}
 	for _, m := range votersOf(r.formerMembers(state)) {
 		report.Voters = append(report.Voters, &coorddpb.FormerVoter{Name: m.Name, PeerUrls: m.PeerURLs})
+	}
+	if r.copies {
+		r.reportCopy(state, report)
 	}
 	return report
 }

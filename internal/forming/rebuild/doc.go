@@ -16,6 +16,7 @@
 //   - Explicit choice: the operator has named a source or a state, or asked for an undo. Only that gives up writes
 //     of a visible source.
 //   - Undo: a rebuild from the kept files of the cluster that the member's present one has replaced.
+//   - Copy: a cluster for staging or tests, which runs beside that of its source. See copy.go.
 //   - Peer info: what a running member answers about itself.
 //   - Guard: one reason to refuse, see [Guard].
 //   - Objection: the refusal of a guard that lacks proof, which --force overrides.

@@ -19,6 +19,8 @@ type facts struct {
 	sources []*Source
 	own     *Source
 	peers   []peer
+	// here has the peer URLs of this machine.
+	here []string
 	// successor is the origin of a cluster that has replaced that of own, according to the archive, or 0.
 	successor uint64
 	// timelines has the last state of each restore window of each cluster in the archive.
@@ -36,6 +38,8 @@ type facts struct {
 	// undone has the kept files of the cluster to which an undo returns, or is nil.
 	undone []*Source
 	force  bool
+	// copies is set if the rebuild makes a new copy.
+	copies bool
 }
 
 // byChoice reports whether the operator has chosen the source, or its cluster.
@@ -43,6 +47,9 @@ func (f *facts) byChoice() bool { return f.explicit != nil || f.undone != nil }
 
 // decide returns the source of the rebuild. It may also return one together with a refusal.
 func (f *facts) decide() (*Source, error) {
+	if f.copies {
+		return f.decideCopy()
+	}
 	chosen, err := f.explicit, error(nil)
 	switch {
 	case f.undone != nil:
@@ -91,6 +98,9 @@ func (f *facts) check(chosen *Source) error {
 
 // objections returns all that --force overrides in a rebuild from a source.
 func (f *facts) objections(chosen *Source) []objection {
+	if f.copies {
+		return slices.Concat(f.unclearAnswers(), f.objectToData(chosen))
+	}
 	all := slices.Concat(f.signsOfOthers(), f.objectToData(chosen))
 	if f.earlier(chosen) {
 		return all

@@ -36,6 +36,10 @@ func (f *facts) checkBeside(p peer, related bool) error {
 	if !related {
 		otherwise = ". If that cluster has nothing to do with this one, remove its address from the member's settings"
 	}
+	// A machine that the cluster still lists is no place for a copy.
+	if related && !p.hasMemberAt(f.here) && !f.copies && !p.lineage().IsCopy {
+		otherwise = adviseCopy
+	}
 	rebuilt := p.peerInfo.Predecessor != nil && !p.belongsTo(f.own)
 	older := f.olderThan(p)
 	switch {
@@ -86,6 +90,11 @@ func (f *facts) signsOfOthers() (signs []objection) {
 			unless: "you want to rebuild again, and to give up the writes since then",
 		})
 	}
+	return append(signs, f.unclearAnswers()...)
+}
+
+// unclearAnswers objects to each process that may be a member.
+func (f *facts) unclearAnswers() (signs []objection) {
 	for _, p := range f.peers {
 		if p.peerInfo == nil {
 			signs = append(signs, objection{

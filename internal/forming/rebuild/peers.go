@@ -114,6 +114,11 @@ func (p peer) members() (members []*member.Member) {
 	return members
 }
 
+// hasMemberAt reports whether the member's cluster has a member with one of some peer URLs.
+func (p peer) hasMemberAt(urls []string) bool {
+	return slices.ContainsFunc(p.members(), func(m *member.Member) bool { return overlap(m.PeerURLs, urls) })
+}
+
 // checkStopped refuses if the member of this machine runs, with its own directory or with another one.
 func checkStopped(own *Source, urls []string, peers []peer) error {
 	if own.Running {

@@ -27,6 +27,8 @@ type Options struct {
 	Target archive.Target
 	// Undo chooses the cluster that the member's present one has replaced, whose files this machine has kept.
 	Undo bool
+	// AsCopy makes a cluster for staging or tests, which runs beside that of the source, see copy.go.
+	AsCopy bool
 	// On names the only machine that acts.
 	On string
 	// Voters is the expected number of voters. The default is that of the source.
@@ -63,6 +65,8 @@ type Plan struct {
 	// Chosen is the state with which the cluster begins, or nil. Its revision is exact after the rebuild.
 	Chosen *Source `json:"chosen,omitempty"`
 	Losses
+	// Copy is set if the new cluster is a copy for staging or tests.
+	Copy bool `json:"copy,omitempty"`
 	// Sessions describes the end of the sessions. It is nil with Options.KeepLeases, and until the keys are known: a dry
 	// run reads those of a stopped data file, without the last entries of its WAL.
 	Sessions *sessions.Report `json:"sessions,omitempty"`
@@ -140,6 +144,9 @@ func (r *rebuilding) request() string {
 	if r.Above != 0 {
 		text += fmt.Sprintln("above", r.Above)
 	}
+	if r.AsCopy {
+		text += "copy\n"
+	}
 	for _, d := range r.From {
 		text += absolute(d.Root) + "\n"
 	}
@@ -180,6 +187,7 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 	if err := r.identify(r.own); err != nil {
 		return err
 	}
+	r.here = r.PeerURLs
 	r.plan.NameUnknown = r.own.Running && !named
 	before, unused := readReceipt(r.Dir, r.own)
 	if unused {
@@ -196,7 +204,7 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 	case r.skips():
 	case unused && before.Request == r.request():
 		// The result tells the operator to start the member, which is wrong if another cluster has started meanwhile.
-		if r.peers, err = r.askAll(ctx, r.sources); err != nil {
+		if err := r.askAgain(ctx, before); err != nil {
 			return err
 		}
 		if err := r.checkAlone(); err != nil {
@@ -233,7 +241,8 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 	if err := r.addNewerTimelines(ctx); err != nil {
 		return err
 	}
-	if r.peers, err = r.askAll(ctx, r.sources); err != nil {
+	r.settleCopy()
+	if err := r.askPeers(ctx); err != nil {
 		return err
 	}
 	for _, s := range r.sources {
@@ -331,6 +340,9 @@ func (r *rebuilding) expectedState(chosen *Source) *Source {
 // formerMembers returns the members that are to rejoin. A backup may come from a cluster on other machines, which
 // must stay where they are.
 func (r *rebuilding) formerMembers(state *Source) []*member.Member {
+	if r.copies {
+		return r.replacedByCopy(state)
+	}
 	known := slices.Clone(r.PeerURLs)
 	for _, to := range r.Addresses {
 		known = append(known, to.URL)
@@ -352,6 +364,11 @@ func (r *rebuilding) describe(chosen, state *Source) {
 	r.plan.Chosen = state
 	r.plan.Losses = r.losses(chosen, state, r.PeerURLs)
 	r.plan.Voters = cmp.Or(r.Voters, len(votersOf(r.formerMembers(state))), len(votersOf(r.membersOf(state))))
+	r.plan.Copy = r.copies || r.continuedCopy(chosen) != nil
+	if r.copies {
+		r.plan.Unseen = nil
+		r.plan.Voters = cmp.Or(r.Voters, len(votersOf(r.formerMembers(state))), 1)
+	}
 	r.plan.Alarmed = slices.Contains(slices.Collect(maps.Values(state.alarms)), 0)
 	r.plan.Running = nil
 	for _, p := range r.peers {

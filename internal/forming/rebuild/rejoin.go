@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 )
 
@@ -134,6 +135,9 @@ func (r *rejoining) run(ctx context.Context) error {
 		return err
 	}
 	r.own.describeRunning(peers)
+	if peers, err = r.withoutBystanders(peers); err != nil {
+		return err
+	}
 	a, err := r.decide(ctx, peers)
 	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.Guard == guardNoCluster && r.rebuilt {
 		return refuse(guardNoCluster, "%s has the rebuilt member: start it, and run `coordd rejoin` on the other machines",
@@ -255,6 +259,9 @@ func (r *rejoining) describe(a admission) *restored.Rejoin {
 		Self:    r.PeerURLs,
 		Added:   !r.Joins && !restored.Awaits(peerInfo, r.PeerURLs),
 	}
+	// A copy does not admit a member at an address of its source.
+	ofSource := func(url string) bool { return splitbrain.BelongsToSource(peerInfo, url) }
+	record.Added = record.Added || slices.ContainsFunc(r.PeerURLs, ofSource)
 	for _, m := range peerInfo.Members {
 		if overlap(m.PeerURLs, r.PeerURLs) {
 			r.plan.Replica = r.plan.Replica || m.IsReplica

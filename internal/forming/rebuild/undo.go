@@ -60,6 +60,9 @@ func undoReturnsTo(present, earlier lineage.Cluster) bool {
 	if len(present.GivenUp) > 0 {
 		return present.GaveUp(earlier)
 	}
+	if present.IsCopy && present.Predecessor == 0 {
+		return present.Copies(earlier)
+	}
 	return lineage.Relate(present, earlier) == lineage.Successor
 }
 

@@ -64,8 +64,8 @@ const invitationTime = 7 * 24 * time.Hour
 // Invited returns the peer URLs of the missing voters that a member of a rebuilt cluster invites. self has the peer
 // URLs of that member. rebuild is nil for other clusters.
 //
-// Only a member at the address of a former voter invites. A copy for staging runs at other addresses, but lists the
-// voters of production as missing if it was rebuilt from a copy of their directory.
+// Only a member at the address of a former voter invites. Staging runs at other addresses, but lists the voters of
+// production as missing if it was rebuilt from their directory without --as-copy.
 func Invited(rebuild *coorddpb.Rebuild, self []string, now time.Time) (urls []string) {
 	isSelf := func(v *coorddpb.FormerVoter) bool {
 		return slices.ContainsFunc(v.GetPeerUrls(), func(url string) bool { return slices.Contains(self, url) })

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/forming/lineage"
 )
 
 // This file decides whether another cluster conflicts with ours. Addresses and names are reused, so a former address or
@@ -12,7 +13,7 @@ import (
 // claimsOurPlace reports whether a member of another side claims our place.
 func (f facts) claimsOurPlace(a answer, id sideID) bool {
 	c := a.Info
-	if c.Blank && !succeeds(c, f.self) {
+	if c.Blank && !succeeds(c, f.self) || lineage.Beside(lineage.Of(f.self), lineage.Of(c)) {
 		return false
 	}
 	return id.Fork != 0 || intrudes(f.self, c, id) || a.Joined && succeeds(c, f.self) || f.listedBy(a) || f.displacedBy(a) || f.sharesPast(a)

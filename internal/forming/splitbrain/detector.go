@@ -218,7 +218,10 @@ func (det *Detector) Admitted() <-chan struct{} { return det.open }
 func (det *Detector) Info() *peerpb.InfoResponse {
 	c, s := det.o.Self(), det.state.Load()
 	c.Process = det.process
-	c.Configured = s.configured
+	// Release 0.8 yields to a cluster whose settings list its address, and a copy may have the settings of its source.
+	if s.predecessor.GetCopyOf() == nil {
+		c.Configured = s.configured
+	}
 	c.Predecessor = s.predecessor
 	c.Spans = det.toProto()
 	// Rules depend on Split, also those of earlier releases, so a namesake does not set it.

@@ -39,8 +39,11 @@
 //     ours. It may have been built to replace our cluster, or be a neighbour on a reused machine.
 //   - Successor: a cluster that recover, restore or --force-new-cluster has made of the data of its predecessor.
 //     If they share an archive, the later clusters that it shows count, too.
+//   - Beside: a cluster that was made with --as-copy, and any other that it has not replaced, see [lineage.Beside].
+//     They never conflict, but may be namesakes. Release 0.8 has no such rule. So the peer info of such a copy shows
+//     neither its source as a predecessor, nor the addresses in its settings, nor its plain name ([MarkName]).
 //   - Noted: a successor that has recorded one of our addresses in our archive. It conflicts without answering.
-//     Staging is a successor, too, and may be further behind or ahead. Only the addresses tell the two apart.
+//     Staging without --as-copy is a successor, too. Only the addresses tell the two apart.
 //   - Intruder: a side that is no successor, and consists of a minority of the members of the cluster that it conflicts
 //     with.
 //   - Duplicate: another process with our cluster id, origin and member id. Of two duplicates, the one at the stored
@@ -60,6 +63,8 @@
 //   - A side that can have a quorum and has writes is never quarantined for an intruder.
 //   - A former address or a name alone makes no conflict, because both are reused. An address is ours while our members
 //     or our settings list it.
+//   - A cluster that was made with --as-copy asks at no address of its source, unless one of its own members or of the
+//     cluster that it has replaced has that address.
 //   - A namesake raises the alarm SPLIT while both clusters serve. It changes no verdict and no peer info.
 //   - An order that ends a quarantine keeps the floor. Only a further order gives that up.
 //   - A directory that has met its original is a copy until an operator overrules that. It sends and receives no

@@ -53,9 +53,9 @@ func (f facts) bystanders() (all []clusterView) {
 
 // doubledBy returns the member that has both the address and the name of the one that has answered, or nil.
 func doubledBy(members []*rpcpb.Member, a answer) *rpcpb.Member {
-	name := find(a.Info.Members, a.Info.MemberId).GetName()
+	name := nameOf(find(a.Info.Members, a.Info.MemberId))
 	for _, m := range members {
-		if name != "" && m.GetName() == name && occupies(m, a) {
+		if name != "" && nameOf(m) == name && occupies(m, a) {
 			return m
 		}
 	}

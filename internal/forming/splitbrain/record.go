@@ -103,7 +103,8 @@ func store(files vfs.FS, dir string, r record) error {
 
 // Begin replaces the record in dir, the directory of a member that begins a new cluster or joins one. old are the
 // members of the cluster whose data it begins with, if any, and origin is that cluster's. urls are the peer URLs
-// of the new cluster. recovered is the field of [peerpb.Predecessor].
+// of the new cluster. recovered is the field of [peerpb.Predecessor]. After [PlanCopy], the old cluster is the source
+// of a copy, and not its predecessor.
 func Begin(files vfs.FS, dir string, origin uint64, old []*member.Member, urls []string, recovered bool) error {
 	if len(old) == 0 {
 		err := files.Remove(filepath.Join(dir, recordFile))
@@ -112,21 +113,44 @@ func Begin(files vfs.FS, dir string, origin uint64, old []*member.Member, urls [
 		}
 		return errors.Join(err, files.SyncDir(dir))
 	}
+	before, _ := load(files, dir) // a record that cannot be read shows nothing
+	if before.plannedCopy() {
+		completeSource(before.Predecessor.CopyOf, origin, old, urls)
+		return store(files, dir, record{Predecessor: before.Predecessor})
+	}
+	// A cluster at other addresses never contacts the old members.
 	inPlace := slices.ContainsFunc(old, func(m *member.Member) bool { return overlap(m.PeerURLs, urls) })
-	p := &peerpb.Predecessor{Origin: origin, Recovered: recovered}
-	for _, m := range old {
-		was := &rpcpb.Member{ID: uint64(m.ID), IsLearner: m.IsLearner, IsReplica: m.IsReplica}
-		if inPlace { // a copy at other addresses never calls the original
-			was.PeerURLs = m.PeerURLs
-		}
-		p.Members = append(p.Members, was)
+	p := &peerpb.Predecessor{Origin: origin, Members: formerMembers(old, inPlace), Recovered: recovered}
+	if before.Self.Origin == origin {
+		// A copy remains one after --force-new-cluster.
+		p.CopyOf = before.Predecessor.GetCopyOf()
 	}
 	return store(files, dir, record{Predecessor: p})
+}
+
+// formerMembers returns the members of a predecessor.
+func formerMembers(old []*member.Member, withURLs bool) (all []*rpcpb.Member) {
+	for _, m := range old {
+		was := &rpcpb.Member{ID: uint64(m.ID), IsLearner: m.IsLearner, IsReplica: m.IsReplica}
+		if withURLs {
+			was.PeerURLs = m.PeerURLs
+		}
+		all = append(all, was)
+	}
+	return all
 }
 
 // NoteRebuild adds the description of a rebuild to the record of [Begin]. All members of the new cluster learn it with
 // their predecessor.
 func NoteRebuild(files vfs.FS, dir string, rebuild *coorddpb.Rebuild, recovered bool) error {
+	return amend(files, dir, func(p *peerpb.Predecessor) {
+		p.Rebuild = rebuild
+		p.Recovered = recovered
+	})
+}
+
+// amend changes the predecessor in the record in dir.
+func amend(files vfs.FS, dir string, change func(*peerpb.Predecessor)) error {
 	r, err := load(files, dir)
 	if err != nil {
 		return err
@@ -134,8 +158,7 @@ func NoteRebuild(files vfs.FS, dir string, rebuild *coorddpb.Rebuild, recovered 
 	if r.Predecessor == nil {
 		r.Predecessor = new(peerpb.Predecessor)
 	}
-	r.Predecessor.Rebuild = rebuild
-	r.Predecessor.Recovered = recovered
+	change(r.Predecessor)
 	return store(files, dir, r)
 }
 

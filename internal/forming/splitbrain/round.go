@@ -75,6 +75,9 @@ func (det *Detector) questions(self *peerInfo, configured []Address) []question 
 			delete(all, url)
 		}
 	}
+	maps.DeleteFunc(all, func(url string, q question) bool {
+		return BelongsToSource(self, url) || BelongsToSource(self, q.to.URL)
+	})
 	return slices.Collect(maps.Values(all))
 }
 

@@ -121,16 +121,17 @@ type Archiver struct {
 	elected   chan struct{} // this member has begun to lead
 	spools    bool          // see session.upload, which alone uses it
 
-	mu       sync.Mutex // guards the fields below, and some of the session
-	failures [jobs]failure
-	failed   uint64
-	gap      time.Time
-	verdict  verdict
-	sighted  sighting
-	uptime   uptime
-	cures    cures
-	listable bool     // the last look for successors has succeeded
-	session  *session // nil while this member does not lead
+	mu        sync.Mutex // guards the fields below, and some of the session
+	failures  [jobs]failure
+	failed    uint64
+	gap       time.Time
+	verdict   verdict
+	sighted   sighting
+	uptime    uptime
+	cures     cures
+	copyCheck copyCheck
+	listable  bool     // the last look for successors has succeeded
+	session   *session // nil while this member does not lead
 }
 
 // New returns an archiver. It makes no request.
@@ -181,12 +182,16 @@ func (a *Archiver) probe(ctx context.Context) error {
 	return a.refusePlain(ctx)
 }
 
-// mayWrite returns an error if objects would be readable by mistake, or land beneath a missing volume.
+// mayWrite returns an error if objects would be readable by mistake, or land beneath a missing volume, or in an
+// archive that a copy must leave alone.
 func (a *Archiver) mayWrite(ctx context.Context) error {
 	if a.Withhold != nil {
 		return a.Withhold
 	}
-	return a.Archive.CheckVolume(ctx)
+	if err := a.Archive.CheckVolume(ctx); err != nil {
+		return err
+	}
+	return a.checkCopy(ctx)
 }
 
 // refusePlain returns an error if this member would add plain data to an encrypted archive.

@@ -189,6 +189,7 @@ func (s *session) noteBeginning(ctx context.Context) error {
 		Began:     s.moment(began),
 		Recovered: s.Member.Recovered(),
 		Inherited: s.Member.Inherited(),
+		Copy:      s.Place.Copy(),
 	})
 }
 

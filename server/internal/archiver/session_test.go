@@ -38,9 +38,20 @@ func (b *borrower) ReadApplied(_ context.Context, from, _ uint64) ([]*raftpb.Ent
 	return []*raftpb.Entry{{Index: &from, Term: new(uint64(2)), Data: []byte("entry")}}, nil
 }
 
+// noCopy is the place of a cluster that is no copy.
+type noCopy struct{ Place }
+
+func (noCopy) Copy() *archive.Copy { return nil }
+
 func TestCutOffLeaderLeavesNoGap(t *testing.T) {
 	m, store := new(borrower), must.Get(archive.Access{URL: t.TempDir()}.Open(nil))(t)
-	s := &session{Archiver: New(Options{Archive: store, Member: m, Logger: zap.NewNop()}), origin: 7}
+	a := New(Options{
+		Archive: store,
+		Member:  m,
+		Place:   noCopy{},
+		Logger:  zap.NewNop(),
+	})
+	s := &session{Archiver: a, origin: 7}
 	s.end = archive.Position{Origin: 7, Index: 4, Print: 1}
 	if err := s.writeLog(t.Context()); err == nil || !s.gap.IsZero() {
 		t.Fatalf("while it is cut off: %v, with a gap at %v", err, s.gap)

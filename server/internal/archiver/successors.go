@@ -26,6 +26,8 @@ type Place interface {
 	Origin() uint64
 	// Addresses returns those of this member and of the voters, as texts that are equal only for the same place.
 	Addresses() []string
+	// Copy describes the cluster if it is a copy, or returns nil.
+	Copy() *archive.Copy
 	// Noted receives the successors of the cluster. The first call ends the member's wait for the archive.
 	Noted([]archive.Successor)
 	// AwaitChoice returns the choice that is not settled yet. It waits for one, and reports false when ctx ends.
@@ -111,6 +113,10 @@ func (a *Archiver) succession(ctx context.Context) (archive.Succession, error) {
 func (a *Archiver) noteAddresses(ctx context.Context, s archive.Succession) error {
 	origin, parent := a.Member.Origins()
 	if origin == 0 || parent == 0 || parent == origin || a.Withhold != nil {
+		return nil
+	}
+	if a.checkCopy(ctx) != nil {
+		// The session reports why.
 		return nil
 	}
 	return s.NoteAddresses(ctx, origin, parent, a.Place.Addresses())

@@ -43,6 +43,9 @@ Their keys stay for one TTL, and their programs must register and campaign again
 To undo a rebuild or a restore, follow the same steps, and add --undo. That takes the files that this machine has
 kept. If another machine has kept later writes, "coordd rejoin" refuses there, and names the way to keep them.
 
+For staging or tests, add --as-copy, and name the backup with --backup-url or --use. The source keeps running. The
+copy replaces only the cluster that has run on this machine, whose other machines then need "coordd rejoin".
+
 ` + machineHelp
 
 // rebuildFlags are the flags of the command rebuild.
@@ -70,6 +73,7 @@ func NewRebuild(s *Settings) *cobra.Command {
 			"  coordd rebuild --at \"2026-12-26 14:05\" --config-file /etc/coordd/coordd.yaml\n" +
 			"  coordd rebuild --use backup.db\n" +
 			"  coordd rebuild --undo\n" +
+			"  coordd rebuild --as-copy --backup-url s3://backups/prod\n" +
 			"  coordd rebuild --yes --on m1",
 		Args: onlyMemberFlags,
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args, s) },
@@ -83,6 +87,7 @@ func NewRebuild(s *Settings) *cobra.Command {
 	f.Int64Var(&o.options.Target.Revision, "rev", 0, "take this revision from the archive")
 	f.StringVar(&o.options.Use, "use", "", "take this source, even if others are newer: archive, snapshot, or a path")
 	f.BoolVar(&o.options.Undo, "undo", false, "return to the data from before the last rebuild, which this machine has kept")
+	f.BoolVar(&o.options.AsCopy, "as-copy", false, asCopyUsage)
 	f.StringVar(&o.options.On, "on", "", "name of the only member that acts, so that all machines can run the same command")
 	f.IntVar(&o.options.Voters, "voters", 0, "number of voters with which the rebuild is finished (default as before)")
 	f.BoolVar(&o.options.KeepLeases, "keep-leases", false, "let the sessions go on; unsafe while their programs run, because a lock "+
@@ -120,6 +125,8 @@ func (o *rebuildFlags) resolve(cmd *cobra.Command, c *embed.Config) (err error) 
 		return exit.Errorf(exit.Arguments, "--rev must be greater than 0")
 	case cmd.Flags().Changed("voters") && r.Voters <= 0:
 		return exit.Errorf(exit.Arguments, "--voters must be greater than 0")
+	case r.Undo && r.AsCopy:
+		return exit.Errorf(exit.Arguments, "--undo returns to the kept files, and makes no copy: omit --as-copy")
 	case r.Undo && (r.Target != archive.Target{} || r.Use != ""):
 		return exit.Errorf(exit.Arguments, "--undo chooses the kept files: omit it, or omit --at, --rev, --position and --use")
 	case r.Target != archive.Target{} && r.Use != "" && r.Use != string(rebuild.Archive):
@@ -207,6 +214,7 @@ func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error
 	if err == nil && plan.Outcome == rebuild.Done {
 		warnOfClockInData(cmd, m.Dir)
 		warnOfRevocations(cmd, m.Dir)
+		warnOfSourceInSettings(cmd, m)
 		if o.options.KeepLeases {
 			warnOfSessions(cmd, m.Dir)
 		}

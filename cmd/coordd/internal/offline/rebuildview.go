@@ -81,6 +81,9 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 	urls := strings.Join(p.PeerURLs, ",")
 	w.Filled("  ", "  ", fmt.Sprintf("Make %s at %s the only member of a new cluster.", p.Name, urls),
 		sessionStep(v.flags.options.KeepLeases))
+	if p.Copy {
+		w.Line("  That cluster is a copy for staging or tests, which does not replace its source.")
+	}
 	if len(p.Kept) > 0 {
 		w.Filled("  ", "  ", sentence("Keep the old files in", p.Kept)...)
 	}

@@ -30,7 +30,7 @@ command creates a cluster of one member, so running it on several machines creat
 // restoreFlags describe the member that a restore creates.
 type restoreFlags struct {
 	name, dir, walDir, advertised, cluster, token string
-	keep, mark                                    bool
+	keep, mark, asCopy                            bool
 	bump                                          uint64
 	clock                                         clockFlag
 
@@ -47,6 +47,7 @@ func (o *restoreFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&o.cluster, "initial-cluster", "default=http://localhost:2380", "all members of the new cluster, as name=url,name=url; if omitted, only this member")
 	f.StringVar(&o.token, "initial-cluster-token", "etcd-cluster", "distinguishes clusters with equal URLs; equal for all members")
 	f.BoolVar(&o.keep, "keep-revisions", false, "start at the revision of the snapshot, with its history; for copies that no client of the old cluster uses")
+	f.BoolVar(&o.asCopy, "as-copy", false, asCopyUsage)
 	o.clock.registerWithLevel(f)
 	f.Uint64Var(&o.bump, "bump-revision", 0, "accepted for scripts; the revision is always raised")
 	f.BoolVar(&o.mark, "mark-compacted", false, "accepted for scripts; earlier revisions are always compacted")
@@ -128,6 +129,7 @@ func (o *restoreFlags) restoring(cmd *cobra.Command, c *embed.Config) (r snapsho
 		Cluster:       cluster,
 		Token:         o.token,
 		Join:          r.Join,
+		AsCopy:        o.asCopy,
 		KeepRevisions: o.keep,
 		Clock:         o.clock.Clock,
 		Lowering:      o.clock.lowering(),
@@ -140,6 +142,9 @@ func (o *restoreFlags) finish(cmd *cobra.Command, d datadir.Dir, made datadir.Ne
 	if err := rebuild.GiveToOwner(d); err != nil {
 		terminal.Note(cmd, "Warning: the new files still belong to root: %v. "+
 			"Give them to the member's user with chown -R", err)
+	}
+	if !o.asCopy {
+		terminal.Note(cmd, bothWays)
 	}
 	if len(made.Members) == 1 && o.cluster == "" && o.founders == 0 {
 		terminal.Note(cmd, "Note: this is a cluster of one member, whatever its flags at the start. "+

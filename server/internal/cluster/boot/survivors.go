@@ -54,7 +54,8 @@ func (c *seeder) awaitGone(ctx context.Context) error {
 			return fmt.Errorf("%s. If its cluster serves and this member belongs to it, restart this one with only that address in --join. "+
 				"If its voters are lost, it may have newer writes than the archive: stop all members, run `coordd rebuild` "+
 				"on its machine, and start it before the others. Or stop only that member to give up those writes. "+
-				"Only a separate, new and empty cluster, such as staging, needs another --backup-url", survivor)
+				"Only a separate cluster, such as staging, needs another --backup-url: "+
+				"`coordd rebuild --as-copy` gives it these data", survivor)
 		}
 		if gone || backoff.Sleep(ctx, callerWait/4) != nil {
 			return ctx.Err()

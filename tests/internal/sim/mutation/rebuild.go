@@ -99,6 +99,15 @@ func rebuildMutations() []Mutation {
 // another guard stands in there. The tests of their packages find them.
 func rareGuardMutations() []Mutation {
 	return []Mutation{
+		{"copy-conflicts-with-its-source", "internal/forming/splitbrain/claims.go",
+			" || lineage.Beside(",
+			" || false && lineage.Beside("},
+		{"copy-names-its-source-as-predecessor", "internal/forming/splitbrain/record.go",
+			"completeSource(before.Predecessor.CopyOf, origin, old, urls)",
+			"completeSource(before.Predecessor.CopyOf, origin, old, urls)\n\t\tbefore.Predecessor.Origin = origin"},
+		{"copy-writes-to-a-foreign-archive", "internal/backup/archive/copies.go",
+			"other != origin && !c.replacedBy(other, own)",
+			"other != origin && false"},
 		{"rebuild-without-data", rebuildDir + "choose.go",
 			"return s.Empty || inherited(s, all)",
 			"return inherited(s, all)"},

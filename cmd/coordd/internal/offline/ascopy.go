@@ -1,0 +1,31 @@
+package offline
+
+// This file has the texts about --as-copy that rebuild and the restores share.
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/internal/forming/rebuild"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+const asCopyUsage = "make a cluster for staging or tests, which runs beside that of the backup and does not replace it"
+
+// bothWays follows each restore without --as-copy. These commands ask nobody whether the source still serves.
+const bothWays = "Note: the new cluster replaces that of the backup. If that one still serves, stop it first. " +
+	"For a copy for tests, restore with --as-copy instead."
+
+// warnOfSourceInSettings warns if the rebuilt member belongs to a copy, and its settings lead to the source.
+func warnOfSourceInSettings(cmd *cobra.Command, m rebuild.Machine) {
+	record, _ := splitbrain.Recall(vfs.OS(), m.Dir.Member()) // the start of the member reports an error
+	for _, to := range m.Addresses {
+		if splitbrain.SharesHost(record.Predecessor.GetCopyOf().GetPeerUrls(), to.URL) {
+			terminal.Note(cmd, "Warning: the settings of this member list %s, an address of the copied cluster. "+
+				"Remove it from --join or --initial-cluster, or this member could join that cluster after a lost disk.",
+				to.URL)
+			return
+		}
+	}
+}

@@ -1,0 +1,87 @@
+package releases
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// Production runs the previous release, and has been rebuilt without its third machine. A copy runs there with the old
+// settings, and production's --join still lists it.
+func TestCopyBesidePreviousRelease(t *testing.T) {
+	t.Parallel()
+	old, current := previous.program(t), cluster.Program(t)
+	var members []*cluster.Member
+	var urls []string
+	for _, name := range []string{"m1", "m2", "m3"} {
+		m := cluster.NewMember(t, name)
+		members = append(members, m)
+		urls = append(urls, m.PeerURL)
+	}
+	settings := []string{"--join", strings.Join(urls, ","), "--expect", "3"}
+	for _, m := range members {
+		m.Use(old, settings...)
+	}
+	on := func(m *cluster.Member, program string, args ...string) {
+		run(t, program, slices.Concat(args, []string{"--yes", "--"}, m.Args())...)
+	}
+	first, second, retired := members[0], members[1], members[2]
+	save := func(value string) string {
+		path := filepath.Join(t.TempDir(), "snapshot.db")
+		run(t, old, "put", "k", value, "--endpoints", first.ClientURL)
+		run(t, old, "snapshot", "save", path, "--endpoints", first.ClientURL)
+		return path
+	}
+	all, production := &cluster.Cluster{Members: members}, &cluster.Cluster{Members: members[:2]}
+	all.Start(t)
+	awaitLevel(t, nil, previous.level, members...)
+	before := save("before the rebuild")
+	all.Kill()
+	on(first, old, "rebuild", "--on", first.Name, "--voters", "2", "--use", before)
+	first.Restart(t)
+	on(second, old, "rejoin")
+	second.Restart(t)
+	after := save("after the rebuild")
+
+	retired.Use(current, settings...)
+	for _, snapshot := range []string{before, after} {
+		retired.Kill()
+		on(retired, current, "rebuild", "--on", retired.Name, "--as-copy", "--use", snapshot)
+		retired.Restart(t)
+		// Only a cluster that starts can be quarantined.
+		production.Kill()
+		production.Start(t)
+		must.Get(production.Etcd(t).Put(t.Context(), "k", "production"))(t)
+		run(t, current, "put", "k", "copy", "--endpoints", retired.ClientURL)
+		for _, m := range members {
+			if log := m.Log(); strings.Contains(log, "SPLIT") || strings.Contains(log, "another cluster") {
+				t.Fatalf("%s has found a conflict:\n%s", m.Name, log)
+			}
+		}
+	}
+}
+
+// The copy has the address and the name of a lost member, which production has not removed.
+func TestCopyInPlaceOfLostMemberOfPreviousRelease(t *testing.T) {
+	t.Parallel()
+	old, current := previous.program(t), cluster.Program(t)
+	all := cluster.PrepareWith(t, 3, func(m *cluster.Member) { m.Use(old) })
+	production, lost := &cluster.Cluster{Members: all.Members[:2]}, all.Members[2]
+	all.Start(t)
+	awaitLevel(t, nil, previous.level, all.Members...)
+	must.Get(all.Etcd(t).Put(t.Context(), "k", "before"))(t)
+	// A linearizable read shows that the member has the write.
+	must.Get(all.Etcd(t, 2).Get(t.Context(), "k"))(t)
+	all.Kill()
+
+	lost.Use(current)
+	run(t, current, slices.Concat([]string{"rebuild", "--as-copy", "--yes", "--on", lost.Name, "--"}, lost.Args())...)
+	lost.Restart(t)
+	production.Start(t)
+	must.Get(production.Etcd(t).Put(t.Context(), "k", "production"))(t)
+	run(t, current, "put", "k", "copy", "--endpoints", lost.ClientURL)
+}
