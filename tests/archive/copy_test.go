@@ -230,6 +230,10 @@ func TestCopyIsUndone(t *testing.T) {
 	m := c.Members[0]
 	run(t, nil, "put", "k", "production", "--endpoints", m.ClientURL)
 	m.Kill()
+	// An order cannot say that its result is a copy.
+	if plan := run(t, nil, rebuildOn(m, "--as-copy", "--dry-run")...); strings.Contains(plan, "order") {
+		t.Errorf("the plan offers an order:\n%s", plan)
+	}
 	run(t, nil, rebuildOn(m, "--as-copy")...)
 	m.Restart(t)
 	wantCopy(t, true, m)

@@ -66,6 +66,7 @@ func concerns(o *order.Order, own rebuild.Occupant) bool { return own.Vacant || 
 
 // decide returns the next step of a member that the order concerns.
 func (f *facts) decide() step {
+	f.answers = slices.DeleteFunc(slices.Clone(f.answers), f.isForeignCopy)
 	if s, found := f.besideOthers(); found {
 		return s
 	}
@@ -88,6 +89,18 @@ func (f *facts) decide() step {
 			"and read its log", f.order.On, f.own.Name)
 	}
 	return f.asRebuilder()
+}
+
+// isForeignCopy reports whether a member belongs to a copy for tests that has nothing to do with the order, as on a
+// retired machine. Its raised revision would make it look like a later cluster.
+func (f *facts) isForeignCopy(a answer) bool {
+	other := lineage.Of(a.Info)
+	replaced := func(origin uint64) bool { return other.Replaces(lineage.Cluster{Origin: origin}) }
+	here := func(m *rpcpb.Member) bool {
+		return slices.ContainsFunc(m.PeerURLs, func(url string) bool { return slices.Contains(f.own.PeerURLs, url) })
+	}
+	return other.IsCopy && !f.order.Names(other.Origin) && !slices.ContainsFunc(f.order.Clusters, replaced) &&
+		!slices.ContainsFunc(slices.Concat(a.Info.Members, a.Info.Predecessor.Members), here)
 }
 
 // besideOthers returns the step of a member beside a running cluster that is not named.

@@ -56,6 +56,10 @@ func TestDecide(t *testing.T) {
 	starting := running(&peerpb.InfoResponse{Predecessor: inviting})
 	descendant := running(&peerpb.InfoResponse{Origin: grandchild, Leader: 1, Revision: 51})
 	foreign := running(&peerpb.InfoResponse{Origin: stranger, Leader: 1, Revision: 50})
+	copyAt := func(at []string) answer {
+		p := &peerpb.Predecessor{Members: []*rpcpb.Member{{PeerURLs: at}}, CopyOf: &peerpb.CopySource{Origin: old}}
+		return running(&peerpb.InfoResponse{Origin: stranger, Leader: 1, Revision: 51, Predecessor: p})
+	}
 
 	backups := func(kind rebuild.Kind, origin uint64, revision int64) []rebuild.Backup {
 		return []rebuild.Backup{
@@ -84,6 +88,8 @@ func TestDecide(t *testing.T) {
 		"result serves":         {facts{own: follower, answers: some(down, unfinished)}, doRejoin, ""},
 		"result starts":         {facts{own: follower, answers: some(starting)}, doWait, "no leader yet"},
 		"old image, successor":  {facts{own: survivor, answers: some(descendant)}, doRejoin, ""},
+		"copy elsewhere":        {facts{own: survivor, answers: some(copyAt(nil))}, doRebuild, ""},
+		"copy in this place":    {facts{own: survivor, answers: some(copyAt(urls))}, doRejoin, ""},
 		"old image, snapshot":   {facts{own: survivor, backups: saved}, doWait, "spent"},
 		"old image, restores":   {facts{own: survivor, backups: archived, restores: true}, doWait, "spent"},
 		"lost disks":            {facts{own: wiped, backups: before, answers: some(obeys, obeys)}, doRebuild, ""},

@@ -67,7 +67,7 @@ func (r *rebuilding) order(chosen *Source) string {
 			return ""
 		}
 	}
-	if len(o.Clusters) == 0 || len(r.From) > 0 || len(r.plan.Overridden) > 0 || r.plan.NameUnknown {
+	if len(o.Clusters) == 0 || len(r.From) > 0 || len(r.plan.Overridden) > 0 || r.plan.NameUnknown || r.copies {
 		return ""
 	}
 	return o.String()
