@@ -281,6 +281,7 @@ func (n *Node) openMember(ctx context.Context, tls security, guesser *ownaddr.Gu
 		return nil, err
 	}
 	cfg.Internal.Order, _ = order.Parse(n.cfg.Rebuild) // Validate has reported the error
+	cfg.Internal.ContainerPID = memberconfig.ContainerPIDOf(ctx)
 	cfg.Internal.Frozen = memberconfig.IsFrozen(ctx)
 	cfg.Internal.NewPeerPorts = n.listeners.newPeerPorts(n.cfg.AdvertisePeerURLs)
 	cfg.Internal.Guesser = n.cfg.completeGuesser(guesser, tls)

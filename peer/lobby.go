@@ -70,7 +70,7 @@ func newLobby(service services.PeerServer, method, reason string) *Lobby {
 	l = &Lobby{
 		calls: grpc.NewServer(serverOptions(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			if info.FullMethod != method {
-				return nil, l.refusal(reason, walEnd(ctx, service, req))
+				return nil, l.refusal(reason, waiterOf(ctx, service, req))
 			}
 			return next(ctx, req)
 		})...),
@@ -87,12 +87,19 @@ func newLobby(service services.PeerServer, method, reason string) *Lobby {
 }
 
 // refusal returns the error for a call. Its text lacks the Reason, which may quote the refusals of
-// other members, and would then grow with each call.
-func (l *Lobby) refusal(text string, position *coorddpb.LogPosition) error {
+// other members, and would then grow with each call. waiter may be nil.
+func (l *Lobby) refusal(text string, waiter *peerpb.InfoResponse) error {
 	s := status.New(codes.Unavailable, text)
 	if l.Reason != nil {
 		why := cmp.Or(l.Reason(), "it has no data, or has found its files damaged")
-		waiting := &coorddpb.Waiting{Reason: strings.ToValidUTF8(why[:min(len(why), maxReason)], "?"), Position: position}
+		waiting := &coorddpb.Waiting{
+			Reason: strings.ToValidUTF8(why[:min(len(why), maxReason)], "?"),
+			Order:  waiter.GetOrder(),
+		}
+		if spans := waiter.GetSpans(); len(spans) > 0 {
+			last := spans[len(spans)-1]
+			waiting.Position = &coorddpb.LogPosition{Origin: waiter.Origin, Index: last.GetLast(), Term: last.GetTerm()}
+		}
 		if detailed, err := s.WithDetails(waiting); err == nil {
 			s = detailed
 		}
@@ -100,9 +107,9 @@ func (l *Lobby) refusal(text string, position *coorddpb.LogPosition) error {
 	return s.Err()
 }
 
-// walEnd returns the end of the WAL of a member that waits with damaged files, if a request asks for a report.
-// Otherwise it returns nil. It takes that end from the refusal of Found, as `coordd rebuild` does.
-func walEnd(ctx context.Context, service services.PeerServer, request any) *coorddpb.LogPosition {
+// waiterOf returns the description of a member that waits with damaged files or an order, if a request asks for a
+// report. Otherwise it returns nil. It takes it from the refusal of Found, as `coordd rebuild` does.
+func waiterOf(ctx context.Context, service services.PeerServer, request any) *peerpb.InfoResponse {
 	h, _ := service.(lobbyHandler)
 	if r, _ := request.(*peerpb.InfoRequest); !r.GetReport() || h.found == nil {
 		return nil
@@ -115,9 +122,8 @@ func walEnd(ctx context.Context, service services.PeerServer, request any) *coor
 	}
 	_, err := h.found(ctx, &peerpb.FoundRequest{})
 	for _, detail := range status.Convert(err).Details() {
-		if wal, ok := detail.(*peerpb.InfoResponse); ok && len(wal.Spans) > 0 {
-			last := wal.Spans[len(wal.Spans)-1]
-			return &coorddpb.LogPosition{Origin: wal.Origin, Index: last.GetLast(), Term: last.GetTerm()}
+		if waiter, ok := detail.(*peerpb.InfoResponse); ok {
+			return waiter
 		}
 	}
 	return nil

@@ -141,6 +141,7 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 		Lagging:           h.Lagging,
 		SlowLookup:        lookup,
 		Position:          n.position(),
+		ContainerPid:      uint32(n.cfg.Internal.ContainerPID),
 		Setup: &coorddpb.Setup{
 			DataDir:         absolute(n.cfg.DataDir),
 			WalDir:          absolute(n.cfg.WALDir),
@@ -159,6 +160,7 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 	}
 	n.admitter.Detector.AddConflicts(r)
 	r.Rebuild = n.describeRebuild()
+	r.AutomaticRestore = proto.CloneOf(n.admitter.Detector.Info().GetPredecessor().GetAutomaticRestore())
 	if left := n.reporting.leftBehind.Load(); left != nil {
 		for _, m := range *left {
 			r.LeftBehind = append(r.LeftBehind, proto.CloneOf(m))

@@ -94,7 +94,7 @@ func (x Symptom_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Symptom_Kind.Descriptor instead.
 func (Symptom_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15, 0}
 }
 
 // Phase is what the catch-up waits for.
@@ -155,7 +155,7 @@ func (x CatchUp_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CatchUp_Phase.Descriptor instead.
 func (CatchUp_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18, 0}
 }
 
 // Kinship is how its cluster is related to that of the member.
@@ -212,7 +212,7 @@ func (x ArchiveTimeline_Kinship) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ArchiveTimeline_Kinship.Descriptor instead.
 func (ArchiveTimeline_Kinship) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{28, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{29, 0}
 }
 
 // DescribeRequest asks for the state of all members.
@@ -516,8 +516,11 @@ type Waiting struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// reason is what the process waits for, as a clause for people. Details follow after a colon.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
-	// position is the end of its WAL, if it waits with a damaged data file and that WAL is intact.
-	Position      *LogPosition `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
+	// position is the end of its WAL, if it waits with a damaged data file and that WAL is intact,
+	// or if it waits with an order.
+	Position *LogPosition `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
+	// order is the value of its --rebuild, if it waits because of that.
+	Order         string `protobuf:"bytes,3,opt,name=order,proto3" json:"order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -564,6 +567,13 @@ func (x *Waiting) GetPosition() *LogPosition {
 		return x.Position
 	}
 	return nil
+}
+
+func (x *Waiting) GetOrder() string {
+	if x != nil {
+		return x.Order
+	}
+	return ""
 }
 
 // LogPosition is the last entry of a Raft log. Positions order data only if they have the same
@@ -808,9 +818,14 @@ type MemberReport struct {
 	// slow_lookup is its slowest look-up of the name of another member, if that took 100 ms or more.
 	SlowLookup *SlowLookup `protobuf:"bytes,110,opt,name=slow_lookup,json=slowLookup,proto3" json:"slow_lookup,omitempty"`
 	// position is the end of its log.
-	Position      *LogPosition `protobuf:"bytes,120,opt,name=position,proto3" json:"position,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Position *LogPosition `protobuf:"bytes,120,opt,name=position,proto3" json:"position,omitempty"`
+	// container_pid is the id of its process if that is the command coordd, and the main process of a
+	// container, which ends with it. Otherwise it is 0.
+	ContainerPid uint32 `protobuf:"varint,130,opt,name=container_pid,json=containerPid,proto3" json:"container_pid,omitempty"`
+	// automatic_restore is set if --backup-restore has created its cluster.
+	AutomaticRestore *AutomaticRestore `protobuf:"bytes,131,opt,name=automatic_restore,json=automaticRestore,proto3" json:"automatic_restore,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *MemberReport) Reset() {
@@ -1158,6 +1173,84 @@ func (x *MemberReport) GetPosition() *LogPosition {
 	return nil
 }
 
+func (x *MemberReport) GetContainerPid() uint32 {
+	if x != nil {
+		return x.ContainerPid
+	}
+	return 0
+}
+
+func (x *MemberReport) GetAutomaticRestore() *AutomaticRestore {
+	if x != nil {
+		return x.AutomaticRestore
+	}
+	return nil
+}
+
+// AutomaticRestore describes how --backup-restore has created a cluster.
+type AutomaticRestore struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// unix_ms is the time of the restore.
+	UnixMs int64 `protobuf:"varint,1,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
+	// state_unix_ms is the time of the last restored write, or 0 if that is unknown.
+	StateUnixMs int64 `protobuf:"varint,2,opt,name=state_unix_ms,json=stateUnixMs,proto3" json:"state_unix_ms,omitempty"`
+	// position is the restore point in the archive.
+	Position      string `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AutomaticRestore) Reset() {
+	*x = AutomaticRestore{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AutomaticRestore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AutomaticRestore) ProtoMessage() {}
+
+func (x *AutomaticRestore) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AutomaticRestore.ProtoReflect.Descriptor instead.
+func (*AutomaticRestore) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *AutomaticRestore) GetUnixMs() int64 {
+	if x != nil {
+		return x.UnixMs
+	}
+	return 0
+}
+
+func (x *AutomaticRestore) GetStateUnixMs() int64 {
+	if x != nil {
+		return x.StateUnixMs
+	}
+	return 0
+}
+
+func (x *AutomaticRestore) GetPosition() string {
+	if x != nil {
+		return x.Position
+	}
+	return ""
+}
+
 // Conflict describes what a member knows of another cluster in the place of its own, or of its original.
 type Conflict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1169,13 +1262,15 @@ type Conflict struct {
 	// contested-by-quarantined and contested-by-stranded, as far as they are known.
 	OtherPeerUrl   string `protobuf:"bytes,3,opt,name=other_peer_url,json=otherPeerUrl,proto3" json:"other_peer_url,omitempty"`
 	OtherClientUrl string `protobuf:"bytes,4,opt,name=other_client_url,json=otherClientUrl,proto3" json:"other_client_url,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// other_origin is the origin of the other cluster, or 0 if that is unknown.
+	OtherOrigin   uint64 `protobuf:"fixed64,5,opt,name=other_origin,json=otherOrigin,proto3" json:"other_origin,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Conflict) Reset() {
 	*x = Conflict{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1187,7 +1282,7 @@ func (x *Conflict) String() string {
 func (*Conflict) ProtoMessage() {}
 
 func (x *Conflict) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1200,7 +1295,7 @@ func (x *Conflict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Conflict.ProtoReflect.Descriptor instead.
 func (*Conflict) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Conflict) GetKind() string {
@@ -1231,6 +1326,13 @@ func (x *Conflict) GetOtherClientUrl() string {
 	return ""
 }
 
+func (x *Conflict) GetOtherOrigin() uint64 {
+	if x != nil {
+		return x.OtherOrigin
+	}
+	return 0
+}
+
 // Crowding describes the last time at which a member was near its limit of open files.
 type Crowding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1250,7 +1352,7 @@ type Crowding struct {
 
 func (x *Crowding) Reset() {
 	*x = Crowding{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1262,7 +1364,7 @@ func (x *Crowding) String() string {
 func (*Crowding) ProtoMessage() {}
 
 func (x *Crowding) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1275,7 +1377,7 @@ func (x *Crowding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Crowding.ProtoReflect.Descriptor instead.
 func (*Crowding) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Crowding) GetClient() string {
@@ -1348,7 +1450,7 @@ type Rebuild struct {
 
 func (x *Rebuild) Reset() {
 	*x = Rebuild{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1360,7 +1462,7 @@ func (x *Rebuild) String() string {
 func (*Rebuild) ProtoMessage() {}
 
 func (x *Rebuild) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1373,7 +1475,7 @@ func (x *Rebuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rebuild.ProtoReflect.Descriptor instead.
 func (*Rebuild) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Rebuild) GetSource() string {
@@ -1480,7 +1582,7 @@ type FormerVoter struct {
 
 func (x *FormerVoter) Reset() {
 	*x = FormerVoter{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1492,7 +1594,7 @@ func (x *FormerVoter) String() string {
 func (*FormerVoter) ProtoMessage() {}
 
 func (x *FormerVoter) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1505,7 +1607,7 @@ func (x *FormerVoter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerVoter.ProtoReflect.Descriptor instead.
 func (*FormerVoter) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *FormerVoter) GetName() string {
@@ -1537,7 +1639,7 @@ type FormerReplica struct {
 
 func (x *FormerReplica) Reset() {
 	*x = FormerReplica{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1549,7 +1651,7 @@ func (x *FormerReplica) String() string {
 func (*FormerReplica) ProtoMessage() {}
 
 func (x *FormerReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1562,7 +1664,7 @@ func (x *FormerReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerReplica.ProtoReflect.Descriptor instead.
 func (*FormerReplica) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *FormerReplica) GetName() string {
@@ -1604,7 +1706,7 @@ type Fitness struct {
 
 func (x *Fitness) Reset() {
 	*x = Fitness{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1616,7 +1718,7 @@ func (x *Fitness) String() string {
 func (*Fitness) ProtoMessage() {}
 
 func (x *Fitness) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1629,7 +1731,7 @@ func (x *Fitness) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fitness.ProtoReflect.Descriptor instead.
 func (*Fitness) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Fitness) GetSymptoms() []*Symptom {
@@ -1682,7 +1784,7 @@ type Symptom struct {
 
 func (x *Symptom) Reset() {
 	*x = Symptom{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1694,7 +1796,7 @@ func (x *Symptom) String() string {
 func (*Symptom) ProtoMessage() {}
 
 func (x *Symptom) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1707,7 +1809,7 @@ func (x *Symptom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Symptom.ProtoReflect.Descriptor instead.
 func (*Symptom) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Symptom) GetKind() Symptom_Kind {
@@ -1769,7 +1871,7 @@ type LeaderMove struct {
 
 func (x *LeaderMove) Reset() {
 	*x = LeaderMove{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +1883,7 @@ func (x *LeaderMove) String() string {
 func (*LeaderMove) ProtoMessage() {}
 
 func (x *LeaderMove) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +1896,7 @@ func (x *LeaderMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderMove.ProtoReflect.Descriptor instead.
 func (*LeaderMove) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LeaderMove) GetCause() *Symptom {
@@ -1842,7 +1944,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1854,7 +1956,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1867,7 +1969,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Hold) GetMember() uint64 {
@@ -1933,7 +2035,7 @@ type CatchUp struct {
 
 func (x *CatchUp) Reset() {
 	*x = CatchUp{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1945,7 +2047,7 @@ func (x *CatchUp) String() string {
 func (*CatchUp) ProtoMessage() {}
 
 func (x *CatchUp) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1958,7 +2060,7 @@ func (x *CatchUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatchUp.ProtoReflect.Descriptor instead.
 func (*CatchUp) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CatchUp) GetMember() uint64 {
@@ -2063,7 +2165,7 @@ type ClientsAhead struct {
 
 func (x *ClientsAhead) Reset() {
 	*x = ClientsAhead{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2075,7 +2177,7 @@ func (x *ClientsAhead) String() string {
 func (*ClientsAhead) ProtoMessage() {}
 
 func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2088,7 +2190,7 @@ func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsAhead.ProtoReflect.Descriptor instead.
 func (*ClientsAhead) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ClientsAhead) GetAgeMs() int64 {
@@ -2146,7 +2248,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2158,7 +2260,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2171,7 +2273,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Link) GetTo() uint64 {
@@ -2247,7 +2349,7 @@ type MemberCopy struct {
 
 func (x *MemberCopy) Reset() {
 	*x = MemberCopy{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2259,7 +2361,7 @@ func (x *MemberCopy) String() string {
 func (*MemberCopy) ProtoMessage() {}
 
 func (x *MemberCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2272,7 +2374,7 @@ func (x *MemberCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberCopy.ProtoReflect.Descriptor instead.
 func (*MemberCopy) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MemberCopy) GetPeerUrls() []string {
@@ -2338,7 +2440,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2350,7 +2452,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2363,7 +2465,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Sample) GetAgeMs() int64 {
@@ -2483,7 +2585,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2495,7 +2597,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2508,7 +2610,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Space) GetFileBytes() int64 {
@@ -2595,7 +2697,7 @@ type Backups struct {
 
 func (x *Backups) Reset() {
 	*x = Backups{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2607,7 +2709,7 @@ func (x *Backups) String() string {
 func (*Backups) ProtoMessage() {}
 
 func (x *Backups) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2620,7 +2722,7 @@ func (x *Backups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backups.ProtoReflect.Descriptor instead.
 func (*Backups) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Backups) GetIntervalMs() int64 {
@@ -2694,7 +2796,7 @@ type EarlierSnapshot struct {
 
 func (x *EarlierSnapshot) Reset() {
 	*x = EarlierSnapshot{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2706,7 +2808,7 @@ func (x *EarlierSnapshot) String() string {
 func (*EarlierSnapshot) ProtoMessage() {}
 
 func (x *EarlierSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2719,7 +2821,7 @@ func (x *EarlierSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierSnapshot.ProtoReflect.Descriptor instead.
 func (*EarlierSnapshot) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *EarlierSnapshot) GetPath() string {
@@ -2797,7 +2899,7 @@ type Archive struct {
 
 func (x *Archive) Reset() {
 	*x = Archive{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2809,7 +2911,7 @@ func (x *Archive) String() string {
 func (*Archive) ProtoMessage() {}
 
 func (x *Archive) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2822,7 +2924,7 @@ func (x *Archive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Archive.ProtoReflect.Descriptor instead.
 func (*Archive) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Archive) GetLocation() string {
@@ -3000,7 +3102,7 @@ type ArchiveVerdict struct {
 
 func (x *ArchiveVerdict) Reset() {
 	*x = ArchiveVerdict{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3012,7 +3114,7 @@ func (x *ArchiveVerdict) String() string {
 func (*ArchiveVerdict) ProtoMessage() {}
 
 func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3025,7 +3127,7 @@ func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveVerdict.ProtoReflect.Descriptor instead.
 func (*ArchiveVerdict) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ArchiveVerdict) GetProblem() string {
@@ -3097,7 +3199,7 @@ type UndecidedTimelines struct {
 
 func (x *UndecidedTimelines) Reset() {
 	*x = UndecidedTimelines{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3109,7 +3211,7 @@ func (x *UndecidedTimelines) String() string {
 func (*UndecidedTimelines) ProtoMessage() {}
 
 func (x *UndecidedTimelines) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3122,7 +3224,7 @@ func (x *UndecidedTimelines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndecidedTimelines.ProtoReflect.Descriptor instead.
 func (*UndecidedTimelines) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{27}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *UndecidedTimelines) GetCause() string {
@@ -3154,7 +3256,7 @@ type ArchiveTimeline struct {
 
 func (x *ArchiveTimeline) Reset() {
 	*x = ArchiveTimeline{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3166,7 +3268,7 @@ func (x *ArchiveTimeline) String() string {
 func (*ArchiveTimeline) ProtoMessage() {}
 
 func (x *ArchiveTimeline) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3179,7 +3281,7 @@ func (x *ArchiveTimeline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveTimeline.ProtoReflect.Descriptor instead.
 func (*ArchiveTimeline) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{28}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ArchiveTimeline) GetPosition() string {
@@ -3216,7 +3318,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3228,7 +3330,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3241,7 +3343,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{29}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Refusal) GetClient() string {
@@ -3316,7 +3418,7 @@ type Setup struct {
 
 func (x *Setup) Reset() {
 	*x = Setup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3328,7 +3430,7 @@ func (x *Setup) String() string {
 func (*Setup) ProtoMessage() {}
 
 func (x *Setup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[30]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3341,7 +3443,7 @@ func (x *Setup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setup.ProtoReflect.Descriptor instead.
 func (*Setup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{30}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Setup) GetDataDir() string {
@@ -3499,7 +3601,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3511,7 +3613,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[31]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3524,7 +3626,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{31}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Setting) GetFlag() string {
@@ -3576,7 +3678,7 @@ type UsedCredentials struct {
 
 func (x *UsedCredentials) Reset() {
 	*x = UsedCredentials{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3588,7 +3690,7 @@ func (x *UsedCredentials) String() string {
 func (*UsedCredentials) ProtoMessage() {}
 
 func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[32]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3601,7 +3703,7 @@ func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsedCredentials.ProtoReflect.Descriptor instead.
 func (*UsedCredentials) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{32}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *UsedCredentials) GetUser() string {
@@ -3691,7 +3793,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3703,7 +3805,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[33]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3716,7 +3818,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{33}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Certificate) GetFile() string {
@@ -3782,7 +3884,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[34]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3794,7 +3896,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[34]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3807,7 +3909,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{34}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ActivityRequest) GetDurationMs() int64 {
@@ -3854,7 +3956,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[35]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3866,7 +3968,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[35]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3879,7 +3981,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{35}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ActivityResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -3964,7 +4066,7 @@ type MethodActivity struct {
 
 func (x *MethodActivity) Reset() {
 	*x = MethodActivity{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[36]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3976,7 +4078,7 @@ func (x *MethodActivity) String() string {
 func (*MethodActivity) ProtoMessage() {}
 
 func (x *MethodActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[36]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3989,7 +4091,7 @@ func (x *MethodActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodActivity.ProtoReflect.Descriptor instead.
 func (*MethodActivity) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{36}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *MethodActivity) GetMethod() string {
@@ -4040,7 +4142,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[37]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4052,7 +4154,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[37]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4065,7 +4167,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{37}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Tally) GetName() []byte {
@@ -4097,7 +4199,7 @@ type SlowLookup struct {
 
 func (x *SlowLookup) Reset() {
 	*x = SlowLookup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[38]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4109,7 +4211,7 @@ func (x *SlowLookup) String() string {
 func (*SlowLookup) ProtoMessage() {}
 
 func (x *SlowLookup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[38]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4122,7 +4224,7 @@ func (x *SlowLookup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowLookup.ProtoReflect.Descriptor instead.
 func (*SlowLookup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{38}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SlowLookup) GetName() string {
@@ -4172,10 +4274,11 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\awaiting\x18\x06 \x01(\v2\x16.coordd.native.WaitingR\awaiting\x12!\n" +
 	"\fsilence_kind\x18\a \x01(\tR\vsilenceKind\"\x1f\n" +
 	"\tErrorKind\x12\x12\n" +
-	"\x04kind\x18\x01 \x01(\tR\x04kind\"Y\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\"o\n" +
 	"\aWaiting\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x126\n" +
-	"\bposition\x18\x02 \x01(\v2\x1a.coordd.native.LogPositionR\bposition\"r\n" +
+	"\bposition\x18\x02 \x01(\v2\x1a.coordd.native.LogPositionR\bposition\x12\x14\n" +
+	"\x05order\x18\x03 \x01(\tR\x05order\"r\n" +
 	"\vLogPosition\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
@@ -4184,7 +4287,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xe1\x0e\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xd6\x0f\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -4233,12 +4336,19 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\bcrowding\x18e \x01(\v2\x17.coordd.native.CrowdingR\bcrowding\x12:\n" +
 	"\vslow_lookup\x18n \x01(\v2\x19.coordd.native.SlowLookupR\n" +
 	"slowLookup\x126\n" +
-	"\bposition\x18x \x01(\v2\x1a.coordd.native.LogPositionR\bposition\"\x86\x01\n" +
+	"\bposition\x18x \x01(\v2\x1a.coordd.native.LogPositionR\bposition\x12$\n" +
+	"\rcontainer_pid\x18\x82\x01 \x01(\rR\fcontainerPid\x12M\n" +
+	"\x11automatic_restore\x18\x83\x01 \x01(\v2\x1f.coordd.native.AutomaticRestoreR\x10automaticRestore\"k\n" +
+	"\x10AutomaticRestore\x12\x17\n" +
+	"\aunix_ms\x18\x01 \x01(\x03R\x06unixMs\x12\"\n" +
+	"\rstate_unix_ms\x18\x02 \x01(\x03R\vstateUnixMs\x12\x1a\n" +
+	"\bposition\x18\x03 \x01(\tR\bposition\"\xa9\x01\n" +
 	"\bConflict\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12$\n" +
 	"\x0eother_peer_url\x18\x03 \x01(\tR\fotherPeerUrl\x12(\n" +
-	"\x10other_client_url\x18\x04 \x01(\tR\x0eotherClientUrl\"\x90\x01\n" +
+	"\x10other_client_url\x18\x04 \x01(\tR\x0eotherClientUrl\x12!\n" +
+	"\fother_origin\x18\x05 \x01(\x06R\votherOrigin\"\x90\x01\n" +
 	"\bCrowding\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12 \n" +
 	"\vconnections\x18\x02 \x01(\x03R\vconnections\x12\x14\n" +
@@ -4536,7 +4646,7 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(Symptom_Kind)(0),            // 0: coordd.native.Symptom.Kind
 	(CatchUp_Phase)(0),           // 1: coordd.native.CatchUp.Phase
@@ -4549,103 +4659,105 @@ var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(*LogPosition)(nil),          // 8: coordd.native.LogPosition
 	(*StoredAlarm)(nil),          // 9: coordd.native.StoredAlarm
 	(*MemberReport)(nil),         // 10: coordd.native.MemberReport
-	(*Conflict)(nil),             // 11: coordd.native.Conflict
-	(*Crowding)(nil),             // 12: coordd.native.Crowding
-	(*Rebuild)(nil),              // 13: coordd.native.Rebuild
-	(*FormerVoter)(nil),          // 14: coordd.native.FormerVoter
-	(*FormerReplica)(nil),        // 15: coordd.native.FormerReplica
-	(*Fitness)(nil),              // 16: coordd.native.Fitness
-	(*Symptom)(nil),              // 17: coordd.native.Symptom
-	(*LeaderMove)(nil),           // 18: coordd.native.LeaderMove
-	(*Hold)(nil),                 // 19: coordd.native.Hold
-	(*CatchUp)(nil),              // 20: coordd.native.CatchUp
-	(*ClientsAhead)(nil),         // 21: coordd.native.ClientsAhead
-	(*Link)(nil),                 // 22: coordd.native.Link
-	(*MemberCopy)(nil),           // 23: coordd.native.MemberCopy
-	(*Sample)(nil),               // 24: coordd.native.Sample
-	(*Space)(nil),                // 25: coordd.native.Space
-	(*Backups)(nil),              // 26: coordd.native.Backups
-	(*EarlierSnapshot)(nil),      // 27: coordd.native.EarlierSnapshot
-	(*Archive)(nil),              // 28: coordd.native.Archive
-	(*ArchiveVerdict)(nil),       // 29: coordd.native.ArchiveVerdict
-	(*UndecidedTimelines)(nil),   // 30: coordd.native.UndecidedTimelines
-	(*ArchiveTimeline)(nil),      // 31: coordd.native.ArchiveTimeline
-	(*Refusal)(nil),              // 32: coordd.native.Refusal
-	(*Setup)(nil),                // 33: coordd.native.Setup
-	(*Setting)(nil),              // 34: coordd.native.Setting
-	(*UsedCredentials)(nil),      // 35: coordd.native.UsedCredentials
-	(*Certificate)(nil),          // 36: coordd.native.Certificate
-	(*ActivityRequest)(nil),      // 37: coordd.native.ActivityRequest
-	(*ActivityResponse)(nil),     // 38: coordd.native.ActivityResponse
-	(*MethodActivity)(nil),       // 39: coordd.native.MethodActivity
-	(*Tally)(nil),                // 40: coordd.native.Tally
-	(*SlowLookup)(nil),           // 41: coordd.native.SlowLookup
-	(*rpcpb.ResponseHeader)(nil), // 42: coordd.rpc.ResponseHeader
-	(*Quota)(nil),                // 43: coordd.native.Quota
-	(*rpcpb.Member)(nil),         // 44: coordd.rpc.Member
+	(*AutomaticRestore)(nil),     // 11: coordd.native.AutomaticRestore
+	(*Conflict)(nil),             // 12: coordd.native.Conflict
+	(*Crowding)(nil),             // 13: coordd.native.Crowding
+	(*Rebuild)(nil),              // 14: coordd.native.Rebuild
+	(*FormerVoter)(nil),          // 15: coordd.native.FormerVoter
+	(*FormerReplica)(nil),        // 16: coordd.native.FormerReplica
+	(*Fitness)(nil),              // 17: coordd.native.Fitness
+	(*Symptom)(nil),              // 18: coordd.native.Symptom
+	(*LeaderMove)(nil),           // 19: coordd.native.LeaderMove
+	(*Hold)(nil),                 // 20: coordd.native.Hold
+	(*CatchUp)(nil),              // 21: coordd.native.CatchUp
+	(*ClientsAhead)(nil),         // 22: coordd.native.ClientsAhead
+	(*Link)(nil),                 // 23: coordd.native.Link
+	(*MemberCopy)(nil),           // 24: coordd.native.MemberCopy
+	(*Sample)(nil),               // 25: coordd.native.Sample
+	(*Space)(nil),                // 26: coordd.native.Space
+	(*Backups)(nil),              // 27: coordd.native.Backups
+	(*EarlierSnapshot)(nil),      // 28: coordd.native.EarlierSnapshot
+	(*Archive)(nil),              // 29: coordd.native.Archive
+	(*ArchiveVerdict)(nil),       // 30: coordd.native.ArchiveVerdict
+	(*UndecidedTimelines)(nil),   // 31: coordd.native.UndecidedTimelines
+	(*ArchiveTimeline)(nil),      // 32: coordd.native.ArchiveTimeline
+	(*Refusal)(nil),              // 33: coordd.native.Refusal
+	(*Setup)(nil),                // 34: coordd.native.Setup
+	(*Setting)(nil),              // 35: coordd.native.Setting
+	(*UsedCredentials)(nil),      // 36: coordd.native.UsedCredentials
+	(*Certificate)(nil),          // 37: coordd.native.Certificate
+	(*ActivityRequest)(nil),      // 38: coordd.native.ActivityRequest
+	(*ActivityResponse)(nil),     // 39: coordd.native.ActivityResponse
+	(*MethodActivity)(nil),       // 40: coordd.native.MethodActivity
+	(*Tally)(nil),                // 41: coordd.native.Tally
+	(*SlowLookup)(nil),           // 42: coordd.native.SlowLookup
+	(*rpcpb.ResponseHeader)(nil), // 43: coordd.rpc.ResponseHeader
+	(*Quota)(nil),                // 44: coordd.native.Quota
+	(*rpcpb.Member)(nil),         // 45: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	42, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	43, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
 	5,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
 	9,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	43, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
-	44, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	44, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
+	45, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
 	10, // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
 	7,  // 6: coordd.native.MemberDescription.waiting:type_name -> coordd.native.Waiting
 	8,  // 7: coordd.native.Waiting.position:type_name -> coordd.native.LogPosition
-	23, // 8: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
-	11, // 9: coordd.native.MemberReport.aside_conflict:type_name -> coordd.native.Conflict
-	11, // 10: coordd.native.MemberReport.split_conflict:type_name -> coordd.native.Conflict
-	11, // 11: coordd.native.MemberReport.contested_conflict:type_name -> coordd.native.Conflict
-	22, // 12: coordd.native.MemberReport.links:type_name -> coordd.native.Link
-	24, // 13: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
-	25, // 14: coordd.native.MemberReport.space:type_name -> coordd.native.Space
-	26, // 15: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
-	32, // 16: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
-	33, // 17: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	40, // 18: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
-	21, // 19: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
-	20, // 20: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
-	19, // 21: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
-	16, // 22: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
-	15, // 23: coordd.native.MemberReport.left_behind:type_name -> coordd.native.FormerReplica
-	13, // 24: coordd.native.MemberReport.rebuild:type_name -> coordd.native.Rebuild
-	12, // 25: coordd.native.MemberReport.crowding:type_name -> coordd.native.Crowding
-	41, // 26: coordd.native.MemberReport.slow_lookup:type_name -> coordd.native.SlowLookup
+	24, // 8: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
+	12, // 9: coordd.native.MemberReport.aside_conflict:type_name -> coordd.native.Conflict
+	12, // 10: coordd.native.MemberReport.split_conflict:type_name -> coordd.native.Conflict
+	12, // 11: coordd.native.MemberReport.contested_conflict:type_name -> coordd.native.Conflict
+	23, // 12: coordd.native.MemberReport.links:type_name -> coordd.native.Link
+	25, // 13: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
+	26, // 14: coordd.native.MemberReport.space:type_name -> coordd.native.Space
+	27, // 15: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
+	33, // 16: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
+	34, // 17: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
+	41, // 18: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	22, // 19: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
+	21, // 20: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
+	20, // 21: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
+	17, // 22: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
+	16, // 23: coordd.native.MemberReport.left_behind:type_name -> coordd.native.FormerReplica
+	14, // 24: coordd.native.MemberReport.rebuild:type_name -> coordd.native.Rebuild
+	13, // 25: coordd.native.MemberReport.crowding:type_name -> coordd.native.Crowding
+	42, // 26: coordd.native.MemberReport.slow_lookup:type_name -> coordd.native.SlowLookup
 	8,  // 27: coordd.native.MemberReport.position:type_name -> coordd.native.LogPosition
-	14, // 28: coordd.native.Rebuild.voters:type_name -> coordd.native.FormerVoter
-	14, // 29: coordd.native.Rebuild.missing:type_name -> coordd.native.FormerVoter
-	17, // 30: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
-	18, // 31: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
-	0,  // 32: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
-	17, // 33: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
-	1,  // 34: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
-	28, // 35: coordd.native.Backups.archive:type_name -> coordd.native.Archive
-	27, // 36: coordd.native.Backups.earlier:type_name -> coordd.native.EarlierSnapshot
-	8,  // 37: coordd.native.EarlierSnapshot.position:type_name -> coordd.native.LogPosition
-	29, // 38: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
-	8,  // 39: coordd.native.Archive.end:type_name -> coordd.native.LogPosition
-	31, // 40: coordd.native.ArchiveVerdict.others:type_name -> coordd.native.ArchiveTimeline
-	30, // 41: coordd.native.ArchiveVerdict.undecided:type_name -> coordd.native.UndecidedTimelines
-	2,  // 42: coordd.native.ArchiveTimeline.kinship:type_name -> coordd.native.ArchiveTimeline.Kinship
-	36, // 43: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	35, // 44: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
-	35, // 45: coordd.native.Setup.refused_credentials:type_name -> coordd.native.UsedCredentials
-	36, // 46: coordd.native.Setup.caller_certificates:type_name -> coordd.native.Certificate
-	34, // 47: coordd.native.Setup.shared:type_name -> coordd.native.Setting
-	42, // 48: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	39, // 49: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	40, // 50: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	40, // 51: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	40, // 52: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	40, // 53: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	40, // 54: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	40, // 55: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
-	56, // [56:56] is the sub-list for method output_type
-	56, // [56:56] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	11, // 28: coordd.native.MemberReport.automatic_restore:type_name -> coordd.native.AutomaticRestore
+	15, // 29: coordd.native.Rebuild.voters:type_name -> coordd.native.FormerVoter
+	15, // 30: coordd.native.Rebuild.missing:type_name -> coordd.native.FormerVoter
+	18, // 31: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
+	19, // 32: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
+	0,  // 33: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
+	18, // 34: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
+	1,  // 35: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
+	29, // 36: coordd.native.Backups.archive:type_name -> coordd.native.Archive
+	28, // 37: coordd.native.Backups.earlier:type_name -> coordd.native.EarlierSnapshot
+	8,  // 38: coordd.native.EarlierSnapshot.position:type_name -> coordd.native.LogPosition
+	30, // 39: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
+	8,  // 40: coordd.native.Archive.end:type_name -> coordd.native.LogPosition
+	32, // 41: coordd.native.ArchiveVerdict.others:type_name -> coordd.native.ArchiveTimeline
+	31, // 42: coordd.native.ArchiveVerdict.undecided:type_name -> coordd.native.UndecidedTimelines
+	2,  // 43: coordd.native.ArchiveTimeline.kinship:type_name -> coordd.native.ArchiveTimeline.Kinship
+	37, // 44: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	36, // 45: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
+	36, // 46: coordd.native.Setup.refused_credentials:type_name -> coordd.native.UsedCredentials
+	37, // 47: coordd.native.Setup.caller_certificates:type_name -> coordd.native.Certificate
+	35, // 48: coordd.native.Setup.shared:type_name -> coordd.native.Setting
+	43, // 49: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	40, // 50: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	41, // 51: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	41, // 52: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	41, // 53: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	41, // 54: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	41, // 55: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	41, // 56: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	57, // [57:57] is the sub-list for method output_type
+	57, // [57:57] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -4660,7 +4772,7 @@ func file_coordd_native_diagnostics_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   39,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

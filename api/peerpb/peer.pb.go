@@ -1102,9 +1102,11 @@ type Predecessor struct {
 	Rebuild *coorddpb.Rebuild `protobuf:"bytes,4,opt,name=rebuild,proto3" json:"rebuild,omitempty"`
 	// copy_of is set if the cluster is a copy for staging or tests. The fields origin and members then describe only a
 	// cluster that the copy replaces, and never its source, because release 0.8 yields to a cluster that names it there.
-	CopyOf        *CopySource `protobuf:"bytes,5,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CopyOf *CopySource `protobuf:"bytes,5,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"`
+	// automatic_restore is set if --backup-restore has created the successor. Release 0.8 drops it.
+	AutomaticRestore *coorddpb.AutomaticRestore `protobuf:"bytes,10,opt,name=automatic_restore,json=automaticRestore,proto3" json:"automatic_restore,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Predecessor) Reset() {
@@ -1168,6 +1170,13 @@ func (x *Predecessor) GetRebuild() *coorddpb.Rebuild {
 func (x *Predecessor) GetCopyOf() *CopySource {
 	if x != nil {
 		return x.CopyOf
+	}
+	return nil
+}
+
+func (x *Predecessor) GetAutomaticRestore() *coorddpb.AutomaticRestore {
+	if x != nil {
+		return x.AutomaticRestore
 	}
 	return nil
 }
@@ -2561,13 +2570,15 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x0efirst_write_ms\x18\x02 \x01(\x03R\ffirstWriteMs\x12\x1f\n" +
 	"\vbegan_empty\x18\x03 \x01(\bR\n" +
 	"beganEmpty\x12\"\n" +
-	"\rlast_write_ms\x18\x04 \x01(\x03R\vlastWriteMs\"\xd5\x01\n" +
+	"\rlast_write_ms\x18\x04 \x01(\x03R\vlastWriteMs\"\xa3\x02\n" +
 	"\vPredecessor\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12,\n" +
 	"\amembers\x18\x02 \x03(\v2\x12.coordd.rpc.MemberR\amembers\x12\x1c\n" +
 	"\trecovered\x18\x03 \x01(\bR\trecovered\x120\n" +
 	"\arebuild\x18\x04 \x01(\v2\x16.coordd.native.RebuildR\arebuild\x120\n" +
-	"\acopy_of\x18\x05 \x01(\v2\x17.coordd.peer.CopySourceR\x06copyOf\"A\n" +
+	"\acopy_of\x18\x05 \x01(\v2\x17.coordd.peer.CopySourceR\x06copyOf\x12L\n" +
+	"\x11automatic_restore\x18\n" +
+	" \x01(\v2\x1f.coordd.native.AutomaticRestoreR\x10automaticRestore\"A\n" +
 	"\n" +
 	"CopySource\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12\x1b\n" +
@@ -2699,39 +2710,40 @@ func file_coordd_peer_peer_proto_rawDescGZIP() []byte {
 var file_coordd_peer_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_coordd_peer_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_coordd_peer_peer_proto_goTypes = []any{
-	(FoundRequest_Step)(0),         // 0: coordd.peer.FoundRequest.Step
-	(FoundRequest_Verdict)(0),      // 1: coordd.peer.FoundRequest.Verdict
-	(*SnapshotHeader)(nil),         // 2: coordd.peer.SnapshotHeader
-	(*SnapshotChunk)(nil),          // 3: coordd.peer.SnapshotChunk
-	(*SnapshotAck)(nil),            // 4: coordd.peer.SnapshotAck
-	(*LeaseKeepAliveRequest)(nil),  // 5: coordd.peer.LeaseKeepAliveRequest
-	(*LeaseKeepAliveResponse)(nil), // 6: coordd.peer.LeaseKeepAliveResponse
-	(*PromoteRequest)(nil),         // 7: coordd.peer.PromoteRequest
-	(*PromoteResponse)(nil),        // 8: coordd.peer.PromoteResponse
-	(*InfoRequest)(nil),            // 9: coordd.peer.InfoRequest
-	(*InfoResponse)(nil),           // 10: coordd.peer.InfoResponse
-	(*Contents)(nil),               // 11: coordd.peer.Contents
-	(*Predecessor)(nil),            // 12: coordd.peer.Predecessor
-	(*CopySource)(nil),             // 13: coordd.peer.CopySource
-	(*Span)(nil),                   // 14: coordd.peer.Span
-	(*Side)(nil),                   // 15: coordd.peer.Side
-	(*WindowsRequest)(nil),         // 16: coordd.peer.WindowsRequest
-	(*WindowsResponse)(nil),        // 17: coordd.peer.WindowsResponse
-	(*Window)(nil),                 // 18: coordd.peer.Window
-	(*DataRequest)(nil),            // 19: coordd.peer.DataRequest
-	(*FoundingMember)(nil),         // 20: coordd.peer.FoundingMember
-	(*FoundingRecord)(nil),         // 21: coordd.peer.FoundingRecord
-	(*FoundRequest)(nil),           // 22: coordd.peer.FoundRequest
-	(*FoundResponse)(nil),          // 23: coordd.peer.FoundResponse
-	(*FoundingSeed)(nil),           // 24: coordd.peer.FoundingSeed
-	(*JoinRequest)(nil),            // 25: coordd.peer.JoinRequest
-	(*JoinResponse)(nil),           // 26: coordd.peer.JoinResponse
-	(*Pulse)(nil),                  // 27: coordd.peer.Pulse
-	(*PulseLink)(nil),              // 28: coordd.peer.PulseLink
-	(*rpcpb.Member)(nil),           // 29: coordd.rpc.Member
-	(*coorddpb.MemberReport)(nil),  // 30: coordd.native.MemberReport
-	(*coorddpb.Rebuild)(nil),       // 31: coordd.native.Rebuild
-	(*coorddpb.LeaderMove)(nil),    // 32: coordd.native.LeaderMove
+	(FoundRequest_Step)(0),            // 0: coordd.peer.FoundRequest.Step
+	(FoundRequest_Verdict)(0),         // 1: coordd.peer.FoundRequest.Verdict
+	(*SnapshotHeader)(nil),            // 2: coordd.peer.SnapshotHeader
+	(*SnapshotChunk)(nil),             // 3: coordd.peer.SnapshotChunk
+	(*SnapshotAck)(nil),               // 4: coordd.peer.SnapshotAck
+	(*LeaseKeepAliveRequest)(nil),     // 5: coordd.peer.LeaseKeepAliveRequest
+	(*LeaseKeepAliveResponse)(nil),    // 6: coordd.peer.LeaseKeepAliveResponse
+	(*PromoteRequest)(nil),            // 7: coordd.peer.PromoteRequest
+	(*PromoteResponse)(nil),           // 8: coordd.peer.PromoteResponse
+	(*InfoRequest)(nil),               // 9: coordd.peer.InfoRequest
+	(*InfoResponse)(nil),              // 10: coordd.peer.InfoResponse
+	(*Contents)(nil),                  // 11: coordd.peer.Contents
+	(*Predecessor)(nil),               // 12: coordd.peer.Predecessor
+	(*CopySource)(nil),                // 13: coordd.peer.CopySource
+	(*Span)(nil),                      // 14: coordd.peer.Span
+	(*Side)(nil),                      // 15: coordd.peer.Side
+	(*WindowsRequest)(nil),            // 16: coordd.peer.WindowsRequest
+	(*WindowsResponse)(nil),           // 17: coordd.peer.WindowsResponse
+	(*Window)(nil),                    // 18: coordd.peer.Window
+	(*DataRequest)(nil),               // 19: coordd.peer.DataRequest
+	(*FoundingMember)(nil),            // 20: coordd.peer.FoundingMember
+	(*FoundingRecord)(nil),            // 21: coordd.peer.FoundingRecord
+	(*FoundRequest)(nil),              // 22: coordd.peer.FoundRequest
+	(*FoundResponse)(nil),             // 23: coordd.peer.FoundResponse
+	(*FoundingSeed)(nil),              // 24: coordd.peer.FoundingSeed
+	(*JoinRequest)(nil),               // 25: coordd.peer.JoinRequest
+	(*JoinResponse)(nil),              // 26: coordd.peer.JoinResponse
+	(*Pulse)(nil),                     // 27: coordd.peer.Pulse
+	(*PulseLink)(nil),                 // 28: coordd.peer.PulseLink
+	(*rpcpb.Member)(nil),              // 29: coordd.rpc.Member
+	(*coorddpb.MemberReport)(nil),     // 30: coordd.native.MemberReport
+	(*coorddpb.Rebuild)(nil),          // 31: coordd.native.Rebuild
+	(*coorddpb.AutomaticRestore)(nil), // 32: coordd.native.AutomaticRestore
+	(*coorddpb.LeaderMove)(nil),       // 33: coordd.native.LeaderMove
 }
 var file_coordd_peer_peer_proto_depIdxs = []int32{
 	2,  // 0: coordd.peer.SnapshotChunk.header:type_name -> coordd.peer.SnapshotHeader
@@ -2745,22 +2757,23 @@ var file_coordd_peer_peer_proto_depIdxs = []int32{
 	29, // 8: coordd.peer.Predecessor.members:type_name -> coordd.rpc.Member
 	31, // 9: coordd.peer.Predecessor.rebuild:type_name -> coordd.native.Rebuild
 	13, // 10: coordd.peer.Predecessor.copy_of:type_name -> coordd.peer.CopySource
-	18, // 11: coordd.peer.WindowsResponse.windows:type_name -> coordd.peer.Window
-	20, // 12: coordd.peer.FoundingRecord.members:type_name -> coordd.peer.FoundingMember
-	21, // 13: coordd.peer.FoundRequest.record:type_name -> coordd.peer.FoundingRecord
-	0,  // 14: coordd.peer.FoundRequest.step:type_name -> coordd.peer.FoundRequest.Step
-	1,  // 15: coordd.peer.FoundRequest.verdict:type_name -> coordd.peer.FoundRequest.Verdict
-	20, // 16: coordd.peer.FoundResponse.member:type_name -> coordd.peer.FoundingMember
-	1,  // 17: coordd.peer.FoundResponse.vote:type_name -> coordd.peer.FoundRequest.Verdict
-	24, // 18: coordd.peer.FoundResponse.seed:type_name -> coordd.peer.FoundingSeed
-	29, // 19: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
-	28, // 20: coordd.peer.Pulse.links:type_name -> coordd.peer.PulseLink
-	32, // 21: coordd.peer.Pulse.move:type_name -> coordd.native.LeaderMove
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	32, // 11: coordd.peer.Predecessor.automatic_restore:type_name -> coordd.native.AutomaticRestore
+	18, // 12: coordd.peer.WindowsResponse.windows:type_name -> coordd.peer.Window
+	20, // 13: coordd.peer.FoundingRecord.members:type_name -> coordd.peer.FoundingMember
+	21, // 14: coordd.peer.FoundRequest.record:type_name -> coordd.peer.FoundingRecord
+	0,  // 15: coordd.peer.FoundRequest.step:type_name -> coordd.peer.FoundRequest.Step
+	1,  // 16: coordd.peer.FoundRequest.verdict:type_name -> coordd.peer.FoundRequest.Verdict
+	20, // 17: coordd.peer.FoundResponse.member:type_name -> coordd.peer.FoundingMember
+	1,  // 18: coordd.peer.FoundResponse.vote:type_name -> coordd.peer.FoundRequest.Verdict
+	24, // 19: coordd.peer.FoundResponse.seed:type_name -> coordd.peer.FoundingSeed
+	29, // 20: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
+	28, // 21: coordd.peer.Pulse.links:type_name -> coordd.peer.PulseLink
+	33, // 22: coordd.peer.Pulse.move:type_name -> coordd.native.LeaderMove
+	23, // [23:23] is the sub-list for method output_type
+	23, // [23:23] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_coordd_peer_peer_proto_init() }

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testmount"
 	"github.com/coordd/coordd/internal/test/testport"
@@ -67,13 +68,13 @@ func TestFromPID(t *testing.T) {
 		t.Errorf("the command's own paths begin at %s, want %s", after, before)
 	}
 
-	client := osexec.Command(must.Get(os.Executable())(t), "put", "k")
+	put := osexec.Command(must.Get(os.Executable())(t), "put", "k")
 	// The command waits for its value.
-	must.Get(client.StdinPipe())(t)
-	client.Env = []string{asProgram + "=1"}
+	must.Get(put.StdinPipe())(t)
+	put.Env = []string{asProgram + "=1"}
 	refusals := map[string]string{
 		startUntilEnd(t, osexec.Command("sleep", "600")): "not a coordd member",
-		startUntilEnd(t, client):                         "not a coordd member",
+		startUntilEnd(t, put):                            "not a coordd member",
 		"0":                                              "no such process",
 	}
 	for other, want := range refusals {
@@ -116,5 +117,26 @@ func TestFromPIDComparesMounts(t *testing.T) {
 	must.OK(t, unix.Unmount(volume, unix.MNT_DETACH))
 	if _, stderr := plannedDir(t, pid); !strings.Contains(stderr, "its "+volume+"/$data is not the one") {
 		t.Errorf("with a volume that only the member has: %s", stderr)
+	}
+}
+
+func TestMemberKnowsItsContainer(t *testing.T) {
+	if !testmount.Inside(t) {
+		return
+	}
+	for flags, want := range map[uintptr]uint32{0: 0, syscall.CLONE_NEWPID: 1} {
+		args, url := serverFlags(t)
+		cmd := osexec.Command(must.Get(os.Executable())(t), args...)
+		log := newOutput()
+		cmd.Env, cmd.Stderr = []string{asProgram + "=1"}, log
+		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: flags}
+		startUntilEnd(t, cmd)
+		log.wait(t, "ready to serve client requests", 1, nil)
+		c := must.Get(client.New([]string{url}))(t)
+		d := must.Get(c.Describe(t.Context(), ""))(t)
+		must.OK(t, c.Close())
+		if got := d.Members[0].Report.ContainerPid; got != want {
+			t.Errorf("with the clone flags %x, the member reports the process id %d, want %d", flags, got, want)
+		}
 	}
 }

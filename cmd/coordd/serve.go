@@ -27,6 +27,7 @@ import (
 	"github.com/coordd/coordd/embed/offsite"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/disk/fstab"
+	"github.com/coordd/coordd/internal/forming/memberconfig"
 )
 
 // serve runs the server with its flags until ctx ends. Unless the name of the program is etcd, what it writes to a
@@ -80,7 +81,7 @@ func serve(ctx context.Context, name string, args, environ []string, stdout, std
 	memory := newMemoryLimit(loaded.Config.MemoryBytes, cgroupLimit, environ, lg)
 	tune := tuneGC(environ, dataDir(loaded.Config))
 	tune.expectIndex()
-	err = runTraced(ctx, loaded.Config, memory, onReady)
+	err = runTraced(memberconfig.WithContainerPID(ctx, containerPID()), loaded.Config, memory, onReady)
 	tune.stop()
 	if outputs := loaded.Config.Log.Outputs; err != nil && !slices.Contains(outputs, "default") && !slices.Contains(outputs, "stderr") {
 		lg.Error("this member cannot run", zap.Error(err)) // the line on the standard error may be missing from the log

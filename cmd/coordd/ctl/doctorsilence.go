@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/internal/base/errtext"
@@ -17,12 +18,21 @@ const disasterSteps = `if a member does not start, examine its files: coordd doc
     2. coordd rebuild             on ONE machine, with all members stopped; then start that member
     3. coordd rejoin              on each other machine; then start its member
   both commands need the member's settings: see coordd rebuild --help
-  a local cluster uses coordd cluster restore instead, and the Helm chart has its own procedure (docs/helm.md)`
+  a local cluster uses coordd cluster restore instead
+  members in containers do that at their start, by an order (docs/recovery.md#rebuild-at-the-start, docs/helm.md)`
+
+// orderSteps replaces that advice if a member waits with an order.
+const orderSteps = `a rebuild has been ordered, and no cluster serves yet: do what the reason of each member says
+  each member must run with the same order, and then continues automatically
+  see docs/recovery.md#if-a-member-keeps-waiting`
 
 // withDisasterSteps adds that advice to an error if each endpoint is down, or has a member that takes no part.
 func withDisasterSteps(err error, answers []doctor.Answer) error {
 	if len(answers) == 0 || errors.Is(err, exit.ErrInterrupted) {
 		return err
+	}
+	if slices.ContainsFunc(answers, doctor.Answer.WaitsWithOrder) {
+		return exit.AdviseFurther(err, orderSteps)
 	}
 	for _, a := range answers {
 		_, waits := errtext.RefusalReason(a.Err)

@@ -67,6 +67,9 @@ func writeDigest(w *output.Lines, d doctor.Digest) {
 		} else if len(f.Next) > 0 {
 			writeStep(w, f.Next[0].Text, f.Next[0].Command)
 		}
+		if f.Order != "" {
+			w.Line("  Order:  %s", f.Order)
+		}
 		if more := len(f.Next) - 1; more > 0 {
 			w.Line("  More:   Add --details to see %s.", english.Plural(more, "more step", ""))
 		}

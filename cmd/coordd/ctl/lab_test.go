@@ -24,6 +24,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/memberconfig"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
@@ -32,6 +33,9 @@ import (
 
 // lab is members in virtual time, with a network in memory. A member m has the addresses m:2379 and m:2380.
 type lab struct {
+	// containerPID is the process id that the members report.
+	containerPID int
+
 	t       *testing.T
 	dir     string
 	network *embed.Network
@@ -96,7 +100,10 @@ func (l *lab) start(name string, founders ...string) {
 	ln, err := l.network.Listen(strings.TrimPrefix(cfg.AdvertisePeerURLs[0], "http://"))
 	must.OK(l.t, err)
 	cfg.PeerListeners = []net.Listener{ln}
-	n, err := embed.Start(l.t.Context(), cfg)
+	// A member that waits for ever would otherwise keep the virtual time running.
+	ctx, cancel := context.WithTimeout(l.t.Context(), 3*time.Minute)
+	defer cancel()
+	n, err := embed.Start(memberconfig.WithContainerPID(ctx, l.containerPID), cfg)
 	must.OK(l.t, err)
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -78,7 +78,12 @@ func noteUrgent(cmd *cobra.Command, s doctor.Summary) {
 	if len(s.Urgent) > 0 {
 		terminal.Note(cmd, "Urgent:       %s (see coordd doctor)", strings.Join(s.Urgent, ", "))
 	}
-	if s.Rebuild != nil {
+	if s.Restore != nil {
+		terminal.Note(cmd, "\n%s\nAny later writes are lost. See `coordd doctor`.", s.Restore.Seen())
+	}
+	if s.Rebuild != nil && s.Rebuild.Order != "" {
+		terminal.Note(cmd, "\n%s\n%s", s.Rebuild.Seen(), s.Rebuild.ByOrder())
+	} else if s.Rebuild != nil {
 		terminal.Note(cmd, "\n%s\nOn each missing machine, stop the member, run `coordd rejoin`, and start it.", s.Rebuild.Seen())
 	}
 	if s.LaterCluster != "" {

@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // The kinds of a quarantine.
@@ -92,6 +93,8 @@ type Conflict struct {
 	Save, Examine string
 	// Archive describes the member's archive.
 	Archive ConflictArchive
+	// Container is nil unless the member is in a container.
+	Container *Container
 	// Original and Copy are the addresses of the two processes with the member's data.
 	Original, Copy string
 }
@@ -226,8 +229,9 @@ func (c Conflict) successorSteps() []Step {
 func (c Conflict) givenUpSteps() []Step {
 	finish := c.overruleSteps(c.Name + " was rebuilt to replace the other cluster, whose members were then started " +
 		"without `coordd rejoin`. To finish the rebuild, stop all of those, and run this on the machine of " +
-		c.Name + ".")
-	return append(finish, rejoinOthers, Step{Text: CopyBack}, c.rejoinStep("Only if the rebuild was a mistake,"))
+		c.Name + "." + c.stopOthers())
+	return slices.Concat(finish, c.othersRejoin(),
+		[]Step{{Text: CopyBack}, c.rejoinStep("Only if the rebuild was a mistake,")})
 }
 
 func (c Conflict) notedLine() string {
@@ -267,7 +271,12 @@ func (c Conflict) forEmptyLine() string {
 }
 
 func (c Conflict) forEmptySteps() []Step {
-	return c.rebuildSteps("Do not rejoin or wipe " + c.Name + " (" + beganEmptyPage + "). " + stopEmpty)
+	warning := "Do not rejoin or wipe " + c.Name + " (" + beganEmptyPage + "). "
+	if c.Container != nil {
+		return c.rebuildSteps(warning + "If the volumes of the other cluster were not mounted, mount them, and restart " +
+			"its members. If they are lost, and that empty start was not intended, ")
+	}
+	return c.rebuildSteps(warning + stopEmpty)
 }
 
 func (c Conflict) separateLine() string {
@@ -279,10 +288,13 @@ func (c Conflict) separateLine() string {
 func (c Conflict) separateSteps() []Step {
 	compare := Step{
 		"If the machines of one cluster have lost their disks, it began empty, and only the other one has the real " +
-			"data (" + beganEmptyPage + "). So before you choose, stop " + c.Name + ", and look at its keys:",
+			"data (" + beganEmptyPage + "). So before you choose, " + c.stop() + ", and look at its keys:",
 		c.open(),
 	}
 	keep := c.rebuildSteps("If " + c.Name + " has the real data, stop all members of the other cluster. Then ")
+	if c.Container != nil {
+		keep = c.rebuildSteps("If " + c.Name + " has the real data, ")
+	}
 	leave := c.rejoinStep("Only if you have seen that the other cluster has the real data,")
 	return slices.Concat([]Step{compare}, keep, []Step{leave})
 }
@@ -315,8 +327,8 @@ func (Conflict) splitLine() string {
 func (c Conflict) splitSteps() []Step {
 	next := []Step{
 		{"Save a snapshot of each cluster, with only its own endpoints:", c.Save},
-		{Text: "Choose one cluster. " + RejoinLosers},
-		{Text: RaiseRevisions},
+		{Text: "Choose one cluster. " + c.rejoinLosers()},
+		{Text: c.raiseRevisions()},
 	}
 	if !c.Archive.Exists {
 		return next
@@ -347,12 +359,16 @@ func (c Conflict) namesakeLine() string {
 }
 
 func (c Conflict) namesakeSteps() []Step {
+	choose := "Then choose one, stop all members of the other, and run `coordd rejoin` on their machines:"
+	if c.Container != nil {
+		choose = "Then choose one. " + c.rejoinLosers() + " To save the snapshot:"
+	}
 	return []Step{
 		{Text: "Find out why that machine was set up again, before you stop or remove anything. A removal ends the " +
 			"alarm even if clients still use both clusters (docs/backup.md#two-clusters-list-the-same-member)."},
 		{
 			"If one cluster was built to replace the other, save a snapshot of each, with only its own endpoints. " +
-				"Then choose one, stop all members of the other, and run `coordd rejoin` on their machines:",
+				choose,
 			c.Save,
 		},
 		{Text: "Only if they are separate services, keep both running. In the cluster that has lost the machine, " +
@@ -363,9 +379,9 @@ func (c Conflict) namesakeSteps() []Step {
 
 // A conflict without a quarantine or the alarm.
 
-func (Conflict) contestedSteps() []Step {
+func (c Conflict) contestedSteps() []Step {
 	return []Step{{Text: "Compare the members and revisions of both, choose one, and start all its members. " +
-		RejoinLosers}}
+		c.rejoinLosers()}}
 }
 
 // laterSteps is for the log. Doctor gives this advice with its findings about the quorum and the archive.
@@ -431,7 +447,7 @@ func (s Step) after(text string) Step { return Step{text + s.Text, s.Command} }
 func (c Conflict) eitherSteps() []Step {
 	return []Step{
 		{Text: "Either cluster can be the right one. Compare their members and their keys. " +
-			"When " + c.Name + " is stopped, `" + c.open() + "` serves a copy of its keys (docs/split.md#split-brain)."},
+			c.whenStopped() + ", `" + c.open() + "` serves a copy of its keys (docs/split.md#split-brain)."},
 		c.rejoinStep("To keep the other cluster,"),
 		{Text: CopyBack},
 	}
@@ -442,7 +458,7 @@ func (c Conflict) toKeep() string { return "To keep the data of " + c.Name + ","
 // keepSteps returns the steps that keep the member's cluster. They continue the sentence in condition.
 func (c Conflict) keepSteps(condition string) []Step {
 	return c.overruleSteps(condition + " save a snapshot of the other cluster, stop all its members, and run this on " +
-		"the machine of " + c.Name + ". One member is enough, because the rest of its cluster follows.")
+		"the machine of " + c.Name + ". One member is enough, because the rest of its cluster follows." + c.stopOthers())
 }
 
 // overruleSteps returns a dry run of overrule, which the given sentences introduce, and then the command itself.
@@ -455,6 +471,9 @@ func (c Conflict) overruleSteps(text string) []Step {
 
 // rebuildSteps returns a rebuild of the member's cluster. It continues the sentence in text.
 func (c Conflict) rebuildSteps(text string) []Step {
+	if c.Container != nil {
+		return []Step{c.Container.rebuildStep(strings.TrimSpace(text), c.Name, forceRebuild, c.Rebuild)}
+	}
 	return []Step{
 		{
 			text + "stop " + c.Name + ", rebuild the cluster on its machine, and start it again. The command shows its " +
@@ -467,6 +486,9 @@ func (c Conflict) rebuildSteps(text string) []Step {
 
 // rejoinStep returns the step that makes the member one of the other cluster. It continues the sentence in text.
 func (c Conflict) rejoinStep(text string) Step {
+	if c.Container != nil {
+		return c.Container.RejoinStep(text, c.Name, c.Rejoin)
+	}
 	return Step{
 		fmt.Sprintf("%s stop %s, run this on its machine, and start it again. The command keeps the old files, and "+
 			"refuses if only they may have some writes. %s:", text, c.Name, AddSettings),
@@ -476,6 +498,10 @@ func (c Conflict) rejoinStep(text string) Step {
 
 // undoStep returns the step that goes back to the member's data, after clients have used a later cluster.
 func (c Conflict) undoStep(condition string) Step {
+	if c.Container != nil {
+		return c.Container.rebuildStep(condition+":", c.Name, "If it lists choices, take the newest data of the old "+
+			"cluster. The revision rises, so fencing tokens do not repeat (docs/undo.md#undo-a-restore)", c.Rebuild)
+	}
 	return Step{
 		fmt.Sprintf("%s: stop both clusters, and rebuild from the old data (docs/undo.md#undo-a-restore). "+
 			"That raises the revision, so fencing tokens do not repeat. Run this on the machine of %s, "+
@@ -496,6 +522,10 @@ func (c Conflict) laterDataSteps() []Step {
 		"If the later directories are lost, stop all members, and rebuild the later cluster from its backups. " +
 			"Of the choices that the command lists, take the newest data of that cluster. " + AddSettings + ":",
 		c.Rebuild,
+	}
+	if c.Container != nil {
+		restore = c.Container.rebuildStep("If the later directories are lost,", c.Name,
+			"Of the choices that it lists, take the newest data of the later cluster", c.Rebuild)
 	}
 	if c.Archive.Restores {
 		restore = Step{Text: "If the later directories are lost, keep the old ones, and start the members with empty " +

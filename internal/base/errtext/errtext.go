@@ -19,6 +19,12 @@ const RestoredWaits = "it has restored data, and waits for the other founders"
 // WaitsForFounders reports whether a member is not ready because its restored data have no cluster yet.
 func WaitsForFounders(reason string) bool { return strings.HasPrefix(reason, RestoredWaits) }
 
+// OrderWaits begins the reason of a member that waits because of --rebuild, in the same way.
+const OrderWaits = "it follows the order of --rebuild"
+
+// FollowsOrder reports whether a member is not ready because of its order to rebuild.
+func FollowsOrder(reason string) bool { return strings.HasPrefix(reason, OrderWaits) }
+
 // LacksTLS reports whether a text says that a port with TLS has refused a plain connection. Package transport sends
 // that answer, which is also for people, and cannot import package advice.
 func LacksTLS(text string) bool { return strings.Contains(text, "requires TLS") }

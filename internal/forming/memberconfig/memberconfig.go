@@ -22,6 +22,8 @@ type Config struct {
 	// NewPeerPorts means that the kernel has just chosen the ports of all peer listeners. No running cluster knows them,
 	// so the member does not wait for such a cluster to contact it before it serves.
 	NewPeerPorts bool
+	// ContainerPID is the id of the process if it is the main process of a container, and otherwise 0.
+	ContainerPID int
 	// Order is the value of --rebuild, or nil.
 	Order *order.Order
 }
@@ -36,3 +38,17 @@ func WithFrozen(ctx context.Context) context.Context {
 
 // IsFrozen reports whether ctx comes from [WithFrozen].
 func IsFrozen(ctx context.Context) bool { return ctx.Value(frozenKey{}) != nil }
+
+type containerKey struct{}
+
+// WithContainerPID returns the context with which embed.Start sets [Config.ContainerPID]. Only the command coordd does
+// that, because the advice for containers needs its flags and variables.
+func WithContainerPID(ctx context.Context, pid int) context.Context {
+	return context.WithValue(ctx, containerKey{}, pid)
+}
+
+// ContainerPIDOf returns the argument of [WithContainerPID], or 0.
+func ContainerPIDOf(ctx context.Context) int {
+	pid, _ := ctx.Value(containerKey{}).(int)
+	return pid
+}

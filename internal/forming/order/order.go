@@ -19,9 +19,13 @@ import (
 	"time"
 )
 
+// Nobody is the value of Order.On with which no member rebuilds. The members of the named clusters then only wait for a
+// later cluster, and rejoin it. That takes the place of stopping them.
+const Nobody = "-"
+
 // Order says which clusters to replace, where, and with which data.
 type Order struct {
-	// On is the name of the member that rebuilds.
+	// On is the name of the member that rebuilds, or [Nobody].
 	On string
 	// Clusters has the origins of the clusters to replace. These are the named clusters.
 	Clusters []uint64
@@ -119,6 +123,9 @@ func parse(text string) (*Order, error) {
 
 // maxRevision is above the revisions of all clocks, and is exact in the numbers of JSON.
 const maxRevision = 1 << 53
+
+// MaxSeen is the value of Order.Seen with which no revision shows a later cluster.
+const MaxSeen = maxRevision - 1
 
 // set sets a field, and reports whether the key and the value are valid.
 func (o *Order) set(key, value string) bool {

@@ -75,6 +75,10 @@ func (f *facts) decide() step {
 		// The member restores the newest state, as it would without the order.
 		return step{action: doStart}
 	}
+	if f.order.On == order.Nobody {
+		return wait("no later cluster serves, and the order lets no member rebuild. Start that cluster, " +
+			"or run `coordd rebuild` or `coordd rejoin` beside this member, or remove the order")
+	}
 	if witness := f.spentBy(); witness != "" {
 		return wait("this order is spent, because %s shows a later cluster. Start the members of that cluster. "+
 			"Only if they are lost, replace the order by the one that `coordd rebuild --dry-run` prints", witness)

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/forming/rebuild"
 )
 
@@ -80,7 +81,7 @@ func (n *notice) publish() {
 	if minutes := int(time.Since(n.began) / time.Minute); minutes > 0 {
 		since = fmt.Sprintf(" (for %d min)", minutes)
 	}
-	n.onWait(fmt.Sprintf("it follows the order of --rebuild%s: %s", since, n.reason))
+	n.onWait(errtext.OrderWaits + since + ": " + n.reason)
 }
 
 func (n *notice) end() {

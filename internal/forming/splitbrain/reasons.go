@@ -24,6 +24,14 @@ type problem struct {
 	text   string      // the reason and the advice, for people and for release 0.8; no decision reads it
 	// peerURL and clientURL are the addresses of the other member, if the advice needs them.
 	peerURL, clientURL string
+	// origin is that of the other cluster, or 0.
+	origin uint64
+}
+
+// with returns p with the cluster of an answer as the other one.
+func (p problem) with(a answer) problem {
+	p.origin = a.Info.Origin
+	return p
 }
 
 func (p problem) exists() bool { return p != problem{} }
@@ -43,6 +51,7 @@ func (p problem) toProto() *coorddpb.Conflict {
 		Reason:         p.reason,
 		OtherPeerUrl:   p.peerURL,
 		OtherClientUrl: p.clientURL,
+		OtherOrigin:    p.origin,
 	}
 }
 
@@ -130,18 +139,18 @@ func (f facts) describeSuccessor(a answer) string {
 }
 
 func (f facts) sharedWith(a answer) problem {
-	return problemOf(advice.SplitByNoted, f.describeSuccessor(a), f.dir)
+	return problemOf(advice.SplitByNoted, f.describeSuccessor(a), f.dir).with(a)
 }
 
 func (f facts) quarantinedFor(a answer, id sideID) problem {
 	if a.Noted {
-		return problemOf(advice.QuarantinedForNoted, f.describeSuccessor(a), f.dir)
+		return problemOf(advice.QuarantinedForNoted, f.describeSuccessor(a), f.dir).with(a)
 	}
-	return problemOf(f.quarantineKind(a, id), f.describeBoth(a, id), f.dir)
+	return problemOf(f.quarantineKind(a, id), f.describeBoth(a, id), f.dir).with(a)
 }
 
 func (f facts) contestedBy(a answer, id sideID) problem {
-	return problemOf(advice.Contested, f.describeBoth(a, id), f.dir)
+	return problemOf(advice.Contested, f.describeBoth(a, id), f.dir).with(a)
 }
 
 // noticeOf returns the decision for a conflicting cluster of which no answer counts.
@@ -154,7 +163,7 @@ func (f facts) noticeOf(a answer, id sideID) decision {
 
 // pointTo returns the warning that the member which has given an answer may have the real data.
 func (f facts) pointTo(kind advice.Kind, a answer, id sideID) decision {
-	p := problemOf(kind, f.describeBoth(a, id), f.dir)
+	p := problemOf(kind, f.describeBoth(a, id), f.dir).with(a)
 	p.peerURL = a.URL
 	if urls := find(a.Info.Members, a.Info.MemberId).GetClientURLs(); len(urls) > 0 {
 		p.clientURL = urls[0]
@@ -173,7 +182,7 @@ func (f facts) copied(url string, presumed bool) problem {
 }
 
 func (f facts) splitBy(a answer, id sideID) problem {
-	return problemOf(advice.Split, "two clusters serve clients: "+f.describeBoth(a, id), f.dir)
+	return problemOf(advice.Split, "two clusters serve clients: "+f.describeBoth(a, id), f.dir).with(a)
 }
 
 // namesakeAnswers describes a namesake that runs at the address of our member m.
@@ -192,7 +201,8 @@ func (f facts) describeNamesake(a answer, m *rpcpb.Member, loser string) problem
 		errtext.Namesake, m.GetName(), strings.Join(m.GetPeerURLs(), "+"), f.describeIDs(a, sideID{}))
 	v := valuesOf(f.dir)
 	v.Conflict.Double = advice.Double{ID: member.ID(m.GetID()).String(), Cluster: loser}
-	return problem{kind: advice.SplitByNamesake, reason: reason, text: advice.Line(advice.SplitByNamesake, reason, v)}
+	text := advice.Line(advice.SplitByNamesake, reason, v)
+	return problem{kind: advice.SplitByNamesake, reason: reason, text: text}.with(a)
 }
 
 func (f facts) behind(floor uint64) problem {

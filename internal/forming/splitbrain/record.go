@@ -162,6 +162,16 @@ func amend(files vfs.FS, dir string, change func(*peerpb.Predecessor)) error {
 	return store(files, dir, r)
 }
 
+// NoteAutomaticRestore is like [NoteRebuild], for --backup-restore. It does nothing if the data had no members.
+func NoteAutomaticRestore(files vfs.FS, dir string, restore *coorddpb.AutomaticRestore) error {
+	r, err := load(files, dir)
+	if err != nil || r.Predecessor == nil {
+		return err
+	}
+	r.Predecessor.AutomaticRestore = restore
+	return store(files, dir, r)
+}
+
 // Diverged returns the first term in which the members with the directories a and b have committed different entries,
 // as far as their records show it, or 0.
 func Diverged(files vfs.FS, a, b string) (term uint64, err error) {

@@ -34,7 +34,13 @@ func (m *member) waits() bool { return m.Report == nil && m.Waiting != nil }
 
 // waitsFor returns the reason of a member that waits, without its details.
 func (m *member) waitsFor() string {
-	reason, _, _ := strings.Cut(m.Waiting.GetReason(), ": ")
+	reason, details, _ := strings.Cut(m.Waiting.GetReason(), ": ")
+	if errtext.FollowsOrder(reason) {
+		// Only the first sentence of the details says for what the member waits.
+		details, _, _ = strings.Cut(details, ". ")
+		details, _, _ = strings.Cut(details, ": ")
+		return errtext.OrderWaits + ", and " + details
+	}
 	return reason
 }
 

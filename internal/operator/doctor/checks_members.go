@@ -58,7 +58,8 @@ var memberChecks = []Check{
 		Alerts:     "QuorumLost NoLeader MemberWithoutLeader",
 		Foremost:   true,
 		Meaning: "Too few voters answer. The finding names the member with the newest data, compares it with the " +
-			"archive, and lists the members whose data it cannot see.",
+			"archive, and lists the members whose data it cannot see. For members in containers, it has the order " +
+			"with which they rebuild at their start.",
 	},
 	{
 		Name:       "rebuild-unfinished",
@@ -67,6 +68,19 @@ var memberChecks = []Check{
 		Section:    "recovery.md#rebuild-the-cluster",
 		Meaning: "`coordd rebuild` has created the cluster, and some of the expected voters have not joined it yet. " +
 			"To stay smaller on purpose, run `coordd member remove --missing`.",
+	},
+	{
+		Name:       "order-left",
+		Severities: of(Urgent),
+		Section:    "recovery.md#rebuild-at-the-start",
+		Meaning:    "The rebuild is finished, and members still have the order of `--rebuild` in their settings.",
+	},
+	{
+		Name:       "cluster-restored",
+		Severities: of(Advice),
+		Section:    "recovery.md#automatic-restore",
+		Meaning: "In the last 4 days, no initial member had data, and `--backup-restore` restored the cluster from the " +
+			"archive. The finding has the time of the restored state.",
 	},
 	{
 		Name:       "no-leader",
@@ -89,7 +103,8 @@ var memberChecks = []Check{
 		Degrades:   Urgent,
 		Section:    "recovery.md#a-member-does-not-start",
 		Alerts:     "MemberDown MemberWithoutLeader PeerUnreachable",
-		Meaning:    "A member runs, but takes no part, and says why: it has a full disk, no data or damaged files, or it waits for the archive. It is broken for a voter.",
+		Meaning: "A member runs, but takes no part, and says why: it has a full disk, no data, damaged files or an order " +
+			"to rebuild, or it waits for the archive. It is broken for a voter.",
 	},
 	{
 		Name:       "member-crashes",

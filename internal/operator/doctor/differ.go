@@ -41,7 +41,7 @@ func (e *exam) dataDiffer() {
 	next = append(next, e.removalSteps()...)
 	next = append(next, Step{
 		"When all wrong members are removed, allow writes again, and bring each back with `coordd rejoin` " +
-			"on its machine:",
+			"on its machine." + e.ifContainers(insteadOfRejoin("")) + " To allow writes:",
 		e.command("alarm", "disarm"),
 	})
 	e.add("data-differ", Broken, "The members have different data, and no majority agrees.",

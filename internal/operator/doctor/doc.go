@@ -37,6 +37,12 @@
 // Without a leader, newest.go compares the ends of the members' logs and of the archive. It names a machine on which
 // package rebuild accepts the data: no member that answers has committed an entry that they lack.
 //
+// # Containers
+//
+// A member reports whether its container ends with it. Nobody can then stop it and run a command, so its steps give
+// orders, see containers.go. An order that doctor composes names only clusters whose origin a member has reported.
+// While a member waits with an order to replace its cluster, the advice for a lost quorum gives no other one.
+//
 // # Restarts
 //
 // A member may not be restarted if writes would then stop, or wait for something slow. If they wait already, the sick

@@ -92,9 +92,11 @@ func (e *exam) emptyStarts() {
 // returnStep returns the step that replaces an empty cluster with earlier data, which the flags of rebuild choose. The
 // purpose has no final stop.
 func (e *exam) returnStep(m *member, purpose string, flags ...string) Step {
-	if m.inKubernetes() {
-		return Step{Text: purpose + ", follow docs/helm.md#recover-or-restore-the-cluster. Without the Helm chart, run `" +
-			keytext.Command(append([]string{"coordd", "rebuild"}, flags...)...) + "` while all members are stopped."}
+	if e.inContainer(m) {
+		return e.planStep(m, purpose, flags...)
+	}
+	if slices.Contains(flags, "--position") {
+		flags = append(m.identityFlags(), flags...)
 	}
 	return Step{
 		fmt.Sprintf("%s, stop all members, run this on the machine of %s, and start %[2]s. "+
@@ -105,12 +107,13 @@ func (e *exam) returnStep(m *member, purpose string, flags ...string) Step {
 
 // afterReturn returns the steps that follow returnStep.
 func (e *exam) afterReturn(m *member) []Step {
-	if m.inKubernetes() {
-		return nil
-	}
-	return []Step{rejoinOthers, {
+	copyBack := Step{
 		"If clients have written to this cluster, copy their new keys from the directory that rebuild has kept. " +
 			"See the preview:",
 		e.command("revert", "", "--prefix", "--only-missing", "--dry-run", "--from-snapshot", "KEPT_DIR"),
-	}}
+	}
+	if e.inContainer(m) {
+		return []Step{copyBack}
+	}
+	return []Step{rejoinOthers, copyBack}
 }

@@ -137,6 +137,8 @@ func (e *exam) silentEndpoints(answers []Answer) {
 			cause = ErrNoGRPC
 			next = "If it is a load balancer, let it use HTTP/2 to the members for gRPC " +
 				"(docs/clients.md#load-balancers-that-route-each-call). Otherwise check the address."
+		case a.WaitsWithOrder():
+			next = followReason
 		case isNew:
 			next = firstStep(advice.NoUsers, advice.Values{}).Text
 		case a.Lookup.Unanswered && a.Lookup.Took >= nettimeout.Slow:
@@ -144,6 +146,8 @@ func (e *exam) silentEndpoints(answers []Answer) {
 		case errtext.AboutTLS(fmt.Sprint(a.Err)):
 			next = "Correct --cert-file and --trusted-ca-file of its member, " +
 				"or the certificates of this command (docs/tls.md)."
+		case e.unfinishedRebuild() != nil && e.unfinishedRebuild().Order != "":
+			next = "If its member has not joined the rebuilt cluster yet, follow the finding rebuild-unfinished."
 		case e.unfinishedRebuild() != nil:
 			next = "If its machine has not joined the rebuilt cluster yet, " +
 				"run `coordd rejoin` there before you start its member."

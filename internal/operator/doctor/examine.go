@@ -12,7 +12,6 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 )
@@ -37,6 +36,8 @@ type Finding struct {
 	Next []Step `json:"next"`
 	// Details has the evidence that Seen sums up, if there is more.
 	Details []string `json:"details,omitempty"`
+	// Order is the value of --rebuild to which the first step refers, if it does.
+	Order string `json:"order,omitempty"`
 }
 
 // Step is something to do.
@@ -87,13 +88,16 @@ type exam struct {
 	findings []Finding
 	// apart has the quarantined members that were reported with their own clusters.
 	apart []*member
+	// endpointWaits is set if the member at some endpoint waits with an order.
+	endpointWaits bool
 }
 
 // checks are all checks of one cluster. Findings of the same severity have this order.
 var checks = []func(*exam){
 	(*exam).sides, (*exam).copies, (*exam).strangers,
 	(*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).slowDNS, (*exam).slowMembers,
-	(*exam).progress, (*exam).rebuilds, (*exam).leftBehind, (*exam).voterCount, (*exam).timeouts, (*exam).priorities,
+	(*exam).progress, (*exam).rebuilds, (*exam).leftOrders, (*exam).restores, (*exam).leftBehind,
+	(*exam).voterCount, (*exam).timeouts, (*exam).priorities,
 	(*exam).disks, (*exam).autoRejoins, (*exam).space, (*exam).quotas, (*exam).history, (*exam).compactions,
 	(*exam).integrity, (*exam).emptyStarts, (*exam).backupSettings, (*exam).backups, (*exam).archive,
 	(*exam).addresses, (*exam).foundingFlags, (*exam).outdatedExpect,
@@ -107,6 +111,7 @@ var checks = []func(*exam){
 // the findings get the flags, which are those for TLS and the user.
 func Examine(answers []Answer, flags []string) []Finding {
 	e := &exam{cluster: newCluster(nil), flags: flags, findings: []Finding{}}
+	e.endpointWaits = slices.ContainsFunc(answers, Answer.WaitsWithOrder)
 	switch sides := e.withoutQuarantined(groupByCluster(answers)); len(sides) {
 	case 0:
 	case 1:
@@ -240,9 +245,10 @@ func (e *exam) starts() {
 
 func (e *exam) differentClusters(sides [][]Answer) {
 	var seen []string
+	rejoin, raise := choiceAdvice(sides)
 	next := []Step{{Text: "Give each client the endpoints of only one cluster. " +
-		"If both claim to be the same cluster, save a snapshot of each, and choose one. " + advice.RejoinLosers}}
-	next = append(next, Step{Text: advice.RaiseRevisions})
+		"If both claim to be the same cluster, save a snapshot of each, and choose one. " + rejoin}}
+	next = append(next, Step{Text: raise})
 	if keep := e.strandedSteps(sides); keep != nil {
 		next = keep
 	}

@@ -18,7 +18,7 @@ var keep = func(*coorddpb.DescribeResponse) {}
 var lenders = []func(*testing.T){
 	TestFindings, TestCatchUp, TestArchive, TestFaults, TestSiteFindings, TestSecretFindings, TestMemberCopied, TestWrongCertificate,
 	TestWithOlderRelease, TestAdviceFits, TestRefusedCredentials, TestCrashingVoter, TestOutdatedJoin, TestUnfinishedRebuild,
-	TestEmptyStart,
+	TestEmptyStart, TestOrderLeft, TestAutomaticRestore,
 }
 
 // ownExamples change a healthy cluster of three, for the checks that no test in lenders produces.

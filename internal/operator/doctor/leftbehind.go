@@ -15,6 +15,8 @@ type FormerReplica struct {
 	PeerURLs string `json:"peer_urls"` // separated by commas
 	// Runs is true if the replica runs with data of the earlier cluster.
 	Runs bool `json:"runs"`
+	// remark has further sentences for Next, with a space before them.
+	remark string
 }
 
 // Seen describes the replica.
@@ -30,7 +32,7 @@ func (r FormerReplica) Seen() string {
 func (r FormerReplica) Next() string {
 	return "To use it again, stop " + r.Name + ", run `coordd rejoin` with its settings on its machine, and start it " +
 		"as a new read replica (docs/members.md#after-a-restore-or-recovery). " +
-		"The command keeps its files, which may have the only copy of the last writes."
+		"The command keeps its files, which may have the only copy of the last writes." + r.remark
 }
 
 // formerReplicas returns the replicas that any member reports as left behind.
@@ -41,7 +43,12 @@ func (c *cluster) formerReplicas() (all []FormerReplica) {
 			if i := slices.IndexFunc(all, func(o FormerReplica) bool { return o.PeerURLs == urls }); i >= 0 {
 				all[i].Runs = all[i].Runs || r.Runs
 			} else {
-				all = append(all, FormerReplica{cmp.Or(keytext.Printable(r.Name), "without a name"), urls, r.Runs})
+				all = append(all, FormerReplica{
+					Name:     cmp.Or(keytext.Printable(r.Name), "without a name"),
+					PeerURLs: urls,
+					Runs:     r.Runs,
+					remark:   c.ifContainers(insteadOfRejoin(c.predecessorOrder())),
+				})
 			}
 		}
 	}

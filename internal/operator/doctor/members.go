@@ -98,7 +98,13 @@ func (e *exam) silentMembers() {
 			severity, means = Broken, "The cluster keeps serving, but it tolerates one failure fewer."
 		}
 		if m.waits() {
-			e.add("member-waits", severity, seen+e.held(m), paragraph(e.moved(m), means), waitStep([]*member{m}), e.again())
+			next := []Step{waitStep([]*member{m}), e.again()}
+			if e.waitsToReplace(m) {
+				next = e.orderedSteps([]*member{m})
+			} else if m.waitsWithOrder() {
+				next[0] = Step{Text: followReason}
+			}
+			e.add("member-waits", severity, seen+e.held(m), paragraph(e.moved(m), means), next...)
 			continue
 		}
 		if e.namesakeAt(m) {
@@ -181,7 +187,8 @@ func (e *exam) voterCount() {
 	}
 	next := []Step{{Text: "To keep all voters, add another member (docs/members.md). " +
 		"If a voter was meant to be a read replica, remove it, " +
-		"add --replica to its settings, run `coordd rejoin` on its machine, and start it (docs/members.md#read-replicas)."}}
+		"add --replica to its settings, run `coordd rejoin` on its machine, and start it (docs/members.md#read-replicas)." +
+		e.ifContainers(insteadOfRejoin(""))}}
 	if ready := e.those(func(m *member) bool { return !m.votes() && !m.Member.GetIsReplica() && e.trouble(m) == "" }); len(ready) > 0 {
 		next = []Step{{"Give the learner " + ready[0].name + " a vote:", e.command("member", "promote", ready[0].argument())}}
 	} else {

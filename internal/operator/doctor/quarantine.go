@@ -49,12 +49,13 @@ func (m *member) contest() conflict {
 // conflictSteps returns the advice for a conflict of m.
 func (e *exam) conflictSteps(kind advice.Kind, m *member) []Step {
 	c := advice.Conflict{
-		Name:    m.name,
-		DataDir: m.Report.GetSetup().GetDataDir(),
-		Origin:  e.GetOrigin(),
-		Rejoin:  e.onMachine(m, "rejoin"),
-		Rebuild: e.onMachine(m, "rebuild"),
-		Save:    e.at(first(m.Member.GetClientURLs()), "snapshot", "save", "cluster-"+m.argument()+".db"),
+		Name:      m.name,
+		DataDir:   m.Report.GetSetup().GetDataDir(),
+		Origin:    e.GetOrigin(),
+		Container: e.container(m),
+		Rejoin:    e.onMachine(m, "rejoin"),
+		Rebuild:   e.onMachine(m, "rebuild"),
+		Save:      e.at(first(m.Member.GetClientURLs()), "snapshot", "save", "cluster-"+m.argument()+".db"),
 		Archive: advice.ConflictArchive{
 			Exists:   m.archive() != nil,
 			Restores: m.archive().GetRestores(),
@@ -86,6 +87,9 @@ func (e *exam) quarantined(m *member) {
 	replaced := c.kind == advice.QuarantinedForNoted || c.kind == advice.QuarantinedForSuccessor
 	if replaced && m.Member.GetIsReplica() {
 		next = []Step{{Text: FormerReplica{Name: m.Member.Name}.Next()}}
+		if e.inContainer(m) {
+			next = []Step{e.rejoinStep("To use it again, as a new read replica,", m)}
+		}
 	}
 	means := "It has quarantined itself: it serves nobody and does not vote."
 	if c.kind != advice.QuarantinedEmpty {

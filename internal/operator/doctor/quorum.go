@@ -24,9 +24,12 @@ func (e *exam) leadership() {
 	}
 	reached := fmt.Sprintf("%s reaches %d of %d voters, and the cluster needs %d.",
 		e.self.name, running, len(e.voters()), e.quorum())
-	remark, next := e.quorumSteps(silent)
+	remark, next, rebuilds := e.quorumSteps(silent)
 	e.add("quorum-lost", Broken, paragraph(reached, e.absences(silent), remark),
 		"Nobody can write here. If the missing members run, they may still serve: ask them, too.", next...)
+	if rebuilds {
+		e.addOrder()
+	}
 	var details []string
 	for _, m := range silent {
 		details = append(details, e.absence(m))
@@ -46,8 +49,9 @@ func (e *exam) noLeader(running int) {
 			"If this lasts, the members do not reach each other, or their disks do not work.", next...)
 }
 
-// quorumSteps returns the steps after a lost quorum, and sentences about the facts that have chosen them.
-func (e *exam) quorumSteps(silent []*member) (remark string, _ []Step) {
+// quorumSteps returns the steps after a lost quorum, and sentences about the facts that have chosen them. rebuilds
+// reports whether the first step is that of a rebuild.
+func (e *exam) quorumSteps(silent []*member) (remark string, _ []Step, rebuilds bool) {
 	endpoints := slices.Clone(e.endpoints)
 	for _, m := range silent {
 		endpoints = append(endpoints, m.Member.GetClientURLs()...)
@@ -55,15 +59,18 @@ func (e *exam) quorumSteps(silent []*member) (remark string, _ []Step) {
 	askAll := e.at(endpoints, "doctor")
 	answering := e.those(func(m *member) bool { return m.Report != nil && m.Report.Aside == "" })
 
+	if waiting := e.those(e.waitsToReplace); len(waiting) > 0 { // two orders would block each other
+		return "", e.orderedSteps(waiting), false
+	}
 	if witnesses := e.those((*member).seesLaterCluster); len(witnesses) > 0 {
-		return e.laterCluster(), e.laterClusterSteps(witnesses[0])
+		return e.laterCluster(), e.laterClusterSteps(witnesses[0]), false
 	}
 	if i := slices.IndexFunc(silent, e.refuses); i >= 0 { // it runs, so a rebuild would make a second cluster
 		return "", []Step{
 			{Text: e.linkAdvice(e.silence(silent[i]), e.self, silent[i])},
 			{"Check that no other cluster has replaced this one, for example by a restore at other addresses. " +
 				"Only then start the members that are down. To ask the others for their view:", askAll},
-		}
+		}, false
 	}
 	restored := e.those(func(m *member) bool { return errtext.WaitsForFounders(m.waitsFor()) })
 	if len(restored) > 0 { // a rebuild would undo that
@@ -72,7 +79,7 @@ func (e *exam) quorumSteps(silent []*member) (remark string, _ []Step) {
 				"old data, and restore them in the same way (docs/recovery.md#restore-a-cluster).",
 				names(restored), names(answering))},
 			{Text: "To give up the restore instead, stop " + names(restored) + ", and put their old files back."},
-		}
+		}, false
 	}
 
 	condition := "If nobody has rebuilt the cluster elsewhere"
@@ -81,11 +88,13 @@ func (e *exam) quorumSteps(silent []*member) (remark string, _ []Step) {
 	}
 	rebuild := e.rebuildSteps(condition)
 	begin := []Step{rebuild[0], {"A missing member that runs is cut off. To ask it for its view:", askAll}}
-	if foreign := slices.IndexFunc(silent, e.answersForOther); foreign >= 0 {
+	foreign := slices.IndexFunc(silent, e.answersForOther)
+	if foreign >= 0 {
 		begin = []Step{{"Change nothing yet. The cluster at the address of " + silent[foreign].name + " may have " +
 			"replaced this one, or it may have begun empty while this one has the real data. Compare both:", askAll}, rebuild[0]}
 	}
-	return e.describe(e.compare()), slices.Concat(begin, []Step{notReplacedYet(answering)}, rebuild[1:])
+	next := slices.Concat(begin, []Step{e.notReplacedYet(answering)}, rebuild[1:])
+	return e.describe(e.compare()), next, foreign < 0
 }
 
 // revival returns a clause that says how to get the silent voters back, or "". One that waits with damaged files
@@ -105,11 +114,12 @@ func revival(silent []*member) string {
 
 // notReplacedYet returns the step that looks for a cluster which has replaced this one. Members that were away during a
 // restore at other addresses are not quarantined, and their reports do not show the restored cluster.
-func notReplacedYet(left []*member) Step {
-	const text = "Before you start or rebuild anything, check that nobody has rebuilt or restored this cluster " +
+func (e *exam) notReplacedYet(left []*member) Step {
+	text := "Before you start or rebuild anything, check that nobody has rebuilt or restored this cluster " +
 		"already, perhaps at other addresses. Ask the other operators, and check which endpoints the clients use. " +
 		"If such a cluster exists, stop the old members and run `coordd rejoin` on their machines, " +
-		"or you can get two clusters (docs/recovery.md#lost-quorum)."
+		"or you can get two clusters (docs/recovery.md#lost-quorum)." +
+		e.ifContainers(insteadOfRejoin(e.leaveOrder()))
 	if i := slices.IndexFunc(left, func(m *member) bool { return m.archive() != nil }); i >= 0 {
 		return left[i].archiveStep(text+` In the archive, look for a window with "restored from" that begins after `+
 			"the failure", "backup", "list")

@@ -18,6 +18,9 @@ const AddSettings = advice.AddSettings
 
 // onMachine returns a command for the files of m.
 func (e *exam) onMachine(m *member, command string, flags ...string) string {
+	if e.inContainer(m) && !m.knowsNoOrder() {
+		return e.inContainerOf(m, command, flags...)
+	}
 	words := []string{"coordd", command}
 	add := func(flag, value string) {
 		if value != "" {
@@ -42,9 +45,8 @@ func (e *exam) onMachine(m *member, command string, flags ...string) string {
 func (e *exam) rebuildSteps(condition string) []Step {
 	x := e.compare()
 	m := cmp.Or(x.machine(), e.self)
-	if m.inKubernetes() {
-		return []Step{{Text: condition + ", follow docs/helm.md#recover-or-restore-the-cluster with " + m.name +
-			", or restore the archive if that is newer. Without the Helm chart, see `coordd rebuild --help`."}}
+	if e.inContainer(m) {
+		return e.rebuildInContainers(condition, m, x)
 	}
 	var flags []string
 	if x.archiveMayLead() {
@@ -78,15 +80,15 @@ var rejoinOthers = Step{
 	"coordd rejoin",
 }
 
-// inKubernetes reports whether m has the address of a pod.
-func (m *member) inKubernetes() bool {
-	return slices.ContainsFunc(m.Member.GetPeerURLs(), func(url string) bool {
-		return strings.Contains(url, ".svc.") || strings.Contains(url, ".svc:")
-	})
-}
-
 // rejoinStep returns the step that makes m a member of another cluster. It continues the sentence in text.
 func (e *exam) rejoinStep(text string, m *member) Step {
+	if e.inContainer(m) && m.Report == nil { // its data are those of an unknown cluster
+		return Step{Text: fmt.Sprintf("%s let %s rejoin. If it stands aside, `coordd doctor` in its container prints "+
+			"the order for that. Otherwise give it %s.", text, m.name, advice.EmptyVolume)}
+	}
+	if c := e.container(m); c != nil {
+		return Step(c.RejoinStep(text, m.name, e.onMachine(m, "rejoin")))
+	}
 	return Step{
 		fmt.Sprintf("%s stop %s, run this on its machine, and start it again. "+
 			"The command keeps the old files, and refuses if only they may have some writes. %s:", text, m.name, AddSettings),
@@ -132,6 +134,14 @@ type UnfinishedRebuild struct {
 	Expected int `json:"expected_voters"`
 	// Missing has the names and peer URLs of the former voters that have not joined, as far as they are known.
 	Missing []string `json:"missing"`
+	// Order is the value of --rebuild with which they rejoin. It is set if the members have one, or are in containers.
+	Order string `json:"order,omitempty"`
+}
+
+// ByOrder returns the next step if the rebuild has an order.
+func (r *UnfinishedRebuild) ByOrder() string {
+	return fmt.Sprintf("Start or restart each missing member, or its replacement, with the order `%s`, %s. "+
+		"If it has that order already, its log says why it waits.", r.Order, advice.AsOrder)
 }
 
 // Seen describes the state of the rebuild.
@@ -158,6 +168,7 @@ func (c *cluster) unfinishedRebuild() *UnfinishedRebuild {
 		r.Missing = append(r.Missing, keytext.Printable(machine))
 	}
 	slices.Sort(r.Missing)
+	r.Order = c.predecessorOrder()
 	return r
 }
 
@@ -167,14 +178,20 @@ func (e *exam) rebuilds() {
 	if r == nil {
 		return
 	}
+	rejoin := Step{
+		"On each missing machine, or on its replacement, stop the member, run this, and start the member. " +
+			AddSettings + ":",
+		"coordd rejoin",
+	}
+	if r.Order != "" {
+		rejoin = Step{Text: r.ByOrder()}
+	} else if e.inContainer(e.leader) {
+		rejoin = Step{Text: "Start each missing member with " + advice.EmptyVolume + "."}
+	}
 	e.add("rebuild-unfinished", Urgent, r.Seen(),
 		"The cluster serves, but its data have fewer copies than before. Old members that still run on the missing "+
 			"machines may serve as a second cluster. Do not rebuild on another machine, unless rejoin advises that.",
-		Step{
-			"On each missing machine, or on its replacement, stop the member, run this, and start the member. " +
-				AddSettings + ":",
-			"coordd rejoin",
-		},
+		rejoin,
 		Step{"A member gets its vote when it has caught up. Then check the result:", e.command("doctor")},
 		Step{
 			"Only if the cluster is to stay smaller, give up the missing voters, and keep their old members from starting:",

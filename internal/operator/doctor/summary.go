@@ -53,6 +53,8 @@ type Summary struct {
 	LeftBehind []FormerReplica `json:"left_behind,omitempty"`
 	// Rebuild is set until the expected voters have joined a rebuilt cluster.
 	Rebuild *UnfinishedRebuild `json:"unfinished_rebuild,omitempty"`
+	// Restore is set for some days after an automatic restore.
+	Restore *AutomaticRestore `json:"automatic_restore,omitempty"`
 	// LaterCluster describes a cluster in the archive that may have replaced this one.
 	LaterCluster string `json:"later_cluster,omitempty"`
 	// EmptyStart describes an earlier cluster in the archive or the snapshots, without whose data this one has begun.
@@ -151,6 +153,7 @@ func (c *cluster) figures() Summary {
 		Faults:       c.faults(),
 		LeftBehind:   c.formerReplicas(),
 		Rebuild:      c.unfinishedRebuild(),
+		Restore:      c.automaticRestore(),
 		LaterCluster: keytext.Printable(c.laterCluster()),
 		EmptyStart:   keytext.Printable(c.emptyStart()),
 	}

@@ -72,15 +72,21 @@ func (e *exam) timelineSteps(m *member) []Step {
 
 // oldSideSteps returns the steps for a cluster that serves although a later one was restored in its place.
 func (e *exam) oldSideSteps(m *member, later *coorddpb.ArchiveTimeline) []Step {
+	const keep = "To keep the later cluster, check that it serves, and"
+	command := e.onMachine(m, "rejoin", "--endpoints", "LATER_ENDPOINT")
+	rejoin := Step{
+		keep + " stop ALL members of this one. On each of their machines, " +
+			"run rejoin, and start the member. It keeps the old files, and needs --force if only they have some " +
+			"writes. " + AddSettings + ". For " + m.name + ":",
+		command,
+	}
+	if c := e.container(m); c != nil {
+		rejoin = Step(c.RejoinStep(keep, "ALL members of this one", command))
+	}
 	return []Step{
 		m.archiveStep("Find out which cluster the clients should use. After a disaster, that is the later one. "+
 			"See when each has written", "backup", "list"),
-		{
-			"To keep the later cluster, check that it serves, and stop ALL members of this one. On each of their machines, " +
-				"run rejoin, and start the member. It keeps the old files, and needs --force if only they have some " +
-				"writes. " + AddSettings + ". For " + m.name + ":",
-			e.onMachine(m, "rejoin", "--endpoints", "LATER_ENDPOINT"),
-		},
+		rejoin,
 		{
 			"Then copy back the keys that only this side has, from the directory that rejoin has kept. " +
 				onlyMissing + ". See the preview:",
@@ -96,7 +102,8 @@ func (e *exam) oldSideSteps(m *member, later *coorddpb.ArchiveTimeline) []Step {
 func (e *exam) newSideSteps(m *member, old *coorddpb.ArchiveTimeline) []Step {
 	return []Step{
 		{Text: "To keep this cluster, stop all members of the old one that still run. " +
-			"On their machines, run `coordd rejoin` with the --endpoints of this cluster, and start them."},
+			"On their machines, run `coordd rejoin` with the --endpoints of this cluster, and start them." +
+			e.ifContainers(insteadOfRejoin(e.predecessorOrder()))},
 		m.archiveStep("Check that the old timeline still ends at "+old.Position+", or use its new end below", "backup", "list"),
 		e.compareTimeline(m, "Copy back the keys that only the old cluster has. "+onlyMissing+". The directory that rejoin "+
 			"has kept may have later keys, and works with --from-snapshot. See the preview", old.Position, "--only-missing"),
@@ -119,7 +126,7 @@ func (e *exam) emptyStartSteps(m *member, ignored []*coorddpb.ArchiveTimeline) [
 			purpose = "Another cluster began later (" + describeTimeline(t) + "). It may be staging, or another " +
 				"empty start. Only if you have seen that it has your data"
 		}
-		next = append(next, e.returnStep(m, purpose, append(m.identityFlags(), "--position", t.Position)...))
+		next = append(next, e.returnStep(m, purpose, "--position", t.Position))
 	}
 	if len(ignored) == 1 { // there is nothing to choose
 		slices.Reverse(next)
@@ -139,6 +146,12 @@ func (e *exam) chooseLine(m *member) []Step {
 	if problem != "" {
 		lines += fmt.Sprintf(" %s reports: %s", m.name, sentence(problem))
 	}
+	const purpose = "If this cluster should have the data of the other timeline"
+	rebuild := Step{Text: purpose + ", stop all members, and run `coordd rebuild --position OTHER_POSITION` on one " +
+		"machine (docs/backup.md#choose-a-timeline)."}
+	if e.inContainer(m) {
+		rebuild = e.planStep(m, purpose, "--position", "OTHER_POSITION")
+	}
 	return []Step{
 		m.listArchive(),
 		{Text: lines},
@@ -146,9 +159,7 @@ func (e *exam) chooseLine(m *member) []Step {
 			"This changes nothing. With --only-missing in place of --dry-run, it copies the keys that this cluster lacks",
 			"OTHER_POSITION"),
 		{Text: "Stop the cluster that should not write here, which may be this one, or give it another --backup-url."},
-		{Text: "If this cluster should have the data of the other timeline, stop all members, and run " +
-			"`coordd rebuild --position OTHER_POSITION` on one machine " +
-			"(docs/backup.md#choose-a-timeline)."},
+		rebuild,
 		e.chooseOwnLine(m, "Otherwise record that restores take this cluster. "+
 			"That deletes nothing, and you can choose again with a restore point of another timeline"),
 	}

@@ -60,6 +60,7 @@ func (s *Storage) create(ctx context.Context, cfg Config, p Plan) (err error) {
 	if s.Log, err = cfg.Dir.Create(n, datadir.Options{Data: cfg.Data(uint64(n.Self)), WAL: cfg.WAL}); err != nil {
 		return err
 	}
+	seeds.noteRestore()
 	s.Machine, err = apply.Open(cfg.Dir.Data(), cfg.Data(uint64(n.Self)))
 	if err == nil && n.Fill != nil {
 		s.warnOfRevocations(cfg)

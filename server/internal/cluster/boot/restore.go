@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
@@ -22,6 +23,7 @@ import (
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/nosync"
 	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/raftnode"
@@ -111,6 +113,10 @@ func (c *seeder) restore(ctx context.Context, n *datadir.New, agreed restored.Ag
 		return fmt.Errorf("cannot end the sessions in the restored data: %w; start this member again, "+
 			"or stop all members and use `coordd rebuild`", err)
 	}
+	c.restored = &coorddpb.AutomaticRestore{UnixMs: time.Now().UnixMilli(), Position: position.String()}
+	if !c.state.Time.IsZero() {
+		c.restored.StateUnixMs = c.state.Time.UnixMilli()
+	}
 	n.Successor = !ended.Final
 	n.Fill = func(path string) error { return os.Rename(c.path(), path) }
 	mark, err := c.Dir.FS.Create(filepath.Join(c.Dir.Member(), restoringFile))
@@ -118,6 +124,16 @@ func (c *seeder) restore(ctx context.Context, n *datadir.New, agreed restored.Ag
 		return err
 	}
 	return errors.Join(mark.Close(), c.Dir.FS.SyncDir(c.Dir.Member()))
+}
+
+// noteRestore records a restore for the reports of the new member. The member can run without that note.
+func (c *seeder) noteRestore() {
+	if c.restored == nil {
+		return
+	}
+	if err := splitbrain.NoteAutomaticRestore(c.Dir.FS, c.Dir.Member(), c.restored); err != nil {
+		c.Logger.Warn("cannot record the restore, so status and doctor may not report it", zap.Error(err))
+	}
 }
 
 // discardRestore removes the data file of an interrupted restore, and then restoringFile. The member has no WAL.

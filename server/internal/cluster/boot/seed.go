@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/backup/replay"
 	"github.com/coordd/coordd/internal/disk/layout"
@@ -32,6 +33,8 @@ type seeder struct {
 
 	// state describes the file at path. It is zero if there is none.
 	state replay.State
+	// restored describes the restore with which the member begins, or is nil.
+	restored *coorddpb.AutomaticRestore
 	// The last replay has failed with failure, and the next one waits until retry.
 	failure error
 	retry   time.Time

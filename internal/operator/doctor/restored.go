@@ -1,0 +1,62 @@
+package doctor
+
+// This file reports an automatic restore. No operator takes part in one, so it could otherwise pass unnoticed.
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/base/spelling"
+)
+
+// restoreReported is the time for which an automatic restore is reported. It outlasts a long weekend.
+const restoreReported = 4 * day
+
+// AutomaticRestore describes how --backup-restore has created the cluster.
+type AutomaticRestore struct {
+	Time time.Time `json:"time"`
+	// State is the time of the last restored write, or zero if that is unknown.
+	State    time.Time `json:"state_time,omitzero"`
+	Position string    `json:"position"`
+}
+
+// Seen describes the restore.
+func (r *AutomaticRestore) Seen() string {
+	state := "the restore point " + r.Position
+	if !r.State.IsZero() {
+		state = fmt.Sprintf("the state of %s (restore point %s)", r.State.Local().Format(spelling.TimeLayout), r.Position)
+	}
+	return fmt.Sprintf("No initial member had data at %s, so the cluster was restored automatically from its archive, "+
+		"to %s.", r.Time.Local().Format(spelling.TimeLayout), state)
+}
+
+// automaticRestore returns nil unless a member reports a recent one.
+func (c *cluster) automaticRestore() *AutomaticRestore {
+	for _, m := range c.representatives() {
+		reported := m.Report.GetAutomaticRestore()
+		if reported == nil || m.since(reported.UnixMs) > restoreReported {
+			continue
+		}
+		r := &AutomaticRestore{
+			Time:     time.UnixMilli(reported.UnixMs).UTC(),
+			Position: keytext.Printable(reported.Position),
+		}
+		if reported.StateUnixMs != 0 {
+			r.State = time.UnixMilli(reported.StateUnixMs).UTC()
+		}
+		return r
+	}
+	return nil
+}
+
+// restores reports a recent automatic restore.
+func (e *exam) restores() {
+	if r := e.automaticRestore(); r != nil {
+		e.add("cluster-restored", Advice, r.Seen(),
+			"Any later writes of the earlier cluster are lost, and credentials that they revoked are valid again. "+
+				"This finding ends "+Span(restoreReported)+" after the restore.",
+			Step{Text: "Find out why all members have lost their data. If a volume was only not mounted, keep it: " +
+				"it may have the later writes (docs/split.md#old-disks-return). Repeat any later revocations."})
+	}
+}
