@@ -7,6 +7,7 @@ import (
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/shortcut"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/query"
 )
@@ -41,9 +42,11 @@ func compare(src query.Source, c *rpcpb.Compare) (bool, error) {
 			return holds, nil
 		}
 	}
-	found := false
-	_, err := src.Range(c.GetKey(), c.GetRangeEnd(), compareOptions(c), func(row []byte) error {
-		found = true
+	o := compareOptions(c)
+	if len(c.GetRangeEnd()) > 0 && c.GetTarget() == rpcpb.Compare_VALUE {
+		o.Needs = &shortcut.Needs{Except: func(value []byte) bool { return satisfies(c, &kvpb.KeyValue{Value: value}) }}
+	}
+	res, err := src.Range(c.GetKey(), c.GetRangeEnd(), o, func(row []byte) error {
 		kv = kvpb.KeyValue{}
 		if err := kv.UnmarshalVTUnsafe(row); err != nil {
 			return err
@@ -58,7 +61,7 @@ func compare(src query.Source, c *rpcpb.Compare) (bool, error) {
 		return false, nil
 	case err != nil:
 		return false, err
-	case found:
+	case res.Count > 0:
 		return true, nil
 	default:
 		return c.GetTarget() != rpcpb.Compare_VALUE && satisfies(c, &kvpb.KeyValue{}), nil

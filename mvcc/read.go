@@ -123,9 +123,22 @@ func (r *reader) read(key, end []byte, o RangeOptions, visit func(row []byte) er
 		res.Count = r.count(from, to)
 		return res, nil
 	}
+	if o.Needs != nil && o.Limit <= 0 && r.unproven == 0 { // the index may disagree with a row that has a flaw
+		return r.readNeeded(from, to, o, visit)
+	}
+	o.Needs = nil
+	return r.scan(from, to, o, visit)
+}
+
+// scan visits the keys of [from, to) in order. Its count omits the keys that o.Needs has let it skip.
+func (r *reader) scan(from, to []byte, o RangeOptions, visit func(row []byte) error) (RangeResult, error) {
+	res := RangeResult{Rev: r.rev}
 	var buf []byte
 	it := r.seek(from, to)
 	for fetched := int64(0); ; {
+		if o.Needs != nil && o.Needs.Except != nil {
+			r.skipValues(&it, to, o.Needs.Except)
+		}
 		if res.Count == fetched {
 			fetched += r.fetchAhead(it, to, o, res.Count)
 		}

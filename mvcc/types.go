@@ -1,6 +1,9 @@
 package mvcc
 
-import "github.com/coordd/coordd/mvcc/backend"
+import (
+	"github.com/coordd/coordd/internal/base/shortcut"
+	"github.com/coordd/coordd/mvcc/backend"
+)
 
 // Revision numbers a change; see the package comment.
 type Revision = backend.Revision
@@ -32,6 +35,8 @@ type RangeOptions struct {
 	KeysOnly bool
 	// Exact makes KeysOnly return the numbers of a row even if it has a [Store.Flaw]. Rows that may have one are read.
 	Exact bool
+	// Needs, if not nil, allows Range to leave out keys and to change their order. It has no effect with a Limit.
+	Needs *shortcut.Needs
 }
 
 // RangeResult is the outcome of a read.

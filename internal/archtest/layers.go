@@ -18,6 +18,7 @@ var layers = []layer{
 	{"pkg", 0, "building blocks that do not depend on coordd"},
 	{"internal/base/wakeup", 0, "wakes a goroutine that waits for work"},
 	{"internal/base/fanout", 0, "many calls at a time, with their results in order"},
+	{"internal/base/shortcut", 0, "which keys of an interval a reader needs"},
 	{"internal/base/workdir", 0, "keeps paths at their files when the working directory changes, and resolves links"},
 	{"internal/base/userfile", 0, "reads the files that users name, up to a limit"},
 	{"internal/base/certexpiry", 0, "the certificates on which connections depend"},

@@ -31,6 +31,12 @@
 // The entries of a key share one slice of older changes, which the writer only appends to. Each
 // entry has its own length of the slice, so it never sees later changes.
 //
+// # Digests
+//
+// Locks and queues ask for the oldest key of an interval, or whether all its keys have one value. For that, an
+// immutable node can have digests of the keys below it, which readers compute and publish through atomic pointers.
+// A write copies the nodes on its path, so the next search computes only their digests again.
+//
 // # Building
 //
 // A [Builder] makes the leaves for an interval of keys, and [Build] joins them. [Decode] uses one

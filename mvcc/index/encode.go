@@ -25,7 +25,7 @@ func (s Snapshot) encode(w io.Writer, partBytes int) (changes int64, err error) 
 	enc := encoder{w: w}
 	var entries []Entry
 	var keys []byte
-	for it := s.seek(nil, walkAll, 0); it.leaf != nil && enc.err == nil; it.nextLeaf() {
+	for it := s.seek(nil, walkAll, 0); it.leaf != nil && enc.err == nil; it.nextLeaf(nil) {
 		// Entries and keys are scattered in memory. In these short loops, the processor fetches many at once.
 		entries, keys = entries[:0], keys[:0]
 		for _, e := range it.leaf.entries {

@@ -23,6 +23,8 @@ type node struct {
 
 	gathered int64 // the newest main revision in the slabs of a leaf
 	loose    int   // entries that were added, replaced or removed since then
+
+	digests digests
 }
 
 // kid is a child of a branch, with a summary of the entries below it.

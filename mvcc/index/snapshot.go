@@ -5,7 +5,8 @@ import "github.com/coordd/coordd/mvcc/backend"
 // Snapshot is an immutable index. The zero value is empty. Intervals of keys are half open: [from,
 // to). A nil to means that the interval has no upper end.
 type Snapshot struct {
-	root *node
+	root  *node
+	epoch uint64 // the nodes of earlier epochs are immutable
 }
 
 // Get returns the entry of key, or nil if there is none. The key may be dead. Get does not
@@ -77,15 +78,8 @@ func (s Snapshot) CountAt(from, to []byte, main int64) int64 {
 // that it ends after n.
 func countAt(n *node, from, to []byte, main int64) (count int64) {
 	if n.leaf() {
-		i, end := 0, len(n.entries)
-		if from != nil {
-			i = n.search(from)
-		}
-		if to != nil {
-			end = n.search(to)
-		}
-		for ; i < end; i++ {
-			if _, ok := n.entries[i].At(main); ok {
+		for _, e := range n.between(from, to) {
+			if _, ok := e.At(main); ok {
 				count++
 			}
 		}
@@ -229,20 +223,23 @@ func (it *Iter) next() *Entry {
 			}
 			return e
 		}
-		it.nextLeaf()
+		it.nextLeaf(nil)
 	}
 	return nil
 }
 
 // nextLeaf moves to the next leaf that may have entries to return. At the end it sets leaf to nil.
-func (it *Iter) nextLeaf() {
+// If skip is not nil, nextLeaf also passes over the children for which skip reports true.
+func (it *Iter) nextLeaf(skip func(*kid) bool) {
 	it.leaf = nil
 	it.at = 0
 	for it.depth > 0 {
 		s := &it.steps[it.depth-1]
 		s.kid++
-		for s.kid < len(s.node.kids) && !it.wants(&s.node.kids[s.kid]) {
-			s.kid++
+		for ; s.kid < len(s.node.kids); s.kid++ {
+			if k := &s.node.kids[s.kid]; it.wants(k) && (skip == nil || !skip(k)) {
+				break
+			}
 		}
 		if s.kid == len(s.node.kids) {
 			it.depth--

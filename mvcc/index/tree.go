@@ -231,13 +231,12 @@ func (t *Tree) mergeKid(n *node, i, most int) {
 
 // Snapshot returns an immutable snapshot of the tree. The cost is O(1).
 func (t *Tree) Snapshot() Snapshot {
-	s := t.Current()
 	t.epoch++
-	return s
+	return t.Current()
 }
 
 // Current returns the tree for reading. Only the writer may use it, and only until the next change.
-func (t *Tree) Current() Snapshot { return Snapshot{root: t.root} }
+func (t *Tree) Current() Snapshot { return Snapshot{root: t.root, epoch: t.epoch} }
 
 // dropsPerEntry is the average number of removed rows of an entry above which [Tree.Compact] takes fewer entries.
 // Writes wait for each call, and a key may have thousands of versions.

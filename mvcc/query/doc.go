@@ -20,6 +20,8 @@
 //     directly from the store to the visitor.
 //   - For any other order, Range reads the whole interval and keeps copies of the first limit rows
 //     in that order. Rows that are equal in the sort target are in the order of keys.
+//   - With a limit, the store finds the last keys, and the oldest or newest ones, without reading
+//     the others. For an order by value, it skips long runs of keys with one short value.
 //   - sort_order NONE with a target other than KEY means ascending by that target. If there is a
 //     limit N and no filter, only the first N+1 keys of the interval are considered.
 //   - keys_only removes the value and keeps all other fields. etcd 3.7 also removes the lease.

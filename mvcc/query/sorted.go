@@ -3,15 +3,17 @@ package query
 import (
 	"bytes"
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/shortcut"
 	"github.com/coordd/coordd/pkg/budget"
 )
 
 // sorted answers in an order that is not the store's. It keeps copies of the rows that may be part
-// of the answer, and takes their memory from share. It reads all rows before it calls visit.
+// of the answer, and takes their memory from share. It has finished reading when it calls visit.
 func sorted(src Source, r *rpcpb.RangeRequest, share *budget.Share, visit func(row []byte) error) (Result, error) {
 	limit := max(r.GetLimit(), 0)
 	if limit > absurd {
@@ -27,6 +29,7 @@ func sorted(src Source, r *rpcpb.RangeRequest, share *budget.Share, visit func(r
 		target:  r.GetSortTarget(),
 		descend: r.GetSortOrder() == rpcpb.RangeRequest_DESCEND,
 	}
+	o.Needs = best.needs(r)
 	var kv kvpb.KeyValue
 	res, err := src.Range(r.GetKey(), r.GetRangeEnd(), o, func(row []byte) error {
 		if err := decode(&kv, row); err != nil {
@@ -78,6 +81,36 @@ type selection struct {
 // slack is the number of rows beyond twice the limit that are kept before the last ones are
 // dropped. It keeps small limits from sorting all the time.
 const slack = 64
+
+// needs returns the keys that the selection needs to answer r, or nil for all. One key more than the limit shows
+// whether the limit has left rows out.
+func (s *selection) needs(r *rpcpb.RangeRequest) *shortcut.Needs {
+	switch {
+	case s.limit == 0:
+	case s.target == rpcpb.RangeRequest_KEY && !hasFilter(r):
+		return &shortcut.Needs{Last: s.limit + 1}
+	case s.target == rpcpb.RangeRequest_CREATE && r.GetMinModRevision() == 0 && r.GetMaxModRevision() == 0:
+		return &shortcut.Needs{Created: shortcut.Created{
+			Count:  s.limit + 1,
+			Newest: s.descend,
+			Min:    r.GetMinCreateRevision(),
+			Max:    cmp.Or(r.GetMaxCreateRevision(), math.MaxInt64),
+		}}
+	case s.target == rpcpb.RangeRequest_VALUE:
+		return &shortcut.Needs{Except: s.excludesValue}
+	}
+	return nil
+}
+
+// excludesValue reports whether rows with a value cannot be part of the answer if they have higher keys than all rows
+// so far.
+func (s *selection) excludesValue(value []byte) bool {
+	if !s.full {
+		return false
+	}
+	last := s.kept[s.limit-1]
+	return s.compare(last, candidate{key: last.key, value: value}) <= 0
+}
 
 // add adds a row. kv is its message, which refers to the memory of row.
 func (s *selection) add(kv *kvpb.KeyValue, row []byte) error {
