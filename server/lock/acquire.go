@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -43,11 +44,6 @@ func (s *Service) acquire(ctx context.Context, r *request) (*ownerKey, time.Time
 	if s.stopped.Err() != nil {
 		return nil, time.Time{}, errs.ErrStopped
 	}
-	if r.try {
-		if err := s.checkFree(ctx, r); err != nil {
-			return nil, time.Time{}, err
-		}
-	}
 	k := &ownerKey{name: r.name, lease: r.lease}
 	expires, err := s.enqueueAndWait(ctx, r, k)
 	if errors.Is(err, errs.ErrStopped) && s.stopped.Err() == nil && !s.hub.Closed() {
@@ -66,6 +62,11 @@ func (s *Service) acquire(ctx context.Context, r *request) (*ownerKey, time.Time
 
 // enqueueAndWait implements acquire. It fills in k, and cleans up after an error.
 func (s *Service) enqueueAndWait(ctx context.Context, r *request, k *ownerKey) (expires time.Time, err error) {
+	if r.try {
+		if err := s.checkFree(ctx, r); err != nil {
+			return time.Time{}, err
+		}
+	}
 	if r.lease == 0 {
 		if k.session, err = s.createSession(ctx, renewer(ctx), r.ttl, r.conn); err != nil {
 			return time.Time{}, err
@@ -134,47 +135,39 @@ func (s *Service) isDeleted(k *ownerKey) bool {
 
 // checkFree returns errBusy if a request would have to wait. It writes nothing.
 func (s *Service) checkFree(ctx context.Context, r *request) error {
-	kvs, _, err := s.readQueue(ctx, r.name, false)
-	if err != nil {
-		return err
-	}
-	q := newQueue(kvs)
-	if first := q.first(); first.isData() {
-		s.mu.Lock()
-		s.warnOfData(string(r.name), first)
-		s.mu.Unlock()
-	}
-	if r.lease != 0 && q.byName[string(keyOf(r.name, r.lease))] != nil {
-		return nil
-	}
-	if first := q.first(); first != nil && !r.election && first.mode.limit != r.mode.limit {
-		return errs.ErrMixedLimits
-	}
-	q.keys = append(q.keys, &queueKey{mode: r.mode})
-	if q.holders() < len(q.keys) {
-		return errBusy
-	}
-	return nil
+	var refusal error
+	err := s.inspect(ctx, r.name, false, func(q *queue, _ int64) {
+		first := q.first()
+		if first.isData() {
+			s.warnOfData(string(r.name), first)
+		}
+		switch {
+		case r.lease != 0 && q.byName[string(keyOf(r.name, r.lease))] != nil:
+		case first != nil && !r.election && first.mode.limit != r.mode.limit:
+			refusal = errs.ErrMixedLimits
+		case !q.hasRoom(r.mode):
+			refusal = errBusy
+		}
+	})
+	return cmp.Or(err, refusal)
 }
 
 // checkHeld returns nil if an owner key is a holder, errBusy if it is a waiter, and
 // errs.ErrSessionExpired if it was deleted.
 func (s *Service) checkHeld(ctx context.Context, k *ownerKey) error {
-	kvs, rev, err := s.readQueue(ctx, k.name, true)
-	if err != nil {
-		return err
-	}
-	q := newQueue(kvs)
-	own := q.byName[string(k.key)]
-	if own == nil || own.kv.GetCreateRevision() != k.create {
-		k.deleted = true
-		return errs.ErrSessionExpired
-	}
-	if q.index(own) >= q.holders() {
-		return errBusy
-	}
-	k.rev = rev
-	return nil
+	var refusal error
+	err := s.inspect(ctx, k.name, true, func(q *queue, rev int64) {
+		switch own := q.byName[string(k.key)]; {
+		case own == nil || own.kv.GetCreateRevision() != k.create:
+			k.deleted = true
+			refusal = errs.ErrSessionExpired
+		case q.index(own) >= q.holders():
+			refusal = errBusy
+		default:
+			k.rev = rev
+		}
+	})
+	return cmp.Or(err, refusal)
 }
 
 // wait waits until an owner key is a holder.
@@ -184,6 +177,10 @@ func (s *Service) wait(ctx context.Context, r *request, k *ownerKey) error {
 		return err
 	}
 	defer s.closeCopy(c)
+	// A copy without the key would report a wait to a caller that holds the lock.
+	if err := s.awaitCopy(ctx, c, func() bool { return c.rev >= k.create }); err != nil {
+		return err
+	}
 	sub := s.subscribe(c, k.key, k.create, r.waiting != nil)
 	defer s.unsubscribe(sub)
 	mixed, ahead := !r.election && s.mixedLimits(c, k.key, r.mode), int64(0)

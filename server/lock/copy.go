@@ -3,12 +3,13 @@ package lock
 import (
 	"bytes"
 	"slices"
+	"time"
 
 	"github.com/coordd/coordd/api/kvpb"
 )
 
 // queueCopy is this member's copy of one queue. It exists while callers wait in the queue or
-// observe it. Service.mu guards all fields except name and ready.
+// observe it, and for a long queue also some time afterwards. Service.mu guards all fields except name and ready.
 type queueCopy struct {
 	name  string
 	ready chan struct{} // closed when the queue has been read, or err is set
@@ -21,6 +22,13 @@ type queueCopy struct {
 	rev     int64 // queue contains all events up to this revision
 	holders int   // result of queue.holders
 	first   *kvpb.KeyValue
+	// nested are the owner keys of longer names, and nestedSize is their memory. inspect needs their number.
+	nested     map[string]struct{}
+	nestedSize int64
+	// changed is closed at the next change of rev or err. It is nil unless somebody waits for that.
+	changed chan struct{}
+	// expiry removes the copy if nobody uses it. It is nil until the copy is first unused.
+	expiry *time.Timer
 
 	refs      int                        // calls of openCopy without closeCopy
 	subs      map[string][]*subscription // by key; more than one if several calls use the same lease
@@ -33,6 +41,7 @@ func newCopy(name string) *queueCopy {
 		name:      name,
 		ready:     make(chan struct{}),
 		queue:     newQueue(nil),
+		nested:    map[string]struct{}{},
 		subs:      map[string][]*subscription{},
 		observers: map[*observer]struct{}{},
 	}
@@ -144,18 +153,12 @@ func (s *Service) ahead(sub *subscription) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := sub.copy
-	k := c.queue.byName[sub.key]
-	var before []*queueKey
-	if k != nil {
-		before = c.queue.keys[:c.queue.index(k)]
-	} else if sub.create > c.rev {
-		before = c.queue.keys
-	}
 	n := int64(0)
-	for _, other := range before {
-		if !c.queue.idle(other) {
-			n++
-		}
+	if k := c.queue.byName[sub.key]; k != nil {
+		i, _ := c.queue.active.find(k)
+		n = int64(i)
+	} else if sub.create > c.rev {
+		n = int64(len(c.queue.active))
 	}
 	if sub.ahead != nil { // a number in the channel is not newer than n
 		sub.drainAhead()
@@ -205,11 +208,13 @@ func (c *queueCopy) apply(events []*kvpb.Event) {
 		kv := ev.GetKv()
 		key := string(kv.GetKey())
 		if ev.GetType() == kvpb.Event_DELETE {
+			c.setNested(key, false)
 			c.queue.remove(key)
 			c.sendDeleted(key, c.rev, update{waited: true})
 			continue
 		}
-		if inOtherQueue([]byte(c.name), kv) {
+		nested := inOtherQueue([]byte(c.name), kv)
+		if c.setNested(key, nested); nested {
 			c.queue.remove(key) // without its lease it counted
 			continue
 		}
@@ -221,9 +226,29 @@ func (c *queueCopy) apply(events []*kvpb.Event) {
 	c.updateHolders()
 }
 
-// reset replaces the contents of the queue after events were missed.
+// setNested records whether a key is the owner key of a longer name.
+func (c *queueCopy) setNested(key string, nested bool) {
+	switch _, was := c.nested[key]; {
+	case nested && !was:
+		c.nested[key] = struct{}{}
+		c.nestedSize += int64(len(key)) + nestedBytes
+	case was && !nested:
+		delete(c.nested, key)
+		c.nestedSize -= int64(len(key)) + nestedBytes
+	}
+}
+
+// reset replaces the contents of the copy with all keys below its name, at first and after events were missed.
 func (c *queueCopy) reset(kvs []*kvpb.KeyValue, rev int64) {
-	c.queue = newQueue(kvs)
+	name := []byte(c.name)
+	clear(c.nested)
+	c.nestedSize = 0
+	for _, kv := range kvs {
+		if inOtherQueue(name, kv) {
+			c.setNested(string(kv.GetKey()), true)
+		}
+	}
+	c.queue = newQueue(ownKeys(name, kvs))
 	c.rev = rev
 	for key := range c.subs {
 		if k := c.queue.byName[key]; k != nil {
@@ -246,15 +271,23 @@ func (c *queueCopy) sendDeleted(key string, before int64, how update) {
 	}
 }
 
+// signal wakes the callers of awaitCopy.
+func (c *queueCopy) signal() {
+	if c.changed != nil {
+		close(c.changed)
+		c.changed = nil
+	}
+}
+
 // updateHolders determines the holders, and informs new holders, counting waiters and observers.
-// Without counting waiters, its cost is in proportion to the number of holders.
+// Its cost is in proportion to the number of new holders.
 func (c *queueCopy) updateHolders() {
+	c.signal()
+	admitted := c.queue.admit()
 	c.holders = c.queue.holders()
-	for _, k := range c.queue.keys[:c.holders] {
-		for _, sub := range c.subs[string(k.kv.GetKey())] {
-			if sub.create == k.kv.GetCreateRevision() {
-				sub.send(update{held: true, rev: c.rev})
-			}
+	if len(admitted) > 0 {
+		for _, k := range c.queue.keys[c.queue.firstOf(admitted[0].kv.GetCreateRevision()):c.holders] {
+			c.sendHeld(k)
 		}
 	}
 	if c.counting > 0 {
@@ -273,30 +306,40 @@ func (c *queueCopy) updateHolders() {
 	}
 }
 
+// sendHeld tells the subscriptions of a key that the key is a holder.
+func (c *queueCopy) sendHeld(k *queueKey) {
+	for _, sub := range c.subs[string(k.kv.GetKey())] {
+		if sub.create == k.kv.GetCreateRevision() {
+			sub.send(update{held: true, rev: c.rev})
+		}
+	}
+}
+
 // nearFront is the number of keys ahead up to which a counting waiter is informed of each change.
 const nearFront = 8
 
-// isMilestone reports whether to inform a waiter of a number of keys ahead. All numbers up to
+// nextMilestone returns the next higher number of keys ahead of which a waiter is informed. All numbers up to
 // nearFront are milestones, and the powers of two above it. So a waiter behind ten thousand others
 // is informed some twenty times in all, and each release informs a few.
-func isMilestone(ahead int64) bool { return ahead <= nearFront || ahead&(ahead-1) == 0 }
+func nextMilestone(ahead int) int {
+	if ahead < nearFront {
+		return ahead + 1
+	}
+	return 2 * ahead
+}
 
-// sendAhead informs counting waiters that have reached a milestone. It iterates over the whole
-// queue.
+// sendAhead informs counting waiters that have reached a milestone.
 func (c *queueCopy) sendAhead() {
-	ahead := int64(0)
-	for i, k := range c.queue.keys {
-		if c.queue.idle(k) {
+	for ahead := 1; ahead < len(c.queue.active); ahead = nextMilestone(ahead) {
+		if ahead < c.queue.holding {
 			continue
 		}
-		if i >= c.holders && isMilestone(ahead) {
-			for _, sub := range c.subs[string(k.kv.GetKey())] {
-				if sub.create == k.kv.GetCreateRevision() {
-					sub.sendAhead(ahead)
-				}
+		k := c.queue.active[ahead]
+		for _, sub := range c.subs[string(k.kv.GetKey())] {
+			if sub.create == k.kv.GetCreateRevision() {
+				sub.sendAhead(int64(ahead))
 			}
 		}
-		ahead++
 	}
 }
 
@@ -314,6 +357,7 @@ func (sub *subscription) sendAhead(ahead int64) {
 // fail ends all subscriptions and observers with err.
 func (c *queueCopy) fail(err error) {
 	c.err = err
+	c.signal()
 	for _, subs := range c.subs {
 		for _, sub := range subs {
 			sub.send(update{err: err})

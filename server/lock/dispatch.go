@@ -3,7 +3,7 @@ package lock
 import (
 	"context"
 	"errors"
-	"slices"
+	"time"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
@@ -52,13 +52,31 @@ func (s *Service) openCopy(ctx context.Context, name []byte) (*queueCopy, error)
 	return c, nil
 }
 
-// closeCopy ends the use of a copy. The last call removes the copy.
+// closeCopy ends the use of a copy. The last call removes the copy, or lets that of a long queue linger, so that the
+// next reader or holder of a semaphore need not read all keys again.
 func (s *Service) closeCopy(c *queueCopy) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c.refs--; c.refs == 0 {
+	switch c.refs--; {
+	case c.refs > 0:
+	case !c.worthKeeping():
 		s.removeCopy(c)
+	case c.expiry != nil:
+		c.expiry.Reset(linger)
+	default:
+		c.expiry = time.AfterFunc(linger, func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if c.refs == 0 {
+				s.removeCopy(c)
+			}
+		})
 	}
+}
+
+// worthKeeping reports whether a copy may linger while nobody uses it.
+func (c *queueCopy) worthKeeping() bool {
+	return c.err == nil && len(c.queue.keys) > shortQueue && !c.queue.first().isData()
 }
 
 // removeCopy removes a copy and its watcher. With the last copy it ends the dispatcher. The caller
@@ -68,6 +86,9 @@ func (s *Service) removeCopy(c *queueCopy) {
 		delete(s.copies, c.name)
 	}
 	s.count(c, 0)
+	if c.expiry != nil {
+		c.expiry.Stop()
+	}
 	d := s.dispatcher
 	if d == nil || d.copies[c.watchID] != c {
 		return
@@ -83,7 +104,7 @@ func (s *Service) removeCopy(c *queueCopy) {
 // loadCopy reads the queue into a new copy and starts to watch it. It does not use the context of a
 // caller, because others may wait for the same copy. A local read does not block.
 func (s *Service) loadCopy(c *queueCopy) {
-	kvs, rev, err := s.readQueue(byMember, []byte(c.name), true)
+	kvs, rev, err := s.readBelow(byMember, []byte(c.name), true)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer close(c.ready)
@@ -101,12 +122,17 @@ func (s *Service) loadCopy(c *queueCopy) {
 
 // readQueue reads all keys of a queue, and returns the revision of the read.
 func (s *Service) readQueue(ctx context.Context, name []byte, serializable bool) ([]*kvpb.KeyValue, int64, error) {
-	kvs, rev, err := s.read(ctx, &rpcpb.RangeRequest{
+	kvs, rev, err := s.readBelow(ctx, name, serializable)
+	return ownKeys(name, kvs), rev, err
+}
+
+// readBelow is like readQueue, but includes the owner keys of longer names.
+func (s *Service) readBelow(ctx context.Context, name []byte, serializable bool) ([]*kvpb.KeyValue, int64, error) {
+	return s.read(ctx, &rpcpb.RangeRequest{
 		Key:          prefixOf(name),
 		RangeEnd:     endOf(name),
 		Serializable: serializable,
 	})
-	return slices.DeleteFunc(kvs, func(kv *kvpb.KeyValue) bool { return inOtherQueue(name, kv) }), rev, err
 }
 
 // watch creates the watcher of a copy, from the revision after c.rev. The caller holds s.mu, so the
@@ -174,6 +200,10 @@ func (s *Service) applyEvents(d *dispatcher, r *watch.Response) {
 		first, events = kvpb.SplitRevision(events)
 		c.apply(first)
 	}
+	if c.refs == 0 && !c.worthKeeping() {
+		s.removeCopy(c)
+		return
+	}
 	s.warnIfBlocked(c)
 	s.weigh(c)
 }
@@ -188,7 +218,7 @@ func (s *Service) reloadCopy(d *dispatcher, id int64) {
 	if c == nil {
 		return
 	}
-	kvs, rev, err := s.readQueue(byMember, []byte(c.name), true)
+	kvs, rev, err := s.readBelow(byMember, []byte(c.name), true)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if d.copies[id] != c {

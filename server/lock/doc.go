@@ -33,7 +33,9 @@
 // queue has no other key, the caller holds the lock. So the cost of a free lock does not depend on
 // the length of the queue. Otherwise the caller opens this member's copy of the queue.
 //
-// A copy of a queue is read once, then updated by events, and exists while callers use it. All
+// A copy of a queue is read once, then updated by events, and exists while callers use it. The copy of a long queue
+// stays for another minute, so one more reader costs the same beside ten holders and beside ten thousand. A request
+// with try reads a short queue, and looks at the copy of a long one (inspect.go). All
 // copies have their watchers on one stream of the hub, which one goroutine reads, the dispatcher.
 // After each revision it determines the holders and sends an update to the subscriptions of new
 // holders. So a release wakes one waiter, whether there are two or ten thousand. A subscription
@@ -151,8 +153,8 @@
 // it. [Service.Close] waits for all of them.
 //
 // Service.mu guards the copies, their subscriptions, the dispatcher and the sessions. It is held
-// for a time in proportion to the number of holders, or to the length of the queue while Hold
-// streams wait in it. It is never held while the store is read or written. It is held while a
+// for a time in proportion to the number of new holders, or to the length of a queue that has just been
+// read. It is never held while the store is read or written. It is held while a
 // watcher is created, so Hub.mu comes after it. observer.mu and session.mu are taken after
 // Service.mu or alone; session.mu is released before Service.mu is taken.
 package lock

@@ -19,6 +19,8 @@ const (
 	smallQueue = 1 << 20
 	// pairBytes is what a pair needs besides its key and value.
 	pairBytes = 200
+	// nestedBytes is what a copy needs for the owner key of a longer name, besides the key.
+	nestedBytes = 40
 )
 
 // sizeOf returns the memory of a pair.
@@ -48,10 +50,17 @@ func (r *reading) take(n int64) error {
 // done returns all bytes.
 func (r *reading) done() { r.all.Add(-r.size) }
 
-// weigh counts the memory of a copy after a change. If all copies need too much, it ends the largest ones,
-// so that the callers in other queues can continue. The caller holds s.mu.
+// weigh counts the memory of a copy after a change. If all copies need too much, it removes those that only
+// linger, and then ends the largest ones, so that the callers in other queues can continue. The caller holds s.mu.
 func (s *Service) weigh(c *queueCopy) {
-	s.count(c, c.queue.size)
+	s.count(c, c.queue.size+c.nestedSize)
+	if s.copied > maxCopies {
+		for _, other := range s.copies {
+			if other.refs == 0 {
+				s.removeCopy(other)
+			}
+		}
+	}
 	for s.copied > maxCopies || c.weight > maxQueue {
 		largest := c
 		for _, other := range s.copies {

@@ -146,12 +146,8 @@ func (s *Service) startObserver(ctx context.Context, c *queueCopy, o *observer) 
 	s.mu.Unlock()
 	var first *kvpb.KeyValue
 	var rev int64
-	err := s.retry(ctx, func(ctx context.Context) error {
-		kvs, r, err := s.readQueue(ctx, []byte(c.name), false)
-		if k := newQueue(kvs).first(); k != nil {
-			first = k.kv
-		}
-		rev = r
+	err := s.retry(ctx, func(ctx context.Context) (err error) {
+		first, rev, err = s.readFirst(ctx, []byte(c.name))
 		return err
 	})
 	s.mu.Lock()

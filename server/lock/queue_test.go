@@ -46,6 +46,9 @@ func holders(kvs []*kvpb.KeyValue) (out []string) {
 	return out
 }
 
+// isMilestone reports whether a waiter must be informed of a number of keys ahead.
+func isMilestone(ahead int64) bool { return ahead <= nearFront || ahead&(ahead-1) == 0 }
+
 // ahead returns the number of keys before a key, without idle guards.
 func ahead(q *queue, key string) (n int64) {
 	for _, e := range q.keys {

@@ -51,7 +51,14 @@ func prefixOf(name []byte) []byte { return append(name[:len(name):len(name)], '/
 func endOf(name []byte) []byte    { return append(name[:len(name):len(name)], '/'+1) }
 
 // read returns the pairs of a range and the revision of the read.
-func (s *Service) read(ctx context.Context, r *rpcpb.RangeRequest) (kvs []*kvpb.KeyValue, rev int64, err error) {
+func (s *Service) read(ctx context.Context, r *rpcpb.RangeRequest) ([]*kvpb.KeyValue, int64, error) {
+	kvs, res, err := s.readPage(ctx, r)
+	return kvs, res.Rev, err
+}
+
+// readPage is like read, and returns the whole result.
+func (s *Service) readPage(ctx context.Context, r *rpcpb.RangeRequest) ([]*kvpb.KeyValue, query.Result, error) {
+	var kvs []*kvpb.KeyValue
 	memory := reading{all: &s.memory}
 	defer memory.done()
 	res, err := s.store.Range(ctx, r, func(row []byte) error {
@@ -62,7 +69,7 @@ func (s *Service) read(ctx context.Context, r *rpcpb.RangeRequest) (kvs []*kvpb.
 		kvs = append(kvs, kv)
 		return kv.UnmarshalVT(row)
 	})
-	return kvs, res.Rev, err
+	return kvs, res, err
 }
 
 // get returns the pair of one key, or nil if the key does not exist.
