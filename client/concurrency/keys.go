@@ -28,7 +28,7 @@ const pageSize = 100
 
 // findKey returns the first match in a page or in the pages after it, or nil. readPage reads a page
 // that begins at the last create revision of the page before, because several keys may have that
-// revision. The server looks at all keys for each page, so the page size doubles.
+// revision. The server may look at all keys for each page, so the page size doubles.
 func findKey(page *rpcpb.RangeResponse, match func(*kvpb.KeyValue) bool, readPage func(from, limit int64) (*rpcpb.RangeResponse, error)) (*kvpb.KeyValue, error) {
 	for limit := int64(pageSize); ; limit *= 2 {
 		if i := slices.IndexFunc(page.GetKvs(), match); i >= 0 {

@@ -1,6 +1,7 @@
 package concurrency
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +18,7 @@ import (
 )
 
 // An obstacle is a key that a session has to wait for, but that is no owner key, such as shop/config for the lock shop.
-// Each search sorts the queue on the server, so searches are rare.
+// A search may sort the whole queue on the server, so searches are rare.
 const (
 	firstSearch    = 2 * time.Second // the wait before the first search, and the timeout of a search for TryLock
 	searchInterval = 5 * time.Minute
@@ -54,12 +55,12 @@ func (s *Session) searchObstacles(ctx context.Context, kind, prefix string) (don
 	}
 }
 
-// reportObstacle reports the oldest obstacle among the first keys of a queue, unless it was the last one reported.
-// It leaves errors to the call that waits.
-func (s *Session) reportObstacle(ctx context.Context, kind, prefix string) {
+// findObstacle returns the oldest obstacle among the first keys of a queue, or nil. It leaves errors to the call that
+// waits.
+func (s *Session) findObstacle(ctx context.Context, prefix string, opts ...client.GetOption) *kvpb.KeyValue {
 	readPage := func(from, limit int64) (*rpcpb.RangeResponse, error) {
-		return s.c.Get(ctx, prefix, client.WithPrefix(), client.WithKeysOnly(), client.WithCreateRevBetween(from, 0),
-			client.WithSort(client.SortByCreateRevision, client.SortAscend), client.WithLimit(limit))
+		return s.c.Get(ctx, prefix, append(opts, client.WithPrefix(), client.WithCreateRevBetween(from, 0),
+			client.WithSort(client.SortByCreateRevision, client.SortAscend), client.WithLimit(limit))...)
 	}
 	seen, contends := 0, false
 	page, _ := readPage(0, pageSize)
@@ -71,7 +72,25 @@ func (s *Session) reportObstacle(ctx context.Context, kind, prefix string) {
 		_, contends = protocol.LockName(kv.Key, kv.Lease)
 		return !contends || kv.Lease == int64(s.id) || seen == pageSize
 	}, readPage)
-	if kv == nil || contends || s.obstacles.reported.Swap(kv.CreateRevision) == kv.CreateRevision {
+	if contends {
+		return nil
+	}
+	return kv
+}
+
+// mayLackLease reports whether a key without a lease has the name of an owner key.
+func mayLackLease(kv *kvpb.KeyValue) bool {
+	_, err := strconv.ParseInt(string(kv.Key[bytes.LastIndexByte(kv.Key, '/')+1:]), 16, 64)
+	return kv.Lease == 0 && err == nil
+}
+
+// reportObstacle reports the result of findObstacle, unless that key was the last one reported.
+func (s *Session) reportObstacle(ctx context.Context, kind, prefix string) {
+	kv := s.findObstacle(ctx, prefix, client.WithKeysOnly()) // data can have large values
+	if kv != nil && mayLackLease(kv) {
+		kv = s.findObstacle(ctx, prefix) // etcd 3.7 omits the leases together with the values
+	}
+	if kv == nil || s.obstacles.reported.Swap(kv.CreateRevision) == kv.CreateRevision {
 		return
 	}
 	key := string(kv.Key)

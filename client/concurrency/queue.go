@@ -118,12 +118,8 @@ func (q *queue) enqueue(ctx context.Context, k *ownerKey, value string, try bool
 				return branch < len(free), nil
 			}
 			// With try, there are keys below the prefix. They may all be in other queues.
-			first, _, err := firstKey(ctx, q.s.c, q.prefix, 0, q.waitsFor)
-			if err != nil {
+			if err := q.checkFree(ctx); err != nil {
 				return false, err
-			}
-			if first != nil {
-				return false, ErrLocked
 			}
 			try = false // wait finds out whether another session came first
 			continue
@@ -149,6 +145,24 @@ func (q *queue) enqueue(ctx context.Context, k *ownerKey, value string, try bool
 		}
 		k.rev = 0
 	}
+}
+
+// checkFree returns ErrLocked if the queue has a key that the session would have to wait for.
+func (q *queue) checkFree(ctx context.Context) error {
+	if q.shared { // the empty value of a writer comes first, however many readers there are
+		r, err := q.s.c.Get(ctx, q.prefix, q.upTo(0, readerPage, client.SortByValue, client.SortAscend)...)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(r.Kvs, q.waitsFor) {
+			return ErrLocked
+		}
+	}
+	first, _, err := firstKey(ctx, q.s.c, q.prefix, 0, q.waitsFor)
+	if first != nil {
+		return ErrLocked
+	}
+	return err
 }
 
 // create returns the transaction that writes the owner key. It is a chain of branches: one for each
@@ -212,33 +226,76 @@ func (q *queue) wait(ctx context.Context, k *ownerKey, try bool) error {
 	return nil
 }
 
-// previous returns the closest older key that k has to wait for, or nil, and a revision at which
-// that key exists. It returns an error if k does not exist.
+// readerPage is the number of keys that a reader looks at in its first reads.
+const readerPage = 8
+
+// previous returns an older key that k has to wait for, or nil, and a revision at which that key exists. It returns
+// an error if k does not exist. The key is the closest one, unless many readers are in between.
 func (q *queue) previous(ctx context.Context, k *ownerKey) (before *kvpb.KeyValue, rev int64, err error) {
 	limit := int64(1)
 	if q.shared {
-		limit = pageSize
+		limit = readerPage
 	}
-	resp, err := q.s.c.Txn(ctx).If(k.exists()).Then(client.OpGet(q.prefix, q.upTo(k.rev-1, limit)...)).Commit()
+	resp, err := q.readWhile(ctx, k, q.upTo(k.rev-1, limit, client.SortByCreateRevision, client.SortDescend))
 	if err != nil {
 		return nil, 0, err
 	}
-	if !resp.Succeeded {
-		return nil, 0, k.lostError()
+	page := resp.Responses[0].GetResponseRange()
+	if q.shared && page.GetMore() && !slices.ContainsFunc(page.Kvs, q.waitsFor) {
+		if before, rev, known, err := q.previousByValue(ctx, k); known || err != nil {
+			return before, rev, err
+		}
 	}
-	before, err = findKey(resp.Responses[0].GetResponseRange(), q.waitsFor, func(from, limit int64) (*rpcpb.RangeResponse, error) {
-		return q.s.c.Get(ctx, q.prefix, q.upTo(from, limit)...)
+	before, err = findKey(page, q.waitsFor, func(from, limit int64) (*rpcpb.RangeResponse, error) {
+		return q.s.c.Get(ctx, q.prefix, q.upTo(from, limit, client.SortByCreateRevision, client.SortDescend)...)
 	})
 	return before, resp.Header.Revision, err
 }
 
-// upTo returns the options that read keys with create revisions up to rev, the latest first. Only
-// readers need the values.
-func (q *queue) upTo(rev, limit int64) []client.GetOption {
-	opts := []client.GetOption{client.WithPrefix(), client.WithCreateRevBetween(0, rev), client.WithLimit(limit),
-		client.WithSort(client.SortByCreateRevision, client.SortDescend)}
-	if !q.shared {
-		opts = append(opts, client.WithKeysOnly())
+// previousByValue is previous for a reader behind many readers. It reads the older keys with the lowest and the highest
+// values, which coordd finds without looking at each reader. It reports false if they do not decide the matter, as
+// among readers with lock delays.
+func (q *queue) previousByValue(ctx context.Context, k *ownerKey) (_ *kvpb.KeyValue, rev int64, known bool, _ error) {
+	resp, err := q.readWhile(ctx, k,
+		q.upTo(k.rev-1, readerPage, client.SortByValue, client.SortAscend),
+		q.upTo(k.rev-1, 1, client.SortByValue, client.SortDescend))
+	if err != nil {
+		return nil, 0, false, err
 	}
-	return opts
+	var before *kvpb.KeyValue
+	onlyReaders := true
+	for _, r := range resp.Responses {
+		for _, kv := range r.GetResponseRange().GetKvs() {
+			onlyReaders = onlyReaders && string(kv.Value) == lockpb.ModeShared
+			if q.waitsFor(kv) && kv.CreateRevision > before.GetCreateRevision() {
+				before = kv
+			}
+		}
+	}
+	return before, resp.Header.Revision, before != nil || onlyReaders, nil
+}
+
+// readWhile reads the queue once with each list of options, all at one revision. It returns an error if k does not
+// exist.
+func (q *queue) readWhile(ctx context.Context, k *ownerKey, reads ...[]client.GetOption) (*rpcpb.TxnResponse, error) {
+	var ops []client.Op
+	for _, opts := range reads {
+		ops = append(ops, client.OpGet(q.prefix, opts...))
+	}
+	resp, err := q.s.c.Txn(ctx).If(k.exists()).Then(ops...).Commit()
+	if err == nil && !resp.Succeeded {
+		return nil, k.lostError()
+	}
+	return resp, err
+}
+
+// upTo returns the options that read the first keys in an order, among those with create revisions up to rev. They
+// include the values even if the session is no reader, because etcd 3.7 would otherwise omit the leases.
+func (q *queue) upTo(rev, limit int64, by client.SortTarget, order client.SortOrder) []client.GetOption {
+	return []client.GetOption{
+		client.WithPrefix(),
+		client.WithCreateRevBetween(0, rev),
+		client.WithLimit(limit),
+		client.WithSort(by, order),
+	}
 }
