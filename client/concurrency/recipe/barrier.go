@@ -5,15 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/internal/attempt"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // Errors of this package. Test for them with errors.Is.
@@ -32,6 +31,9 @@ const cleanupTime = 5 * time.Second
 // mostConditions is the number of sessions whose presence is a condition of the start of a round.
 // It is below the limit of servers for one transaction.
 const mostConditions = 100
+
+// lookPause is the time after which a session that waits for the end of a round looks for sessions that have ended.
+const lookPause = time.Second
 
 // Barrier blocks waiters until it is open.
 type Barrier struct {
@@ -136,7 +138,10 @@ func (b *DoubleBarrier) Enter(ctx context.Context) error {
 	bound, stop := b.s.Bind(ctx)
 	defer stop(nil)
 	a := attempt.New(b.c, b.key, []string{fmt.Sprintf("%s/attempts/%x", b.name, int64(b.s.Lease()))}, client.WithLease(b.s.Lease()))
-	entry, err := b.register(bound, a)
+	entry, early, err := b.register(bound, a)
+	if err == nil && early { // a later session completes the round, and writes the ready key
+		err = waitChange(bound, b.c, ready(b.name), entry)
+	}
 	if err == nil {
 		err = b.waitReady(bound, entry)
 	}
@@ -153,26 +158,59 @@ func (b *DoubleBarrier) Enter(ctx context.Context) error {
 }
 
 // register writes the key of this session when no round is in progress, and returns its create
-// revision.
-func (b *DoubleBarrier) register(ctx context.Context, a *attempt.Key) (entry int64, err error) {
-	empty := client.CreateRevision(waiters(b.name), client.WithPrefix()).Equal(0)
+// revision. It reports whether too few sessions are known to have entered by then.
+func (b *DoubleBarrier) register(ctx context.Context, a *attempt.Key) (entry int64, early bool, err error) {
 	put := client.OpPut(b.key, "", client.WithLease(b.s.Lease()))
 	for {
-		r, err := a.Create(ctx, client.OpTxn([]client.Cmp{client.KeyMissing(ready(b.name))}, []client.Op{put},
+		r, err := a.Create(ctx, client.OpTxn([]client.Cmp{client.KeyMissing(ready(b.name))},
+			[]client.Op{put, b.countWaiters()},
 			// This ends a round whose sessions have all ended without Leave.
-			[]client.Op{client.OpTxn([]client.Cmp{empty}, []client.Op{client.OpDelete(ready(b.name)), put}, nil)}))
+			[]client.Op{client.OpTxn([]client.Cmp{b.empty()}, []client.Op{client.OpDelete(ready(b.name)), put}, nil)}))
 		switch {
 		case err != nil:
-			return 0, causeOr(ctx, err)
+			return 0, false, causeOr(ctx, err)
 		case r.Existing != nil: // from an earlier request, or an earlier call of the session
-			return r.Existing.CreateRevision, nil
-		case r.Created.Succeeded || r.Created.Responses[0].GetResponseTxn().GetSucceeded():
-			return r.Revision, nil
+			return r.Existing.CreateRevision, false, nil
+		case r.Created.Succeeded:
+			return r.Revision, r.Created.Responses[1].GetResponseRange().GetCount() < b.count, nil
+		case r.Created.Responses[0].GetResponseTxn().GetSucceeded():
+			return r.Revision, false, nil
 		}
-		if err := waitChange(ctx, b.c, ready(b.name), r.Revision, client.WithoutPuts()); err != nil {
-			return 0, err
+		if err := b.waitOver(ctx, r.Revision); err != nil {
+			return 0, false, err
 		}
 	}
+}
+
+// empty returns the condition that no session is in the barrier.
+func (b *DoubleBarrier) empty() client.Cmp {
+	return client.CreateRevision(waiters(b.name), client.WithPrefix()).Equal(0)
+}
+
+// countWaiters returns the operation that counts the sessions in the barrier, at a revision if there is an option.
+func (b *DoubleBarrier) countWaiters(opts ...client.GetOption) client.Op {
+	return client.OpGet(waiters(b.name), append(opts, client.WithPrefix(), client.WithCountOnly())...)
+}
+
+// waitOver waits until the ready key is deleted after a revision, or until no session is in the barrier.
+//
+// The last session that leaves deletes the ready key. But it may end without Leave, so the others follow the newest
+// remaining key. They pause before each look, because a look after each departure would be a quadratic effort.
+func (b *DoubleBarrier) waitOver(ctx context.Context, rev int64) error {
+	return waitAny(ctx, deletion(b.c, ready(b.name), rev), func(ctx context.Context) error {
+		for {
+			if err := backoff.Sleep(ctx, lookPause); err != nil {
+				return err
+			}
+			r, err := b.c.Get(ctx, waiters(b.name), byAge(client.SortDescend, 1)...)
+			if err != nil || len(r.Kvs) == 0 {
+				return causeOr(ctx, err)
+			}
+			if err := deletion(b.c, string(r.Kvs[0].Key), r.Header.Revision)(ctx); err != nil {
+				return err
+			}
+		}
+	})
 }
 
 // withdraw deletes the key of this session after Enter failed. ctx may have ended. If no server
@@ -204,64 +242,69 @@ func (b *DoubleBarrier) entered(entry int64) client.Cmp {
 	return client.CreateRevision(b.key).Equal(entry)
 }
 
-// waitReady waits until all sessions have entered. The first session that sees this writes the
-// ready key.
+// waitReady waits until all sessions have entered. If they have, and the ready key is missing, it writes that key.
 func (b *DoubleBarrier) waitReady(ctx context.Context, entry int64) error {
 	for {
-		resp, err := b.c.Txn(ctx).Then(client.OpGet(waiters(b.name), b.first()...), client.OpGet(ready(b.name))).Commit()
+		resp, err := b.c.Txn(ctx).If(client.KeyMissing(ready(b.name))).
+			Then(client.OpGet(waiters(b.name), byAge(client.SortAscend, min(b.count, mostConditions))...)).
+			Else(client.OpGet(ready(b.name))).Commit()
 		if err != nil {
 			return causeOr(ctx, err)
 		}
-		if declared := resp.Responses[1].GetResponseRange().Kvs; len(declared) > 0 {
-			return b.checkAdmitted(ctx, declared[0].CreateRevision)
-		}
 		r := resp.Responses[0].GetResponseRange()
+		if !resp.Succeeded {
+			return b.checkAdmitted(ctx, entry, r.Kvs[0].CreateRevision)
+		}
 		if r.Count < b.count {
-			// Wait for any change: a session enters or leaves, or the ready key is written.
-			if err := waitChange(ctx, b.c, b.name+"/", resp.Header.Revision, client.WithPrefix()); err != nil {
+			if err := waitChange(ctx, b.c, ready(b.name), resp.Header.Revision); err != nil {
 				return err
 			}
 			continue
 		}
-		if !b.contains(r.Kvs) {
-			return fmt.Errorf("%w: %q is for %d", ErrFull, b.name, b.count)
-		}
 		// If one of the sessions leaves before the request arrives, the others go on waiting.
-		all := []client.Cmp{client.KeyMissing(ready(b.name)), b.entered(entry)}
-		for _, kv := range r.Kvs[:min(len(r.Kvs), mostConditions)] {
+		all := []client.Cmp{client.KeyMissing(ready(b.name))}
+		for _, kv := range r.Kvs {
 			all = append(all, client.CreateRevision(string(kv.Key)).Equal(kv.CreateRevision))
 		}
-		_, _, err = attempt.Repeat(ctx, func() (*rpcpb.TxnResponse, error) {
-			return b.c.Txn(ctx).If(all...).Then(client.OpPut(ready(b.name), "")).Commit()
+		declare := client.OpTxn(all, []client.Op{client.OpPut(ready(b.name), "")}, nil)
+		resp, _, err = attempt.Repeat(ctx, func() (*rpcpb.TxnResponse, error) {
+			return b.c.Txn(ctx).If(b.entered(entry)).Then(declare).Commit()
 		})
 		if err != nil {
 			return causeOr(ctx, err)
 		}
+		if !resp.Succeeded { // somebody has deleted the key of this session
+			return b.errFull()
+		}
 	}
-}
-
-// first returns the options that read the keys of the first count sessions.
-func (b *DoubleBarrier) first() []client.GetOption {
-	return []client.GetOption{client.WithPrefix(), client.WithKeysOnly(), client.WithLimit(b.count),
-		client.WithSort(client.SortByCreateRevision, client.SortAscend)}
-}
-
-// contains reports whether kvs contains the key of this session.
-func (b *DoubleBarrier) contains(kvs []*kvpb.KeyValue) bool {
-	return slices.ContainsFunc(kvs, func(kv *kvpb.KeyValue) bool { return string(kv.Key) == b.key })
 }
 
 // checkAdmitted returns ErrFull if this session was not among the first count sessions when the
 // ready key was written at revision rev. Other sessions may have left since.
-func (b *DoubleBarrier) checkAdmitted(ctx context.Context, rev int64) error {
-	r, err := b.c.Get(ctx, waiters(b.name), append(b.first(), client.WithRev(rev))...)
+func (b *DoubleBarrier) checkAdmitted(ctx context.Context, entry, rev int64) error {
+	r, err := b.c.Txn(ctx).Then(client.OpGet(b.key, client.WithRev(rev)), b.countWaiters(client.WithRev(rev))).Commit()
 	if err != nil {
 		return causeOr(ctx, err)
 	}
-	if !b.contains(r.Kvs) {
-		return fmt.Errorf("%w: %q is for %d", ErrFull, b.name, b.count)
+	if attempt.FirstKey(r.Responses[0]) == nil {
+		return b.errFull()
+	}
+	surplus := r.Responses[1].GetResponseRange().GetCount() - b.count
+	if surplus <= 0 {
+		return nil
+	}
+	late, err := b.c.Get(ctx, waiters(b.name), append(byAge(client.SortDescend, surplus), client.WithRev(rev))...)
+	if err != nil {
+		return causeOr(ctx, err)
+	}
+	if entry >= late.Kvs[len(late.Kvs)-1].CreateRevision {
+		return b.errFull()
 	}
 	return nil
+}
+
+func (b *DoubleBarrier) errFull() error {
+	return fmt.Errorf("%w: %q is for %d", ErrFull, b.name, b.count)
 }
 
 // Leave waits until all sessions that have entered have left or ended. It returns ErrOutside if
@@ -279,7 +322,8 @@ func (b *DoubleBarrier) Leave(ctx context.Context) error {
 	}
 	round := client.CreateRevision(ready(b.name)).Equal(declared[0].CreateRevision)
 	out, repeated, err := attempt.Repeat(ctx, func() (*rpcpb.TxnResponse, error) {
-		return b.c.Txn(ctx).If(b.entered(entry[0].CreateRevision), round).Then(client.OpDelete(b.key)).Commit()
+		return b.c.Txn(ctx).If(b.entered(entry[0].CreateRevision), round).
+			Then(client.OpDelete(b.key), b.countWaiters()).Commit()
 	})
 	if err != nil {
 		return causeOr(ctx, err)
@@ -287,20 +331,41 @@ func (b *DoubleBarrier) Leave(ctx context.Context) error {
 	if !out.Succeeded && !repeated {
 		return fmt.Errorf("%w: %q", ErrOutside, b.name)
 	}
-	empty := client.CreateRevision(waiters(b.name), client.WithPrefix()).Equal(0)
+	if out.Succeeded && out.Responses[1].GetResponseRange().GetCount() > 0 {
+		if err := b.waitOver(ctx, out.Header.Revision); err != nil {
+			return err
+		}
+	}
+	return b.endRound(ctx, round)
+}
+
+// endRound deletes the ready key of a round when all sessions have left, unless another session has done that. round is
+// the condition that the key still exists. A later round has another one.
+func (b *DoubleBarrier) endRound(ctx context.Context, round client.Cmp) error {
+	end := client.OpTxn([]client.Cmp{b.empty()}, []client.Op{client.OpDelete(ready(b.name))}, nil)
 	for {
-		// The round has ended if its ready key was deleted, or replaced by that of a later round.
-		r, _, err := attempt.Repeat(ctx, func() (*rpcpb.TxnResponse, error) {
-			return b.c.Txn(ctx).If(round).Then(client.OpTxn([]client.Cmp{empty}, []client.Op{client.OpDelete(ready(b.name))}, nil)).Commit()
+		// All but the last session find that the round has ended, and a read spares them a log entry.
+		r, err := b.c.Txn(ctx).If(round).Then(b.countWaiters()).Commit()
+		if err != nil {
+			return causeOr(ctx, err)
+		}
+		if !r.Succeeded {
+			return nil
+		}
+		if r.Responses[0].GetResponseRange().GetCount() > 0 {
+			if err := b.waitOver(ctx, r.Header.Revision); err != nil {
+				return err
+			}
+			continue
+		}
+		r, _, err = attempt.Repeat(ctx, func() (*rpcpb.TxnResponse, error) {
+			return b.c.Txn(ctx).If(round).Then(end).Commit()
 		})
 		if err != nil {
 			return causeOr(ctx, err)
 		}
 		if !r.Succeeded || r.Responses[0].GetResponseTxn().GetSucceeded() {
 			return nil
-		}
-		if err := waitChange(ctx, b.c, b.name+"/", r.Header.Revision, client.WithPrefix(), client.WithoutPuts()); err != nil {
-			return err
 		}
 	}
 }

@@ -14,12 +14,13 @@
 // in hex for each session, attached to the lease, and the key b/ready from when all have entered
 // until all have left. A Queue named q has a key q/ + random number for each value, ordered by
 // create revision. A PriorityQueue has keys q/ + priority with 5 digits + / + sequence number with
-// 16 digits, in the order of keys.
+// 16 digits, in the order of keys. Sequence numbers grow in random steps.
 //
 // A JobQueue named q has a key q/jobs/ + id for each job. The id is a revision from before the job
 // was added, with 16 hex digits, and a random number. So the order of keys is that of the calls of
 // Add, unless they overlap. While a worker has the job, there is a key q/claims/ + id, attached to
-// the lease of the worker. The version of the key q/runs/ + id is the number of claims.
+// the lease of the worker. The version of the key q/runs/ + id is the number of claims. An idle worker
+// has a key q/idle/worker- + random number, also attached to its lease.
 //
 // After a lost reply, closing a Barrier also writes the key + ".attempts", which stays, and entering
 // a DoubleBarrier writes b/attempts/ + lease id. They prevent that an earlier request takes effect
@@ -27,12 +28,25 @@
 //
 // All keys below q/ belong to the queue q. So do not use q/x as the name of another queue.
 //
+// # Idle workers
+//
+// The idle workers of a JobQueue form a line, in the order of the create revisions of their keys. Only the first one
+// watches the jobs. Each other one watches the key ahead of it, and its own. So a job wakes the first worker, whose
+// claim wakes the second. A worker that finds a backlog wakes more workers, by deleting their keys.
+//
+// The line only saves work: any worker may claim any free job. Workers that have no idle key watch the jobs
+// themselves. That applies to those of release 0.8, and to those whose key a quota or a permission prevents.
+//
+// The first workers may be dead or hang. So each idle worker also looks for jobs at random times. Such a patrol happens
+// about once a second in the whole line. If it finds a job, it also removes the first workers from the line.
+//
 // # Errors
 //
 // Writes with an unknown outcome are repeated where that is safe. Enqueue and Add are not repeated:
 // after client.ErrUnknownOutcome, the value may or may not be in the queue. Dequeue returns that
 // error together with the value that it may or may not have removed.
 //
-// The package has no goroutines and no locks, and any number of goroutines may call its methods. A
-// waiting method returns the cause of its context.
+// Any number of goroutines may call the methods of this package. A waiting method returns the cause of its context. It
+// may have up to three goroutines, which end before it returns. Calls of Dequeue with the same client and queue take
+// turns. The only lock guards the list of those queues.
 package recipe

@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
@@ -16,23 +14,15 @@ import (
 	"github.com/coordd/coordd/client/internal/ended"
 )
 
-const (
-	// jobPage is the number of jobs that a worker reads to find a free one, in addition to those that
-	// other workers have claimed.
-	jobPage = 50
-	// claimable is the number of free jobs that a worker tries to claim in one transaction. It keeps
-	// the transaction below the limits of servers.
-	claimable = 8
-)
-
 // JobQueue passes jobs to workers. A single worker gets the oldest job, and several workers get some
 // of the oldest. A job stays in the queue until a worker has finished it. If the worker dies, another
 // one gets the job.
 //
-// A worker writes two keys to claim a job. So under a quota, producers must leave room for them.
+// A worker has one key while it is idle, and two while it runs a job. So under a quota, producers must leave room for
+// them.
 type JobQueue struct {
-	c                          *client.Client
-	prefix, jobs, claims, runs string
+	c                                *client.Client
+	prefix, jobs, claims, runs, idle string
 }
 
 // NewJobQueue returns the job queue with a name.
@@ -43,6 +33,7 @@ func NewJobQueue(c *client.Client, name string) *JobQueue {
 		jobs:   name + "/jobs/",
 		claims: name + "/claims/",
 		runs:   name + "/runs/",
+		idle:   name + "/idle/",
 	}
 }
 
@@ -103,7 +94,7 @@ func (q *JobQueue) workSession(ctx context.Context, f func(context.Context, *Job
 	defer attempt.End(ctx, s) // also frees a job that a request with an unknown outcome may have claimed
 	bound, stop := s.Bind(ctx)
 	defer stop(nil)
-	w := worker{q: q, s: s}
+	w := newWorker(q, s)
 	for {
 		job, err := w.take(bound)
 		if err != nil {
@@ -127,134 +118,6 @@ func (q *JobQueue) workSession(ctx context.Context, f func(context.Context, *Job
 func mayPass(ctx context.Context, err error) bool {
 	return ctx.Err() == nil && (attempt.MayPass(err) || errors.Is(err, errs.ErrLeaseNotFound) ||
 		errors.Is(err, concurrency.ErrSessionExpired) || errors.Is(err, concurrency.ErrLost))
-}
-
-// worker claims jobs in a session.
-type worker struct {
-	q       *JobQueue
-	s       *concurrency.Session
-	claimed int // number of jobs that all workers had claimed at the last read
-}
-
-// take claims one of the oldest free jobs. If there is none, it waits.
-func (w *worker) take(ctx context.Context) (*Job, error) {
-	for n := 0; ; n++ {
-		free, rev, err := w.free(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if len(free) == 0 {
-			if err := w.q.waitFree(ctx, rev); err != nil {
-				return nil, err
-			}
-			n = 0
-			continue
-		}
-		job, err := w.claim(ctx, free[:min(len(free), claimable)])
-		if job != nil || err != nil {
-			return job, err
-		}
-		if err := retries.Wait(ctx, n); err != nil { // other workers were faster
-			return nil, err
-		}
-	}
-}
-
-// free returns the ids of some of the oldest free jobs, and the revision of the read. It returns none
-// only if no job is free. A worker that is alone gets the oldest.
-func (w *worker) free(ctx context.Context) (ids []string, rev int64, err error) {
-	for {
-		limit := int64(w.claimed + jobPage)
-		r, err := w.q.c.Txn(ctx).Then(client.OpGet(w.q.claims, client.WithPrefix(), client.WithKeysOnly()),
-			client.OpGet(w.q.jobs, client.WithPrefix(), client.WithKeysOnly(), client.WithLimit(limit))).Commit()
-		if err != nil {
-			return nil, 0, err
-		}
-		claims, jobs := r.Responses[0].GetResponseRange().Kvs, r.Responses[1].GetResponseRange()
-		claimed := make(map[string]bool, len(claims))
-		for _, kv := range claims {
-			claimed[string(kv.Key[len(w.q.claims):])] = true
-		}
-		w.claimed = len(claims)
-		for _, kv := range jobs.Kvs {
-			if id := string(kv.Key[len(w.q.jobs):]); !claimed[id] {
-				ids = append(ids, id)
-			}
-		}
-		if len(ids) > 0 {
-			// Workers that look at the same time should not all try the same jobs.
-			return ids[rand.IntN(min(len(claims)+1, len(ids))):], r.Header.Revision, nil
-		}
-		if !jobs.More {
-			return nil, r.Header.Revision, nil
-		}
-	}
-}
-
-// waitFree waits until a job is added or loses its claim after a revision.
-func (q *JobQueue) waitFree(ctx context.Context, rev int64) error {
-	w := q.c.Watch(ctx, q.prefix, client.WithPrefix(), client.WithRev(rev+1))
-	defer w.Close()
-	for {
-		r, err := w.Next(ctx)
-		if errors.Is(err, errs.ErrCompacted) {
-			return nil // the caller reads the jobs again
-		}
-		if err != nil {
-			return err
-		}
-		removed := map[string]bool{} // finished jobs, which lose their claims, too
-		for _, e := range r.Events {
-			if id, isJob := strings.CutPrefix(string(e.Kv.Key), q.jobs); isJob && e.Type == kvpb.Event_DELETE {
-				removed[id] = true
-			}
-		}
-		for _, e := range r.Events {
-			id, isClaim := strings.CutPrefix(string(e.Kv.Key), q.claims)
-			if isClaim && e.Type == kvpb.Event_DELETE && !removed[id] ||
-				e.Type == kvpb.Event_PUT && strings.HasPrefix(string(e.Kv.Key), q.jobs) {
-				return nil
-			}
-		}
-	}
-}
-
-// claim claims the first of some jobs that is still free. It returns nil if there is none. After an
-// error, the session may have a claim, so the caller must end the session.
-func (w *worker) claim(ctx context.Context, ids []string) (*Job, error) {
-	q := w.q
-	var txn client.Op // tries a job, and then the later ones
-	for i := len(ids) - 1; i >= 0; i-- {
-		var later []client.Op
-		if i < len(ids)-1 {
-			later = []client.Op{txn}
-		}
-		txn = client.OpTxn([]client.Cmp{client.KeyExists(q.jobs + ids[i]), client.KeyMissing(q.claims + ids[i])}, []client.Op{
-			client.OpPut(q.claims+ids[i], "", client.WithLease(w.s.Lease())),
-			client.OpPut(q.runs+ids[i], "", client.WithPrevKV()),
-			client.OpGet(q.jobs + ids[i]),
-		}, later)
-	}
-	r, err := q.c.Txn(ctx).Then(txn).Commit()
-	if err != nil {
-		return nil, err
-	}
-	result := r.Responses[0].GetResponseTxn()
-	for _, id := range ids {
-		if result.GetSucceeded() {
-			return &Job{
-				Value: string(result.Responses[2].GetResponseRange().Kvs[0].Value),
-				Runs:  result.Responses[1].GetResponsePut().GetPrevKv().GetVersion() + 1,
-				q:     q,
-				id:    id,
-				token: r.Header.Revision,
-			}, nil
-		}
-		if len(result.GetResponses()) > 0 {
-			result = result.Responses[0].GetResponseTxn()
-		}
-	}
-	return nil, nil
 }
 
 // Job is a job that a worker has claimed. Only the function that Work has called may use it.

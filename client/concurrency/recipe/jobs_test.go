@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/recipe"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testconn"
@@ -196,7 +197,7 @@ func testJobQueueFaults(t *testing.T, seed uint64) {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	var workers, producers sync.WaitGroup
-	for range 4 {
+	for range 4 + 8*(seed%2) { // the larger number leaves workers idle
 		workers.Go(func() {
 			for ctx.Err() == nil { // each round is a process
 				conn, c := connect()
@@ -229,7 +230,7 @@ func testJobQueueFaults(t *testing.T, seed uint64) {
 	producers.Wait()
 	for end := time.Now().Add(10 * time.Minute); time.Now().Before(end); {
 		time.Sleep(20 * time.Second) // longer than a late request
-		r, err := s.node.Get(ctx, "q/", client.WithPrefix(), client.WithCountOnly())
+		r, err := s.node.Get(ctx, "q/jobs/", client.WithPrefix(), client.WithCountOnly())
 		must.OK(t, err)
 		if r.Count == 0 {
 			break
@@ -240,6 +241,7 @@ func testJobQueueFaults(t *testing.T, seed uint64) {
 	for _, c := range conns {
 		c.Calm()
 	}
+	time.Sleep(2 * concurrency.DefaultTTL) // for the idle keys of workers that could not revoke their leases
 	r, err := s.node.Get(context.Background(), "done/", client.WithPrefix())
 	must.OK(t, err)
 	var done []string

@@ -13,6 +13,8 @@ import (
 
 // Queue passes values from producers to consumers, in the order in which they were enqueued. Each
 // value goes to one consumer.
+//
+// A new value wakes one waiting consumer of each client. For many idle processes, use a [JobQueue].
 type Queue struct {
 	c      *client.Client
 	prefix string
@@ -36,6 +38,10 @@ func (q *Queue) Enqueue(ctx context.Context, value string) error {
 func (q *Queue) Dequeue(ctx context.Context) (string, error) {
 	return take(ctx, q.c, q.prefix, client.SortByCreateRevision)
 }
+
+// maxStep is the largest difference between the sequence numbers of two successive values. The steps are random, so
+// that concurrent producers rarely choose the same key.
+const maxStep = 1024
 
 // PriorityQueue passes values with smaller priority numbers first. Values with the same number are
 // passed in the order in which they were enqueued.
@@ -65,8 +71,8 @@ func (q *PriorityQueue) Enqueue(ctx context.Context, value string, priority uint
 			if sequence, err = strconv.ParseUint(last, 10, 63); err != nil {
 				return fmt.Errorf("recipe: key %q does not belong to a priority queue", r.Kvs[0].Key)
 			}
-			sequence++
 		}
+		sequence += 1 + rand.Uint64N(maxStep)
 		added, err := add(ctx, q.c, fmt.Sprintf("%s%016d", class, sequence), value)
 		if added || err != nil {
 			return err
@@ -94,6 +100,12 @@ func add(ctx context.Context, c *client.Client, key, value string) (bool, error)
 
 // take deletes the first key below a prefix and returns its value. If there is no key, it waits.
 func take(ctx context.Context, c *client.Client, prefix string, by client.SortTarget) (string, error) {
+	return inTurn(ctx, consumed{c, prefix}, func() (string, error) { return compete(ctx, c, prefix, by) })
+}
+
+// compete is take for one of several clients. The more values a client has missed, the longer it hesitates, up to the
+// limit of retries. So one value causes few writes.
+func compete(ctx context.Context, c *client.Client, prefix string, by client.SortTarget) (string, error) {
 	for n := 0; ; n++ {
 		first, rev, err := peek(ctx, c, prefix, by)
 		if err != nil {
@@ -103,7 +115,12 @@ func take(ctx context.Context, c *client.Client, prefix string, by client.SortTa
 			if err := waitChange(ctx, c, prefix, rev, client.WithPrefix(), client.WithoutDeletes()); err != nil {
 				return "", err
 			}
-			n = 0
+			if n == 0 {
+				continue
+			}
+			if err := retries.Wait(ctx, n); err != nil {
+				return "", err
+			}
 			continue
 		}
 		key := string(first.Key)

@@ -3,6 +3,7 @@ package recipe
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
@@ -37,4 +38,34 @@ func causeOr(ctx context.Context, err error) error {
 		return err
 	}
 	return ended.Cause(ctx, err)
+}
+
+// waitAny runs functions that wait, each in a goroutine, and returns the result of the first that returns. It ends
+// the context of the others, and waits for them.
+func waitAny(ctx context.Context, waits ...func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	results := make(chan error, len(waits))
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	for _, wait := range waits {
+		wg.Go(func() { results <- wait(ctx) })
+	}
+	return <-results
+}
+
+// deletion returns a function for waitAny, which waits until a key is deleted after a revision.
+func deletion(c *client.Client, key string, rev int64) func(context.Context) error {
+	return func(ctx context.Context) error { return waitChange(ctx, c, key, rev, client.WithoutPuts()) }
+}
+
+// byAge returns the options that read some of the oldest keys below a prefix, or with client.SortDescend some of the
+// newest. They omit the values.
+func byAge(order client.SortOrder, limit int64) []client.GetOption {
+	return []client.GetOption{
+		client.WithPrefix(),
+		client.WithKeysOnly(),
+		client.WithLimit(limit),
+		client.WithSort(client.SortByCreateRevision, order),
+	}
 }
