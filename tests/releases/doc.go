@@ -8,6 +8,7 @@
 //   - A cluster of each release but the first is upgraded member by member, and can return while its
 //     format level is held. After the level has risen, a release that lacks it stops with an error.
 //   - The previous release opens the data directories and snapshots of this one, at its own format level.
+//   - Programs of the previous release share locks, queues, barriers and groups with programs of this one.
 //   - No exported name, flag, command or route of the previous release is lost.
 //
 // The tests build two releases from the git history: the previous one, and the oldest that upgrades
