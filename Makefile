@@ -58,6 +58,7 @@
 #                    about 24 minutes. SICK has other flags, such as -help.
 #   make bench-python compare the latency and CPU time of the Python package with that of etcd3gw
 #   make bench-embed measure one embedded member beside etcd's package embed. EMBED has flags, such as -help.
+#   make bench-recipes measure each recipe and lock mode at two sizes, beside etcd. RECIPES has flags, such as -help.
 #   make gen         generate the code in api/ (tools/), and the pages of checks and metrics
 
 # The option is part of SHELL, because make 3.81 of macOS ignores .SHELLFLAGS.
@@ -83,6 +84,7 @@ DAMAGE      ?=
 BENCH       ?= -rounds 3 -time 20s -page ../docs/performance.md
 SICK        ?= -parallel 2
 EMBED       ?=
+RECIPES     ?=
 NEWEST      ?= go.etcd.io/bbolt@latest go.etcd.io/raft/v3@latest google.golang.org/grpc@latest
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
@@ -102,7 +104,7 @@ long    := integration scenarios load
 apart   := $(interop) $(long) helm install arm conformance power damage releases robustness hosts python
 
 # The packages of the module tests/ that make test runs.
-quick := ./cluster ./soak
+quick := ./cluster ./soak ./bench/recipes
 
 # Most tests wait more than they compute. So at least four packages run at once, and four tests of each.
 jobs    := $(shell n=$$(getconf _NPROCESSORS_ONLN); echo $$((n > 4 ? n : 4)))
@@ -127,7 +129,7 @@ beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 .PHONY: hosts soak power damage releases check vuln cover race race-build fuzz sim whole mutations bench bench-sick gen
 .PHONY: python python-faults bench-python
 .PHONY: vet-macos test-windows
-.PHONY: newest bench-embed shuffle
+.PHONY: newest bench-embed bench-recipes shuffle
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
@@ -330,6 +332,9 @@ bench-python: build
 
 bench-embed:
 	cd tests && $(GO) run ./bench/embedded $(EMBED)
+
+bench-recipes:
+	cd tests && $(GO) run ./bench/recipes $(RECIPES)
 
 gen:
 	cd tools && $(GO) run ./pbgen
