@@ -22,9 +22,9 @@ const (
 	retryInterval = time.Minute
 	// mostWoken is the number of idle workers that a patrol wakes when it finds a job.
 	mostWoken = 8
-	// helpersWoken is the number of idle workers that a worker wakes when it finds a backlog. Each of them does the
+	// backlogWoken is the number of idle workers that a worker wakes when it finds a backlog. Each of them does the
 	// same, so their number grows exponentially.
-	helpersWoken = 2
+	backlogWoken = 2
 )
 
 // errPatrol ends the wait of an idle worker whose patrol is due.

@@ -62,7 +62,7 @@ func (w *worker) take(ctx context.Context) (*Job, error) {
 			n = 0
 			continue
 		}
-		woken := min(helpersWoken, (len(v.free)-1)/helpersWoken)
+		woken := min(backlogWoken, (len(v.free)-1)/backlogWoken)
 		if patrol && v.line.ahead != nil { // the workers at the front have missed the job, so they may be dead
 			woken = mostWoken
 		}

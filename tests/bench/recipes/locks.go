@@ -11,8 +11,8 @@ import (
 
 const (
 	queuePrefix = name + "/"
-	// helpers is the number of goroutines that set up a trial.
-	helpers = 20
+	// builders is the number of goroutines that set up a trial.
+	builders = 20
 )
 
 // locker starts a session, and returns its lock.
@@ -28,7 +28,7 @@ func election(_ *trial, k *kit) lock { return k.election() }
 func (t *trial) locks(n int, of locker) []lock {
 	all := make([]lock, n)
 	const perClient = 50
-	t.each((n+perClient-1)/perClient, helpers, func(i int) {
+	t.each((n+perClient-1)/perClient, builders, func(i int) {
 		k := t.connect(t)
 		for j := i * perClient; j < min(n, (i+1)*perClient); j++ {
 			all[j] = of(t, k)
@@ -77,7 +77,7 @@ func readLeader(t *trial, n int) func() {
 func besideHolders(holder, another locker) scenario {
 	return func(t *trial, n int) func() {
 		holders := t.locks(n, holder)
-		t.each(n, helpers, func(i int) { holders[i]() })
+		t.each(n, builders, func(i int) { holders[i]() })
 		acquire := another(t, t.connect(t))
 		return func() {
 			release := acquire()
@@ -104,7 +104,7 @@ func behindWriter(writer, reader locker) scenario {
 			for i := range releases {
 				releases[i] = receive(t, held)
 			}
-			t.each(n, helpers, func(i int) { releases[i]() })
+			t.each(n, builders, func(i int) { releases[i]() })
 		}
 	}
 }

@@ -30,7 +30,7 @@ func barrierWaiters(t *trial, n int) func() {
 // doubleBarrierRound lets n sessions enter and leave. Each round has a new name, because etcd's barrier needs that.
 func doubleBarrierRound(t *trial, n int) func() {
 	kits, passes, rounds := t.kits(n), make([]func(string, int), n), 0
-	t.each(n, helpers, func(i int) { passes[i] = kits[i].doubleBarrier() })
+	t.each(n, builders, func(i int) { passes[i] = kits[i].doubleBarrier() })
 	return func() {
 		rounds++
 		t.each(n, n, func(i int) { passes[i](fmt.Sprint(name, rounds), n) })
@@ -67,6 +67,6 @@ func joinGroup(t *trial, n int) func() {
 
 func transact(t *trial, n int) func() {
 	k := t.connect(t)
-	t.each(n, helpers, func(i int) { k.increment(fmt.Sprint(queuePrefix, i)) })
+	t.each(n, builders, func(i int) { k.increment(fmt.Sprint(queuePrefix, i)) })
 	return func() { k.increment(queuePrefix + "0") }
 }

@@ -35,7 +35,7 @@ func producers(t *trial, n int) func() {
 // kits connects n clients.
 func (t *trial) kits(n int) []*kit {
 	all := make([]*kit, n)
-	t.each(n, helpers, func(i int) { all[i] = t.connect(t) })
+	t.each(n, builders, func(i int) { all[i] = t.connect(t) })
 	return all
 }
 
@@ -89,7 +89,7 @@ func (q jobQueue) work(f func(value string)) {
 
 // startIdle starts n workers with their own clients, and waits until they are idle.
 func (t *trial) startIdle(n int, f func(value string)) {
-	t.each(n, helpers, func(int) { t.jobQueue().work(f) })
+	t.each(n, builders, func(int) { t.jobQueue().work(f) })
 	t.awaitKeys(queuePrefix+"idle/", n)
 }
 
@@ -126,7 +126,7 @@ func busyWorkers(t *trial, n int) func() {
 
 func jobBacklog(t *trial, n int) func() {
 	q, next := t.jobQueue(), make(chan bool)
-	t.each(n, helpers, func(int) { q.add("job") })
+	t.each(n, builders, func(int) { q.add("job") })
 	q.work(func(string) {
 		select {
 		case next <- true:
