@@ -171,10 +171,9 @@ func (s *Service) useExisting(ctx context.Context, r *request, k *ownerKey, kv *
 	return true, nil
 }
 
-// longQueue is the length from which on the key of a new waiter need not be written at once. That
-// many keys must be deleted before the waiter becomes the holder, and each deletion takes the
-// waiting writes along.
-const longQueue = 3
+// manyAhead is the number of waiters behind which the key of a new waiter need not be written at once. More than that
+// many keys must be deleted before the waiter becomes a holder, and each deletion takes the waiting writes along.
+const manyAhead = 2
 
 // putter returns the function that writes the owner key of a request. In a long queue, the key is
 // written together with the next release. So a hand-over in a busy queue costs one fsync on each
@@ -182,7 +181,7 @@ const longQueue = 3
 func (s *Service) putter(r *request) func(context.Context, *rpcpb.TxnRequest) (*rpcpb.TxnResponse, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c := s.copies[string(r.name)]; !r.try && c != nil && len(c.queue.keys) >= longQueue {
+	if c := s.copies[string(r.name)]; !r.try && c != nil && len(c.queue.active)-c.queue.holding >= manyAhead {
 		return s.store.TxnLater
 	}
 	return s.store.Txn
