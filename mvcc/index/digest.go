@@ -6,8 +6,12 @@ import (
 	"sync/atomic"
 )
 
-// maxCommonValue is the length of the longest value that a digest keeps. The modes of locks are shorter.
-const maxCommonValue = 64
+// The longest value and the longest key below a node with a common value. The modes of locks are shorter, and the rows
+// that a reader skips are known to be smaller than 1 KiB.
+const (
+	maxCommonValue = 64
+	maxCommonKey   = 768
+)
 
 // digests describe the live keys below an immutable node. The first reader that needs a digest computes it, so writes
 // do not pay for it. A copy of the node begins without digests.
@@ -72,7 +76,9 @@ func (n *node) findCommonValue(read func(*Entry) ([]byte, bool)) *commonValue {
 		}
 		value, ok := read(e)
 		switch {
-		case !ok || len(value) > maxCommonValue || first.common && !bytes.Equal(value, first.value):
+		case !ok || len(value) > maxCommonValue || len(e.key) > maxCommonKey:
+			return noCommonValue
+		case first.common && !bytes.Equal(value, first.value):
 			return noCommonValue
 		case !first.common:
 			first = &commonValue{true, bytes.Clone(value)}

@@ -16,6 +16,10 @@ type Needs struct {
 	Except func(value []byte) bool
 }
 
+// NoRuns is for a reader that need not see long runs of short keys with one short value. The store has read each of
+// their rows since the last write nearby.
+var NoRuns = &Needs{Except: func([]byte) bool { return true }}
+
 // Created selects the oldest or newest keys among those with create revisions from Min to Max. Of keys with the same
 // create revision, the lowest comes first.
 type Created struct {

@@ -10,6 +10,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply/check"
+	"github.com/coordd/coordd/internal/base/shortcut"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/query"
 )
@@ -35,6 +36,8 @@ const (
 	// freeReads is the number of reads of single keys that are not looked up. Most transactions have
 	// no more, and so are estimated without the store.
 	freeReads = 4
+	// weighedKeys is the number of keys whose size counts for a compare of numbers. Further keys take indexSteps each.
+	weighedKeys = 64
 )
 
 // Cost is what a put or a transaction stores at most.
@@ -136,6 +139,7 @@ func (e *estimator) txn(r *rpcpb.TxnRequest) (branches [2]int64) {
 				end:     c.GetRangeEnd(),
 				each:    indexSteps,
 				options: mvcc.RangeOptions{KeysOnly: true},
+				numbers: true,
 			})
 		}
 	}
@@ -176,6 +180,8 @@ type read struct {
 	each     int64 // steps for each key
 	// seesPuts is true if the read sees the puts of its own transaction.
 	seesPuts bool
+	// numbers is true if only the numbers in the index are read, so the size of a key hardly matters.
+	numbers bool
 }
 
 // readOf returns what package query reads for a range, at most.
@@ -255,7 +261,16 @@ func (e *estimator) visit(r read) (steps, values int64) {
 		if r.options.CountOnly || steps > left {
 			return nil
 		}
-		_, err := query.WithContext(ctx, kv).Range(r.key, r.end, r.options, func(row []byte) error {
+		// The steps are those of the worst case, in which the write can take no shortcut. But the estimate itself need
+		// not visit a key to count it.
+		o, visited := r.options, int64(0)
+		if r.numbers {
+			o.Limit = weighedKeys
+		} else if !o.KeysOnly {
+			o.Needs = shortcut.NoRuns
+		}
+		res, err := query.WithContext(ctx, kv).Range(r.key, r.end, o, func(row []byte) error {
+			visited++
 			if len(r.end) == 0 {
 				values = int64(mvcc.ValueBytes(row))
 			}
@@ -264,6 +279,9 @@ func (e *estimator) visit(r read) (steps, values int64) {
 			}
 			return nil
 		})
+		if err == nil && r.options.Limit == 0 {
+			steps = min(steps+r.each*(res.Count-visited), left+r.each)
+		}
 		return err
 	})
 	return steps, values
