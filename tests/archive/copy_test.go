@@ -230,7 +230,7 @@ func TestCopyIsUndone(t *testing.T) {
 	m := c.Members[0]
 	run(t, nil, "put", "k", "production", "--endpoints", m.ClientURL)
 	m.Kill()
-	// An order cannot say that its result is a copy.
+	// An order would name the source.
 	if plan := run(t, nil, rebuildOn(m, "--as-copy", "--dry-run")...); strings.Contains(plan, "order") {
 		t.Errorf("the plan offers an order:\n%s", plan)
 	}

@@ -406,10 +406,18 @@ func TestOrderOfStagingInProduction(t *testing.T) {
 	if r := cluster.Run(t, limit, dryRun...); strings.Contains(r.Stdout, "on=") {
 		t.Errorf("the plan has an order although production serves: %+v", r)
 	}
+	for range 2 {
+		staging.put("test")
+		order := staging.plan(staging.Members[0], "--use", file, "--as-copy")
+		staging.give(order, staging.Members...)
+		production.give(order, production.Members...)
+		staging.serve(staging.Members, "first", "saved")
+		production.serve(production.Members, "first", "saved", "later")
+	}
+
+	// Without the flag, the order still names only staging.
 	production.Kill()
 	order := staging.plan(staging.Members[0], "--use", file)
-	staging.give(order, staging.Members...)
-	staging.serve(staging.Members, "first", "saved")
 	production.give(order, production.Members...)
 	production.serve(production.Members, "first", "saved", "later")
 }

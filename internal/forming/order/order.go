@@ -39,6 +39,7 @@ type Order struct {
 	Position   string
 	Use        string
 	Undo       bool
+	AsCopy     bool
 	KeepLeases bool
 	Digits     int
 }
@@ -62,6 +63,7 @@ func (o *Order) String() string {
 	add(o.Rev != 0, "rev=%d", o.Rev)
 	add(o.Position != "", "position=%s", escape(o.Position, ""))
 	add(o.Undo, "undo")
+	add(o.AsCopy, "as-copy")
 	add(o.KeepLeases, "keep-leases")
 	add(o.Digits != 0, "revision-digits=%d", o.Digits)
 	add(o.Use != "", "use=%s", escape(o.Use, "/"))
@@ -160,6 +162,9 @@ func (o *Order) set(key, value string) bool {
 	case "undo":
 		o.Undo = true
 		return value == ""
+	case "as-copy":
+		o.AsCopy = true
+		return value == ""
 	case "keep-leases":
 		o.KeepLeases = true
 		return value == ""
@@ -188,7 +193,7 @@ func (o *Order) checkChoice() error {
 	inArchive := !o.At.IsZero() || o.Rev != 0 || o.Position != ""
 	twoStates := !o.At.IsZero() && o.Rev != 0
 	twoSources := inArchive && o.Use != "" && o.Use != "archive"
-	if twoStates || twoSources || o.Undo && (inArchive || o.Use != "") {
+	if twoStates || twoSources || o.Undo && (inArchive || o.Use != "" || o.AsCopy) {
 		return errors.New("it chooses several states")
 	}
 	return nil

@@ -19,6 +19,7 @@ func OptionsOf(o *order.Order) (options Options, err error) {
 		Use:        o.Use,
 		Target:     archive.Target{At: o.At, Revision: o.Rev},
 		Undo:       o.Undo,
+		AsCopy:     o.AsCopy,
 		Above:      o.Seen,
 		KeepLeases: o.KeepLeases,
 	}
@@ -42,6 +43,7 @@ func (r *rebuilding) order(chosen *Source) string {
 		Rev:        r.Target.Revision,
 		Use:        r.Use,
 		Undo:       r.Undo,
+		AsCopy:     r.AsCopy,
 		KeepLeases: r.KeepLeases,
 		Digits:     digitsOf[r.Clock],
 	}
@@ -67,7 +69,11 @@ func (r *rebuilding) order(chosen *Source) string {
 			return ""
 		}
 	}
-	if len(o.Clusters) == 0 || len(r.From) > 0 || len(r.plan.Overridden) > 0 || r.plan.NameUnknown || r.copies {
+	if len(o.Clusters) == 0 || len(r.From) > 0 || len(r.plan.Overridden) > 0 || r.plan.NameUnknown {
+		return ""
+	}
+	if r.copies && r.replacedByCopy(chosen) == nil {
+		// The order would name the source.
 		return ""
 	}
 	return o.String()
@@ -83,7 +89,7 @@ func (r *rebuilding) clustersHere(chosen *Source) []uint64 {
 		}
 	}
 	onlyWitness := slices.Max(origins) == 0
-	if chosen.Kind != Snapshot || r.ranHere(chosen) || onlyWitness {
+	if !r.copies && (chosen.Kind != Snapshot || r.ranHere(chosen) || onlyWitness) {
 		origins = append(origins, chosen.Origin)
 	}
 	return slices.DeleteFunc(origins, func(origin uint64) bool { return origin == 0 })
