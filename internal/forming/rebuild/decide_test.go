@@ -356,3 +356,15 @@ func TestAdmit(t *testing.T) {
 		t.Errorf("on a member of the cluster: got %+v, %v", a, err)
 	}
 }
+
+// Otherwise each of two damaged members with the same WAL would send the operator to the other.
+func TestWALWithoutFurtherWritesIsNotNewer(t *testing.T) {
+	own := dir(1, "111", damaged, func(s *Source) { s.log[2].Data = nil })
+	archived := backup(Archive, "11")
+	for end, want := range map[uint64]Guard{3: "", 4: guardNewer} {
+		f := facts{own: own, sources: []*Source{own, archived}, peers: []peer{waitsWithDamage(end, 1)}}
+		if chosen, err := f.decide(); chosen != archived || guardOf(err) != want {
+			t.Errorf("beside a WAL that ends at entry %d: got %v, %v", end, chosen, err)
+		}
+	}
+}

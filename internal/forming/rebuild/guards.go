@@ -301,6 +301,13 @@ func (f *facts) checkNewest(chosen *Source) error {
 			// Its last entries were never committed, and a later leader has replaced them.
 			return false
 		}
+		// The archive covers a longer WAL whose further entries are no writes, and so each part of that WAL.
+		includes := func(s *Source) bool {
+			return s.Kind == Directory && p.belongsTo(s) && s.Term == term && s.Index >= index && chosen.covers(s)
+		}
+		if p.waits && p.belongsTo(chosen) && slices.ContainsFunc(f.sources, includes) {
+			return false
+		}
 		// A running member gets ahead of its own WAL as the survey has read it.
 		itself := chosen.Running && p.peerInfo.MemberId == uint64(chosen.id)
 		return ahead && p.belongsTo(chosen) && !itself || p.replaces(chosen) && !p.peerInfo.Aside
