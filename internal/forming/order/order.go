@@ -27,6 +27,8 @@ const Nobody = "-"
 type Order struct {
 	// On is the name of the member that rebuilds, or [Nobody].
 	On string
+	// Address is the host and port of its peer URL if it is a read replica, which the voters' settings need not list.
+	Address string
 	// Clusters has the origins of the clusters to replace. These are the named clusters.
 	Clusters []uint64
 	// Seen is the highest revision that the author of the order has seen in any cluster. The new cluster begins above it.
@@ -59,6 +61,7 @@ func (o *Order) String() string {
 			text += "/" + fmt.Sprintf(format, values...)
 		}
 	}
+	add(o.Address != "", "address=%s", escape(o.Address, ":"))
 	add(!o.At.IsZero(), "at=%s", o.At.UTC().Format(time.RFC3339Nano))
 	add(o.Rev != 0, "rev=%d", o.Rev)
 	add(o.Position != "", "position=%s", escape(o.Position, ""))
@@ -141,6 +144,10 @@ func (o *Order) set(key, value string) bool {
 	case "on":
 		o.On = value
 		return value != ""
+	case "address":
+		o.Address = value
+		u, err := url.Parse("http://" + value)
+		return err == nil && value != "" && u.Host == value
 	case "cluster":
 		return o.setClusters(value)
 	case "seen":

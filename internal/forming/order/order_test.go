@@ -21,6 +21,7 @@ func TestText(t *testing.T) {
 		least + "/at=2026-12-26T14:05:00.5Z":  {On: "m2", Clusters: one, Seen: 57, At: at},
 		least + "/rev=41/revision-digits=16":  {On: "m2", Clusters: one, Seen: 57, Rev: 41, Digits: 16},
 		least + "/undo/keep-leases":           {On: "m2", Clusters: one, Seen: 57, Undo: true, KeepLeases: true},
+		least + "/address=%5B::1%5D:2380":     {On: "m2", Clusters: one, Seen: 57, Address: "[::1]:2380"},
 		least + "/position=1f-2-3a":           {On: "m2", Clusters: one, Seen: 57, Position: "1f-2-3a"},
 		least + "/use=/b/a%2C%20%24x/use%3Dy": {On: "m2", Clusters: one, Seen: 57, Use: "/b/a, $x/use=y"},
 
@@ -48,6 +49,7 @@ func TestMistakes(t *testing.T) {
 		`"` + least + `"`:                        "is not valid",
 		least + "/force":                         `its part "force"`,
 		least + "/at=14:05":                      `its part "at=14:05"`,
+		least + "/address=a%2Fb":                 `its part "address=a%2Fb"`,
 		least + "/rev=0":                         `its part "rev=0"`,
 		least + "/undo=false":                    `its part "undo=false"`,
 		least + "/on=m1":                         `the field "on" twice`,

@@ -23,13 +23,15 @@ type facts struct {
 	own   rebuild.Occupant
 	// answers has one item for each address of another member.
 	answers []answer
+	// unlisted is the peer URL of the rebuilder if only the order has it, or is empty.
+	unlisted string
 	// unresolved is set if DNS shows fewer members than the settings expect.
 	unresolved bool
 	backups    []rebuild.Backup
 	// unreadable is the reason why backups may be incomplete, or nil.
 	unreadable error
-	// restores is set if the member has --backup-restore.
-	restores bool
+	// joins and restores are set if the member has --join and --backup-restore.
+	joins, restores bool
 }
 
 // answer is what a probe has found at an address.
@@ -71,7 +73,7 @@ func (f *facts) decide() step {
 		return s
 	}
 	inArchive := func(b rebuild.Backup) bool { return b.Kind == rebuild.Archive && f.isLaterBackup(b) }
-	if f.own.Vacant && f.restores && slices.ContainsFunc(f.backups, inArchive) {
+	if f.own.Vacant && !f.own.Staged && f.restores && slices.ContainsFunc(f.backups, inArchive) {
 		// The member restores the newest state, as it would without the order.
 		return step{action: doStart}
 	}
@@ -112,9 +114,7 @@ func (f *facts) besideOthers() (_ step, found bool) {
 	var leaderless string
 	for _, a := range f.answers {
 		switch {
-		case a.Presence != ask.Running, !f.isLater(a.Info):
-		case f.own.Vacant && !restored.Awaits(a.Info, f.own.PeerURLs):
-			// A vacant member needs a rejoin only for its admission to an unfinished rebuild.
+		case a.Presence != ask.Running, !f.isLater(a.Info), !f.needsRejoin(a.Info):
 		case a.Info.Leader == 0 && !a.Info.Aside:
 			leaderless = a.url
 		default:
@@ -127,6 +127,8 @@ func (f *facts) besideOthers() (_ step, found bool) {
 	for _, a := range f.answers {
 		switch {
 		case !f.own.Vacant, a.Cause != ask.Answers, a.Info.Origin == 0, f.order.Names(a.Info.Origin):
+		case a.url == f.unlisted:
+			// A usual start would not find that member, and could bootstrap an empty cluster.
 		case f.spentBy() != "" || !f.showsNamed():
 			return step{action: doStart}, true
 		default:
@@ -136,6 +138,18 @@ func (f *facts) besideOthers() (_ step, found bool) {
 		}
 	}
 	return step{}, false
+}
+
+// needsRejoin reports whether a usual start cannot bring this member into the cluster of another one.
+func (f *facts) needsRejoin(info *peerpb.InfoResponse) bool {
+	if !f.own.Vacant || f.own.Staged || restored.Awaits(info, f.own.PeerURLs) {
+		return true
+	}
+	// Without --join and a place in the cluster, the member would exit, or bootstrap an empty one. That includes an
+	// awaited voter if the other member has just joined, and does not know the rebuild yet.
+	isOwn := func(url string) bool { return slices.Contains(f.own.PeerURLs, url) }
+	here := func(m *rpcpb.Member) bool { return slices.ContainsFunc(m.PeerURLs, isOwn) }
+	return !f.joins && !slices.ContainsFunc(info.Members, here)
 }
 
 // asRebuilder returns the step of the member that an unspent order names.

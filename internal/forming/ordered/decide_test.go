@@ -36,6 +36,7 @@ func TestDecide(t *testing.T) {
 	urls := []string{"http://here"}
 	survivor := rebuild.Occupant{Name: "m1", Origin: old, PeerURLs: urls}
 	wiped := rebuild.Occupant{Name: "m1", Vacant: true, PeerURLs: urls}
+	staged := rebuild.Occupant{Name: "m2", Vacant: true, Staged: true, PeerURLs: urls}
 	follower := rebuild.Occupant{Name: "m2", Origin: old, PeerURLs: urls}
 
 	down := answer{"peer", ask.Finding{Presence: ask.Down, Cause: ask.NoListener}}
@@ -55,6 +56,7 @@ func TestDecide(t *testing.T) {
 	unfinished := running(&peerpb.InfoResponse{Origin: result, Leader: 1, Predecessor: inviting})
 	starting := running(&peerpb.InfoResponse{Predecessor: inviting})
 	descendant := running(&peerpb.InfoResponse{Origin: grandchild, Leader: 1, Revision: 51})
+	added := running(&peerpb.InfoResponse{Origin: result, Leader: 1, Revision: 51, Members: []*rpcpb.Member{{PeerURLs: urls}}})
 	foreign := running(&peerpb.InfoResponse{Origin: stranger, Leader: 1, Revision: 50})
 	copyAt := func(at []string) answer {
 		p := &peerpb.Predecessor{Members: []*rpcpb.Member{{PeerURLs: at}}, CopyOf: &peerpb.CopySource{Origin: old}}
@@ -98,7 +100,12 @@ func TestDecide(t *testing.T) {
 		"wiped, unreadable":     {facts{own: wiped, backups: before, unreadable: errors.New("denied")}, doWait, "denied"},
 		"wiped, no backup":      {facts{own: wiped, answers: some(obeys)}, doWait, "no backup"},
 		"wiped, invited":        {facts{own: wiped, answers: some(unfinished)}, doRejoin, ""},
-		"wiped, descendant":     {facts{own: wiped, backups: before, answers: some(descendant)}, doStart, ""},
+		"wiped, descendant":     {facts{own: wiped, backups: before, answers: some(descendant), joins: true}, doStart, ""},
+		"wiped, added":          {facts{own: wiped, answers: some(added)}, doStart, ""},
+		"wiped, no place":       {facts{own: wiped, answers: some(descendant)}, doRejoin, ""},
+		"wiped, staged":         {facts{own: staged, answers: some(added), joins: true}, doRejoin, ""},
+		"staged, restores":      {facts{own: staged, backups: archived, restores: true}, doWait, "spent"},
+		"wiped, unlisted":       {facts{own: wiped, answers: some(descendant), joins: true, unlisted: "peer"}, doWait, "spent"},
 		"wiped, foreign order":  {facts{own: wiped, answers: some(foreign)}, doStart, ""},
 		"wiped, empty start":    {facts{own: wiped, backups: before, answers: some(foreign)}, doWait, "begun empty"},
 		"wiped, damaged result": {facts{own: wiped, backups: before, answers: some(damaged(result))}, doWait, "spent"},

@@ -71,7 +71,7 @@ type waiter struct {
 // Obey returns when the member may start: it has carried out the order, or the order does not concern it. Until then
 // it answers on the peer listeners. It waits after each fault, and gives up only when ctx ends.
 func Obey(ctx context.Context, c Config) (err error) {
-	w := &waiter{Config: c, facts: facts{order: c.Order, restores: c.Restores}}
+	w := &waiter{Config: c, facts: facts{order: c.Order, joins: len(c.Join) > 0, restores: c.Restores}}
 	if origin := w.recordedOrigin(); origin != 0 && !c.Order.Names(origin) {
 		w.logUnconcerned()
 		return nil
@@ -155,6 +155,7 @@ func (w *waiter) readDirectory(ctx context.Context) error {
 	w.machine = machine.Of(ctx, w.Settings)
 	w.machine.Network = w.Network
 	w.machine.Dial = w.Dial
+	w.unresolved = len(w.Join) > 0 && len(w.machine.Addresses) < max(w.Expect, 1)
 	if origin := w.recordedOrigin(); origin == 0 || origin != w.own.Origin {
 		own, err := w.machine.Occupant(ctx)
 		if err != nil {
@@ -167,7 +168,19 @@ func (w *waiter) readDirectory(ctx context.Context) error {
 		}
 	}
 	w.machine.PeerURLs = w.own.PeerURLs
+	w.addRebuilder()
 	return nil
+}
+
+// addRebuilder adds the address in the order to those of the settings.
+func (w *waiter) addRebuilder() {
+	scheme, _, _ := strings.Cut(w.own.PeerURLs[0], "://")
+	to := ask.Address{URL: scheme + "://" + w.Order.Address}
+	w.unlisted = ""
+	if w.Order.Address != "" && !slices.Contains(w.machine.Addresses, to) {
+		w.unlisted = to.URL
+		w.machine.Addresses = append(w.machine.Addresses, to)
+	}
 }
 
 func (w *waiter) listBackups(ctx context.Context) {
@@ -179,7 +192,6 @@ func (w *waiter) listBackups(ctx context.Context) {
 func (w *waiter) askOthers(ctx context.Context) {
 	w.describe()
 	addresses := slices.Clone(w.machine.Addresses)
-	w.unresolved = len(w.Join) > 0 && len(addresses) < max(w.Expect, 1)
 	for _, url := range w.own.Others {
 		if to := (ask.Address{URL: url}); !slices.Contains(addresses, to) {
 			addresses = append(addresses, to)

@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/restored"
 )
 
@@ -22,6 +24,8 @@ type Occupant struct {
 	Origin uint64
 	// Vacant is set if nothing readable shows data or a cluster.
 	Vacant bool
+	// Staged is set if a command was interrupted before its first move. Without a member, a start refuses that.
+	Staged bool
 	// Member and Cluster are its ids. Index and Term are those of its last entry, or 0 if that is unknown.
 	Member, Cluster uint64
 	Index, Term     uint64
@@ -56,6 +60,7 @@ func (m Machine) Occupant(ctx context.Context) (Occupant, error) {
 		Cluster:  uint64(s.cluster),
 		Others:   slices.Clone(s.record.Others),
 	}
+	o.Staged = layout.MayExist(filepath.Join(m.Dir.Root, layout.NewMember, layout.Member))
 	if !s.openEnded {
 		o.Index, o.Term = s.Index, s.Term
 	}

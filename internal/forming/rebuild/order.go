@@ -3,11 +3,13 @@ package rebuild
 // This file translates between the options of a rebuild and an order.
 
 import (
+	"net/url"
 	"slices"
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/forming/order"
+	"github.com/coordd/coordd/member"
 )
 
 // digitsOf has the number of digits of each clock.
@@ -50,6 +52,9 @@ func (r *rebuilding) order(chosen *Source) string {
 	if len(r.plan.Others) == 0 && r.plan.Voters == 1 {
 		// The only member needs no host name to stand for the default name, and a new container has another one.
 		o.On = r.Name
+	}
+	if u, err := url.Parse(r.PeerURLs[0]); err == nil && r.isReplica(chosen) {
+		o.Address = u.Host
 	}
 	if r.Target.Position != (archive.Position{}) {
 		o.Position = r.Target.Position.String()
@@ -97,3 +102,10 @@ func (r *rebuilding) clustersHere(chosen *Source) []uint64 {
 
 // runsHere reports whether the settings or the data of this member know another one.
 func (r *rebuilding) runsHere(p peer) bool { return p.listed || p.belongsTo(r.own) }
+
+// isReplica reports whether the settings or the chosen data show a read replica on this machine.
+func (r *rebuilding) isReplica(chosen *Source) bool {
+	return r.Replica || slices.ContainsFunc(r.membersOf(chosen), func(m *member.Member) bool {
+		return m.IsReplica && overlap(m.PeerURLs, r.PeerURLs)
+	})
+}

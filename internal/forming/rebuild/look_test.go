@@ -1,0 +1,39 @@
+//go:build unix
+
+package rebuild
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/internal/forming/order"
+	"github.com/coordd/coordd/internal/test/must"
+)
+
+func TestOccupantShowsAnInterruptedCommand(t *testing.T) {
+	m := Machine{Dir: datadir.Dir{Root: t.TempDir()}, PeerURLs: []string{"http://here:2380"}}
+	if got := must.Get(m.Occupant(t.Context()))(t); !got.Vacant || got.Staged {
+		t.Errorf("an empty directory: got %+v", got)
+	}
+	must.OK(t, os.MkdirAll(filepath.Join(m.Dir.Root, layout.NewMember, layout.Member), 0o700))
+	if got := must.Get(m.Occupant(t.Context()))(t); !got.Vacant || !got.Staged {
+		t.Errorf("with staged files: got %+v", got)
+	}
+}
+
+func TestOrderHasTheAddressOfAReplica(t *testing.T) {
+	source := crashedMember(t, func(*client.Client) {}).Data()
+	m := machineAt(datadir.Dir{Root: t.TempDir()}, nil)
+	m.PeerURLs = []string{"https://far:2380"}
+	for replica, want := range map[bool]string{false: "", true: "far:2380"} {
+		m.Replica = replica
+		plan := must.Get(Rebuild(t.Context(), m, Options{DryRun: true, Use: source}))(t)
+		if got := must.Get(order.Parse(plan.Order))(t); got.Address != want {
+			t.Errorf("replica %t: got %s", replica, plan.Order)
+		}
+	}
+}
