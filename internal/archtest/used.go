@@ -31,7 +31,6 @@ var exportedAnyway = map[string]string{
 	"api/codec MaxNesting":    "a limit that clients can run into",
 	"api/errs All":            "tests compare every error with the reference",
 	"api/errs Error.WireCode": "tests compare every error with the reference",
-	"pkg/vfs Plan.Clear":      "tests of several packages let a disk recover",
 
 	"internal/disk/statefile Decode": "tests of the packages that own a file fuzz it",
 

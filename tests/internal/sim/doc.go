@@ -212,6 +212,19 @@
 //   - The revision keeps the digits of its clock, also if the time steps back between the command and the start.
 //   - The term never falls under one cluster id.
 //
+// In an eleventh drill, [Orders], the operator recovers with the setting --rebuild. The order comes from a dry run on
+// any machine. It reaches all members or only some, or they get two different ones. They restart in any order, while
+// they crash, lose power in the middle of a rebuild or rejoin, and are partitioned. The members replace their own
+// files, so these are on a volume. The operator then forgets the order through the events in afterOrder: restarts, lost
+// disks, a second disaster, and an order of another cluster.
+//
+//   - No member with an order runs in a cluster that the order replaces, or in one that nobody has asked for
+//     (checkOrigin). So a spent order takes no cluster back.
+//   - Without an explicit choice, the result has each acknowledged write of its sources and of the waiting voters.
+//   - When all members have the same order, the cluster returns. If the named member keeps waiting, a dry run must
+//     print a better order (awaitResult). A member may need the command rejoin only for a reason (rejoinBeside).
+//   - After the recovery and after each event, the cluster passes checkEnd.
+//
 // TestWrongGuesses holds faults against which a move hardly helps, for 15 minutes each. The leader
 // may change twice, and never without a fault.
 //

@@ -243,6 +243,9 @@ func (d *drill) crash(group ...*member) {
 	for _, m := range group {
 		m.cut(d.rng.IntN(2) == 0)
 	}
+	for _, m := range group {
+		m.settleVolume()
+	}
 }
 
 // idle waits for between least and twice as long.

@@ -17,6 +17,7 @@ type innocent struct {
 	running    []*installation // production, staging, drills and neighbours
 	addresses  []string        // all that were ever used
 	saved      int             // number of snapshots
+	volumes    bool            // each machine keeps its files on a volume
 }
 
 // installation is what people call one cluster. Each restore or recovery begins its next generation.
@@ -138,7 +139,12 @@ func (u *innocent) newInstallation(role string) *installation {
 
 // newHost returns a machine with an empty disk, which has not started.
 func (u *innocent) newHost(title, url string) *host {
-	return &host{title: title, member: u.newMember(u.dir, func(m *member) { m.id, m.url = uint64(1000+m.i), url })}
+	return &host{title: title, member: u.newMember(u.dir, func(m *member) {
+		m.id, m.url = uint64(1000+m.i), url
+		if u.volumes {
+			m.volume = newVolume(m.dir, u.rng.IntN(2) == 0)
+		}
+	})}
 }
 
 // newHosts returns machines with the usual names.

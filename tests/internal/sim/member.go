@@ -36,6 +36,8 @@ type member struct {
 	joins   bool          // was added to the running cluster
 	replica bool          // serves clients without a vote
 	turn    chan struct{} // contains a value while somebody starts or stops the member
+	// volume has all files instead of dir and mem, or is nil. It is set before the first start.
+	volume *volume
 
 	standing standing // guarded by cluster.mu
 
@@ -120,6 +122,9 @@ func (m *member) config(others string) server.Config {
 			cfg.Join = append(cfg.Join, o.url)
 		}
 	}
+	if m.volume != nil {
+		cfg.DataDir, cfg.WALDir, cfg.FS = m.volume.dir.Root, m.volume.dir.WAL, vfs.WithFaults(m.volume, m.plan)
+	}
 	if m.flags != nil {
 		m.flags(&cfg)
 	}
@@ -133,6 +138,7 @@ func (m *member) start() error {
 	m.turn <- struct{}{}
 	defer func() { <-m.turn }()
 	others := m.others()
+	m.settleVolume()
 	m.mu.Lock()
 	if m.up || m.c.closing.Load() {
 		m.mu.Unlock()
@@ -145,9 +151,11 @@ func (m *member) start() error {
 	ctx, end := context.WithCancel(context.Background())
 	defer end()
 	m.end = end
+	opened := m.useVolume()
 	m.mu.Unlock()
 
 	n, err := server.Open(ctx, cfg)
+	opened(n)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.lives != life {
@@ -292,6 +300,10 @@ func (m *member) downLocked(mem *vfs.Mem) {
 	if m.c.closing.Load() {
 		return // there is no next life
 	}
+	if m.volume != nil {
+		m.checkVolume(m.volume.save())
+		return
+	}
 	err := copyFiles(from, filepath.Join(m.memberDir(), "snap"))
 	if err := errors.Join(err, copyDir(mem, filepath.Dir(from), mem, m.memberDir())); err != nil {
 		m.c.violate("sim: cannot copy the files of %s: %v", m.name, err)
@@ -320,6 +332,9 @@ func (m *member) cutLocked(kill bool) {
 		if m.endpoint != nil {
 			m.endpoint.silent.Store(true)
 		}
+		if m.volume != nil {
+			m.checkVolume(m.volume.losePower())
+		}
 		m.downLocked(m.mem.Crash(m.rng))
 	}
 	m.c.count(func(s *Stats) { s.Cuts++ })
@@ -336,6 +351,11 @@ func (m *member) cutDuring(op vfs.Op, k int) {
 	if !m.up {
 		return
 	}
+	m.cutDuringLocked(op, k)
+}
+
+// cutDuringLocked is like cutDuring, also for a life that is about to begin. The caller holds mu.
+func (m *member) cutDuringLocked(op vfs.Op, k int) {
 	m.sick = true
 	life := m.lives
 	m.plan.Add(vfs.Fault{Op: op, After: k, Times: 1, Err: errPowerOff, Hook: func(vfs.Op, string) {

@@ -69,6 +69,12 @@ const (
 	wipedMembersServe
 	snapshotOfStaging
 	rebuiltMemberLost
+	orderInterrupted
+	ordersDiffer
+	orderMeetsLostWrites
+	spentOrderAlone
+	spentOrderOnEmptyDisks
+	secondOrder
 	releasedLockEnded
 	releasedLockKept
 	restoredUnderSameID
@@ -141,6 +147,13 @@ var combinationNames = [combinations]string{
 	wipedMembersServe:      "wiped members serve before the rebuild",
 	snapshotOfStaging:      "rebuild meets a snapshot of another cluster",
 	rebuiltMemberLost:      "rebuilt member loses its disk",
+
+	orderInterrupted:       "power fails while a member carries out an order",
+	ordersDiffer:           "members have different orders",
+	orderMeetsLostWrites:   "member with an order keeps writes that the rebuild lacks",
+	spentOrderAlone:        "wiped member with a spent order reaches nobody",
+	spentOrderOnEmptyDisks: "all members are wiped, and have a spent order",
+	secondOrder:            "second order replaces the result of the first",
 
 	releasedLockEnded:   "restore ends the session of a lock that was released",
 	releasedLockKept:    "restore that keeps the leases brings back a released lock",

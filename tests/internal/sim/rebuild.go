@@ -54,6 +54,20 @@ func newRebuilder(d *drill) *rebuilder {
 
 // Rebuilding runs the drill of disaster recovery for a seed. It must be called in a testing/synctest bubble.
 func Rebuilding(seed uint64, dir string) *Result {
+	disaster := disasters[seed%uint64(len(disasters))]
+	round := seed / uint64(len(disasters))
+	return runRebuilder(seed, dir, "rebuild", disaster.name, func(u *rebuilder) {
+		if u.install(round%2 == 0, round/2%2 == 0) {
+			u.slipWhileServing()
+			u.timeline.add("fault", "begins: %s", disaster.name)
+			disaster.play(u)
+			u.checkEnd()
+		}
+	})
+}
+
+// runRebuilder calls play with an operator who has no cluster yet. title and disaster are for the report.
+func runRebuilder(seed uint64, dir, title, disaster string, play func(*rebuilder)) *Result {
 	drawYear(seed)
 	rng := rand.New(rand.NewPCG(seed, 31))
 	s := newShape(rng, 3)
@@ -66,19 +80,13 @@ func Rebuilding(seed uint64, dir string) *Result {
 	}
 	c.network.certified = rng.IntN(2) == 0
 	u := newRebuilder(&drill{cluster: c, rng: rng, dir: dir})
-	disaster := disasters[seed%uint64(len(disasters))]
-	round := seed / uint64(len(disasters))
-	if u.install(round%2 == 0, round/2%2 == 0) {
-		u.slipWhileServing()
-		u.timeline.add("fault", "begins: %s", disaster.name)
-		disaster.play(u)
-		u.checkEnd()
-	}
+	play(u)
 	c.close()
 	r := &Result{Stats: Stats{Rare: c.stats.Rare, Starts: c.stats.Starts, Virtual: c.now()}, Violations: c.violations}
 	if c.failed() {
-		r.Report = fmt.Sprintf("rebuild of seed %d: %s; --join %t, archive %t, %d machines\n\nviolations:\n  %s\n\nevents:\n%s",
-			seed, disaster.name, u.production.join, u.bucket != nil, len(u.stations),
+		r.Report = fmt.Sprintf(
+			"%s of seed %d: %s; --join %t, archive %t, %d machines\n\nviolations:\n  %s\n\nevents:\n%s",
+			title, seed, disaster, u.production.join, u.bucket != nil, len(u.stations),
 			c.violations[0].What, c.timeline.between(0, c.violations[0].At, 600))
 	}
 	return r

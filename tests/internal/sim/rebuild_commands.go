@@ -32,8 +32,8 @@ type reply struct {
 	code string
 	err  error
 	kept []string
-	// sources are those that a rebuild lists.
-	sources []*rebuild.Source
+	// plan is that of a rebuild.
+	plan *rebuild.Plan
 }
 
 // expect reports whether a command has ended with one of the codes, and records a violation otherwise.
@@ -68,7 +68,7 @@ func (u *rebuilder) runAt(s *station, line string, command func(*station) reply)
 	if u.failed() {
 		return reply{at: s}
 	}
-	if s.runs() {
+	if s.runs() && s.volume == nil {
 		lock, err := s.disk.Lock()
 		if u.must(err); err == nil {
 			defer func() { u.must(lock.Close()) }()
@@ -88,6 +88,10 @@ func (u *rebuilder) runAt(s *station, line string, command func(*station) reply)
 		place = datadir.Dir{Root: r.kept[0]}.Source()
 	}
 	after, _ := os.Stat(place.Data())
+	if s.volume != nil && s.running() != nil {
+		// The member itself writes to these files.
+		return r
+	}
 	if before != nil && (!os.SameFile(before, after) || !before.ModTime().Equal(after.ModTime())) {
 		u.violate("%s on %s has not kept the old data file", line, s.name)
 	}
@@ -116,7 +120,7 @@ func (u *rebuilder) rebuild(f rebuildFlags, group ...*station) reply {
 			}
 		}
 		plan, err := rebuild.Rebuild(u.stop, m, o)
-		return reply{code: string(plan.Outcome), err: err, kept: plan.Kept, sources: plan.Sources}
+		return reply{code: string(plan.Outcome), err: err, kept: plan.Kept, plan: plan}
 	})
 	for _, r := range replies {
 		if f.On != "" && f.On != r.at.title {

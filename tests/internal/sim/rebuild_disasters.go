@@ -138,8 +138,20 @@ func (u *rebuilder) loseDisks() {
 
 // goBack returns the cluster to a revision, a time or a snapshot.
 func (u *rebuilder) goBack() {
+	f, check := u.chooseState()
+	s := u.shuffled()[0]
+	u.expect(u.rebuild(f, s), "cluster-serves")
+	u.shutDown(u.stations...)
+	before := u.writes()
+	u.earlier = true
+	u.recoverAt(s, f)
+	check(s, before)
+}
+
+// chooseState returns the flags that choose the present state, and lets clients write on. check checks that the cluster
+// of a member has those of the writes that belong to that state, and no later ones.
+func (u *rebuilder) chooseState() (f rebuildFlags, check func(*station, []acked)) {
 	wanted := u.acknowledged()
-	var f rebuildFlags
 	switch {
 	case u.bucket == nil:
 		u.awaitServing(u.production.members()...)
@@ -158,16 +170,12 @@ func (u *rebuilder) goBack() {
 	if u.idle(time.Second); u.bucket != nil {
 		u.awaitBackup()
 	}
-	s := u.shuffled()[0]
-	u.expect(u.rebuild(f, s), "cluster-serves")
-	u.shutDown(u.stations...)
-	before := u.writes()
-	u.earlier = true
-	u.recoverAt(s, f)
-	got := u.awaitKeys(s)
-	for _, w := range before {
-		if wanted[w.key] && !got[w.key] || w.began > chosen && got[w.key] {
-			u.violate("the cluster has returned to %v; it has %s of %v: %t", chosen, w.key, w.began, got[w.key])
+	return f, func(s *station, writes []acked) {
+		got := u.awaitKeys(s)
+		for _, w := range writes {
+			if wanted[w.key] && !got[w.key] || w.began > chosen && got[w.key] {
+				u.violate("the cluster has returned to %v; it has %s of %v: %t", chosen, w.key, w.began, got[w.key])
+			}
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (u *rebuilder) follow(r reply, f *rebuildFlags) bool {
 	case "newer-elsewhere":
 		f.From = append(f.From, u.stopOthers(r.at)...)
 	case "undecided", "unusable-source":
-		return u.chooseAmong(r.sources, f)
+		return u.chooseAmong(r.plan.Sources, f)
 	case "already-rebuilt":
 		// The other cluster is lost or unwanted. The refusal then asks for two things.
 		if f.Force {
@@ -63,6 +63,9 @@ func (u *rebuilder) chooseAmong(sources []*rebuild.Source, f *rebuildFlags) bool
 	}
 	for _, s := range sources {
 		switch {
+		case s.Kind == rebuild.Snapshot && u.holds[s.Path] == nil:
+			// A member has saved it.
+			consider(u.keysOfFile(s.Path), s.Path, archive.Target{})
 		case s.Kind != rebuild.Archive:
 			consider(u.holds[s.Path], s.Path, archive.Target{})
 		case s.Problem == "":

@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/datadir"
+	disklayout "github.com/coordd/coordd/internal/disk/layout"
 	asking "github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/rebuild"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -35,15 +36,27 @@ type station struct {
 	damagedData, unreadableWAL bool
 	// enrolled is set once the command rejoin has added the member through the client API.
 	enrolled bool
+	// needsCommand is set while an order is not enough to bring the member into its cluster.
+	needsCommand bool
+	// promoted is set for a read replica that may have rebuilt a cluster under an order.
+	promoted bool
 	// commandAhead is the error of the wall clock while a command runs.
 	commandAhead time.Duration
 }
 
-func newStation(h *host, separateWAL bool) *station {
-	s := &station{host: h, exported: -1}
-	s.disk.Root = filepath.Join(h.dir, "data")
+// newDisk returns the directories of a member below the one of its machine.
+func newDisk(dir string, separateWAL bool) datadir.Dir {
+	disk := datadir.Dir{Root: filepath.Join(dir, "data")}
 	if separateWAL {
-		s.disk.WAL = filepath.Join(h.dir, "wal-volume")
+		disk.WAL = filepath.Join(dir, "wal-volume")
+	}
+	return disk
+}
+
+func newStation(h *host, separateWAL bool) *station {
+	s := &station{host: h, exported: -1, disk: newDisk(h.dir, separateWAL)}
+	if h.volume != nil {
+		s.disk = h.volume.dir
 	}
 	h.set(func() {
 		others := h.flags
@@ -79,6 +92,10 @@ func (s *station) runs() (runs bool) {
 
 // export brings the disk of a machine up to date with its member, and notes which keys it has.
 func (u *rebuilder) export(s *station) {
+	if s.volume != nil {
+		u.noteKeys(s)
+		return
+	}
 	u.waitIdle()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,9 +123,30 @@ func (u *rebuilder) export(s *station) {
 	}
 }
 
+// noteKeys notes which keys the volume of a machine has. Damaged files keep the keys that were noted before.
+func (u *rebuilder) noteKeys(s *station) {
+	s.settleVolume()
+	u.waitIdle()
+	kept, err := filepath.Glob(filepath.Join(s.disk.Root, disklayout.KeptPrefix+"*"))
+	if u.must(err); len(kept) == 0 && (s.damagedData || s.unreadableWAL) {
+		return
+	}
+	// A running member locks its data file.
+	unlocked := filepath.Join(u.dir, "unlocked.db")
+	if err := copyFile(s.disk.Data(), unlocked); errors.Is(err, os.ErrNotExist) {
+		return
+	}
+	keys, err := readKeys(vfs.OS(), s.disk.WALDir(), unlocked)
+	u.must(errors.Join(err, os.Remove(unlocked)))
+	if len(keys) > 0 {
+		u.holds[s.disk.Root] = keys
+	}
+}
+
 // adopt gives the member the files that a command has created. kept has the directories of its old files.
 func (u *rebuilder) adopt(s *station, kept []string) {
-	if s.runs() {
+	// A member that waits under an order lets commands work on its volume.
+	if s.runs() && s.volume == nil {
 		u.violate("a command has replaced the files of %s, which runs", s.name)
 		return
 	}
@@ -121,6 +159,9 @@ func (u *rebuilder) adopt(s *station, kept []string) {
 		s.kept = append(s.kept, old)
 		u.holds[old.Root] = u.holds[s.disk.Root]
 	}
+	if s.volume != nil {
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mem = vfs.NewMem()
@@ -131,12 +172,14 @@ func (u *rebuilder) adopt(s *station, kept []string) {
 
 // wipe gives a machine that is down an empty disk.
 func (u *rebuilder) wipe(s *station) {
+	s.settleVolume()
 	s.set(func() {
 		s.deleteFiles()
 		s.exported = s.lives
 	})
 	delete(u.holds, s.disk.Root)
 	s.kept, s.rebuilt = nil, false
+	s.damagedData, s.unreadableWAL = false, false
 	u.must(errors.Join(os.RemoveAll(s.disk.Root), os.RemoveAll(s.disk.WALDir())))
 }
 

@@ -125,6 +125,7 @@ func runDrills(t *testing.T, seed uint64, dir string) *Result {
 	}{
 		{"sickness", Sickness}, {"mistakes", Drill}, {"failover", Failover}, {"catchup", CatchUp}, {"archiving", Archiving},
 		{"careless", Careless}, {"latecomers", Latecomers}, {"innocent", Innocent}, {"rebuild", Rebuilding}, {"sessions", Sessions},
+		{"orders", Orders},
 	} {
 		if !regexp.MustCompile(*onlyDrill).MatchString(drill.name) {
 			continue

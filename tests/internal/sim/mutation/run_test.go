@@ -35,7 +35,7 @@ func TestCaught(t *testing.T) {
 	must.OK(t, copyModule(switched), copyModule(plain))
 	withoutSwitch := addSwitches(t, switched, Mutations()) // all, so that runs with other patterns share the build
 	selected := slices.DeleteFunc(Mutations(), func(m Mutation) bool { return !pattern.MatchString(m.Name) })
-	for _, s := range []suite{simulation, drills, rebuilds, whole} {
+	for _, s := range []suite{simulation, drills, rebuilds, orders, whole} {
 		if slices.ContainsFunc(selected, func(m Mutation) bool { return m.suite() == s }) {
 			s.build(t, switched)
 			if failed, r := s.run(switched, 1, checkedSeeds); failed {
@@ -174,6 +174,7 @@ const (
 	simulation suite = "simulation"
 	drills     suite = "drills"
 	rebuilds   suite = "drill of rebuild"
+	orders     suite = "drill of orders"
 	whole      suite = "whole members"
 )
 
@@ -184,6 +185,8 @@ func (m Mutation) suite() suite {
 		return drills
 	case slices.Contains(rebuildMutations(), m), slices.Contains(rareGuardMutations(), m):
 		return rebuilds
+	case slices.Contains(orderMutations(), m):
+		return orders
 	case slices.Contains(wholeMutations(), m):
 		return whole
 	}
@@ -204,8 +207,8 @@ func (s suite) flags(first, n int) []string {
 	if s != whole {
 		prefix, flags = "-sim.", append(flags, "-sim.shrink", "0", fmt.Sprintf("-sim.drill=%t", s == drills))
 	}
-	if s == rebuilds {
-		flags = append(flags, "-sim.only", "rebuild")
+	if drill := map[suite]string{rebuilds: "rebuild", orders: "orders"}[s]; drill != "" {
+		flags = append(flags, "-sim.only", drill)
 	}
 	return append(flags, prefix+"seed", fmt.Sprint(first), prefix+"n", fmt.Sprint(n),
 		prefix+"limit", limit.String(), prefix+"budget", fmt.Sprintf("%ds", *seconds))
@@ -311,7 +314,7 @@ func table(rows []row) string {
 		fmt.Fprintln(&b, r)
 		caught[r.by]++
 	}
-	caught[string(drills)] += caught[string(rebuilds)]
+	caught[string(drills)] += caught[string(rebuilds)] + caught[string(orders)]
 	bySeeds := caught[string(simulation)] + caught[string(drills)] + caught[string(whole)]
 	fmt.Fprintf(&b, "\n%d bugs: %d caught by the simulation, %d by its drills, %d by whole members, "+
 		"%d by tests of their packages, and %d not caught\n", len(rows), caught[string(simulation)],

@@ -1,0 +1,24 @@
+package mutation
+
+const orderedDir = "internal/forming/ordered/"
+
+// orderMutations returns bugs in a start with an order. The drill of orders must find each of them.
+func orderMutations() []Mutation {
+	return []Mutation{
+		{"drill-order-acts-again-when-spent", orderedDir + "decide.go",
+			"witness != \"\" {",
+			"false && witness != \"\" {"},
+		{"drill-order-overlooks-later-backups", orderedDir + "decide.go",
+			"f.isLaterBackup); i >= 0 {",
+			"f.isLaterBackup); false {"},
+		{"drill-order-starts-on-old-data", orderedDir + "obey.go",
+			"origin != 0 && !c.Order.Names(origin) {",
+			"origin != 0 && (!c.Order.Names(origin) || c.Name != c.Order.On) {"},
+		{"drill-order-skips-silent-addresses", orderedDir + "decide.go",
+			"case a.Presence == ask.Down && f.own.Vacant:",
+			"case false && f.own.Vacant:"},
+		{"drill-order-hides-the-wal-of-a-waiter", orderedDir + "obey.go",
+			"if w.own.Index != 0 {",
+			"if false && w.own.Index != 0 {"},
+	}
+}
