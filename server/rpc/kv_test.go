@@ -375,3 +375,16 @@ func TestPiecePool(t *testing.T) {
 		}
 	}
 }
+
+// A buffer holds no piece between two responses. Otherwise each read would hold one while it waits for the leader.
+func TestIdleBufferHoldsNoPiece(t *testing.T) {
+	b := &rowBuffer{pieces: new(piecePool)}
+	for name, end := range map[string]func(){"sent": func() { b.message(nil, nil) }, "discarded": b.discard} {
+		if err := b.addRow([]byte("row")); err != nil {
+			t.Fatal(err)
+		}
+		if end(); b.cur != nil {
+			t.Errorf("the buffer holds a piece after its response was %s", name)
+		}
+	}
+}

@@ -160,8 +160,8 @@ func (b *rowBuffer) message(head, tail []byte) codec.Encoded {
 		out = append(out, head...)
 		if b.cur != nil {
 			out = append(out, *b.cur...)
-			*b.cur = (*b.cur)[:0]
 		}
+		b.dropCur()
 		return codec.Raw(append(out, tail...))
 	}
 	ends := make([]byte, 0, len(head)+len(tail))
@@ -196,10 +196,17 @@ func (b *rowBuffer) discard() {
 		b.pieces.Put(piece)
 	}
 	b.dropFull()
-	if b.cur != nil {
-		*b.cur = (*b.cur)[:0]
-	}
+	b.dropCur()
 	b.rows = 0
+}
+
+// dropCur returns the current piece to the pool. A rowBuffer must not keep it for the next call, because each read
+// would then hold a piece while it waits for the leader.
+func (b *rowBuffer) dropCur() {
+	if b.cur != nil {
+		b.pieces.Put(b.cur)
+		b.cur = nil
+	}
 }
 
 // onceEncoded is an encoded message with reference-counted buffers. EncodedBuffers may be called
