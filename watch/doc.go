@@ -62,7 +62,7 @@
 //
 // All bounds count what is kept in memory, including previous pairs. They are in [Options]:
 //
-//   - The ring keeps at most RingBytes. It has no previous pairs.
+//   - The ring keeps at most RingBytes, and an eighth of that while no watcher lags. It has no previous pairs.
 //   - A queue takes new revisions while it has less than QueueBytes. So it exceeds that by at most one revision, or by one
 //     catch-up pass. The responses that Next returned last stay in memory until the next call.
 //   - A catch-up pass and a response end at PassBytes. Only a single revision may be larger, since its events are delivered

@@ -16,7 +16,7 @@ import (
 
 // Options are the settings of a hub. The zero value suits a server.
 type Options struct {
-	// RingBytes bounds the memory of recent events; 0 = 4 MiB.
+	// RingBytes bounds the memory of recent events; 0 = 4 MiB. While no watcher lags, an eighth of it is used.
 	RingBytes int
 	// QueueBytes is the memory of queued events from which on a stream takes no further revision; 0 = 1 MiB. An event
 	// counts once, even if several watchers of the stream get it.
@@ -187,6 +187,9 @@ func (h *Hub) Publish(rev int64, events []mvcc.Event) (queued int) {
 		queued -= s.deferExcess()
 	}
 	h.flush()
+	if h.stats.slow.Load() == 0 {
+		h.ring.rest()
+	}
 	if slowed {
 		h.kick()
 	}

@@ -105,3 +105,25 @@ func TestPreviousMemory(t *testing.T) {
 		t.Errorf("after one stream was read, the hub holds %d bytes", held)
 	}
 }
+
+// The ring is short while all watchers are live, and has its full size for a watcher that lags.
+func TestRingGrowsForLaggingWatchers(t *testing.T) {
+	const ringBytes = 64 << 10
+	d := testDB(t, Options{RingBytes: ringBytes, QueueBytes: 1})
+	s := d.hub.Open(StreamOptions{})
+	create(t, s, CreateOptions{Key: []byte("watched")})
+	fill := func(key string) int {
+		for range 100 {
+			d.put(key, string(make([]byte, 1<<10)))
+		}
+		d.hub.mu.Lock()
+		defer d.hub.mu.Unlock()
+		return d.hub.ring.bytes
+	}
+	if size := fill("other"); size == 0 || size > ringBytes/restShare {
+		t.Errorf("without lagging watchers, the ring has %d bytes", size)
+	}
+	if size := fill("watched"); size < ringBytes*9/10 || size > ringBytes {
+		t.Errorf("with a lagging watcher, the ring has %d bytes", size)
+	}
+}

@@ -27,7 +27,19 @@ func (r *ring) add(batch []*event) {
 	for _, e := range batch {
 		r.bytes += e.size()
 	}
-	for r.bytes > r.limit {
+	r.trim(r.limit)
+}
+
+// restShare is the limit of the ring divided by what it keeps while no watcher lags.
+const restShare = 8
+
+// rest drops most events, because no watcher needs them. The newest ones stay for watchers that are created later, such
+// as after a list or a reconnection.
+func (r *ring) rest() { r.trim(r.limit / restShare) }
+
+// trim drops the oldest revisions until the ring has at most limit bytes.
+func (r *ring) trim(limit int) {
+	for r.bytes > limit {
 		for rev := r.all[r.start].rev; r.start < len(r.all) && r.all[r.start].rev == rev; r.start++ {
 			r.bytes -= r.all[r.start].size()
 			r.all[r.start] = nil
