@@ -734,8 +734,10 @@ type InfoResponse struct {
 	Contents *Contents `protobuf:"bytes,33,opt,name=contents,proto3" json:"contents,omitempty"`
 	// order is the value of --rebuild of a member that waits because of it.
 	Order string `protobuf:"bytes,40,opt,name=order,proto3" json:"order,omitempty"`
-	// order_spent_by names a backup of that member which shows that the order was carried out.
-	OrderSpentBy  string `protobuf:"bytes,41,opt,name=order_spent_by,json=orderSpentBy,proto3" json:"order_spent_by,omitempty"`
+	// order_spent_by names a backup or a directory of that member which shows that the order was carried out.
+	OrderSpentBy string `protobuf:"bytes,41,opt,name=order_spent_by,json=orderSpentBy,proto3" json:"order_spent_by,omitempty"`
+	// order_doubt is the reason why that member cannot read all its backups.
+	OrderDoubt    string `protobuf:"bytes,42,opt,name=order_doubt,json=orderDoubt,proto3" json:"order_doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1011,6 +1013,13 @@ func (x *InfoResponse) GetOrder() string {
 func (x *InfoResponse) GetOrderSpentBy() string {
 	if x != nil {
 		return x.OrderSpentBy
+	}
+	return ""
+}
+
+func (x *InfoResponse) GetOrderDoubt() string {
+	if x != nil {
+		return x.OrderDoubt
 	}
 	return ""
 }
@@ -2524,7 +2533,7 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\tcaller_id\x18\x06 \x01(\x04R\bcallerId\x12\x1f\n" +
 	"\vcaller_urls\x18\a \x03(\tR\n" +
 	"callerUrls\x12\x18\n" +
-	"\aroutine\x18\b \x01(\bR\aroutine\"\xc3\b\n" +
+	"\aroutine\x18\b \x01(\bR\aroutine\"\xe4\b\n" +
 	"\fInfoResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x1b\n" +
@@ -2564,7 +2573,9 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x03fit\x18  \x01(\bR\x03fit\x121\n" +
 	"\bcontents\x18! \x01(\v2\x15.coordd.peer.ContentsR\bcontents\x12\x14\n" +
 	"\x05order\x18( \x01(\tR\x05order\x12$\n" +
-	"\x0eorder_spent_by\x18) \x01(\tR\forderSpentBy\"\x89\x01\n" +
+	"\x0eorder_spent_by\x18) \x01(\tR\forderSpentBy\x12\x1f\n" +
+	"\vorder_doubt\x18* \x01(\tR\n" +
+	"orderDoubt\"\x89\x01\n" +
 	"\bContents\x12\x12\n" +
 	"\x04keys\x18\x01 \x01(\x03R\x04keys\x12$\n" +
 	"\x0efirst_write_ms\x18\x02 \x01(\x03R\ffirstWriteMs\x12\x1f\n" +

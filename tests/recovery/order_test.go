@@ -325,6 +325,15 @@ func TestForgottenOrder(t *testing.T) {
 			p.waits(m, "this order is spent")
 		}
 	})
+	t.Run("a snapshot from other addresses", func(t *testing.T) {
+		t.Parallel()
+		p, order, revision := restored(t, "snapshots")
+		p.awaitSnapshot(p.Members[0], revision)
+		p.Kill()
+		moved := cluster.NewMember(t, "m1", "--backup-dir", backupDir(p.Members[0]))
+		p.give(order, moved)
+		p.waits(moved, "this order is spent")
+	})
 	t.Run("the archive", func(t *testing.T) {
 		t.Parallel()
 		p, order, revision := restored(t, "archive")

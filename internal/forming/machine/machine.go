@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/coordd/coordd/datadir"
@@ -20,20 +21,26 @@ import (
 
 // Settings are those of the member. Fields without a comment are as in server.Config.
 type Settings struct {
-	Dir      datadir.Dir
-	Name     string
-	PeerURLs []string
-	// DefaultPeerURLs count if neither the other settings nor the data have an address.
-	DefaultPeerURLs []string
-	InitialCluster  string
-	Join            []string
-	Expect          int
-	Replica         bool
-	LookupHost      func(ctx context.Context, host string) ([]string, error)
+	Dir            datadir.Dir
+	Name           string
+	PeerURLs       []string
+	InitialCluster string
+	Join           []string
+	Expect         int
+	Replica        bool
+	LookupHost     func(ctx context.Context, host string) ([]string, error)
 }
 
 // lookUpTime is the time for which DNS may take to resolve a name in --join.
 const lookUpTime = 5 * time.Second
+
+// defaultPeerURL is the address of a member whose settings have none.
+const defaultPeerURL = "http://localhost:2380"
+
+// IsDefault reports whether urls has only the default address, with or without TLS.
+func IsDefault(urls []string) bool {
+	return len(urls) == 1 && strings.Replace(urls[0], "https", "http", 1) == defaultPeerURL
+}
 
 // Of returns the machine of a member, without its network.
 func Of(ctx context.Context, s Settings) rebuild.Machine {
@@ -41,11 +48,15 @@ func Of(ctx context.Context, s Settings) rebuild.Machine {
 		Dir:             s.Dir,
 		Name:            s.Name,
 		PeerURLs:        s.PeerURLs,
-		DefaultPeerURLs: s.DefaultPeerURLs,
+		DefaultPeerURLs: []string{defaultPeerURL},
 		Joins:           len(s.Join) > 0,
 		Replica:         s.Replica,
 	}
 	m.Host, _ = os.Hostname()
+	if IsDefault(m.PeerURLs) {
+		// The default is no setting, so the address in the member's data goes before it.
+		m.DefaultPeerURLs, m.PeerURLs = m.PeerURLs, nil
+	}
 	// A member with data also runs with a list that is outdated or invalid.
 	initial, _ := member.ParseInitialCluster(s.InitialCluster, "")
 	for _, other := range initial {
@@ -60,12 +71,8 @@ func Of(ctx context.Context, s Settings) rebuild.Machine {
 			m.PeerURLs = urls
 		}
 	}
-	own := slices.Concat(m.PeerURLs, m.DefaultPeerURLs)
-	if len(own) == 0 {
-		return m
-	}
 	joined := founding.Resolve(ctx, founding.Config{
-		PeerURLs:   own,
+		PeerURLs:   slices.Concat(m.PeerURLs, m.DefaultPeerURLs),
 		Join:       s.Join,
 		LookupHost: s.LookupHost,
 		Timeout:    lookUpTime,

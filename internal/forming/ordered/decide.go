@@ -37,6 +37,8 @@ type facts struct {
 // answer is what a probe has found at an address.
 type answer struct {
 	url string
+	// inDataOnly is set if the settings lack the address, so that it may have been reused.
+	inDataOnly bool
 	ask.Finding
 }
 
@@ -64,11 +66,17 @@ func wait(format string, args ...any) step {
 }
 
 // concerns reports whether an order may apply to the member with a directory.
-func concerns(o *order.Order, own rebuild.Occupant) bool { return own.Vacant || o.Names(own.Origin) }
+func concerns(o *order.Order, own rebuild.Occupant) bool {
+	return own.Vacant || own.Prepared || o.Names(own.Origin)
+}
 
 // decide returns the next step of a member that the order concerns.
 func (f *facts) decide() step {
-	f.answers = slices.DeleteFunc(slices.Clone(f.answers), f.isForeignCopy)
+	awaited := func(a answer) bool { return a.Presence == ask.Running && a.Info.Origin == f.own.Origin }
+	if f.isPreparedForResult() && slices.ContainsFunc(f.answers, awaited) {
+		return step{action: doStart}
+	}
+	f.answers = slices.DeleteFunc(slices.Clone(f.answers), f.isStranger)
 	if s, found := f.besideOthers(); found {
 		return s
 	}
@@ -97,16 +105,30 @@ func (f *facts) decide() step {
 	return f.asRebuilder()
 }
 
-// isForeignCopy reports whether a member belongs to a copy for tests that has nothing to do with the order, as on a
-// retired machine. Its raised revision would make it look like a later cluster.
-func (f *facts) isForeignCopy(a answer) bool {
-	other := lineage.Of(a.Info)
-	replaced := func(origin uint64) bool { return other.Replaces(lineage.Cluster{Origin: origin}) }
-	here := func(m *rpcpb.Member) bool {
-		return slices.ContainsFunc(m.PeerURLs, func(url string) bool { return slices.Contains(f.own.PeerURLs, url) })
+// isPreparedForResult reports whether a rejoin has prepared this member for a cluster that is not named. Until the member
+// has joined, it may be the only witness of that cluster.
+func (f *facts) isPreparedForResult() bool { return f.own.Prepared && !f.order.Names(f.own.Origin) }
+
+// isStranger reports whether a member has nothing to do with the order: it belongs to a copy for tests, or has got the
+// address of a lost member. Its revision could make it look like a later cluster.
+func (f *facts) isStranger(a answer) bool {
+	if a.Presence != ask.Running || f.order.Names(a.Info.Origin) || f.replacesNamed(a.Info) {
+		return false
 	}
-	return other.IsCopy && !f.order.Names(other.Origin) && !slices.ContainsFunc(f.order.Clusters, replaced) &&
-		!slices.ContainsFunc(slices.Concat(a.Info.Members, a.Info.Predecessor.Members), here)
+	knowsUs := f.isAmong(a.Info.Members) || f.isAmong(a.Info.Predecessor.GetMembers())
+	return !knowsUs && (a.inDataOnly || lineage.Of(a.Info).IsCopy)
+}
+
+// isAmong reports whether one of some members has an address of this one.
+func (f *facts) isAmong(members []*rpcpb.Member) bool {
+	isOwn := func(url string) bool { return slices.Contains(f.own.PeerURLs, url) }
+	return slices.ContainsFunc(members, func(m *rpcpb.Member) bool { return slices.ContainsFunc(m.PeerURLs, isOwn) })
+}
+
+// replacesNamed reports whether the cluster of a member says that it has replaced a named one.
+func (f *facts) replacesNamed(info *peerpb.InfoResponse) bool {
+	replaced := func(origin uint64) bool { return lineage.Of(info).Replaces(lineage.Cluster{Origin: origin}) }
+	return slices.ContainsFunc(f.order.Clusters, replaced)
 }
 
 // besideOthers returns the step of a member beside a running cluster that is not named.
@@ -147,9 +169,7 @@ func (f *facts) needsRejoin(info *peerpb.InfoResponse) bool {
 	}
 	// Without --join and a place in the cluster, the member would exit, or bootstrap an empty one. That includes an
 	// awaited voter if the other member has just joined, and does not know the rebuild yet.
-	isOwn := func(url string) bool { return slices.Contains(f.own.PeerURLs, url) }
-	here := func(m *rpcpb.Member) bool { return slices.ContainsFunc(m.PeerURLs, isOwn) }
-	return !f.joins && !slices.ContainsFunc(info.Members, here)
+	return !f.joins && !f.isAmong(info.Members)
 }
 
 // asRebuilder returns the step of the member that an unspent order names.
@@ -163,6 +183,12 @@ func (f *facts) asRebuilder() step {
 		case a.Presence == ask.Unclear:
 			return wait("the member at %s may run, but does not answer (%s). Stop it, or restart it with the same order",
 				a.url, status.Convert(a.Err).Message())
+		case a.Presence == ask.Damaged && f.own.Vacant && !f.order.Names(a.Info.GetOrigin()):
+			return wait("this member has no data, and the damaged files of the member at %s may be those of a later "+
+				"cluster. Restart that member with the same order, or read the plan there", a.url)
+		case a.Info.GetOrderDoubt() != "" && f.own.Vacant:
+			return wait("this member has no data, and the member at %s cannot see whether its backups show that the "+
+				"order is spent: %s", a.url, a.Info.OrderDoubt)
 		case a.Presence == ask.Down && f.own.Vacant:
 			return wait("this member has no data, so it must hear from all others that the order is not spent, and "+
 				"nothing runs at %s. Start that member with the same order, or remove its address from the settings", a.url)
@@ -194,16 +220,18 @@ func (f *facts) isLater(info *peerpb.InfoResponse) bool {
 	if info == nil || f.order.Names(info.Origin) {
 		return false
 	}
-	replaced := func(origin uint64) bool { return lineage.Of(info).Replaces(lineage.Cluster{Origin: origin}) }
-	return info.Origin != 0 && info.Revision > f.order.Seen || slices.ContainsFunc(f.order.Clusters, replaced)
+	return info.Origin != 0 && info.Revision > f.order.Seen || f.replacesNamed(info)
 }
 
 func (f *facts) isLaterBackup(b rebuild.Backup) bool {
 	return !f.order.Names(b.Origin) && b.Revision > f.order.Seen
 }
 
-// laterBackup names a backup of this member that shows a later cluster, or returns "".
-func (f *facts) laterBackup() string {
+// ownWitness names what this member has that shows a later cluster, or returns "".
+func (f *facts) ownWitness() string {
+	if f.isPreparedForResult() {
+		return "the data directory"
+	}
 	if i := slices.IndexFunc(f.backups, f.isLaterBackup); i >= 0 {
 		return f.backups[i].String()
 	}
@@ -212,7 +240,7 @@ func (f *facts) laterBackup() string {
 
 // spentBy names a witness of a later cluster, or returns "".
 func (f *facts) spentBy() string {
-	if own := f.laterBackup(); own != "" {
+	if own := f.ownWitness(); own != "" {
 		return own
 	}
 	for _, a := range f.answers {

@@ -25,11 +25,11 @@ var theOrder = &order.Order{On: "m1", Clusters: []uint64{old}, Seen: 50}
 
 func running(info *peerpb.InfoResponse) answer {
 	info.ClusterId = 7
-	return answer{"peer", ask.Finding{Presence: ask.Running, Cause: ask.Answers, Info: info}}
+	return answer{"peer", false, ask.Finding{Presence: ask.Running, Cause: ask.Answers, Info: info}}
 }
 
 func waiting(info *peerpb.InfoResponse) answer {
-	return answer{"peer", ask.Finding{Presence: ask.Ordered, Cause: ask.WithOrder, Info: info}}
+	return answer{"peer", false, ask.Finding{Presence: ask.Ordered, Cause: ask.WithOrder, Info: info}}
 }
 
 func TestDecide(t *testing.T) {
@@ -39,11 +39,11 @@ func TestDecide(t *testing.T) {
 	staged := rebuild.Occupant{Name: "m2", Vacant: true, Staged: true, PeerURLs: urls}
 	follower := rebuild.Occupant{Name: "m2", Origin: old, PeerURLs: urls}
 
-	down := answer{"peer", ask.Finding{Presence: ask.Down, Cause: ask.NoListener}}
-	hangs := answer{"peer", ask.Finding{Presence: ask.Unclear, Cause: ask.NoAnswer, Err: errors.New("timeout")}}
+	down := answer{"peer", false, ask.Finding{Presence: ask.Down, Cause: ask.NoListener}}
+	hangs := answer{"peer", false, ask.Finding{Presence: ask.Unclear, Cause: ask.NoAnswer, Err: errors.New("timeout")}}
 	obeys := waiting(&peerpb.InfoResponse{Order: theOrder.String()})
 	damaged := func(origin uint64) answer {
-		return answer{"peer", ask.Finding{Presence: ask.Damaged, Cause: ask.WithWAL, Info: &peerpb.InfoResponse{Origin: origin}}}
+		return answer{"peer", false, ask.Finding{Presence: ask.Damaged, Cause: ask.WithWAL, Info: &peerpb.InfoResponse{Origin: origin}}}
 	}
 	named := func(url string) answer {
 		members := []*rpcpb.Member{{Name: "m1"}}
@@ -69,6 +69,11 @@ func TestDecide(t *testing.T) {
 			{Kind: kind, Path: "other", Origin: origin, Revision: revision},
 		}
 	}
+	prepared := rebuild.Occupant{Name: "m2", Origin: result, Prepared: true, PeerURLs: urls}
+	reused := descendant
+	reused.inDataOnly = true
+	unreadable := answer{Finding: ask.Finding{Presence: ask.Damaged, Cause: ask.WithoutWAL}}
+	doubts := waiting(&peerpb.InfoResponse{Order: theOrder.String(), OrderDoubt: "not mounted"})
 	before := backups(rebuild.Archive, stranger, 50)
 	archived, saved := backups(rebuild.Archive, grandchild, 51), backups(rebuild.Snapshot, result, 51)
 	some := func(all ...answer) []answer { return all }
@@ -94,6 +99,13 @@ func TestDecide(t *testing.T) {
 		"copy in this place":    {facts{own: survivor, answers: some(copyAt(urls))}, doRejoin, ""},
 		"old image, snapshot":   {facts{own: survivor, backups: saved}, doWait, "spent"},
 		"old image, restores":   {facts{own: survivor, backups: archived, restores: true}, doWait, "spent"},
+		"reused address":        {facts{own: survivor, answers: some(reused)}, doRebuild, ""},
+		"prepared":              {facts{own: prepared, answers: some(unfinished)}, doStart, ""},
+		"prepared, result lost": {facts{own: prepared, answers: some(obeys)}, doWait, "spent"},
+		"prepared, replaced":    {facts{own: prepared, answers: some(descendant)}, doRejoin, ""},
+		"wiped, unknown files":  {facts{own: wiped, backups: before, answers: some(unreadable)}, doWait, "damaged files"},
+		"wiped, doubt":          {facts{own: wiped, backups: before, answers: some(doubts)}, doWait, "not mounted"},
+		"survivor, doubt":       {facts{own: survivor, answers: some(doubts, unreadable)}, doRebuild, ""},
 		"lost disks":            {facts{own: wiped, backups: before, answers: some(obeys, obeys)}, doRebuild, ""},
 		"wiped, silence":        {facts{own: wiped, backups: before, answers: some(obeys, down)}, doWait, "nothing runs at"},
 		"wiped, no DNS":         {facts{own: wiped, backups: before, unresolved: true}, doWait, "DNS"},

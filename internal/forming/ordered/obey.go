@@ -205,7 +205,11 @@ func (w *waiter) askOthers(ctx context.Context) {
 	}
 	w.answers = nil
 	for _, a := range ask.All(ctx, 4*answerTime, addresses, probe) {
-		w.answers = append(w.answers, answer{cmp.Or(a.To.Dial, a.To.URL), a.Value})
+		w.answers = append(w.answers, answer{
+			url:        cmp.Or(a.To.Dial, a.To.URL),
+			inDataOnly: !slices.Contains(w.machine.Addresses, a.To),
+			Finding:    a.Value,
+		})
 	}
 }
 
@@ -219,7 +223,11 @@ func (w *waiter) describe() {
 		PeerUrls:     w.own.PeerURLs,
 		Blank:        true,
 		Order:        w.Order.String(),
-		OrderSpentBy: strings.ToValidUTF8(w.laterBackup(), "?"),
+		OrderSpentBy: strings.ToValidUTF8(w.ownWitness(), "?"),
+	}
+	if w.unreadable != nil {
+		// A refusal travels in a header.
+		info.OrderDoubt = strings.ToValidUTF8(fmt.Sprintf("%.500s", keytext.OneLine(w.unreadable.Error())), "?")
 	}
 	if w.own.Index != 0 {
 		info.Spans = []*peerpb.Span{{Term: w.own.Term, Last: w.own.Index}}

@@ -368,3 +368,15 @@ func TestWALWithoutFurtherWritesIsNotNewer(t *testing.T) {
 		}
 	}
 }
+
+func TestWALWithoutItsDataDirectoryCounts(t *testing.T) {
+	own := dir(1, "111")
+	for id, want := range map[uint64]Guard{2: guardNewer, 9: ""} {
+		lone := waitsWithDamage(4, 1)
+		lone.peerInfo.Origin, lone.peerInfo.MemberId = 0, id
+		f := facts{own: own, sources: []*Source{own}, peers: []peer{lone}}
+		if _, err := f.decide(); guardOf(err) != want {
+			t.Errorf("beside the WAL of member %d: got %v", id, err)
+		}
+	}
+}

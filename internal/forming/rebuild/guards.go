@@ -310,7 +310,10 @@ func (f *facts) checkNewest(chosen *Source) error {
 		}
 		// A running member gets ahead of its own WAL as the survey has read it.
 		itself := chosen.Running && p.peerInfo.MemberId == uint64(chosen.id)
-		return ahead && p.belongsTo(chosen) && !itself || p.replaces(chosen) && !p.peerInfo.Aside
+		// A WAL that has lost its data directory shows no origin.
+		isMember := func(m *member.Member) bool { return uint64(m.ID) == p.peerInfo.MemberId }
+		loneWAL := p.waits && p.peerInfo.Origin == 0 && slices.ContainsFunc(f.membersOf(chosen), isMember)
+		return ahead && (p.belongsTo(chosen) || loneWAL) && !itself || p.replaces(chosen) && !p.peerInfo.Aside
 	})
 	if !found {
 		return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/member"
 )
 
 // Occupant describes what the directory of a stopped member has.
@@ -24,6 +25,8 @@ type Occupant struct {
 	Origin uint64
 	// Vacant is set if nothing readable shows data or a cluster.
 	Vacant bool
+	// Prepared is set if Rejoin has prepared it, and the member has not joined yet.
+	Prepared bool
 	// Staged is set if a command was interrupted before its first move. Without a member, a start refuses that.
 	Staged bool
 	// Member and Cluster are its ids. Index and Term are those of its last entry, or 0 if that is unknown.
@@ -72,6 +75,7 @@ func (m Machine) Occupant(ctx context.Context) (Occupant, error) {
 	switch {
 	case seed.Rejoin != nil:
 		o.Origin = seed.Rejoin.Origin
+		o.Prepared = o.Origin != 0
 		o.Others = append(o.Others, seed.Rejoin.PeerURLs...)
 	case seed.Name != "":
 		// Restored data have the origin of their backup until they start.
@@ -93,7 +97,7 @@ type Backup struct {
 // String returns the kind and the path.
 func (b Backup) String() string { return fmt.Sprintf("the %s %s", b.Kind, b.Path) }
 
-// Backups lists the timelines of o.Archive, the snapshots in o.BackupDir that are no neighbour's, and a snapshot that
+// Backups lists the timelines of o.Archive, the snapshots in o.BackupDir that may be of this place, and one that
 // o.Use names. The member needs PeerURLs. With an error, the result has what could be read.
 func (m Machine) Backups(ctx context.Context, o Options) (all []Backup, err error) {
 	r := &rebuilding{Machine: m, Options: o}
@@ -103,7 +107,7 @@ func (m Machine) Backups(ctx context.Context, o Options) (all []Backup, err erro
 	archiveErr := r.listArchive(ctx)
 	files, err := r.peekAll(ctx)
 	found := r.sortOut(files, nil, r.timelines)
-	sources := slices.Concat(r.timelines, found.own, found.replaced)
+	sources := slices.Concat(r.timelines, r.witnessesIn(found))
 	if info, err := os.Stat(o.Use); err == nil && info.Mode().IsRegular() {
 		chosen := &Source{Kind: Snapshot, Path: o.Use}
 		// The rebuild reports a file that cannot be read.
@@ -116,6 +120,18 @@ func (m Machine) Backups(ctx context.Context, o Options) (all []Backup, err erro
 		}
 	}
 	return all, errors.Join(archiveErr, err)
+}
+
+// witnessesIn returns the snapshots of clusters that have run here. If there are none, the members may have new addresses,
+// as containers do, so this member's name has to do.
+func (m *Machine) witnessesIn(found sorted) []*Source {
+	if here := slices.Concat(found.own, found.replaced); len(here) > 0 {
+		return here
+	}
+	hasName := func(listed *member.Member) bool { return listed.Name == m.Name }
+	return slices.DeleteFunc(slices.Clone(found.neighbours), func(s *Source) bool {
+		return !slices.ContainsFunc(s.members, hasName)
+	})
 }
 
 // listArchive sets the timelines, if there is an archive.

@@ -3,6 +3,8 @@ package rebuild
 // This file translates between the options of a rebuild and an order.
 
 import (
+	"cmp"
+	"context"
 	"net/url"
 	"slices"
 
@@ -36,6 +38,15 @@ func OptionsOf(o *order.Order) (options Options, err error) {
 	return options, err
 }
 
+// offerOrder adds the order to the plan of a dry run, unless the machine cannot carry it out. An order stops all members.
+func (r *rebuilding) offerOrder(ctx context.Context, chosen *Source, s *swap) error {
+	if err := cmp.Or(s.checkMounts(), r.checkSpace(ctx, chosen.stored())); err != nil {
+		return err
+	}
+	r.plan.Order = r.order(chosen)
+	return nil
+}
+
 // order returns the text of the order that carries out the plan of a dry run, or "" if no order can.
 func (r *rebuilding) order(chosen *Source) string {
 	o := order.Order{
@@ -63,7 +74,7 @@ func (r *rebuilding) order(chosen *Source) string {
 		// --use snapshot could mean a later file by then.
 		o.Use = r.explicit.Path
 	}
-	for _, s := range slices.Concat(r.sources, r.timelines, r.superseded) {
+	for _, s := range slices.Concat(r.sources, r.timelines, r.witnesses) {
 		o.Seen = max(o.Seen, s.Revision)
 	}
 	for _, p := range r.peers {

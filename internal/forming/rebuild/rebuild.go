@@ -106,8 +106,8 @@ type rebuilding struct {
 	replaced string
 	// unusedUndo is set if that command was an undo.
 	unusedUndo bool
-	// superseded has the snapshots in Plan.PassedOver.Replaced.
-	superseded []*Source
+	// witnesses has the snapshots that can show that an order is spent.
+	witnesses []*Source
 }
 
 // Rebuild replaces the member of a machine by the only member of a new cluster, which has the best available data.
@@ -266,9 +266,9 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 		r.describe(chosen, r.expectedState(chosen))
 		refusal, refused := errors.AsType[*Refusal](err)
 		r.plan.Preview = r.DryRun && refused && refusal.Guard == guardServes && r.byChoice() && chosen.Problem == ""
-		if r.DryRun && err == nil || r.plan.Preview {
-			r.plan.Order = r.order(chosen)
-		}
+	}
+	if r.plan.Preview {
+		return errors.Join(err, r.offerOrder(ctx, chosen, swap))
 	}
 	if err != nil {
 		return err
@@ -282,7 +282,7 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 	}
 	if r.DryRun {
 		r.previewSessions(ctx, chosen.stored())
-		return r.checkSpace(ctx, chosen.stored())
+		return r.offerOrder(ctx, chosen, swap)
 	}
 	if r.Confirm != nil {
 		if err := r.Confirm(&r.plan); err != nil {

@@ -69,7 +69,7 @@ func (r *rebuilding) addSnapshots(ctx context.Context) error {
 		added = append(added, s)
 	}
 	r.moveArchiveBehind(added)
-	r.superseded = found.replaced
+	r.witnesses = r.witnessesIn(found)
 	r.plan.PassedOver = PassedOver{pathsOf(found.neighbours), pathsOf(found.replaced), pathsOf(found.unreadable)}
 	if r.Use != string(Snapshot) {
 		return nil

@@ -186,30 +186,18 @@ func (o *machineFlags) warnOfDefaults(w *output.Lines, peerURLs []string) {
 	}
 }
 
-// isDefaultPeerURL reports whether urls has only the default address, with or without TLS.
-func isDefaultPeerURL(urls []string) bool {
-	return len(urls) == 1 && strings.Replace(urls[0], "https", "http", 1) == embed.DefaultPeerURL
-}
-
 // settingsOf translates the settings of a member.
 func settingsOf(c *embed.Config) machine.Settings {
-	s := machine.Settings{
-		Dir:             datadir.Dir{Root: c.Dir, WAL: c.WALDir},
-		Name:            c.Name,
-		PeerURLs:        c.AdvertisePeerURLs,
-		DefaultPeerURLs: []string{embed.DefaultPeerURL},
-		InitialCluster:  c.InitialCluster,
-		Join:            c.Join,
-		Expect:          c.Expect,
-		Replica:         c.Replica,
-		LookupHost:      nettimeout.LookupHost,
+	return machine.Settings{
+		Dir:            datadir.Dir{Root: c.Dir, WAL: c.WALDir},
+		Name:           c.Name,
+		PeerURLs:       c.AdvertisePeerURLs,
+		InitialCluster: c.InitialCluster,
+		Join:           c.Join,
+		Expect:         c.Expect,
+		Replica:        c.Replica,
+		LookupHost:     nettimeout.LookupHost,
 	}
-	if isDefaultPeerURL(s.PeerURLs) {
-		// The default is no setting.
-		s.DefaultPeerURLs = s.PeerURLs
-		s.PeerURLs = nil
-	}
-	return s
 }
 
 // machineOf returns the machine of a member, with its network.

@@ -207,7 +207,7 @@ func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error
 	}
 	plan, err := rebuild.Rebuild(cmd.Context(), m, o.options)
 	pause()
-	if o.unlikeStart || err != nil && !plan.Preview {
+	if o.unlikeStart {
 		plan.Order = ""
 	}
 	warnOfClockInSources(cmd, plan) // a refusal and a dry run ask no question

@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/forming/machine"
 	"github.com/coordd/coordd/internal/forming/rebuild"
 )
 
@@ -109,7 +110,7 @@ func NewRejoin(s *Settings, cluster Cluster) *cobra.Command {
 // warnOfLocalhost warns if the member would join with the default address. That is right only if all members share one
 // machine, and otherwise shows that a part of the settings is missing.
 func warnOfLocalhost(cmd *cobra.Command, m rebuild.Machine, p *rebuild.RejoinPlan) {
-	if len(m.PeerURLs) == 0 && !p.Member && isDefaultPeerURL(p.PeerURLs) {
+	if len(m.PeerURLs) == 0 && !p.Member && machine.IsDefault(p.PeerURLs) {
 		terminal.Warn(cmd, fmt.Sprintf("this member has the default address %s, which other machines cannot reach: "+
 			"unless that is right, give all its settings with --env-file, --config-file, --from-pid, or after --",
 			p.PeerURLs[0]))
