@@ -80,8 +80,8 @@ func TestLobbyWithHangingDisk(t *testing.T) {
 		}}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if end := walEnd(ctx, hangs, &peerpb.InfoRequest{Report: true}); end != nil || ctx.Err() != nil {
-			t.Errorf("got %v, and the caller has %v", end, ctx.Err())
+		if got := waiterOf(ctx, hangs, &peerpb.InfoRequest{Report: true}); got != nil || ctx.Err() != nil {
+			t.Errorf("got %v, and the caller has %v", got, ctx.Err())
 		}
 	})
 }
