@@ -60,6 +60,30 @@ var bugs = []bug{
 		scene: cutHolder,
 		want:  errEvents,
 	},
+	{
+		name:  "observer-reports-the-newest-key",
+		file:  "_observe.py",
+		old:   "leader = min(candidates",
+		new:   "leader = max(candidates",
+		scene: revokeHolder,
+		want:  errLeaders,
+	},
+	{
+		name:  "job-is-always-due",
+		file:  "_period.py",
+		old:   "due = decide(last, self._period, resting, now)",
+		new:   "due = now",
+		scene: cutHolder,
+		want:  errPeriod,
+	},
+	{
+		name:  "registers-the-first-value-again",
+		file:  "_register.py",
+		old:   "lease = await self._create(value)",
+		new:   `lease = await self._create(encode("0"))`,
+		scene: cutHolder,
+		want:  errOldValue,
+	},
 }
 
 // plant returns a copy of the source with the bug.

@@ -26,13 +26,14 @@ var (
 type tenure struct {
 	holder   string
 	token    int64
+	shared   bool
 	from, to time.Duration
 }
 
-// tenures returns the work of a contender in order.
-func (r *run) tenures(c *contender) (all []tenure) {
-	for _, line := range r.lines(c, "work") {
-		next := tenure{holder: c.name}
+// tenures returns the work of a contender in order. The word is that of its lines, "work" or "read".
+func (r *run) tenures(c *contender, word string) (all []tenure) {
+	for _, line := range r.lines(c, word) {
+		next := tenure{holder: c.name, shared: word == "read"}
 		must.Get(fmt.Sscan(line, &next.token, &next.from))(r.t)
 		if len(all) == 0 || all[len(all)-1].token != next.token {
 			all = append(all, next)
@@ -53,7 +54,15 @@ func (r *run) latest(c *contender) (last tenure) {
 // check returns the first violation of each check so far.
 func (r *run) check() error {
 	history := r.history(r.mark())
-	return errors.Join(r.checkWork(), r.checkWrites(history), r.checkWatches(history))
+	return errors.Join(
+		r.checkWork(),
+		r.checkWrites(history),
+		r.checkWatches(history),
+		r.checkTransactions(history),
+		r.checkObservers(history),
+		r.checkJob(history),
+		r.checkRegistrations(history),
+	)
 }
 
 // history returns the events of the run up to a mark, as etcd's client sees them.
@@ -71,19 +80,31 @@ func (r *run) history(mark int64) (all []*clientv3.Event) {
 	return nil
 }
 
+// checkWork checks that only readers have worked at the same time.
 func (r *run) checkWork() error {
 	var all []tenure
 	for _, c := range r.contenders {
-		all = append(all, r.tenures(c)...)
+		all = slices.Concat(all, r.tenures(c, "work"), r.tenures(c, "read"))
 	}
 	slices.SortFunc(all, func(a, b tenure) int { return cmp.Compare(a.token, b.token) })
-	var previous tenure
+	// The writer is the last exclusive holder, and the latest is the holder of any kind that has worked last.
+	var writer, latest tenure
 	for _, next := range all {
+		previous := latest
+		if next.shared {
+			previous = writer
+		}
 		if next.from <= previous.to || next.token == previous.token {
 			return fmt.Errorf("%w: %+v and %+v", errOverlap, previous, next)
 		}
-		if !r.revoked[next.token] {
-			previous = next
+		if r.revoked[next.token] {
+			continue
+		}
+		if !next.shared {
+			writer = next
+		}
+		if next.to > latest.to {
+			latest = next
 		}
 	}
 	r.d.Logf("%d tenures do not overlap", len(all))

@@ -26,8 +26,9 @@ const (
 )
 
 const (
-	ttl  = 10 * time.Second
-	step = 100 * time.Millisecond
+	ttl       = 10 * time.Second
+	jobPeriod = 10 * time.Second
+	step      = 100 * time.Millisecond
 )
 
 // contender is one process. After a kill, a new contender takes its place.
@@ -114,10 +115,21 @@ func contendInGo(prefix, stay string) {
 	if err != nil {
 		log.Fatal(err)
 	}
+	go offerJob(c, prefix+"job")
 	for {
 		if err := holdOnce(context.Background(), c, prefix, stay); err != nil {
 			log.Print(err)
 			time.Sleep(step)
+		}
+	}
+}
+
+// offerJob competes with the contenders in Python for the runs of a job.
+func offerJob(c *client.Client, name string) {
+	work := func(context.Context) error { return nil }
+	for range time.Tick(jobPeriod / 4) {
+		if _, err := concurrency.OncePer(context.Background(), c, name, jobPeriod, work); err != nil {
+			log.Print(err)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import pytest
 from members import LIMIT, ROOT, Cluster, Relay, clear_variables
 
 import coordd
+from coordd import _calls
 
 clear_variables()
 
@@ -64,6 +65,12 @@ def long_leases(monkeypatch):
     """Raises the default TTL, so that no lock is lost on a busy machine, and no expiry hides a missing release."""
     for call in coordd.Client.lock, coordd.Client.semaphore, coordd.Client.election:
         monkeypatch.setitem(call.__kwdefaults__, "ttl", 10 * LIMIT)
+
+
+@pytest.fixture
+def patient(monkeypatch):
+    """Raises the timeout of an attempt, so that a busy machine causes no further attempts and connections."""
+    monkeypatch.setattr(_calls.Caller.retry, "__defaults__", (None, LIMIT, False))
 
 
 @pytest.fixture

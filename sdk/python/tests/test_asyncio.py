@@ -2,7 +2,7 @@ import asyncio
 import inspect
 
 import pytest
-from members import LIMIT
+from members import LIMIT, eventually
 
 import coordd
 from coordd import _http
@@ -113,7 +113,7 @@ def test_impatient_caller_leaves_a_frozen_member(run, relay, shared):
     run(test, [relay.url, *shared.urls])
 
 
-def test_burst_of_calls(run, relay, name):
+def test_burst_of_calls(run, relay, name, patient):
     async def test(c):
         revisions = await asyncio.gather(*(c.put(name, "") for _ in range(50)))
         assert len(set(revisions)) == (await c.get(name)).version == 50
@@ -143,11 +143,12 @@ def test_second_reader_of_a_watch_is_refused(run, name):
     run(test)
 
 
-def test_burst_of_calls_has_few_connections(run, relay):
+def test_burst_of_calls_has_few_connections(run, relay, patient):
     async def test(c):
         assert all(await asyncio.gather(*(c.get("ready") for _ in range(3 * _http.MAX_IDLE))))
         assert relay.connections == _http.MAX_IDLE
 
+    relay.up = lambda data: eventually(lambda: relay.connections >= _http.MAX_IDLE) and data
     run(test, [relay.url])
 
 

@@ -280,6 +280,31 @@ def test_end_of_the_event_loop_ends_the_client(shared, other, name):
     assert held.remaining == 0
 
 
+FINALIZERS = """
+import sys, coordd
+name = sys.argv[1]
+c = coordd.Client(timeout=90)
+
+def rows():
+    with c.lock(name, ttl=600):
+        yield
+
+class Service:
+    def __del__(self):
+        c.close()
+
+unfinished = rows()
+next(unfinished)
+service = Service()
+c.register(name + "/me", "", ttl=600)
+"""
+
+
+def test_finalizers_release_at_the_exit(python, other, name):
+    assert python(FINALIZERS, name).wait(2 * LIMIT) == 0
+    assert not list(other.list(name))
+
+
 VIEW = """
 import asyncio, os, queue, sys, coordd
 name, kind = sys.argv[1:]
@@ -338,7 +363,8 @@ def test_view_works_after_a_fork(python, other, name, kind):
 CHILD = """
 import gc, os, sys, coordd
 name = sys.argv[1]
-c = coordd.Client(sys.argv[2])
+coordd._calls.Caller.retry.__defaults__ = None, 90, False
+c = coordd.Client(sys.argv[2], timeout=90)
 events = c.watch(name)
 c.put(name, "before")
 if not os.fork():

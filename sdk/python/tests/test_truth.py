@@ -3,6 +3,7 @@
 import asyncio
 import json
 import re
+import time
 
 import pytest
 from members import LIMIT, eventually
@@ -16,7 +17,7 @@ def answer(status, message, code):
     return b"HTTP/1.1 %d No\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body)
 
 
-def test_cancelled_calls_do_not_move_the_client(shared, relay):
+def test_cancelled_calls_do_not_move_the_client(shared, relay, patient):
     async def main():
         async with coordd.AsyncClient([*shared.urls, relay.url], timeout=LIMIT) as c:
             for _ in range(20):
@@ -35,7 +36,7 @@ def test_large_request_is_refused(c, name, size):
         c.put(name, bytes(size))
 
 
-def test_member_without_a_leader_has_applied_nothing(start, connect):
+def test_member_without_a_leader_has_applied_nothing(start, connect, patient):
     cluster = start(size=2)
     cluster.members[1].kill()
     c = connect(cluster.urls[0], timeout=1)
@@ -58,10 +59,17 @@ def test_member_without_a_leader_has_applied_nothing(start, connect):
         ("etcdserver: request timed out", coordd.UnknownOutcome),
     ],
 )
-def test_only_a_refusal_settles_a_write(connect, relay, name, message, outcome):
+def test_only_a_refusal_settles_a_write(connect, relay, name, message, outcome, patient):
     relay.down = lambda _: answer(503, message, 14)
     with pytest.raises(outcome, match=message):
-        connect(relay.url, timeout=3).put(name, "")
+        connect(relay.url, timeout=5).put(name, "")
+
+
+def test_last_attempt_has_time_for_its_refusal(connect, relay, name, patient):
+    """Without a minimum, the time of the last attempt would be shorter than the delay of its response."""
+    relay.down = lambda _: time.sleep(0.5) or answer(503, "etcdserver: no leader", 14)
+    with pytest.raises(coordd.Unavailable, match="no leader"):
+        connect(relay.url, timeout=5.25).put(name, "")
 
 
 def test_idle_connection_that_has_ended_is_not_used(start, connect):
@@ -92,7 +100,7 @@ def test_ca_from_the_variable_of_openssl(start, connect, tmp_path, monkeypatch):
     assert c.once_per("app/job", 3600, lambda _: None)
 
 
-def test_pages_fit_the_values(connect, relay, name, monkeypatch):
+def test_pages_fit_the_values(connect, relay, name, monkeypatch, patient):
     monkeypatch.setattr(_keys, "PAGE_BYTES", 50_000)
     monkeypatch.setattr(_keys, "MAX_PAGE_BYTES", 150_000)
     c = connect(relay.url)
@@ -110,7 +118,7 @@ def test_late_page_is_followed_by_a_shorter_one(connect, relay, name):
     assert [entry.key for entry in connect(relay.url).list("ready")] == ["ready"]
 
 
-def test_idle_connections_are_bounded(shared, relay, background, monkeypatch):
+def test_idle_connections_are_bounded(shared, relay, background, monkeypatch, patient):
     monkeypatch.setattr(_http, "MAX_IDLE", 2)
     with coordd.Client(relay.url, timeout=LIMIT) as c:
         relay.up = lambda data: eventually(lambda: relay.connections >= 5) and data

@@ -213,6 +213,7 @@ class Caller:
         start = _clock.now()
         misfits: dict[str, Failure] = {}
         slow = 0
+        least = 0.0
         for count in itertools.count(1):
             if not cleanup or self.inherited:
                 self.check_open()
@@ -221,10 +222,14 @@ class Caller:
             if left <= 0:
                 break
             url = self._current
+            # After two slow attempts, the request itself may need more time.
+            allowed = max(min(timeout * 2 ** (slow // 2), left), least)
             try:
-                # After two slow attempts, the request itself may need more time.
-                return await self._as_user(attempt, url, min(timeout * 2 ** (slow // 2), left))
+                return await self._as_user(attempt, url, allowed)
             except Failure as failure:
+                # While members refuse a write, a last attempt without time for the refusal would leave it in doubt.
+                refused = isinstance(failure, NotSent) and _clock.now() - began < allowed / 2
+                least = min(timeout, patience) / 2 if refused else 0
                 if isinstance(failure, Misfit):
                     misfits[url] = failure
                 # A rejected certificate sometimes looks like a broken connection, which says less.

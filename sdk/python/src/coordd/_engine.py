@@ -1,7 +1,7 @@
 """The thread that owns the state of a client. _core explains why there is one.
 
-Other threads use only Engine.submit, Engine.start, and the flag and the result of a task. Everything else belongs to
-the engine's thread, whose tasks switch only at an await.
+Other threads use only submit, start and abandon, and the flag and the result of a task. Everything else belongs to the
+engine's thread, whose tasks switch only at an await.
 
 This is no event loop of asyncio, because a forked child would share its epoll, gevent would show it to all greenlets,
 and its rules for cancellation differ between versions of Python.
@@ -73,6 +73,7 @@ class Engine:
         self.closed = False
         self.task: Task[Any] | None = None
         self._on_tick = on_tick
+        self._tick = 0.0
         self._pid = os.getpid()
         self._running = threading.Lock()
         self._thread: int | None = None
@@ -115,6 +116,22 @@ class Engine:
     def abandon(self, task: Task[Any]) -> None:
         """Lets the engine cancel a task whose caller has left. The task need not have been started."""
         self.submit(lambda: self.cancel(task, Closed("the caller has left")))
+
+    def run_at_exit(self, task: Task[Any], deadline: float) -> None:
+        """Runs a task on the caller's thread. A finalizing interpreter has stopped the engine's thread for good."""
+        stopped = self._selector
+        self._selector = Selector()
+        for key in list(stopped.get_map().values()):
+            self._selector.register(key.fd, key.events, key.data)
+        self._thread = threading.get_ident()
+        try:
+            self._step(task)
+            # If the thread has stopped in the middle of a step, the task may never end.
+            while not task.ended and _clock.now() < deadline:
+                self._poll()
+                self._work()
+        finally:
+            self._thread = None
 
     def spawn(self, job: Job[T]) -> Task[T]:
         """Starts a task, and runs it until its first wait. Unexpected exceptions go to the log."""
@@ -207,25 +224,29 @@ class Engine:
                 return
 
     def _loop(self) -> None:
-        tick = busy = _clock.now()
+        busy = _clock.now()
         while True:
-            if not self._bell:
-                self._make_bell()
-            for _ in range(len(self._inbox)):
-                self._call(self._inbox.popleft())
-            now = _clock.now()
-            if not tick <= now < tick + TICK:
-                tick = now
-                self._call(self._on_tick)
+            self._work()
             if self._deadlines or self._inbox:
-                busy = now
-            elif self.closed or now > busy + _LINGER:
+                busy = _clock.now()
+            elif self.closed or _clock.now() > busy + _LINGER:
                 return
-            first = min(self._deadlines.values(), default=FOREVER)
-            self._poll(0 if self._inbox else min(first, tick + TICK) - now)
+            self._poll()
 
-    def _poll(self, timeout: float) -> None:
+    def _work(self) -> None:
+        """Calls the submitted functions, and on_tick if that is due."""
+        if not self._bell:
+            self._make_bell()
+        for _ in range(len(self._inbox)):
+            self._call(self._inbox.popleft())
+        if not self._tick <= _clock.now() < self._tick + TICK:
+            self._tick = _clock.now()
+            self._call(self._on_tick)
+
+    def _poll(self) -> None:
         """Waits for descriptors, and runs the tasks whose wait has ended."""
+        first = min(self._deadlines.values(), default=FOREVER)
+        timeout = 0 if self._inbox else min(first - _clock.now(), TICK)
         ready = []
         for key, _ in self._selector.select(timeout):
             if key.data:

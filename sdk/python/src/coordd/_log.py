@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable
 
 from . import _clock
-from ._waits import Flag
+from ._waits import Flag, start_thread
 
 MAX_RECORDS = 1000
 
@@ -33,7 +33,7 @@ class Worker:
         done = Flag()
         try:
             if not self._started:
-                threading.Thread(target=self._serve, name=f"coordd {self._name}", daemon=True).start()
+                start_thread(self._name, self._serve)
                 self._started = True
         except RuntimeError:
             function()

@@ -3,14 +3,14 @@
 import contextlib
 import inspect
 import sys
-import threading
 from collections.abc import Callable
 from typing import TypeVar
 
+from . import _clock
 from ._core import Callback, Core, Resource
 from ._engine import Task
 from ._log import Worker, log
-from ._waits import Flag, Job, NoThread
+from ._waits import Flag, Job, NoThread, start_thread
 
 T = TypeVar("T")
 
@@ -42,6 +42,9 @@ def finish(core: Core, job: Job[T]) -> T | None:
         job.close()
         return None
     task = Task(job)
+    if sys.is_finalizing() and not core.engine.current():
+        core.engine.run_at_exit(task, _clock.after(core.caller.settings.timeout))
+        return task.result()
     # An engine without a thread has no leases.
     with contextlib.suppress(NoThread):
         core.engine.start(task)
@@ -95,9 +98,9 @@ class Threads:
 
     def notify(self, callback: Callback, argument: object) -> None:
         try:
-            threading.Thread(target=_call, args=(callback, argument), name="coordd on_lost", daemon=False).start()
+            start_thread("on_lost", lambda: _call(callback, argument), daemon=False)
         except RuntimeError:
-            # The process has too many threads, or is exiting. The callback must still stop the work.
+            # The callback must still stop the work.
             _call(callback, argument)
 
     def callbacks(self) -> _Callbacks:

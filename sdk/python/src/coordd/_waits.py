@@ -113,6 +113,14 @@ class NoThread(RuntimeError):
     """The process has too many threads, or is exiting."""
 
 
+def start_thread(name: str, function: Callable[[], None], daemon: bool = True) -> None:
+    """Starts a thread, or raises RuntimeError. The caller must be safe from signal handlers."""
+    # Python 3.11 would wait forever for the thread.
+    if sys.is_finalizing():
+        raise NoThread("the interpreter is exiting")
+    threading.Thread(target=function, name=f"coordd {name}", daemon=daemon).start()
+
+
 def start_once(running: _thread.LockType, name: str, function: Callable[[], None]) -> None:
     """Runs a function in a daemon thread, unless running is locked. The thread locks it, and the function unlocks it.
 
@@ -125,7 +133,7 @@ def start_once(running: _thread.LockType, name: str, function: Callable[[], None
         started.set()
         if first:
             try:
-                threading.Thread(target=function, name=f"coordd {name}", daemon=True).start()
+                start_thread(name, function)
             except RuntimeError:
                 function()
 
