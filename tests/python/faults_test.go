@@ -71,5 +71,6 @@ func testFaults(t *testing.T, secret bool, kinds []string) {
 		}
 	}
 	r.awaitTurns()
+	r.awaitObservers()
 	must.OK(t, r.check())
 }

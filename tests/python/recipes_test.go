@@ -2,7 +2,6 @@ package python
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -68,18 +67,24 @@ func (r *run) leaders(history []*clientv3.Event) []string {
 	return slices.Compact(all)
 }
 
-// byNumber compares tokens in decimal.
-func byNumber(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) }
+// awaitObservers waits until each observer has a leader that is not older than the present one.
+func (r *run) awaitObservers() {
+	var token int64
+	for _, c := range r.contenders {
+		token = max(token, r.latest(c).token)
+	}
+	reached := func(line string) bool { return must.Get(strconv.ParseInt(line, 10, 64))(r.t) >= token }
+	for _, c := range r.living() {
+		if c.kind != golang {
+			r.await("the leaders of "+c.name, func() bool { return slices.ContainsFunc(r.lines(c, "leader"), reached) })
+		}
+	}
+}
 
-// checkObservers checks that each observer has all leaders from its first on, up to the last of the history.
+// checkObservers checks that each observer has all leaders from its first on, as far as both it and the history go.
 func (r *run) checkObservers(history []*clientv3.Event) error {
 	all := r.leaders(history)
-	last := slices.MaxFunc(all, byNumber)
 	for _, c := range r.contenders {
-		r.await("the leaders of "+c.name, func() bool {
-			reached := func(token string) bool { return byNumber(token, last) >= 0 }
-			return c.killed || c.kind == golang || slices.ContainsFunc(r.lines(c, "leader"), reached)
-		})
 		got := r.lines(c, "leader")
 		if len(got) > 0 && got[0] == "0" {
 			got = got[1:]

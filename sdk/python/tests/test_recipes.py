@@ -115,8 +115,9 @@ def test_observe(c, connect, relay, shared, name, background):
     assert len(reader.result(LIMIT)) == 6
 
 
-def test_update_survives_an_outage(c, connect, relay, shared, name):
-    registration = connect(relay.url, timeout=5).register(name, "starting", ttl=600)
+def test_update_survives_an_outage(c, connect, relay, shared, name, monkeypatch):
+    client = connect(relay.url)
+    registration = client.register(name, "starting", ttl=600)
     registration.update("ready")
     assert c.get(name).text == "ready"
     with pytest.raises(coordd.Refused, match="too large"):
@@ -125,7 +126,8 @@ def test_update_survives_an_outage(c, connect, relay, shared, name):
     assert eventually(lambda: c.get(name)).text == "ready"
     relay.cut()
     shared.cli("lease", "revoke", f"{c.get(name).lease:x}")
-    with pytest.raises(coordd.UnknownOutcome, match="keeps trying"):
+    with monkeypatch.context() as patch, pytest.raises(coordd.UnknownOutcome, match="keeps trying"):
+        patch.setitem(vars(client._settings), "timeout", 1)
         registration.update("draining")
     with c.watch(name) as events:
         relay.heal()

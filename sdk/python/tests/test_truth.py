@@ -72,11 +72,12 @@ def test_last_attempt_has_time_for_its_refusal(connect, relay, name, patient):
         connect(relay.url, timeout=5.25).put(name, "")
 
 
-def test_idle_connection_that_has_ended_is_not_used(start, connect):
+def test_idle_connection_that_has_ended_is_not_used(start, connect, monkeypatch):
     cluster = start()
-    c = connect(cluster.urls, timeout=5)
+    c = connect(cluster.urls)
     c.put("k", "")
     cluster.close()
+    monkeypatch.setitem(vars(c._settings), "timeout", 1)
     with pytest.raises(coordd.Unavailable):
         c.put("k", "")
 

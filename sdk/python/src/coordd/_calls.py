@@ -227,9 +227,9 @@ class Caller:
             try:
                 return await self._as_user(attempt, url, allowed)
             except Failure as failure:
-                # While members refuse a write, a last attempt without time for the refusal would leave it in doubt.
-                refused = isinstance(failure, NotSent) and _clock.now() - began < allowed / 2
-                least = min(timeout, patience) / 2 if refused else 0
+                # While members answer with errors, the last attempt needs time for its answer, too. Otherwise its
+                # silence would hide the reason, and would leave a refused write in doubt.
+                least = min(timeout, patience) / 2 if _clock.now() - began < allowed / 2 else 0
                 if isinstance(failure, Misfit):
                     misfits[url] = failure
                 # A rejected certificate sometimes looks like a broken connection, which says less.
