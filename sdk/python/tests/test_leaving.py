@@ -5,6 +5,7 @@ The leases are long, so only a release can empty the queue. COORDD_TEST_SEED rep
 
 import asyncio
 import contextlib
+import gc
 import itertools
 import os
 import random
@@ -19,6 +20,16 @@ import coordd
 
 SEED = int(os.environ.get("COORDD_TEST_SEED") or random.randrange(1 << 32))
 PACKAGE = os.path.dirname(coordd.__file__)
+
+# An exception can drop a coroutine or a lock before its first use.
+pytestmark = pytest.mark.filterwarnings("ignore:.* was never (awaited|acquired)")
+
+
+@pytest.fixture(autouse=True)
+def collect():
+    """Keeps those warnings out of the tests of other files."""
+    yield
+    gc.collect()
 
 
 class Interruption(TimeoutError):
@@ -82,11 +93,6 @@ def gone(other, name):
     eventually(lambda: not list(other.list(name + "/")))
 
 
-# An exception can drop a coroutine or a lock before its first use.
-drops_objects = pytest.mark.filterwarnings("ignore:.* was never (awaited|acquired)")
-
-
-@drops_objects
 @pytest.mark.parametrize("kind", ["lock", "twice", "fresh client"])
 def test_exception_at_each_point_of_a_thread(shared, other, name, background, rng, stack, kind):
     c = stack.enter_context(coordd.Client(shared.urls, timeout=LIMIT))
@@ -114,7 +120,6 @@ def test_exception_at_each_point_of_a_thread(shared, other, name, background, rn
     assert background(lambda: max(points)).result(2 * LIMIT) > 100
 
 
-@drops_objects
 def test_exception_at_each_point_of_a_write(shared, name, background):
     def write(point):
         tracer = Tracer(point)
@@ -129,7 +134,6 @@ def test_exception_at_each_point_of_a_write(shared, name, background):
         assert background(lambda: max(itertools.takewhile(write, itertools.count()))).result(2 * LIMIT) > 100
 
 
-@drops_objects
 def test_exception_at_each_point_of_a_task(shared, other, name):
     async def live(lock, tracer):
         with tracer:
