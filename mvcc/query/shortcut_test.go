@@ -67,7 +67,8 @@ func TestShortcutsAgainstScans(t *testing.T) {
 			MinModRevision:    sometimes(sometimes(random.Int64N(newest))),
 			KeysOnly:          random.IntN(2) == 0,
 		}
-		if got, want := response(t, src, r), response(t, &counting{Source: src, plain: true}, r); !proto.Equal(got, want) {
+		got, want := response(t, src, r), response(t, &counting{Source: src, plain: true}, r)
+		if !proto.Equal(got, want) {
 			t.Fatalf("seed %d, %v:\ngot  %v\nwant %v", seed, r, got, want)
 		}
 	}

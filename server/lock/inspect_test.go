@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/lockpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -49,6 +51,32 @@ func TestCopyOfLongQueueLingers(t *testing.T) {
 			t.Errorf("the copy of a short queue has stayed, or its %d bytes", m.memory.Load())
 		}
 	})
+}
+
+// The key of a reader in a long queue is not deferred until the next write, because the reader does not have to wait.
+func TestReaderBesideManyIsNotDeferred(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := one(t)
+		deferred := &deferring{Store: m.store}
+		m.store = deferred
+		for range 2 * shortQueue {
+			m.mustLock(&lockpb.LockRequest{Name: []byte("l"), Lease: m.lease(3600), Shared: true})
+		}
+		if deferred.writes > 0 {
+			t.Errorf("%d writes were deferred", deferred.writes)
+		}
+	})
+}
+
+// deferring counts the deferred writes of one caller.
+type deferring struct {
+	Store
+	writes int
+}
+
+func (d *deferring) TxnLater(ctx context.Context, r *rpcpb.TxnRequest) (*rpcpb.TxnResponse, error) {
+	d.writes++
+	return d.Store.TxnLater(ctx, r)
 }
 
 // A try sees what has just happened at another member, although it uses the copy.
@@ -107,7 +135,8 @@ func TestQueueTracksItsHolders(t *testing.T) {
 			if rapid.IntRange(0, 2).Draw(t, "action") == 0 {
 				q.remove(key)
 			} else {
-				m, kv := rapid.SampledFrom(modes).Draw(t, "mode"), newKV(key, rapid.Int64Range(1, 4).Draw(t, "create"), 0)
+				m := rapid.SampledFrom(modes).Draw(t, "mode")
+				kv := newKV(key, rapid.Int64Range(1, 4).Draw(t, "create"), 0)
 				m.guards = rapid.Int64Range(0, 2).Draw(t, "guards")
 				kv.Value = m.value()
 				kv.Lease = rapid.Int64Range(1, 2).Draw(t, "lease")

@@ -34,7 +34,7 @@ type worker struct {
 }
 
 func newWorker(q *JobQueue, s *concurrency.Session) *worker {
-	// The key does not end with the lease, because it would then be listed as that of a lock.
+	// The name of the key does not contain the lease, because the line would then be listed as a lock.
 	return &worker{q: q, s: s, idleKey: fmt.Sprintf("%sworker-%016x", q.idle, rand.Uint64())}
 }
 
@@ -157,7 +157,8 @@ func (w *worker) claim(ctx context.Context, ids []string, leave []client.Op) (*J
 		if i < len(ids)-1 {
 			later = []client.Op{txn}
 		}
-		txn = client.OpTxn([]client.Cmp{client.KeyExists(q.jobs + ids[i]), client.KeyMissing(q.claims + ids[i])}, []client.Op{
+		free := []client.Cmp{client.KeyExists(q.jobs + ids[i]), client.KeyMissing(q.claims + ids[i])}
+		txn = client.OpTxn(free, []client.Op{
 			client.OpPut(q.claims+ids[i], "", client.WithLease(w.s.Lease())),
 			client.OpPut(q.runs+ids[i], "", client.WithPrevKV()),
 			client.OpGet(q.jobs + ids[i]),
