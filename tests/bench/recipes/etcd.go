@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"runtime"
 	"sync"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -55,7 +56,15 @@ func connectEtcd(t *trial) *kit {
 		}
 	}
 	plain, ranked, b := recipe.NewQueue(c, name), recipe.NewPriorityQueue(c, name), recipe.NewBarrier(c, name)
-	checkValue := func(_ string, err error) { t.check(err) }
+	take := func(dequeue func() (string, error)) {
+		defer func() {
+			if t.ctx.Err() != nil && recover() != nil { // a waiting Dequeue panics when its client is closed
+				runtime.Goexit()
+			}
+		}()
+		_, err := dequeue()
+		t.check(err)
+	}
 	return &kit{
 		mutex: func() lock {
 			m := concurrency.NewMutex(session(), name)
@@ -87,11 +96,11 @@ func connectEtcd(t *trial) *kit {
 		},
 		queue: queue{
 			enqueue: func() { t.check(plain.Enqueue("value")) },
-			dequeue: func() { checkValue(plain.Dequeue()) },
+			dequeue: func() { take(plain.Dequeue) },
 		},
 		priorityQueue: queue{
 			enqueue: func() { t.check(ranked.Enqueue("value", 1)) },
-			dequeue: func() { checkValue(ranked.Dequeue()) },
+			dequeue: func() { take(ranked.Dequeue) },
 		},
 		barrier: barrier{
 			close: func() { t.check(b.Hold()) },
