@@ -4,10 +4,12 @@ package sim
 
 import (
 	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
+	disklayout "github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/order"
 	"github.com/coordd/coordd/server"
 )
@@ -85,6 +87,9 @@ func (u *orderer) set(f func()) {
 
 // beginLife completes the settings of a member that starts. The caller holds the mutex of the member.
 func (u *orderer) beginLife(s *station, cfg *server.Config) {
+	if disklayout.MayExist(filepath.Join(s.disk.Root, disklayout.NewMember)) {
+		u.reached(orderInterrupted)
+	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.inForce[s] = u.given[s]

@@ -148,7 +148,7 @@ var combinationNames = [combinations]string{
 	snapshotOfStaging:      "rebuild meets a snapshot of another cluster",
 	rebuiltMemberLost:      "rebuilt member loses its disk",
 
-	orderInterrupted:       "power fails while a member carries out an order",
+	orderInterrupted:       "member with an order crashes while it replaces its files",
 	ordersDiffer:           "members have different orders",
 	orderMeetsLostWrites:   "member with an order keeps writes that the rebuild lacks",
 	spentOrderAlone:        "wiped member with a spent order reaches nobody",
