@@ -17,8 +17,14 @@ func orderMutations() []Mutation {
 		{"drill-order-skips-silent-addresses", orderedDir + "decide.go",
 			"case a.Presence == ask.Down && f.own.Vacant:",
 			"case false && f.own.Vacant:"},
+		{"drill-order-forces-the-rejoin", orderedDir + "obey.go",
+			"Enroll: askToEnroll,",
+			"Enroll: askToEnroll, Force: true,"},
 		{"drill-order-hides-the-wal-of-a-waiter", orderedDir + "obey.go",
 			"if w.own.Index != 0 {",
 			"if false && w.own.Index != 0 {"},
+		{"drill-order-omits-the-address-of-a-replica", rebuildDir + "order.go",
+			"o.Address = u.Host",
+			"o.Address = u.Host[:0]"},
 	}
 }
