@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/internal/test/must"
 )
 
-const someOrder = "on=m2/cluster=5f3a9c0e12345678/seen=57/at=2026-12-26T14:05:00Z"
+const someOrder = "on=m2/seen=57/at=2026-12-26T14:05:00Z/cluster=5f3a9c0e12345678"
 
 func TestOrderAsFlagVariableAndKey(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "coordd.yaml")
@@ -32,7 +32,7 @@ func TestOrderAsFlagVariableAndKey(t *testing.T) {
 	}
 	for want, args := range map[string][]string{
 		"is not an order":        {"--rebuild", "m2"},
-		"is not a restore point": {"--rebuild", someOrder + "/position=7"},
+		"is not a restore point": {"--rebuild", "position=7/" + someOrder},
 		"omit one of them":       {"--rebuild", someOrder, "--force-new-cluster"},
 	} {
 		if _, err := Load(args, nil); err == nil || !strings.Contains(err.Error(), want) {

@@ -199,7 +199,7 @@ func TestOnlyRestoresGetThePrivateKey(t *testing.T) {
 		{"archive.restore=true", "StatefulSet/store", true, false},
 		{"archive.restoreRequired=true", "StatefulSet/store", true, true},
 		{"extraArgs={--backup-restore,--backup-identity-file=/etc/coordd/archive/identity}", "StatefulSet/store", true, false},
-		{"rebuild=on=store-0/cluster=1/seen=1", "StatefulSet/store", true, false},
+		{"rebuild=on=store-0/seen=1/cluster=0000000000000001", "StatefulSet/store", true, false},
 		{"offline.args={backup}", "Job/store-offline", true, false},
 	} {
 		pod := fmt.Sprint(render(t, "store", values+c.more)[c.object])

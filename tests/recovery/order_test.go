@@ -357,7 +357,12 @@ func TestOrdersAfterLostDisks(t *testing.T) {
 	file := p.awaitSnapshot(m, p.put("saved"))
 	p.wipe(p.Members...)
 	p.Start(t)
-	p.put("in the empty cluster")
+	older := p.awaitSnapshot(m, p.put("in the empty cluster"))
+	p.awaitSnapshot(m, p.put("also in the empty cluster"))
+	dryRun := cluster.Run(t, limit, slices.Concat([]string{"rebuild", "--dry-run", "-w=json", "--"}, m.Args())...)
+	if !strings.Contains(dryRun.Stdout, filepath.Base(older)) {
+		t.Errorf("the plan does not list %s: %+v", older, dryRun)
+	}
 	refused(t, []string{"serves", "choose the data", "--use " + backupDir(m)},
 		slices.Concat([]string{"rebuild", "--dry-run", "--"}, m.Args())...)
 	first := p.plan(m, "--use", file)
@@ -391,7 +396,7 @@ func TestOrderForAnotherCluster(t *testing.T) {
 	t.Parallel()
 	p := newPods(t, "join", "archive")
 	p.awaitArchived(p.put("second"))
-	const order = "on=m1/cluster=5f3a9c0e12345678/seen=4000000000000/rev=2"
+	const order = "on=m1/seen=4000000000000/rev=2/cluster=5f3a9c0e12345678"
 	p.give(order, p.Members...)
 	p.serve(p.Members, "first", "second")
 	p.wipe(p.Members[0])

@@ -16,8 +16,10 @@ import (
 )
 
 const (
-	// patrolInterval is the mean time between two patrols of one queue, whatever the number of its idle workers.
+	// patrolInterval is the mean time between two patrols of one queue, while it has few idle workers.
 	patrolInterval = time.Second
+	// longestPatrolInterval limits the mean time between two patrols of one worker, since all others may be dead.
+	longestPatrolInterval = 10 * time.Second
 	// retryInterval is the mean time after which a worker tries again to write an idle key that was refused.
 	retryInterval = time.Minute
 	// mostWoken is the number of idle workers that a patrol wakes when it finds a job.
@@ -73,6 +75,7 @@ func (w *worker) join(ctx context.Context) (line, int64, error) {
 		client.OpPut(w.idleKey, "", client.WithLease(w.s.Lease())),
 	).Commit()
 	if attempt.AtLimit(err) || errors.Is(err, errs.ErrPermissionDenied) {
+		w.q.dissolveLine(ctx, err)
 		return line{}, 0, nil
 	}
 	if err != nil {
@@ -84,6 +87,28 @@ func (w *worker) join(ctx context.Context) (line, int64, error) {
 		joined: true,
 		ahead:  attempt.FirstKey(r.Responses[0]),
 	}, w.joinedAt, nil
+}
+
+// dissolveLine deletes all idle keys if a quota has caused a refusal, and reports whether there were any. Their workers
+// then stay outside of the line until they look for jobs again.
+func (q *JobQueue) dissolveLine(ctx context.Context, refusal error) bool {
+	if !errors.Is(refusal, errs.ErrPrefixQuota) {
+		return false
+	}
+	r, _ := q.c.Delete(ctx, q.idle, client.WithPrefix()) // the caller reports the refusal
+	return r.GetDeleted() > 0
+}
+
+// beforeIdleKeys calls write, and again while a quota refuses it and idle keys may be the reason.
+func (q *JobQueue) beforeIdleKeys(ctx context.Context, write func() error) error {
+	for n := 0; ; n++ {
+		err := write()
+		// Another client may have dissolved the line since the first refusal.
+		again := q.dissolveLine(ctx, err) || n == 0 && errors.Is(err, errs.ErrPrefixQuota)
+		if !again {
+			return err
+		}
+	}
 }
 
 // leave returns the operations that remove the worker from the line, and wake up to n others.
@@ -104,14 +129,17 @@ func (w *worker) leave(l line, n int) []client.Op {
 // rest waits until the worker should look for jobs again, and reports whether that is a patrol. No job was free in v.
 func (w *worker) rest(ctx context.Context, v view) (patrol bool, err error) {
 	l, lineRev := v.line, v.rev
-	if !l.joined {
+	dissolved := w.joinedAt != 0 && l.length == 0
+	if dissolved {
+		w.joinedAt = 0
+	} else if !l.joined {
 		if l, lineRev, err = w.join(ctx); err != nil {
 			return false, err
 		}
 	}
 	interval := retryInterval
 	if l.joined {
-		interval = time.Duration(l.length) * patrolInterval
+		interval = min(time.Duration(l.length)*patrolInterval, longestPatrolInterval)
 	}
 	waits := []func(context.Context) error{func(ctx context.Context) error {
 		if err := backoff.Sleep(ctx, rand.N(2*interval)); err != nil {

@@ -117,6 +117,21 @@ func TestJobQueueDeadWorkersInFront(t *testing.T) {
 	})
 }
 
+func TestJobQueueWithOneLivingWorker(t *testing.T) {
+	withCrew(t, func(c *crew) {
+		conn := testconn.New(c, c.node.Conn(), 1, testconn.Faults{})
+		for range 100 {
+			c.hire(c.ctx, conn, time.Hour)
+		}
+		c.hire(c.ctx, c.node.Conn(), time.Hour)
+		conn.Cut()
+		for i := range 5 {
+			c.add(fmt.Sprint(i))
+			c.want(fmt.Sprint(i), 20*time.Second+moment)
+		}
+	})
+}
+
 // The first worker fails before or after each of its transactions. Another one finishes the jobs, and each once.
 func TestJobQueueWorkerFailsAtEachStep(t *testing.T) {
 	for _, fault := range []string{"dies", "hangs", "is canceled"} {
@@ -180,6 +195,25 @@ func TestJobQueueWithoutRoomForIdleKeys(t *testing.T) {
 		c.add("job")
 		c.want("job", moment)
 	})
+}
+
+// Idle keys never keep a job out of a quota that has room for it, whether they fill it nearly, exactly or more than that.
+func TestJobQueueWithMoreWorkersThanItsQuota(t *testing.T) {
+	const keys = 10
+	for workers := keys - 2; workers <= keys+2; workers++ {
+		withCrew(t, func(c *crew) {
+			testnode.AwaitLeaseLevel(c, c.node.Client())
+			must.Get(c.node.Client().SetQuota(c.ctx, "q/", client.QuotaLimits{Keys: keys}))(c)
+			for range workers {
+				c.hire(c.ctx, c.node.Conn(), time.Hour)
+			}
+			for i, pause := range []time.Duration{moment, moment, 5 * time.Minute, moment} {
+				time.Sleep(pause)
+				c.add(fmt.Sprint(i))
+				c.want(fmt.Sprint(i), time.Second)
+			}
+		})
+	}
 }
 
 // A worker that may not write idle keys works beside workers that have some.

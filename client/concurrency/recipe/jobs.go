@@ -18,8 +18,8 @@ import (
 // of the oldest. A job stays in the queue until a worker has finished it. If the worker dies, another
 // one gets the job.
 //
-// A worker has one key while it is idle, and two while it runs a job. So under a quota, producers must leave room for
-// them.
+// A worker has two keys while it runs a job, so under a quota, producers must leave room for them. Its one key while it
+// is idle gives way to jobs.
 type JobQueue struct {
 	c                                *client.Client
 	prefix, jobs, claims, runs, idle string
@@ -45,7 +45,12 @@ func (q *JobQueue) Add(ctx context.Context, value string) error {
 	if err != nil {
 		return causeOr(ctx, err)
 	}
-	if _, err := q.c.Put(ctx, fmt.Sprintf("%s%016x-%016x", q.jobs, r.Header.Revision, rand.Uint64()), value); err != nil {
+	key := fmt.Sprintf("%s%016x-%016x", q.jobs, r.Header.Revision, rand.Uint64())
+	err = q.beforeIdleKeys(ctx, func() error {
+		_, err := q.c.Put(ctx, key, value)
+		return err
+	})
+	if err != nil {
 		return causeOr(ctx, err)
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 )
@@ -164,7 +165,11 @@ func (w *worker) claim(ctx context.Context, ids []string, leave []client.Op) (*J
 			client.OpGet(q.jobs + ids[i]),
 		}, later)
 	}
-	r, err := q.c.Txn(ctx).Then(append(leave, txn)...).Commit()
+	var r *rpcpb.TxnResponse
+	err := q.beforeIdleKeys(ctx, func() (err error) {
+		r, err = q.c.Txn(ctx).Then(append(leave, txn)...).Commit()
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -3,10 +3,11 @@
 //
 // The text consists of fields that are separated by slashes:
 //
-//	on=m2/cluster=5f3a9c0e12345678/seen=57/at=2026-12-26T14:05:00Z
+//	on=m2/seen=57/at=2026-12-26T14:05:00Z/cluster=5f3a9c0e12345678
 //
 // It needs no quotes in a shell, in YAML or for `helm --set`, because other characters are encoded as in URLs. The
-// field use comes last, so that its path keeps its slashes.
+// field cluster comes last, so that a text which was cut is invalid, and does not choose other data. The field use
+// comes before it, and its path keeps its slashes.
 package order
 
 import (
@@ -55,7 +56,7 @@ func (o *Order) String() string {
 	for _, origin := range slices.Compact(slices.Sorted(slices.Values(o.Clusters))) {
 		origins = append(origins, fmt.Sprintf("%016x", origin))
 	}
-	text := fmt.Sprintf("on=%s/cluster=%s/seen=%d", escape(o.On, ""), strings.Join(origins, "+"), o.Seen)
+	text := fmt.Sprintf("on=%s/seen=%d", escape(o.On, ""), o.Seen)
 	add := func(given bool, format string, values ...any) {
 		if given {
 			text += "/" + fmt.Sprintf(format, values...)
@@ -70,7 +71,7 @@ func (o *Order) String() string {
 	add(o.KeepLeases, "keep-leases")
 	add(o.Digits != 0, "revision-digits=%d", o.Digits)
 	add(o.Use != "", "use=%s", escape(o.Use, "/"))
-	return text
+	return text + "/cluster=" + strings.Join(origins, "+")
 }
 
 // escape encodes each byte that a shell, YAML or Helm could interpret, except those in also.
@@ -101,8 +102,12 @@ func Parse(text string) (*Order, error) {
 }
 
 func parse(text string) (*Order, error) {
+	text, origins, complete := strings.Cut(text, "/cluster=")
+	if !complete {
+		return nil, errors.New(`it does not end with the field "cluster"`)
+	}
 	text, path, hasUse := strings.Cut(text, "/use=")
-	fields := strings.Split(text, "/")
+	fields := append(strings.Split(text, "/"), "cluster="+origins)
 	if hasUse {
 		fields = append(fields, "use="+path)
 	}
@@ -118,7 +123,7 @@ func parse(text string) (*Order, error) {
 			return nil, fmt.Errorf("its part %q is not valid", field)
 		}
 	}
-	for _, key := range []string{"on", "cluster", "seen"} {
+	for _, key := range []string{"on", "seen"} {
 		if !slices.Contains(keys, key) {
 			return nil, fmt.Errorf("it lacks the field %q", key)
 		}

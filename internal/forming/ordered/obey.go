@@ -23,6 +23,7 @@ import (
 	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/internal/forming/machine"
 	"github.com/coordd/coordd/internal/forming/order"
 	"github.com/coordd/coordd/internal/forming/rebuild"
@@ -108,7 +109,16 @@ func Obey(ctx context.Context, c Config) (err error) {
 }
 
 func (w *waiter) logUnconcerned() {
-	w.Logger.Warn("the order of --rebuild is spent or is for another cluster, so this member starts as usual",
+	text := "the order of --rebuild is spent or is for another cluster, so this member starts as usual"
+	record, _ := splitbrain.Recall(w.Dir.FS, w.Dir.Member()) // a damaged record shows nothing
+	replaced := func(origin uint64) bool { return record.Lineage().Replaces(lineage.Cluster{Origin: origin}) }
+	switch {
+	case slices.ContainsFunc(w.Order.Clusters, replaced):
+		text = "the order of --rebuild is spent, so this member starts as usual"
+	case record.Origin != 0:
+		text = "the order of --rebuild is for another cluster, and does NOTHING to this one, so this member starts as usual"
+	}
+	w.Logger.Warn(text,
 		zap.Stringer("order", w.Order),
 		zap.String("next-step", "remove it from the settings when all members have joined"))
 }

@@ -42,6 +42,8 @@ type PassedOver struct {
 	Neighbours []string `json:"neighbours,omitempty"`
 	Replaced   []string `json:"replaced,omitempty"`
 	Unreadable []string `json:"unreadable,omitempty"`
+	// Older has the other snapshots of the clusters that have run here, from which a restore can choose.
+	Older []string `json:"older,omitempty"`
 }
 
 // snapshotName matches the end of the name of a scheduled snapshot, and captures its cluster id and its revision.
@@ -70,7 +72,12 @@ func (r *rebuilding) addSnapshots(ctx context.Context) error {
 	}
 	r.moveArchiveBehind(added)
 	r.witnesses = r.witnessesIn(found)
-	r.plan.PassedOver = PassedOver{pathsOf(found.neighbours), pathsOf(found.replaced), pathsOf(found.unreadable)}
+	r.plan.PassedOver = PassedOver{
+		Neighbours: pathsOf(found.neighbours),
+		Replaced:   pathsOf(found.replaced),
+		Unreadable: pathsOf(found.unreadable),
+		Older:      pathsOf(found.older(files)),
+	}
 	if r.Use != string(Snapshot) {
 		return nil
 	}
@@ -168,6 +175,14 @@ func lastWriteIn(b *backend.Backend) time.Time {
 
 // sorted has the files of --backup-dir that matter, as the comment of this file describes them.
 type sorted struct{ own, replaced, neighbours, unreadable []*Source }
+
+// older returns the files of the own and the replaced clusters, except for the newest of each.
+func (found sorted) older(files []*Source) []*Source {
+	newest := slices.Concat(found.own, found.replaced)
+	return slices.DeleteFunc(slices.Clone(files), func(s *Source) bool {
+		return s.Problem != "" || slices.Contains(newest, s) || !hasCluster(newest, s)
+	})
+}
 
 // sortOut decides whose the files are. timelines are those of the archive. It does no I/O.
 func (m *Machine) sortOut(files, sources, timelines []*Source) (found sorted) {

@@ -64,7 +64,11 @@ func (c *cluster) rebuildOrder(m *member) string {
 	if !c.takesOrders() || m.name != m.Member.GetName() || m.name == "default" {
 		return ""
 	}
-	return (&order.Order{On: m.name, Clusters: []uint64{c.GetOrigin()}, Seen: c.highestRevision()}).String()
+	o := order.Order{On: m.name, Clusters: []uint64{c.GetOrigin()}, Seen: c.highestRevision()}
+	if urls := m.Member.GetPeerURLs(); m.Member.GetIsReplica() && len(urls) > 0 {
+		_, o.Address, _ = strings.Cut(urls[0], "://")
+	}
+	return o.String()
 }
 
 // waitOrder returns the order under which the members of some clusters wait, until one serves whose revision is above
@@ -229,9 +233,14 @@ func (e *exam) leftOrders() {
 	if len(with) == 0 || !e.serves() || needed {
 		return
 	}
+	effect := "is for another cluster, and has NOT rebuilt or restored this one"
+	made := cmp.Or(e.leader, e.self).Report.GetRebuild()
+	replaced := append([]uint64{made.GetOrigin()}, made.GetGivenUp()...)
+	if o, _ := order.Parse(with[0].Report.Setup.Order); o != nil && slices.ContainsFunc(replaced, o.Names) {
+		effect = "was carried out"
+	}
 	e.add("order-left", Urgent,
-		fmt.Sprintf("%s still %s an order to rebuild, which is spent or is for another cluster.",
-			names(with), verb(with, "has", "have")),
+		fmt.Sprintf("%s still %s an order to rebuild, which %s.", names(with), verb(with, "has", "have"), effect),
 		"It does nothing while a member, the archive or a snapshot shows this cluster. But after the loss of all of "+
 			"them, it could bring back older data, or keep the members from starting.",
 		Step{

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	givenOrder = "on=m1/cluster=00000000000000ab/seen=50"
-	oldOrder   = "on=m1/cluster=0000000000000011/seen=9"
+	givenOrder = "on=m1/seen=50/cluster=00000000000000ab"
+	oldOrder   = "on=m1/seen=9/cluster=0000000000000011"
 )
 
 // intoContainers makes each member that answers the process 7 of a container.
@@ -61,7 +61,7 @@ func TestOrderAfterLostQuorum(t *testing.T) {
 		"newest member and highest revision": {func(d *described) {
 			d.Members[1].Report.Position = at(101, 2, 100)
 			d.Members[2].Report.Samples[2].Revision = 57
-		}, "on=m2/cluster=00000000000000ab/seen=57", "container of m2"},
+		}, "on=m2/seen=57/cluster=00000000000000ab", "container of m2"},
 		"without the role root": {func(d *described) { d.Members[0].Report.Setup = nil }, givenOrder, "--from-pid 7"},
 		"encrypted archive": {func(d *described) {
 			d.Members[0].Report.Backups.Archive = &coorddpb.Archive{Location: "/a", End: at(120, 0, 0), Recipients: 1}
@@ -147,12 +147,12 @@ func TestOrdersOfQuarantinedMember(t *testing.T) {
 		other uint64
 		want  string
 	}{
-		{advice.QuarantinedForSuccessor, 0xcd, "restart m2 with the order `on=-/cluster=00000000000000ab/seen=0`"},
+		{advice.QuarantinedForSuccessor, 0xcd, "restart m2 with the order `on=-/seen=0/cluster=00000000000000ab`"},
 		{advice.QuarantinedForSuccessor, ownOrigin, "give m2 an empty volume"},
-		{advice.QuarantinedForEmpty, 0xcd, "`on=-/cluster=00000000000000ab+00000000000000cd/seen=50`"},
+		{advice.QuarantinedForEmpty, 0xcd, "`on=-/seen=50/cluster=00000000000000ab+00000000000000cd`"},
 		// A look at the keys must not stop the other cluster.
-		{advice.QuarantinedForSeparate, 0xcd, "`on=-/cluster=00000000000000ab/seen=9007199254740991`"},
-		{advice.QuarantinedForGivenUp, 0xcd, "its members with the order `on=-/cluster=00000000000000cd/seen=0`"},
+		{advice.QuarantinedForSeparate, 0xcd, "`on=-/seen=9007199254740991/cluster=00000000000000ab`"},
+		{advice.QuarantinedForGivenUp, 0xcd, "its members with the order `on=-/seen=0/cluster=00000000000000cd`"},
 	} {
 		d := intoContainers(healthy(3))
 		d.Members[1].Report.Aside = "another"
@@ -198,7 +198,7 @@ func TestOrderLeft(t *testing.T) {
 		}
 	}
 
-	for origin, want := range map[uint64]string{0x11: oldOrder, 0x22: "on=-/cluster=0000000000000022/seen=0"} {
+	for origin, want := range map[uint64]string{0x11: oldOrder, 0x22: "on=-/seen=0/cluster=0000000000000022"} {
 		unfinished.Members[0].Report.Rebuild.Origin = origin
 		if f := findingOf("rebuild-unfinished", Answer{Description: unfinished}); !strings.Contains(f.Next[0].Text, want) {
 			t.Errorf("after a rebuild from %x: got %v, want %s", origin, f.Next[0], want)

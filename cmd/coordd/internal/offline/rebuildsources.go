@@ -36,6 +36,10 @@ func printSources(w *output.Lines, p *rebuild.Plan, o rebuild.Options, refusal e
 	if older := slices.Concat(p.KeptBefore, p.PassedOver.Replaced); len(older) > 0 {
 		w.Filled("  ", "    ", sentence("Not compared, unless --from names them:", somePaths(older))...)
 	}
+	// A plan that takes the newest data has no use for them.
+	if older := p.PassedOver.Older; len(older) > 0 && (refusal != nil || o.Use != "") {
+		w.Filled("  ", "    ", sentence("Older snapshots for --use:", somePaths(older))...)
+	}
 	if others := p.PassedOver.Neighbours; len(others) > 0 {
 		w.Filled("  ", "    ", fmt.Sprintf("The snapshots of %s", english.Plural(len(others), "other cluster", "")),
 			fmt.Sprintf("in %s do not count.", filepath.Dir(others[0])))

@@ -5,7 +5,6 @@ import (
 
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/shortcut"
 	"github.com/coordd/coordd/mvcc"
 )
 
@@ -35,15 +34,12 @@ func (s *State) CheckRows(req *requestpb.InternalRaftRequest) (err error) {
 			read(r.GetKey(), r.GetRangeEnd(), mvcc.RangeOptions{})
 		}
 	}
-	var compared mvcc.RangeOptions
-	if m.Backend.Damage() == nil {
-		compared.Needs = shortcut.NoRuns // the compare skips them, too
-	}
 	var txn func(r *rpcpb.TxnRequest)
 	txn = func(r *rpcpb.TxnRequest) {
 		for _, c := range r.GetCompare() {
 			if c.GetTarget() == rpcpb.Compare_VALUE {
-				read(c.GetKey(), c.GetRangeEnd(), compared)
+				// The compare may skip rows by a digest, but a write before it or a restart discards that digest.
+				read(c.GetKey(), c.GetRangeEnd(), mvcc.RangeOptions{})
 			}
 		}
 		for _, ops := range [][]*rpcpb.RequestOp{r.GetSuccess(), r.GetFailure()} { // another write may change the branch
