@@ -242,12 +242,7 @@ func (k *kubelet) command(ctx context.Context, p pod, c container) (*exec.Cmd, e
 		cmd.Env, variables = append(cmd.Env, e.Name+"="+value), append(variables, "$("+e.Name+")", value)
 	}
 	for _, arg := range slices.Concat(c.Command, c.Args) {
-		arg = strings.NewReplacer(variables...).Replace(arg)
-		// An order comes from a plan in a pod, so its path is mapped already.
-		if !strings.HasPrefix(arg, "--rebuild=") {
-			arg = k.local(p, paths.Replace(arg))
-		}
-		cmd.Args = append(cmd.Args, arg)
+		cmd.Args = append(cmd.Args, k.local(p, paths.Replace(strings.NewReplacer(variables...).Replace(arg))))
 	}
 	return cmd, nil
 }

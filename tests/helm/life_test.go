@@ -22,6 +22,8 @@ const upgrade = "helm upgrade store examples/helm/coordd --reuse-values "
 func TestOnKubernetes(t *testing.T) {
 	testlong.Skip(t)
 	testprog.Helm(t)
+	// A member recognizes a container by the name of its parent, and doctor then gives the steps for containers.
+	write(t, "/proc/self/comm", "containerd-shim")
 	k := startKubernetes(t)
 	var wg sync.WaitGroup
 	stories := map[string]func(*site){

@@ -63,7 +63,8 @@ func (k *kubelet) mount(p pod, c container) (*strings.Replacer, error) {
 			return nil, err
 		}
 	}
-	var paths []string
+	// Programs print paths that are mapped already, and the tests pass these on.
+	paths := []string{k.dir, k.dir}
 	for _, m := range c.VolumeMounts {
 		if m.SubPath != "" {
 			return nil, fmt.Errorf("%s has a subPath, which Kubernetes never updates", m.Name)

@@ -3,6 +3,7 @@ package helm
 // This file has the stories that recover or restore a cluster.
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -18,9 +19,16 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-const procedure = "Recover or restore the cluster"
+const (
+	procedure = "Recover or restore the cluster"
+	// doctor is the command in the chart's notes.
+	doctor = "kubectl exec -it store-0 -- coordd doctor --user root"
+)
 
-var orderLine = regexp.MustCompile(`(?m)^ +(on=\S+)$`)
+var (
+	orderLine   = regexp.MustCompile("[ `](on=[^\\s`]+)")
+	planCommand = regexp.MustCompile(`container\s+of\s+(store-\d)(?s:.*?)(coordd rebuild .*)`)
+)
 
 // orderIn returns the order that a plan prints.
 func (s *site) orderIn(plan string) string {
@@ -38,7 +46,7 @@ func (s *site) plan(flags string) string {
 	return s.orderOf(s.commands(procedure)[0] + " " + flags)
 }
 
-// orderOf runs a plan in a pod, and returns the order. While the cluster serves, the plan ends with an error.
+// orderOf runs doctor or a plan in a pod, and returns the order. Both can print it and then end with an error.
 func (s *site) orderOf(line string) string {
 	s.t.Helper()
 	var out string
@@ -47,7 +55,7 @@ func (s *site) orderOf(line string) string {
 		if orderLine.MatchString(out) {
 			return nil
 		}
-		return err
+		return errors.Join(errors.New("there is no order"), err)
 	})
 	return s.orderIn(out)
 }
@@ -114,10 +122,10 @@ func (s *site) lose(members ...string) {
 	s.run(upgrade + "--set-json 'offline.args=[]' --no-hooks")
 }
 
-// awaitSnapshot returns the path, in the pod, of a snapshot of store-2 with all earlier writes.
-func (s *site) awaitSnapshot() (path string) {
+// awaitSnapshot returns the path, in the pod, of a snapshot of a member with all earlier writes.
+func (s *site) awaitSnapshot(name string) (path string) {
 	s.t.Helper()
-	dir := must.Get(s.claimDir("backups-store-2"))(s.t)
+	dir := must.Get(s.claimDir("backups-" + name))(s.t)
 	before, _ := filepath.Glob(dir + "/*.db")
 	cluster.Eventually(s.t, waitTimeout, func() error {
 		files, _ := filepath.Glob(dir + "/*.db")
@@ -152,7 +160,7 @@ func lostQuorum(s *site) {
 	logged := len(s.log("store-0"))
 	s.lose("store-0", "store-1")
 	s.awaitLog("store-0", logged, "which has no leader that could admit this member")
-	order := s.plan("")
+	order := s.orderOf(doctor)
 	s.refused(upgrade+"--set replicas=1,rebuild="+order, "keep replicas at 3")
 	s.rebuild(order)
 	recovered := s.replaces(first)
@@ -172,15 +180,25 @@ func lostQuorum(s *site) {
 	}
 }
 
-// lostVolumes restores a snapshot after the members have begun empty.
+// lostVolumes restores the snapshot that doctor names, after the members have begun empty.
 func lostVolumes(s *site) {
 	first := s.installWith(frequentSnapshots)
-	snapshot := s.awaitSnapshot()
+	for i := range 3 {
+		s.awaitSnapshot(fmt.Sprint("store-", i))
+	}
 	s.lose("store-0", "store-1", "store-2")
 	if s.settled(3).Header == first.Header {
 		s.t.Fatal("the members have not begun empty")
 	}
-	s.rebuild(s.plan("--use " + snapshot))
+	var step []string
+	cluster.Eventually(s.t, waitTimeout, func() error {
+		out, err := s.kubectlExec(strings.Fields(doctor)[1:])
+		if step = planCommand.FindStringSubmatch(strings.ReplaceAll(out, "\\\n", "")); step == nil {
+			return errors.Join(errors.New("doctor names no plan"), err)
+		}
+		return nil
+	})
+	s.rebuild(s.orderOf("kubectl exec " + step[1] + " -- " + step[2]))
 	s.replaces(first)
 }
 
@@ -224,7 +242,7 @@ func pointInTime(s *site) {
 // crashLoop damages the data files of all members, and reads the plan in the offline Job.
 func crashLoop(s *site) {
 	first := s.installWith(frequentSnapshots)
-	s.awaitSnapshot()
+	s.awaitSnapshot("store-2")
 	s.stop()
 	for i := range 3 {
 		dir := must.Get(s.claimDir(fmt.Sprint("data-store-", i)))(s.t)
@@ -266,7 +284,7 @@ func refusal(s *site) {
 // newDirectory restores a snapshot with the lower-level command, and starts the members in its directory.
 func newDirectory(s *site) {
 	first := s.installWith(frequentSnapshots)
-	snapshot := s.awaitSnapshot()
+	snapshot := s.awaitSnapshot("store-2")
 	s.run("kubectl exec -it store-0 -- coordd put greeting mistake --user root")
 	restore := upgrade + `--set offline.member=2 ` +
 		`--set-json 'offline.args=["snapshot","restore","` + snapshot + `","--data-dir=/var/lib/coordd/restored"]'`
