@@ -29,6 +29,8 @@ const (
 	lastRelease = "2c55b88b"
 	// waitTimeout is the time for one script. The processor is emulated.
 	waitTimeout = 15 * time.Minute
+	// kernelFlags let systemd wait for the disks as long as a busy host needs.
+	kernelFlags = "root=/dev/vda rw console=ttyS0 quiet mitigations=off systemd.default_device_timeout_sec=15min"
 	// prelude begins each script. retry repeats a command for up to five minutes.
 	prelude = `retry() { local end=$((SECONDS + 300)); until "$@" >/run/retry 2>&1; do [ $SECONDS -lt $end ] || { cat /run/retry; return 1; }; sleep 2; done; }
 trap 'echo "failed: $BASH_COMMAND"' ERR
@@ -79,7 +81,7 @@ func boot(t *testing.T) *machine {
 	onHost(t, `[ "$1/disk" -nt tests/guest/root.sh ] || bash tests/guest/root.sh "$1"`, cache)
 	socket, console := filepath.Join(t.TempDir(), "port"), filepath.Join(t.TempDir(), "console")
 	cmd := exec.Command(qemu, "-accel", "tcg", "-cpu", "max", "-smp", "2", "-m", "3072", "-nic", "none", "-nodefaults", "-display", "none",
-		"-kernel", cache+"/kernel", "-initrd", cache+"/initrd", "-append", "root=/dev/vda rw console=ttyS0 quiet mitigations=off",
+		"-kernel", cache+"/kernel", "-initrd", cache+"/initrd", "-append", kernelFlags,
 		"-drive", "file="+cache+"/disk,format=raw,if=virtio,cache=unsafe,snapshot=on", "-drive", "file="+files(t)+",format=raw,if=virtio,readonly=on",
 		"-serial", "file:"+console, "-serial", "unix:"+socket+",server=on,wait=on")
 	cmd.Env, cmd.SysProcAttr = append(os.Environ(), "TMPDIR="+t.TempDir()), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -123,8 +125,10 @@ func (m *machine) send(t *testing.T, script string) {
 // run runs a script as root. It must succeed, and print each of the wanted texts.
 func (m *machine) run(t *testing.T, script string, want ...string) string {
 	t.Helper()
+	begin := time.Now()
 	m.send(t, script)
 	out, code := m.result(t)
+	t.Logf("%.0f s", time.Since(begin).Seconds())
 	for _, text := range want {
 		if code == 0 && !strings.Contains(out, text) {
 			out, code = fmt.Sprintf("%s\nthis lacks %q", out, text), -1
