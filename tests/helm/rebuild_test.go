@@ -239,15 +239,14 @@ func pointInTime(s *site) {
 	s.replaces(first)
 }
 
-// crashLoop damages the data files of all members, and reads the plan in the offline Job.
+// crashLoop damages the data file of the only surviving member, and reads the plan in the offline Job.
 func crashLoop(s *site) {
 	first := s.installWith(frequentSnapshots)
 	s.awaitSnapshot("store-2")
 	s.stop()
-	for i := range 3 {
-		dir := must.Get(s.claimDir(fmt.Sprint("data-store-", i)))(s.t)
-		write(s.t, dir+"/data/member/snap/db", strings.Repeat("damage", 10_000))
-	}
+	s.run("kubectl delete pvc data-store-0 data-store-1")
+	dir := must.Get(s.claimDir("data-store-2"))(s.t)
+	write(s.t, dir+"/data/member/snap/db", strings.Repeat("damage", 10_000))
 	steps := s.commands("If the member keeps crashing")
 	order := s.orderIn(s.run(steps[:2]...))
 	s.run(strings.Replace(steps[2], "ORDER", order, 1))
