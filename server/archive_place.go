@@ -26,7 +26,7 @@ func (p archivedPlace) Copy() *archive.Copy {
 	if !own.IsCopy {
 		return nil
 	}
-	return &archive.Copy{Source: own.Source, GivenUp: own.GivenUp, Addresses: p.Addresses()}
+	return &archive.Copy{Source: own.Source, GivenUp: own.GivenUp}
 }
 
 func (p archivedPlace) Noted(successors []archive.Successor) {

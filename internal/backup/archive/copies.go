@@ -15,8 +15,6 @@ type Copy struct {
 	Source uint64
 	// GivenUp has the origins of the clusters whose place it has taken, as far as its rebuild has seen them.
 	GivenUp []uint64
-	// Addresses are those of its voters, in the form of [Succession.NoteAddresses].
-	Addresses []string
 }
 
 // Foreign is the error of [Archive.CheckCopy] for an archive that belongs to another cluster.
@@ -60,14 +58,10 @@ func (a *Archive) CheckCopy(ctx context.Context, origin uint64, own Copy) error 
 	return nil
 }
 
-// replacedBy reports whether a copy takes the place of the cluster with an origin. Besides other copies, that includes
-// one that was restored from a backup outside this archive, and has served at an address of the copy: staging that was
-// refreshed without --as-copy.
+// replacedBy reports whether a copy takes the place of the cluster with an origin. A shared address does not show that,
+// because a copy may run on a retired machine of production.
 func (c *Catalog) replacedBy(origin uint64, own Copy) bool {
-	servedHere := slices.ContainsFunc(c.notes, func(n note) bool {
-		return n.origin == origin && n.servesAtAny(own.Addresses)
-	})
-	return c.isCopy(origin) || slices.Contains(own.GivenUp, origin) || servedHere && c.source(origin) != 0
+	return c.isCopy(origin) || slices.Contains(own.GivenUp, origin)
 }
 
 // isCopy reports whether a cluster is a copy, or continues one in this archive.

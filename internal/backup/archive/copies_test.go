@@ -45,10 +45,10 @@ func TestCopyWritesOnlyWhereItReplacesTheNewestState(t *testing.T) {
 		"its source":                    {empty, Copy{Source: 1}, 1},
 		"its source, which was rebuilt": {rebuilt, Copy{Source: 1, GivenUp: []uint64{2}}, 1},
 		"the source of its source":      {empty, Copy{Source: stranger}, 1},
-		"on a retired machine":          {rebuilt, Copy{Source: stranger, Addresses: []string{"a"}}, 2},
+		"a rebuilt cluster":             {rebuilt, Copy{Source: stranger}, 2},
 		"staging that it has given up":  {empty, Copy{Source: production, GivenUp: []uint64{1}}, 0},
-		"staging without the flag":      {refreshed, Copy{Source: stranger, Addresses: []string{"a"}}, 0},
-		"restored at another address":   {refreshed, Copy{Source: production, Addresses: []string{"b"}}, 1},
+		"staging without the flag":      {refreshed, Copy{Source: stranger, GivenUp: []uint64{1}}, 0},
+		"restored from its source":      {refreshed, Copy{Source: production}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, _, _ := surveyed(t)
