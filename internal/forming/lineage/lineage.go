@@ -147,8 +147,12 @@ func (c Cluster) Copies(other Cluster) bool { return c.Source != 0 && c.Source =
 
 // Beside reports whether an operator has meant two clusters to run side by side. That holds for a copy and any cluster
 // that is none, unless one has replaced the other: a record cannot show all clusters that have followed the source.
+//
+// It does not hold for two successors of one cluster. The predecessor of a copy is never its source, so both continue
+// a copy, although only one of them may know it.
 func Beside(a, b Cluster) bool {
-	if a.MayBe(b) || a.Replaces(b) || b.Replaces(a) {
+	siblings := a.Predecessor != 0 && a.Predecessor == b.Predecessor
+	if siblings || a.MayBe(b) || a.Replaces(b) || b.Replaces(a) {
 		return false
 	}
 	return a.IsCopy != b.IsCopy || a.Copies(b) || b.Copies(a)

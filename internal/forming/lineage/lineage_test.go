@@ -77,6 +77,7 @@ func TestBeside(t *testing.T) {
 	type c = Cluster
 	production := c{ID: 1, Origin: 7, Witness: 4}
 	staging := c{ID: 2, Origin: 8, IsCopy: true, Source: 7}
+	rebuilt := c{ID: 4, Origin: 11, IsCopy: true, Source: 7, Predecessor: 8}
 	for name, r := range map[string]struct {
 		a, b Cluster
 		want bool
@@ -85,6 +86,8 @@ func TestBeside(t *testing.T) {
 		"the source is rebuilt twice":  {staging, c{ID: 3, Origin: 10, Predecessor: 9}, true},
 		"copy of a copy":               {c{ID: 3, Origin: 9, IsCopy: true, Source: 8}, staging, true},
 		"copy of a copy, and source":   {c{ID: 3, Origin: 9, IsCopy: true, Source: 8}, production, true},
+		"both are rebuilt":             {rebuilt, c{ID: 3, Origin: 9, Predecessor: 7}, true},
+		"two successors of the copy":   {rebuilt, c{ID: 3, Origin: 9, Predecessor: 8}, false},
 		"no copy":                      {c{ID: 3, Origin: 9}, production, false},
 		"two copies":                   {c{ID: 3, Origin: 9, IsCopy: true, Source: 7}, staging, false},
 		"member without the record":    {c{ID: 2, Origin: 8}, staging, false},
