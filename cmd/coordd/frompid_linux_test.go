@@ -87,6 +87,23 @@ func TestFromPID(t *testing.T) {
 	}
 }
 
+func TestFromPIDIgnoresTheShellsVariablesForABucket(t *testing.T) {
+	pid := startMemberIn(t, t.TempDir(), nil)
+	names := []string{"AWS_ENDPOINT_URL", "AWS_PROFILE", "https_proxy", "SSL_CERT_FILE"}
+	for _, name := range names {
+		t.Setenv(name, "shell")
+	}
+	// The command runs in this process.
+	if dir, stderr := plannedDir(t, pid); dir == "" {
+		t.Fatal(stderr)
+	}
+	for _, name := range names {
+		if value, set := os.LookupEnv(name); set {
+			t.Errorf("the command has run with %s=%s", name, value)
+		}
+	}
+}
+
 func TestFromPIDRefusesAnotherUser(t *testing.T) {
 	cmd := osexec.Command("sleep", "600")
 	cmd.Dir = "/"

@@ -100,6 +100,8 @@ func (o *memberSettings) loadProcess(cmd *cobra.Command, flags []string) (*embed
 		return nil, err
 	}
 	if !o.withoutArchive {
+		// The member has no other variables than its own, so one of the shell could lead to another store.
+		unsetForBucket()
 		p.start.exportForBucket()
 	}
 	return p.load(cmd.Context())
@@ -191,6 +193,16 @@ func (in invocation) exportForBucket() {
 	for name, value := range own {
 		// This fails only for a zero byte.
 		_ = os.Setenv(name, value)
+	}
+}
+
+// unsetForBucket removes all variables for a bucket from this process.
+func unsetForBucket() {
+	for _, v := range os.Environ() {
+		if name, _, _ := strings.Cut(v, "="); bucketVariable.MatchString(name) {
+			// The name is valid.
+			_ = os.Unsetenv(name)
+		}
 	}
 }
 
