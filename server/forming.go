@@ -104,5 +104,5 @@ func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.J
 	if err != nil {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())
 	}
-	return &peerpb.JoinResponse{ClusterId: s.n.clusterID, Members: members}, nil
+	return &peerpb.JoinResponse{ClusterId: s.n.clusterID, Members: members, Predecessor: info.Predecessor}, nil
 }

@@ -2220,7 +2220,9 @@ type JoinResponse struct {
 	// cluster_id is the id of the cluster.
 	ClusterId uint64 `protobuf:"varint,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// members contains all members, with the new one.
-	Members       []*rpcpb.Member `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
+	Members []*rpcpb.Member `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
+	// predecessor is that of InfoResponse. Release 0.8 never sets it.
+	Predecessor   *Predecessor `protobuf:"bytes,3,opt,name=predecessor,proto3" json:"predecessor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2265,6 +2267,13 @@ func (x *JoinResponse) GetClusterId() uint64 {
 func (x *JoinResponse) GetMembers() []*rpcpb.Member {
 	if x != nil {
 		return x.Members
+	}
+	return nil
+}
+
+func (x *JoinResponse) GetPredecessor() *Predecessor {
+	if x != nil {
+		return x.Predecessor
 	}
 	return nil
 }
@@ -2679,11 +2688,12 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x14\n" +
 	"\x05level\x18\x03 \x01(\rR\x05level\x12\x18\n" +
 	"\areplica\x18\x04 \x01(\bR\areplica\x12\x1a\n" +
-	"\breplaces\x18\x05 \x01(\x04R\breplaces\"[\n" +
+	"\breplaces\x18\x05 \x01(\x04R\breplaces\"\x97\x01\n" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12,\n" +
-	"\amembers\x18\x02 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"\xf0\x02\n" +
+	"\amembers\x18\x02 \x03(\v2\x12.coordd.rpc.MemberR\amembers\x12:\n" +
+	"\vpredecessor\x18\x03 \x01(\v2\x18.coordd.peer.PredecessorR\vpredecessor\"\xf0\x02\n" +
 	"\x05Pulse\x12\x17\n" +
 	"\asent_us\x18\x01 \x01(\x03R\x06sentUs\x12\x17\n" +
 	"\aecho_us\x18\x02 \x01(\x03R\x06echoUs\x12\x1f\n" +
@@ -2778,13 +2788,14 @@ var file_coordd_peer_peer_proto_depIdxs = []int32{
 	1,  // 18: coordd.peer.FoundResponse.vote:type_name -> coordd.peer.FoundRequest.Verdict
 	24, // 19: coordd.peer.FoundResponse.seed:type_name -> coordd.peer.FoundingSeed
 	29, // 20: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
-	28, // 21: coordd.peer.Pulse.links:type_name -> coordd.peer.PulseLink
-	33, // 22: coordd.peer.Pulse.move:type_name -> coordd.native.LeaderMove
-	23, // [23:23] is the sub-list for method output_type
-	23, // [23:23] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	12, // 21: coordd.peer.JoinResponse.predecessor:type_name -> coordd.peer.Predecessor
+	28, // 22: coordd.peer.Pulse.links:type_name -> coordd.peer.PulseLink
+	33, // 23: coordd.peer.Pulse.move:type_name -> coordd.native.LeaderMove
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_coordd_peer_peer_proto_init() }

@@ -129,6 +129,62 @@ func TestCopyOnRetiredMachine(t *testing.T) {
 	awaitArchived(t, only(first))
 }
 
+// Production was restored from a snapshot, so its archive lacks the source of the copy. The copy runs on a machine that
+// production has retired since, and has production's --backup-url.
+func TestCopyLeavesArchiveOfRestoredProduction(t *testing.T) {
+	t.Parallel()
+	earlier := cluster.New(t, 1)
+	snapshot := snapshotOf(t, earlier, "earlier")
+	earlier.Kill()
+	dir := t.TempDir()
+	c := joined(t, "--backup-url", dir)
+	for _, m := range c.Members {
+		run(t, nil, withSettings(m, "snapshot", "restore", snapshot)...)
+	}
+	c.Start(t)
+	run(t, nil, "put", "k", "production", "--endpoints", c.Members[0].ClientURL)
+	awaitArchived(t, c)
+	c.Kill()
+	before := fingerprints(t, dir)
+
+	retired := c.Members[2]
+	wipe(t, retired)
+	run(t, nil, rebuildOn(retired, "--as-copy", "--use", snapshot)...)
+	retired.Restart(t)
+	awaitLog(t, "this cluster is a copy, so it does not write to", retired)
+	if after := fingerprints(t, dir); fmt.Sprint(after) != fmt.Sprint(before) {
+		t.Errorf("the copy has changed production's archive from %v to %v", before, after)
+	}
+}
+
+// The settings of the second member list production.
+func TestJoinerKnowsThatItIsACopy(t *testing.T) {
+	t.Parallel()
+	for _, flag := range []string{"--join", "--initial-cluster"} {
+		t.Run(flag, func(t *testing.T) {
+			t.Parallel()
+			c := joined(t)
+			if flag == "--initial-cluster" {
+				c = cluster.Prepare(t, 3)
+			}
+			c.Start(t)
+			production, first, second := c.Members[0], c.Members[1], c.Members[2]
+			snapshot := snapshotOf(t, c, "v")
+			wipe(t, c.Members...)
+			run(t, nil, rebuildOn(first, "--as-copy", "--voters", "1", "--use", snapshot)...)
+			first.Restart(t)
+			prints(t, production.PeerURL+", an address of the copied cluster", rejoinOn(second, "--force")...)
+			contacts := countContacts(t, production)
+			second.Restart(t)
+			wantEverywhere(t, only(second), "v")
+			wantCopy(t, true, second)
+			if n := contacts(); n != 0 {
+				t.Errorf("the copy has contacted production %d times", n)
+			}
+		})
+	}
+}
+
 // Production has stopped. A wiped machine of it finds only the copy in its --join.
 func TestCopyAdmitsItsSourceOnlyByForce(t *testing.T) {
 	t.Parallel()

@@ -1,6 +1,7 @@
 package releases
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -61,6 +62,53 @@ func TestCopyBesidePreviousRelease(t *testing.T) {
 			if log := m.Log(); strings.Contains(log, "SPLIT") || strings.Contains(log, "another cluster") {
 				t.Fatalf("%s has found a conflict:\n%s", m.Name, log)
 			}
+		}
+	}
+}
+
+// The copy has the addresses and the names of two lost members of five. Its second member joins while production runs,
+// and has production in its --join.
+func TestCopyOfTwoMembersBesidePreviousRelease(t *testing.T) {
+	t.Parallel()
+	old, current := previous.program(t), cluster.Program(t)
+	all := new(cluster.Cluster)
+	var urls []string
+	for _, name := range []string{"m1", "m2", "m3", "m4", "m5"} {
+		m := cluster.NewMember(t, name)
+		all.Members = append(all.Members, m)
+		urls = append(urls, m.PeerURL)
+	}
+	settings := []string{"--join", strings.Join(urls, ","), "--expect", "5"}
+	for _, m := range all.Members {
+		m.Use(old, settings...)
+	}
+	production, first, second := &cluster.Cluster{Members: all.Members[:3]}, all.Members[3], all.Members[4]
+	all.Start(t)
+	awaitLevel(t, nil, previous.level, all.Members...)
+	snapshot := filepath.Join(t.TempDir(), "snapshot.db")
+	run(t, old, "put", "k", "before", "--endpoints", first.ClientURL)
+	run(t, old, "snapshot", "save", snapshot, "--endpoints", first.ClientURL)
+	all.Kill()
+
+	on := func(m *cluster.Member, args ...string) {
+		must.OK(t, os.RemoveAll(m.Dir))
+		m.Use(current, settings...)
+		run(t, current, slices.Concat(args, []string{"--yes", "--"}, m.Args())...)
+	}
+	on(first, "rebuild", "--on", first.Name, "--as-copy", "--voters", "2", "--use", snapshot)
+	first.Restart(t)
+	on(second, "rejoin", "--force")
+	production.Start(t)
+
+	second.Restart(t)
+	run(t, current, "put", "k", "copy", "--endpoints", second.ClientURL)
+	// Only a cluster that starts can be quarantined.
+	production.Kill()
+	production.Start(t)
+	must.Get(production.Etcd(t).Put(t.Context(), "k", "production"))(t)
+	for _, m := range all.Members {
+		if log := m.Log(); strings.Contains(log, "alarm SPLIT") || strings.Contains(log, "stands aside") {
+			t.Errorf("%s has found a conflict:\n%s", m.Name, log)
 		}
 	}
 }

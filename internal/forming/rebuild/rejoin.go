@@ -67,6 +67,8 @@ type RejoinPlan struct {
 	Rights Rights `json:"rights,omitzero"`
 	// Damaged is set if the old files are known to be damaged.
 	Damaged bool `json:"damaged,omitempty"`
+	// SourceURLs is set if the cluster is a copy, and has the addresses of its source.
+	SourceURLs []string `json:"-"`
 }
 
 // rejoining is one call of Rejoin.
@@ -262,6 +264,12 @@ func (r *rejoining) describe(a admission) *restored.Rejoin {
 	// A copy does not admit a member at an address of its source.
 	ofSource := func(url string) bool { return splitbrain.BelongsToSource(peerInfo, url) }
 	record.Added = record.Added || slices.ContainsFunc(r.PeerURLs, ofSource)
+	for _, url := range peerInfo.GetPredecessor().GetCopyOf().GetPeerUrls() {
+		if ofSource(url) && !splitbrain.SharesHost(r.PeerURLs, url) {
+			record.SourceURLs = append(record.SourceURLs, url)
+		}
+	}
+	r.plan.SourceURLs = record.SourceURLs
 	for _, m := range peerInfo.Members {
 		if overlap(m.PeerURLs, r.PeerURLs) {
 			r.plan.Replica = r.plan.Replica || m.IsReplica

@@ -21,6 +21,8 @@ type Rejoin struct {
 	Replica  bool     `json:"replica,omitempty"`
 	// Added is set if the command has added the member. Otherwise the member asks to be added, as with --join.
 	Added bool `json:"added,omitempty"`
+	// SourceURLs is set if the cluster is a copy. It has the addresses of the source, which the member does not ask.
+	SourceURLs []string `json:"sourceURLs,omitempty"`
 	// Replaced is the directory with the member's old files, or empty.
 	Replaced string `json:"replaced,omitempty"`
 }

@@ -45,7 +45,18 @@ func KeepCopy(files vfs.FS, dir string, source *peerpb.CopySource) error {
 	return amend(files, dir, func(p *peerpb.Predecessor) { p.CopyOf = source })
 }
 
-// plannedCopy reports whether the record is that of PlanCopy. An interrupted start may have completed it already.
+// PlanJoin replaces the record in dir before [Begin] is called for a member without data. p is the predecessor of the
+// cluster that it joins, or nil. It is stored only for a copy, whose member must not ask the source or show it a
+// claim even once. Other members learn their predecessor in their rounds.
+func PlanJoin(files vfs.FS, dir string, p *peerpb.Predecessor) error {
+	if p.GetCopyOf() == nil {
+		return remove(files, dir)
+	}
+	return store(files, dir, record{Predecessor: p})
+}
+
+// plannedCopy reports whether the record is that of PlanCopy or PlanJoin. An interrupted start may have completed it
+// already.
 func (r record) plannedCopy() bool { return r.Predecessor.GetCopyOf() != nil && r.Self.Member == 0 }
 
 // completeSource adds what the data of a copy show of its source. own has the addresses of the copy.

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
@@ -40,6 +42,8 @@ func TestCopyConflictsOnlyWithWhatItReplaces(t *testing.T) {
 	rebuilt := restoredAt(first, 2, 1, 2, 4)
 	staging := clusterAt(5, 5, 6)
 	earlier := copiedTo(t, first, nil, 6, 5, 6)
+	continued := restoredAt(earlier, 7, 5)
+	continued.Predecessor.CopyOf = earlier.Predecessor.CopyOf
 	for name, x := range map[string]struct {
 		self, other *peerInfo
 		want        bool
@@ -49,6 +53,8 @@ func TestCopyConflictsOnlyWithWhatItReplaces(t *testing.T) {
 		"the copy meets its source":           {copiedTo(t, first, nil, 3, 3), first, false},
 		"two copies on retired machines":      {copiedTo(t, first, nil, 3, 3), copiedTo(t, first, nil, 4, 2), false},
 		"copy of a copy":                      {earlier, copiedTo(t, earlier, nil, 7, 6), false},
+		"two successors of a copy":            {continued, restoredAt(earlier, 8, 6), true},
+		"production restored from the copy":   {restoredAt(earlier, 8, 1, 2, 3), continued, false},
 		"old disks of staging":                {staging, copiedTo(t, first, staging, 3, 6), true},
 		"old disks of the earlier copy":       {earlier, copiedTo(t, rebuilt, nil, 3, 6), true},
 	} {
@@ -78,6 +84,20 @@ func TestCopyAsksNoAddressOfItsSource(t *testing.T) {
 	}
 	if slices.Sort(asked); !slices.Equal(asked, []string{urlOf(4), urlOf(5)}) {
 		t.Errorf("the copy asks at %q", asked)
+	}
+}
+
+func TestJoinerRemembersOnlyACopy(t *testing.T) {
+	dir := t.TempDir()
+	ofCopy := copiedTo(t, clusterAt(1, 1, 2, 3), nil, 3, 3).Predecessor
+	// Each step follows an interrupted start with the step before.
+	for _, p := range []*peerpb.Predecessor{ofCopy, {Origin: 1}, ofCopy, nil} {
+		must.OK(t, PlanJoin(vfs.OS(), dir, p))
+		must.OK(t, Begin(vfs.OS(), dir, 0, nil, []string{urlOf(2), urlOf(3)}, false))
+		got := must.Get(Recall(vfs.OS(), dir))(t).Predecessor
+		if p == ofCopy && !proto.Equal(got, p) || p != ofCopy && got != nil {
+			t.Errorf("for the predecessor %v, the record has %v", p, got)
+		}
 	}
 }
 

@@ -101,22 +101,29 @@ func store(files vfs.FS, dir string, r record) error {
 	return statefile.Write(files, filepath.Join(dir, recordFile), r)
 }
 
+// remove deletes the record durably, if there is one.
+func remove(files vfs.FS, dir string) error {
+	err := files.Remove(filepath.Join(dir, recordFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return errors.Join(err, files.SyncDir(dir))
+}
+
 // Begin replaces the record in dir, the directory of a member that begins a new cluster or joins one. old are the
 // members of the cluster whose data it begins with, if any, and origin is that cluster's. urls are the peer URLs
 // of the new cluster. recovered is the field of [peerpb.Predecessor]. After [PlanCopy], the old cluster is the source
-// of a copy, and not its predecessor.
+// of a copy, and not its predecessor. The predecessor of [PlanJoin] remains.
 func Begin(files vfs.FS, dir string, origin uint64, old []*member.Member, urls []string, recovered bool) error {
-	if len(old) == 0 {
-		err := files.Remove(filepath.Join(dir, recordFile))
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		return errors.Join(err, files.SyncDir(dir))
-	}
 	before, _ := load(files, dir) // a record that cannot be read shows nothing
 	if before.plannedCopy() {
-		completeSource(before.Predecessor.CopyOf, origin, old, urls)
+		if len(old) > 0 {
+			completeSource(before.Predecessor.CopyOf, origin, old, urls)
+		}
 		return store(files, dir, record{Predecessor: before.Predecessor})
+	}
+	if len(old) == 0 {
+		return remove(files, dir)
 	}
 	// A cluster at other addresses never contacts the old members.
 	inPlace := slices.ContainsFunc(old, func(m *member.Member) bool { return overlap(m.PeerURLs, urls) })

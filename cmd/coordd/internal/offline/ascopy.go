@@ -1,6 +1,6 @@
 package offline
 
-// This file has the texts about --as-copy that rebuild and the restores share.
+// This file has the texts about --as-copy that rebuild, rejoin and the restores share.
 
 import (
 	"github.com/spf13/cobra"
@@ -17,11 +17,16 @@ const asCopyUsage = "make a cluster for staging or tests, which runs beside that
 const bothWays = "Note: the new cluster replaces that of the backup. If that one still serves, stop it first. " +
 	"For a copy for tests, restore with --as-copy instead."
 
-// warnOfSourceInSettings warns if the rebuilt member belongs to a copy, and its settings lead to the source.
-func warnOfSourceInSettings(cmd *cobra.Command, m rebuild.Machine) {
+// sourceURLsOf returns the addresses of the source if the rebuilt member belongs to a copy.
+func sourceURLsOf(m rebuild.Machine) []string {
 	record, _ := splitbrain.Recall(vfs.OS(), m.Dir.Member()) // the start of the member reports an error
+	return record.Predecessor.GetCopyOf().GetPeerUrls()
+}
+
+// warnOfSourceInSettings warns if the settings of a copy's member lead to one of the addresses of its source.
+func warnOfSourceInSettings(cmd *cobra.Command, m rebuild.Machine, sourceURLs []string) {
 	for _, to := range m.Addresses {
-		if splitbrain.SharesHost(record.Predecessor.GetCopyOf().GetPeerUrls(), to.URL) {
+		if splitbrain.SharesHost(sourceURLs, to.URL) {
 			terminal.Note(cmd, "Warning: the settings of this member list %s, an address of the copied cluster. "+
 				"Remove it from --join or --initial-cluster, or this member could join that cluster after a lost disk.",
 				to.URL)

@@ -214,7 +214,7 @@ func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error
 	if err == nil && plan.Outcome == rebuild.Done {
 		warnOfClockInData(cmd, m.Dir)
 		warnOfRevocations(cmd, m.Dir)
-		warnOfSourceInSettings(cmd, m)
+		warnOfSourceInSettings(cmd, m, sourceURLsOf(m))
 		if o.options.KeepLeases {
 			warnOfSessions(cmd, m.Dir)
 		}

@@ -100,6 +100,8 @@ func NewRejoin(s *Settings, cluster Cluster) *cobra.Command {
 			terminal.Note(cmd, "Warning: cannot use --endpoints: %v", unreachable)
 		case err == nil && o.dryRun:
 			warnOfLocalhost(cmd, m, plan)
+		case err == nil && plan.Outcome == rebuild.Done:
+			warnOfSourceInSettings(cmd, m, plan.SourceURLs)
 		}
 		shown := s.Printer(cmd).Show(rejoinView(plan, err, o.dryRun))
 		return cmp.Or(exit.OrInterrupted(cmd.Context(), err), shown)

@@ -272,6 +272,7 @@ func (a *applicant) apply(ctx context.Context, peerInfo *peerpb.InfoResponse) er
 		return fmt.Errorf("the leader %s does not admit it: %s", leader.Name, status.Convert(err).Message())
 	}
 	a.state.Origin = peerInfo.Origin
+	a.state.Predecessor = resp.Predecessor
 	for _, m := range resp.Members {
 		a.state.Members = append(a.state.Members, member.Member{
 			ID:         member.ID(m.ID),

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/keytext"
@@ -38,6 +39,8 @@ type autoRejoin struct {
 	Origin  uint64          `json:"origin,omitempty"`
 	Members []member.Member `json:"members,omitempty"` // set when the cluster has replaced Old by New
 	Renamed bool            `json:"renamed,omitempty"` // all old files have their new names
+	// Predecessor is that of the cluster that admits New, or nil.
+	Predecessor *peerpb.Predecessor `json:"predecessor,omitempty"`
 }
 
 // Check implements statefile.Value.
@@ -196,7 +199,7 @@ func replaceFiles(cfg Config, c autoRejoin) error {
 			return err
 		}
 		n := datadir.New{Self: c.New, Cluster: c.Cluster, Members: c.Members}
-		log, err := d.Create(n, datadir.Options{Data: cfg.Data(uint64(c.New)), WAL: cfg.WAL})
+		log, err := newMember{n, c.Predecessor}.create(cfg)
 		if err != nil {
 			return err
 		}

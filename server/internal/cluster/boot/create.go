@@ -12,11 +12,30 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/founding"
 	"github.com/coordd/coordd/server/membership"
 	"github.com/coordd/coordd/wal"
 )
+
+// newMember describes a member to create.
+type newMember struct {
+	datadir.New
+	// predecessor is that of the running cluster that the member joins, or nil.
+	predecessor *peerpb.Predecessor
+}
+
+// create creates the member's files, and opens its WAL.
+func (n newMember) create(cfg Config) (*wal.Log, error) {
+	// Restored data have their own record.
+	if n.Fill == nil {
+		if err := splitbrain.PlanJoin(cfg.Dir.FS, cfg.Dir.Member(), n.predecessor); err != nil {
+			return nil, err
+		}
+	}
+	return cfg.Dir.Create(n.New, datadir.Options{Data: cfg.Data(uint64(n.Self)), WAL: cfg.WAL})
+}
 
 // create creates a new member: a founder of a new cluster, or one that joins a running cluster. If
 // this start is interrupted, the next one calls create again.
@@ -35,14 +54,14 @@ func (s *Storage) create(ctx context.Context, cfg Config, p Plan) (err error) {
 	}
 	seeds := newSeeder(cfg)
 	defer seeds.discard()
-	var n datadir.New
+	var n newMember
 	switch p.Action {
 	case form:
 		n, err = former(ctx, cfg, seeds, p.Seed)
 	case found:
-		n, err = datadir.ParseFounder(cfg.Name, cfg.InitialCluster, cfg.ClusterToken, cfg.PeerURLs)
+		n.New, err = datadir.ParseFounder(cfg.Name, cfg.InitialCluster, cfg.ClusterToken, cfg.PeerURLs)
 		if err == nil && cfg.Restore != nil {
-			err = seeds.restoreAlone(ctx, &n)
+			err = seeds.restoreAlone(ctx, &n.New)
 		}
 	case join:
 		n, err = joiner(ctx, cfg)
@@ -57,7 +76,7 @@ func (s *Storage) create(ctx context.Context, cfg Config, p Plan) (err error) {
 	}
 	s.Start = n.Start
 	s.Meta = wal.Metadata{MemberID: uint64(n.Self), ClusterID: uint64(n.Cluster)}
-	if s.Log, err = cfg.Dir.Create(n, datadir.Options{Data: cfg.Data(uint64(n.Self)), WAL: cfg.WAL}); err != nil {
+	if s.Log, err = n.create(cfg); err != nil {
 		return err
 	}
 	seeds.noteRestore()
@@ -79,10 +98,19 @@ func (s *Storage) warnOfRevocations(cfg Config) {
 
 // joiner describes a new member of a running cluster. Its log is empty, so the leader sends it a
 // snapshot. The data file contains only the members of the cluster, with which this member connects.
-func joiner(ctx context.Context, cfg Config) (datadir.New, error) {
+func joiner(ctx context.Context, cfg Config) (newMember, error) {
 	configured, err := member.ParseInitialCluster(cfg.InitialCluster, cfg.ClusterToken)
 	if err != nil {
-		return datadir.New{}, err
+		return newMember{}, err
+	}
+	// The last answer is one of the cluster that Find returns.
+	var predecessor *peerpb.Predecessor
+	info := func(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
+		answer, err := cfg.info(ctx, url)
+		if err == nil {
+			predecessor = answer.Predecessor
+		}
+		return answer, err
 	}
 	find := membership.Join{
 		Name:       cfg.Name,
@@ -91,7 +119,7 @@ func joiner(ctx context.Context, cfg Config) (datadir.New, error) {
 		Timeout:    cfg.RequestTimeout,
 		Pause:      cfg.Tick,
 		Logger:     cfg.Logger,
-		Info:       cfg.info,
+		Info:       info,
 		Version:    cfg.Version,
 	}
 	if cfg.OnWait != nil {
@@ -99,9 +127,10 @@ func joiner(ctx context.Context, cfg Config) (datadir.New, error) {
 	}
 	cluster, err := find.Find(ctx)
 	if err != nil {
-		return datadir.New{}, err
+		return newMember{}, err
 	}
-	return datadir.New{Self: member.ID(cluster.Self), Cluster: member.ID(cluster.ID), Members: cluster.Members}, nil
+	n := datadir.New{Self: member.ID(cluster.Self), Cluster: member.ID(cluster.ID), Members: cluster.Members}
+	return newMember{n, predecessor}, nil
 }
 
 // info asks the member at a peer URL about its cluster, as a member that is starting.
@@ -114,15 +143,21 @@ func (c Config) info(ctx context.Context, url string) (*peerpb.InfoResponse, err
 
 // former describes a new member that finds or founds its cluster by Config.Join. Meanwhile it answers other
 // members on the peer listeners.
-func former(ctx context.Context, cfg Config, seeds *seeder, planted restored.Seed) (datadir.New, error) {
+func former(ctx context.Context, cfg Config, seeds *seeder, planted restored.Seed) (newMember, error) {
 	urls, err := member.ParsePeerURLs(cfg.PeerURLs)
 	if err != nil {
-		return datadir.New{}, err
+		return newMember{}, err
 	}
 	network := cfg.Network
 	var seed func(context.Context) (string, error)
 	if cfg.Restore != nil && planted.Name == "" {
 		seed = seeds.seed
+	}
+	var n newMember
+	askToJoin := func(ctx context.Context, url string, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
+		answer, err := network.Join(ctx, url, r)
+		n.predecessor = answer.GetPredecessor()
+		return answer, err
 	}
 	f, err := founding.New(founding.Config{
 		PeerURLs: urls,
@@ -137,7 +172,7 @@ func former(ctx context.Context, cfg Config, seeds *seeder, planted restored.See
 		},
 		Restored:    planted.Name,
 		LastCaller:  network.LastCaller,
-		AskToJoin:   network.Join,
+		AskToJoin:   askToJoin,
 		LookupHost:  cfg.LookupHost,
 		Pause:       cfg.Tick,
 		Timeout:     2 * cfg.ElectionTimeout,
@@ -146,24 +181,24 @@ func former(ctx context.Context, cfg Config, seeds *seeder, planted restored.See
 		Logger:      cfg.Logger,
 	})
 	if err != nil {
-		return datadir.New{}, err
+		return newMember{}, err
 	}
 	stop := network.Answer(f.Found)
 	cluster, err := f.Run(ctx)
 	if err := errors.Join(err, stop()); err != nil {
-		return datadir.New{}, err
+		return newMember{}, err
 	}
-	n := datadir.New{Self: cluster.Self, Members: cluster.Members}
+	n.New = datadir.New{Self: cluster.Self, Members: cluster.Members}
 	if cluster.Founder {
-		n = datadir.Founder(cluster.Self, cluster.Members)
+		n.New = datadir.Founder(cluster.Self, cluster.Members)
 		switch {
 		case planted.Name == "":
-			err = seeds.restore(ctx, &n, restored.ParseAgreement(cluster.Seed))
+			err = seeds.restore(ctx, &n.New, restored.ParseAgreement(cluster.Seed))
 		case cluster.Seed != planted.Name:
 			err = fmt.Errorf("the WAL directory %s is left over from another bootstrap: move its files away",
 				cfg.Dir.WALDir())
 		default:
-			err = plant(cfg.Dir, planted, &n)
+			err = plant(cfg.Dir, planted, &n.New)
 		}
 	}
 	n.Cluster = cluster.Cluster

@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 )
 
@@ -50,8 +51,11 @@ func (n oneCluster) Info(ctx context.Context, to ask.Address, r *peerpb.InfoRequ
 	return peerInfo, err
 }
 
-// Found implements ask.Network.
+// Found implements ask.Network. It does not contact the source of a copy, which the settings may still list.
 func (n oneCluster) Found(ctx context.Context, to ask.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+	if splitbrain.SharesHost(n.record.SourceURLs, to.URL, "http://"+to.Dial) {
+		return nil, n.errOther()
+	}
 	answer, err := n.Network.Found(ctx, to, r)
 	if err == nil && answer.ClusterId != 0 && answer.ClusterId != n.record.Cluster {
 		return nil, n.errOther()
