@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -134,6 +135,12 @@ func TestCopyOnRetiredMachine(t *testing.T) {
 func TestCopyLeavesArchiveOfRestoredProduction(t *testing.T) {
 	t.Parallel()
 	earlier := cluster.New(t, 1)
+	cluster.Eventually(t, waitTimeout, func() error {
+		if infoOf(t, earlier.Members[0]).Origin == 0 {
+			return errors.New("the cluster has no origin")
+		}
+		return nil
+	})
 	snapshot := snapshotOf(t, earlier, "earlier")
 	earlier.Kill()
 	dir := t.TempDir()
@@ -144,6 +151,12 @@ func TestCopyLeavesArchiveOfRestoredProduction(t *testing.T) {
 	c.Start(t)
 	run(t, nil, "put", "k", "production", "--endpoints", c.Members[0].ClientURL)
 	awaitArchived(t, c)
+	cluster.Eventually(t, waitTimeout, func() error {
+		if notes := must.Get(filepath.Glob(filepath.Join(dir, "*at-*")))(t); len(notes) < len(c.Members) {
+			return fmt.Errorf("the archive has only these notes of addresses: %q", notes)
+		}
+		return nil
+	})
 	c.Kill()
 	before := fingerprints(t, dir)
 
@@ -173,7 +186,10 @@ func TestJoinerKnowsThatItIsACopy(t *testing.T) {
 			wipe(t, c.Members...)
 			run(t, nil, rebuildOn(first, "--as-copy", "--voters", "1", "--use", snapshot)...)
 			first.Restart(t)
-			prints(t, production.PeerURL+", an address of the copied cluster", rejoinOn(second, "--force")...)
+			out := run(t, nil, rejoinOn(second, "--force")...)
+			if !strings.Contains(out, production.PeerURL+", an address of the copied cluster") {
+				t.Errorf("rejoin does not warn of the settings:\n%s", out)
+			}
 			contacts := countContacts(t, production)
 			second.Restart(t)
 			wantEverywhere(t, only(second), "v")
