@@ -188,8 +188,16 @@ func (a *applicant) addresses(ctx context.Context) []ask.Address {
 	for _, url := range urls {
 		all[url] = ask.Address{URL: url}
 	}
-	maps.DeleteFunc(all, func(name string, _ ask.Address) bool { return slices.Contains(a.own, name) })
+	maps.DeleteFunc(all, func(name string, to ask.Address) bool {
+		return slices.Contains(a.own, name) || a.belongsToSource(name) || a.belongsToSource(to.URL)
+	})
 	return slices.Collect(maps.Values(all))
+}
+
+// belongsToSource reports whether the member's cluster is a copy, and url an address of its source.
+func (a *applicant) belongsToSource(url string) bool {
+	others := []*rpcpb.Member{{PeerURLs: a.former.Others}}
+	return splitbrain.BelongsToSource(&peerpb.InfoResponse{Members: others, Predecessor: a.former.Predecessor}, url)
 }
 
 // added reports whether the cluster confirms that it lists the new id. It asks only once.

@@ -77,6 +77,39 @@ func TestAutoRejoinNamesOldRelease(t *testing.T) {
 	}
 }
 
+// admittingCopy is like refusingCluster, but admits each member.
+type admittingCopy struct {
+	refusingCluster
+	predecessor *peerpb.Predecessor
+}
+
+func (c admittingCopy) Join(context.Context, string, *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
+	return &peerpb.JoinResponse{Predecessor: c.predecessor}, nil
+}
+
+// The settings list m3 of the source. The copy has taken over the address of m1.
+func TestDamagedMemberOfCopyAvoidsItsSource(t *testing.T) {
+	t.Parallel()
+	const taken, ofSource = "http://m1:2380", "http://m3:2380"
+	p := &peerpb.Predecessor{CopyOf: &peerpb.CopySource{Origin: 5, PeerUrls: []string{taken, ofSource}}}
+	cfg, c := admitted(t)
+	cfg.InitialCluster = "source=" + ofSource
+	cfg.Network = admittingCopy{predecessor: p}
+	self := splitbrain.Identity{Member: 2, Cluster: 7, Others: []string{taken}}
+	a := newApplicant(cfg, splitbrain.Former{Identity: self, Predecessor: p}, autoRejoin{}, errors.New("damage"))
+	others := a.addresses(t.Context())
+	if len(others) != 1 || others[0].URL != taken {
+		t.Errorf("the member asks at %v", others)
+	}
+	must.OK(t, a.round(t.Context(), others))
+
+	c.Predecessor = a.state.Predecessor
+	must.OK(t, replaceFiles(cfg, c))
+	if got := must.Get(splitbrain.Recall(cfg.Dir.FS, cfg.Dir.Member()))(t).Lineage(); got.Source != 5 {
+		t.Errorf("the new member begins with %+v", got)
+	}
+}
+
 // A question does not outlast its caller if the disk hangs.
 func TestApplicantWithHangingDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
