@@ -71,8 +71,8 @@
 // The events of a pass are copies, so many streams that catch up need memory in proportion. A metered stream takes that
 // memory from a budget (metered.go). It gets a pass only while Next waits for one with a budget share. If the share
 // cannot grow, the stream drops the pass, and its watchers go on lagging. Next alternates between passes and the queue,
-// so that neither live nor lagging watchers starve. Live events never exceed the queue of a metered stream: if they
-// would, their watchers lag, and get them from a pass.
+// so that neither live nor lagging watchers starve. Live events take nothing from the budget, even if one revision
+// exceeds the queue. A later pass could find that revision, or its previous pairs, compacted.
 //
 // # Revisions in headers
 //

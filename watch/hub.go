@@ -183,9 +183,6 @@ func (h *Hub) Publish(rev int64, events []mvcc.Event) (queued int) {
 		e = forms{plain: plain}
 		h.index.match(plain.key, visit)
 	}
-	for _, s := range h.touched {
-		queued -= s.deferExcess()
-	}
 	h.flush()
 	if h.stats.slow.Load() == 0 {
 		h.ring.rest()

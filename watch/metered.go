@@ -16,24 +16,6 @@ func (s *Stream) takesPass() bool {
 	return s.queued.Load() < int64(s.limit)
 }
 
-// deferExcess leaves the staged live events of a metered stream to a pass if they do not fit into its queue. It returns
-// their number. The caller holds Hub.mu.
-func (s *Stream) deferExcess() int {
-	if !s.metered || s.queued.Load()+int64(s.stagedB) <= int64(s.limit) {
-		return 0
-	}
-	for _, e := range s.staged {
-		if e.w.state == live {
-			s.hub.lag(e.w, e.event.rev)
-		}
-		e.w.next = min(e.w.next, e.event.rev) // it may lag from a later revision of this batch
-	}
-	n := len(s.staged)
-	s.staged = nil
-	s.stagedB = 0
-	return n
-}
-
 // lags reports whether the stream has lagging watchers.
 func (s *Stream) lags() bool {
 	if !s.behind.Load() {

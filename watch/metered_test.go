@@ -110,7 +110,7 @@ func TestMeteredStreamsGetAllEvents(t *testing.T) {
 	}
 }
 
-// Live events that exceed the queue of a metered stream take memory from the budget, and smaller ones do not.
+// Live events enter the queue of a metered stream until it is full. Only the later ones take memory from the budget.
 func TestMeteredLiveEvents(t *testing.T) {
 	d := testDB(t, Options{QueueBytes: 50 << 10})
 	b := budget.New(budget.Config{Call: 1 << 20, All: 4 << 20})
@@ -136,10 +136,10 @@ func TestMeteredLiveEvents(t *testing.T) {
 		d.txn(op{key: "k", value: strings.Repeat("x", 40<<10)})
 	}
 	d.publish()
-	if queued := s.queued.Load(); queued != 0 {
-		t.Errorf("%d bytes are queued", queued)
+	if events, held := next(); events != 2 || held != 0 {
+		t.Errorf("%d queued events hold %d bytes", events, held)
 	}
-	if events, held := next(); events != 3 || held < 120<<10 {
-		t.Errorf("%d events of a large batch hold %d bytes", events, held)
+	if events, held := next(); events != 1 || held < 40<<10 {
+		t.Errorf("%d events of a pass hold %d bytes", events, held)
 	}
 }
