@@ -51,7 +51,7 @@ func TestReadsEndWithTheirCaller(t *testing.T) {
 			"nothing passes":   all(&rpcpb.RangeRequest{MinModRevision: 1 << 40}),
 			"sorted":           all(&rpcpb.RangeRequest{SortOrder: rpcpb.RangeRequest_DESCEND}),
 			"the last ones":    all(&rpcpb.RangeRequest{SortOrder: rpcpb.RangeRequest_DESCEND, Limit: keys - 1}),
-			"lowest version":   all(&rpcpb.RangeRequest{SortTarget: rpcpb.RangeRequest_VERSION, Limit: 1}),
+			"lowest version":   all(&rpcpb.RangeRequest{SortOrder: rpcpb.RangeRequest_ASCEND, SortTarget: rpcpb.RangeRequest_VERSION, Limit: 1}),
 			"sorted by values": all(&rpcpb.RangeRequest{SortTarget: rpcpb.RangeRequest_VALUE}),
 			"the past":         all(&rpcpb.RangeRequest{Revision: n.Revision() - 1}),
 		}
