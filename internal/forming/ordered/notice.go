@@ -96,7 +96,7 @@ func explain(failed action, err error) string {
 	if _, refused := errors.AsType[*rebuild.Refusal](err); !refused {
 		return text
 	}
-	return fmt.Sprintf("%s. An order overrides no refusal, but `coordd %s` works while this member waits "+
+	return fmt.Sprintf("%s. An order cannot add --force, but `coordd %s` works while this member waits "+
 		"(docs/recovery.md#if-a-member-keeps-waiting)", text, failed)
 }
 

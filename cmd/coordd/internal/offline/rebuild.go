@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/unpack"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/forming/rebuild"
 )
@@ -220,5 +221,8 @@ func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error
 		}
 	}
 	shown := s.Printer(cmd).Show(view.of(plan, err))
+	if err != nil && plan.Order != "" {
+		err = keytext.Errorf("%w.\nThe plan and its order are valid, because the order stops the members", err)
+	}
 	return cmp.Or(archiveError(cmd, err), shown)
 }
