@@ -197,7 +197,7 @@ func TestJobQueueWithoutRoomForIdleKeys(t *testing.T) {
 	})
 }
 
-// Idle keys never keep a job out of a quota that has room for it, whether they fill it nearly, exactly or more than that.
+// Idle keys never keep a job out of a quota that has room for it, even if they fill that quota.
 func TestJobQueueWithMoreWorkersThanItsQuota(t *testing.T) {
 	const keys = 10
 	for workers := keys - 2; workers <= keys+2; workers++ {

@@ -105,8 +105,8 @@ func (f *facts) decide() step {
 	return f.asRebuilder()
 }
 
-// isPreparedForResult reports whether a rejoin has prepared this member for a cluster that is not named. Until the member
-// has joined, it may be the only witness of that cluster.
+// isPreparedForResult reports whether a rejoin has prepared this member for a cluster that is not named. Until the
+// member has joined, it may be the only witness of that cluster.
 func (f *facts) isPreparedForResult() bool { return f.own.Prepared && !f.order.Names(f.own.Origin) }
 
 // isStranger reports whether a member has nothing to do with the order: it belongs to a copy for tests, or has got the

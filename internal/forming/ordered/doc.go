@@ -7,7 +7,7 @@
 // # Terms
 //
 //   - Named cluster: one that the order replaces.
-//   - Rebuilder: the member that the order names.
+//   - Rebuilder: the member that the order names. With [order.Nobody], there is none, and members only rejoin.
 //   - Later cluster: one that is not named, and has a higher revision than the author of the order has seen, or says
 //     that it has replaced a named one. The result of the order is one, and so is each cluster that follows it: a
 //     rebuild begins above the revisions of its sources, and here also above the one in the order. Unlike a descent,

@@ -122,8 +122,8 @@ func (m Machine) Backups(ctx context.Context, o Options) (all []Backup, err erro
 	return all, errors.Join(archiveErr, err)
 }
 
-// witnessesIn returns the snapshots of clusters that have run here. If there are none, the members may have new addresses,
-// as containers do, so this member's name has to do.
+// witnessesIn returns the snapshots of clusters that have run here. If there are none, the members may have new
+// addresses, as containers do, so this member's name has to do.
 func (m *Machine) witnessesIn(found sorted) []*Source {
 	if here := slices.Concat(found.own, found.replaced); len(here) > 0 {
 		return here

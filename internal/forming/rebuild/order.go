@@ -38,7 +38,8 @@ func OptionsOf(o *order.Order) (options Options, err error) {
 	return options, err
 }
 
-// offerOrder adds the order to the plan of a dry run, unless the machine cannot carry it out. An order stops all members.
+// offerOrder adds the order to the plan of a dry run, unless the machine cannot carry it out.
+// An order stops all members.
 func (r *rebuilding) offerOrder(ctx context.Context, chosen *Source, s *swap) error {
 	if err := cmp.Or(s.checkMounts(), r.checkSpace(ctx, chosen.stored())); err != nil {
 		return err
@@ -95,8 +96,8 @@ func (r *rebuilding) order(chosen *Source) string {
 	return o.String()
 }
 
-// clustersHere returns the origins that an order must name. A chosen file may come from a cluster that serves elsewhere,
-// on which the order must have no effect.
+// clustersHere returns the origins that an order must name. A chosen file may come from a cluster that serves
+// elsewhere, on which the order must have no effect.
 func (r *rebuilding) clustersHere(chosen *Source) []uint64 {
 	origins := []uint64{r.own.Origin}
 	for _, p := range r.peers {

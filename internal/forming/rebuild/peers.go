@@ -23,7 +23,8 @@ type peer struct {
 	serves bool
 	// listed is set if the settings have the address, and not only old data.
 	listed bool
-	// waits is set for a member that waits with damaged files, or with an order. Its peer info has only the end of its WAL.
+	// waits is set for a member that waits with damaged files, or with an order. Its peer info has only the end of
+	// its WAL.
 	waits bool
 }
 

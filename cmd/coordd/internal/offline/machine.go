@@ -182,7 +182,7 @@ func warnOfLinks(cmd *cobra.Command, d datadir.Dir) {
 func (o *machineFlags) warnOfDefaults(w *output.Lines, peerURLs []string) {
 	if o.lacksSettings && slices.Equal(peerURLs, []string{embed.DefaultPeerURL}) {
 		w.Line("Warning: the member's settings are missing, so it has the default address %s.", embed.DefaultPeerURL)
-		w.Line("Unless that is right, add --env-file, --config-file, --from-pid, or -- and the member's flags.\n")
+		w.Line("Unless that is right, add --env-file, --config-file, or -- and the member's flags.\n")
 	}
 }
 
