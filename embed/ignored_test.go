@@ -28,7 +28,7 @@ const unconditional = `Name Dir WALDir Heartbeat ElectionTimeout InitialTickAdva
 	StrictReconfigCheck MaxLearners MaxFormatLevel DiscoverySRV SecretFile TLSSANs AuthToken BcryptCost Tracing
 	Archive.URL Archive.Recipients Archive.Restore Archive.IdentityFile Archive.RestoreRequired Archive.Driver
 	AutoCompactionRetention CompactionBatch CorruptCheckTime WatchProgressInterval DowngradeCheckTime
-	WarnApply WarnRequest BootstrapDefragMegabyte FeatureGates ForceNewCluster UnsafeNoFsync TakeoverWithout
+	WarnApply WarnRequest BootstrapDefragMegabyte FeatureGates ForceNewCluster UnsafeNoFsync Rebuild TakeoverWithout
 	Logger Secret Registerer Trace OnState PeerListeners PeerDialer Services`
 
 // consideredFields has the number of fields of the structs that a condition covers as a whole.

@@ -25,7 +25,7 @@ import (
 
 // Each text in Config is either resolved as a path, or is listed here. So a new setting cannot be forgotten.
 func TestEachPathSettingIsAnchored(t *testing.T) {
-	noPaths := strings.Fields(`Name Console FreelistType ClusterState ClusterToken Join TakeoverWithout
+	noPaths := strings.Fields(`Name Console FreelistType ClusterState ClusterToken Join Rebuild TakeoverWithout
 		Discovery.Token Discovery.User Discovery.Password DiscoverySRV DiscoverySRVName DiscoveryFallback
 		TLSSANs CipherSuites TLSMinVersion TLSMaxVersion CORS HostWhitelist ClientTLS.ServerName PeerTLS.ServerName
 		ClientTLS.AllowedCNs ClientTLS.AllowedHostnames PeerTLS.AllowedCNs PeerTLS.AllowedHostnames
