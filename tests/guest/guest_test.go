@@ -144,7 +144,8 @@ func compose(t *testing.T, m *machine) {
 	// A snapshot replaces the data of all members. The plan needs no running member.
 	plan = block(t, "install.md", "compose run")
 	plan = strings.Replace(plan, "--dry-run", "--dry-run --use /var/lib/coordd/backup.db", 1)
-	order = orderIn(t, m.run(t, begin+"docker compose stop m1\n"+plan))
+	// It fails, because the other members serve.
+	order = orderIn(t, m.run(t, begin+"docker compose stop m1\n"+strings.TrimSpace(plan)+" || true", "m1 at http://m1:2380"))
 	m.run(t, begin+strings.Replace(set, "ORDER", order, 1)+check, "k\nv")
 }
 
