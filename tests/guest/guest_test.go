@@ -244,7 +244,9 @@ func rebuildStaticPods(t *testing.T, m *machine, client string) {
 		m.run(t, client+remove+restarted(1)+ready+strings.Replace(remove, first, second, 1)+restarted(0)+ready, want)
 	}
 	m.run(t, client+secondPod+ready+"coordd snapshot save /var/lib/etcd/backup.db; coordd put k mistake")
-	follow(strings.Replace(plan, "--dry-run", "--dry-run --use /var/lib/etcd/backup.db", 1), "k\netcd")
+	// This plan fails, because the cluster serves.
+	restore := strings.Replace(plan, "--dry-run", "--dry-run --use /var/lib/etcd/backup.db", 1)
+	follow(strings.TrimSpace(restore)+" || true", "k\netcd")
 
 	m.run(t, client+"coordd put k later; mv "+second+" .; retry sh -c '[ $(pgrep -cx etcd) = 1 ]'\n"+
 		"rm -r /var/lib/etcd2; mv etcd2.yaml "+second)
