@@ -41,6 +41,12 @@ class Blocking:
 
         return lambda *args, **kwargs: asyncio.run_coroutine_threadsafe(call(args, kwargs), self._loop).result()
 
+    def once_per(self, name, period, work, **options):
+        async def run(held):
+            work(held)
+
+        return self.__getattr__("once_per")(name, period, run, **options)
+
     def __enter__(self):
         return self.__aenter__()
 

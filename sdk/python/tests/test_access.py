@@ -35,6 +35,7 @@ def test_credentials(start, connect, tmp_path, monkeypatch, caplog):
     shutil.copy(tmp_path / "other/key.pem", tmp_path / "app")
     eventually(lambda: c.get("app/k") and "former certificates" in caplog.text)
     shutil.copy(tmp_path / "other/cert.pem", tmp_path / "app")
+    monkeypatch.setattr("coordd._settings._RELOAD_TIME", LIMIT)
     time.sleep(1)
     assert c.put("other/k", "")
 

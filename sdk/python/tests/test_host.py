@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import logging
+import os
 import socket
 import threading
 import time
@@ -12,7 +13,7 @@ import pytest
 from members import HOST, LIMIT, eventually
 
 import coordd
-from coordd import _log
+from coordd import _log, _tasks
 
 
 class NameServer:
@@ -119,6 +120,44 @@ def test_records_for_a_blocked_log_are_bounded(stuck_log, background):
     stuck_log.set()
     assert written.wait(LIMIT)
     assert _log.MAX_RECORDS <= stuck_log.records <= _log.MAX_RECORDS + 1
+
+
+def test_stalled_certificate_stops_no_renewal(start, connect, stack, tmp_path, background):
+    cluster = start(secret=True)
+    cluster.cli("credentials", "app", "--prefix", "app/", "--out", tmp_path / "app")
+    c = connect(cluster.urls, credentials=tmp_path / "app")
+    losses = []
+    held = c.lock("app/lock", on_lost=losses.append).acquire()
+    ca = tmp_path / "app/ca.pem"
+    os.link(ca, tmp_path / "intact")
+    os.mkfifo(tmp_path / "stalled")
+    os.rename(tmp_path / "stalled", ca)
+    # This returns when the client has opened the pipe. The client's read then stalls until the end of the test.
+    stack.enter_context(background(lambda: open(ca, "wb")).result(LIMIT))
+    stack.callback(os.rename, tmp_path / "intact", ca)
+    await_renewal(held)
+    c.delete(held.key)
+    eventually(lambda: losses)
+
+
+@pytest.mark.parametrize("whose", ["own", "other"])
+def test_finalizer_blocks_no_engine(shared, name, whose):
+    """The garbage collector can run a finalizer on any thread. This test lets the engine drop the last reference."""
+    refused = []
+
+    class Thing:
+        def __del__(self):
+            for call in lambda: used.put(name, ""), lambda: used.register(name, ""):
+                try:
+                    refused.append(not call())
+                except RuntimeError as error:
+                    refused.append("finalizer" in str(error))
+
+    with coordd.Client(shared.urls, timeout=LIMIT) as c, coordd.Client(shared.urls, timeout=LIMIT) as other:
+        used = c if whose == "own" else other
+        c._core().engine.submit([Thing()].clear)
+        assert eventually(lambda: refused[1:] and refused) == [True, True]
+        assert not c.get(name)
 
 
 def test_reads_and_writes_of_client_start_no_thread(shared, name):
@@ -242,3 +281,91 @@ def test_cancellation_from_outside_wins(shared, name, before, moment):
                     await asyncio.sleep(LIMIT)
 
     assert end_of(shared, block).cancelled()
+
+
+@pytest.mark.parametrize("company", [None, ValueError(), coordd.LockLost("another lock")])
+def test_group_with_only_the_loss_is_unwrapped(shared, name, company):
+    async def block(c, lose):
+        async def job(held):
+            # The tasks fail before the lock can cancel the block.
+            held._tenure.lease._ends["why"] = "the test has taken it"
+            held.check()
+
+        async def other():
+            if company:
+                raise company
+
+        async with c.lock(name) as held, asyncio.TaskGroup() as group:
+            for work in other(), job(held), job(held):
+                group.create_task(work)
+
+    assert type(end_of(shared, block).exception()) is (ExceptionGroup if company else coordd.LockLost)
+
+
+def test_nested_group_with_only_the_loss_is_unwrapped(c, name):
+    with pytest.raises(coordd.LockLost), c.lock(name) as held:
+        c.delete(held.key)
+        with pytest.raises(coordd.LockLost) as raised:
+            held.put(name, "")
+        raise ExceptionGroup("outer", [ExceptionGroup("inner", [raised.value])])
+
+
+def test_fenced_write_from_a_thread(shared, name):
+    def work(held, loop):
+        return asyncio.run_coroutine_threadsafe(held.put(name, ""), loop).result()
+
+    async def block(c, _):
+        async with c.lock(name) as held:
+            assert await asyncio.to_thread(work, held, asyncio.get_running_loop()) == (await c.get(name)).revision
+
+    end_of(shared, block).result()
+
+
+def await_tick(core):
+    ticked = threading.Event()
+    core.engine.submit(lambda: (core._tick(), ticked.set()))
+    assert ticked.wait(LIMIT)
+
+
+def test_client_is_open_until_its_close(shared, name):
+    class Threads(coordd.Client):
+        def close(self):
+            await_tick(self._core())
+            self.put(name + "threads", "stopped")
+            super().close()
+
+    class Tasks(coordd.AsyncClient):
+        async def close(self):
+            await_tick(self._core())
+            await self.put(name + "tasks", "stopped")
+            await super().close()
+
+    async def main():
+        async with Tasks(shared.urls, timeout=LIMIT):
+            pass
+
+    asyncio.run(main())
+    with Threads(shared.urls, timeout=LIMIT) as c:
+        assert c.get(name + "tasks")
+    assert shared.cli("get", name + "threads")
+
+
+@pytest.mark.parametrize("kind", ["lock", "register", "watch", "follow"])
+def test_guard_lasts_until_the_end_of_aexit(shared, name, kind, monkeypatch):
+    finish = _tasks.finish
+    alive = []
+
+    async def block(c, _):
+        def spy(*args):
+            alive.append(guard() is not None)
+            return finish(*args)
+
+        before = set(c._core().guards)
+        async with getattr(c, kind)(*[name, ""][: 2 if kind == "register" else 1]):
+            (guard,) = (guard for resource, guard in c._core().guards.items() if resource not in before)
+            monkeypatch.setattr(_tasks, "finish", spy)
+        monkeypatch.setattr(_tasks, "finish", finish)
+        assert alive == [True]
+        assert guard() is None
+
+    end_of(shared, block).result()

@@ -131,7 +131,7 @@ def test_two_clusters_are_reported(connect, start, shared, caplog):
     assert "another cluster" in caplog.text
 
 
-def test_value_that_is_too_large(c, connect, relay, name, caplog):
+def test_value_that_is_too_large(c, connect, relay, name, caplog, patient):
     with pytest.raises(coordd.Refused, match="too large"):
         c.put(name, bytes(1_600_000))
     caplog.set_level("DEBUG", "coordd")

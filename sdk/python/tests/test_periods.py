@@ -1,5 +1,6 @@
 """Tests of once_per. The CLI has the rule and the record of the Go client."""
 
+import asyncio
 import json
 import threading
 from datetime import UTC, datetime, timedelta
@@ -42,6 +43,36 @@ def test_failed_run_is_repeated(c, shared, name):
     assert failed["error"].startswith("ZeroDivisionError")
     assert cli_runs(shared, name)
     assert _period.parse(c.get(name + ".last-run").value).due == datetime.fromisoformat(failed["due"])
+
+
+def generator(_):
+    yield
+
+
+async def async_generator(_):
+    yield
+
+
+@pytest.mark.parametrize("work", [generator, async_generator])
+def test_generator_is_no_success(shared, name, work):
+    with coordd.Client(shared.urls, timeout=LIMIT) as c:
+        with pytest.raises(TypeError, match="generator"):
+            c.once_per(name, 8 * HOUR, work)
+        assert record(c, name)["state"] == "failed"
+
+
+@pytest.mark.parametrize(
+    "work", [generator, async_generator, lambda _: None, lambda held: asyncio.to_thread(generator, held)]
+)
+def test_work_that_is_not_awaited_is_no_success(shared, name, work):
+    async def main():
+        async with coordd.AsyncClient(shared.urls, timeout=LIMIT) as c:
+            with pytest.raises(TypeError, match="work has returned"):
+                await c.once_per(name, 8 * HOUR, work)
+            assert await c.once_per(name, 8 * HOUR, lambda held: held.put(name, ""))
+            assert await c.get(name)
+
+    asyncio.run(main())
 
 
 def test_run_without_its_lock_is_no_success(c, shared, name):

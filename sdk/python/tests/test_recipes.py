@@ -8,7 +8,7 @@ import pytest
 from members import LIMIT, ROOT, eventually
 
 import coordd
-from coordd import _calls, _http, _lines
+from coordd import _calls, _http, _lines, _locks
 
 
 def queued(c, prefix):
@@ -138,9 +138,12 @@ def test_update_survives_an_outage(c, connect, relay, shared, name, monkeypatch)
 
 
 def test_update_leaves_the_key_to_a_successor(c, name):
-    with c.register(name, "old", ttl=600) as old, c.register(name, "new", ttl=600):
-        old.update("draining")
-        assert c.get(name).text == "new"
+    with c.register(name, "old", ttl=600) as old:
+        with c.register(name, "new", ttl=600):
+            with pytest.raises(coordd.CompareFailed, match="taken over"):
+                old.update("draining")
+            assert c.get(name).text == "new"
+        assert eventually(lambda: c.get(name)).text == "draining"
 
 
 def test_version_and_reprs(c, shared, name):
@@ -225,3 +228,40 @@ def test_hint_wakes_a_waiter_also_after_a_broken_stream(c, connect, relay, share
                 relay.cut()
         waiter.result(LIMIT)
         lock.release()
+
+
+@pytest.mark.parametrize("kind", ["lock", "semaphore", "read_lock"])
+def test_waiter_tries_only_if_its_turn_can_have_come(c, name, background, monkeypatch, kind):
+    monkeypatch.setattr(_lines, "MAX_POLLS", 0)
+    monkeypatch.setattr(_locks, "_MAX_POLL", 10 * LIMIT)
+    blocked, attempt = _locks.Waiter._blocked, _locks.Waiter._try
+    reads, tries = [], []
+
+    async def read(*args):
+        reads.append(await blocked(*args))
+        return reads[-1]
+
+    def take(kind):
+        return c.semaphore(name, 2) if kind == "semaphore" else getattr(c, kind)(name, ttl=600)
+
+    holders = [take("semaphore"), take("semaphore")] if kind == "semaphore" else [take("lock")]
+    with c.lock(name + "/nested"):
+        for holder in holders:
+            holder.acquire()
+        monkeypatch.setattr(_locks.Waiter, "_try", lambda *args: tries.append(True) or attempt(*args))
+        monkeypatch.setattr(_locks.Waiter, "_blocked", read)
+        waiter = background(take(kind).acquire)
+        for count in range(1, 4):
+            eventually(lambda count=count: len(reads) >= count or tries)
+            c.put(name + "/later", "")
+            c.delete(name + "/later")
+        assert not tries
+        holders[0].release()
+        waiter.result(LIMIT).check()
+
+
+def test_hint_admits_a_reader_beside_others(c, name, background, monkeypatch):
+    monkeypatch.setattr(_lines, "MAX_POLLS", 0)
+    monkeypatch.setattr(_locks, "_MAX_AHEAD", 2)
+    for _ in range(4):
+        background(c.read_lock(name, ttl=600).acquire).result(LIMIT).check()

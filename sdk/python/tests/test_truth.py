@@ -30,9 +30,9 @@ def test_cancelled_calls_do_not_move_the_client(shared, relay, patient):
     assert relay.connections == 0
 
 
-@pytest.mark.parametrize("size", [5_000_000, 40_000_000])
-def test_large_request_is_refused(c, name, size):
-    with pytest.raises(coordd.Refused, match="too large"):
+@pytest.mark.parametrize("size", [1_600_000, 3_000_000, 5_000_000, 40_000_000])
+def test_large_request_is_refused(c, name, size, patient):
+    with pytest.raises(coordd.LimitExceeded, match="too large|larger than max"):
         c.put(name, bytes(size))
 
 
@@ -89,7 +89,7 @@ def test_endpoint_with_a_path(connect, relay, name):
         assert c.put(name, "") == events.poll(LIMIT).revision
 
 
-def test_ca_from_the_variable_of_openssl(start, connect, tmp_path, monkeypatch):
+def test_ca_from_the_variable_of_openssl(start, connect, tmp_path, monkeypatch, patient):
     cluster = start(secret=True)
     cluster.cli("credentials", "app", "--prefix", "app/", "--out", tmp_path / "app")
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "app/ca.pem"))

@@ -132,14 +132,15 @@ class AsyncHeld(BaseHeld):
         return await run(self._tenure.core, job)
 
 
-Work = Callable[[AsyncHeld], object]
+Work = Callable[[AsyncHeld], Awaitable[object]]
 
 
 class AsyncLock(BaseLock):
     """A lock, a semaphore or an election. If it is lost, async with cancels its block, and raises LockLost.
 
     Like asyncio.timeout, it cancels the block once. A block that swallows the cancellation continues without the lock,
-    and gets LockLost at its end. A block that is also cancelled from outside ends with that cancellation.
+    and gets LockLost at its end. A block that is also cancelled from outside ends with that cancellation. An exception
+    group that has only the LockLost of this lock, as from a TaskGroup in the block, becomes a plain LockLost.
     """
 
     async def acquire(self) -> AsyncHeld:
@@ -163,8 +164,9 @@ class AsyncLock(BaseLock):
     @guarded
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         interrupted = self._block.leave(error)
+        tenure = self._held
         loss = await self._release(error)
-        if loss and (error is None or interrupted):
+        if loss and (error is None or interrupted or (tenure and tenure.wraps_loss(error))):
             raise loss from error
 
     async def _acquire(self, guard: Guard | None, interrupt: Callable[[], None] | None) -> AsyncHeld:
@@ -408,7 +410,10 @@ class AsyncClient(BaseClient[AsyncLock], _Closing):
         ttl: int = DEFAULT_TTL,
         on_lost: _locks.OnLost | None = None,
     ) -> bool:
-        """Runs work unless a run has succeeded in this period; see Client.once_per. A lost lock cancels work."""
+        """Runs work unless a run has succeeded in this period; see Client.once_per. A lost lock cancels work.
+
+        work must return an awaitable, as a coroutine function does. Otherwise the run fails with TypeError.
+        """
         check_callback("work", work)
         every = _period.check_period(period)
         lock = self.lock(name, timeout=timeout, ttl=ttl, on_lost=on_lost)
@@ -420,8 +425,11 @@ class AsyncClient(BaseClient[AsyncLock], _Closing):
             if not await run(core, offer.begin()):
                 return False
             try:
-                if inspect.isawaitable(result := work(held)):
-                    await result
+                result = work(held)
+                if not inspect.isawaitable(result):
+                    _period.check_result(result)
+                    raise TypeError("work has returned nothing to await: use async def, or return asyncio.to_thread()")
+                _period.check_result(await result)
             except BaseException as error:
                 await _tasks.finish(core, offer.fail(error), can_wait(error))
                 raise

@@ -5,8 +5,9 @@ bytecodes of the main thread, a cancellation arrives at any await, and a fork co
 also fill the default executor, block its event loop, or cancel all tasks. Four rules make that harmless.
 
 1. The engine owns everything that lasts: leases, locks, registrations, views and watches. It is a thread of the client
-   (_engine), which gets no signal handlers, and runs none of the program's code. Name look-ups, log handlers and
-   callbacks run elsewhere. Client and AsyncClient share all of this logic, and differ only in their Host.
+   (_engine), which gets no signal handlers, and runs none of the program's code. Name look-ups, reads of files, log
+   handlers and callbacks run elsewhere, unless no thread can start. Only a finalizer can run in the engine, where a
+   call that would wait raises an exception. Client and AsyncClient share all of this, and differ only in their Host.
 
 2. A caller owns nothing that others need. It hands a task to the engine in one atomic step, and waits for a flag. No
    code takes a mutex that another thread waits for. The reads and writes of Client run on the caller's thread to save

@@ -21,7 +21,7 @@ from . import _clock
 from ._errors import Closed, Error
 from ._log import Worker, log
 from ._net import Socket
-from ._waits import FOREVER, Flag, Job, Selector, Wait, start_once
+from ._waits import FOREVER, Flag, Job, Selector, Wait, engine_threads, start_once, this_thread
 
 T = TypeVar("T")
 
@@ -210,9 +210,11 @@ class Engine:
         while True:
             self._thread = threading.get_ident()
             log.worker = Worker("log")
+            engine_threads.add(this_thread())
             try:
                 self._loop()
             finally:
+                engine_threads.discard(this_thread())
                 log.worker.close()
                 if self._bell:
                     self._selector.unregister(self._bell[0].fileno())

@@ -35,6 +35,8 @@ class LockCancelled(Error):
 class LockLost(Error):
     """The lock is no longer held, so another process may have it."""
 
+    _lease = 0
+
 
 class Refused(Error):
     """The cluster has refused the call. The attribute reason is that of the HTTP API, or empty."""
@@ -65,7 +67,7 @@ class NoSpace(Refused):
 
 
 class LimitExceeded(Refused):
-    """The client has reached one of the cluster's limits."""
+    """The client has reached one of the cluster's limits, such as the size of a request."""
 
 
 class LockConflict(Refused):
@@ -87,6 +89,7 @@ NEEDS_LOGIN = ("invalid auth token", "revision of auth store is old", "user name
 AUTH_IS_OFF = "authentication is not enabled"
 _WRONG_PASSWORD = "etcdserver: authentication failed"
 _DENIED = "etcdserver: permission denied"
+_TOO_LARGE = "etcdserver: request is too large"
 
 # With these texts, a member or a proxy refuses a request before it has any effect. Another member may serve it.
 _NOT_SERVED = (
@@ -145,6 +148,8 @@ def from_api(message: str, code: int, reason: str = "") -> Exception:
         return AuthenticationFailed(message)
     if _DENIED in message:
         return PermissionDenied(message)
+    if message.startswith(_TOO_LARGE):
+        return LimitExceeded(message)
     if code == _ALREADY_EXISTS:
         return UnknownOutcome(message)
     if code in _TRANSIENT:

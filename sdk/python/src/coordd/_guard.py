@@ -3,8 +3,11 @@
 A signal handler can raise its exception before the first line of __exit__, where no try helps. But a with statement
 looks up that method before it calls __enter__, and keeps the only reference to the bound method until its end. So a
 weak reference to the bound method lives just as long as the block.
+
+An async with statement drops the method as soon as it has the method's coroutine, so the guard also refers to that.
 """
 
+import functools
 import threading
 import types
 import weakref
@@ -17,10 +20,37 @@ F = TypeVar("F", bound=Callable[..., Any])
 Guard = Callable[[], object]
 
 
-class _Latest(threading.local):
-    """The method that this thread has looked up last."""
+class _Statement:
+    """One with statement. It is a Guard."""
 
-    method: "weakref.ref[types.MethodType] | None" = None
+    def __init__(self) -> None:
+        self.method: Callable[[], functools.partial[Any] | None] = lambda: None
+        self._coroutine: Guard | None = None
+
+    def __call__(self) -> object:
+        # In this order, another thread cannot miss both.
+        if method := self.method():
+            return method
+        coroutine = self._coroutine
+        return coroutine and coroutine()
+
+    def leave(self, function: Callable[..., Any], /, *args: object, **more: object) -> object:
+        """Calls __exit__ or __aexit__."""
+        try:
+            result = function(*args, **more)
+            if isinstance(result, types.CoroutineType):
+                self._coroutine = weakref.ref(result)
+            return result
+        except BaseException:
+            # The traceback would keep the coroutine alive.
+            self._coroutine = None
+            raise
+
+
+class _Latest(threading.local):
+    """The statement whose method this thread has looked up last."""
+
+    statement: _Statement | None = None
 
 
 _latest = _Latest()
@@ -33,8 +63,11 @@ class _Exit:
     def __get__(self, instance: object, owner: object = None) -> Callable[..., Any]:
         if instance is None:
             return self._function
-        method = types.MethodType(self._function, instance)
-        _latest.method = weakref.ref(method)
+        latest = _Statement()
+        # The interpreter may take an ordinary bound method apart, and drop it, before the call.
+        method = functools.partial(latest.leave, self._function, instance)
+        latest.method = weakref.ref(method)
+        _latest.statement = latest
         return method
 
 
@@ -45,6 +78,6 @@ def guarded(function: F) -> F:
 
 def statement(manager: object) -> Guard | None:
     """Returns the guard of the with statement that is entering a context manager, or None for a direct call."""
-    guard = _latest.method
-    _latest.method = None
-    return guard if guard and getattr(guard(), "__self__", None) is manager else None
+    guard = _latest.statement
+    _latest.statement = None
+    return guard if guard and (method := guard.method()) and method.args[-1] is manager else None

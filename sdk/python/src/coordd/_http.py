@@ -15,7 +15,7 @@ import h11
 
 from . import _clock, _net
 from ._errors import UNKNOWN, Failure, LimitExceeded, Misfit, NotSent, Silence, from_api
-from ._settings import Certificates
+from ._settings import Certificates, Reloader
 
 Message = dict[str, Any]
 
@@ -157,20 +157,20 @@ class Pool:
     """The idle connections of a client, at most MAX_IDLE for each endpoint."""
 
     def __init__(self, urls: list[str], certificates: Certificates) -> None:
-        self._certificates = certificates
+        self._certificates = Reloader(certificates)
         self._endpoints = {url: Endpoint(url) for url in urls}
         self._closed = False
 
     async def connect(self, url: str, timeout: float) -> Channel:
         """Returns a new connection."""
         endpoint = self._endpoints[url]
-        context = self._context(endpoint)
+        context = await self._context(endpoint)
         return Channel(endpoint, await _net.connect(endpoint.host, context, timeout), context)
 
     async def send(self, url: str, request: Request, headers: dict[str, str], timeout: float) -> list[Message]:
         """Sends one request, and returns the messages of its response."""
         endpoint = self._endpoints[url]
-        channel = self._take(endpoint) or await self.connect(url, timeout)
+        channel = self._take(endpoint, await self._context(endpoint)) or await self.connect(url, timeout)
         try:
             status, body = await channel.exchange(request, headers, timeout)
         except BaseException as error:
@@ -198,12 +198,11 @@ class Pool:
         for endpoint in self._endpoints.values():
             endpoint.trim(0)
 
-    def _context(self, endpoint: Endpoint) -> ssl.SSLContext | None:
-        return self._certificates.context() if endpoint.tls else None
+    async def _context(self, endpoint: Endpoint) -> ssl.SSLContext | None:
+        return await self._certificates.context() if endpoint.tls else None
 
-    def _take(self, endpoint: Endpoint) -> Channel | None:
+    def _take(self, endpoint: Endpoint, context: ssl.SSLContext | None) -> Channel | None:
         """Returns an idle connection that is still open. A write on another one would have an unknown outcome."""
-        context = self._context(endpoint)
         while True:
             try:
                 channel = endpoint.idle.pop()

@@ -5,7 +5,8 @@ waiter of a line needs to ask the cluster.
 
 Up to MAX_POLLS of those first waiters ask with a request that waits at a member, which hands the lock over fastest.
 The others share one WebSocket, which reports the deletions in their queues. A report is only a hint, after which the
-waiter asks without waiting. So the stream needs no position: each new watch counts as a hint, too.
+waiter reads the queue, and asks without waiting if its turn can have come. So the stream needs no position: each new
+watch counts as a hint, too.
 """
 
 import contextlib

@@ -19,6 +19,7 @@ from ._core import Core
 from ._engine import Interrupted, Scope, Task
 from ._errors import (
     Error,
+    LimitExceeded,
     LockBusy,
     LockCancelled,
     LockConflict,
@@ -41,6 +42,10 @@ _MAX_POLL = 5.0
 
 # A waiter that relies on hints also asks this often without one.
 _MAX_QUIET = 60.0
+
+# After a hint, a reader reads at most this many of the keys ahead. Other waiters read their limit and the spare keys.
+_MAX_AHEAD = 1000
+_SPARE_KEYS = 32
 
 
 @dataclass(frozen=True)
@@ -77,6 +82,10 @@ class Claim:
 def _check_value(value: Data) -> None:
     if raw(value).startswith(_MODE_MARK):
         raise ValueError(f"the value of a candidate must not begin with {_MODE_MARK!r}, which marks shared locks")
+
+
+def _is_shared(value: bytes) -> bool:
+    return value.startswith(_MODE_MARK) and b"shared" in value.split()
 
 
 class Tenure:
@@ -134,7 +143,16 @@ class Tenure:
             return LockLost(f"the lock {self.claim.name} belongs to the parent of this process")
         if self.lease.valid():
             return None
-        return LockLost(f"the lock {self.claim.name} is no longer held: {self.lease.ended}")
+        loss = LockLost(f"the lock {self.claim.name} is no longer held: {self.lease.ended}")
+        loss._lease = self.lease.id
+        return loss
+
+    def wraps_loss(self, error: BaseException | None) -> bool:
+        """Reports whether an error is a group, as from a TaskGroup, that has only the LockLost of this tenure."""
+        if not isinstance(error, BaseExceptionGroup):
+            return False
+        _, others = error.split(lambda leaf: isinstance(leaf, LockLost) and leaf._lease == self.lease.id)
+        return others is None
 
     def check(self) -> None:
         """Raises LockLost unless the lock is held."""
@@ -287,10 +305,33 @@ class Waiter:
         if not (place.first and self._lines.listen(place) and lease.valid()):
             return 0
         try:
-            return await self._try(lease)
+            return 0 if await self._blocked(lease) else await self._try(lease)
         except Unavailable:
             place.news.set()
             return 0
+
+    async def _blocked(self, lease: Lease) -> bool:
+        """Reports whether a read proves that it is not the key's turn. A try would cost entries in the Raft log."""
+        claim = self._claim
+        prefix = claim.name + "/"
+        request = span(prefix, True) | {
+            "max_create_revision": lease.created - 1,
+            "sort_target": "CREATE",
+            "sort_order": "ASCEND",
+            "limit": _MAX_AHEAD if claim.shared else min(claim.limit + _SPARE_KEYS, _MAX_AHEAD),
+            "keys_only": not claim.shared,
+        }
+        try:
+            response = await self._caller.call("kv/range", request, self._patience())
+        except LimitExceeded:
+            return False
+        entries = [Entry(**_keys.fields(kv)) for kv in response.get("kvs", [])]
+        # A key with a further slash may belong to a lock with a longer name.
+        ahead = [entry for entry in entries if "/" not in entry.key[len(prefix) :]]
+        if claim.shared:
+            return any(not _is_shared(entry.value) for entry in ahead)
+        # A holder can have a second key, its guard, with the same create revision.
+        return len({entry.created for entry in ahead}) >= claim.limit
 
     def _request(self, lease: Lease) -> Message:
         claim = self._claim

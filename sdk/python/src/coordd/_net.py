@@ -1,7 +1,11 @@
-"""Name look-ups, TCP and TLS, on sockets that never block. All errors of the network become a Failure."""
+"""Name look-ups, TCP and TLS, on sockets that never block. All errors of the network become a Failure.
+
+The codec idna is imported in advance, because the first handshake would otherwise read its files on an engine's thread.
+"""
 
 import _socket
 import contextlib
+import encodings.idna  # noqa: F401
 import errno
 import os
 import selectors

@@ -6,6 +6,7 @@ that do not loop. The holder of the job's lock reads the record, and writes it b
 
 import base64
 import contextlib
+import inspect
 import json
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
@@ -144,6 +145,12 @@ def check_period(period: float | timedelta) -> timedelta:
     if not isinstance(seconds, int | float) or not 1 <= seconds <= 100 * 365 * 86400:
         raise ValueError(f"period must be seconds or a timedelta, from 1 s to 100 years, not {period!r}")
     return timedelta(seconds=seconds) // _MILLISECOND * _MILLISECOND
+
+
+def check_result(result: object) -> None:
+    """Raises TypeError if the result of a job shows that its body has not run."""
+    if inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise TypeError("work has returned a generator, whose body has not run: use a function without yield")
 
 
 async def check_name(caller: Caller, name: str) -> None:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from . import _clock
 from ._core import Core
 from ._engine import Interrupted, Scope
-from ._errors import Closed, Error, Refused, UnknownOutcome, naming
+from ._errors import Closed, CompareFailed, Error, Refused, UnknownOutcome, naming
 from ._keys import Data, creation, encode, first, raw, read_creation, seconds, span, unchanged
 from ._leases import KEY_GONE, Lease
 from ._log import log
@@ -22,7 +22,7 @@ class _Update:
 
     value: str
     awaited: bool = True
-    refusal: Refused | None = None
+    refusal: Error | None = None
 
 
 class Presence:
@@ -91,6 +91,10 @@ class Presence:
             elif not await self._swap(lease, value):
                 return lease
             self._value = value
+        except CompareFailed as error:
+            self._value = value
+            if update:
+                update.refusal = error
         except Closed:
             raise
         except Error as error:
@@ -122,14 +126,14 @@ class Presence:
         return lease
 
     async def _swap(self, lease: Lease, value: str) -> bool:
-        """Changes the value, and reports whether that is done. It leaves the key to a later registration."""
+        """Changes the value, and reports whether that is done. It raises CompareFailed after a takeover."""
         (result,) = (await self._caller.call("kv/txn", {"success": [{"request_range": self._span}]}))["responses"]
         kv = first(result)
         if creation(result) != lease.created:
             lease.lose(KEY_GONE)
             return False
         if int(kv.get("lease", lease.id)) != lease.id:
-            return True
+            raise CompareFailed(f"another registration has taken over {self.key!r}: give each instance its own key")
         put = {"request_put": self._span | {"value": value, "lease": lease.id}}
         request = {"compare": [unchanged(self.key, kv["mod_revision"])], "success": [put]}
         return bool((await self._caller.write("kv/txn", request)).get("succeeded"))

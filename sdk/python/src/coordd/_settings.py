@@ -2,6 +2,7 @@
 
 import os
 import ssl
+import threading
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -9,10 +10,14 @@ from urllib.parse import urlsplit
 
 from . import _clock
 from ._log import log
+from ._waits import Flag, NoThread, start_once
 
 File = str | os.PathLike[str]
 
 _RELOAD_INTERVAL = 1.0
+
+# Calls wait for a reload until this long after its start, and then use the former certificates.
+_RELOAD_TIME = 0.5
 
 
 def variable(name: str) -> str:
@@ -36,28 +41,25 @@ class Certificates:
             raise ValueError("a client certificate needs both cert and key (COORDD_CERT and COORDD_KEY)")
         self.files = [file for file in (self._cacert, self._cert, self._key) if file]
         self._contents: list[bytes] | None = None
-        self._checked = _clock.now()
+        self.checked = _clock.now()
         self._problem = ""
         try:
             self._load()
         except OSError as error:
             raise ValueError(f"cannot use {', '.join(self.files)}: {error}") from error
 
-    def context(self) -> ssl.SSLContext:
-        """Returns the context for the present files, or for the former ones while they are being replaced."""
-        if _clock.now() >= self._checked + _RELOAD_INTERVAL:
-            self._checked = _clock.now()
-            try:
-                self._load()
-                self._problem = ""
-            except OSError as error:
-                # This is the exception of a signal handler.
-                if error.errno is None:
-                    raise
-                if str(error) != self._problem:
-                    log.warning("keeping the former certificates: cannot use %s: %s", ", ".join(self.files), error)
-                self._problem = str(error)
-        return self._context
+    def reload(self) -> None:
+        """Updates the context, or keeps the former one while the files are being replaced. It can block."""
+        try:
+            self._load()
+            self._problem = ""
+        except OSError as error:
+            # This is the exception of a signal handler.
+            if error.errno is None:
+                raise
+            if str(error) != self._problem:
+                log.warning("keeping the former certificates: cannot use %s: %s", ", ".join(self.files), error)
+            self._problem = str(error)
 
     def _load(self) -> None:
         contents = [Path(file).read_bytes() for file in self.files]
@@ -71,8 +73,43 @@ class Certificates:
         if self._cert:
             # Without a password, OpenSSL would ask the terminal for that of an encrypted key.
             context.load_cert_chain(self._cert, self._key, password="")
-        self._context = context
+        self.context = context
         self._contents = contents
+
+
+class Reloader:
+    """Keeps certificates current in one process. A file can stall, so one reload at a time runs in its own thread."""
+
+    def __init__(self, certificates: Certificates) -> None:
+        self._certificates = certificates
+        self._running = threading.Lock()
+        self._reloaded = Flag()
+        self._deadline = 0.0
+
+    async def context(self) -> ssl.SSLContext:
+        """Returns the context for the present files, or for the former ones if the reload is slow."""
+        reloaded = self._reloaded
+        if _clock.now() >= self._certificates.checked + _RELOAD_INTERVAL:
+            if not self._running.locked():
+                self._deadline = _clock.after(_RELOAD_TIME)
+            try:
+                start_once(self._running, "certificates", self._reload)
+            except NoThread:
+                if self._running.acquire(blocking=False):
+                    self._reload()
+            if _clock.now() < self._deadline:
+                await reloaded.until(self._deadline)
+        return self._certificates.context
+
+    def _reload(self) -> None:
+        try:
+            self._certificates.reload()
+        finally:
+            self._certificates.checked = _clock.now()
+            reloaded = self._reloaded
+            self._reloaded = Flag()
+            self._running.release()
+            reloaded.set()
 
 
 def _locate(file: File | None, folder: File, name: str) -> str:

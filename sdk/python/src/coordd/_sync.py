@@ -118,9 +118,12 @@ class Lock(BaseLock):
 
     @guarded
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        tenure = self._held
         loss = self._release()
         if loss and error is None:
             raise loss
+        if loss and tenure and tenure.wraps_loss(error):
+            raise loss from error
 
     def _acquire(self, guard: Guard | None) -> Held:
         lost = Flag()
@@ -253,7 +256,10 @@ class Registration(_Closing):
         """Changes the value, also for each time that the client writes the key again.
 
         In an outage, it raises UnknownOutcome after the client's timeout, and the client writes the value as soon as
-        it can. After Refused, the former value stays. A key that a later registration has taken over is not changed.
+        it can. After Refused, the former value stays.
+
+        If a later registration has taken the key over, it raises CompareFailed. The client still keeps the value, and
+        writes it when the other registration has ended.
         """
         _threads.run(self._core, self._presence.update(value))
 
@@ -338,7 +344,10 @@ class Client(BaseClient[Lock], _Closing):
         return Registration(core, presence)._open(presence.open)
 
     def leader(self, name: str) -> Entry | None:
-        """Returns the key of an election's leader with its value, or None if nobody leads."""
+        """Returns the key of an election's leader with its value, or None if nobody leads.
+
+        The keys below the name are reserved for candidates. Any other key there counts as one, as in Go and the CLI.
+        """
         return block(_locks.leader(self._core().caller, name))
 
     def observe(self, name: str) -> Observer:
@@ -364,7 +373,8 @@ class Client(BaseClient[Lock], _Closing):
 
         work gets the held lock. A run succeeds if work returns while the lock is held. Otherwise this call raises the
         exception, and the next caller repeats the run. Callers wait while another one runs; see lock for the other
-        arguments. The user needs permission for all keys that begin with the name.
+        arguments. The user needs permission for all keys that begin with the name. A generator function fails with
+        TypeError, because a call does not run its body.
 
         The rules and the record are those of "coordd lock --once-per" and of Go's OncePer. Periods count from the first
         run, by the clock of the cluster's leader, and a run may start an eighth of the period early.
@@ -380,7 +390,8 @@ class Client(BaseClient[Lock], _Closing):
             if not block(run.begin()):
                 return False
             try:
-                _threads.complete(work(held))
+                _threads.complete(result := work(held))
+                _period.check_result(result)
             except BaseException as error:
                 block(run.fail(error))
                 raise

@@ -10,14 +10,14 @@ from . import _clock
 from ._core import Callback, Core, Resource
 from ._engine import Task
 from ._log import Worker, log
-from ._waits import Flag, Job, NoThread, start_thread
+from ._waits import Flag, Job, NoThread, in_engine, start_thread
 
 T = TypeVar("T")
 
 
 def _blocked(core: Core) -> bool:
-    """Reports whether this thread would wait for the engine forever. Both cases occur in finalizers."""
-    return core.engine.current() or sys.is_finalizing()
+    """Reports whether this thread would stop an engine, or wait for one forever. Both cases occur in finalizers."""
+    return core.engine.current() or in_engine() or sys.is_finalizing()
 
 
 def run(core: Core, job: Job[T]) -> T:

@@ -9,6 +9,7 @@ another one waits for.
 
 import _thread
 import contextlib
+import os
 import selectors
 import sys
 import threading
@@ -89,9 +90,25 @@ class Wait:
         yield self
 
 
+# These are the threads of all engines. A forked child uses the ids of its parent's threads again.
+engine_threads: set[tuple[int, int]] = set()
+
+
+def this_thread() -> tuple[int, int]:
+    """Returns the ids of this process and of this thread."""
+    return os.getpid(), threading.get_ident()
+
+
+def in_engine() -> bool:
+    """Reports whether this is the thread of any client's engine. The garbage collector can run finalizers there."""
+    return this_thread() in engine_threads
+
+
 def block(job: Job[T]) -> T:
-    """Runs a coroutine to its end on this thread."""
+    """Runs a coroutine to its end on this thread, unless that would stop the renewals of an engine."""
     try:
+        if in_engine():
+            raise RuntimeError("a finalizer cannot wait on the client's thread: make this call outside of __del__")
         while True:
             wait: Wait = job.send(None)
             timeout = max(wait.deadline - _clock.now(), 0)
