@@ -69,6 +69,8 @@ class Tracer:
         sys.setprofile(None)
 
     def _trace(self, frame, event, arg):
+        # A signal handler does not get the return value, so its traceback does not keep that value alive.
+        del arg
         if not frame.f_code.co_filename.startswith(PACKAGE):
             return None
         # No signal's exception can arrive where a coroutine suspends.

@@ -35,15 +35,15 @@ class _Statement:
         return coroutine and coroutine()
 
     def leave(self, function: Callable[..., Any], /, *args: object, **more: object) -> object:
-        """Calls __exit__ or __aexit__."""
+        """Calls __exit__ or __aexit__. A traceback keeps this frame, so the frame must not keep the coroutine."""
+        results = []
         try:
-            result = function(*args, **more)
-            if isinstance(result, types.CoroutineType):
-                self._coroutine = weakref.ref(result)
-            return result
+            results.append(function(*args, **more))
+            if isinstance(results[0], types.CoroutineType):
+                self._coroutine = weakref.ref(results[0])
+            return results.pop()
         except BaseException:
-            # The traceback would keep the coroutine alive.
-            self._coroutine = None
+            results.clear()
             raise
 
 
