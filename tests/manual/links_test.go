@@ -12,20 +12,24 @@ import (
 	"testing/fstest"
 )
 
-// A browser finds the text that a released program cites, if necessary through a link to its new place.
-func TestReleasedLinksStay(t *testing.T) {
+// runbook matches the citations that the runbook_url of an alert can have.
+var runbook = regexp.MustCompile(`^checks\.md|^(alerts|monitoring)\.md#coordd`)
+
+// A browser finds the runbook of each released alert, if necessary through a link to its new place. Package
+// cmd/coordd/internal/manual tests that `coordd manual` resolves all other citations.
+func TestLinksOfReleasedAlertsStay(t *testing.T) {
 	_, list, _ := strings.Cut(read(t, "tests/manual/released.txt"), "\n")
 	for cited := range strings.FieldsSeq(list) {
+		if !runbook.MatchString(cited) {
+			continue
+		}
 		page, anchor, _ := strings.Cut(cited, "#")
 		text := read(t, "docs/"+page)
 		if anchor != "" && !slices.Contains(anchors(text), anchor) && !hasFormerAnchor(text, anchor) {
-			t.Errorf("a release cites docs/%s: keep its anchor, as package cmd/coordd/internal/manual describes", cited)
+			t.Errorf("an alert cites docs/%s: keep its anchor, as package cmd/coordd/internal/manual describes", cited)
 		}
 	}
 }
-
-// stubStart is the first line of a file that only leads from an absorbed page to its new place.
-const stubStart = "<!-- Generated from redirects.txt. -->\n"
 
 // hasFormerAnchor reports whether a page keeps an anchor for the readers of an earlier release.
 func hasFormerAnchor(text, anchor string) bool {
@@ -39,9 +43,6 @@ func TestReadmeListsAllPages(t *testing.T) {
 	}
 	_, table, _ := strings.Cut(read(t, "README.md"), "\n## Documentation\n")
 	for _, page := range pages {
-		if strings.HasPrefix(read(t, page), stubStart) {
-			continue
-		}
 		if !strings.Contains(table, "("+page+")") {
 			t.Errorf("the table of pages in README.md lacks %s", page)
 		}
@@ -58,8 +59,7 @@ func TestBrokenLinksAreFound(t *testing.T) {
 	got := brokenLinks(t, fstest.MapFS{
 		"docs/a.md":   {Data: []byte("# A `b`\n[ok](#a-b) [ok](../main.go) [ok](https://x/y) [x](b.md) [x](a.md#c)")},
 		"docs/old.md": {Data: []byte(`<a id="e"></a>` + "\n\n# New")},
-		"docs/s.md":   {Data: []byte(stubStart + "[ok](a.md)")},
-		"main.go":     {Data: []byte("docs/a.md#a-b. docs/a.md#d, (docs/e.md) docs/old.md#e docs/s.md")},
+		"main.go":     {Data: []byte("docs/a.md#a-b. docs/a.md#d, (docs/e.md) docs/old.md#e")},
 	})
 	want := []string{
 		"docs/a.md: docs/b.md does not exist",
@@ -67,7 +67,6 @@ func TestBrokenLinksAreFound(t *testing.T) {
 		"main.go: docs/a.md has no heading #d",
 		"main.go: docs/e.md does not exist",
 		"main.go: docs/old.md keeps #e only for earlier releases; cite the present heading",
-		"main.go: docs/s.md exists only for earlier releases; cite the present page",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -140,8 +139,6 @@ func checkLink(files fs.FS, target, anchor string) string {
 	switch {
 	case err != nil:
 		return err.Error()
-	case strings.HasPrefix(string(data), stubStart):
-		return "exists only for earlier releases; cite the present page"
 	case anchor == "" || slices.Contains(anchors(string(data)), anchor):
 		return ""
 	case hasFormerAnchor(string(data), anchor):

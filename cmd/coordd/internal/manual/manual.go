@@ -7,10 +7,8 @@
 // docs/redirects.txt leads from each former name to the present one. A browser does not know that table, so a renamed
 // heading that a release cites keeps its former anchor as an HTML element, on a line of its own above the heading.
 //
-// If a cited section has left its page, that page ends with a forwarding link, which has the former anchor. The file of
-// an absorbed page is a stub with only such links. This package hides both, and this command writes them:
-//
-//	go test ./cmd/coordd/internal/manual -run Forwarding -forward
+// The runbook_url of an alert is meant for a browser, so its page and its anchor must stay. If its section has left the
+// page, a forwarding link at the end of that page keeps the anchor. This package hides these links.
 package manual
 
 import (
@@ -78,9 +76,6 @@ func file(name string) (string, error) {
 	data, err := fs.ReadFile(docs.Files(), name)
 	if err != nil {
 		data, err = fs.ReadFile(coordd.Files(), strings.ToUpper(strings.TrimSuffix(name, ".md"))+".md")
-	}
-	if strings.HasPrefix(string(data), forwardingMark) {
-		return "", fs.ErrNotExist
 	}
 	return withoutForwarding(string(data)), err
 }

@@ -48,9 +48,9 @@ func (t redirectTable) follow(page, anchor string) (target string, found bool) {
 }
 
 // forwardingMark is the line that begins the forwarding links of a page.
-const forwardingMark = "<!-- Generated from redirects.txt. -->\n"
+const forwardingMark = "<!-- The alerts of 0.6.0 link to these anchors. -->\n"
 
-// withoutForwarding returns the text of a page without its forwarding links. Nothing remains of a stub.
+// withoutForwarding returns the text of a page without its forwarding links.
 func withoutForwarding(text string) string {
 	if before, _, found := strings.Cut(text, forwardingMark); found {
 		return strings.TrimSuffix(before, "\n")

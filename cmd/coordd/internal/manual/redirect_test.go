@@ -82,6 +82,24 @@ func TestReleasedCitations(t *testing.T) {
 	}
 }
 
+func TestFormerNamesAreNotOffered(t *testing.T) {
+	offered := Search([]string{"moved"})
+	for _, g := range Contents() {
+		offered = append(offered, g.Pages...)
+	}
+	for _, e := range offered {
+		if presentName(t, e.Name) != e.Name {
+			t.Errorf("the manual offers the former name %s", e.Name)
+		}
+	}
+}
+
+func TestForwardingLinksAreHidden(t *testing.T) {
+	if text := must.Get(Read("monitoring"))(t); strings.Contains(text, "(alerts.md#coorddapplylag)") {
+		t.Error("the page monitoring prints its forwarding links")
+	}
+}
+
 // checkName checks that a name, and its spelling as a citation, print the text at the end of its redirects.
 func checkName(t *testing.T, name string) {
 	t.Helper()
