@@ -102,6 +102,16 @@ func (e *Entry) Checksum(id backend.RowID) (checksum uint32, ok bool) {
 // garbage reports whether a compaction may find something to remove here.
 func (e *Entry) garbage() bool { return len(e.older) > 0 || e.last.dead() }
 
+// all returns the older changes of the next entry. Their room grows by a quarter, because append would double it, and
+// the history of a few busy keys is the largest part of their member's heap.
+func (e *Entry) all() []change {
+	older := e.older
+	if n := len(older); n == cap(older) {
+		older = append(slices.Grow([]change(nil), n+n/4+1), older...)
+	}
+	return append(older, e.last)
+}
+
 // put returns the entry after a put of the key.
 func (e *Entry) put(rev backend.Revision, lease int64) *Entry {
 	n := &Entry{
@@ -110,7 +120,7 @@ func (e *Entry) put(rev backend.Revision, lease int64) *Entry {
 		create:  rev.Main,
 		version: 1,
 		lease:   lease,
-		older:   append(e.older, e.last),
+		older:   e.all(),
 	}
 	if e.Live() {
 		n.create = e.create
@@ -121,7 +131,7 @@ func (e *Entry) put(rev backend.Revision, lease int64) *Entry {
 
 // remove returns the entry after a deletion of the key.
 func (e *Entry) remove(rev backend.Revision) *Entry {
-	return &Entry{key: e.key, last: pack(rev, true), older: append(e.older, e.last)}
+	return &Entry{key: e.key, last: pack(rev, true), older: e.all()}
 }
 
 // compact returns the entry after a compaction at main revision at, or nil if nothing of it

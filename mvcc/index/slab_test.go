@@ -66,3 +66,22 @@ func BenchmarkChurn(b *testing.B) {
 		b.Run(fmt.Sprint(keys), func(b *testing.B) { churn(new(Tree), rand.New(rand.NewPCG(1, 2)), 0, keys, b.N) })
 	}
 }
+
+// The history of a key has little unused room, and is not copied for each put.
+func TestHistoryGrowsInSmallSteps(t *testing.T) {
+	e, copied := new(Entry), 0
+	const puts = 10_000
+	for main := range int64(puts) {
+		next := e.put(backend.Revision{Main: main + 1}, 0)
+		if n := len(next.older); cap(next.older) > n+n/2+2 {
+			t.Fatalf("%d changes have room for %d", n, cap(next.older))
+		}
+		if cap(next.older) != cap(e.older) {
+			copied += len(e.older)
+		}
+		e = next
+	}
+	if copied > 6*puts {
+		t.Errorf("%d puts have copied %d changes", puts, copied)
+	}
+}
