@@ -1,5 +1,5 @@
 // Command bench measures coordd beside its earlier releases, etcd and ZooKeeper. It needs Linux.
-// tests/README.md describes the method, and "go run ./bench -help" lists flags and workloads.
+// docs/benchmarks.md describes the method, and "go run ./bench -help" lists flags and workloads.
 //
 // # Terms
 //

@@ -16,5 +16,8 @@
 // If the environment variable COORDD_TEST_ETCD names a release, such as 3.7, the members are etcd. A test that
 // fails with both servers points to the adapters in this package, not to coordd.
 //
+// To test a later Kubernetes, raise all k8s.io modules in go.mod to the same release. Some time limits of a few seconds
+// remain in the tests, so run nothing beside them.
+//
 // This package is a module of its own, because its dependencies take minutes to compile.
 package kubestorage

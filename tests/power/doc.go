@@ -11,6 +11,9 @@
 // The commands rebuild and rejoin are held before a system call that changes a file. Then they are killed, lose power,
 // or find their disks full. No old file may be lost, and a second run must finish the work.
 //
+// A short run samples these system calls. The flag -rounds 1 causes one fault at each call, and -rounds 4 all kinds.
+// Each run also checks that a cut harms a member with --unsafe-no-fsync.
+//
 // The tests need root, loop devices, e2fsprogs and xfsprogs, and are skipped without them. They run in a
 // mount namespace of their own, so no mount outlives them.
 package power

@@ -15,4 +15,7 @@
 //
 // A pause after the clock was read only shortens the recorded work, so a busy machine causes no violation. The
 // cluster's own history decides whether a write was stale, and which events a watch must have.
+//
+// Without -short, the faults of package hosts follow the scenes, and each check must find a deliberate bug in the
+// Python package.
 package python

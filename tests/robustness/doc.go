@@ -13,6 +13,13 @@
 // At each compaction, the first two tests ask all members for the hash at the compacted revision. The
 // hashes must be equal. So a difference is found early, even if a later compaction would remove it.
 //
+// Without faults, a lease may end at most 8 seconds late. That limit is for a busy machine, and includes the delay of
+// watches. If the machine does not permit a fault, the log says that it was replaced or left out. No fault loses writes
+// that were not flushed: packages power and sim test that.
+//
+// A failed test saves plan.txt with the planned faults, faults.txt with the actual ones, violations.txt and locks.txt.
+// A violation may be noticed several seconds after its cause.
+//
 // One seed determines the requests of clients and the plan of faults. The tests print it. The
 // timing of processes and links is not determined, so a seed results in the same plan, but not in
 // the same run.

@@ -29,6 +29,10 @@
 // of a quarter is its lower quartile. A gauge keeps growing if its level rises by more than its tolerance both from
 // the second quarter to the third, and from the third to the last.
 //
+// The tolerances are 1 MB an hour for the trend, in a run of an hour or more, and otherwise 8 MiB of heap, 20
+// goroutines, 5 open files and 20 metric series. A failed run saves early and late profiles, for go tool pprof
+// -diff_base. The trend of members that lack CPU time is too noisy to judge, so give a long run a high priority.
+//
 // # Goroutines
 //
 // Beside those of package hosts, one goroutine runs the tenants, one takes the samples, and two keep the ring full.

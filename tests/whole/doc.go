@@ -26,6 +26,9 @@
 // or the pauses and ids that clients draw. There is no TLS and no authentication. Disks never fail
 // or delay: a slow member has slow links, and a crashed member stops in order behind broken links.
 //
+// A member may take a virtual minute to make progress, so the test finds hangs but no slow failover. A seed that hangs
+// ends the run with all stacks. Look there for a goroutine in the bubble that is not "durable".
+//
 // # Goroutines
 //
 // The goroutine of the test plays the faults, and alone changes the fields of a run. Each loop of

@@ -1,5 +1,5 @@
 // Package large has a benchmark that maintains a cluster with much data under load. It needs Linux.
-// tests/README.md describes the method.
+// docs/benchmarks.md describes the method.
 //
 //	go test ./bench/large -bench Maintenance -benchtime 1x -mb 8000
 //

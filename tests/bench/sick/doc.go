@@ -1,5 +1,5 @@
 // Command sick measures what clients notice when a member of coordd or etcd is sick but not dead.
-// It needs Linux and root. tests/README.md describes the method, and -help lists the flags.
+// It needs Linux and root. docs/benchmarks.md describes the method, and -help lists the flags.
 //
 // # Terms
 //

@@ -246,6 +246,12 @@
 // wake a thread for nothing. If a process crashes or hangs, its seed has failed, and its output is
 // reported. The first process (series) distributes the seeds and adds up their counts.
 //
+// Successive seeds take the cases of each drill in turn. 120 seeds cover them all, and such a series fails if one of
+// the rare combinations has not occurred. To profile a seed, run it in the process of the test:
+//
+//	go test -c ./internal/sim
+//	GOMAXPROCS=1 ./sim.test -test.run '^TestSeeds$' -test.cpuprofile cpu.out -sim.seed 7 -sim.in "$(mktemp -d)"
+//
 // # Limits
 //
 // Virtual time stands still while a goroutine waits for a sync.Mutex. So no goroutine may sleep
