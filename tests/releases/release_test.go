@@ -95,12 +95,12 @@ func eachBelow(t *testing.T, level member.Level, test func(*testing.T, *release)
 
 // The manual has the only table from which users learn the commit and the level of a release.
 func TestManualListsTheReleases(t *testing.T) {
-	want := []string{fmt.Sprintf("| %s | `main` | %s |", embed.Version, newest)}
+	want := []string{fmt.Sprintf("| %s | this source | %s |", embed.Version, newest)}
 	for _, r := range slices.Backward(releases) {
 		want = append(want, fmt.Sprintf("| %s | `%s` | %s |", r.number, r.commit, r.level))
 	}
 	page := must.Get(os.ReadFile(filepath.Join(root, "docs", "upgrade.md")))(t)
-	got := regexp.MustCompile("(?m)^\\| [0-9.]+ \\| `([0-9a-f]+|main)` \\| [0-9]+ \\|").FindAllString(string(page), -1)
+	got := regexp.MustCompile("(?m)^\\| [0-9.]+ \\| (`[0-9a-f]+`|this source) \\| [0-9]+ \\|").FindAllString(string(page), -1)
 	wantSame(t, got, want)
 }
 
