@@ -238,7 +238,7 @@ func TestClusterUndoesAnAbandonedFault(t *testing.T) {
 func TestClusterTakesTheFlagsThatDoctorAdvises(t *testing.T) {
 	notThere := strings.Fields(`join expect initial-cluster initial-cluster-state force-new-cluster replica
 		advertise-client-urls listen-peer-urls cert-file key-file trusted-ca-file peer-cert-file peer-client-cert-file
-		peer-cert-allowed-cn auto-tls leader-priority refuse-when-slow config-file`)
+		peer-cert-allowed-cn auto-tls leader-priority refuse-when-slow config-file rebuild`)
 	cluster, member, found := newCluster(nil, nil), embed.Flags(), 0
 	for _, path := range must.Get(filepath.Glob("../../internal/operator/doctor/*.go"))(t) {
 		if strings.HasSuffix(path, "_test.go") {
