@@ -155,6 +155,20 @@ def test_registration(c, connect, shared, name):
     assert c.get(name) is None
 
 
+def test_restore_does_not_undo_the_update_of_a_registration(start, connect, tmp_path):
+    cluster = start()
+    (member,) = cluster.members
+    c = connect(cluster.urls)
+    # A rebuild keeps a lease that is this long.
+    registration = c.register("me", "ready", ttl=3600)
+    cluster.cli("snapshot", "save", tmp_path / "backup")
+    registration.update("draining")
+    member.kill()
+    cli("rebuild", "--yes", "--on", member.folder.name, "--use", tmp_path / "backup", "--", *member.flags)
+    member.start()
+    eventually(lambda: c.get("me").text == "draining")
+
+
 def test_put_does_not_make_a_registration_permanent(c, name):
     with c.register(name, "here"):
         c.put(name, "without a lease")

@@ -56,6 +56,8 @@ class Lease:
         self.created = 0
         # These are the revision and the encoded value of a leader's last proclamation.
         self.proclaimed: tuple[int, str] | None = None
+        # These are the revision and the encoded value of a registration's last update.
+        self.updated: tuple[int, str] | None = None
         self.refusal = ""
         self._caller = caller
         self._ends: dict[str, str] = {}
@@ -97,6 +99,11 @@ class Lease:
 
     def repair(self, kv: Message) -> Message | None:
         """Returns the fields of a put that repairs the key, or None if the key is intact."""
+        # A restore can keep the lease and the key, but bring an earlier value back.
+        if updated := self.updated:
+            revision, value = updated
+            if int(kv["mod_revision"]) < revision:
+                return {"lease": self.id, "value": value}
         # After a put without a lease, the key would outlive its process.
         if not kv.get("lease"):
             return {"lease": self.id, "ignore_value": True}

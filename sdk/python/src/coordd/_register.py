@@ -10,7 +10,7 @@ from . import _clock
 from ._core import Core
 from ._engine import Interrupted, Scope
 from ._errors import Closed, CompareFailed, Error, Refused, UnknownOutcome, naming
-from ._keys import Data, creation, encode, first, raw, read_creation, seconds, span, unchanged
+from ._keys import Data, creation, encode, first, raw, read_creation, revision_of, seconds, span, unchanged
 from ._leases import KEY_GONE, Lease
 from ._log import log
 from ._waits import Flag
@@ -136,4 +136,8 @@ class Presence:
             raise CompareFailed(f"another registration has taken over {self.key!r}: give each instance its own key")
         put = {"request_put": self._span | {"value": value, "lease": lease.id}}
         request = {"compare": [unchanged(self.key, kv["mod_revision"])], "success": [put]}
-        return bool((await self._caller.write("kv/txn", request)).get("succeeded"))
+        response = await self._caller.write("kv/txn", request)
+        if not response.get("succeeded"):
+            return False
+        lease.updated = revision_of(response), value
+        return True
