@@ -38,6 +38,7 @@ var additions = []string{
 	"etcdctl snapshot restore --keep-format-level", "etcdutl snapshot restore --keep-format-level",
 	"etcdctl snapshot restore --revision-digits", "etcdutl snapshot restore --revision-digits",
 	"etcdctl snapshot restore --for-release", "etcdutl snapshot restore --for-release",
+	"etcdctl snapshot restore --as-copy", "etcdutl snapshot restore --as-copy",
 	"etcdctl check data", "etcdctl snapshot convert", "etcdctl compaction --now", "etcdctl compaction --at",
 	"etcdctl snapshot status --peer-urls", "etcdutl snapshot status --peer-urls",
 }
