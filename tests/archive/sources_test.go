@@ -39,7 +39,9 @@ func TestTarFileIsTheDirectoryOfItsMember(t *testing.T) {
 	prints(t, "in the WAL", append([]string{"backup", "open", file}, get...)...)
 	prints(t, "may lack the latest writes", append([]string{"backup", "open", withoutWAL}, get...)...)
 	prints(t, "may lack the latest writes", rebuildOn(m, "--use", withoutWAL, "--force", "--dry-run")...)
-	prints(t, "Take the directory "+file, rebuildOn(m, "--from", file, "--force")...)
+	// No member can start in a file, so the rebuild needs no --force.
+	prints(t, "Take the directory "+file, rebuildOn(m, "--use", file, "--dry-run")...)
+	prints(t, "Take the directory "+file, rebuildOn(m, "--from", file)...)
 	m.Restart(t)
 	wantEverywhere(t, c, "in the WAL")
 

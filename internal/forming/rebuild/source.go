@@ -92,7 +92,7 @@ type raftLog struct {
 type identity struct {
 	id, cluster member.ID
 	record      splitbrain.Former
-	// barred is set for a member that would not lead, see [splitbrain.Barred], or cannot start with its WAL.
+	// barred is set for a member that would not lead, see [splitbrain.Barred], or cannot start with these files.
 	barred bool
 }
 

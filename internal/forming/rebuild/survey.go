@@ -97,6 +97,8 @@ func (r *rebuilding) readPacked(ctx context.Context, d datadir.Dir) (_ *Source, 
 		return nil, fmt.Errorf("cannot read the directory in %s: %w", file, err)
 	}
 	s.Path = file
+	// No member can start in a file.
+	s.barred = true
 	s.Problem = strings.ReplaceAll(s.Problem, d.Root, file)
 	return s, nil
 }
