@@ -141,6 +141,6 @@ func registerHealth(r *registry, n *Node) {
 	r.gaugeFunc("coordd_refuses_when_slow", "1 while this voter refuses clients on other machines because it is slow.",
 		func() float64 { return bit(n.Health().Slow != "") })
 	r.gaugeFunc("coordd_stands_aside",
-		"1 while this member stands aside: it has quarantined itself because of a possible split brain.",
+		"1 while this member is quarantined because of a possible split brain.",
 		func() float64 { return bit(n.Health().Aside != "") })
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/coordd/coordd/api/coorddpb"
 )
 
 // archive reports an archive that lacks writes, or will lack them after the next election.
@@ -16,6 +18,7 @@ func (e *exam) archive() {
 	const risk = "After the loss of the cluster, the writes that the archive lacks would be lost."
 	save := Step{"Save a snapshot now, on another machine:", e.save("backup.db")}
 	e.archiveDiffers(all[0])
+	e.replicaArchiveDiffers()
 	e.archiveVerdict(save)
 	e.archiveSettings()
 	for _, m := range all {
@@ -143,4 +146,34 @@ func (e *exam) archiveDiffers(model *member) {
 			"Only the leader writes the archive. While such a member leads, writes are missing there, or need another identity.",
 			Step{Text: "Give all voters the same --backup-url and --backup-recipients, and restart them one at a time."})
 	}
+}
+
+// replicaArchiveDiffers reports read replicas whose backup flags are not those of the leader. That is only advice,
+// because the flags of a replica have no effect until it leads.
+func (e *exam) replicaArchiveDiffers() {
+	if !e.serves() || e.leader.archive() == nil {
+		return
+	}
+	want := e.leader.archive()
+	others := e.those(func(m *member) bool {
+		return m.Member.GetIsReplica() && m.Report.GetRelease() != "" && !sameBackupFlags(m.archive(), want)
+	})
+	if len(others) == 0 {
+		return
+	}
+	e.add("archive-differs", Advice,
+		fmt.Sprintf("The archive of %s is %s. Among the read replicas, it is missing, or its place, recipients or "+
+			"retention differ, for %s.", e.leader.name, want.Location, names(others)),
+		"A read replica that becomes the leader, after a rebuild or a promotion, uses its own flags. It may then "+
+			"archive nothing, write without encryption, or delete older states. Ignore this if it will never lead.",
+		e.setForNextStart(others, "the --backup-url, --backup-recipients and --backup-retention of the voters"))
+}
+
+// sameBackupFlags reports whether a, which may be nil, has the place, the recipients and the retention of want.
+// A release that reports no retention is taken to have the same one.
+func sameBackupFlags(a, want *coorddpb.Archive) bool {
+	if a == nil || a.Location != want.Location || a.Recipients != want.Recipients {
+		return false
+	}
+	return a.RetentionMs == want.RetentionMs || a.RetentionMs == 0 || want.RetentionMs == 0
 }

@@ -96,3 +96,36 @@ func TestFollowersFindAnotherTimeline(t *testing.T) {
 		t.Errorf("the findings are %s", text)
 	}
 }
+
+// A read replica does not write the archive until it becomes the leader, so its other flags only get advice.
+func TestReplicaWithOtherBackupFlags(t *testing.T) {
+	for flags, change := range map[string]func(*coorddpb.Backups){
+		"":                    func(*coorddpb.Backups) {},
+		"no archive":          func(b *coorddpb.Backups) { b.Archive = nil },
+		"--backup-url":        func(b *coorddpb.Backups) { b.Archive.Location = "/other" },
+		"--backup-recipients": func(b *coorddpb.Backups) { b.Archive.Recipients = 0 },
+		"--backup-retention":  func(b *coorddpb.Backups) { b.Archive.RetentionMs = 1000 },
+	} {
+		d := healthy(4)
+		for _, m := range d.Members {
+			a := &coorddpb.Archive{Location: "/archive", Recipients: 1, RetentionMs: -1}
+			a.Verdict = &coorddpb.ArchiveVerdict{Checked: true}
+			m.Report.Backups = &coorddpb.Backups{Archive: a}
+		}
+		replica := d.Members[3]
+		replica.Member.IsLearner, replica.Member.IsReplica = true, true
+		change(replica.Report.Backups)
+		found := Examine([]Answer{{Description: d}}, nil)
+		switch {
+		case flags == "" && len(found) == 0:
+		case flags == "" || len(found) != 1:
+			t.Errorf("%q: the findings are %v", flags, found)
+		case found[0].Check != "archive-differs" || found[0].Severity != Advice ||
+			!strings.Contains(found[0].Seen, replica.Member.Name):
+			t.Errorf("%q: got %v, want advice about the archive of the read replica", flags, found[0])
+		}
+		if degraded := Summarize(d).DegradedBy; len(degraded) > 0 {
+			t.Errorf("%q: the cluster is degraded by %q", flags, degraded)
+		}
+	}
+}

@@ -188,7 +188,9 @@ var backupChecks = []Check{
 		Degrades:   Urgent,
 		Section:    "backup.md#the-archive",
 		Alerts:     "ArchiveNotRestorable ArchiveBehind ArchiveFails",
-		Meaning:    "A voter has no `--backup-url`, another one, or other recipients. It is advice if only the URL differs, and that voter's check finds no fault.",
+		Meaning: "A voter has no `--backup-url`, another one, or other recipients. It is advice if only the URL " +
+			"differs, and that voter's check finds no fault. It is also advice if a read replica differs from the " +
+			"leader in one of these flags, or in `--backup-retention`.",
 	},
 	{
 		Name:       "archive-shared",
@@ -271,7 +273,7 @@ var directoryChecks = []Check{
 		Name:       "held-back",
 		Severities: of(Urgent),
 		Section:    "split.md#split-brain",
-		Meaning: "A stopped member stands aside because it has met another cluster, or it must not lead because it " +
+		Meaning: "A stopped member is quarantined because it has met another cluster, or it must not lead because it " +
 			"lacks committed entries.",
 	},
 	{

@@ -21,8 +21,8 @@ var clusterChecks = []Check{
 		Severities: of(Broken),
 		Section:    "split.md#a-member-stands-aside",
 		Alerts:     "StandsAside NoLeader",
-		Meaning: "A member knows of another cluster in the place of its own, and stands aside: " +
-			"it quarantines itself, and serves nobody.",
+		Meaning: "A member is quarantined, and serves nobody, because it knows of another cluster in the place of " +
+			"its own.",
 	},
 	{
 		Name:       "split",
