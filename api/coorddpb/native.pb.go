@@ -196,9 +196,25 @@ func (LeadershipChange) EnumDescriptor() ([]byte, []int) {
 }
 
 // HoldRequest acquires a lock and reports its state on a stream. With key instead of name, it
-// reports the state of a lock that was acquired before. If the caller ends the stream that has
-// acquired the lock, the lock is released. If the server ends it, the owner key stays until its
-// lease ends, and the caller can follow the key at another server.
+// reports the state of a lock that was acquired before.
+//
+// What happens to the lock depends on who ends the stream that has acquired it:
+//
+//   - If the caller's side ends it, the lock is released at once. That side includes the call's
+//     deadline, the gRPC library, a load balancer and coordd's gateway.
+//   - If the member ends it, for any reason, the owner key stays until its lease ends, and the
+//     caller can follow the key at another member.
+//   - If coordd's gRPC proxy stops, crashes or switches to another member, the lock is released at
+//     once if the stream has both the caller's own lease and a login token. The lock of any other
+//     stream stays until its lease ends.
+//
+// A lock delay applies in all these cases.
+//
+// Calls that share a lease also share the key. Ending the stream of the latest call releases the
+// lock for all of them, and ending an earlier stream releases nothing.
+//
+// The gRPC proxy releases a lock with the login token of the call. If that token has expired, a lock
+// that was requested without a lease is free only after its TTL.
 type HoldRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// name is the name of the lock to acquire.
@@ -217,7 +233,8 @@ type HoldRequest struct {
 	// lock.
 	Limit int64 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`
 	// lock_delay_ms is a time in milliseconds. If the holder loses the lock without releasing it,
-	// nobody else gets the lock for this time.
+	// nobody else gets the lock for this time. If several calls have asked for a delay, or a stream
+	// has followed the key, the delay can be rounded up to whole seconds.
 	LockDelayMs int64 `protobuf:"varint,7,opt,name=lock_delay_ms,json=lockDelayMs,proto3" json:"lock_delay_ms,omitempty"`
 	// key is the owner key of an earlier LockResponse or HoldResponse. If it is set, name must be
 	// empty, and the end of the stream does not release the lock.

@@ -23,6 +23,6 @@
 // # Code
 //
 // A block of Go or JavaScript must be part of a file that tests run: an example of a package, or a
-// program in the directory examples. Some guides print a whole program. One test builds all of these, runs each
+// program in the directory examples. Some guides explain a whole program. One test builds all of these, runs each
 // with the commands of its page, and then checks what the page says about it.
 package manual

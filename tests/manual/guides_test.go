@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// guides lists the pages that print a whole program of the directory examples.
+// guides lists the pages that explain a program of the directory examples.
 var guides = []struct {
 	page, program string
 	members       int
@@ -48,11 +48,16 @@ func programOf(page, heading string) (program string) {
 	return program
 }
 
-func TestGuidesPrintWholePrograms(t *testing.T) {
+// A page prints the whole program, or links to it. TestCodeIsPartOfExamples checks the parts that it prints.
+func TestGuidesLeadToWholePrograms(t *testing.T) {
 	for _, g := range guides {
-		_, code, _ := strings.Cut(read(t, "examples/"+g.program+"/main.go"), "\npackage main\n")
-		if !strings.Contains(read(t, g.page), "```go\npackage main\n"+code+"```\n") {
-			t.Errorf("%s does not have examples/%s/main.go from its package clause on", g.page, g.program)
+		page, file := read(t, g.page), "examples/"+g.program+"/main.go"
+		if !strings.Contains(page, "](../"+file+")") {
+			t.Errorf("%s does not link to %s", g.page, file)
+		}
+		_, code, _ := strings.Cut(read(t, file), "\npackage main\n")
+		if strings.Contains(page, "```go\npackage main\n") && !strings.Contains(page, "```go\npackage main\n"+code+"```\n") {
+			t.Errorf("%s does not have %s from its package clause on", g.page, file)
 		}
 	}
 }

@@ -32,7 +32,12 @@ func newDump(s *settings) *cobra.Command {
 		Short: "Print the keys with a prefix as text that load writes back",
 		Long: `Prints the keys of one revision as text that you can edit and keep in git. The prefix "" selects all keys. Keys with a
 lease are left out, and so are keys that the user may not read.
-docs/commands.md#the-format-of-a-dump describes the format.`,
+docs/commands.md#the-format-of-a-dump describes the format.
+
+If the part of the prefix that you may read has no keys, the dump is empty, and the command succeeds. It fails only if
+all your permissions there are for missing single keys that end with a slash, which suggests that
+"role grant-permission" has lacked --prefix. With an --auth-jwt-token that does not name its user, dump and load need
+permission for the whole prefix.`,
 		Example: "  coordd dump app/ > app.dump",
 		Args:    cliargs.Arguments(1, 1, "a prefix"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -146,6 +151,13 @@ that load printed.
 The preview checks neither write permissions nor limits, so a load can apply only a part of the file and exit with 1.
 Each value must fit into --max-request-bytes, and a quota must fit the old and the new keys at once. Data above 16 MiB
 need up to twice their size in TMPDIR.
+
+The command never deletes a key that you may not read, and refuses a file that has one.
+
+A dump through coordd's gRPC proxy names the proxy's --namespace in a comment. At an endpoint without a namespace,
+--delete-extra could delete the keys of all namespaces, so it is refused for such a dump. Say where the keys go with
+--dest-prefix, or remove the comment. Files without that comment, such as exports and dumps through etcd's proxy, lack
+this protection. A load through a proxy that does not report its namespace only warns.
 
 The file may have the line ends LF or CRLF, and be in UTF-8, or in UTF-16 with a byte order mark. On Windows, redirect
 an export in cmd, because older versions of PowerShell change the characters beyond ASCII.`,

@@ -323,6 +323,11 @@ class AsyncClient(BaseClient[AsyncLock], _Closing):
 
     A thread of the client renews the leases, also while the event loop is blocked. The client closes when its event
     loop does. A cancelled write may still be applied.
+
+    The client runs 32 reads and writes at once. Further calls wait, which counts towards their timeout.
+
+    For a fenced write from a thread, such as that of asyncio.to_thread, pass the running loop to that thread, and call
+    asyncio.run_coroutine_threadsafe(held.put(key, value), loop).result() there.
     """
 
     async def get(self, key: Data, *, revision: int = 0) -> Entry | None:

@@ -60,7 +60,11 @@ class BaseClient(ABC, Generic[L]):
         If others still hold the lock after timeout seconds, the statement raises LockBusy. 0 tries once. None waits
         without a limit, also through outages. A crashed holder blocks the others for about ttl seconds.
 
-        If the lock is lost, on_lost gets the LockLost in a thread or task of its own, and must stop the work.
+        If the lock is lost, on_lost gets the LockLost in a thread or task of its own, and must stop the work. Time in
+        which the machine was suspended counts towards the ttl.
+
+        If members do not answer, a wait with a timeout can take several seconds longer. Hundreds of waiters share a
+        few connections. The keys below name + "/" are reserved for the queue, and any other key there blocks the lock.
         """
         return self._lock(Claim(name, ttl, timeout, on_lost))
 

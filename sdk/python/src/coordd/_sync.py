@@ -274,7 +274,8 @@ class Registration(_Closing):
 class Client(BaseClient[Lock], _Closing):
     """A client of one cluster, for any number of threads.
 
-    A forked child can use the client and its views, but none of the parent's locks, watches and registrations.
+    A thread of the client renews the leases, and keeps the views current. A forked child can use the client and its
+    views, but none of the parent's locks, watches and registrations. The child neither renews nor releases them.
     """
 
     def get(self, key: Data, *, revision: int = 0) -> Entry | None:
@@ -285,6 +286,8 @@ class Client(BaseClient[Lock], _Closing):
         """Yields the keys with a prefix in order. It reads one page at a time, all at the same revision.
 
         A page has at most page_size keys, and fewer if the values are large.
+
+        To miss no later change, iterate first, which sets the revision of the result, and watch from that plus 1.
         """
         return Listing(self._core, prefix, revision, page_size)
 
