@@ -1,5 +1,5 @@
 # Values that put coordd into APISIX's chart, which includes Bitnami's chart of etcd.
-# Read docs/migration.md#statefulsets first: the release needs another upgrade before this one.
+# Read README.md first: the release needs another upgrade before this one.
 # For Bitnami's chart alone, move the keys below etcd to the top.
 #
 # coordd's image has no shell, and none of Bitnami's scripts. So the chart no longer adds, removes or replaces members

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Stops a StatefulSet, and restores a snapshot for etcd to each of its volumes. See docs/migration.md#statefulsets.
+# Stops a StatefulSet, and restores a snapshot for etcd to each of its volumes. See README.md.
 #
 # The script needs kubectl, etcd's own etcdutl, and room in TMPDIR for one copy of the snapshot for each member.
 # It works in kubectl's current namespace. coordd's image has no shell, so a pod with HELPER_IMAGE (default: busybox)

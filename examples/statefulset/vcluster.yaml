@@ -1,4 +1,4 @@
-# Values that put coordd into vcluster's chart. See docs/migration.md#statefulsets.
+# Values that put coordd into vcluster's chart. See README.md.
 #
 # They apply to the deployed etcd. The embedded etcd is a part of vcluster's program, and cannot be replaced.
 # The chart's startup probe restarts a member that is not ready after four minutes, and the conversion then begins

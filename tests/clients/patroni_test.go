@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/tests/faults"
 )
 
-// TestPatroni runs three PostgreSQL servers with the configuration of docs/clients.md. There must
+// TestPatroni runs three PostgreSQL servers with the configuration of examples/patroni/README.md. There must
 // never be two primaries, and no row may be lost that a replica has.
 func TestPatroni(t *testing.T) {
 	testlong.Skip(t)
@@ -89,7 +89,7 @@ func TestPatroni(t *testing.T) {
 	insert(t, next, "the old primary is back", first, second, third)
 }
 
-// enableUsers executes the commands of docs/clients.md that create a user for Patroni, and enables
+// enableUsers executes the commands of examples/patroni/README.md that create a user for Patroni, and enables
 // authentication.
 func enableUsers(t *testing.T, store *cluster.Cluster, p *patroni) {
 	t.Helper()

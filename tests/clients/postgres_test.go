@@ -35,7 +35,7 @@ type patroni struct {
 	exited   chan struct{} // closed when the process has ended
 }
 
-// newPatroni writes the configuration of docs/clients.md, with the addresses and directories of this test.
+// newPatroni writes the configuration of examples/patroni/README.md, with the addresses and directories of this test.
 func newPatroni(t *testing.T, name, binaries string, store *cluster.Cluster) *patroni {
 	t.Helper()
 	ports := cluster.FreePorts(t, 2)
@@ -83,7 +83,7 @@ func newPatroni(t *testing.T, name, binaries string, store *cluster.Cluster) *pa
 		{"/var/lib/postgresql/main", filepath.Join(dir, "data")},
 	} {
 		if strings.Count(config, change[0]) != 1 {
-			t.Fatalf("docs/clients.md does not contain %q once", change[0])
+			t.Fatalf("examples/patroni/README.md does not contain %q once", change[0])
 		}
 		config = strings.Replace(config, change[0], change[1], 1)
 	}
@@ -279,10 +279,10 @@ func observe(t *testing.T, servers []*patroni) (stop func()) {
 	}
 }
 
-// guide returns the block of docs/clients.md that has this language and contains text.
+// guide returns the block of examples/patroni/README.md that has this language and contains text.
 func guide(t *testing.T, language, text string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/clients.md")
+	page, err := os.ReadFile("../../examples/patroni/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -293,7 +293,7 @@ func guide(t *testing.T, language, text string) string {
 			return strings.ReplaceAll("\n"+code, "\n"+indent, "\n")[1:]
 		}
 	}
-	t.Fatalf("docs/clients.md has no block of %s with %q", language, text)
+	t.Fatalf("examples/patroni/README.md has no block of %s with %q", language, text)
 	return ""
 }
 

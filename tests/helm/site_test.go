@@ -49,7 +49,7 @@ func newSite(t *testing.T, k *kubernetes, namespace string) *site {
 	write(t, filepath.Join(s.home, "password"), password)
 	// Changes of members wait for five election timeouts.
 	faster := "extraArgs: [--unsafe-no-fsync, --heartbeat-interval=50, --election-timeout=500, --bcrypt-cost=4]\n"
-	write(t, filepath.Join(s.home, "store.yaml"), blocks(t, tlsInstall, "yaml", "helm.md")+faster)
+	write(t, filepath.Join(s.home, "store.yaml"), blocks(t, tlsInstall, "yaml", chartPages...)+faster)
 	s.start(t)
 	return s
 }
@@ -57,12 +57,15 @@ func newSite(t *testing.T, k *kubernetes, namespace string) *site {
 // tlsInstall is the heading of the installation with which most stories begin.
 const tlsInstall = "Install with cert-manager"
 
+// chartPages have the commands for the chart.
+var chartPages = []string{"docs/helm.md", "examples/helm/README.md"}
+
 // blocks returns the fenced blocks of a language in a section of the pages, without the indentation of a list.
 func blocks(t *testing.T, heading, language string, pages ...string) (text string) {
 	t.Helper()
 	fenced := regexp.MustCompile("(?ms)^( *)```" + language + "(\n.*?\n) *```$")
 	for _, page := range pages {
-		_, section, _ := strings.Cut(string(read(t, root+"/docs/"+page)), "## "+heading+"\n")
+		_, section, _ := strings.Cut(string(read(t, root+"/"+page)), "## "+heading+"\n")
 		section, _, _ = strings.Cut(section, "\n##")
 		for _, m := range fenced.FindAllStringSubmatch(section, -1) {
 			text += strings.ReplaceAll(m[2], "\n"+m[1], "\n")[1:]
@@ -74,10 +77,10 @@ func blocks(t *testing.T, heading, language string, pages ...string) (text strin
 	return text
 }
 
-// commands returns the commands in a section of the page.
+// commands returns the commands in a section of the pages.
 func (s *site) commands(heading string) []string {
 	s.t.Helper()
-	text := blocks(s.t, heading, "sh", "helm.md")
+	text := blocks(s.t, heading, "sh", chartPages...)
 	return strings.Split(strings.TrimSpace(strings.ReplaceAll(text, "\\\n", "")), "\n")
 }
 

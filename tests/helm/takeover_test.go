@@ -30,7 +30,7 @@ type shape struct {
 	bitnami bool // the story imitates what the scripts of that image do to a volume
 }
 
-// takeovers returns the stories of the section "StatefulSets" in docs/migration.md, by namespace.
+// takeovers returns the stories of examples/statefulset/README.md, by namespace.
 func takeovers() map[string]func(*site) {
 	stories := map[string]func(*site){"apisix": shape{values: "apisix.yaml", etcd: "3.6", size: 3, probed: true, bitnami: true}.story}
 	if *allShapes {
@@ -43,7 +43,7 @@ func takeovers() map[string]func(*site) {
 
 func (sh shape) story(s *site) {
 	r := installEtcd(s, sh)
-	there, back := r.steps("StatefulSets"), r.steps("Return a StatefulSet to etcd")[0]
+	there, back := r.steps("Take over the release"), r.steps("Return a StatefulSet to etcd")[0]
 	repair := r.steps("If etcd's image returns")
 	r.insistOn("coordd put greeting etcd")
 	const list = "coordd member list >list && cut -d, -f1-4 list" // without the client URLs, which only etcd sorts
@@ -161,7 +161,8 @@ const and = " && "
 // steps returns the commands in a section of the page. Those that the page joins are one step.
 func (r *release) steps(heading string) []string {
 	fill := strings.NewReplacer(" &&\n  ", and, "CHART", "./chart", "VERSION", "1.0.0", "REVISION", "1", "3.6", r.etcd)
-	return strings.Split(strings.TrimSpace(fill.Replace(blocks(r.t, heading, "sh", "migration.md"))), "\n")
+	text := blocks(r.t, heading, "sh", "examples/statefulset/README.md")
+	return strings.Split(strings.TrimSpace(fill.Replace(text)), "\n")
 }
 
 // try runs a line in the shell.

@@ -11,7 +11,6 @@ import (
 
 // foreignMessages are printed by coordd, but come from gRPC, Go's library or the kernel.
 var foreignMessages = []string{
-	"address already in use",
 	"x509: certificate is valid for",
 	"invalid gRPC request content-type",
 	"404 (Not Found)",
