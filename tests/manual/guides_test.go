@@ -56,7 +56,8 @@ func TestGuidesLeadToWholePrograms(t *testing.T) {
 			t.Errorf("%s does not link to %s", g.page, file)
 		}
 		_, code, _ := strings.Cut(read(t, file), "\npackage main\n")
-		if strings.Contains(page, "```go\npackage main\n") && !strings.Contains(page, "```go\npackage main\n"+code+"```\n") {
+		const start = "```go\npackage main\n"
+		if strings.Contains(page, start) && !strings.Contains(page, start+code+"```\n") {
 			t.Errorf("%s does not have %s from its package clause on", g.page, file)
 		}
 	}
