@@ -50,6 +50,34 @@ func TestTarFileIsTheDirectoryOfItsMember(t *testing.T) {
 	wantEverywhere(t, c, "in the WAL")
 }
 
+// putAndAwaitSnapshot writes the key k, waits for a scheduled snapshot with that write, and returns the end of its name.
+func putAndAwaitSnapshot(t *testing.T, c *cluster.Cluster, backups, value string) (ending string) {
+	ending = fmt.Sprintf("-%d.db", put(t, c.Native(t), "k", value))
+	cluster.Eventually(t, waitTimeout, func() error {
+		if len(must.Get(filepath.Glob(filepath.Join(backups, "*"+ending)))(t)) == 0 {
+			return fmt.Errorf("no snapshot ends with %s", ending)
+		}
+		return nil
+	})
+	return ending
+}
+
+// The snapshots from before each rebuild stay in the directory, and nothing else shows which cluster came last.
+func TestRebuildFromSnapshotsAfterEachLoss(t *testing.T) {
+	t.Parallel()
+	backups := t.TempDir()
+	c := cluster.New(t, 1, "--backup-dir", backups, "--backup-interval", "1s")
+	m := c.Members[0]
+	for _, value := range []string{"first", "second", "third"} {
+		putAndAwaitSnapshot(t, c, backups, value)
+		wipe(t, m)
+		prints(t, "Take the snapshot", rebuildOn(m, "--use", "snapshot", "--dry-run")...)
+		prints(t, "Rebuilt", rebuildOn(m)...)
+		m.Restart(t)
+		wantEverywhere(t, c, value)
+	}
+}
+
 // The member has saved snapshots of its empty cluster since its disk was wiped.
 func TestRebuildOffersTheSnapshotFromBeforeAWipe(t *testing.T) {
 	t.Parallel()
@@ -57,13 +85,7 @@ func TestRebuildOffersTheSnapshotFromBeforeAWipe(t *testing.T) {
 	c := cluster.New(t, 1, "--backup-dir", backups, "--backup-interval", "1s")
 	m := c.Members[0]
 	put(t, c.Native(t), "k", "first")
-	ending := fmt.Sprintf("-%d.db", put(t, c.Native(t), "k", "precious"))
-	cluster.Eventually(t, waitTimeout, func() error {
-		if len(must.Get(filepath.Glob(filepath.Join(backups, "*"+ending)))(t)) == 0 {
-			return fmt.Errorf("no snapshot ends with %s", ending)
-		}
-		return nil
-	})
+	ending := putAndAwaitSnapshot(t, c, backups, "precious")
 	wipe(t, m)
 	c.Start(t)
 	put(t, c.Native(t), "k", "accident")

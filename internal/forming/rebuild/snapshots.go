@@ -7,13 +7,14 @@ package rebuild
 //
 //   - A source, if another source has the same origin, or if its members show that its cluster ran here. That includes
 //     the cluster from before a wipe, so that the operator must choose.
-//   - Replaced, if its cluster ran here, but a rebuild or a restore has put that of a source in its place.
+//   - Replaced, if its cluster ran here, but a rebuild or a restore has put that of a source, or of a later snapshot,
+//     in its place.
 //   - A neighbour's, otherwise.
 //
 // Only sources can be chosen, stop a rebuild, lose writes or be given up.
 //
-// A name shows only that a file is a scheduled snapshot. If the contents are unreadable, the name may also stop the
-// rebuild, but it never chooses.
+// A name shows only that a file is a scheduled snapshot, and when it was saved. If the contents are unreadable, the
+// name may also stop the rebuild, but it never chooses against the contents.
 
 import (
 	"cmp"
@@ -27,8 +28,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/internal/tables/timeline"
 	"github.com/coordd/coordd/member"
@@ -46,8 +49,8 @@ type PassedOver struct {
 	Older []string `json:"older,omitempty"`
 }
 
-// snapshotName matches the end of the name of a scheduled snapshot, and captures its cluster id and its revision.
-var snapshotName = regexp.MustCompile(`([^-]*)-\d{8}T\d{6}Z-(\d+)\.db(\.unconfirmed)?$`)
+// snapshotName matches the end of the name of a scheduled snapshot, and captures its cluster id, time and revision.
+var snapshotName = regexp.MustCompile(`([^-]*)-(\d{8}T\d{6}Z)-(\d+)\.db(\.unconfirmed)?$`)
 
 // addSnapshots adds the sources in --backup-dir, and carries out --use snapshot. It needs all other sources.
 func (r *rebuilding) addSnapshots(ctx context.Context) error {
@@ -204,8 +207,10 @@ func (m *Machine) sortOut(files, sources, timelines []*Source) (found sorted) {
 		}
 	}
 	known := slices.Concat(sources, found.own)
+	// A cluster at the address of another member may be a copy for tests.
+	heirs := slices.DeleteFunc(slices.Concat(found.own, elsewhere), func(s *Source) bool { return !m.listedIn(s) })
 	for _, s := range elsewhere {
-		if replaced(s, known) {
+		if replaced(s, known) || slices.ContainsFunc(heirs, s.endedBefore) {
 			found.replaced = append(found.replaced, s)
 		} else {
 			found.own = append(found.own, s)
@@ -276,6 +281,13 @@ func (m *Machine) ranHere(s *Source) bool {
 	})
 }
 
+// listedIn reports whether the members of a snapshot include this one.
+func (m *Machine) listedIn(s *Source) bool {
+	return slices.ContainsFunc(s.members, func(listed *member.Member) bool {
+		return listed.Name == m.Name && overlap(hostsOf(listed.PeerURLs...), hostsOf(m.PeerURLs...))
+	})
+}
+
 // hostsOf returns the host and the port of each URL. The scheme changes when a cluster gets a secret.
 func hostsOf(urls ...string) (hosts []string) {
 	for _, text := range urls {
@@ -310,6 +322,31 @@ func replaced(s *Source, known []*Source) bool {
 	})
 }
 
+// endedBefore reports whether the cluster of another snapshot was rebuilt or restored after the last sign of that of s.
+//
+// A snapshot names no predecessor. But a rebuilt cluster begins at the value of the revision clock, and writes more
+// slowly than that clock counts. A cluster that has begun empty stays far below the clock.
+func (s *Source) endedBefore(heir *Source) bool {
+	clock := apply.ShortClock
+	if heir.Revision >= protocol.FirstLongRevision {
+		clock = apply.LongClock
+	}
+	last := s.lastSign()
+	reached := clock.At(last)
+	// A revision may be ahead of the clock, so the times must agree.
+	return reached > 0 && heir.Revision > max(s.Revision, reached) && heir.lastSign().After(last)
+}
+
+// lastSign returns the latest time at which a scheduled snapshot shows its cluster to have run, or the zero time.
+func (s *Source) lastSign() time.Time {
+	if match := snapshotName.FindStringSubmatch(filepath.Base(s.Path)); match != nil {
+		if saved, err := time.Parse("20060102T150405Z", match[2]); err == nil && saved.After(s.Time) {
+			return saved
+		}
+	}
+	return s.Time
+}
+
 // began returns the earliest time that a source shows for its cluster, or the zero time.
 func (s *Source) began() time.Time {
 	unixMs := cmp.Or(s.record.Predecessor.GetRebuild().GetUnixMs(), s.contents.GetFirstWriteMs())
@@ -342,7 +379,7 @@ func namedIn(path string) (id string, revision int64) {
 		return "", 0
 	}
 	// A number that is too large becomes the highest one.
-	revision, _ = strconv.ParseInt(match[2], 10, 64)
+	revision, _ = strconv.ParseInt(match[3], 10, 64)
 	return match[1], revision
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
 )
@@ -92,6 +93,57 @@ func TestWhoseSnapshots(t *testing.T) {
 			lists = append(lists, fmt.Sprint(ends))
 		}
 		if got := strings.Join(lists, " "); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// All disks are lost, and the clusters that have run here have left only snapshots.
+func TestSnapshotsOfRebuiltClusters(t *testing.T) {
+	type all = []*Source
+	const here = "m1@one"
+	day := func(n int) time.Time { return time.Date(2027, 1, n, 0, 0, 0, 0, time.UTC) }
+	short := func(n int) int64 { return apply.ShortClock.At(day(n)) }
+	long := func(n int) int64 { return apply.LongClock.At(day(n)) }
+	// of returns a snapshot that was saved on a day. That day is also its origin.
+	of := func(saved int, revision int64, owner string) *Source {
+		s := scheduled(fmt.Sprintf("m1-1-202701%02dT000000Z-%d.db", saved, revision), uint64(saved), "1", owner)
+		s.Revision = revision
+		return s
+	}
+	writtenOn := func(n int, s *Source) *Source {
+		s.Time = day(n)
+		return s
+	}
+	for name, c := range map[string]struct {
+		files all
+		// want has the origins of the sources.
+		want string
+	}{
+		"rebuilt":              {all{of(1, 9, here), of(3, short(2), here)}, "[3]"},
+		"with 16 digits":       {all{of(1, 9, here), of(3, long(2), here)}, "[3]"},
+		"rebuilt twice":        {all{of(5, short(4), here), of(1, 9, here), of(3, short(2), here)}, "[5]"},
+		"other members":        {all{of(1, 9, "m2@two"), of(3, short(2), here)}, "[3]"},
+		"began empty":          {all{of(1, 9, here), of(3, 99, here)}, "[1 3]"},
+		"began empty since":    {all{of(1, 9, here), of(3, short(2), here), of(4, 9, here)}, "[3 4]"},
+		"old one has run on":   {all{of(3, 9, here), of(4, short(2), here)}, "[3 4]"},
+		"the same, 16 digits":  {all{of(3, 9, here), of(4, long(2), here)}, "[3 4]"},
+		"name is too early":    {all{writtenOn(3, of(1, 9, here)), of(4, short(2), here)}, "[1 4]"},
+		"ahead of the clock":   {all{of(3, short(20), here), of(4, 9, here)}, "[3 4]"},
+		"revision has fallen":  {all{of(1, long(1), here), of(3, short(2), here)}, "[1 3]"},
+		"copy at an old place": {all{of(1, 9, here), of(3, short(2), "m2@two")}, "[1 3]"},
+		"copy elsewhere":       {all{of(1, 9, here), of(3, short(2), "m1@nine")}, "[1]"},
+	} {
+		m := Machine{
+			Name:      "m1",
+			PeerURLs:  []string{"http://one:2380"},
+			Addresses: []ask.Address{{URL: "http://one:2380"}, {URL: "http://two:2380"}},
+		}
+		var origins []uint64
+		for _, s := range m.sortOut(c.files, nil, nil).own {
+			origins = append(origins, s.Origin)
+		}
+		if got := fmt.Sprint(origins); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}
