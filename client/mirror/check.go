@@ -46,7 +46,8 @@ func (r *run) checkSource(ctx context.Context) error {
 	return errs.ErrCompacted
 }
 
-// checkDestination returns an error if the destination has another namespace than at the first call.
+// checkDestination returns an error if the destination has another namespace than at the first call. It warns
+// once of each new cluster at the destination.
 func (m *Mirror) checkDestination(ctx context.Context) error {
 	var now keyspace.View
 	err := untilAnswered(ctx, func() (err error) {
@@ -62,6 +63,11 @@ func (m *Mirror) checkDestination(ctx context.Context) error {
 	if change := namespaceChange(*m.destination, now); change != "" {
 		return fmt.Errorf("%w: %s. Check --namespace of its proxy before you start "+
 			"a new mirror, which would write and delete in the new namespace", ErrDestinationChanged, change)
+	}
+	if now.Known && now.Origin != m.destination.Origin {
+		m.destination.Origin = now.Origin
+		m.warn("the destination was restored or replaced, so the copy may lack changes that this mirror has already " +
+			"copied. The mirror does not copy them again. To complete the copy, stop this mirror, and start a new one")
 	}
 	return nil
 }

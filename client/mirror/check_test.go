@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/client/mirror"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/proxy"
 )
 
@@ -93,4 +94,32 @@ func TestWithoutRecordOfWriteOnlyUser(t *testing.T) {
 	last := must.Get(p.from.Client().Put(p.ctx, "s/a", "3"))(t).Header.Revision
 	p.reach(t, mirror.New(p.from.Client(), shop, mirror.Keys("s/"), mirror.WithoutRecord(), mirror.From(2)), last)
 	p.equal(t, "s/", "s/")
+}
+
+func TestWarningOfReplacedDestination(t *testing.T) {
+	for _, progress := range []string{"", "note"} {
+		t.Run("progress "+progress, func(t *testing.T) {
+			p := &pair{testnode.Context(t), twin(t), twin(t)}
+			p.put(t, p.from, "s/a=1")
+			conn := new(switching)
+			conn.Store(p.to)
+			warnings := make(chan string, 10)
+			m := mirror.New(p.from.Client(), clientOf(t, conn), mirror.Keys("s/"), mirror.Progress(progress),
+				mirror.WithoutRecord(), mirror.OnWarning(func(text string) { warnings <- text }))
+			ended := p.start(t, m)
+			p.equal(t, "s/", "s/")
+
+			p.to = twin(t)
+			conn.Store(p.to)
+			p.put(t, p.from, "s/b=2")
+			if progress == "" {
+				p.equal(t, "s/b", "s/b")
+			} else {
+				<-ended
+			}
+			if len(warnings) != 1 || !strings.Contains(<-warnings, "the destination was restored or replaced") {
+				t.Error("want one warning that the destination was replaced")
+			}
+		})
+	}
 }

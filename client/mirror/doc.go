@@ -62,6 +62,10 @@
 // until the namespace is back. With WithoutRecord, one transaction can still reach the new namespace, if the
 // proxy restarts right after a check.
 //
+// If the destination is restored or replaced, [OnWarning] reports that, but the mirror does not copy the lost
+// changes again. If the record has lost a change, too, the next transaction ends Run with [ErrSuperseded]. A new
+// Mirror completes the copy. With etcd and older proxies, there is no warning.
+//
 // A new Mirror knows no earlier namespace. If it has Progress or a namespace, and finds no record, it warns
 // before it deletes keys.
 //
