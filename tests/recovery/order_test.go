@@ -272,6 +272,42 @@ func TestOrderKeepsNewerWrites(t *testing.T) {
 		p.give(p.plan(ahead), p.Members...)
 		p.serve(p.Members, "first", "last")
 	})
+	t.Run("the newer member restarts with its own order", func(t *testing.T) {
+		t.Parallel()
+		p, behind, ahead, order := prepare(t)
+		p.give(order, ahead)
+		p.waits(ahead, "must rebuild the cluster first")
+		p.give(order, behind)
+		p.waits(behind, "its WAL is newer")
+		better := p.plan(ahead)
+		ahead.Kill()
+		p.waits(behind, "has shown newer data")
+		p.give(better, p.Members...)
+		p.serve(p.Members, "first", "last")
+	})
+	t.Run("the cluster has served since the plan", func(t *testing.T) {
+		t.Parallel()
+		p := newPods(t, "initial-cluster")
+		behind, others := p.Members[0], p.Members[1:]
+		p.Kill()
+		order := p.plan(behind)
+		for _, m := range others {
+			must.OK(t, m.Start())
+		}
+		for _, m := range others {
+			must.OK(t, m.WaitReady(limit))
+		}
+		p.put("last")
+		p.give(order, behind)
+		p.waits(behind, "still runs on the old data")
+		for _, m := range others {
+			m.Kill()
+		}
+		p.waits(behind, "has shown newer data")
+		p.give(order, others...)
+		p.waits(behind, "its WAL is newer")
+		p.wantRebuilds(0)
+	})
 	t.Run("the newer member starts late", func(t *testing.T) {
 		t.Parallel()
 		p, behind, ahead, order := prepare(t)

@@ -143,6 +143,7 @@ func (w *waiter) attempt(ctx context.Context) (done action, reason string) {
 		w.listBackups(ctx)
 	}
 	w.askOthers(ctx)
+	w.noteAhead()
 	next := w.decide()
 	if next.action == doRebuild && !stale {
 		w.listBackups(ctx)
