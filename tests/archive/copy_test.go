@@ -243,7 +243,9 @@ func TestRefreshByRebuild(t *testing.T) {
 		refused(t, "stop all its members", refresh...)
 		staging.Kill()
 		refused(t, "has no backups to copy", rebuildOn(first, "--as-copy", "--backup-url", t.TempDir())...)
-		run(t, nil, refresh...)
+		if out := run(t, nil, refresh...); strings.Contains(out, "has a member of the copied cluster") {
+			t.Errorf("the plan takes staging for production:\n%s", out)
+		}
 		first.Restart(t)
 
 		for _, m := range others {
@@ -306,7 +308,7 @@ func TestCopyIsUndone(t *testing.T) {
 	if plan := run(t, nil, rebuildOn(m, "--as-copy", "--dry-run")...); strings.Contains(plan, "order") {
 		t.Errorf("the plan offers an order:\n%s", plan)
 	}
-	run(t, nil, rebuildOn(m, "--as-copy")...)
+	prints(t, "has a member of the copied cluster", rebuildOn(m, "--as-copy")...)
 	m.Restart(t)
 	wantCopy(t, true, m)
 	run(t, nil, "put", "k", "copy", "--endpoints", m.ClientURL)

@@ -67,6 +67,8 @@ type Plan struct {
 	Losses
 	// Copy is set if the new cluster is a copy for staging or tests.
 	Copy bool `json:"copy,omitempty"`
+	// OnSource is set if a new copy takes the directory and the address of a member of its source.
+	OnSource bool `json:"on_source,omitempty"`
 	// Sessions describes the end of the sessions. It is nil with Options.KeepLeases, and until the keys are known: a dry
 	// run reads those of a stopped data file, without the last entries of its WAL.
 	Sessions *sessions.Report `json:"sessions,omitempty"`
@@ -366,6 +368,7 @@ func (r *rebuilding) describe(chosen, state *Source) {
 	r.plan.Voters = cmp.Or(r.Voters, len(votersOf(r.formerMembers(state))), len(votersOf(r.membersOf(state))))
 	r.plan.Copy = r.copies || r.continuedCopy(chosen) != nil
 	if r.copies {
+		r.plan.OnSource = r.own.id != 0 && sameCluster(r.own, chosen) && !r.ownIsDetached()
 		r.plan.Unseen = nil
 		r.plan.Voters = cmp.Or(r.Voters, len(votersOf(r.formerMembers(state))), 1)
 	}

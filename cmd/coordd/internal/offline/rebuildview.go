@@ -87,6 +87,10 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 	if len(p.Kept) > 0 {
 		w.Filled("  ", "  ", sentence("Keep the old files in", p.Kept)...)
 	}
+	if p.OnSource {
+		w.Line("WARNING: this machine has a member of the copied cluster, and the copy takes its address.")
+		w.Line("Clients of that cluster would then read and write the copy. Unless this machine is retired, use another one.")
+	}
 	if len(p.Writes) == 0 {
 		w.Line("No source shows a write that the new cluster lacks.")
 	}
