@@ -324,6 +324,44 @@ func TestOrderKeepsNewerWrites(t *testing.T) {
 	})
 }
 
+// All disks are lost, and the cluster is rebuilt on the machine with the oldest snapshot.
+func TestRejoinNamesNewerSnapshot(t *testing.T) {
+	t.Parallel()
+	p := newPods(t, "initial-cluster", "snapshots")
+	m1, m2, m3 := p.Members[0], p.Members[1], p.Members[2]
+	p.awaitSnapshot(m1, p.put("early"))
+	m1.Kill()
+	last := p.put("last")
+	p.awaitSnapshot(m2, last)
+	p.awaitSnapshot(m3, last)
+	p.wipe(p.Members...)
+	order := p.plan(m1)
+	on := func(m *cluster.Member, args ...string) string {
+		return run(t, slices.Concat(args, []string{"--"}, m.Args())...)
+	}
+	if out := on(m1, "rebuild", "--yes", "--on", m1.Name); !strings.Contains(out, "may have a newer snapshot") {
+		t.Errorf("the rebuild does not mention the snapshots of other machines:\n%s", out)
+	}
+	m1.Restart(t)
+
+	p.give(order, m3)
+	p.serve([]*cluster.Member{m1, m3}, "first", "early")
+	if want := "only the snapshot " + backupDir(m3); !strings.Contains(m3.Log(), want) {
+		t.Errorf("the member with the order does not log %q", want)
+	}
+
+	out := on(m2, "rejoin", "--yes")
+	_, rest, found := strings.Cut(out, "--from-snapshot ")
+	if !found || !strings.Contains(out, "LACKS any writes that only the snapshot "+backupDir(m2)) {
+		t.Fatalf("the rejoin does not name the newer snapshot:\n%s", out)
+	}
+	m2.Restart(t)
+	snapshot, _, _ := strings.Cut(rest, "\n")
+	run(t, "revert", "", "--prefix", "--only-missing", "--yes", "--from-snapshot", strings.Trim(snapshot, "'"),
+		"--endpoints", m1.ClientURL)
+	p.serve(p.Members, "first", "early", "last")
+}
+
 // A forgotten order does not take the cluster back after lost disks, whichever witness is left.
 func TestForgottenOrder(t *testing.T) {
 	t.Parallel()

@@ -281,6 +281,7 @@ var errOtherCluster = errors.New("the old cluster still serves: give all its mem
 
 func (w *waiter) rejoin(ctx context.Context, cluster uint64) error {
 	plan, err := rebuild.Rejoin(ctx, w.machine, rebuild.RejoinOptions{
+		BackupDir: w.BackupDir,
 		Confirm: func(p *rebuild.RejoinPlan) error {
 			if uint64(p.Cluster) != cluster {
 				return errOtherCluster

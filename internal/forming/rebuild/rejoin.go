@@ -20,6 +20,8 @@ import (
 
 // RejoinOptions are the choices of the operator for a rejoin.
 type RejoinOptions struct {
+	// BackupDir has the member's scheduled snapshots, or is empty.
+	BackupDir string
 	// Force gives up writes that only this machine has.
 	Force  bool
 	DryRun bool
@@ -56,13 +58,15 @@ type RejoinPlan struct {
 	Replica bool `json:"replica,omitempty"`
 	// Replaces names the member at the same address, which leaves the cluster, or is empty.
 	Replaces string `json:"replaces,omitempty"`
-	// Loss describes the writes that only the old files have.
+	// Loss describes the writes that only the old files or NewerSnapshots have.
 	Loss string `json:"lost_writes,omitempty"`
 	// LossIn has the files with these writes that are intact, under the paths that they have afterwards.
 	LossIn []string `json:"lost_writes_in,omitempty"`
 	// Sides then describes these files and the cluster, in keys and times.
 	Sides []string `json:"sides,omitempty"`
 	Kept  []string `json:"kept,omitempty"`
+	// NewerSnapshots has the scheduled snapshots of this machine that are newer than the source of the cluster.
+	NewerSnapshots []string `json:"newer_snapshots,omitempty"`
 	// Rights has those that only the old files have taken away. The cluster may never have had some of them.
 	Rights Rights `json:"rights,omitzero"`
 	// Damaged is set if the old files are known to be damaged.
@@ -156,6 +160,7 @@ func (r *rejoining) run(ctx context.Context) error {
 	if err := checkStopped(r.own, r.PeerURLs, peers); err != nil && !r.DryRun {
 		return err
 	}
+	r.addNewerSnapshots(ctx, a.cluster)
 	enrollment, listed := r.enrollment(a.cluster)
 	needed := record.Added && !listed
 	if r.before.Origin == record.Origin && r.before.Cluster == record.Cluster && r.before.Added == record.Added && !needed {
@@ -280,6 +285,28 @@ func (r *rejoining) describe(a admission) *restored.Rejoin {
 	}
 	record.Replica = r.plan.Replica
 	return record
+}
+
+// addNewerSnapshots adds the snapshots to the plan that the rebuild of a cluster has missed. They stop no rejoin,
+// because they stay where they are, and because a later entry need not be a write.
+func (r *rejoining) addNewerSnapshots(ctx context.Context, cluster peer) {
+	made := cluster.peerInfo.GetPredecessor().GetRebuild()
+	if made == nil || made.Earlier || cluster.lineage().IsCopy {
+		return
+	}
+	survey := &rebuilding{Machine: r.Machine, Options: Options{BackupDir: r.BackupDir}}
+	files, _ := survey.peekAll(ctx) // the member reports a directory that it cannot use
+	files = slices.DeleteFunc(files, func(s *Source) bool {
+		newer := s.Origin == made.Origin && s.Index > made.Index
+		return s.Problem != "" || !newer || r.own.Problem == "" && r.own.covers(s)
+	})
+	for _, s := range newestFiles(files) {
+		if r.plan.Loss != "" {
+			r.plan.Loss += ", and "
+		}
+		r.plan.Loss += fmt.Sprintf("any writes that only %v has, which is newer than the source of the rebuild", s)
+		r.plan.NewerSnapshots = append(r.plan.NewerSnapshots, s.Path)
+	}
 }
 
 // wasReplica reports whether the data with which a cluster has begun had a read replica at this member's address, and

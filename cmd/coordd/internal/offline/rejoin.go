@@ -26,6 +26,7 @@ before it acts.
   3. Start the member with its usual settings. It then joins only that cluster. A read replica stays one.
 
 The command refuses if this machine has writes that the cluster lacks, unless the rebuild has given them up.
+It names a snapshot in --backup-dir that is newer than the source of the rebuild.
 On a member of the serving cluster, it changes nothing.
 
 It looks for the cluster at the addresses in the member's settings and data, and at --endpoints. Without --join, a
@@ -77,9 +78,10 @@ func NewRejoin(s *Settings, cluster Cluster) *cobra.Command {
 		var pause func()
 		m.Progress, pause = showStages(cmd)
 		plan, err := rebuild.Rejoin(cmd.Context(), m, rebuild.RejoinOptions{
-			Force:  *force,
-			DryRun: o.dryRun,
-			Enroll: func(_ context.Context, e rebuild.Enrollment) error { return cluster.Enroll(cmd, config, e) },
+			BackupDir: config.Backup.Dir,
+			Force:     *force,
+			DryRun:    o.dryRun,
+			Enroll:    func(_ context.Context, e rebuild.Enrollment) error { return cluster.Enroll(cmd, config, e) },
 			Confirm: func(p *rebuild.RejoinPlan) error {
 				pause()
 				warnOfLocalhost(cmd, m, p)
@@ -136,6 +138,9 @@ func rejoinView(p *rebuild.RejoinPlan, err error, dryRun bool) output.View {
 				w.Line("%s is ready to join the cluster of %s.", p.DataDir, p.Via)
 				for _, kept := range p.LossIn {
 					printCopyBack(w, kept, p.WALDir)
+				}
+				for _, snapshot := range p.NewerSnapshots {
+					printCopyBack(w, snapshot, "")
 				}
 				printRejoinRights(w, p)
 				w.Line("Next: start this member with its usual settings (with the packages: systemctl start coordd).")
