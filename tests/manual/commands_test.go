@@ -2,6 +2,7 @@ package manual
 
 import (
 	"fmt"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -27,10 +28,14 @@ func TestReadme(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// go run keeps the program in its cache. Building it on a busy machine takes longer than the wait for the cluster.
+	if out, err := exec.CommandContext(t.Context(), "go", "-C", repository, "run", "./cmd/coordd", "version").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
 	port := testport.Reserve(t, 22) // the members are ten ports apart
 	x := newTerminal(t, fmt.Sprintf("127.0.0.1:%d", port),
 		"go install", fmt.Sprintf(`rm bin/coordd && GOBIN="$PWD/bin" go -C %q install`, repository),
-		"coordd cluster", fmt.Sprintf(`coordd cluster --base-port %d --data-dir "$PWD/coordd-data"`, port),
+		"go run ./cmd/coordd cluster", fmt.Sprintf(`go -C %q run ./cmd/coordd cluster --base-port %d --data-dir "$PWD/coordd-data"`, repository, port),
 		"make test", fmt.Sprintf("grep -q ^test: %q/Makefile", repository), // it would run this test
 		"coordd status", "coordd status || coordd status || test $? = 2", // a busy machine answers late, or needs attention
 	)
