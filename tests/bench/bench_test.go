@@ -79,11 +79,18 @@ func TestRatesAndPage(t *testing.T) {
 		t.Errorf("the page has its old figures:\n%s", text)
 	}
 	var plot struct {
-		Bars []struct{} `xml:"g>rect"`
+		Panels []struct {
+			Title []string   `xml:"text"`
+			Bars  []struct{} `xml:"rect"`
+		} `xml:"g"`
 	}
 	must.OK(t, xml.Unmarshal([]byte(read(t, filepath.Join(dir, "page.svg"))), &plot))
-	if len(plot.Bars) != 4 {
-		t.Errorf("the plot has %d bars for two workloads of the first two systems", len(plot.Bars))
+	bars := map[string]int{}
+	for _, p := range plot.Panels {
+		bars[p.Title[0]] = len(p.Bars)
+	}
+	if bars["puts/s, 1 writer"] != 2 || bars["hand-overs/s of one lock"] != 2 {
+		t.Errorf("got the bars %v for two workloads of the first two systems", bars)
 	}
 }
 
@@ -191,6 +198,24 @@ func TestTablePairsRoundsAndSumsErrors(t *testing.T) {
 		"| puts/s, 1 writer ↑ | 1,500 | 0.50 |\n")
 	contains(t, r.details(workload{name: "put-1"}), "| put-1 | A | B | C |\n", "| ratio | A ÷ B | A ÷ C |\n",
 		"| operations/s | 2.00 (1.00–3.00) | 2.00 |\n")
+}
+
+func TestPlotAddsTheRowsThatAreBehind(t *testing.T) {
+	r := &report{
+		systems: []*system{{name: "a", title: "A"}, {name: "b", title: "B"}},
+		results: []result{
+			{"put-1", "a", 0, figures{rate: 2, p99: 1, memory: 2}},
+			{"put-1", "b", 0, figures{rate: 1, p99: 2, memory: 1}},
+			{"page-500", "a", 0, figures{rate: 1}},
+			{"page-500", "b", 0, figures{rate: 2}},
+			{"trickle", "a", 0, figures{memory: 1}},
+		},
+	}
+	svg := r.plot("")
+	contains(t, svg, "puts/s, 1 writer", "memory per member with 1 writer", "pages/s")
+	if panels := strings.Count(svg, "<g "); panels != 3 {
+		t.Errorf("the plot has %d panels, want 3:\n%s", panels, svg)
+	}
 }
 
 func TestLongestGapOverlapsFault(t *testing.T) {

@@ -29,12 +29,12 @@ text { font: 13px system-ui, sans-serif; fill: #1f2328 }
 </style>
 `
 
-// plot returns an SVG image with a panel for each plotted row that has a value, or "" if none has. The caption is its
-// last line.
+// plot returns an SVG image with a panel for each headline, and for each other row in which the first system is behind.
+// It returns "" if none of them has a value. The caption is its last line.
 func (r *report) plot(caption string) string {
 	var panels []string
 	for _, line := range summaryRows {
-		if p := r.panel(line); line.plotted && p != "" {
+		if p := r.panel(line); p != "" && (line.headline || r.isBehind(line)) {
 			panels = append(panels, p)
 		}
 	}
@@ -51,6 +51,22 @@ func (r *report) plot(caption string) string {
 	}
 	fmt.Fprintf(&b, `<text class="note" x="%d" y="%d">%s</text>`+"\n", margin, height-margin+4, html.EscapeString(caption))
 	return b.String() + "</svg>\n"
+}
+
+// isBehind reports whether the second system has a better value in a row than the first.
+func (r *report) isBehind(line row) bool {
+	if len(r.systems) < 2 {
+		return false
+	}
+	own, hasOwn := r.value(line, r.systems[0])
+	other, hasOther := r.value(line, r.systems[1])
+	switch {
+	case !hasOwn || !hasOther:
+		return false
+	case line.higherIsBetter():
+		return other > own
+	}
+	return other < own
 }
 
 // panel returns the bars of a row, which begin at zero. Those of the first system's server have a colour.

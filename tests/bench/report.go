@@ -9,7 +9,6 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/coordd/coordd/tests/bench/internal/host"
 )
@@ -30,7 +29,8 @@ type report struct {
 // row is a line of a table.
 type row struct {
 	workload, figure, title string
-	plotted                 bool
+	// headline is set if the plot has this row also when the first system is ahead.
+	headline bool
 }
 
 // higherIsBetter reports whether a larger value in this row is the better one.
@@ -47,8 +47,9 @@ func (line row) arrow() string {
 // summaryRows are the table of docs/performance.md. Their workloads are the default ones.
 var summaryRows = []row{
 	{"put-512", rate, "puts/s, 512 writers", true},
-	{"put-512", p99, "p99 latency of these puts, ms", false},
+	{"put-512", p99, "p99 latency of puts, 512 writers, ms", false},
 	{"put-1", rate, "puts/s, 1 writer", true},
+	{"put-1", p99, "p99 latency of puts, 1 writer, ms", false},
 	{"get-512", rate, "linearizable gets/s, 512 readers", true},
 	{"page-500", rate, "pages/s, each 500 of many keys", false},
 	{"fanout", rate, "events/s, 1,000 watchers", true},
@@ -57,6 +58,8 @@ var summaryRows = []row{
 	{"failover", pause, "pause after kill -9 of the leader, ms", true},
 	{"restart", duration, "restart with many keys, ms", false},
 	{"restart", memory, "memory per member with many keys, MB", false},
+	{"put-512", memory, "memory per member with 512 writers, MB", false},
+	{"get-512", memory, "memory per member with 512 readers, MB", false},
 	{"put-1", memory, "memory per member with 1 writer, MB", false},
 	{"trickle", memory, "memory per member at 10 puts/s, MB", false},
 	{"trickle", memberCPU, "CPU time per member at 10 puts/s, ms/s", false},
@@ -222,7 +225,7 @@ func (r *report) writeJSON(file string) error {
 }
 
 // method describes how the figures were measured.
-func (r *run) method(systems []*system, elapsed time.Duration) string {
+func (r *run) method(systems []*system) string {
 	var versions []string
 	for _, s := range systems {
 		if !slices.Contains(versions, s.version) {
@@ -235,9 +238,9 @@ quotient of two measurements, whose medians may come from different rounds.
 - Programs: %s; %s.
 - Hardware: %s, for all members and the load generator.
 - Settings: members %d, rounds %d, measured time %v, values of %s bytes. Many keys are %s.
-- Command: `+"`%s`"+`, which took %v.
+- Command: `+"`%s`"+`.
 `, strings.Join(versions, ", "), runtime.Version(),
 		host.Hardware(),
 		r.members, r.rounds, r.time, number(float64(r.valueBytes)), number(float64(r.keys)),
-		r.command, elapsed.Round(time.Second))
+		r.command)
 }

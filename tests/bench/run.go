@@ -31,7 +31,6 @@ type trial struct {
 
 // all measures each workload, and reports the results.
 func (r *run) all(ctx context.Context) error {
-	begin := time.Now()
 	systems, err := r.provide(ctx)
 	if err != nil {
 		return err
@@ -55,7 +54,7 @@ func (r *run) all(ctx context.Context) error {
 			}
 		}
 	}
-	method := r.method(systems, time.Since(begin))
+	method := r.method(systems)
 	fmt.Fprintf(r.out, "## Summary\n\n%s%s", rep.summary(), method)
 	if r.page == "" {
 		return nil
