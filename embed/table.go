@@ -334,7 +334,7 @@ func maintenanceSettings(t *table, c *Config) {
 	t.add("backup-restore-required", boolean(&c.Archive.RestoreRequired),
 		"like backup-restore, but never bootstrap an empty cluster; set it after the first start")
 	t.add("backup-identity-file", text(&c.Archive.IdentityFile),
-		"file with the age identities (private keys) with which backup-restore decrypts the archive")
+		"file with the age identities (private keys) with which backup-restore and rebuild decrypt the archive")
 	t.add("backup-dir", text(&c.Backup.Dir),
 		"directory in which this member saves scheduled snapshots of its data; empty disables them")
 	t.add("backup-interval", duration(&c.Backup.Interval), "time between two snapshots in backup-dir, at least 1s")
