@@ -36,7 +36,7 @@ var _ grpc.ClientConnInterface = (*jsonConn)(nil)
 
 // dialJSON serves the services as JSON, and returns a connection.
 func dialJSON(t testing.TB, s *Services) *jsonConn {
-	conn := inproc.New(inproc.Options{Forwards: true, Hold: gateway.Hold})
+	conn := inproc.New(inproc.Options{Forwards: true})
 	s.Register(conn)
 	g, err := gateway.New(gateway.Config{Conn: conn, MaxRequestBytes: 2 << 20})
 	if err != nil {
