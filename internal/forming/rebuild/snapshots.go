@@ -208,7 +208,7 @@ func (m *Machine) sortOut(files, sources, timelines []*Source) (found sorted) {
 	}
 	known := slices.Concat(sources, found.own)
 	// A cluster at the address of another member may be a copy for tests.
-	heirs := slices.DeleteFunc(slices.Concat(found.own, elsewhere), func(s *Source) bool { return !m.listedIn(s) })
+	heirs := slices.DeleteFunc(slices.Clone(elsewhere), func(s *Source) bool { return !m.listedIn(s) })
 	for _, s := range elsewhere {
 		if replaced(s, known) || slices.ContainsFunc(heirs, s.endedBefore) {
 			found.replaced = append(found.replaced, s)

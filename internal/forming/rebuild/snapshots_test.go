@@ -149,6 +149,25 @@ func TestSnapshotsOfRebuiltClusters(t *testing.T) {
 	}
 }
 
+// The record of a rebuilt member shows which entries the rebuild has seen, so the revision clock does not decide.
+func TestUnseenSnapshotOfThePredecessorStaysASource(t *testing.T) {
+	const here = "m1@one"
+	old := scheduled("m1-1-20270101T000000Z-9.db", 1, "111", here)
+	heir := scheduled("m1-2-20270103T000000Z-1.db", 2, "1", here)
+	heir.Revision = apply.ShortClock.At(time.Date(2027, 1, 2, 0, 0, 0, 0, time.UTC))
+	own := dir(1, "1")
+	own.Origin = heir.Origin
+	own.record.Origin = heir.Origin
+	own.record.Predecessor = &peerpb.Predecessor{
+		Origin:  old.Origin,
+		Rebuild: &coorddpb.Rebuild{Origin: old.Origin, Index: 1, Term: 1},
+	}
+	m := Machine{Name: "m1", PeerURLs: []string{"http://one:2380"}}
+	if found := m.sortOut([]*Source{old, heir}, []*Source{own}, nil); len(found.own) != 2 {
+		t.Errorf("the sources are %v, and %v count as replaced", found.own, found.replaced)
+	}
+}
+
 // The damage of a snapshot's rows shows only when it is verified.
 func TestDamagedSnapshotOffersThePreviousOne(t *testing.T) {
 	const here = "m1@one"
