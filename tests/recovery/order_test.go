@@ -339,7 +339,7 @@ func TestRejoinNamesNewerSnapshot(t *testing.T) {
 	on := func(m *cluster.Member, args ...string) string {
 		return run(t, slices.Concat(args, []string{"--"}, m.Args())...)
 	}
-	if out := on(m1, "rebuild", "--yes", "--on", m1.Name); !strings.Contains(out, "may have a newer snapshot") {
+	if out := on(m1, "rebuild", "--yes", "--on", m1.Name, "--use", "snapshot"); !strings.Contains(out, "may have a newer snapshot") {
 		t.Errorf("the rebuild does not mention the snapshots of other machines:\n%s", out)
 	}
 	m1.Restart(t)

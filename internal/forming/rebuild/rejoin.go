@@ -291,7 +291,7 @@ func (r *rejoining) describe(a admission) *restored.Rejoin {
 // because they stay where they are, and because a later entry need not be a write.
 func (r *rejoining) addNewerSnapshots(ctx context.Context, cluster peer) {
 	made := cluster.peerInfo.GetPredecessor().GetRebuild()
-	if made == nil || made.Earlier || cluster.lineage().IsCopy {
+	if made == nil || cluster.lineage().IsCopy {
 		return
 	}
 	survey := &rebuilding{Machine: r.Machine, Options: Options{BackupDir: r.BackupDir}}
