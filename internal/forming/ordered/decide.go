@@ -23,8 +23,6 @@ type facts struct {
 	own   rebuild.Occupant
 	// answers has one item for each address of another member.
 	answers []answer
-	// ahead has the addresses at which the last answer has shown entries of this member's cluster that it lacks.
-	ahead map[string]bool
 	// unlisted is the peer URL of the rebuilder if only the order has it, or is empty.
 	unlisted string
 	// unresolved is set if DNS shows fewer members than the settings expect.
@@ -70,27 +68,6 @@ func wait(format string, args ...any) step {
 // concerns reports whether an order may apply to the member with a directory.
 func concerns(o *order.Order, own rebuild.Occupant) bool {
 	return own.Vacant || own.Prepared || o.Names(own.Origin)
-}
-
-// noteAhead updates f.ahead with the answers. It keeps what it knows of members that do not describe themselves.
-func (f *facts) noteAhead() {
-	if f.ahead == nil {
-		f.ahead = map[string]bool{}
-	}
-	later := func(s *peerpb.Span) bool { return s.Term > f.own.Term || s.Term == f.own.Term && s.Last > f.own.Index }
-	for _, a := range f.answers {
-		if a.Presence == ask.Down || a.Presence == ask.Unclear {
-			continue
-		}
-		hasMore := a.Info.GetAppliedIndex() > f.own.Index || slices.ContainsFunc(a.Info.GetSpans(), later)
-		f.ahead[a.url] = hasMore && a.Info.Origin == f.own.Origin
-	}
-}
-
-// wantsNewest reports whether the order leaves the choice of the data to the rebuild, which takes the newest.
-func (f *facts) wantsNewest() bool {
-	o := f.order
-	return o.At.IsZero() && o.Rev == 0 && o.Position == "" && o.Use == "" && !o.Undo && !o.AsCopy
 }
 
 // decide returns the next step of a member that the order concerns.
@@ -215,9 +192,6 @@ func (f *facts) asRebuilder() step {
 		case a.Presence == ask.Down && f.own.Vacant:
 			return wait("this member has no data, so it must hear from all others that the order is not spent, and "+
 				"nothing runs at %s. Start that member with the same order, or remove its address from the settings", a.url)
-		case a.Presence == ask.Down && f.ahead[a.url] && f.wantsNewest():
-			return wait("the member at %s has shown newer data than this one has, and does not run now. Start it with the "+
-				"same order. Only if you give up its writes, restart this member instead", a.url)
 		}
 	}
 	switch {

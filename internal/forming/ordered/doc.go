@@ -25,8 +25,8 @@
 //   - Nobody rebuilds under a spent order.
 //   - A vacant directory cannot show that its order is spent. So a vacant rebuilder needs an answer from each address
 //     in its settings, readable backups, and a backup of a named cluster.
-//   - An order reaches a member by a restart. So a rebuilder that has seen newer data at a member waits while that
-//     member is down, unless the order chooses the data. It knows that only until its own restart.
+//   - An order reaches a member by a restart. So the rebuild also gets the last answers of members that are down, and
+//     refuses if they have shown newer data. A waiter remembers these answers only until its own restart.
 //   - A waiter answers before it asks, and goes on answering while it rebuilds. So of two rebuilders with different
 //     orders that reach each other, at least one sees the other, and waits.
 //   - A waiter describes itself only after it has looked at its backups, since these may be on a volume of its own.

@@ -143,7 +143,7 @@ func (w *waiter) attempt(ctx context.Context) (done action, reason string) {
 		w.listBackups(ctx)
 	}
 	w.askOthers(ctx)
-	w.noteAhead()
+	w.remember()
 	next := w.decide()
 	if next.action == doRebuild && !stale {
 		w.listBackups(ctx)
@@ -221,6 +221,21 @@ func (w *waiter) askOthers(ctx context.Context) {
 			inDataOnly: !slices.Contains(w.machine.Addresses, a.To),
 			Finding:    a.Value,
 		})
+	}
+}
+
+// remember keeps the last answer of each member with data, so that the rebuild also knows those that restart.
+func (w *waiter) remember() {
+	for _, a := range w.answers {
+		if a.Presence == ask.Down || a.Presence == ask.Unclear {
+			continue
+		}
+		w.options.Heard = slices.DeleteFunc(w.options.Heard, func(old rebuild.Heard) bool {
+			return old.URL == a.url || old.Info.MemberId == a.Info.GetMemberId()
+		})
+		if a.Info.GetMemberId() != 0 {
+			w.options.Heard = append(w.options.Heard, rebuild.Heard{URL: a.url, Finding: a.Finding})
+		}
 	}
 }
 

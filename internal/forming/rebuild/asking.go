@@ -17,6 +17,12 @@ import (
 // answerTime is the time that a member has for one answer.
 const answerTime = 3 * time.Second
 
+// Heard is an answer in which a member has described itself.
+type Heard struct {
+	URL string
+	ask.Finding
+}
+
 // askAll asks at the addresses in the settings and in the sources.
 func (m *Machine) askAll(ctx context.Context, sources []*Source) ([]peer, error) {
 	m.stage("asking the other members")

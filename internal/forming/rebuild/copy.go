@@ -77,17 +77,22 @@ func (f *facts) decideCopy() (*Source, error) {
 // ownIsOriginal reports whether the data of this machine belong to the source of a copy, or may belong to an earlier or
 // later cluster in its place. A shared address is no proof, but it only keeps the copy from replacing a cluster.
 func (r *rebuilding) ownIsOriginal(chosen *Source) bool {
+	// An archive shows its members only after the replay.
+	unknown := chosen.members == nil && r.own.copyOf() == nil
+	return unknown || r.ownIsDetached() || r.ownLooksOriginal(chosen)
+}
+
+// ownLooksOriginal reports whether something shows that the data of this machine belong to the source of a copy, or to
+// an earlier or later cluster in its place.
+func (r *rebuilding) ownLooksOriginal(chosen *Source) bool {
 	switch {
-	case sameCluster(r.own, chosen), r.ownIsDetached():
+	case sameCluster(r.own, chosen):
 		return true
 	case r.own.copyOf() != nil:
 		return false
 	}
 	archived := chosen.Kind == Archive && hasCluster(r.timelines, r.own)
-	// An archive shows its members only after the replay.
-	unknown := chosen.members == nil
-	return archived || unknown ||
-		splitbrain.SharesHost(r.urlsOfOthers(r.own.members), r.urlsOfOthers(chosen.members)...)
+	return archived || splitbrain.SharesHost(r.urlsOfOthers(r.own.members), r.urlsOfOthers(chosen.members)...)
 }
 
 // replacedByCopy returns the members of the cluster whose place a new copy takes, or nil.

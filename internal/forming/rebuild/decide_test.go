@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 )
@@ -365,6 +366,41 @@ func TestWALWithoutFurtherWritesIsNotNewer(t *testing.T) {
 		f := facts{own: own, sources: []*Source{own, archived}, peers: []peer{waitsWithDamage(end, 1)}}
 		if chosen, err := f.decide(); chosen != archived || guardOf(err) != want {
 			t.Errorf("beside a WAL that ends at entry %d: got %v, %v", end, chosen, err)
+		}
+	}
+}
+
+// An order reaches a member by a restart, during which that member does not answer.
+func TestEarlierAnswerOfAStoppedMemberCounts(t *testing.T) {
+	heard := func(p peer) []Heard {
+		return []Heard{{URL: p.url, Finding: ask.Finding{Presence: ask.Ordered, Info: p.peerInfo}}}
+	}
+	ahead := waitsWithDamage(3, 1)
+	foreigner := waitsWithDamage(3, 1)
+	foreigner.peerInfo.Origin++
+	for name, c := range map[string]struct {
+		change func(*facts)
+		want   Guard
+	}{
+		"ahead":               {func(*facts) {}, guardNewer},
+		"level":               {func(f *facts) { f.heard = heard(waitsWithDamage(2, 1)) }, ""},
+		"other cluster":       {func(f *facts) { f.heard = heard(foreigner) }, ""},
+		"level since":         {func(f *facts) { f.peers = []peer{waitsWithDamage(2, 1)} }, ""},
+		"the archive has all": {func(f *facts) { f.sources = append(f.sources, backup(Archive, "111")) }, ""},
+		"chosen archive": {func(f *facts) {
+			f.explicit = backup(Archive, "11")
+			f.sources = append(f.sources, f.explicit)
+		}, guardNewer},
+		"earlier on purpose": {func(f *facts) {
+			f.explicit = backup(Snapshot, "1")
+			f.sources = append(f.sources, f.explicit)
+		}, ""},
+	} {
+		own := dir(1, "11")
+		f := &facts{own: own, sources: []*Source{own}, heard: heard(ahead)}
+		c.change(f)
+		if _, err := f.decide(); guardOf(err) != c.want {
+			t.Errorf("%s: got %v, want %q", name, err, c.want)
 		}
 	}
 }

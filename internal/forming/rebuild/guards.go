@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
 )
 
@@ -19,6 +20,7 @@ type facts struct {
 	sources []*Source
 	own     *Source
 	peers   []peer
+	heard   []Heard
 	// here has the peer URLs of this machine.
 	here []string
 	// successor is the origin of a cluster that has replaced that of own, according to the archive, or 0.
@@ -158,15 +160,27 @@ func (f *facts) givesUp(chosen, s *Source) bool {
 }
 
 // newestPeer returns the member with the most committed entries among those with data that match.
-func (f *facts) newestPeer(matches func(peer) bool) (best peer, found bool) {
+func newestPeer(peers []peer, matches func(peer) bool) (best peer, found bool) {
 	var most uint64
-	for _, p := range f.peers {
+	for _, p := range peers {
 		if index, _ := p.committed(); index > most && (p.waits || !p.peerInfo.Blank) && matches(p) {
 			best = p
 			most = index
 		}
 	}
 	return best, most > 0
+}
+
+// gonePeers returns the members of the chosen cluster that have answered earlier, and no longer do.
+func (f *facts) gonePeers(chosen *Source) (gone []peer) {
+	for _, h := range f.heard {
+		p := peer{url: h.URL, peerInfo: h.Info, waits: h.Presence != ask.Running}
+		answers := func(now peer) bool { return now.peerInfo.GetMemberId() == h.Info.MemberId }
+		if p.belongsTo(chosen) && !slices.ContainsFunc(f.peers, answers) && !overlap(h.Info.PeerUrls, f.here) {
+			gone = append(gone, p)
+		}
+	}
+	return gone
 }
 
 // checkUsable refuses an explicit choice that cannot be carried out.
@@ -292,9 +306,9 @@ func (f *facts) membersOf(chosen *Source) []*member.Member {
 	return chosen.members
 }
 
-// checkNewest refuses if a running member has committed entries that the source lacks.
+// checkNewest refuses if a member has shown committed entries that the source lacks.
 func (f *facts) checkNewest(chosen *Source) error {
-	best, found := f.newestPeer(func(p peer) bool {
+	isNewer := func(p peer) bool {
 		index, term := p.committed()
 		ahead := index > chosen.Index || chosen.Term != 0 && term > chosen.Term
 		if p.waits && term < chosen.Term {
@@ -314,8 +328,13 @@ func (f *facts) checkNewest(chosen *Source) error {
 		isMember := func(m *member.Member) bool { return uint64(m.ID) == p.peerInfo.MemberId }
 		loneWAL := p.waits && p.peerInfo.Origin == 0 && slices.ContainsFunc(f.membersOf(chosen), isMember)
 		return ahead && (p.belongsTo(chosen) || loneWAL) && !itself || p.replaces(chosen) && !p.peerInfo.Aside
-	})
+	}
+	best, found := newestPeer(f.peers, isNewer)
 	if !found {
+		if gone, found := newestPeer(f.gonePeers(chosen), isNewer); found {
+			return refuse(guardNewer, "%v has shown newer data than %v, and does not run now: start it again. "+
+				"Only if you give up its writes, restart this member instead", gone, chosen)
+		}
 		return nil
 	}
 	if best.peerInfo.Order != "" {

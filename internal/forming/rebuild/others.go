@@ -161,7 +161,7 @@ func (f *facts) withSurvivors(refusal error) error {
 	}
 	var newest []peer
 	for {
-		best, found := f.newestPeer(func(p peer) bool {
+		best, found := newestPeer(f.peers, func(p peer) bool {
 			named := slices.ContainsFunc(newest, func(other peer) bool { return other.url == p.url || other.sameCluster(p) })
 			return survives(p) && !named
 		})

@@ -36,6 +36,8 @@ type Options struct {
 	Clock  apply.Clock
 	// Above is a revision above which the cluster begins, as it does above those of all sources.
 	Above int64
+	// Heard has earlier answers of other members. Their newer data stop the rebuild also if they no longer answer.
+	Heard []Heard
 	// KeepLeases leaves the sessions as they are, see package sessions.
 	KeepLeases bool
 	// Force overrides the guards that lack proof. It never chooses a source.
@@ -117,6 +119,7 @@ type rebuilding struct {
 func Rebuild(ctx context.Context, m Machine, o Options) (*Plan, error) {
 	r := &rebuilding{Machine: m, Options: o}
 	r.force = o.Force
+	r.heard = o.Heard
 	r.pointInTime = o.Target != archive.Target{}
 	r.plan.Outcome = Planned
 	defer func() { closeAll(r.sources) }()
@@ -368,7 +371,7 @@ func (r *rebuilding) describe(chosen, state *Source) {
 	r.plan.Voters = cmp.Or(r.Voters, len(votersOf(r.formerMembers(state))), len(votersOf(r.membersOf(state))))
 	r.plan.Copy = r.copies || r.continuedCopy(chosen) != nil
 	if r.copies {
-		r.plan.OnSource = r.own.id != 0 && sameCluster(r.own, chosen) && !r.ownIsDetached()
+		r.plan.OnSource = r.own.id != 0 && r.ownLooksOriginal(chosen) && !r.ownIsDetached()
 		r.plan.Unseen = nil
 		r.plan.Voters = cmp.Or(r.Voters, len(votersOf(r.formerMembers(state))), 1)
 	}
