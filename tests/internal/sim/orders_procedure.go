@@ -252,6 +252,11 @@ func (u *orderer) awaitResult(f rebuildFlags) *station {
 			return cmp.Or(cmp.Compare(a.term, b.term), cmp.Compare(a.index, b.index))
 		})
 		if best.On == u.last.On && slices.Equal(best.Clusters, u.last.Clusters) {
+			if u.richest().reads && u.timesReached(wasQuarantined) > 0 {
+				// Only the archive has the address of that replica, and a dry run does not replay it. The member of the
+				// order does, and names the replica, whose own dry run needs --force.
+				return u.rebuildBeside()
+			}
 			u.violate("%s does not carry out its order, although a dry run prints it again", s.name)
 			return nil
 		}
