@@ -63,7 +63,7 @@ func (m Machine) Occupant(ctx context.Context) (Occupant, error) {
 		Cluster:  uint64(s.cluster),
 		Others:   slices.Clone(s.record.Others),
 	}
-	o.Staged = layout.MayExist(filepath.Join(m.Dir.Root, layout.NewMember, layout.Member))
+	o.Staged = layout.MayExist(filepath.Join(m.Dir.Root, layout.NewMember))
 	if !s.openEnded {
 		o.Index, o.Term = s.Index, s.Term
 	}

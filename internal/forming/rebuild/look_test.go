@@ -19,9 +19,11 @@ func TestOccupantShowsAnInterruptedCommand(t *testing.T) {
 	if got := must.Get(m.Occupant(t.Context()))(t); !got.Vacant || got.Staged {
 		t.Errorf("an empty directory: got %+v", got)
 	}
-	must.OK(t, os.MkdirAll(filepath.Join(m.Dir.Root, layout.NewMember, layout.Member), 0o700))
-	if got := must.Get(m.Occupant(t.Context()))(t); !got.Vacant || !got.Staged {
-		t.Errorf("with staged files: got %+v", got)
+	for _, staged := range []string{layout.NewMember, filepath.Join(layout.NewMember, layout.Member)} {
+		must.OK(t, os.Mkdir(filepath.Join(m.Dir.Root, staged), 0o700))
+		if got := must.Get(m.Occupant(t.Context()))(t); !got.Vacant || !got.Staged {
+			t.Errorf("with %s: got %+v", staged, got)
+		}
 	}
 }
 
