@@ -14,6 +14,9 @@ import (
 	"github.com/coordd/coordd/server"
 )
 
+// unreachedRevision is above the revisions of all simulated clusters.
+const unreachedRevision = 1 << 52
+
 var afterOrder = []struct {
 	name string
 	play func(*orderer)
@@ -115,6 +118,13 @@ func (u *orderer) wipeEveryone() {
 	case surplus:
 		// The cluster has had more voters than --expect says, so --backup-restore would refuse.
 		u.recoverAgain()
+	case u.last.Seen == unreachedRevision:
+		// No backup shows the cluster of this order or a later one, so the members wait, and advise to remove it.
+		u.boot(membersAt(u.shuffled())...)
+		time.Sleep(autoRestoreTime)
+		u.allowNew()
+		u.restart(nil, u.shuffled()...)
+		u.checkWhole()
 	default:
 		u.allowNew()
 		u.boot(membersAt(u.shuffled())...)
@@ -175,7 +185,7 @@ func (u *orderer) recoverAgain() {
 func (u *orderer) setForeignOrder() {
 	u.last = &order.Order{On: u.shuffled()[0].title, Clusters: []uint64{1 + u.rng.Uint64N(1<<62)}, Seen: 1}
 	if u.oneIn(2) {
-		u.last.Seen = 1 << 52
+		u.last.Seen = unreachedRevision
 	}
 	u.restart(u.last, u.shuffled()...)
 	if u.checkWhole(); !u.failed() {

@@ -245,18 +245,13 @@ func (u *orderer) awaitResult(f rebuildFlags) *station {
 		if u.failed() {
 			return nil
 		}
-		if len(proposals) == 0 {
+		if len(proposals) == 0 || u.waitsForQuarantinedReplica(proposals) {
 			return u.rebuildBeside()
 		}
 		best := slices.MaxFunc(proposals, func(a, b proposal) int {
 			return cmp.Or(cmp.Compare(a.term, b.term), cmp.Compare(a.index, b.index))
 		})
 		if best.On == u.last.On && slices.Equal(best.Clusters, u.last.Clusters) {
-			if u.richest().reads && u.timesReached(wasQuarantined) > 0 {
-				// Only the archive has the address of that replica, and a dry run does not replay it. The member of the
-				// order does, and names the replica, whose own dry run needs --force.
-				return u.rebuildBeside()
-			}
 			u.violate("%s does not carry out its order, although a dry run prints it again", s.name)
 			return nil
 		}
@@ -266,6 +261,16 @@ func (u *orderer) awaitResult(f rebuildFlags) *station {
 	}
 	u.violate("no cluster serves after %d orders", maxOrders)
 	return nil
+}
+
+// waitsForQuarantinedReplica reports whether the newest data are those of a read replica whose dry run prints no order,
+// because an empty cluster has quarantined it. The other dry runs may print orders, since only the archive has the
+// replica's address, and they do not replay it. The member of such an order does, and names the replica.
+func (u *orderer) waitsForQuarantinedReplica(proposals []proposal) bool {
+	s := u.richest()
+	namesIt := func(p proposal) bool { return p.On == s.title }
+	beganEmpty := slices.ContainsFunc(u.stations, func(s *station) bool { return s.beganEmpty })
+	return s.reads && beganEmpty && u.timesReached(wasQuarantined) > 0 && !slices.ContainsFunc(proposals, namesIt)
 }
 
 // awaitSupervised is like await, and restarts the members that end.
