@@ -50,7 +50,7 @@ func TestTarFileIsTheDirectoryOfItsMember(t *testing.T) {
 	wantEverywhere(t, c, "in the WAL")
 }
 
-// putAndAwaitSnapshot writes the key k, waits for a scheduled snapshot with that write, and returns the end of its name.
+// putAndAwaitSnapshot writes the key k, waits for a scheduled snapshot with it, and returns the end of its name.
 func putAndAwaitSnapshot(t *testing.T, c *cluster.Cluster, backups, value string) (ending string) {
 	ending = fmt.Sprintf("-%d.db", put(t, c.Native(t), "k", value))
 	cluster.Eventually(t, waitTimeout, func() error {
