@@ -43,6 +43,7 @@ func TestCloseEndsTheCallsOfADerivedClient(t *testing.T) {
 			switch closed {
 			case "node":
 				w.Stop(1)
+				w.ok(w.c.Get(ctx, "key")) // a list of leases is not linearizable, so the member must catch up first
 				if leases := must.Get(w.c.Leases(ctx))(t).Leases; len(leases) > 0 {
 					t.Errorf("the node has left the leases %v", leases)
 				}
