@@ -123,3 +123,34 @@ func TestWarningOfReplacedDestination(t *testing.T) {
 		})
 	}
 }
+
+func TestWarningOfDestinationThatLacksOnlyADeletion(t *testing.T) {
+	p := &pair{testnode.Context(t), twin(t), twin(t)}
+	conn := new(switching)
+	conn.Store(p.to)
+	warnings := make(chan string, 10)
+	p.put(t, p.from, "s/a=1")
+	p.start(t, mirror.New(p.from.Client(), clientOf(t, conn), mirror.Keys("s/"), mirror.WithoutRecord(),
+		mirror.OnWarning(func(text string) { warnings <- text })))
+	p.equal(t, "s/", "s/")
+	p.put(t, p.from, "s/b=2")
+	p.equal(t, "s/", "s/")
+
+	// The restored destination has the last key that the mirror has put, at the same revision.
+	restored := twin(t)
+	lastPut := must.Get(p.to.Client().Get(p.ctx, "s/b"))(t).Kvs[0].ModRevision
+	for range lastPut - 2 {
+		p.put(t, restored, "s/a=1")
+	}
+	p.put(t, restored, "s/b=2")
+	p.del(t, p.from, "s/a")
+	p.equal(t, "s/", "s/")
+
+	p.to = restored
+	conn.Store(p.to)
+	p.put(t, p.from, "s/c=3")
+	p.equal(t, "s/c", "s/c")
+	if len(warnings) != 1 || !strings.Contains(<-warnings, "the destination was restored or replaced") {
+		t.Error("want one warning that the destination was replaced")
+	}
+}

@@ -175,6 +175,8 @@ type run struct {
 	searchDue bool
 	// witness is a condition that holds only in the namespace of the copy, or empty; see sendUnrecorded.
 	witness []client.Cmp
+	// unwitnessed means that deletions have followed the witness, which a restored destination could lack.
+	unwitnessed bool
 	// writeOnly means that the user may not read the copy, so there can be no witness.
 	writeOnly bool
 }

@@ -105,9 +105,10 @@ func (r *run) commitUnrecorded(ctx context.Context, changes []change) error {
 }
 
 // sendUnrecorded sends the transaction of commitUnrecorded. No record ties it to the namespace of the copy, so the last
-// key that the mirror has put serves as a witness. If there is none, or it has changed, the mirror asks for the namespace.
+// key that the mirror has put serves as a witness. If there is none, if it has changed, or if it is not from the last
+// transaction, the mirror asks the destination what it is.
 func (r *run) sendUnrecorded(ctx context.Context, changes []change) (*rpcpb.TxnResponse, error) {
-	if r.witness == nil {
+	if r.witness == nil || r.unwitnessed {
 		if err := r.m.checkDestination(ctx); err != nil {
 			return nil, err
 		}
@@ -124,8 +125,10 @@ func (r *run) sendUnrecorded(ctx context.Context, changes []change) (*rpcpb.TxnR
 		return resp, err
 	}
 	unproven := r.witness == nil
+	r.unwitnessed = true
 	for _, c := range changes {
 		if !c.remove {
+			r.unwitnessed = false
 			r.witness = []client.Cmp{client.ModRevision(c.key).Equal(resp.Header.Revision)}
 		}
 	}
