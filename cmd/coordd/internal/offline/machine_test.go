@@ -86,6 +86,7 @@ func TestCommandsSeeWhatTheMemberSees(t *testing.T) {
 		exported, elsewhere bool
 		// lists is set if the settings list the members.
 		lists bool
+		warns bool
 	}{
 		"flags":             {args: flags, command: "-- " + flags},
 		"pasted":            {args: flags, command: "-- /usr/bin/coordd " + flags},
@@ -99,6 +100,13 @@ func TestCommandsSeeWhatTheMemberSees(t *testing.T) {
 			variables: "ETCD_NAME=m1",
 			file:      "ETCD_NAME=m1\nDAEMON_ARGS=\"--data-dir d" + urls + "\"",
 			command:   "--env-file f -- --data-dir d" + urls,
+		},
+		"Debian's variable": {
+			args:      "--data-dir d" + urls,
+			variables: "ETCD_NAME=m1",
+			file:      "ETCD_NAME=m1\nDAEMON_ARGS=\"--data-dir d" + urls + "\"",
+			command:   "--env-file f",
+			warns:     true,
 		},
 		"configuration file": {args: "--config-file f", file: yaml, command: "--config-file f"},
 		"name from the host": {args: secure, command: "-- " + secure, lists: true},
@@ -152,7 +160,7 @@ func TestCommandsSeeWhatTheMemberSees(t *testing.T) {
 			c, warnings, err := seenByCommand(t, root, complete(row.command))
 			must.OK(t, err)
 			m := must.Get(new(Settings).machineOf(t.Context(), c))(t)
-			if m.Name != self.Name || !slices.Equal(m.PeerURLs, self.PeerURLs) || warnings != "" {
+			if m.Name != self.Name || !slices.Equal(m.PeerURLs, self.PeerURLs) || (warnings != "") != row.warns {
 				t.Errorf("got %s at %v, want %s at %v; warnings: %s",
 					m.Name, m.PeerURLs, self.Name, self.PeerURLs, warnings)
 			}
@@ -196,8 +204,10 @@ func TestSettingsThatTheCommandsCannotSee(t *testing.T) {
 		{dir + "PASSWORD=a$b", "", "", "line 2"},
 		{dir + `A='$b' "\$c" \$d e$`, "", "", ""},
 
-		{dir + `DAEMON_ARGS="--initial-advertise-peer-urls http://10.0.0.1:2380"`, "", "DAEMON_ARGS has flags", ""},
-		{dir + `DAEMON_ARGS="--wal-dir /w"`, "-- --name m1", "DAEMON_ARGS has flags", ""},
+		{dir + `DAEMON_ARGS="--initial-advertise-peer-urls http://10.0.0.1:2380"`, "", "", "taking the flags in DAEMON_ARGS"},
+		{dir + `DAEMON_ARGS="--wal-dir $W"`, "", "--wal-dir has $W,", "taking the flags in DAEMON_ARGS"},
+		{dir + `DAEMON_ARGS="--wal-dir '/w'"`, "", "DAEMON_ARGS has flags", ""},
+		{dir + `DAEMON_ARGS="--wal-dir /w"`, "-- --name m1", "", "taking the flags in DAEMON_ARGS"},
 		{dir + `DAEMON_ARGS="--name 'm 1'"`, "", "DAEMON_ARGS has flags", ""},
 		{dir + `DAEMON_ARGS="--wal-dir /w"`, "--wal-dir /w", "", ""},
 		{dir + `DAEMON_ARGS="--log-level debug"`, "", "", ""},

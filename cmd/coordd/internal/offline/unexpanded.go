@@ -79,28 +79,34 @@ func checkExpanded(cmd *cobra.Command, c *embed.Config, flags ...string) error {
 // daemonArgs is the variable whose words Debian's unit for etcd passes to the member as flags.
 const daemonArgs = "DAEMON_ARGS"
 
-// checkFlagsInVariables looks for variables with flags that would change the settings c. It returns an error for
-// [daemonArgs], and warns of others, because a unit may or may not pass them on.
-func (in invocation) checkFlagsInVariables(cmd *cobra.Command, c *embed.Config) error {
+// withFlagsInVariables returns the settings c together with the flags in [daemonArgs]. It warns of other variables with
+// flags that would change the settings, because a unit may or may not pass them on. ownUnit is set for the unit of the
+// packages, which does not pass daemonArgs.
+func (in invocation) withFlagsInVariables(cmd *cobra.Command, c *embed.Config, ownUnit bool) (*embed.Config, error) {
+	const step = "if the member gets them, append -- and these flags to the command"
+	_, flags := cliargs.SplitMemberFlags(cmd, cmd.Flags().Args())
+	settings := c
 	for _, v := range in.environ {
 		name, value, _ := strings.Cut(v, "=")
 		words := strings.Fields(value)
-		if len(words) == 0 || name != daemonArgs && !strings.HasPrefix(words[0], "--") {
+		passed := name == daemonArgs && !ownUnit
+		if len(words) == 0 || !passed && !strings.HasPrefix(words[0], "--") {
 			continue
 		}
 		with, err := invocation{args: slices.Concat(words, in.args), environ: in.environ}.load()
-		if err == nil && maps.Equal(usedSettings(cmd, with.Config), usedSettings(cmd, c)) {
-			continue
-		}
 		problem := name + " has flags that this command does not read"
-		step := "if the member gets them, append -- and these flags to the command"
-		switch _, flags := cliargs.SplitMemberFlags(cmd, cmd.Flags().Args()); {
-		// Words with quotes or variables cannot be compared, so flags after -- are taken for them.
-		case name == daemonArgs && (err == nil || len(flags) == 0):
-			return exit.Advise(exit.Errorf(exit.Arguments, "%s", problem), step+"; otherwise remove that variable")
-		case err == nil:
+		switch {
+		case err == nil && maps.Equal(usedSettings(cmd, with.Config), usedSettings(cmd, c)):
+		case !passed && err == nil:
 			terminal.Warn(cmd, problem+": "+step)
+		case !passed:
+		case err == nil && !strings.ContainsAny(value, `"'\`):
+			terminal.Warn(cmd, "taking the flags in "+name+", which Debian's unit for etcd passes to the member")
+			settings = with.Config
+		// Words with quotes or variables cannot be compared, so flags after -- are taken for them.
+		case len(flags) == 0:
+			return nil, exit.Advise(exit.Errorf(exit.Arguments, "%s", problem), step+"; otherwise remove that variable")
 		}
 	}
-	return nil
+	return settings, nil
 }
