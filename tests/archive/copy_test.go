@@ -238,6 +238,7 @@ func TestRefreshByRebuild(t *testing.T) {
 		awaitArchived(t, production)
 		run(t, nil, "put", "k", "staging", "--endpoints", first.ClientURL)
 		awaitArchived(t, staging)
+		refused(t, "Take the archive", withSettings(first, "rebuild", "--dry-run", "--as-copy", "--backup-url", theirs)...)
 		first.Stop()
 		// The other members may be electing a leader.
 		refused(t, "stop all its members", refresh...)
@@ -317,6 +318,21 @@ func TestCopyIsUndone(t *testing.T) {
 	m.Restart(t)
 	wantEverywhere(t, c, "production")
 	wantCopy(t, false, m)
+}
+
+func TestCopyOfAnEarlierClusterWarnsOnItsSuccessor(t *testing.T) {
+	t.Parallel()
+	c := joined(t)
+	c.Start(t)
+	first := c.Members[0]
+	snapshot := snapshotOf(t, c, "earlier")
+	c.Kill()
+	run(t, nil, rebuildOn(first, "--use", snapshot)...)
+	first.Restart(t)
+	rejoinAll(t, c.Members[1:]...)
+	wantEverywhere(t, c, "earlier")
+	c.Kill()
+	prints(t, "has a member of the copied cluster", rebuildOn(first, "--as-copy", "--use", snapshot)...)
 }
 
 // A failed restore with the flag leaves its record, which must not make a copy of the next one.

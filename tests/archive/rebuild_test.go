@@ -121,6 +121,28 @@ func TestRebuildAfterLostQuorum(t *testing.T) {
 	})
 }
 
+func TestSecondRebuildStillAwaitsTheVoters(t *testing.T) {
+	t.Parallel()
+	c := joined(t)
+	c.Start(t)
+	first, others := c.Members[0], c.Members[1:]
+	put(t, c.Native(t, 0), "k", "old")
+	wipe(t, others...)
+	first.Kill()
+	run(t, nil, rebuildOn(first)...)
+	first.Restart(t)
+	snapshot := snapshotOf(t, c, "new")
+	first.Kill()
+
+	prints(t, others[1].PeerURL, rebuildOn(first, "--use", snapshot)...)
+	first.Restart(t)
+	if r := reportedRebuild(t, first); !r.GetUnfinished() || len(r.Missing) != 2 {
+		t.Fatalf("the member reports %v", r)
+	}
+	(&cluster.Cluster{Members: others}).Start(t)
+	wantEverywhere(t, c, "new")
+}
+
 func TestRebuildFromEncryptedArchive(t *testing.T) {
 	t.Parallel()
 	for name, url := range map[string]func(*testing.T) string{

@@ -13,7 +13,6 @@ import (
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/restored"
-	"github.com/coordd/coordd/member"
 )
 
 // Occupant describes what the directory of a stopped member has.
@@ -128,10 +127,7 @@ func (m *Machine) witnessesIn(found sorted) []*Source {
 	if here := slices.Concat(found.own, found.replaced); len(here) > 0 {
 		return here
 	}
-	hasName := func(listed *member.Member) bool { return listed.Name == m.Name }
-	return slices.DeleteFunc(slices.Clone(found.neighbours), func(s *Source) bool {
-		return !slices.ContainsFunc(s.members, hasName)
-	})
+	return slices.DeleteFunc(slices.Clone(found.neighbours), m.lacksName)
 }
 
 // listArchive sets the timelines, if there is an archive.

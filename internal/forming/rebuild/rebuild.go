@@ -71,10 +71,12 @@ type Plan struct {
 	Copy bool `json:"copy,omitempty"`
 	// OnSource is set if a new copy takes the directory and the address of a member of its source.
 	OnSource bool `json:"on_source,omitempty"`
+	// Moved is set if the chosen state is a scheduled snapshot that has this member's name, but none of its addresses.
+	Moved bool `json:"moved,omitempty"`
 	// Sessions describes the end of the sessions. It is nil with Options.KeepLeases, and until the keys are known: a dry
 	// run reads those of a stopped data file, without the last entries of its WAL.
 	Sessions *sessions.Report `json:"sessions,omitempty"`
-	// Preview is set for a dry run with an explicit choice that is refused because the cluster still serves.
+	// Preview is set if a dry run of an explicit choice, or of a copy, is refused because the cluster still serves.
 	Preview bool `json:"preview,omitempty"`
 	// Order is set by a dry run if the members can carry out the plan at their start, see package order.
 	Order string `json:"order,omitempty"`
@@ -112,6 +114,8 @@ type rebuilding struct {
 	unusedUndo bool
 	// witnesses has the snapshots that can show that an order is spent.
 	witnesses []*Source
+	// moved is the field of sorted.
+	moved bool
 }
 
 // Rebuild replaces the member of a machine by the only member of a new cluster, which has the best available data.
@@ -270,7 +274,7 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 	if chosen != nil {
 		r.describe(chosen, r.expectedState(chosen))
 		refusal, refused := errors.AsType[*Refusal](err)
-		r.plan.Preview = r.DryRun && refused && refusal.Guard == guardServes && r.byChoice() && chosen.Problem == ""
+		r.plan.Preview = r.DryRun && refused && refusal.Guard == guardServes && (r.byChoice() || r.copies) && chosen.Problem == ""
 	}
 	if r.plan.Preview {
 		return errors.Join(err, r.offerOrder(ctx, chosen, swap))
@@ -342,28 +346,6 @@ func (r *rebuilding) expectedState(chosen *Source) *Source {
 	return &state
 }
 
-// formerMembers returns the members that are to rejoin. A backup may come from a cluster on other machines, which
-// must stay where they are.
-func (r *rebuilding) formerMembers(state *Source) []*member.Member {
-	if r.copies {
-		return r.replacedByCopy(state)
-	}
-	known := slices.Clone(r.PeerURLs)
-	for _, to := range r.Addresses {
-		known = append(known, to.URL)
-	}
-	members := r.membersOf(state)
-	here := slices.ContainsFunc(members, func(m *member.Member) bool { return overlap(m.PeerURLs, known) })
-	if here || state.Kind == Directory {
-		return members
-	}
-	if r.own.id == 0 {
-		// Restored data that have never started still list the members of their backup.
-		return nil
-	}
-	return r.own.members
-}
-
 // describe adds the chosen state to the plan.
 func (r *rebuilding) describe(chosen, state *Source) {
 	r.plan.Chosen = state
@@ -375,6 +357,7 @@ func (r *rebuilding) describe(chosen, state *Source) {
 		r.plan.Unseen = nil
 		r.plan.Voters = cmp.Or(r.Voters, len(votersOf(r.formerMembers(state))), 1)
 	}
+	r.plan.Moved = r.moved && chosen.scheduled && !r.copies
 	r.plan.Alarmed = slices.Contains(slices.Collect(maps.Values(state.alarms)), 0)
 	r.plan.Running = nil
 	for _, p := range r.peers {

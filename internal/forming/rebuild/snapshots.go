@@ -7,6 +7,8 @@ package rebuild
 //
 //   - A source, if another source has the same origin, or if its members show that its cluster ran here. That includes
 //     the cluster from before a wipe, so that the operator must choose.
+//   - Also a source, if it has a member of this name at another address, and nothing else shows a cluster of this
+//     machine. The machine may replace a lost one. That is a guess, so the plan warns of it.
 //   - Replaced, if its cluster ran here, but a rebuild or a restore has put that of a source, or of a later snapshot,
 //     in its place.
 //   - A neighbour's, otherwise.
@@ -75,6 +77,7 @@ func (r *rebuilding) addSnapshots(ctx context.Context) error {
 	}
 	r.moveArchiveBehind(added)
 	r.witnesses = r.witnessesIn(found)
+	r.moved = found.moved
 	r.plan.PassedOver = PassedOver{
 		Neighbours: pathsOf(found.neighbours),
 		Replaced:   pathsOf(found.replaced),
@@ -177,7 +180,11 @@ func lastWriteIn(b *backend.Backend) time.Time {
 }
 
 // sorted has the files of --backup-dir that matter, as the comment of this file describes them.
-type sorted struct{ own, replaced, neighbours, unreadable []*Source }
+type sorted struct {
+	own, replaced, neighbours, unreadable []*Source
+	// moved is set if only the name of this member makes the files in own its own.
+	moved bool
+}
 
 // older returns the files of the own and the replaced clusters, except for the newest of each.
 func (found sorted) older(files []*Source) []*Source {
@@ -205,6 +212,11 @@ func (m *Machine) sortOut(files, sources, timelines []*Source) (found sorted) {
 		default:
 			found.neighbours = append(found.neighbours, s)
 		}
+	}
+	if len(found.own)+len(elsewhere) == 0 && !slices.ContainsFunc(sources, hasData) {
+		elsewhere = slices.DeleteFunc(slices.Clone(found.neighbours), m.lacksName)
+		found.neighbours = slices.DeleteFunc(found.neighbours, func(s *Source) bool { return !m.lacksName(s) })
+		found.moved = len(elsewhere) > 0
 	}
 	known := slices.Concat(sources, found.own)
 	// A cluster at the address of another member may be a copy for tests.
@@ -286,6 +298,11 @@ func (m *Machine) listedIn(s *Source) bool {
 	return slices.ContainsFunc(s.members, func(listed *member.Member) bool {
 		return listed.Name == m.Name && overlap(hostsOf(listed.PeerURLs...), hostsOf(m.PeerURLs...))
 	})
+}
+
+// lacksName reports whether no member of a snapshot has the name of this one.
+func (m *Machine) lacksName(s *Source) bool {
+	return !slices.ContainsFunc(s.members, func(listed *member.Member) bool { return listed.Name == m.Name })
 }
 
 // hostsOf returns the host and the port of each URL. The scheme changes when a cluster gets a secret.

@@ -67,6 +67,18 @@ func TestSharedBackupDirectory(t *testing.T) {
 	}
 }
 
+func TestOwnSnapshotAtANewAddress(t *testing.T) {
+	backups := t.TempDir()
+	d, _ := stoppedMember(t)
+	saved := saveAs(t, d, backups, 2030, "m1")
+	m := machineAt(datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}, nil)
+	m.Name, m.PeerURLs = "m1", []string{"http://replacement:2380"}
+	plan := must.Get(Rebuild(t.Context(), m, Options{BackupDir: backups}))(t)
+	if plan.Chosen.Path != saved || !plan.Moved {
+		t.Errorf("it takes %v, and warns: %v", plan.Chosen, plan.Moved)
+	}
+}
+
 // fullDisk is a file system with little room.
 type fullDisk struct{ vfs.FS }
 

@@ -91,6 +91,10 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 		w.Line("WARNING: this machine has a member of the copied cluster, and the copy takes its address.")
 		w.Line("Clients of that cluster would then read and write the copy. Unless this machine is retired, use another one.")
 	}
+	if p.Moved {
+		w.Line("WARNING: in this snapshot, %s has another address. If several clusters share --backup-dir,", p.Name)
+		w.Line("check that the snapshot is one of yours.")
+	}
 	if len(p.Writes) == 0 {
 		w.Line("No source shows a write that the new cluster lacks.")
 	}

@@ -1,0 +1,51 @@
+package rebuild
+
+// This file finds the members that are to rejoin a rebuilt cluster.
+
+import (
+	"slices"
+
+	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/member"
+)
+
+// formerMembers returns the members that are to rejoin. A backup may come from a cluster on other machines, which
+// must stay where they are.
+func (r *rebuilding) formerMembers(state *Source) []*member.Member {
+	if r.copies {
+		return r.replacedByCopy(state)
+	}
+	known := slices.Clone(r.PeerURLs)
+	for _, to := range r.Addresses {
+		known = append(known, to.URL)
+	}
+	members := r.membersOf(state)
+	here := slices.ContainsFunc(members, func(m *member.Member) bool { return overlap(m.PeerURLs, known) })
+	if here || state.Kind == Directory {
+		return slices.Concat(members, r.awaitedBeside(members, state))
+	}
+	if r.own.id == 0 {
+		// Restored data that have never started still list the members of their backup.
+		return nil
+	}
+	return slices.Concat(r.own.members, r.awaitedBeside(r.own.members, r.own))
+}
+
+// awaitedBeside returns the voters for which the cluster of state still waits after an earlier rebuild, unless they are
+// among members. They have no ids.
+func (r *rebuilding) awaitedBeside(members []*member.Member, state *Source) (awaited []*member.Member) {
+	i := slices.IndexFunc(r.sources, func(s *Source) bool { return sameCluster(s, state) && s.record.Predecessor != nil })
+	if i < 0 {
+		return nil
+	}
+	peerInfo := r.sources[i].asPeerInfo()
+	for _, voter := range peerInfo.Predecessor.GetRebuild().GetVoters() {
+		listed := slices.ContainsFunc(members, func(m *member.Member) bool {
+			return overlap(m.PeerURLs, voter.PeerUrls) || m.Name == voter.Name && m.Name != defaultName
+		})
+		if !listed && voter.Name != r.Name && restored.Awaits(peerInfo, voter.PeerUrls) {
+			awaited = append(awaited, &member.Member{Name: voter.Name, PeerURLs: voter.PeerUrls})
+		}
+	}
+	return awaited
+}
