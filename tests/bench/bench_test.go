@@ -89,8 +89,8 @@ func TestRatesAndPage(t *testing.T) {
 	for _, p := range plot.Panels {
 		bars[p.Title[0]] = len(p.Bars)
 	}
-	if bars["puts/s, 1 writer"] != 2 || bars["hand-overs/s of one lock"] != 2 {
-		t.Errorf("got the bars %v for two workloads of the first two systems", bars)
+	if bars["puts/s, 1 writer"] != 3 || bars["hand-overs/s of one lock"] != 2 {
+		t.Errorf("got the bars %v for three systems, of which two have locks", bars)
 	}
 }
 
@@ -202,12 +202,13 @@ func TestTablePairsRoundsAndSumsErrors(t *testing.T) {
 
 func TestPlotAddsTheRowsThatAreBehind(t *testing.T) {
 	r := &report{
-		systems: []*system{{name: "a", title: "A"}, {name: "b", title: "B"}},
+		systems: []*system{{name: "a", server: "a"}, {name: "b", server: "b"}, {name: "a:x", server: "a"}, {name: "c", server: "c"}},
 		results: []result{
+			{"put-1", "a:x", 0, figures{p99: 0.5}},
 			{"put-1", "a", 0, figures{rate: 2, p99: 1, memory: 2}},
 			{"put-1", "b", 0, figures{rate: 1, p99: 2, memory: 1}},
 			{"page-500", "a", 0, figures{rate: 1}},
-			{"page-500", "b", 0, figures{rate: 2}},
+			{"page-500", "c", 0, figures{rate: 2}},
 			{"trickle", "a", 0, figures{memory: 1}},
 		},
 	}

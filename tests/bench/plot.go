@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"html"
+	"slices"
 	"strings"
 )
 
@@ -41,7 +42,7 @@ func (r *report) plot(caption string) string {
 	if len(panels) == 0 {
 		return ""
 	}
-	panelHeight := titleHeight + len(r.rivals())*lineHeight + margin
+	panelHeight := titleHeight + len(r.systems)*lineHeight + margin
 	width, height := 2*margin+min(2, len(panels))*panelWidth, margin+(len(panels)+1)/2*panelHeight+lineHeight
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" role="img">`+"\n", width, height)
@@ -53,26 +54,25 @@ func (r *report) plot(caption string) string {
 	return b.String() + "</svg>\n"
 }
 
-// isBehind reports whether the second system has a better value in a row than the first.
+// isBehind reports whether another server has a better value in a row than the first system.
 func (r *report) isBehind(line row) bool {
-	if len(r.systems) < 2 {
-		return false
-	}
 	own, hasOwn := r.value(line, r.systems[0])
-	other, hasOther := r.value(line, r.systems[1])
-	switch {
-	case !hasOwn || !hasOther:
-		return false
-	case line.higherIsBetter():
-		return other > own
-	}
-	return other < own
+	return hasOwn && slices.ContainsFunc(r.systems, func(s *system) bool {
+		other, hasOther := r.value(line, s)
+		switch {
+		case !hasOther || s.server == r.systems[0].server:
+			return false
+		case line.higherIsBetter():
+			return other > own
+		}
+		return other < own
+	})
 }
 
 // panel returns the bars of a row, which begin at zero. Those of the first system's server have a colour.
 func (r *report) panel(line row) string {
 	var largest float64
-	for _, s := range r.rivals() {
+	for _, s := range r.systems {
 		v, _ := r.value(line, s)
 		largest = max(largest, v)
 	}
@@ -86,7 +86,7 @@ func (r *report) panel(line row) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `<text class="title" y="14">%s</text><text class="note" y="31">%s is better</text>`+"\n", html.EscapeString(line.title), better)
 	y := titleHeight
-	for _, s := range r.rivals() {
+	for _, s := range r.systems {
 		v, ok := r.value(line, s)
 		if !ok {
 			continue
