@@ -55,7 +55,18 @@ func newSessionConfig(c *client.Client, opts []SessionOption) sessionConfig {
 // lock dies, others get the lock after two thirds of this time at the earliest, and a second after
 // all of it at the latest. If the cluster elects a new leader in the meantime, the time can begin
 // anew. With a short time, a holder that is paused for a moment loses its locks.
-func WithTTL(d time.Duration) SessionOption { return func(c *sessionConfig) { c.ttl = d } }
+//
+// WithTTL(60) means 60 seconds, as in etcd's package: a value from 1 to 86400 counts as seconds,
+// unless it is a multiple of time.Microsecond, which is 1000. Prefer to write the unit.
+func WithTTL(d time.Duration) SessionOption {
+	if d > 0 && d <= maxPlainSeconds && d%time.Microsecond != 0 {
+		d *= time.Second
+	}
+	return func(c *sessionConfig) { c.ttl = d }
+}
+
+// maxPlainSeconds is the largest argument of WithTTL that counts as seconds. It is a day.
+const maxPlainSeconds = 86400
 
 // WithLease makes the session use an existing lease, for example that of the same program before a
 // restart. The locks of a lease belong to every session that uses it, so two sessions with one
