@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
@@ -276,4 +278,23 @@ func replay(t *testing.T, c *client.Client, prefix string, from int64) (all []co
 		}
 	}
 	return all
+}
+
+// A session whose lease was a reader does not lead while a later reader holds the lock.
+func TestCampaignWithLeaseOfReader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := testnode.Start(t).Client(), testnode.Context(t)
+		first, later := session(t, c), concurrency.NewRWMutex(session(t, c), "e")
+		must.OK(t, concurrency.NewRWMutex(first, "e").RLock(ctx))
+		must.OK(t, later.RLock(ctx))
+		first.Orphan()
+		e, won := concurrency.NewElection(session(t, c, concurrency.WithLease(first.Lease())), "e"), make(chan error, 1)
+		go func() { won <- e.Campaign(ctx, "v") }()
+		time.Sleep(time.Second)
+		if len(won) > 0 {
+			t.Fatalf("Campaign has returned %v beside a reader", <-won)
+		}
+		must.OK(t, later.RUnlock(ctx))
+		must.OK(t, <-won)
+	})
 }

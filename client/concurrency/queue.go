@@ -131,7 +131,7 @@ func (q *queue) enqueue(ctx context.Context, k *ownerKey, value string, try bool
 		switch {
 		case string(own.Value) == value:
 			return false, nil
-		case q.election:
+		case q.election && !strings.HasPrefix(string(own.Value), lockpb.ModeMark):
 			existed, err := k.put(ctx, value)
 			if err == nil && !existed {
 				err = k.lostError()
