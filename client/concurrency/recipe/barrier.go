@@ -1,6 +1,7 @@
 package recipe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -253,7 +254,12 @@ func (b *DoubleBarrier) waitReady(ctx context.Context, entry int64) error {
 		}
 		r := resp.Responses[0].GetResponseRange()
 		if !resp.Succeeded {
-			return b.checkAdmitted(ctx, entry, r.Kvs[0].CreateRevision)
+			err := b.checkAdmitted(ctx, entry, r.Kvs[0].CreateRevision)
+			for errors.Is(err, errs.ErrCompacted) {
+				// The start of the round is unknown now, so a surplus session can replace one that has left.
+				err = b.checkAdmitted(ctx, entry, 0)
+			}
+			return err
 		}
 		if r.Count < b.count {
 			if err := waitChange(ctx, b.c, ready(b.name), resp.Header.Revision); err != nil {
@@ -280,7 +286,8 @@ func (b *DoubleBarrier) waitReady(ctx context.Context, entry int64) error {
 }
 
 // checkAdmitted returns ErrFull if this session was not among the first count sessions when the
-// ready key was written at revision rev. Other sessions may have left since.
+// ready key was written at revision rev. Other sessions may have left since. If rev is 0, it looks at
+// the sessions that are in the barrier now.
 func (b *DoubleBarrier) checkAdmitted(ctx context.Context, entry, rev int64) error {
 	r, err := b.c.Txn(ctx).Then(client.OpGet(b.key, client.WithRev(rev)), b.countWaiters(client.WithRev(rev))).Commit()
 	if err != nil {
@@ -293,6 +300,7 @@ func (b *DoubleBarrier) checkAdmitted(ctx context.Context, entry, rev int64) err
 	if surplus <= 0 {
 		return nil
 	}
+	rev = cmp.Or(rev, r.Header.Revision)
 	late, err := b.c.Get(ctx, waiters(b.name), append(byAge(client.SortDescend, surplus), client.WithRev(rev))...)
 	if err != nil {
 		return causeOr(ctx, err)

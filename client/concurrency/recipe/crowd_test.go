@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/recipe"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testlong"
@@ -164,4 +165,21 @@ func TestDoubleBarrierEndsWithoutLeave(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A compaction after the start of a round does not remove a session from it, and admits no surplus session.
+func TestDoubleBarrierAfterCompaction(t *testing.T) {
+	ctx, c := start(t)
+	inside, surplus := session(t, ctx, c), session(t, ctx, c)
+	// These are the keys of two calls of Enter that have not seen the start of the round yet.
+	for _, s := range []*concurrency.Session{inside, surplus} {
+		must.Get(c.Put(ctx, fmt.Sprintf("d/waiters/%x", int64(s.Lease())), "", client.WithLease(s.Lease())))(t)
+	}
+	must.Get(c.Put(ctx, "d/ready", ""))(t)
+	must.Get(c.Compact(ctx, must.Get(c.Put(ctx, "other", ""))(t).Header.Revision))(t)
+	b := recipe.NewDoubleBarrier(inside, "d", 1)
+	must.OK(t, b.Enter(ctx))
+	wantIs(t, "the surplus session", recipe.NewDoubleBarrier(surplus, "d", 1).Enter(ctx), recipe.ErrFull)
+	must.OK(t, b.Enter(ctx))
+	must.OK(t, b.Leave(ctx))
 }
