@@ -264,3 +264,29 @@ func TestJobQueueOldFreeJob(t *testing.T) {
 		})
 	}
 }
+
+// Idle keys also give way to the results of a job.
+func TestJobQueueResultsInQuota(t *testing.T) {
+	withCrew(t, func(c *crew) {
+		const keys = 10
+		own := c.node.Client()
+		testnode.AwaitLeaseLevel(c, own)
+		must.Get(own.SetQuota(c.ctx, "q", client.QuotaLimits{Keys: keys}))(c)
+		c.add("job")
+		ctx, stop := context.WithCancel(c.ctx)
+		err := recipe.NewJobQueue(own, "q").Work(ctx, func(_ context.Context, job *recipe.Job) error {
+			defer stop()
+			for range keys / 2 {
+				c.hire(c.ctx, c.node.Conn(), time.Hour)
+			}
+			for i := range keys - 3 {
+				job.Then(client.OpPut(fmt.Sprint("q.result/", i), ""))
+			}
+			return nil
+		})
+		wantIs(c.T, "work", err, context.Canceled)
+		if n := c.keys("q.result/").Count; n != keys-3 {
+			c.Errorf("%d results, want %d", n, keys-3)
+		}
+	})
+}

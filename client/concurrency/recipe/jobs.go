@@ -19,7 +19,7 @@ import (
 // one gets the job.
 //
 // A worker has two keys while it runs a job, so under a quota, producers must leave room for them. Its one key while it
-// is idle gives way to jobs.
+// is idle gives way to jobs, and to the operations of [Job.Then].
 type JobQueue struct {
 	c                                *client.Client
 	prefix, jobs, claims, runs, idle string
@@ -160,7 +160,12 @@ func (j *Job) finish(s *concurrency.Session) error {
 	defer cancel()
 	ops := append([]client.Op{client.OpDelete(j.q.jobs + j.id), client.OpDelete(j.q.claims + j.id), client.OpDelete(j.q.runs + j.id)}, j.then...)
 	r, repeated, err := attempt.Repeat(ctx, func() (*rpcpb.TxnResponse, error) {
-		return j.q.c.Txn(ctx).If(j.IsOwner()).Then(ops...).Else(client.OpGet(j.q.jobs+j.id, client.WithKeysOnly())).Commit()
+		var r *rpcpb.TxnResponse
+		err := j.q.beforeIdleKeys(ctx, func() (err error) {
+			r, err = j.q.c.Txn(ctx).If(j.IsOwner()).Then(ops...).Else(client.OpGet(j.q.jobs+j.id, client.WithKeysOnly())).Commit()
+			return err
+		})
+		return r, err
 	})
 	if err != nil {
 		return causeOr(ctx, err)
