@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/electionpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/mvcc/query"
 )
@@ -313,5 +314,16 @@ func TestSlowObserver(t *testing.T) {
 	}
 	if !news[0].Elected {
 		t.Error("that somebody was elected is forgotten")
+	}
+}
+
+// Leader returns the holder of a lock with a delay, also if the key of its guard sorts first.
+func TestLeaderIsNotIdleGuard(t *testing.T) {
+	m := one(t)
+	must.Get(m.node.Leases().LeaseGrant(bg(t), &rpcpb.LeaseGrantRequest{ID: 0xfffffff, TTL: 600}))(t)
+	holder := m.mustLock(askDelay(0xfffffff, time.Minute))
+	r := must.Get(m.Leader(bg(t), &electionpb.LeaderRequest{Name: []byte("l")}))(t)
+	if got := r.GetKv().GetKey(); string(got) != string(holder.GetKey()) {
+		t.Errorf("the leader is %s, want %s", got, holder.GetKey())
 	}
 }
