@@ -57,9 +57,9 @@ func newSessionConfig(c *client.Client, opts []SessionOption) sessionConfig {
 // anew. With a short time, a holder that is paused for a moment loses its locks.
 //
 // WithTTL(60) means 60 seconds, as in etcd's package: a value from 1 to 86400 counts as seconds,
-// unless it is a multiple of time.Microsecond, which is 1000. Prefer to write the unit.
+// since no lease lasts that few nanoseconds.
 func WithTTL(d time.Duration) SessionOption {
-	if d > 0 && d <= maxPlainSeconds && d%time.Microsecond != 0 {
+	if d > 0 && d <= maxPlainSeconds {
 		d *= time.Second
 	}
 	return func(c *sessionConfig) { c.ttl = d }

@@ -144,21 +144,21 @@ func TestSessionCloseCutOff(t *testing.T) {
 	}
 }
 
-// A number without a unit counts as seconds, as in etcd's package. Durations with a unit keep their meaning.
+// A number without a unit counts as seconds, as in etcd's package.
 func TestTTLWithoutUnit(t *testing.T) {
 	c := testnode.Start(t).Client()
 	least := session(t, c, concurrency.WithTTL(time.Second)).TTL()
 	for d, want := range map[time.Duration]time.Duration{
-		60:                   time.Minute,
-		3600:                 time.Hour,
-		86400:                24 * time.Hour,
-		86401:                least,
-		0:                    least,
-		-60:                  least,
-		time.Nanosecond:      least,
-		5 * time.Microsecond: least,
-		time.Millisecond:     least,
-		time.Minute:          time.Minute,
+		60:               time.Minute,
+		3600:             time.Hour,
+		86400:            24 * time.Hour,
+		86401:            least,
+		0:                least,
+		-60:              least,
+		time.Nanosecond:  least,
+		3000:             50 * time.Minute,
+		time.Millisecond: least,
+		time.Minute:      time.Minute,
 	} {
 		if got := session(t, c, concurrency.WithTTL(d)).TTL(); got != want {
 			t.Errorf("WithTTL(%d) gives %v, want %v", int64(d), got, want)
