@@ -2,7 +2,8 @@ package rebuild
 
 // This file compares two states of authentication: the chosen one, and a newer one. It does no I/O.
 //
-// Tokens need no item. Simple tokens are not stored, and a JSON Web Token has only the rights of its user.
+// Tokens have no item, because neither kind is stored. A JSON Web Token works again if the revision of the users returns
+// to the one in the token, and only a new key prevents that (docs/rbac.md#tokens).
 
 import (
 	"bytes"
