@@ -53,6 +53,8 @@ func (m accessMember) LinearizableWait(ctx context.Context) error { return m.n.r
 
 func (m accessMember) Applied() uint64 { return m.n.data.AppliedIndex() }
 
+func (m accessMember) Origin() uint64 { return m.n.data.Members().Origin() }
+
 // prepareCluster implements Config.FoundWithAuth.
 func (m accessMember) prepareCluster(ctx context.Context) error {
 	if !m.n.cfg.FoundWithAuth || m.n.cfg.Internal.Frozen || m.n.data.Revision() > 1 {

@@ -14,7 +14,8 @@ import (
 	"github.com/coordd/coordd/auth"
 )
 
-// Member has the methods of a running member that this package needs.
+// Member has the methods of a running member that this package needs. If it also has the method Origin() uint64,
+// JSON Web Tokens are valid only in the cluster with that origin.
 type Member interface {
 	// Users returns the published users and roles.
 	Users() *auth.State

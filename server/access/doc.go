@@ -28,6 +28,9 @@
 // signed, so members store nothing, and accept it also after a restart. It ends with any change of
 // users or roles. The clocks of the members must agree to within a part of the TTL.
 //
+// A restore takes the revision of the users back, so a later change could reach that of a revoked token again. A token
+// therefore also has the origin of its cluster, which each restore changes.
+//
 // Only the configured algorithm is accepted, whatever a token names. Only members with the private key
 // can issue tokens. All members verify them with the public keys.
 //

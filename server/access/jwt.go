@@ -46,6 +46,7 @@ type verifiedKeys struct {
 
 type jsonToken struct {
 	caller  auth.Caller
+	origin  uint64
 	expires time.Time
 }
 
@@ -54,6 +55,8 @@ type claims struct {
 	Username string `json:"username"`
 	// Revision is the revision of the users at which the password was verified.
 	Revision *uint64 `json:"revision"`
+	// Origin is that of the cluster that has issued the token, or 0 if another program has.
+	Origin uint64 `json:"coordd_origin,string,omitempty"`
 	jwt.RegisteredClaims
 }
 
@@ -130,30 +133,41 @@ func (t *jwtTokens) issue(_ context.Context, c *auth.Caller) (string, error) {
 	return jwt.NewWithClaims(t.o.method, &claims{
 		Username:         c.User,
 		Revision:         &c.Revision,
+		Origin:           t.origin(),
 		RegisteredClaims: jwt.RegisteredClaims{ExpiresAt: jwt.NewNumericDate(expires)},
 	}).SignedString(k.sign)
 }
 
 // caller implements [tokens]. The error is [errs.ErrAuthOldRevision] for a token from before the last
-// change of users or roles.
+// change of users or roles, or from before a restore.
 func (t *jwtTokens) caller(ctx context.Context, token string) (*auth.Caller, error) {
-	c, err := t.verify(token)
+	known, err := t.verify(token)
 	if err != nil {
 		return nil, err
 	}
-	if c.Revision > t.member.Users().Revision { // another member has issued the token just after a change
+	foreign := func() bool { return known.origin != 0 && known.origin != t.origin() }
+	// Another member may have issued the token just after a change.
+	if known.caller.Revision > t.member.Users().Revision || foreign() {
 		if err := t.member.LinearizableWait(ctx); err != nil {
 			return nil, err
 		}
 	}
-	if c.Revision != t.member.Users().Revision {
+	if known.caller.Revision != t.member.Users().Revision || foreign() {
 		return nil, errs.ErrAuthOldRevision
 	}
-	return c, nil
+	return &known.caller, nil
 }
 
-// verify checks the signature and the expiry of a token, and returns its user.
-func (t *jwtTokens) verify(token string) (*auth.Caller, error) {
+// origin returns the origin of the member's cluster, or 0 if that is unknown.
+func (t *jwtTokens) origin() uint64 {
+	if m, ok := t.member.(interface{ Origin() uint64 }); ok {
+		return m.Origin()
+	}
+	return 0
+}
+
+// verify checks the signature and the expiry of a token, and returns its contents.
+func (t *jwtTokens) verify(token string) (*jsonToken, error) {
 	if len(token) > maxJWTBytes {
 		return nil, errs.ErrInvalidAuthToken
 	}
@@ -170,6 +184,7 @@ func (t *jwtTokens) verify(token string) (*auth.Caller, error) {
 		}
 		known = &jsonToken{
 			caller:  auth.Caller{User: c.Username, Revision: *c.Revision},
+			origin:  c.Origin,
 			expires: c.ExpiresAt.Time,
 		}
 		k.keep(id, known)
@@ -177,7 +192,7 @@ func (t *jwtTokens) verify(token string) (*auth.Caller, error) {
 	if !time.Now().Before(known.expires) {
 		return nil, errs.ErrInvalidAuthToken
 	}
-	return &known.caller, nil
+	return known, nil
 }
 
 // known returns a token that was verified before, or nil.

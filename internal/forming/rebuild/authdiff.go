@@ -2,8 +2,7 @@ package rebuild
 
 // This file compares two states of authentication: the chosen one, and a newer one. It does no I/O.
 //
-// Tokens have no item, because neither kind is stored. A JSON Web Token works again if the revision of the users returns
-// to the one in the token, and only a new key prevents that (docs/rbac.md#tokens).
+// Tokens have no item, because they are not stored, and the new cluster refuses those that the old one has issued.
 
 import (
 	"bytes"
