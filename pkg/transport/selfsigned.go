@@ -66,7 +66,7 @@ func ensurePair(files vfs.FS, dir string, hosts []string, validity time.Duration
 	if err != nil || usable(files, file, key, hosts, now) {
 		return false, err
 	}
-	der, err := selfSign(key, hosts, now, now.Add(validity))
+	der, err := selfSign(key, hosts, now.Add(validity))
 	if err != nil {
 		return false, fmt.Errorf("transport: cannot make a self-signed certificate: %w", err)
 	}
@@ -144,17 +144,17 @@ func usable(files vfs.FS, file string, key *ecdsa.PrivateKey, hosts []string, no
 	return !slices.ContainsFunc(hosts, func(h string) bool { return cert.VerifyHostname(h) != nil })
 }
 
-// selfSign returns a new certificate for servers and clients, which is its own authority.
-func selfSign(key *ecdsa.PrivateKey, hosts []string, from, to time.Time) ([]byte, error) {
+// selfSign returns a new certificate for servers and clients, which is its own authority. It is valid since
+// 1970, so that a clock that is behind, or was ahead, does not invalidate it.
+func selfSign(key *ecdsa.PrivateKey, hosts []string, to time.Time) ([]byte, error) {
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	if err != nil {
 		return nil, err
 	}
-	const skew = 5 * time.Minute // for machines whose clocks are late
 	c := &x509.Certificate{
 		SerialNumber:          serial,
 		Subject:               pkix.Name{Organization: []string{"coordd"}},
-		NotBefore:             from.Add(-skew),
+		NotBefore:             time.Unix(0, 0),
 		NotAfter:              to,
 		KeyUsage:              x509.KeyUsageDigitalSignature | x509.KeyUsageKeyEncipherment | x509.KeyUsageCertSign,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},

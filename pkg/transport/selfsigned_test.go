@@ -202,3 +202,16 @@ func BenchmarkHandshake(b *testing.B) {
 		s.Close()
 	}
 }
+
+func TestSelfSignedWithAWrongClock(t *testing.T) {
+	dir, hosts, now := t.TempDir(), []string{"localhost"}, time.Now()
+	start := func(at time.Time) string {
+		return read(t, must.Get(SelfSigned(dir, hosts, time.Hour, at))(t).CertFile)
+	}
+	if cert := start(now); start(time.Unix(60, 0)) != cert {
+		t.Error("a clock that is behind has replaced the certificate")
+	}
+	if cert := start(now.AddDate(8, 0, 0)); start(now) != cert {
+		t.Error("the certificate from a clock that was ahead is invalid after the correction")
+	}
+}
