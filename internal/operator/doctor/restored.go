@@ -31,11 +31,26 @@ func (r *AutomaticRestore) Seen() string {
 		"to %s.", r.Time.Local().Format(spelling.TimeLayout), state)
 }
 
+// sinceRestore returns the age of the automatic restore that a member reports. The clock may have been wrong then.
+func (m *member) sinceRestore() time.Duration {
+	r := m.Report.GetAutomaticRestore()
+	age, stateAge := m.since(r.UnixMs), m.since(r.StateUnixMs)
+	switch {
+	case age < 0:
+		// The restore is dated in the future, so only the uptime shows that time has passed.
+		return millis(m.Report.UptimeMs)
+	case stateAge >= 0:
+		// A restore cannot be older than the state that it has restored.
+		return min(age, stateAge)
+	}
+	return age
+}
+
 // automaticRestore returns nil unless a member reports a recent one.
 func (c *cluster) automaticRestore() *AutomaticRestore {
 	for _, m := range c.representatives() {
 		reported := m.Report.GetAutomaticRestore()
-		if reported == nil || m.since(reported.UnixMs) > restoreReported {
+		if reported == nil || m.sinceRestore() > restoreReported {
 			continue
 		}
 		r := &AutomaticRestore{
