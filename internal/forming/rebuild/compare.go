@@ -55,7 +55,7 @@ func givenUp(own *Source, cluster peer, loss string) (string, []objection) {
 	}
 	reason := fmt.Sprintf("%s has writes from AFTER the rebuild, which the cluster of %v lacks (the last is of %s)",
 		own.Path, cluster, timeText(written))
-	advice := "their cluster has served again, and no plan has shown them. " +
+	advice := "their cluster has served again, and no plan has shown them, unless one of the clocks was wrong. " +
 		"To look at them, run `" + own.openCommand() + "`"
 	return loss + ", and writes from AFTER the rebuild", objectToLoss(guardLostWrites, reason, advice)
 }
