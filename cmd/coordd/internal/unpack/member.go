@@ -34,6 +34,10 @@ func Source(ctx context.Context, path string, o Options) (plain string, remove f
 func (u *unpacker) source() (string, error) {
 	var entries []entry
 	err := u.walk(visitor{onEntry: func(e entry, _ io.Reader) (bool, error) {
+		// macOS stores the attributes of 1.wal as ._1.wal, which would count as a segment.
+		if strings.HasPrefix(path.Base(e.name), "._") {
+			return true, nil
+		}
 		if entries = append(entries, e); len(entries) > maxFiles {
 			return false, fmt.Errorf("it has more than %d files; unpack the ones that you need", maxFiles)
 		}

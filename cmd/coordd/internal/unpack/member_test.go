@@ -79,6 +79,7 @@ func TestMemberDirectory(t *testing.T) {
 		"kept files":     {"member.before-x/snap/db", "member.before-x/wal/1.wal", nil},
 		"beside them":    {"member/snap/db", "member/wal/1.wal", []string{"member.old/snap/db", "member.old/wal/1.wal"}},
 		"separate WAL":   {"d/member/snap/db", "fast/1.wal", []string{"fast/member.before-x/1.wal"}},
+		"from macOS":     {"member/snap/db", "member/wal/1.wal", []string{"__MACOSX/member/wal/._1.wal", "member/._snap"}},
 	} {
 		names := append([]string{c.wal, c.db}, c.others...)
 		want := []string{"member/snap/db=" + c.db, "member/wal/1.wal=" + c.wal}
@@ -91,6 +92,26 @@ func TestMemberDirectory(t *testing.T) {
 	got, err := unpackMember(t, tarNamed("member/pair", "member/snap/db", "member/wal@"), 1<<30)
 	if want := []string{"member/pair=member/pair", "member/snap/db=member/snap/db"}; !slices.Equal(got, want) {
 		t.Errorf("with a link to the WAL: got %q, %v", got, err)
+	}
+}
+
+// GNU tar stores a file that is named twice, as by find, as a hard link to itself.
+func TestFileThatTarWasGivenTwice(t *testing.T) {
+	withLinkTo := func(target string) []byte {
+		const trailer = 1024
+		first := tarNamed("./member/snap/db")
+		b := bytes.NewBuffer(first[:len(first)-trailer])
+		w := tar.NewWriter(b)
+		must.OK(t, w.WriteHeader(&tar.Header{Name: "member/snap/db", Typeflag: tar.TypeLink, Linkname: target}))
+		must.OK(t, w.Close())
+		return b.Bytes()
+	}
+	got, err := unpackMember(t, withLinkTo("./member/snap/db"), 1<<30)
+	if want := []string{"member/snap/db=./member/snap/db"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q, %v", got, err)
+	}
+	if _, err := unpackMember(t, withLinkTo("other"), 1<<30); err == nil {
+		t.Error("a link to another file was accepted")
 	}
 }
 

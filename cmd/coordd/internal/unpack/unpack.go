@@ -244,7 +244,9 @@ func (u *unpacker) tar(r *tar.Reader, name string, depth int) error {
 		if err != nil {
 			return damaged(err)
 		}
-		if h.Typeflag == tar.TypeDir {
+		// If GNU tar is given a file twice, it stores the repetition as a hard link to the same name.
+		repeated := h.Typeflag == tar.TypeLink && path.Clean(h.Linkname) == path.Clean(h.Name)
+		if h.Typeflag == tar.TypeDir || repeated {
 			continue
 		}
 		link := h.Typeflag == tar.TypeLink || !h.FileInfo().Mode().IsRegular()
