@@ -101,11 +101,13 @@ class Channel:
         self._authority = endpoint.authority
         self._prefix = endpoint.prefix
         self._http = h11.Connection(h11.CLIENT)
+        # This tells whether the whole request has been sent.
+        self._sent = False
 
     async def exchange(self, request: Request, headers: dict[str, str], timeout: float) -> tuple[int, bytes]:
         """Returns the status and the body. The timeout applies to each wait for the network."""
         self.expires = 0
-        complete = await self.connection.write(self._encode(request, headers), timeout, until_answered=True)
+        await self._write(self._encode(request, headers), timeout)
         try:
             status, body = await self._response(timeout, request.limit)
         except h11.RemoteProtocolError as error:
@@ -113,10 +115,13 @@ class Channel:
         rest, _ = self._http.trailing_data
         if status == 101:
             self.connection.unread = rest
-        elif complete and not rest and self._http.our_state is self._http.their_state is h11.DONE:
+        elif self._sent and not rest and self._http.our_state is self._http.their_state is h11.DONE:
             self._http.start_next_cycle()
             self.expires = _clock.now() + _IDLE_TIME
         return status, body
+
+    async def _write(self, data: bytes, timeout: float) -> None:
+        self._sent = await self.connection.write(data, timeout, until_answered=True)
 
     def _encode(self, request: Request, headers: dict[str, str]) -> bytes:
         fields = [("Host", self._authority), *headers.items()]
@@ -131,11 +136,14 @@ class Channel:
 
     async def _response(self, timeout: float, limit: int) -> tuple[int, bytes]:
         status = 0
+        interim = False
         body = bytearray()
         while True:
             event = self._http.next_event()
             if isinstance(event, h11.Response):
                 status = event.status_code
+            elif isinstance(event, h11.InformationalResponse):
+                interim = True
             elif isinstance(event, h11.Data):
                 body += event.data
                 if len(body) > limit:
@@ -145,6 +153,9 @@ class Channel:
             elif event is h11.PAUSED:
                 return 101, b""
             elif event is h11.NEED_DATA:
+                if interim and not status and not self._sent:
+                    # An interim response, such as 100 Continue, is no refusal, so the rest of the request follows.
+                    await self._write(b"", timeout)
                 data = await self.connection.read(_clock.now() + timeout)
                 if data is None:
                     raise Silence("no response in time")
