@@ -257,14 +257,14 @@ func (r *rebuilding) applyEntries(ctx context.Context, entries []*raftpb.Entry, 
 	return m.Commit(true)
 }
 
-// raise makes the new cluster begin above the revisions of all sources. Usually the revision clock does that at the
-// start of the member. A revision ahead of the clock must be in the data.
+// raise makes the new cluster begin above the revisions of all sources. The revision clock raises it further at the
+// start of the member, but the time may be wrong by then.
 func (r *rebuilding) raise(path string, revision int64) error {
 	floor := r.Above
 	for _, s := range slices.Concat(r.sources, r.timelines) {
 		floor = max(floor, s.Revision)
 	}
-	if floor <= revision || floor < apply.ShortClock.At(r.Now()) {
+	if floor <= revision {
 		return nil
 	}
 	m, err := apply.Open(path, apply.Options{Backend: backend.Options{NoSync: true, Adopt: true}})
