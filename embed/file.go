@@ -31,6 +31,34 @@ const (
 	setTwice   = "is set twice, and only one value can count"
 )
 
+// orderFlag is the only setting that also counts beside a configuration file. An order is given for one start, often to
+// a container whose file is read-only. A member that ignored it would serve the data that the order is meant to replace.
+const orderFlag = "rebuild"
+
+// readFileAndOrder reads the configuration file, and adds the order from [orderFlag] or its variables.
+func (l *loader) readFileAndOrder(vars []variable) error {
+	var others []variable
+	from := map[string]variable{}
+	for _, v := range vars {
+		if s := l.named(v.name); s == nil || s.flag != orderFlag {
+			others = append(others, v)
+		} else if err := l.variable(v, from); err != nil {
+			return err
+		}
+	}
+	order := l.Config.Rebuild
+	delete(l.given, orderFlag)
+	if err := l.readFile(others); err != nil || order == "" {
+		return err
+	}
+	if l.Config.Rebuild != "" && l.Config.Rebuild != order {
+		return fmt.Errorf("configuration file %s has another order than --rebuild or its variable: "+
+			"remove the earlier order", l.file)
+	}
+	l.Config.Rebuild = order
+	return nil
+}
+
 // readFile reads all settings from the configuration file. It adds a note for each flag and
 // variable that is ignored.
 func (l *loader) readFile(vars []variable) error {

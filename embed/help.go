@@ -34,7 +34,7 @@ func WriteHelp(w io.Writer) error {
 	b.WriteString(`
 Configuration file:
   --config-file ''
-      YAML file with all settings; other flags and variables are then ignored; "coordd sample-config" prints an example
+      YAML file with all settings; other flags and variables, except --rebuild, are then ignored; "coordd sample-config" prints an example
 
 Other:
   --version

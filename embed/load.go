@@ -76,7 +76,8 @@ type Loaded struct {
 // The settings come from flags and from environment variables, whose names begin with ETCD_ or
 // COORDD_. Load returns an error if both set the same flag, except that --secret-file takes precedence
 // over COORDD_SECRET_FILE. With --config-file or the variable ETCD_CONFIG_FILE, all settings come from
-// that file instead. Settings that are not set have the defaults of the command, which, unlike those of
+// that file instead, except that --rebuild and its variables still count.
+// Settings that are not set have the defaults of the command, which, unlike those of
 // [NewConfig], include listeners. Load also accepts the flags of etcd 3.4 to 3.6. A path that begins with ~/ is in the
 // home directory that environ names, or else in that of this process.
 //
@@ -221,7 +222,7 @@ func (l *loader) environment(vars []variable) error {
 		}
 	}
 	if l.file != "" {
-		return l.readFile(vars)
+		return l.readFileAndOrder(vars)
 	}
 	from := map[string]variable{}
 	for _, v := range vars {

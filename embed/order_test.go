@@ -41,6 +41,41 @@ func TestOrderAsFlagVariableAndKey(t *testing.T) {
 	}
 }
 
+// A member that ignored the order would become ready with the data that the order is meant to replace.
+func TestOrderBesideConfigurationFile(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "coordd.yaml")
+	const variable, other = "COORDD_REBUILD=" + someOrder, "on=m1/seen=1/cluster=5f3a9c0e12345678"
+	for _, c := range []struct {
+		inFile        string
+		args, environ []string
+		refusal       string
+	}{
+		{args: []string{"--rebuild", someOrder}},
+		{environ: []string{variable}},
+		{inFile: someOrder, environ: []string{variable}},
+		{inFile: someOrder, args: []string{"--rebuild="}},
+		{inFile: other, environ: []string{variable}, refusal: "has another order"},
+		{args: []string{"--rebuild", "m2"}, refusal: "is not an order"},
+	} {
+		must.OK(t, os.WriteFile(file, []byte("name: m2\nrebuild: "+c.inFile), 0o600))
+		l, err := Load(c.args, append(c.environ, "ETCD_CONFIG_FILE="+file))
+		if err != nil || c.refusal != "" {
+			if err == nil || c.refusal == "" || !strings.Contains(err.Error(), c.refusal) {
+				t.Errorf("%v: got %v", c, err)
+			}
+			continue
+		}
+		if l.Config.Rebuild != someOrder || l.Config.Name != "m2" {
+			t.Errorf("%v: %s has the order %q", c, l.Config.Name, l.Config.Rebuild)
+		}
+		for _, note := range l.Notes {
+			if note.Level >= zap.WarnLevel {
+				t.Errorf("%v: %s", c, note.Text)
+			}
+		}
+	}
+}
+
 // A program restores its only member, which has no listeners.
 func TestOrderInProgram(t *testing.T) {
 	cfg := NewConfig()
