@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -75,15 +76,31 @@ func (u unit) complete(in *invocation) {
 }
 
 // unitSetting matches the lines of a unit that may change the settings of its member.
-var unitSetting = regexp.MustCompile(
-	`(?m)^\s*((EnvironmentFile|ExecStart|WorkingDirectory)\s*=|Environment\s*=.*(COORDD_|ETCD_|AWS_|SSL_|(?i:_proxy)))`)
+var unitSetting = regexp.MustCompile(`(?m)^\s*((EnvironmentFile|ExecStart|WorkingDirectory)\s*=|` +
+	`Environment\s*=(.*\\\r?\n)*.*(COORDD_|ETCD_|AWS_|SSL_|(?i:_proxy)))`)
 
-// warnOfChanges warns of the files with which an operator has changed the settings in the unit itself.
+// envName matches what [parseEnvFile] accepts before an equals sign, and the name in it.
+var envName = regexp.MustCompile(`(?m)^(` + envGap + `(?:export[ \t]+)?(\w+)` + envGap + `)=`)
+
+// warnOfChanges warns if the member may get other settings than the commands read: if systemd ignores lines of the
+// environment file, or if an operator has changed the settings in the unit itself.
 func (u unit) warnOfChanges(cmd *cobra.Command) {
-	own := u.root + "/etc/systemd/system/coordd.service"
-	// The pattern is valid.
-	dropIns, _ := filepath.Glob(own + ".d/*.conf")
-	for _, path := range append(dropIns, own) {
+	// The caller has read this file before, and has reported any error.
+	variables, _ := userfile.Read(u.envFile())
+	for _, v := range envName.FindAllStringSubmatch(string(variables), -1) {
+		if strings.Trim(v[1], " \t") != v[2] {
+			terminal.Warn(cmd, fmt.Sprintf("systemd ignores a line with %s in %s, because it has \"export\" or an invisible "+
+				"character, but this command uses it: remove the line, or correct it if the member is to use it, too",
+				v[2], u.envFile()))
+		}
+	}
+	paths := []string{u.root + "/etc/systemd/system/coordd.service"}
+	for _, dir := range []string{"/etc", "/run", "/usr/lib"} {
+		// The pattern is valid.
+		dropIns, _ := filepath.Glob(u.root + dir + "/systemd/system/coordd.service.d/*.conf")
+		paths = append(paths, dropIns...)
+	}
+	for _, path := range paths {
 		if content, err := userfile.Read(path); err == nil && unitSetting.Match(content) {
 			terminal.Warn(cmd, fmt.Sprintf("%s may change the member's settings, but this command reads only %s: "+
 				"check the directories and addresses, or move those settings to that file", path, u.envFile()))
