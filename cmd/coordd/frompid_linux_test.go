@@ -73,7 +73,7 @@ func TestFromPID(t *testing.T) {
 	must.Get(put.StdinPipe())(t)
 	put.Env = []string{asProgram + "=1"}
 	refusals := map[string]string{
-		startUntilEnd(t, osexec.Command("sleep", "600")): "not a coordd member",
+		startUntilEnd(t, osexec.Command("sleep", "600")): "whose name does not begin with coordd",
 		startUntilEnd(t, put):                            "not a coordd member",
 		"0":                                              "no such process",
 	}

@@ -110,7 +110,8 @@ func readProcess(pid int) (*process, error) {
 	}
 	// After an upgrade, the member runs another file than this command.
 	if !strings.HasPrefix(filepath.Base(program), "coordd") && !sameFile(p.file("exe"), "/proc/self/exe") {
-		return nil, errNoMember
+		return nil, fmt.Errorf("%w: it runs %s, whose name does not begin with coordd; if that is a copy of coordd, "+
+			"give its settings with --env-file, --config-file or after --", errNoMember, program)
 	}
 	name, args := cliargs.SplitProgram(splitAtZeros(line))
 	isCommand := name == "etcdctl" || name == "etcdutl" || len(args) > 0 && !strings.HasPrefix(args[0], "-")
