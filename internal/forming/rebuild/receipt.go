@@ -3,9 +3,12 @@ package rebuild
 // This file has the receipt that a rebuild leaves in the directory of its member.
 
 import (
+	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
+	"unicode/utf8"
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/layout"
@@ -19,6 +22,8 @@ const receiptFile = layout.Rebuilt
 type receipt struct {
 	// Request stands for the sources and choices on the command line.
 	Request string `json:"request"`
+	// RawRequest is the result of [rawIfInvalid] for Request. MarshalJSON sets it.
+	RawRequest []byte `json:"raw_request,omitempty"`
 	// Replaced has the last files with which a member has run on this machine, or is empty.
 	Replaced string `json:"replaced,omitempty"`
 	// Undo is set if the rebuild was an undo.
@@ -26,6 +31,21 @@ type receipt struct {
 	Plan Plan `json:"plan"`
 	// LastWrite is the index after which the source had no write of a client, or 0 if that is unknown.
 	LastWrite uint64 `json:"last_write,omitempty"`
+}
+
+// rawIfInvalid returns the bytes of a text with invalid UTF-8, which a string in JSON would lose, and otherwise nil.
+func rawIfInvalid(text string) []byte {
+	if utf8.ValidString(text) {
+		return nil
+	}
+	return []byte(text)
+}
+
+// MarshalJSON implements [json.Marshaler].
+func (r receipt) MarshalJSON() ([]byte, error) {
+	type fields receipt
+	r.RawRequest = rawIfInvalid(r.Request)
+	return json.Marshal(fields(r))
 }
 
 // Check implements statefile.Value.
@@ -42,6 +62,7 @@ func readReceipt(d datadir.Dir, own *Source) (_ *receipt, unused bool) {
 	if !found || err != nil || r.Plan.Member != own.id {
 		return nil, false
 	}
+	r.Request = cmp.Or(string(r.RawRequest), r.Request)
 	// A member gets its origin with its first entries.
 	return &r, own.Origin == 0 && own.Problem == "" && !own.damagedWAL && !own.Running
 }

@@ -28,6 +28,8 @@ type journal struct {
 	// Kept is the dated name of the old files.
 	Kept string `json:"kept"`
 	WAL  string `json:"wal,omitempty"`
+	// RawWAL is the result of [rawIfInvalid] for WAL.
+	RawWAL []byte `json:"raw_wal,omitempty"`
 }
 
 // Check implements statefile.Value.
@@ -54,7 +56,7 @@ func newSwap(d datadir.Dir, command string, now time.Time) *swap {
 		staged: datadir.Dir{Root: filepath.Join(d.Root, layout.NewMember), FS: d.FS},
 		owner:  ownerOf(d),
 	}
-	s.WAL = d.WAL
+	s.WAL, s.RawWAL = d.WAL, rawIfInvalid(d.WAL)
 	if d.WAL != "" {
 		s.staged.WAL = filepath.Join(d.WAL, layout.NewMember, layout.WAL)
 	}
@@ -295,6 +297,7 @@ func resume(d datadir.Dir, dryRun bool) (bool, error) {
 	}
 	hasWAL, walErr := layout.Exists(s.staged.WAL)
 	j, found, err := statefile.Read[journal](d.FS, path)
+	j.WAL = cmp.Or(string(j.RawWAL), j.WAL)
 	switch {
 	case err != nil:
 		return false, fmt.Errorf("cannot read %s, the record of an interrupted command: %w; "+

@@ -246,3 +246,38 @@ func TestTwoCommandsOnOneMachine(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// JSON replaces invalid UTF-8, but the journal and the receipt must keep the bytes of a path.
+func TestRepeatedCommandWithInvalidUTF8(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "caf\xe9")
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Skip("the file system refuses the name:", err)
+	}
+	t.Run("after an interruption", func(t *testing.T) {
+		d := datadir.Dir{Root: t.TempDir(), WAL: filepath.Join(dir, "wal")}
+		putEmbedded(t, d)
+		plan := new(vfs.Plan)
+		plan.Add(vfs.Fault{Op: vfs.OpRename, Path: layout.JournalWALKept, Err: syscall.EIO})
+		failing := d
+		failing.FS = vfs.WithFaults(vfs.OS(), plan)
+		_, err := Rebuild(t.Context(), machineAt(failing, nil), Options{Force: true})
+		if !errors.Is(err, syscall.EIO) || layout.MayExist(d.Member()) {
+			t.Fatalf("the command was not interrupted between its moves: %v", err)
+		}
+		must.Get(Rebuild(t.Context(), machineAt(d, nil), Options{Force: true}))(t)
+		if got := putEmbedded(t, d); got != 2 {
+			t.Errorf("the version is %d", got)
+		}
+	})
+	t.Run("after the start", func(t *testing.T) {
+		d, _ := stoppedMember(t)
+		o := Options{Use: filepath.Join(dir, "copy")}
+		must.OK(t, os.CopyFS(o.Use, os.DirFS(d.Root)))
+		putEmbedded(t, d)
+		must.Get(Rebuild(t.Context(), machineAt(d, nil), o))(t)
+		putEmbedded(t, d)
+		if _, err := Rebuild(t.Context(), machineAt(d, nil), o); guardOf(err) != guardRebuilt {
+			t.Errorf("got %v", err)
+		}
+	})
+}
