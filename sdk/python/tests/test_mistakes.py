@@ -37,6 +37,13 @@ def test_nested_lock(shared, name, background, caplog):
     assert caplog.text.count("not reentrant") == 1
 
 
+def test_name_forges_no_line_of_the_log(shared, name, caplog):
+    name += "é\nERROR\x1b[0m"
+    with coordd.Client(shared.urls, timeout=LIMIT) as c, c.lock(name), pytest.raises(coordd.LockBusy):
+        c.lock(name, timeout=0.1).acquire()
+    assert r"é\nERROR\x1b[0m, which is not reentrant" in caplog.text
+
+
 def test_release_without_the_lock(c, name):
     lock = c.lock(name)
     with lock:

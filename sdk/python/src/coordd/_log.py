@@ -1,5 +1,6 @@
 """The log, and the threads that keep the program's code off an engine."""
 
+import contextlib
 import functools
 import logging
 import queue
@@ -14,7 +15,18 @@ MAX_RECORDS = 1000
 # A call's result waits this long for the records that the call has logged.
 _FLUSH_TIME = 0.5
 
+
+def _escape(record: logging.LogRecord) -> bool:
+    """Escapes the control characters of a message, so that a name in it cannot forge a line of the log."""
+    # If an argument cannot be formatted, the handler reports that.
+    with contextlib.suppress(Exception):
+        if not (message := record.getMessage()).isprintable():
+            record.msg, record.args = "".join(c if c.isprintable() else repr(c)[1:-1] for c in message), ()
+    return True
+
+
 _logger = logging.getLogger("coordd")
+_logger.addFilter(_escape)
 
 
 class Worker:
