@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/coordd/coordd/internal/base/spelling"
 )
@@ -126,6 +127,10 @@ func usedTokenOptions(text string) string {
 // checkStray reports stray characters in the values that nothing else checks. It does not remove them, because
 // etcd may have created a directory with them. It refuses a new path, where the member would miss its data.
 func (l *loader) checkStray() (all remarks) {
+	if !utf8.ValidString(l.Config.Name) {
+		all.add(warn("--name", fmt.Sprintf("--name is %q, which is not valid UTF-8, so the cluster cannot store it, "+
+			"and this member will serve no clients: choose another name", l.Config.Name)))
+	}
 	paths := []string{"data-dir", "wal-dir", "backup-dir", "audit-log-path"}
 	texts := []string{"name", "initial-cluster-token", "discovery-token", "log-outputs", "cors", "host-whitelist"}
 	for _, name := range append(texts, paths...) {

@@ -100,6 +100,13 @@ func TestMisleadingSettings(t *testing.T) {
 	}
 }
 
+func TestNameWithInvalidUTF8(t *testing.T) {
+	l, err := Load([]string{"--name", "caf\xe9", "--data-dir", t.TempDir()}, nil)
+	if err != nil || !strings.Contains(fmt.Sprint(l.Notes), "not valid UTF-8") {
+		t.Errorf("got %v, %v", l, err)
+	}
+}
+
 // etcd has run with these flags, so its directory has the quote.
 func TestOddSettingsWithData(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "d'")
