@@ -54,6 +54,8 @@ const (
 	answerTime = 3 * time.Second
 	// backupsLast is the time after which a waiter lists its backups again.
 	backupsLast = 15 * time.Second
+	// maxRetryDelay is the longest time for which a waiter puts off a step that has failed.
+	maxRetryDelay = 30 * time.Second
 )
 
 // waiter is one call of Obey.
@@ -67,6 +69,27 @@ type waiter struct {
 	// description is nil until the member has looked at its directory and its backups.
 	description atomic.Pointer[peerpb.InfoResponse]
 	notice      *notice
+	// failed describes the step of the last attempt if that has failed or was put off. Otherwise it is the zero value.
+	failed failure
+}
+
+// failure describes a rebuild or a rejoin that keeps failing. Each try reads all files or downloads the archive, and
+// may log another reason, so the tries become rarer.
+type failure struct {
+	step   step
+	reason string
+	// since is the time of the first failure, and retry the earliest time for the next try.
+	since, retry time.Time
+}
+
+// record notes that a step has failed now.
+func (f *failure) record(s step, reason string) {
+	now := time.Now()
+	if s != f.step {
+		f.step, f.since = s, now
+	}
+	f.reason = reason
+	f.retry = now.Add(min(now.Sub(f.since)/2, maxRetryDelay))
 }
 
 // Obey returns when the member may start: it has carried out the order, or the order does not concern it. Until then
@@ -145,6 +168,9 @@ func (w *waiter) attempt(ctx context.Context) (done action, reason string) {
 	w.askOthers(ctx)
 	w.remember()
 	next := w.decide()
+	if next == w.failed.step && time.Now().Before(w.failed.retry) {
+		return doWait, w.failed.reason
+	}
 	if next.action == doRebuild && !stale {
 		w.listBackups(ctx)
 		next = w.decide()
@@ -156,8 +182,10 @@ func (w *waiter) attempt(ctx context.Context) (done action, reason string) {
 		err = w.rejoin(ctx, next.cluster)
 	}
 	if err != nil {
-		return doWait, explain(next.action, err)
+		w.failed.record(next, explain(next.action, err))
+		return doWait, w.failed.reason
 	}
+	w.failed = failure{}
 	return next.action, next.reason
 }
 
