@@ -119,11 +119,16 @@ func logRejoin(lg *zap.Logger, p *rebuild.RejoinPlan) {
 	logRights(lg, p.Rights)
 }
 
-// logRights names the rights that have come back with the older data.
+// maxLoggedRights is the size of the rights in a log line, in bytes. The log drops a line that does not fit in its
+// buffer of 1 MiB.
+const maxLoggedRights = 512 << 10
+
+// logRights names the rights that have come back with the older data. Of thousands, it names the most urgent ones, and
+// counts the others.
 func logRights(lg *zap.Logger, r rebuild.Rights) {
 	if !reflect.ValueOf(r).IsZero() {
 		lg.Warn("users and permissions have returned to an earlier state",
-			zap.Reflect("rights", r),
+			zap.Reflect("rights", r.Within(maxLoggedRights)),
 			zap.String("next-step", "repeat the lost revocations (docs/recovery.md#users-and-permissions)"))
 	}
 }

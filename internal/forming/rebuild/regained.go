@@ -26,7 +26,7 @@ type Rights struct {
 	NotCompared []string `json:"not_compared,omitempty"`
 	// UnlistedIn has the directories of a rejoin that may have taken further rights away.
 	UnlistedIn []string `json:"unlisted_in,omitempty"`
-	// Omitted is the number of rights and logins that the receipt of an earlier run had no room for.
+	// Omitted is the number of rights and logins that the log, or the receipt of an earlier run, had no room for.
 	Omitted int `json:"omitted,omitempty"`
 }
 
@@ -34,13 +34,16 @@ type Rights struct {
 const maxStoredRights = 4 << 20
 
 // abridged returns r with as many of its first rights and logins as fit a receipt.
-func (r Rights) abridged() Rights {
+func (r Rights) abridged() Rights { return r.Within(maxStoredRights) }
+
+// Within returns r with as many of its first rights and logins as fit in size bytes of JSON.
+func (r Rights) Within(size int) Rights {
 	for {
+		before := len(r.Regained) + len(r.FailingLogins)
 		// These types can always be encoded.
-		if text, _ := json.Marshal(r); len(text) <= maxStoredRights {
+		if text, _ := json.Marshal(r); len(text) <= size || before == 0 {
 			return r
 		}
-		before := len(r.Regained) + len(r.FailingLogins)
 		r.Regained = r.Regained[:len(r.Regained)/2]
 		r.FailingLogins = r.FailingLogins[:len(r.FailingLogins)/2]
 		r.Omitted += before - len(r.Regained) - len(r.FailingLogins)
