@@ -90,7 +90,8 @@ func (s *Service) Hold(
 	case errors.Is(err, errBusy):
 		return h.sendLost(0, coorddpb.HoldReason_HOLD_REASON_BUSY)
 	case errors.Is(err, errs.ErrSessionExpired):
-		return h.sendLost(0, coorddpb.HoldReason_HOLD_REASON_LEASE_ENDED)
+		h.key.lease = req.lease
+		return h.sendLost(0, h.deletionReason(auth.AsMember(ctx)))
 	case err != nil:
 		return err
 	}
