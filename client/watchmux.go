@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -226,6 +227,10 @@ func (m *watchMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 		var resp *rpcpb.WatchResponse
 		if resp, err = g.Recv(); err != nil {
 			break
+		}
+		if !answered {
+			header, _ := g.Header() // it precedes the first response
+			sess.whole = len(header[protocol.WholeProgress]) > 0
 		}
 		answered = true
 		m.c.outage.answered()

@@ -38,6 +38,8 @@ type watchSession struct {
 	// ordered means that the server is known to answer a progress request only after all earlier events.
 	ordered bool
 	probed  time.Time // time of the last attempt to find that out
+	// whole means that each answer covers all live watches; see protocol.WholeProgress. Only the receiver uses it.
+	whole bool
 	pulse
 }
 
@@ -143,7 +145,8 @@ func (s *watchSession) handle(resp *rpcpb.WatchResponse) {
 // handleAnswer handles the answer to a progress request. It covers only the watches that the server
 // had created when it handled the request. etcd can send the answer after the response to a later
 // create, and does not answer every request. So the answer may belong to any request after the last
-// one that was answered.
+// one that was answered. Unless the server rules that out, a new watch must therefore wait for a write, or for as
+// many answers as are missing.
 func (s *watchSession) handleAnswer(resp *rpcpb.WatchResponse) {
 	s.answers++
 	for _, w := range s.live {
@@ -158,7 +161,7 @@ func (s *watchSession) handleAnswer(resp *rpcpb.WatchResponse) {
 	s.pinged = false
 	s.heard = s.alive
 	for _, w := range s.live {
-		if s.answers > w.requests {
+		if s.whole || s.answers > w.requests {
 			s.handleProgress(w, resp)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/watch"
@@ -88,6 +90,7 @@ type watcher struct {
 func (h *hub) serveWatch(ctx context.Context, g grpc.ServerStream) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
+	_ = grpc.SetHeader(ctx, metadata.Pairs(protocol.WholeProgress, "true")) // if it fails, so does the first response
 	s := &stream{
 		h:        h,
 		end:      end,

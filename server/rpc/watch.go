@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/errs"
@@ -16,6 +18,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/pkg/budget"
 	"github.com/coordd/coordd/server/internal/observe/activity"
 	"github.com/coordd/coordd/watch"
@@ -73,6 +76,7 @@ func httpQueueBytes(memory int64) int {
 func (s *WatchService) Watch(stream services.Watch_WatchServer) error {
 	ctx, end := context.WithCancelCause(stream.Context())
 	defer end(nil)
+	_ = grpc.SetHeader(ctx, metadata.Pairs(protocol.WholeProgress, "true")) // fails without gRPC
 	sender := watchSender{
 		activity: s.activity,
 		stream:   stream,

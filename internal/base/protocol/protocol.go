@@ -16,6 +16,10 @@ const (
 	FromGateway   = "grpcgateway-accept" // the client certificate is that of a gateway, and names no user
 )
 
+// WholeProgress is a key in the header of a watch stream. It says that the answer to a progress request covers all
+// watches whose creation the server has confirmed before it. With etcd, that confirmation can overtake an older answer.
+const WholeProgress = "coordd-whole-progress"
+
 // FirstLongRevision is the lowest revision of 16 digits. It lies between the two revision clocks of package apply from
 // 2001 until 2508.
 const FirstLongRevision = 1e15
