@@ -12,8 +12,9 @@ import (
 	"github.com/coordd/coordd/internal/services/keyspace"
 )
 
-// ErrSourceReplaced ends a Run if the source was rebuilt, is in another namespace, or has lost data. The copy may
-// then have the only remaining data, so the mirror leaves it as it is.
+// ErrSourceReplaced ends a Run if the source began empty, is in another namespace, or has returned to old files. The
+// copy may then have the only remaining data, so the mirror leaves it as it is. A rebuild or a restore of the source
+// does not end a Run: the mirror overwrites the copy.
 var ErrSourceReplaced = errors.New("mirror: the source was replaced, or has lost data")
 
 // checkInterval is the time between two checks of the source. A watch does not notice that its source was replaced: it

@@ -53,9 +53,10 @@ A run starts by comparing both clusters. Keys that only exist in the destination
 With --progress-key, the next run instead continues where this one ended, including deletions. If the source has compacted
 that history, the run compares both clusters, and prints a message if deletions may be missing.
 
-If the source is rebuilt, its namespace changes, or it has lost data, the run ends and leaves the copy as it is.
+If the source begins empty, has another namespace, or returns to old files, the run ends and leaves the copy as it is.
 With --progress-key, later runs also end, until you delete that key. Without it, the next run copies the new source.
-A restored source is compared, as after a compaction, and so is one with another cluster id at the start of a run.
+A rebuilt or restored source is compared, as after a compaction, and so is one with another cluster id at the start of a
+run. That overwrites newer values in the copy, so if you may need them, stop the mirror before "coordd rebuild".
 If the namespace of the destination changes, the run prints a message, and waits until the old one is back.
 
 Without --progress-key, the destination gets only copied keys. If it does not answer a request, it also gets a temporary key
