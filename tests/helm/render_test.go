@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"reflect"
@@ -343,5 +344,22 @@ func TestAlerts(t *testing.T) {
 	write(t, dir+"/test.yml", strings.ReplaceAll(podAlerts, "JOB", job))
 	if r := cluster.RunCommand(t, waitTimeout, promtool, "test", "rules", dir+"/test.yml"); r.Code != 0 {
 		t.Error(r.Stdout, r.Stderr)
+	}
+}
+
+// A null removes the chart's default. With --reuse-values, Helm takes the defaults from the last release, which lack that
+// key, and so the null itself reaches the schema.
+func TestReusedNull(t *testing.T) {
+	for _, key := range []string{"resources", "podSecurityContext"} {
+		reused := t.TempDir()
+		must.OK(t, os.CopyFS(reused, os.DirFS(chart)))
+		var defaults map[string]any
+		must.OK(t, yaml.Unmarshal(read(t, chart+"/values.yaml"), &defaults))
+		delete(defaults, key)
+		write(t, reused+"/values.yaml", string(must.Get(yaml.Marshal(defaults))(t)))
+		values := "--set=clusterSecret.name=s," + key + "=null"
+		if _, err := helm(t, "template", "store", reused, image, values); err != nil {
+			t.Error(err)
+		}
 	}
 }
