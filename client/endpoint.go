@@ -65,6 +65,10 @@ func parseEndpoint(s string) (address, error) {
 	host := s
 	if strings.Contains(s, "://") {
 		u, err := url.Parse(s)
+		if err != nil && strings.Contains(s, "://[") {
+			return address{}, fmt.Errorf("client: endpoint %q is not a URL: %w; only an IPv6 address has brackets, "+
+				"as in [::1]:2379", s, errors.Unwrap(err))
+		}
 		if err != nil {
 			return address{}, fmt.Errorf("client: endpoint %q is not a URL: %w", s, errors.Unwrap(err))
 		}

@@ -38,6 +38,7 @@ func TestParseEndpoint(t *testing.T) {
 		{"http://h/x", address{}, "path"},
 		{"ftp://h", address{}, "unknown scheme"},
 		{"http://h:%zz", address{}, "not a URL"},
+		{"https://[127.0.0.1]:2379", address{}, "only an IPv6 address has brackets"},
 		{"unix:", address{}, "has no socket path"},
 	} {
 		got, err := parseEndpoint(tt.in)
