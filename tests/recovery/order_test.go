@@ -324,6 +324,22 @@ func TestOrderKeepsNewerWrites(t *testing.T) {
 	})
 }
 
+// All disks are lost, and the order names the member with the oldest snapshot.
+func TestOrderKeepsNewerSnapshot(t *testing.T) {
+	t.Parallel()
+	p := newPods(t, "join", "snapshots")
+	behind, ahead := p.Members[0], p.Members[1]
+	p.awaitSnapshot(behind, p.put("early"))
+	behind.Kill()
+	p.awaitSnapshot(ahead, p.put("last"))
+	p.wipe(p.Members...)
+	p.give(p.plan(behind), p.Members...)
+	p.waits(behind, "its snapshot is newer")
+	p.give(p.plan(ahead), p.Members...)
+	p.serve(p.Members, "first", "early", "last")
+	p.wantRebuilds(1)
+}
+
 // All disks are lost, and the cluster is rebuilt on the machine with the oldest snapshot.
 func TestRejoinNamesNewerSnapshot(t *testing.T) {
 	t.Parallel()

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/forming/ask"
@@ -225,6 +226,21 @@ func (f *facts) isLater(info *peerpb.InfoResponse) bool {
 
 func (f *facts) isLaterBackup(b rebuild.Backup) bool {
 	return !f.order.Names(b.Origin) && b.Revision > f.order.Seen
+}
+
+// maxUnseen limits the snapshots in the answer of a waiter, which travels in a header.
+const maxUnseen = 8
+
+// unseenSnapshots returns the positions of this member's snapshots whose revision is above the one in the order.
+// The others are left out, because their later entries need not be writes.
+func (f *facts) unseenSnapshots() (unseen []*coorddpb.EarlierSnapshot) {
+	for _, b := range f.backups {
+		if b.Kind == rebuild.Snapshot && b.Revision > f.order.Seen && len(unseen) < maxUnseen {
+			at := &coorddpb.LogPosition{Origin: b.Origin, Index: b.Index}
+			unseen = append(unseen, &coorddpb.EarlierSnapshot{Position: at})
+		}
+	}
+	return unseen
 }
 
 // ownWitness names what this member has that shows a later cluster, or returns "".

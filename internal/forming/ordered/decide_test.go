@@ -135,3 +135,15 @@ func TestDecide(t *testing.T) {
 		}
 	}
 }
+
+// A later entry without a higher revision must not stop a rebuild, and all members can read the archive themselves.
+func TestUnseenSnapshots(t *testing.T) {
+	f := facts{order: theOrder, backups: []rebuild.Backup{
+		{Kind: rebuild.Snapshot, Origin: old, Revision: theOrder.Seen, Index: 70},
+		{Kind: rebuild.Archive, Origin: old, Revision: theOrder.Seen + 1, Index: 80},
+		{Kind: rebuild.Snapshot, Origin: old, Revision: theOrder.Seen + 1, Index: 90},
+	}}
+	if got := f.unseenSnapshots(); len(got) != 1 || got[0].Position.Index != 90 {
+		t.Errorf("got %v", got)
+	}
+}

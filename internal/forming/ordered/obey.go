@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/backup/archive"
@@ -282,6 +283,9 @@ func (w *waiter) describe() {
 	if w.unreadable != nil {
 		// A refusal travels in a header.
 		info.OrderDoubt = strings.ToValidUTF8(fmt.Sprintf("%.500s", keytext.OneLine(w.unreadable.Error())), "?")
+	}
+	if unseen := w.unseenSnapshots(); len(unseen) > 0 {
+		info.Report = &coorddpb.MemberReport{Backups: &coorddpb.Backups{Earlier: unseen}}
 	}
 	if w.own.Index != 0 {
 		info.Spans = []*peerpb.Span{{Term: w.own.Term, Last: w.own.Index}}

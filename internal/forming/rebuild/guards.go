@@ -335,7 +335,7 @@ func (f *facts) checkNewest(chosen *Source) error {
 			return refuse(guardNewer, "%v has shown newer data than %v, and does not run now: start it again. "+
 				"Only if you give up its writes, restart this member instead", gone, chosen)
 		}
-		return nil
+		return f.checkSnapshotsElsewhere(chosen)
 	}
 	if best.peerInfo.Order != "" {
 		return refuse(guardNewer, "%v waits with an order, and its WAL is newer than %v: run `coordd rebuild --dry-run` "+
@@ -347,6 +347,28 @@ func (f *facts) checkNewest(chosen *Source) error {
 	}
 	return refuse(guardNewer, "%v has newer data than %v: stop that member, and run `coordd rebuild` on its machine",
 		best, chosen)
+}
+
+// checkSnapshotsElsewhere refuses if a member that waits with an order shows a snapshot that is newer than the source.
+func (f *facts) checkSnapshotsElsewhere(chosen *Source) error {
+	var holder peer
+	most := chosen.Index
+	for _, p := range f.peers {
+		if p.peerInfo.GetOrder() == "" {
+			continue
+		}
+		for _, s := range p.peerInfo.GetReport().GetBackups().GetEarlier() {
+			if at := s.GetPosition(); at.GetOrigin() == chosen.Origin && at.GetIndex() > most {
+				holder, most = p, at.GetIndex()
+			}
+		}
+	}
+	if holder.peerInfo == nil {
+		return nil
+	}
+	return refuse(guardNewer, "%v waits with an order, and its snapshot is newer than %v: run `coordd rebuild --dry-run` "+
+		"on its machine, and give all members the order that it prints. "+
+		"Only if you give up the writes in that snapshot, move it out of --backup-dir", holder, chosen)
 }
 
 // majority reports whether more than half of the voters have a place.

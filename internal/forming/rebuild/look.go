@@ -91,6 +91,8 @@ type Backup struct {
 	Path     string
 	Origin   uint64
 	Revision int64
+	// Index is that of its last entry.
+	Index uint64
 }
 
 // String returns the kind and the path.
@@ -115,7 +117,7 @@ func (m Machine) Backups(ctx context.Context, o Options) (all []Backup, err erro
 	}
 	for _, s := range sources {
 		if s.Origin != 0 {
-			all = append(all, Backup{s.Kind, s.Path, s.Origin, s.Revision})
+			all = append(all, Backup{s.Kind, s.Path, s.Origin, s.Revision, s.Index})
 		}
 	}
 	return all, errors.Join(archiveErr, err)

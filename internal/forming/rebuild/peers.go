@@ -24,7 +24,7 @@ type peer struct {
 	// listed is set if the settings have the address, and not only old data.
 	listed bool
 	// waits is set for a member that waits with damaged files, or with an order. Its peer info has only the end of
-	// its WAL.
+	// its WAL, and with an order the positions of its snapshots.
 	waits bool
 }
 
