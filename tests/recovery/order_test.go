@@ -378,6 +378,30 @@ func TestRejoinNamesNewerSnapshot(t *testing.T) {
 	p.serve(p.Members, "first", "early", "last")
 }
 
+// The only machine is replaced by one with the same name and a new address, which has only the old --backup-dir.
+func TestEmptyStartAtNewAddress(t *testing.T) {
+	t.Parallel()
+	flags := []string{"--backup-dir", t.TempDir(), "--backup-interval=1s", "--backup-keep=1000"}
+	lost := cluster.NewMember(t, "m1", flags...)
+	lost.Restart(t)
+	run(t, "put", "first", "value", "--endpoints", lost.ClientURL)
+	cluster.Eventually(t, limit, func() error {
+		if found, _ := filepath.Glob(filepath.Join(flags[1], "*Z-2.db")); len(found) == 0 {
+			return errors.New("the snapshot is missing")
+		}
+		return nil
+	})
+	replacement := cluster.NewMember(t, "m1", flags...)
+	lost.Kill()
+	replacement.Restart(t)
+	cluster.Eventually(t, limit, func() error {
+		if !strings.Contains(replacement.Log(), "with its names at other addresses") {
+			return errors.New("the log does not name the snapshot of the lost machine")
+		}
+		return nil
+	})
+}
+
 // A forgotten order does not take the cluster back after lost disks, whichever witness is left.
 func TestForgottenOrder(t *testing.T) {
 	t.Parallel()

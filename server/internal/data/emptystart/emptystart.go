@@ -118,13 +118,19 @@ func (f *Finder) Run(ctx context.Context, o Options) error {
 // note records the other clusters of this place that have snapshots.
 func (o Options) note(all []snapshot) (earlier record) {
 	own := o.Members()
+	var namesakes []uint64
 	for _, s := range all {
 		same := lineage.Relate(s.cluster, lineage.Cluster{Origin: own.Origin()}).OneOrigin()
-		if !same && s.sharesMember(own.Members()) && !slices.Contains(earlier.Origins, s.cluster.Origin) {
-			earlier.Origins = append(earlier.Origins, s.cluster.Origin)
+		switch origin := s.cluster.Origin; {
+		case same, slices.Contains(earlier.Origins, origin):
+		case s.sharesMember(own.Members()):
+			earlier.Origins = append(earlier.Origins, origin)
+		case s.sharesName(own.Members()):
+			namesakes = append(namesakes, origin)
 		}
 	}
 	if len(earlier.Origins) == 0 {
+		o.warnOfNamesakes(newest(all, namesakes))
 		return earlier
 	}
 	o.Logger.Warn("this cluster begins empty, although --backup-dir has the data of an earlier cluster at its addresses",
@@ -133,6 +139,16 @@ func (o Options) note(all []snapshot) (earlier record) {
 		o.Logger.Warn("failed to record the empty start; doctor reports it only until a restart", zap.Error(err))
 	}
 	return earlier
+}
+
+// warnOfNamesakes logs snapshots that have a member's name at another address. They are of this cluster's past if all
+// its machines were replaced, and of a neighbour otherwise. Only the operator knows which, so they are no finding.
+func (o Options) warnOfNamesakes(found []snapshot) {
+	for _, s := range found {
+		o.Logger.Warn("this cluster begins empty, although --backup-dir has data of members with its names at other addresses",
+			zap.String("snapshot", s.path),
+			zap.String("next-step", "if this cluster replaces that one, run coordd rebuild --dry-run, with that snapshot in --use"))
+	}
 }
 
 // newest returns the snapshot with the last position for each of some origins. If there are too many, it keeps those

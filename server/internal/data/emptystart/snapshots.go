@@ -48,6 +48,13 @@ func (s snapshot) sharesMember(others []*member.Member) bool {
 	return false
 }
 
+// sharesName reports whether the snapshot has a member with the name of one of some members.
+func (s snapshot) sharesName(others []*member.Member) bool {
+	return slices.ContainsFunc(s.members, func(m *member.Member) bool {
+		return m.Name != "" && slices.ContainsFunc(others, func(other *member.Member) bool { return other.Name == m.Name })
+	})
+}
+
 func longestFirst(a, b snapshot) int {
 	return cmp.Or(cmp.Compare(b.at.Index, a.at.Index), cmp.Compare(a.path, b.path))
 }
