@@ -159,6 +159,7 @@ func NewRecover(s *Settings) *cobra.Command {
 		} else if err != nil {
 			return err
 		}
+		giveToOwner(cmd, r.To)
 		clock.noteRemoved(cmd)
 		warnOfRevocations(cmd, r.To)
 		warnOfSessions(cmd, r.To)

@@ -139,10 +139,7 @@ func (o *restoreFlags) restoring(cmd *cobra.Command, c *embed.Config) (r snapsho
 // finish gives the restored files to the member's user, and prints what the operator must know before the start.
 func (o *restoreFlags) finish(cmd *cobra.Command, d datadir.Dir, made datadir.New) {
 	o.clock.note(cmd, d)
-	if err := rebuild.GiveToOwner(d); err != nil {
-		terminal.Note(cmd, "Warning: the new files still belong to root: %v. "+
-			"Give them to the member's user with chown -R", err)
-	}
+	giveToOwner(cmd, d)
 	if !o.asCopy {
 		terminal.Note(cmd, bothWays)
 	}
@@ -150,6 +147,14 @@ func (o *restoreFlags) finish(cmd *cobra.Command, d datadir.Dir, made datadir.Ne
 		terminal.Note(cmd, "Note: this is a cluster of one member, whatever its flags at the start. "+
 			"The same restore on another machine creates a separate cluster.")
 		terminal.Note(cmd, "For more members, start only this one, and run `coordd rejoin` on the other machines.")
+	}
+}
+
+// giveToOwner gives the files that root has created in d to the member's user, and warns if that fails.
+func giveToOwner(cmd *cobra.Command, d datadir.Dir) {
+	if err := rebuild.GiveToOwner(d); err != nil {
+		terminal.Note(cmd, "Warning: the new files still belong to root: %v. "+
+			"Give them to the member's user with chown -R", err)
 	}
 }
 
