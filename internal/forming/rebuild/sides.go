@@ -72,9 +72,12 @@ func (s *Source) asPeerInfo() *peerpb.InfoResponse {
 	return info
 }
 
-// olderThan returns a source in whose place the cluster of a member has begun empty, or nil.
+// olderThan returns a source in whose place the cluster of a member has begun empty, or nil. If the operator has
+// chosen a source, only that one counts, because the rebuild would bring no other data back.
 func (f *facts) olderThan(p peer) *Source {
-	i := slices.IndexFunc(f.sources, func(s *Source) bool { return beginningOf(s, p.peerInfo) == otherBeganEmpty })
+	i := slices.IndexFunc(f.sources, func(s *Source) bool {
+		return (f.explicit == nil || s == f.explicit) && beginningOf(s, p.peerInfo) == otherBeganEmpty
+	})
 	if i < 0 {
 		return nil
 	}

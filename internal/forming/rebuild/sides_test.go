@@ -55,6 +55,19 @@ func TestNoAdviceLeadsToAClusterThatBeganEmpty(t *testing.T) {
 	}
 }
 
+// Staging is older than production, and is to get production's snapshot. A rebuild would not bring its own data back.
+func TestRefusalPromisesOnlyTheChosenData(t *testing.T) {
+	own := dir(1, "11", func(s *Source) { s.contents = realContents })
+	young := dir(2, "11", foreign, func(s *Source) { s.contents = wipedContents })
+	for _, chosen := range []*Source{own, young} {
+		f := &facts{own: own, sources: []*Source{own, young}, explicit: chosen, peers: []peer{anew(wipedContents)}}
+		err := f.checkAlone()
+		if guardOf(err) != guardServes || strings.Contains(err.Error(), "bring these data back") != (chosen == own) {
+			t.Errorf("%v: got %v", chosen, err)
+		}
+	}
+}
+
 // Two of three members were wiped. Without the third, their cluster stays at a format level that dates no write.
 func TestUndatedClusterBeganEmpty(t *testing.T) {
 	own := dir(3, "11", func(s *Source) { s.contents = realContents })
