@@ -33,9 +33,13 @@ func (m *Machine) askAll(ctx context.Context, sources []*Source) ([]peer, error)
 			urls = append(urls, other.PeerURLs...)
 		}
 	}
-	addresses := slices.Clone(m.Addresses)
+	known := slices.Clone(m.Addresses)
 	for _, url := range urls {
-		if to := (ask.Address{URL: url}); !slices.Contains(addresses, to) {
+		known = append(known, ask.Address{URL: url})
+	}
+	var addresses []ask.Address
+	for _, to := range known {
+		if !slices.Contains(addresses, to) {
 			addresses = append(addresses, to)
 		}
 	}

@@ -33,3 +33,20 @@ func TestProbeCases(t *testing.T) {
 		})
 	}
 }
+
+// The settings and --endpoints can lead to the same member.
+func TestRepeatedAddressIsOnePeer(t *testing.T) {
+	for _, c := range probecases.All() {
+		synctest.Test(t, func(t *testing.T) {
+			m := Machine{
+				Addresses: []ask.Address{{URL: probecases.URL}, {URL: probecases.URL}},
+				Network:   c.Peer,
+				Dial:      c.Peer.Dial,
+				Progress:  func(string, int64, int64) {},
+			}
+			if peers := must.Get(m.askAll(t.Context(), nil))(t); len(peers) > 1 {
+				t.Errorf("%s: got %v", c.Name, peers)
+			}
+		})
+	}
+}
