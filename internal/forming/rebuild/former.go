@@ -33,19 +33,27 @@ func (r *rebuilding) formerMembers(state *Source) []*member.Member {
 
 // awaitedBeside returns the voters for which the cluster of state still waits after an earlier rebuild, unless they are
 // among members. They have no ids.
+//
+// It returns none if that cluster runs at no voter's address, as staging does. Its own member is a voter of
+// the result, which would therefore invite the others, although they belong to production; see [restored.Invited].
 func (r *rebuilding) awaitedBeside(members []*member.Member, state *Source) (awaited []*member.Member) {
 	i := slices.IndexFunc(r.sources, func(s *Source) bool { return sameCluster(s, state) && s.record.Predecessor != nil })
 	if i < 0 {
 		return nil
 	}
 	peerInfo := r.sources[i].asPeerInfo()
+	self := &member.Member{Name: r.Name, PeerURLs: r.PeerURLs}
+	var inPlace bool
 	for _, voter := range peerInfo.Predecessor.GetRebuild().GetVoters() {
-		listed := slices.ContainsFunc(members, func(m *member.Member) bool {
-			return overlap(m.PeerURLs, voter.PeerUrls) || m.Name == voter.Name && m.Name != defaultName
-		})
-		if !listed && voter.Name != r.Name && restored.Awaits(peerInfo, voter.PeerUrls) {
+		hasAddress := func(m *member.Member) bool { return overlap(m.PeerURLs, voter.PeerUrls) }
+		isVoter := func(m *member.Member) bool { return hasAddress(m) || m.Name == voter.Name && m.Name != defaultName }
+		inPlace = inPlace || slices.ContainsFunc(members, hasAddress)
+		if !slices.ContainsFunc(members, isVoter) && !isVoter(self) && restored.Awaits(peerInfo, voter.PeerUrls) {
 			awaited = append(awaited, &member.Member{Name: voter.Name, PeerURLs: voter.PeerUrls})
 		}
+	}
+	if !inPlace {
+		return nil
 	}
 	return awaited
 }
