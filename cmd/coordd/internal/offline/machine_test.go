@@ -207,6 +207,8 @@ func TestSettingsThatTheCommandsCannotSee(t *testing.T) {
 		{dir + `DAEMON_ARGS="--initial-advertise-peer-urls http://10.0.0.1:2380"`, "", "", "taking the flags in DAEMON_ARGS"},
 		{dir + `DAEMON_ARGS="--wal-dir $W"`, "", "--wal-dir has $W,", "taking the flags in DAEMON_ARGS"},
 		{dir + `DAEMON_ARGS="--wal-dir '/w'"`, "", "DAEMON_ARGS has flags", ""},
+		{dir + `DAEMON_ARGS="--wal-dir '/w'"`, "-- --name m1", "", "DAEMON_ARGS has flags"},
+		{dir + `DAEMON_ARGS="--wal-dir '/w'"`, "-- --wal-dir /w", "", ""},
 		{dir + `DAEMON_ARGS="--wal-dir /w"`, "-- --name m1", "", "taking the flags in DAEMON_ARGS"},
 		{dir + `DAEMON_ARGS="--name 'm 1'"`, "", "DAEMON_ARGS has flags", ""},
 		{dir + `DAEMON_ARGS="--wal-dir /w"`, "--wal-dir /w", "", ""},
@@ -234,6 +236,16 @@ func TestSettingsThatTheCommandsCannotSee(t *testing.T) {
 		if (warnings != "") != (row.warning != "") || !strings.Contains(warnings, row.warning) {
 			t.Errorf("%q with %q: got %q, want the warning %q", row.file, row.command, warnings, row.warning)
 		}
+	}
+}
+
+func TestKeyFileInDebiansVariable(t *testing.T) {
+	t.Chdir(t.TempDir())
+	putFile(t, "f", "ETCD_DATA_DIR=/d\nCOORDD_BACKUP_URL=/a\nDAEMON_ARGS=\"--backup-identity-file /key\"")
+	c, _, err := seenByCommand(t, t.TempDir(), "--env-file f")
+	must.OK(t, err)
+	if c.Archive.IdentityFile != "/key" {
+		t.Errorf("the identity file is %q", c.Archive.IdentityFile)
 	}
 }
 

@@ -95,17 +95,20 @@ func (in invocation) withFlagsInVariables(cmd *cobra.Command, c *embed.Config, o
 		}
 		with, err := invocation{args: slices.Concat(words, in.args), environ: in.environ}.load()
 		problem := name + " has flags that this command does not read"
+		changes := err != nil || !maps.Equal(usedSettings(cmd, with.Config), usedSettings(cmd, c))
 		switch {
-		case err == nil && maps.Equal(usedSettings(cmd, with.Config), usedSettings(cmd, c)):
-		case !passed && err == nil:
-			terminal.Warn(cmd, problem+": "+step)
-		case !passed:
-		case err == nil && !strings.ContainsAny(value, `"'\`):
-			terminal.Warn(cmd, "taking the flags in "+name+", which Debian's unit for etcd passes to the member")
+		case passed && err == nil && !strings.ContainsAny(value, `"'\`):
+			// The commands also use settings that are not compared, such as the files with keys.
 			settings = with.Config
-		// Words with quotes or variables cannot be compared, so flags after -- are taken for them.
-		case len(flags) == 0:
+			if changes {
+				terminal.Warn(cmd, "taking the flags in "+name+", which Debian's unit for etcd passes to the member")
+			}
+		case !changes:
+		// Words with quotes or variables cannot be compared, so the flags after -- may stand for them.
+		case passed && len(flags) == 0:
 			return nil, exit.Advise(exit.Errorf(exit.Arguments, "%s", problem), step+"; otherwise remove that variable")
+		case passed || err == nil:
+			terminal.Warn(cmd, problem+": "+step)
 		}
 	}
 	return settings, nil
