@@ -126,9 +126,11 @@ func (r *rebuilding) askPeers(ctx context.Context) error {
 	peers, err := m.askAll(ctx, sources)
 	for _, p := range peers {
 		if r.isBystander(p, r.own) {
-			r.passOverSnapshotsOf(p)
+			// Only its running member shows that these snapshots are those of a copy.
+			r.passOverSnapshots(p.belongsTo)
 		}
 	}
+	r.checkGuess(peers)
 	original, _ := r.chooseOriginal() // decide returns the refusal
 	r.peers = slices.DeleteFunc(peers, func(p peer) bool {
 		// The settings may have an address of the source that its data lack.
@@ -138,14 +140,13 @@ func (r *rebuilding) askPeers(ctx context.Context) error {
 	return err
 }
 
-// passOverSnapshotsOf takes the scheduled snapshots of a copy from the sources, unless they have been chosen. Only its
-// running member shows that they are those of a copy.
-func (r *rebuilding) passOverSnapshotsOf(p peer) {
+// passOverSnapshots takes the scheduled snapshots that match from the sources, unless they have been chosen.
+func (r *rebuilding) passOverSnapshots(matches func(*Source) bool) {
 	if r.plan.Chosen != nil {
 		return
 	}
 	r.sources = slices.DeleteFunc(r.sources, func(s *Source) bool {
-		passed := s.scheduled && s != r.explicit && p.belongsTo(s)
+		passed := s.scheduled && s != r.explicit && matches(s)
 		if passed {
 			s.close()
 			r.plan.PassedOver.Neighbours = append(r.plan.PassedOver.Neighbours, s.Path)

@@ -95,6 +95,21 @@ func (r *rebuilding) addSnapshots(ctx context.Context) error {
 	return r.withNeighbours(ctx, err, added)
 }
 
+// checkGuess passes over the snapshots that only the member's name has made sources, if the running members in the
+// settings have the data of another cluster.
+func (r *rebuilding) checkGuess(peers []peer) {
+	survivors := slices.DeleteFunc(slices.Clone(peers), func(p peer) bool {
+		return !p.listed || p.waits || p.peerInfo.GetOrigin() == 0 || p.peerInfo.Unused || r.isBystander(p, r.own)
+	})
+	if !r.moved || r.copies || len(survivors) == 0 {
+		return
+	}
+	r.passOverSnapshots(func(s *Source) bool {
+		related := func(p peer) bool { return p.belongsTo(s) || p.replaces(s) }
+		return s.Problem == "" && !slices.ContainsFunc(survivors, related)
+	})
+}
+
 // addUnreadable adds a source for a snapshot, or for a directory of them, that cannot be read.
 func (r *rebuilding) addUnreadable(path string, err error) *Source {
 	s := &Source{Kind: Snapshot, Path: path}
@@ -219,8 +234,12 @@ func (m *Machine) sortOut(files, sources, timelines []*Source) (found sorted) {
 		found.moved = len(elsewhere) > 0
 	}
 	known := slices.Concat(sources, found.own)
-	// A cluster at the address of another member may be a copy for tests.
-	heirs := slices.DeleteFunc(slices.Clone(elsewhere), func(s *Source) bool { return !m.listedIn(s) })
+	heirs := slices.DeleteFunc(slices.Concat(found.own, elsewhere), func(s *Source) bool {
+		// A directory or the archive has a record of the predecessor, which goes before the revision clock.
+		recorded := slices.ContainsFunc(sources, func(o *Source) bool { return o.Kind != Snapshot && sameCluster(o, s) })
+		// A cluster at the address of another member may be a copy for tests.
+		return recorded || !m.listedIn(s)
+	})
 	for _, s := range elsewhere {
 		if replaced(s, known) || slices.ContainsFunc(heirs, s.endedBefore) {
 			found.replaced = append(found.replaced, s)

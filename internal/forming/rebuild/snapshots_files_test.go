@@ -79,6 +79,33 @@ func TestOwnSnapshotAtANewAddress(t *testing.T) {
 	}
 }
 
+// A surviving member shows the cluster of this machine, so a snapshot that only has the right name is a neighbour's.
+func TestSurvivorGoesBeforeTheName(t *testing.T) {
+	backups := t.TempDir()
+	d, s := stoppedMember(t)
+	saved := saveAs(t, d, backups, 2030, "m1")
+	for name, c := range map[string]struct {
+		origin uint64
+		unused bool
+		use    string
+		want   Guard
+	}{
+		"other cluster": {origin: s.Origin + 1, want: guardNoData},
+		"same cluster":  {origin: s.Origin},
+		"began empty":   {origin: s.Origin + 1, unused: true},
+		"chosen":        {origin: s.Origin + 1, use: saved},
+	} {
+		info := survivor(2, 1, false).peerInfo
+		info.Origin, info.Unused = c.origin, c.unused
+		m := machineAt(datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}, info)
+		m.Name, m.PeerURLs = "m1", []string{"http://replacement:2380"}
+		_, err := Rebuild(t.Context(), m, Options{BackupDir: backups, Use: c.use, DryRun: true})
+		if guardOf(err) != c.want || (err != nil) != strings.Contains(fmt.Sprint(err), "--use "+saved) {
+			t.Errorf("%s: got %v, want %q", name, err, c.want)
+		}
+	}
+}
+
 // fullDisk is a file system with little room.
 type fullDisk struct{ vfs.FS }
 

@@ -171,6 +171,19 @@ func TestUnseenSnapshotOfThePredecessorStaysASource(t *testing.T) {
 	}
 }
 
+// A snapshot from --from has no record either, so the revision clock still decides.
+func TestNamedSnapshotKeepsThePredecessorReplaced(t *testing.T) {
+	const here = "m1@one"
+	old := scheduled("m1-1-20270101T000000Z-9.db", 1, "111", here)
+	heir := scheduled("m1-2-20270103T000000Z-1.db", 2, "1", here)
+	heir.Revision = apply.ShortClock.At(time.Date(2027, 1, 2, 0, 0, 0, 0, time.UTC))
+	m := Machine{Name: "m1", PeerURLs: []string{"http://one:2380"}}
+	found := m.sortOut([]*Source{old, heir}, []*Source{scheduled("manual.db", 2, "11", here)}, nil)
+	if len(found.replaced) != 1 || found.replaced[0] != old {
+		t.Errorf("the sources are %v, and %v count as replaced", found.own, found.replaced)
+	}
+}
+
 // The damage of a snapshot's rows shows only when it is verified.
 func TestDamagedSnapshotOffersThePreviousOne(t *testing.T) {
 	const here = "m1@one"
