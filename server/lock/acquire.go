@@ -35,6 +35,8 @@ type request struct {
 	waiting func(k *ownerKey, ahead int64) error
 	// stays, if not nil, is called after an error. It reports whether the owner key must stay in the queue.
 	stays func(k *ownerKey) bool
+	// lost, if not nil, is called before errs.ErrSessionExpired is returned, and before the call revokes its session.
+	lost func(k *ownerKey)
 }
 
 // acquire enqueues an owner key and waits until it is a holder. It returns the key and a time
@@ -76,6 +78,9 @@ func (s *Service) enqueueAndWait(ctx context.Context, r *request, k *ownerKey) (
 	defer func() {
 		if errors.Is(err, errs.ErrSessionExpired) && s.isDeleted(k) {
 			k.deleted = true // nothing to clean up, and this member may have no leader for it
+		}
+		if errors.Is(err, errs.ErrSessionExpired) && r.lost != nil {
+			r.lost(k)
 		}
 		switch {
 		case err == nil:

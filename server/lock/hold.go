@@ -85,13 +85,17 @@ func (s *Service) Hold(
 		k.named = k.named || err == nil
 		return err
 	}
+	var reason coorddpb.HoldReason
+	req.lost = func(k *ownerKey) {
+		h.key = ownerKey{lease: k.lease, session: k.session}
+		reason = h.lossReason(ctx, update{})
+	}
 	k, expires, err := s.acquire(ctx, req)
 	switch {
 	case errors.Is(err, errBusy):
 		return h.sendLost(0, coorddpb.HoldReason_HOLD_REASON_BUSY)
 	case errors.Is(err, errs.ErrSessionExpired):
-		h.key.lease = req.lease
-		return h.sendLost(0, h.deletionReason(auth.AsMember(ctx)))
+		return h.sendLost(0, reason)
 	case err != nil:
 		return err
 	}
@@ -308,13 +312,15 @@ func (h *holdStream) sendLost(rev int64, reason coorddpb.HoldReason) error {
 
 // lossReason returns the reason for an update that says that the owner key was deleted.
 func (h *holdStream) lossReason(ctx context.Context, u update) coorddpb.HoldReason {
-	switch n := h.key.session; {
-	case u.replaced:
+	if u.replaced {
 		return coorddpb.HoldReason_HOLD_REASON_REPLACED
-	case n != nil && n.wasUnlocked():
+	}
+	reason := h.deletionReason(auth.AsMember(ctx))
+	// Unlock marks the session before it revokes the lease, and may do both during the question.
+	if n := h.key.session; n != nil && n.wasUnlocked() {
 		return coorddpb.HoldReason_HOLD_REASON_UNLOCKED
 	}
-	return h.deletionReason(auth.AsMember(ctx))
+	return reason
 }
 
 // deletionReason returns UNLOCKED if the lease still exists. It returns LEASE_ENDED otherwise, and

@@ -255,12 +255,14 @@ func TestWhyAWaiterIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := one(t)
 		m.mustLock(ask1("l", m.lease(600)))
-		request := &coorddpb.HoldRequest{Name: []byte("l"), Lease: m.lease(600)}
-		s := m.hold(request)
-		m.mustUnlock(&lockpb.LockResponse{Key: s.want(t, waiting, none).Key})
-		s.want(t, lost, coorddpb.HoldReason_HOLD_REASON_UNLOCKED)
-		s = m.hold(request)
-		m.revoke(s.want(t, waiting, none).Lease)
-		s.want(t, lost, coorddpb.HoldReason_HOLD_REASON_LEASE_ENDED)
+		for _, lease := range []int64{m.lease(600), 0} {
+			request := &coorddpb.HoldRequest{Name: []byte("l"), Lease: lease}
+			s := m.hold(request)
+			m.mustUnlock(&lockpb.LockResponse{Key: s.want(t, waiting, none).Key})
+			s.want(t, lost, coorddpb.HoldReason_HOLD_REASON_UNLOCKED)
+			s = m.hold(request)
+			m.revoke(s.want(t, waiting, none).Lease)
+			s.want(t, lost, coorddpb.HoldReason_HOLD_REASON_LEASE_ENDED)
+		}
 	})
 }
