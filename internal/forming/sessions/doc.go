@@ -6,9 +6,9 @@
 //
 // # Terms
 //
-//   - Session: a granted lease with a TTL of at most ten minutes, or one that has an owner key of a lock or an
+//   - Session: a granted lease with a TTL of at most ten minutes, or any lease that has an owner key of a lock or an
 //     election. Longer leases mostly have data, and their programs do not expect them to end. The lease of a put with a
-//     TTL is no session either.
+//     TTL is treated like them.
 //   - Stand-in: the lease that takes over the keys of a session. It has the same TTL, name and owner, and an id that no
 //     client knows. So nobody renews it, and it expires one whole TTL after the start of the new cluster.
 //

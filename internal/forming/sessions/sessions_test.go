@@ -261,6 +261,21 @@ func TestGuard(t *testing.T) {
 	}
 }
 
+// A waiter with the lease of a put with a TTL stays behind the holder, and the key of that put stays as it is.
+func TestLockWithLeaseOfPut(t *testing.T) {
+	d := newData(t, member.MaxLevel)
+	d.putWithTTL("cached", "text")
+	cached := d.keys()[0]
+	d.grant(0xa, 10)
+	d.put("l/a", "holder", 0xa)
+	d.put(fmt.Sprintf("l/%x", cached.Lease), "waiter", cached.Lease)
+	d.end(Options{Now: now})
+	keys := d.keys()
+	if len(keys) != 3 || keys[0].String() != cached.String() || string(keys[1].Value) != "holder" || keys[2].Lease == cached.Lease {
+		t.Errorf("the keys are %v", keys)
+	}
+}
+
 // The start has the digits that the end of the sessions has chosen, and is not ahead of the clock without need.
 func TestRevisionAtStart(t *testing.T) {
 	short, long, later := apply.ShortClock.At(now), apply.LongClock.At(now), now.Add(time.Hour)

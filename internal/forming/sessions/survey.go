@@ -86,7 +86,7 @@ func fateOf(t *lease.Table, l lease.Lease) fate {
 	keys := t.Keys(l.ID)
 	switch {
 	case t.Details(l.ID).Implicit:
-		return fate{Lease: l, kept: keys}
+		// It has data, like a long lease.
 	case isShort(l):
 		return fate{Lease: l, session: true, moved: keys}
 	}

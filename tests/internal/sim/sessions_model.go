@@ -52,10 +52,7 @@ func (m stage) keysOf(id int64) []string {
 // fate returns the keys of a lease that move to a new id, the oldest first, and whether the old id stays.
 func (m stage) fate(id int64) (moved []string, stays bool) {
 	l, keys := m.stored[id], m.keysOf(id)
-	if l.Implicit {
-		return nil, true
-	}
-	if l.ttl <= longestSession {
+	if !l.Implicit && l.ttl <= longestSession {
 		return keys, false
 	}
 	moved = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !isLockKey(key, id) })
