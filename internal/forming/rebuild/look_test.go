@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/layout"
@@ -37,5 +38,15 @@ func TestOrderHasTheAddressOfAReplica(t *testing.T) {
 		if got := must.Get(order.Parse(plan.Order))(t); got.Address != want {
 			t.Errorf("replica %t: got %s", replica, plan.Order)
 		}
+	}
+}
+
+func TestPreviewHasTheSessionsWhileTheClusterServes(t *testing.T) {
+	d, s := stoppedMember(t)
+	m := machineAt(datadir.Dir{Root: t.TempDir()}, &peerpb.InfoResponse{ClusterId: uint64(s.cluster), Origin: s.Origin, Leader: 1})
+	m.PeerURLs = []string{"http://here:2380"}
+	plan, err := Rebuild(t.Context(), m, Options{DryRun: true, Use: d.Data()})
+	if guardOf(err) != guardServes || plan.Order == "" || plan.Sessions == nil {
+		t.Errorf("got the order %q, the sessions %v, and %v", plan.Order, plan.Sessions, err)
 	}
 }

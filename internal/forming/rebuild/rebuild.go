@@ -280,6 +280,7 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 		r.plan.Preview = r.DryRun && refused && refusal.Guard == guardServes && (r.byChoice() || r.copies) && chosen.Problem == ""
 	}
 	if r.plan.Preview {
+		r.previewSessions(ctx, chosen.stored())
 		return errors.Join(err, r.offerOrder(ctx, chosen, swap))
 	}
 	if err != nil {
