@@ -85,7 +85,7 @@ func (s *Service) Hold(
 		k.named = k.named || err == nil
 		return err
 	}
-	var reason coorddpb.HoldReason
+	reason := coorddpb.HoldReason_HOLD_REASON_LEASE_ENDED
 	req.lost = func(k *ownerKey) {
 		h.key = ownerKey{lease: k.lease, session: k.session}
 		reason = h.lossReason(ctx, update{})
