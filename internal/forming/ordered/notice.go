@@ -108,6 +108,10 @@ func logRebuild(lg *zap.Logger, p *rebuild.Plan) {
 		zap.Strings("unseen-members", p.Unseen),
 		zap.Strings("old-files", p.Kept),
 		zap.Reflect("sessions", p.Sessions))
+	if p.Moved {
+		lg.Warn("this member has another address in the snapshot from which it has rebuilt",
+			zap.String("next-step", "if several clusters share --backup-dir, check that the snapshot is one of yours"))
+	}
 	logRights(lg, p.Rights)
 }
 

@@ -378,7 +378,7 @@ func (r *rebuilding) describe(chosen, state *Source) {
 	}
 	r.plan.Others = nil
 	for _, m := range r.formerMembers(state) {
-		if !overlap(m.PeerURLs, r.PeerURLs) && m.ID != r.own.id {
+		if !overlap(m.PeerURLs, r.PeerURLs) && (m.ID == 0 || m.ID != r.own.id) {
 			r.plan.Others = append(r.plan.Others, labelOf(m))
 		}
 	}
