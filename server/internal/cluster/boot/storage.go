@@ -66,6 +66,9 @@ func (s *Storage) reopen(cfg Config) (err error) {
 				"The disk has lost writes, or the file is a copy",
 			cfg.Dir.Data(), pos.Index, cfg.Dir.WALDir(), rec.Start.Index)}
 	}
+	if pos.Index == raftnode.FoundingIndex { // a command may have restored the data
+		s.warnOfClock(cfg)
+	}
 	if rec.Start.Index == 0 && len(rec.Entries) == 0 && pos.Index == 1 { // the first start was interrupted
 		s.Start = raftnode.Bootstrap(s.Machine.Members.ConfState().Voters)
 		return datadir.Begin(s.Log, s.Start)
