@@ -199,9 +199,6 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 	r.here = r.PeerURLs
 	r.plan.NameUnknown = r.own.Running && !named
 	before, unused := readReceipt(r.Dir, r.own)
-	// Only a command that names its source can replace an unused result.
-	namesSource := r.Use != "" || r.pointInTime || r.Undo
-	redo := unused && namesSource && before.misdated(r.own.Profile().Rebuilt, r.Now())
 	if unused {
 		r.own = before.unusedResult(r.own)
 		r.sources[0] = r.own
@@ -214,7 +211,7 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 		// The name is in the locked data file.
 		return checkStopped(r.own, nil, nil)
 	case r.skips():
-	case unused && before.Request == r.request() && !redo:
+	case unused && before.Request == r.request():
 		// The result tells the operator to start the member, which is wrong if another cluster has started meanwhile.
 		if err := r.askAgain(ctx, before); err != nil {
 			return err
@@ -230,7 +227,7 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 		r.replaced = before.Replaced
 		r.unusedUndo = before.Undo
 	case before != nil:
-		r.repeated = before.Request == r.request() && namesSource
+		r.repeated = before.Request == r.request() && (r.Use != "" || r.pointInTime || r.Undo)
 	}
 	// A damaged record blocks the start of its member, and a rebuild is one way out.
 	if seed, _ := restored.ReadSeed(r.Dir.FS, r.Dir.Member()); seed.Rejoin != nil {

@@ -8,14 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"time"
 	"unicode/utf8"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/statefile"
-	"github.com/coordd/coordd/internal/tables/timeline"
 )
 
 // receiptFile is the name of the receipt in the directory of a rebuilt member.
@@ -68,20 +65,6 @@ func readReceipt(d datadir.Dir, own *Source) (_ *receipt, unused bool) {
 	r.Request = cmp.Or(string(r.RawRequest), r.Request)
 	// A member gets its origin with its first entries.
 	return &r, own.Origin == 0 && own.Problem == "" && !own.damagedWAL && !own.Running
-}
-
-// misdated reports whether the clock seems to have been corrected since the rebuild, whose time is given. The date of
-// the new cluster and the revisions of its stand-ins follow from that time.
-func (r *receipt) misdated(rebuilt, now time.Time) bool {
-	if rebuilt.IsZero() {
-		return false
-	}
-	var newest time.Time
-	for _, s := range r.Plan.Sources {
-		newest = archive.Later(newest, s.Time)
-	}
-	fits := func(stored, clock time.Time) bool { return timeline.Doubt(stored, clock, timeline.RestorePause) == nil }
-	return !fits(rebuilt, now) || !fits(newest, rebuilt) && fits(newest, now)
 }
 
 // unusedResult describes the directory of a rebuilt member that has never served. It belongs to no cluster yet, so it

@@ -28,10 +28,8 @@ func warnOfClock(cmd *cobra.Command, newest time.Time) {
 	cmd.SetContext(context.WithValue(cmd.Context(), clockDoubted{}, true))
 	terminal.Note(cmd, "Warning: %v, the newest one in these data.\n"+
 		"If this machine's clock is wrong, correct it before you rebuild, and before you start a restored member:\n"+
-		"revisions and fencing tokens follow from it. If a rebuild has finished, but its member has not started, rebuild\n"+
-		"again, and name its source with --use. Also repeat a command that has a relative time in --at.\n"+
-		"If its member has started, do not rebuild again from that source, or you lose the writes since then.\n"+
-		"Check the revision instead (docs/guarantees.md#how-the-revision-clock-counts).", doubt)
+		"revisions and fencing tokens follow from it. It also decides what a relative time in --at means.\n"+
+		"If it is too late for that, check the new revision (docs/guarantees.md#how-the-revision-clock-counts).", doubt)
 }
 
 // warnOfClockInSources is like warnOfClock, for all sources of a rebuild.

@@ -45,7 +45,7 @@ func TestWarningOfTheClock(t *testing.T) {
 			if got := out.String(); !strings.Contains(got, want) || strings.Count(got, "Warning") != min(len(want), 1) {
 				t.Errorf("%s of %v ago: got %q, want %q", source, age, got, want)
 			}
-			if got := out.String(); want != "" && !strings.Contains(got, "If its member has started, do not rebuild again") {
+			if got := out.String(); strings.Contains(got, "again") {
 				t.Errorf("the advice gives up the writes of a member that has served: %q", got)
 			}
 		}
