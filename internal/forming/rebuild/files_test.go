@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -256,6 +257,14 @@ func TestWALInTheDataDirectory(t *testing.T) {
 	putEmbedded(t, d)
 	_, err := Rebuild(t.Context(), machineAt(d, nil), Options{Force: true})
 	if err == nil || !strings.Contains(err.Error(), "--wal-dir") || putEmbedded(t, d) != 2 {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestMissingSourceIsNoObjectOfTheArchive(t *testing.T) {
+	d, _ := stoppedMember(t)
+	_, err := Rebuild(t.Context(), machineAt(d, nil), Options{Use: filepath.Join(t.TempDir(), "missing.db")})
+	if err == nil || archive.Vanished(err) || !strings.Contains(err.Error(), "correct the path") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -58,6 +58,10 @@ func (r *rebuilding) listSources(ctx context.Context) (err error) {
 func (r *rebuilding) addPath(ctx context.Context, d datadir.Dir) (*Source, error) {
 	d.Root = absolute(d.Root)
 	info, err := os.Stat(d.Root)
+	if errors.Is(err, os.ErrNotExist) {
+		// Callers would take the wrapped error for that of an object in the archive.
+		return nil, fmt.Errorf("cannot read a source: %v: correct the path, or mount its volume", err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot read a source: %w", err)
 	}
