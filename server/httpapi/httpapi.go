@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"path"
 	"strings"
 	"time"
 
@@ -119,8 +120,8 @@ func (a *API) Handler() http.Handler {
 		mux.HandleFunc("/v2/", refuseV2)
 		mux.HandleFunc("/v2", refuseV2) // instead of a redirect
 	}
-	for path, h := range a.cfg.Handlers {
-		mux.Handle(path, h)
+	for pattern, h := range a.cfg.Handlers {
+		mux.Handle(pattern, h)
 	}
 	if !hasRoot && a.cfg.Handlers["/console/"] != nil {
 		mux.HandleFunc("/{$}", toConsole)
@@ -154,12 +155,31 @@ func (a *API) withGateway(next http.Handler) http.Handler {
 	if a.cfg.Gateway == nil {
 		return next
 	}
+	return splitAPI(a.cfg.Gateway, next)
+}
+
+// splitAPI returns a handler that passes the paths of the API to gw, and all others to next.
+//
+// It redirects a path such as //v1/kv/KEY, which comes from a base URL that ends with a slash. The redirect of a mux
+// would lead to another key, because it cleans the whole path, and encodes it twice.
+func splitAPI(gw, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if gateway.Serves(r.URL.Path) {
-			a.cfg.Gateway.ServeHTTP(w, r)
+			gw.ServeHTTP(w, r)
 			return
 		}
-		next.ServeHTTP(w, r)
+		version, key, found := strings.Cut(r.URL.EscapedPath(), "/kv/")
+		if !found || path.Clean(version) != "/v1" {
+			next.ServeHTTP(w, r)
+			return
+		}
+		// A client would resolve . and .. in the key.
+		target := strings.ReplaceAll("/v1/kv/"+key, "/.", "/%2E")
+		if r.URL.RawQuery != "" {
+			target += "?" + r.URL.RawQuery
+		}
+		w.Header().Set("Location", target) // http.Redirect would clean the path, too
+		w.WriteHeader(http.StatusTemporaryRedirect)
 	})
 }
 

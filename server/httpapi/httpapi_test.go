@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strconv"
 	"strings"
 	"testing"
@@ -238,6 +239,30 @@ func TestPathsWithoutMember(t *testing.T) {
 	} {
 		if resp := ask(w.Handler(), "GET", path); resp.StatusCode != code {
 			t.Errorf("%s: got %s, want %d", path, resp.Status, code)
+		}
+	}
+}
+
+// A base URL that ends with a slash leads to a redirect, which must not change the key.
+func TestRedirectKeepsKey(t *testing.T) {
+	waiting, err := NewWaiting(Config{Gatherer: prometheus.NewRegistry()}, func() string { return "it waits" })
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, h := range []http.Handler{failingAPI(t, failing{}, rpcpb.AlarmType_NONE), waiting.Handler()} {
+		for _, prefix := range []string{"http://m1//v1/kv/", "http://m1/v1//kv/"} {
+			for text, key := range map[string]string{
+				"": "", "a/b": "a/b", "/app/": "/app/", "a//b": "a//b", "caf%C3%A9%20%23": "café #", "a/../": "a/../",
+				"..": "..", "a/kv/b": "a/kv/b",
+			} {
+				resp := ask(h, http.MethodDelete, prefix+text+"?prefix")
+				// The location is resolved as a client does it.
+				to, err := (&url.URL{Path: "/"}).Parse(resp.Header.Get("Location"))
+				if err != nil || resp.StatusCode != http.StatusTemporaryRedirect ||
+					to.Path != "/v1/kv/"+key || to.RawQuery != "prefix" {
+					t.Errorf("%s%s: got %s to %v, %v", prefix, text, resp.Status, to, err)
+				}
+			}
 		}
 	}
 }

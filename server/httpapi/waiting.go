@@ -52,15 +52,11 @@ func (a *Waiting) Handler() http.Handler {
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, a.reason(), http.StatusServiceUnavailable)
 	})
-	refuse := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if gateway.Serves(r.URL.Path) {
-			gateway.Refuse(w, status.Error(codes.Unavailable, a.reason()))
-			return
-		}
-		mux.ServeHTTP(w, r)
+	refuse := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		gateway.Refuse(w, status.Error(codes.Unavailable, a.reason()))
 	})
 	noAlarm := func(rpcpb.AlarmType) bool { return false }
-	return newAccess(a.api.cfg.HostWhitelist, a.api.cfg.CORS, withPatroni(refuse, noAlarm))
+	return newAccess(a.api.cfg.HostWhitelist, a.api.cfg.CORS, withPatroni(splitAPI(refuse, mux), noAlarm))
 }
 
 // MetricsHandler returns the handler for listeners of --listen-metrics-urls.
