@@ -157,6 +157,7 @@ func TestDoubtfulSettingsOfBackups(t *testing.T) {
 	for text, want := range map[string]string{
 		urlKey + "backup-recipients:": "encrypts nothing", urlVariable + "COORDD_BACKUP_RECIPIENTS=": "encrypts nothing",
 		urlFlag + "--backup-retention=6m": "write months as days",
+		"--backup-url=file:///a#2":        "write # as %23",
 	} {
 		l, err := loadText(t, text)
 		wantNoError(t, err, text)

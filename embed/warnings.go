@@ -5,9 +5,12 @@ package embed
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/backup/archive"
 )
 
 // maxTestedQuota is the quota that docs/install.md#sizing plans for the most data that were measured under load, 20 GB.
@@ -36,6 +39,10 @@ func (c *Config) warnings() (all remarks) {
 	if r := c.Archive.Retention; c.Archive.URL != "" && 0 < r && r < time.Hour {
 		all.add(warn("--backup-retention", fmt.Sprintf("--backup-retention is only %v, and older states are deleted: "+
 			"m stands for minutes, so write months as days, as in 90d", r)))
+	}
+	if u := c.Archive.URL; !archive.IsPath(u) && strings.Contains(u, "#") {
+		all.add(warn("--backup-url", "--backup-url is a URL, so # and the text after it are ignored: "+
+			"remove them, or write # as %23 if it is part of the name"))
 	}
 	if c.QuotaBytes > maxTestedQuota {
 		all.add(warn("--quota-backend-bytes",
