@@ -56,6 +56,10 @@ func newMemberAdd(s *settings) *cobra.Command {
 				if !learner && !replica {
 					defer noteSettings(p, before, r.Members, r.Member.GetID())
 				}
+				if strings.ContainsAny(args[0], "=,") {
+					p.Note("Warning: a member cannot start with a comma or an equals sign in its name. " +
+						"Choose another name in ETCD_NAME and ETCD_INITIAL_CLUSTER; you need not add the member again.")
+				}
 				return p.Show(memberAddView(r, args[0], learner, s.Hex))
 			})
 		},

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -153,8 +154,9 @@ func (o *SourceFlags) replay(cmd *cobra.Command, url, path string) error {
 	}
 	a, plan, err := o.archive.Choose(cmd, url, o.at, o.revision)
 	if errors.Is(err, archive.ErrEmpty) && archive.IsPath(url) {
-		if members, _ := filepath.Glob(filepath.Join(url, "*", layout.Member)); len(members) > 0 {
-			return fmt.Errorf("%s is no archive: name the directory of one member, such as %s", url, filepath.Dir(members[0]))
+		if members, _ := fs.Glob(os.DirFS(url), "*/"+layout.Member); len(members) > 0 {
+			return fmt.Errorf("%s is no archive: name the directory of one member, such as %s",
+				url, filepath.Join(url, filepath.Dir(members[0])))
 		}
 	}
 	if err != nil {
