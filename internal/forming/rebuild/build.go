@@ -84,6 +84,7 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	}
 	done := receipt{
 		Request:   r.request(),
+		Used:      stamp(r.Dir, r.Use),
 		Replaced:  replacedFiles(r.replaced, r.plan.Kept),
 		Undo:      r.Undo,
 		Plan:      r.plan,

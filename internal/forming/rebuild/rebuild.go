@@ -211,7 +211,7 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 		// The name is in the locked data file.
 		return checkStopped(r.own, nil, nil)
 	case r.skips():
-	case unused && before.Request == r.request():
+	case unused && before.Request == r.request() && before.fits(r.Dir, r.Use):
 		// The result tells the operator to start the member, which is wrong if another cluster has started meanwhile.
 		if err := r.askAgain(ctx, before); err != nil {
 			return err

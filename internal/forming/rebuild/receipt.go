@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"unicode/utf8"
 
@@ -24,6 +25,8 @@ type receipt struct {
 	Request string `json:"request"`
 	// RawRequest is the result of [rawIfInvalid] for Request. MarshalJSON sets it.
 	RawRequest []byte `json:"raw_request,omitempty"`
+	// Used is the result of [stamp] for Options.Use. Release 0.8 does not store it.
+	Used string `json:"used,omitempty"`
 	// Replaced has the last files with which a member has run on this machine, or is empty.
 	Replaced string `json:"replaced,omitempty"`
 	// Undo is set if the rebuild was an undo.
@@ -31,6 +34,28 @@ type receipt struct {
 	Plan Plan `json:"plan"`
 	// LastWrite is the index after which the source had no write of a client, or 0 if that is unknown.
 	LastWrite uint64 `json:"last_write,omitempty"`
+}
+
+// stamp returns a text that changes if a value of Options.Use comes to name another source: in another working
+// directory, or after the file was replaced. It returns "" if the value is no existing path.
+func stamp(d datadir.Dir, use string) string {
+	info, err := os.Stat(use)
+	if err != nil || use == string(Archive) || use == string(Snapshot) {
+		return ""
+	}
+	// The rebuild itself may change a directory, and it replaces the data file in d.
+	own, err := os.Stat(d.Data())
+	if !info.Mode().IsRegular() || err == nil && os.SameFile(info, own) {
+		return fmt.Sprintf("%q", absolute(use))
+	}
+	return fmt.Sprintf("%q %d %d", absolute(use), info.Size(), info.ModTime().UnixNano())
+}
+
+// fits reports whether a value of Options.Use may still name the source of the rebuild. A source that was deleted since
+// fits.
+func (r receipt) fits(d datadir.Dir, use string) bool {
+	now := stamp(d, use)
+	return r.Used == "" || now == "" || now == r.Used
 }
 
 // rawIfInvalid returns the bytes of a text with invalid UTF-8, which a string in JSON would lose, and otherwise nil.

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/client"
@@ -280,4 +281,41 @@ func TestRepeatedCommandWithInvalidUTF8(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	})
+}
+
+// Before the start of the member, the same words are another command if they name another source.
+func TestRepeatedCommandWithAnotherSource(t *testing.T) {
+	d, _ := stoppedMember(t)
+	first, second := t.TempDir(), t.TempDir()
+	for _, dir := range []string{first, second} {
+		must.OK(t, os.CopyFS(filepath.Join(dir, "copy"), os.DirFS(d.Root)))
+		putEmbedded(t, d)
+	}
+	want := func(use string, outcome Outcome) {
+		t.Helper()
+		if got := must.Get(Rebuild(t.Context(), machineAt(d, nil), Options{Use: use}))(t); got.Outcome != outcome {
+			t.Fatalf("%s: got %s, want %s", use, got.Outcome, outcome)
+		}
+	}
+	for _, dir := range []string{first, second} {
+		t.Chdir(dir)
+		want("copy", Done)
+		want("copy", AlreadyDone)
+	}
+	file := filepath.Join(t.TempDir(), "backup.db")
+	for i, dir := range []string{first, second} {
+		data := must.Get(os.ReadFile(filepath.Join(dir, "copy", layout.Member, layout.Snap, layout.Data)))(t)
+		must.OK(t, os.WriteFile(file, data, 0o600))
+		must.OK(t, os.Chtimes(file, time.Time{}, time.Unix(int64(i+1), 0)))
+		want(file, Done)
+		want(file, AlreadyDone)
+	}
+	must.OK(t, os.Remove(file))
+	want(file, AlreadyDone)
+
+	// The rebuild replaces the member's own data file, which stays the same source.
+	d, _ = stoppedMember(t)
+	file = d.Data()
+	want(file, Done)
+	want(file, AlreadyDone)
 }
