@@ -51,6 +51,14 @@ func TestOrderInManifest(t *testing.T) {
 			if got := string(must.Get(os.ReadFile(file))(t)); got != manifest {
 				t.Errorf("without the order, the manifest is:\n%s", got)
 			}
+			// The last value of a flag counts, so an earlier order must not stay.
+			last := command[strings.LastIndex(command[:len(command)-1], "\n")+1:]
+			must.OK(t, os.WriteFile(file, []byte(manifest+strings.Replace(last, "--wal-dir=/w", "--rebuild=earlier", 1)), 0o600))
+			run(1)
+			run(1)
+			if got := run(0); len(got) != len(flags)+1 || !slices.Contains(got, "--rebuild="+order) {
+				t.Errorf("after an earlier order, the member gets the flags %q", got)
+			}
 		})
 	}
 }
