@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// logBufferSize is the maximum number of bytes of the text log that wait for an output.
+	// logBufferSize is the maximum number of bytes of the text log that wait for an output. The
+	// longest line does not count, so no line is dropped only because of its length.
 	logBufferSize = 1 << 20
 	// logFlushTime is the maximum time that closing the log waits for an output.
 	logFlushTime = 3 * time.Second
@@ -31,6 +32,7 @@ type logBuffer struct {
 
 	mu      sync.Mutex      // guards the fields below
 	lines   []byte          // whole lines that run has not taken yet
+	longest int             // length of the longest of these lines
 	dropped int             // lines dropped since run last took lines
 	flushed []chan struct{} // closed when run has written the lines before them
 	closed  bool
@@ -50,12 +52,14 @@ func newLogBuffer(out io.Writer, report func(dropped int) []byte) *logBuffer {
 // Write adds a line to the buffer, or drops it. It never blocks or fails.
 func (b *logBuffer) Write(line []byte) (int, error) {
 	b.mu.Lock()
+	longest := max(b.longest, len(line))
 	// After a dropped line, all lines are dropped until run takes the buffer. So there is one gap,
 	// and not several.
-	if b.dropped > 0 || len(b.lines)+len(line) > logBufferSize {
+	if b.dropped > 0 || len(b.lines)+len(line)-longest > logBufferSize {
 		b.dropped++
 	} else {
 		b.lines = append(b.lines, line...)
+		b.longest = longest
 	}
 	b.mu.Unlock()
 	b.notify()
@@ -103,6 +107,7 @@ func (b *logBuffer) run() {
 		b.mu.Lock()
 		lines, dropped, flushed, closed := b.lines, b.dropped, b.flushed, b.closed
 		b.lines = nil
+		b.longest = 0
 		b.dropped = 0
 		b.flushed = nil
 		b.mu.Unlock()

@@ -103,3 +103,29 @@ func TestLogOutputFails(t *testing.T) {
 		}
 	})
 }
+
+// A warning can name many keys or users. Its length must cost neither itself nor the lines around it.
+func TestLogKeepsLongLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stderr := newGate(false)
+		lg, closeLog, err := NewLogger(NewConfig().Log, nil, stderr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		lg.Info("blocks the output")
+		synctest.Wait()
+		long := strings.Repeat("x", 2*logBufferSize)
+		lg.Info("before")
+		lg.Warn(long)
+		lg.Info("after")
+		lg.Warn(long + " again")
+		close(stderr.open)
+		wantNoError(t, closeLog(), "close")
+		got := strings.ReplaceAll(stderr.buf.String(), long, "LONG")
+		for _, want := range []string{`"before"`, `"LONG"`, `"after"`, `"lines":1}`} {
+			if !strings.Contains(got, want) {
+				t.Errorf("no %s in the log:\n%s", want, got)
+			}
+		}
+	})
+}

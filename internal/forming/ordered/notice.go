@@ -123,8 +123,8 @@ func logRejoin(lg *zap.Logger, p *rebuild.RejoinPlan) {
 	logRights(lg, p.Rights)
 }
 
-// maxLoggedRights is the size of the rights in a log line, in bytes. The log drops a line that does not fit in its
-// buffer of 1 MiB.
+// maxLoggedRights is the size of the rights in a log line, in bytes. The line shares the log's buffer of 1 MiB with
+// the lines around it.
 const maxLoggedRights = 512 << 10
 
 // logRights names the rights that have come back with the older data. Of thousands, it names the most urgent ones, and

@@ -36,7 +36,7 @@ func TestReasonChangesEachMinute(t *testing.T) {
 	})
 }
 
-// The log of a member drops a line that exceeds its buffer of 1 MiB.
+// The log of a member has a buffer of 1 MiB.
 func TestManyRightsFitTheLog(t *testing.T) {
 	var all rebuild.Rights
 	for i := range 20000 {
