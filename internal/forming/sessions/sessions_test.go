@@ -400,3 +400,14 @@ func TestCanceled(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// A report must fit in the receipt of a rebuild, and in the log.
+func TestListCountsLeasesWithLongKeys(t *testing.T) {
+	var l List
+	for id := range lease.ID(maxNamed) {
+		l.add(id, month, []string{strings.Repeat("k", 200<<10)})
+	}
+	if len(l.Leases) != 1 || l.More != maxNamed-1 {
+		t.Errorf("the list names %d leases and counts %d more, want 1 and %d", len(l.Leases), l.More, maxNamed-1)
+	}
+}

@@ -26,6 +26,10 @@ const maxTTL = 10 * time.Minute
 // maxNamed is the number of leases that each list of a [Report] names.
 const maxNamed = 100
 
+// maxNamedBytes is the size of the keys from which a list names no further lease. A report must fit in the receipt of
+// a rebuild, and in the log.
+const maxNamedBytes = 128 << 10
+
 // Report describes what happens to the leases.
 type Report struct {
 	// Ended is the number of sessions.
@@ -59,7 +63,7 @@ type Claimant struct {
 func (l *List) add(id lease.ID, ttl int64, claims []string) {
 	switch {
 	case len(claims) == 0:
-	case len(l.Leases) == maxNamed:
+	case len(l.Leases) == maxNamed || l.keyBytes() >= maxNamedBytes:
 		l.More++
 	default:
 		l.Leases = append(l.Leases, Claimant{
@@ -69,6 +73,14 @@ func (l *List) add(id lease.ID, ttl int64, claims []string) {
 			Keys: len(claims),
 		})
 	}
+}
+
+// keyBytes returns the size of the keys that the list names.
+func (l *List) keyBytes() (n int) {
+	for _, c := range l.Leases {
+		n += len(c.Key)
+	}
+	return n
 }
 
 // fate is what happens to one lease.
