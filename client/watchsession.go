@@ -185,7 +185,10 @@ func (s *watchSession) handleCreated(resp *rpcpb.WatchResponse) {
 		return
 	}
 	w := s.creating[i].w
-	s.creating = slices.Delete(s.creating, i, i+1)
+	// The response usually belongs to the first create, so the later ones stay in place.
+	copy(s.creating[1:], s.creating[:i])
+	s.creating[0] = creation{}
+	s.creating = s.creating[1:]
 	failed := resp.Canceled || resp.WatchId == -1
 	if w == nil {
 		s.m.silences = 0
