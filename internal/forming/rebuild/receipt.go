@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/coordd/coordd/datadir"
@@ -37,18 +39,45 @@ type receipt struct {
 }
 
 // stamp returns a text that changes if a value of Options.Use comes to name another source: in another working
-// directory, or after the file was replaced. It returns "" if the value is no existing path.
+// directory, or after its files were replaced. It returns "" if the value names no files.
 func stamp(d datadir.Dir, use string) string {
 	info, err := os.Stat(use)
 	if err != nil || use == string(Archive) || use == string(Snapshot) {
 		return ""
 	}
-	// The rebuild itself may change a directory, and it replaces the data file in d.
-	own, err := os.Stat(d.Data())
-	if !info.Mode().IsRegular() || err == nil && os.SameFile(info, own) {
-		return fmt.Sprintf("%q", absolute(use))
+	source := datadir.Dir{Root: use}.Source()
+	name := strconv.Quote(absolute(use))
+	// The rebuild itself replaces the files in d.
+	if sameFile(use, d.Data()) || sameFile(source.Member(), d.Member()) {
+		return name
 	}
-	return fmt.Sprintf("%q %d %d", absolute(use), info.Size(), info.ModTime().UnixNano())
+	files := []string{use}
+	if info.IsDir() {
+		files = []string{source.Data()}
+		entries, _ := os.ReadDir(source.WALDir()) // a source needs no WAL
+		for _, e := range entries {
+			if strings.HasSuffix(e.Name(), layout.SegmentSuffix) {
+				files = append(files, filepath.Join(source.WALDir(), e.Name()))
+			}
+		}
+	}
+	var versions []byte
+	for _, file := range files {
+		if info, err := os.Stat(file); err == nil {
+			versions = fmt.Appendf(versions, " %d %d", info.Size(), info.ModTime().UnixNano())
+		}
+	}
+	if versions == nil {
+		return ""
+	}
+	return name + string(versions)
+}
+
+// sameFile reports whether two paths exist and name the same file.
+func sameFile(a, b string) bool {
+	x, errA := os.Stat(a)
+	y, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(x, y)
 }
 
 // fits reports whether a value of Options.Use may still name the source of the rebuild. A source that was deleted since

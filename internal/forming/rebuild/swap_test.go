@@ -293,7 +293,8 @@ func TestRepeatedCommandWithAnotherSource(t *testing.T) {
 	}
 	want := func(use string, outcome Outcome) {
 		t.Helper()
-		if got := must.Get(Rebuild(t.Context(), machineAt(d, nil), Options{Use: use}))(t); got.Outcome != outcome {
+		o := Options{Use: use, Force: true}
+		if got := must.Get(Rebuild(t.Context(), machineAt(d, nil), o))(t); got.Outcome != outcome {
 			t.Fatalf("%s: got %s, want %s", use, got.Outcome, outcome)
 		}
 	}
@@ -313,9 +314,22 @@ func TestRepeatedCommandWithAnotherSource(t *testing.T) {
 	must.OK(t, os.Remove(file))
 	want(file, AlreadyDone)
 
-	// The rebuild replaces the member's own data file, which stays the same source.
-	d, _ = stoppedMember(t)
-	file = d.Data()
-	want(file, Done)
-	want(file, AlreadyDone)
+	// A directory is replaced. Then its files vanish, as when a volume is unmounted.
+	latest := filepath.Join(t.TempDir(), "latest")
+	for i, dir := range []string{first, second} {
+		must.OK(t, os.RemoveAll(latest))
+		must.OK(t, os.Rename(filepath.Join(dir, "copy"), latest))
+		must.OK(t, os.Chtimes(datadir.Dir{Root: latest}.Data(), time.Time{}, time.Unix(int64(i+1), 0)))
+		want(latest, Done)
+		want(latest, AlreadyDone)
+	}
+	must.OK(t, os.RemoveAll(filepath.Join(latest, layout.Member)))
+	want(latest, AlreadyDone)
+
+	// The rebuild replaces the member's own files, which stay the same source.
+	for _, own := range []string{".", layout.Member, filepath.Join(layout.Member, layout.Snap, layout.Data)} {
+		d, _ = stoppedMember(t)
+		want(filepath.Join(d.Root, own), Done)
+		want(filepath.Join(d.Root, own), AlreadyDone)
+	}
 }
