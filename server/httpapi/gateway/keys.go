@@ -263,7 +263,8 @@ func (k *keyRequest) nextPage(last []byte, revision int64) string {
 	next.Del("at")
 	next.Set("after", string(last))
 	next.Set("revision", strconv.FormatInt(revision, 10))
-	return k.URL.EscapedPath() + "?" + next.Encode()
+	// A client would resolve . and .. in the prefix.
+	return strings.ReplaceAll(k.URL.EscapedPath(), "/.", "/%2E") + "?" + next.Encode()
 }
 
 // prefixRange returns the interval of the keys with a prefix.

@@ -3,6 +3,7 @@ package gateway_test
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"io"
 	"net/http"
 	"strings"
@@ -32,6 +33,23 @@ func do(t *testing.T, method, url, body string, headers ...string) *http.Respons
 	}
 	t.Cleanup(func() { _ = resp.Body.Close() })
 	return resp
+}
+
+// A client resolves the path of the next page, which must keep the dots of a prefix.
+func TestNextPageKeepsDots(t *testing.T) {
+	url := start(t, nil) + "/v1/kv/"
+	for _, prefix := range []string{"app/.", "app/../", ".."} {
+		do(t, "PUT", url+prefix+"a", "")
+		do(t, "PUT", url+prefix+"b", "")
+		resp := do(t, "GET", url+prefix+"?prefix&limit=1", "")
+		var page struct{ Next string }
+		if err := json.NewDecoder(resp.Body).Decode(&page); err != nil || page.Next == "" {
+			t.Fatalf("%s: got no next page, %v", prefix, err)
+		}
+		if next, err := resp.Request.URL.Parse(page.Next); err != nil || next.Path != "/v1/kv/"+prefix {
+			t.Errorf("%s: the next page is %v, %v", prefix, next, err)
+		}
+	}
 }
 
 // A session with all methods. The revision of an empty store is 1.
