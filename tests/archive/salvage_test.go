@@ -81,6 +81,23 @@ func TestRebuildKeepsWALOfDamagedMembers(t *testing.T) {
 	}
 }
 
+// The data directory is lost, and the last write is only in --wal-dir.
+func TestRebuildKeepsWALWithoutDataDirectory(t *testing.T) {
+	t.Parallel()
+	c := cluster.New(t, 1, "--wal-dir", filepath.Join(t.TempDir(), "wal"))
+	m := c.Members[0]
+	c.AwaitLevel(t)
+	snapshot := filepath.Join(t.TempDir(), "backup.db")
+	put(t, c.Native(t), "k", "old")
+	run(t, nil, "snapshot", "save", snapshot, "--endpoints", m.ClientURL)
+	put(t, c.Native(t), "k", "new")
+	m.Kill()
+	must.OK(t, os.RemoveAll(m.Dir))
+	prints(t, "WAL onto the snapshot", rebuildOn(m, "--from", snapshot)...)
+	m.Restart(t)
+	wantEverywhere(t, c, "new")
+}
+
 // Wiped members have started as usual, and a client has written to the empty cluster.
 func TestRebuildAfterEmptyStart(t *testing.T) {
 	t.Parallel()

@@ -3,12 +3,15 @@ package rebuild
 // This file saves the writes in an intact WAL beside a damaged data file, by replaying them onto an earlier state.
 
 import (
+	"bytes"
 	"context"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/member"
 )
 
 // salvage adds a salvaged source for each damaged directory that has a base. It replaces those of its last call,
@@ -22,6 +25,7 @@ func (r *rebuilding) salvage(ctx context.Context) {
 	// Files come first, since they are verified before the plan is shown.
 	bases := slices.Concat(found, r.timelines)
 	for _, damaged := range found {
+		damaged.findOrigin(bases)
 		for _, base := range bases {
 			s := salvaged(damaged, base)
 			if s == nil || base.Kind != Archive && s.readTables() != nil || s.accuses(s) {
@@ -37,6 +41,34 @@ func (r *rebuilding) salvage(ctx context.Context) {
 			break
 		}
 	}
+}
+
+// findOrigin gives a WAL that has lost its data directory the origin of a source with the same log.
+func (s *Source) findOrigin(others []*Source) {
+	if s.Origin != 0 || s.members != nil || !s.needsBase() {
+		return
+	}
+	for _, other := range others {
+		if other.Origin != 0 && slices.ContainsFunc(s.wal, func(e *raftpb.Entry) bool { return other.shows(e, s.id) }) {
+			s.Origin = other.Origin
+			return
+		}
+	}
+}
+
+// shows reports whether an entry in the WAL of a member provably belongs to the log of s. Ids, indexes and terms prove
+// nothing, because a cluster that begins empty with the same settings repeats them. The time in an entry differs.
+func (s *Source) shows(e *raftpb.Entry, id member.ID) bool {
+	unixMs, stamped := apply.StampOf(e)
+	switch {
+	case !stamped:
+		return false
+	case s.Kind == Directory:
+		return bytes.Equal(s.entry(e.GetIndex()).GetData(), e.GetData())
+	}
+	// The archive shows its members only after its replay.
+	listed := s.Kind == Archive || slices.ContainsFunc(s.members, func(m *member.Member) bool { return m.ID == id })
+	return listed && e.GetIndex() <= s.Index && unixMs == s.Time.UnixMilli()
 }
 
 // needsBase reports whether s is a directory that cannot be used, although its WAL has its last entries.

@@ -1,6 +1,34 @@
 package rebuild
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/internal/test/must"
+)
+
+// A WAL in --wal-dir has outlived its data directory. Another cluster may have the same ids, indexes and terms.
+func TestOriginOfLoneWAL(t *testing.T) {
+	const written = 1_800_000_000_000
+	stamped := func(unixMs int64) func(*Source) {
+		stamp := must.Get((&requestpb.InternalRaftRequest{UnixMs: unixMs}).MarshalVT())(t)
+		return func(s *Source) {
+			s.log[1].Data = append(stamp, s.log[1].Data...)
+			s.Time = time.UnixMilli(unixMs)
+		}
+	}
+	for unixMs, want := range map[int64]uint64{written: oldOrigin, written + 1: 0} {
+		at := stamped(unixMs)
+		for _, base := range []*Source{backup(Snapshot, "11", at), backup(Archive, "11", at), dir(2, "11", at)} {
+			lone := dir(1, "1122", damaged, stamped(written))
+			lone.Origin, lone.members, lone.wal = 0, nil, lone.log
+			if lone.findOrigin([]*Source{lone, base}); lone.Origin != want {
+				t.Errorf("%v, written at %d: got the origin %x, want %x", base, unixMs, lone.Origin, want)
+			}
+		}
+	}
+}
 
 func TestSalvaged(t *testing.T) {
 	// broken returns a damaged directory whose WAL begins with an entry.
