@@ -15,10 +15,7 @@ func (r *rebuilding) formerMembers(state *Source) []*member.Member {
 	if r.copies {
 		return r.replacedByCopy(state)
 	}
-	known := slices.Clone(r.PeerURLs)
-	for _, to := range r.Addresses {
-		known = append(known, to.URL)
-	}
+	known := r.knownURLs()
 	members := r.membersOf(state)
 	here := slices.ContainsFunc(members, func(m *member.Member) bool { return overlap(m.PeerURLs, known) })
 	if here || state.Kind == Directory {
@@ -31,11 +28,21 @@ func (r *rebuilding) formerMembers(state *Source) []*member.Member {
 	return slices.Concat(r.own.members, r.awaitedBeside(r.own.members, r.own))
 }
 
+// knownURLs returns the peer URLs in the settings, including those of this member.
+func (m *Machine) knownURLs() []string {
+	known := slices.Clone(m.PeerURLs)
+	for _, to := range m.Addresses {
+		known = append(known, to.URL)
+	}
+	return known
+}
+
 // awaitedBeside returns the voters for which the cluster of state still waits after an earlier rebuild, unless they are
 // among members. They have no ids.
 //
-// It returns none if that cluster runs at no voter's address, as staging does. Its own member is a voter of
-// the result, which would therefore invite the others, although they belong to production; see [restored.Invited].
+// It returns none if neither that cluster nor the settings have a voter's address, as with staging. Its own member is
+// a voter of the result, which would therefore invite the others, although they belong to production; see
+// [restored.Invited]. A former read replica runs at no voter's address either, but its settings name the voters.
 func (r *rebuilding) awaitedBeside(members []*member.Member, state *Source) (awaited []*member.Member) {
 	i := slices.IndexFunc(r.sources, func(s *Source) bool { return sameCluster(s, state) && s.record.Predecessor != nil })
 	if i < 0 {
@@ -47,7 +54,7 @@ func (r *rebuilding) awaitedBeside(members []*member.Member, state *Source) (awa
 	for _, voter := range peerInfo.Predecessor.GetRebuild().GetVoters() {
 		hasAddress := func(m *member.Member) bool { return overlap(m.PeerURLs, voter.PeerUrls) }
 		isVoter := func(m *member.Member) bool { return hasAddress(m) || m.Name == voter.Name && m.Name != defaultName }
-		inPlace = inPlace || slices.ContainsFunc(members, hasAddress)
+		inPlace = inPlace || slices.ContainsFunc(members, hasAddress) || overlap(voter.PeerUrls, r.knownURLs())
 		if !slices.ContainsFunc(members, isVoter) && !isVoter(self) && restored.Awaits(peerInfo, voter.PeerUrls) {
 			awaited = append(awaited, &member.Member{Name: voter.Name, PeerURLs: voter.PeerUrls})
 		}
