@@ -4,7 +4,9 @@ package ordered
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc/status"
 
@@ -228,19 +230,21 @@ func (f *facts) isLaterBackup(b rebuild.Backup) bool {
 	return !f.order.Names(b.Origin) && b.Revision > f.order.Seen
 }
 
-// maxUnseen limits the snapshots in the answer of a waiter, which travels in a header.
-const maxUnseen = 8
+// maxShown limits the snapshots in the answer of a waiter, which travels in a header.
+const maxShown = 8
 
-// unseenSnapshots returns the positions of this member's snapshots whose revision is above the one in the order.
-// The others are left out, because their later entries need not be writes.
-func (f *facts) unseenSnapshots() (unseen []*coorddpb.EarlierSnapshot) {
+// namedSnapshots returns the file names and the positions of this member's snapshots of the clusters in the order.
+// The revision in the order cannot select among them, because it may be that of another of these clusters.
+func (f *facts) namedSnapshots() (all []*coorddpb.EarlierSnapshot) {
 	for _, b := range f.backups {
-		if b.Kind == rebuild.Snapshot && b.Revision > f.order.Seen && len(unseen) < maxUnseen {
-			at := &coorddpb.LogPosition{Origin: b.Origin, Index: b.Index}
-			unseen = append(unseen, &coorddpb.EarlierSnapshot{Position: at})
+		if b.Kind == rebuild.Snapshot && f.order.Names(b.Origin) && len(all) < maxShown {
+			all = append(all, &coorddpb.EarlierSnapshot{
+				Path:     strings.ToValidUTF8(filepath.Base(b.Path), "?"),
+				Position: &coorddpb.LogPosition{Origin: b.Origin, Index: b.Index},
+			})
 		}
 	}
-	return unseen
+	return all
 }
 
 // ownWitness names what this member has that shows a later cluster, or returns "".

@@ -136,14 +136,14 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// A later entry without a higher revision must not stop a rebuild, and all members can read the archive themselves.
-func TestUnseenSnapshots(t *testing.T) {
+// The revision in the order may be that of a cluster that has begun empty. All members can read the archive themselves.
+func TestNamedSnapshots(t *testing.T) {
 	f := facts{order: theOrder, backups: []rebuild.Backup{
-		{Kind: rebuild.Snapshot, Origin: old, Revision: theOrder.Seen, Index: 70},
+		{Kind: rebuild.Snapshot, Path: "/backups/m2.db", Origin: old, Revision: theOrder.Seen - 1, Index: 70},
 		{Kind: rebuild.Archive, Origin: old, Revision: theOrder.Seen + 1, Index: 80},
-		{Kind: rebuild.Snapshot, Origin: old, Revision: theOrder.Seen + 1, Index: 90},
+		{Kind: rebuild.Snapshot, Origin: old + 1000, Revision: theOrder.Seen + 1, Index: 90},
 	}}
-	if got := f.unseenSnapshots(); len(got) != 1 || got[0].Position.Index != 90 {
+	if got := f.namedSnapshots(); len(got) != 1 || got[0].Position.Index != 70 || got[0].Path != "m2.db" {
 		t.Errorf("got %v", got)
 	}
 }

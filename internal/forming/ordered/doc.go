@@ -30,7 +30,7 @@
 //   - A waiter answers before it asks, and goes on answering while it rebuilds. So of two rebuilders with different
 //     orders that reach each other, at least one sees the other, and waits.
 //   - A waiter describes itself only after it has looked at its backups, since these may be on a volume of its own.
-//     It shows its snapshots that the author of the order has not seen, and the rebuild refuses if one is newer.
+//     It shows its snapshots of the named clusters, and the rebuild refuses if one is newer.
 //   - A waiter holds no lock between its attempts, and reads its directory again before each. So an operator can get
 //     past a refusal by running the commands beside it.
 //

@@ -284,8 +284,8 @@ func (w *waiter) describe() {
 		// A refusal travels in a header.
 		info.OrderDoubt = strings.ToValidUTF8(fmt.Sprintf("%.500s", keytext.OneLine(w.unreadable.Error())), "?")
 	}
-	if unseen := w.unseenSnapshots(); len(unseen) > 0 {
-		info.Report = &coorddpb.MemberReport{Backups: &coorddpb.Backups{Earlier: unseen}}
+	if snapshots := w.namedSnapshots(); len(snapshots) > 0 {
+		info.Report = &coorddpb.MemberReport{Backups: &coorddpb.Backups{Earlier: snapshots}}
 	}
 	if w.own.Index != 0 {
 		info.Spans = []*peerpb.Span{{Term: w.own.Term, Last: w.own.Index}}

@@ -350,7 +350,15 @@ func (f *facts) checkNewest(chosen *Source) error {
 }
 
 // checkSnapshotsElsewhere refuses if a member that waits with an order shows a snapshot that is newer than the source.
+// That takes a higher revision, because later entries need not be writes.
 func (f *facts) checkSnapshotsElsewhere(chosen *Source) error {
+	revision := chosen.Revision
+	for _, s := range f.sources {
+		if sameCluster(s, chosen) {
+			_, named := namedIn(s.Path)
+			revision = max(revision, s.Revision, named)
+		}
+	}
 	var holder peer
 	most := chosen.Index
 	for _, p := range f.peers {
@@ -358,7 +366,8 @@ func (f *facts) checkSnapshotsElsewhere(chosen *Source) error {
 			continue
 		}
 		for _, s := range p.peerInfo.GetReport().GetBackups().GetEarlier() {
-			if at := s.GetPosition(); at.GetOrigin() == chosen.Origin && at.GetIndex() > most {
+			_, named := namedIn(s.GetPath())
+			if at := s.GetPosition(); at.GetOrigin() == chosen.Origin && at.GetIndex() > most && named > revision {
 				holder, most = p, at.GetIndex()
 			}
 		}
