@@ -230,7 +230,10 @@ func (m *watchMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 		}
 		if !answered {
 			header, _ := g.Header() // it precedes the first response
+			m.mu.Lock()
 			sess.whole = len(header[protocol.WholeProgress]) > 0
+			sess.costly = len(header[protocol.CostlyProgress]) > 0
+			m.mu.Unlock()
 		}
 		answered = true
 		m.c.outage.answered()

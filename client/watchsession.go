@@ -38,7 +38,7 @@ type watchSession struct {
 	// ordered means that the server is known to answer a progress request only after all earlier events.
 	ordered bool
 	probed  time.Time // time of the last attempt to find that out
-	// whole means that each answer covers all live watches; see protocol.WholeProgress. Only the receiver uses it.
+	// whole means that each answer covers all live watches; see protocol.WholeProgress.
 	whole bool
 	pulse
 }

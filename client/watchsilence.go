@@ -23,6 +23,8 @@ type pulse struct {
 	// unwelcome means that the server has refused createNothing because of the credentials, which it logs as a failure.
 	// It is not sent again, and an ignored ping proves nothing. So stopIfSilent is left to end a dead stream.
 	unwelcome bool
+	// costly means that a ping costs the server more than the second question, which then comes first.
+	costly bool
 }
 
 // pingTimeout is the time after which a second question follows a ping.
@@ -67,7 +69,7 @@ func (s *watchSession) question(now time.Time) time.Duration {
 	}
 	switch {
 	case s.questions > 0 && now.Before(s.deadline), s.questions == 2:
-	case s.questions == 0 && !s.pinged && len(s.live) > 0:
+	case s.questions == 0 && !s.pinged && len(s.live) > 0 && (!s.costly || s.unwelcome):
 		// An open request of refreshQuiet is a ping already, and its answer is for the watchers.
 		if !s.progress.After(s.alive) {
 			s.requestProgress()

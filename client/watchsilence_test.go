@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/coordd/coordd/api/errs"
@@ -17,6 +18,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -140,6 +142,45 @@ func TestRefusedQuestionOfWatchStream(t *testing.T) {
 		time.Sleep(time.Minute)
 		if got := proxy.refusals.Load(); got != 1 {
 			t.Errorf("the server has refused %d requests, want 1", got)
+		}
+	})
+}
+
+// costlyProxy counts the progress requests and the creates of empty ranges, and answers both.
+type costlyProxy struct {
+	services.UnimplementedWatchServer
+	progresses, empties atomic.Int32
+}
+
+func (p *costlyProxy) Watch(stream grpc.BidiStreamingServer[rpcpb.WatchRequest, rpcpb.WatchResponse]) error {
+	_ = stream.SetHeader(metadata.Pairs(protocol.CostlyProgress, "true"))
+	for {
+		request, err := stream.Recv()
+		if err != nil {
+			return err
+		}
+		resp := &rpcpb.WatchResponse{Header: &rpcpb.ResponseHeader{Revision: 1}, WatchId: -1}
+		switch create := request.GetCreateRequest(); {
+		case create == nil:
+			p.progresses.Add(1)
+		case len(create.RangeEnd) > 0:
+			p.empties.Add(1)
+			resp.Created, resp.Canceled = true, true
+		default:
+			resp.Created, resp.WatchId = true, create.WatchId
+		}
+		_ = stream.Send(resp)
+	}
+}
+
+func TestQuietStreamSparesAProxyItsPings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		proxy := new(costlyProxy)
+		watchClient(t, proxy).Watch(t.Context(), "k")
+		time.Sleep(10 * time.Minute)
+		// A quiet watcher asks for its revision once a minute.
+		if progresses, empties := proxy.progresses.Load(), proxy.empties.Load(); progresses > 10 || empties < 30 {
+			t.Errorf("got %d progress requests, and %d other questions", progresses, empties)
 		}
 	})
 }

@@ -90,7 +90,8 @@ type watcher struct {
 func (h *hub) serveWatch(ctx context.Context, g grpc.ServerStream) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	_ = grpc.SetHeader(ctx, metadata.Pairs(protocol.WholeProgress, "true")) // if it fails, so does the first response
+	// If this fails, so does the first response.
+	_ = grpc.SetHeader(ctx, metadata.Pairs(protocol.WholeProgress, "true", protocol.CostlyProgress, "true"))
 	s := &stream{
 		h:        h,
 		end:      end,

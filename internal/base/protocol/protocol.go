@@ -20,6 +20,10 @@ const (
 // watches whose creation the server has confirmed before it. With etcd, that confirmation can overtake an older answer.
 const WholeProgress = "coordd-whole-progress"
 
+// CostlyProgress is a key in the header of a watch stream. It says that the cost of a progress request grows with the
+// watches of all clients, as at the gRPC proxy.
+const CostlyProgress = "coordd-costly-progress"
+
 // FirstLongRevision is the lowest revision of 16 digits. It lies between the two revision clocks of package apply from
 // 2001 until 2508.
 const FirstLongRevision = 1e15
