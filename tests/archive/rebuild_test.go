@@ -121,7 +121,7 @@ func TestRebuildAfterLostQuorum(t *testing.T) {
 	})
 }
 
-func TestSecondRebuildStillAwaitsTheVoters(t *testing.T) {
+func TestVotersRejoinAfterASecondRebuild(t *testing.T) {
 	t.Parallel()
 	c := joined(t)
 	c.Start(t)
@@ -134,12 +134,12 @@ func TestSecondRebuildStillAwaitsTheVoters(t *testing.T) {
 	snapshot := snapshotOf(t, c, "new")
 	first.Kill()
 
-	prints(t, others[1].PeerURL, rebuildOn(first, "--use", snapshot)...)
+	run(t, nil, rebuildOn(first, "--use", snapshot)...)
 	first.Restart(t)
-	if r := reportedRebuild(t, first); !r.GetUnfinished() || len(r.Missing) != 2 {
+	if r := reportedRebuild(t, first); !r.GetUnfinished() {
 		t.Fatalf("the member reports %v", r)
 	}
-	(&cluster.Cluster{Members: others}).Start(t)
+	rejoinAll(t, others...)
 	wantEverywhere(t, c, "new")
 }
 

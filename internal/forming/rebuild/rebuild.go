@@ -347,6 +347,28 @@ func (r *rebuilding) expectedState(chosen *Source) *Source {
 	return &state
 }
 
+// formerMembers returns the members that are to rejoin. A backup may come from a cluster on other machines, which
+// must stay where they are.
+func (r *rebuilding) formerMembers(state *Source) []*member.Member {
+	if r.copies {
+		return r.replacedByCopy(state)
+	}
+	known := slices.Clone(r.PeerURLs)
+	for _, to := range r.Addresses {
+		known = append(known, to.URL)
+	}
+	members := r.membersOf(state)
+	here := slices.ContainsFunc(members, func(m *member.Member) bool { return overlap(m.PeerURLs, known) })
+	if here || state.Kind == Directory {
+		return members
+	}
+	if r.own.id == 0 {
+		// Restored data that have never started still list the members of their backup.
+		return nil
+	}
+	return r.own.members
+}
+
 // describe adds the chosen state to the plan.
 func (r *rebuilding) describe(chosen, state *Source) {
 	r.plan.Chosen = state
@@ -375,7 +397,7 @@ func (r *rebuilding) describe(chosen, state *Source) {
 	}
 	r.plan.Others = nil
 	for _, m := range r.formerMembers(state) {
-		if !overlap(m.PeerURLs, r.PeerURLs) && (m.ID == 0 || m.ID != r.own.id) {
+		if !overlap(m.PeerURLs, r.PeerURLs) && m.ID != r.own.id {
 			r.plan.Others = append(r.plan.Others, labelOf(m))
 		}
 	}
