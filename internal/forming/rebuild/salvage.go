@@ -43,7 +43,7 @@ func (r *rebuilding) salvage(ctx context.Context) {
 	}
 }
 
-// findOrigin gives a WAL that has lost its data directory the origin of a source with the same log.
+// findOrigin sets the origin of a WAL that has lost its data directory to that of a source with the same log.
 func (s *Source) findOrigin(others []*Source) {
 	if s.Origin != 0 || s.members != nil || !s.needsBase() {
 		return
