@@ -237,7 +237,7 @@ func rebuildStaticPods(t *testing.T, m *machine, client string) {
 			"retry count\n", n)
 	}
 	plan := block(t, "kubernetes.md", "coordd rebuild --dry-run")
-	set, remove := block(t, "kubernetes.md", "--rebuild=ORDER"), block(t, "kubernetes.md", "--rebuild=/d")
+	set, remove := block(t, "kubernetes.md", "--rebuild=ORDER"), block(t, "kubernetes.md", "--rebuild=/d' ")
 	follow := func(plan, want string) {
 		set := strings.Replace(set, "ORDER", orderIn(t, m.run(t, client+plan)), 1)
 		m.run(t, client+strings.Replace(set, first, second, 1)+set+restarted(2)+ready, want)
