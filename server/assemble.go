@@ -44,6 +44,7 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Watchdog)
 		done:       make(chan struct{}),
 
 		bootstrapsEmpty: bootstrapsEmpty(store),
+		joinsEmpty:      store.Start.Applied == 0,
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/base/keytext"
@@ -63,10 +64,20 @@ func (n *Node) followEmptyStart(ctx context.Context) error {
 		Record:     filepath.Join(n.cfg.dir().Member(), layout.EmptyStart),
 		FS:         n.cfg.FS,
 		Bootstraps: n.bootstrapsEmpty,
+		Joins:      n.joinsEmpty,
+		BeganEmpty: n.beganEmpty,
 		Ready:      n.members.Ready(),
 		Members:    n.data.Members,
 		Logger:     n.lg,
 	})
+}
+
+// beganEmpty is the function of [emptystart.Options].
+func (n *Node) beganEmpty() (firstWrite time.Time, empty bool) {
+	if firstMs, _, whole := n.data.Timeline().Extent(); whole {
+		return time.UnixMilli(firstMs), true
+	}
+	return time.Time{}, n.data.Revision() <= 1
 }
 
 // bootstrapsEmpty reports whether the opened files are those of an initial member that has no data yet.

@@ -140,6 +140,37 @@ func TestDoctorEmptyStartBesideSnapshots(t *testing.T) {
 	})
 }
 
+func TestDoctorEmptyStartBesideSnapshotsOfReplica(t *testing.T) {
+	testlong.Skip(t)
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) {
+			if byJoin(c); c.Replica {
+				c.Backup.Dir, c.Backup.Interval = l.path("snapshots"), 10*time.Second
+			}
+		}
+		// serve runs m1 and an empty replica for one write, and checks the findings.
+		serve := func(findings ...string) {
+			must.OK(l.t, os.RemoveAll(l.path("r1")))
+			l.start("m1")
+			l.settle()
+			l.start("r1")
+			l.settle()
+			l.want("put k v", 0)
+			l.settle()
+			l.findings("", append(findings, "backup-on-data-disk", "join-outdated")...)
+			l.stop("r1", "m1")
+		}
+		serve()
+		must.OK(l.t, os.Rename(l.path("m1"), l.path("real")))
+		serve("empty-start")
+
+		// The real disk returns, and is not sent to the snapshots of the empty cluster.
+		must.OK(l.t, os.RemoveAll(l.path("m1")))
+		must.OK(l.t, os.Rename(l.path("real"), l.path("m1")))
+		serve()
+	})
+}
+
 func TestBreakCommand(t *testing.T) {
 	long := strings.Repeat("x", 50)
 	got := breakCommand("coordd rebuild --data-dir /" + long + ` --use 'a  --` + long + `'\''s' --dry-run`)

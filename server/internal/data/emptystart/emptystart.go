@@ -8,6 +8,9 @@
 //   - Its cluster is earlier if the snapshot was in the directory when this member bootstrapped an empty cluster. The
 //     member records these origins in its data directory, so the record is lost exactly when the data are.
 //
+// A member that joins, such as a read replica, may be the only one with snapshots. It has not seen the cluster begin,
+// so it goes by the times: the last write in the snapshot must be older than the first write of this cluster.
+//
 // So a cluster whose disks return after an empty one has served in its place does not take that one for its past.
 //
 // [Finder.Run] ends when the directory has no snapshot of an earlier cluster. It reads the directory in one more
@@ -48,6 +51,10 @@ type Options struct {
 	FS     vfs.FS
 	// Bootstraps is set if this start of the member bootstraps an empty cluster.
 	Bootstraps bool
+	// Joins is set if the member has no data, and gets them from the cluster.
+	Joins bool
+	// BeganEmpty reports whether the cluster is known to have begun empty. firstWrite is zero if it is still empty.
+	BeganEmpty func() (firstWrite time.Time, empty bool)
 	// Ready is closed when the member has caught up. One that starts late knows its origin only then.
 	Ready <-chan struct{}
 	// Members returns the current members and their origin.
@@ -87,7 +94,8 @@ func (f *Finder) Run(ctx context.Context, o Options) error {
 	if err != nil {
 		o.Logger.Warn("failed to read whether this cluster has begun without the data in --backup-dir", zap.Error(err))
 	}
-	if o.Bootstraps {
+	first := o.Bootstraps || o.Joins
+	if first {
 		select {
 		case <-o.Ready:
 		case <-ctx.Done():
@@ -96,7 +104,7 @@ func (f *Finder) Run(ctx context.Context, o Options) error {
 	}
 	dir := &directory{path: o.Dir}
 	slot := make(chan struct{}, 1)
-	for first := o.Bootstraps; first || len(earlier.Origins) > 0; {
+	for first || len(earlier.Origins) > 0 {
 		// A directory that cannot be listed proves nothing. The attempts to save a backup report it.
 		if all, err := watchdog.Run(ctx, slot, func() ([]snapshot, error) { return dir.list(ctx) }); err == nil {
 			if first {
@@ -122,7 +130,7 @@ func (o Options) note(all []snapshot) (earlier record) {
 	for _, s := range all {
 		same := lineage.Relate(s.cluster, lineage.Cluster{Origin: own.Origin()}).OneOrigin()
 		switch origin := s.cluster.Origin; {
-		case same, slices.Contains(earlier.Origins, origin):
+		case same, slices.Contains(earlier.Origins, origin), !o.beganAfter(s):
 		case s.sharesMember(own.Members()):
 			earlier.Origins = append(earlier.Origins, origin)
 		case s.sharesName(own.Members()):
@@ -139,6 +147,15 @@ func (o Options) note(all []snapshot) (earlier record) {
 		o.Logger.Warn("failed to record the empty start; doctor reports it only until a restart", zap.Error(err))
 	}
 	return earlier
+}
+
+// beganAfter reports whether this cluster has begun empty after the last write in a snapshot.
+func (o Options) beganAfter(s snapshot) bool {
+	if o.Bootstraps {
+		return true
+	}
+	firstWrite, empty := o.BeganEmpty()
+	return empty && (firstWrite.IsZero() || s.written.Before(firstWrite))
 }
 
 // warnOfNamesakes logs snapshots that have a member's name at another address. They are of this cluster's past if all
