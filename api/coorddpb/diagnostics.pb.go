@@ -1443,7 +1443,9 @@ type Rebuild struct {
 	// first_write_ms is the time of the oldest write in the source that is still dated, or 0.
 	FirstWriteMs int64 `protobuf:"varint,12,opt,name=first_write_ms,json=firstWriteMs,proto3" json:"first_write_ms,omitempty"`
 	// committed is the index up to which the entries of the source are known to have been committed, or 0.
-	Committed     uint64 `protobuf:"varint,13,opt,name=committed,proto3" json:"committed,omitempty"`
+	Committed uint64 `protobuf:"varint,13,opt,name=committed,proto3" json:"committed,omitempty"`
+	// order is the value of --rebuild that a member has carried out, or empty if an operator has run the command.
+	Order         string `protobuf:"bytes,14,opt,name=order,proto3" json:"order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1567,6 +1569,13 @@ func (x *Rebuild) GetCommitted() uint64 {
 		return x.Committed
 	}
 	return 0
+}
+
+func (x *Rebuild) GetOrder() string {
+	if x != nil {
+		return x.Order
+	}
+	return ""
 }
 
 // FormerVoter is a voter of the cluster whose place another one has taken.
@@ -4355,7 +4364,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x05total\x18\x03 \x01(\x03R\x05total\x12\x1d\n" +
 	"\n" +
 	"file_limit\x18\x04 \x01(\x03R\tfileLimit\x12\x15\n" +
-	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\"\xa8\x03\n" +
+	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\"\xbe\x03\n" +
 	"\aRebuild\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06origin\x18\x02 \x01(\x06R\x06origin\x12\x14\n" +
@@ -4372,7 +4381,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"unfinished\x124\n" +
 	"\amissing\x18\v \x03(\v2\x1a.coordd.native.FormerVoterR\amissing\x12$\n" +
 	"\x0efirst_write_ms\x18\f \x01(\x03R\ffirstWriteMs\x12\x1c\n" +
-	"\tcommitted\x18\r \x01(\x04R\tcommitted\">\n" +
+	"\tcommitted\x18\r \x01(\x04R\tcommitted\x12\x14\n" +
+	"\x05order\x18\x0e \x01(\tR\x05order\">\n" +
 	"\vFormerVoter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\"T\n" +

@@ -134,7 +134,7 @@ func TestVotersRejoinAfterASecondRebuild(t *testing.T) {
 	snapshot := snapshotOf(t, c, "new")
 	first.Kill()
 
-	run(t, nil, rebuildOn(first, "--use", snapshot)...)
+	prints(t, others[1].PeerURL, rebuildOn(first, "--use", snapshot)...)
 	first.Restart(t)
 	if r := reportedRebuild(t, first); !r.GetUnfinished() {
 		t.Fatalf("the member reports %v", r)

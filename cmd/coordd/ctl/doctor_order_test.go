@@ -45,7 +45,9 @@ func TestDoctorLeadsThroughOrder(t *testing.T) {
 		l.findings("", "rebuild-unfinished", "archive-on-data-disk")
 		l.start("m3")
 		l.settle()
-		l.findings("", "order-left", "archive-on-data-disk")
+		if f := l.findings("", "order-left", "archive-on-data-disk")[0]; !strings.Contains(f.Seen, "was carried out at") {
+			l.t.Errorf("doctor says %q", f.Seen)
+		}
 		order = ""
 		l.restart(l.flags)
 		l.findings("", "archive-on-data-disk")

@@ -109,8 +109,13 @@ func logRebuild(lg *zap.Logger, p *rebuild.Plan) {
 		zap.Strings("old-files", p.Kept),
 		zap.Reflect("sessions", p.Sessions))
 	if p.Moved {
-		lg.Warn("this member has another address in the snapshot from which it has rebuilt",
+		lg.Warn("this member has another name or address in the snapshot from which it has rebuilt",
 			zap.String("next-step", "if several clusters share --backup-dir, check that the snapshot is one of yours"))
+	}
+	if len(p.Unjoined) > 0 {
+		lg.Warn("the new cluster does not await the voters that had not joined the old one",
+			zap.Strings("voters", p.Unjoined),
+			zap.String("next-step", "if they are to join it, start them only with the same order"))
 	}
 	logRights(lg, p.Rights)
 }

@@ -84,8 +84,8 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	}
 	done := receipt{
 		Request:   r.request(),
-		Used:      stamp(r.Dir, r.Use),
-		Replaced:  replacedFiles(r.replaced, r.plan.Kept),
+		Inputs:    r.digests,
+		Replaced:  r.plan.Replaced,
 		Undo:      r.Undo,
 		Plan:      r.plan,
 		LastWrite: chosen.findLastWrite(),
@@ -283,6 +283,7 @@ func (r *rebuilding) raise(path string, revision int64) error {
 func (r *rebuilding) report(chosen, state *Source) *coorddpb.Rebuild {
 	report := &coorddpb.Rebuild{
 		Source:         chosen.Path,
+		Order:          r.Order,
 		Origin:         state.Origin,
 		Index:          state.Index,
 		Term:           state.Term,

@@ -20,6 +20,7 @@ var digitsOf = map[apply.Clock]int{apply.ShortClock: 14, apply.LongClock: 16}
 // OptionsOf returns the choices in an order. The caller decides which member acts.
 func OptionsOf(o *order.Order) (options Options, err error) {
 	options = Options{
+		Order:      o.String(),
 		Use:        o.Use,
 		Target:     archive.Target{At: o.At, Revision: o.Rev},
 		Undo:       o.Undo,
@@ -74,6 +75,9 @@ func (r *rebuilding) order(chosen *Source) string {
 	if r.Use != "" && r.Use != string(Archive) {
 		// --use snapshot could mean a later file by then.
 		o.Use = r.explicit.Path
+	} else if r.plan.Moved && r.lacksName(chosen) {
+		// A waiter would not count it among its backups.
+		o.Use = chosen.Path
 	}
 	for _, s := range slices.Concat(r.sources, r.timelines, r.witnesses) {
 		o.Seen = max(o.Seen, s.Revision)

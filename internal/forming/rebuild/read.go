@@ -177,6 +177,7 @@ func (s *Source) readTables() error {
 	machine := &apply.Machine{Members: members}
 	s.Origin = machine.OriginAfter(pending)
 	s.members = machine.MembersAfter(pending)
+	s.removed = members.RemovedIDs()
 	for i, e := range pending {
 		if e.GetType() != raftpb.EntryNormal && e.GetIndex() > s.committed {
 			s.electors = machine.MembersAfter(pending[:i])

@@ -38,6 +38,8 @@ type Options struct {
 	Above int64
 	// Heard has earlier answers of other members. Their newer data stop the rebuild also if they no longer answer.
 	Heard []Heard
+	// Order is the text of the order that the rebuild carries out, or "".
+	Order string
 	// KeepLeases leaves the sessions as they are, see package sessions.
 	KeepLeases bool
 	// Force overrides the guards that lack proof. It never chooses a source.
@@ -71,7 +73,7 @@ type Plan struct {
 	Copy bool `json:"copy,omitempty"`
 	// OnSource is set if a new copy takes the directory and the address of a member of its source.
 	OnSource bool `json:"on_source,omitempty"`
-	// Moved is set if the chosen state is a scheduled snapshot that has this member's name, but none of its addresses.
+	// Moved is set if the chosen state is a scheduled snapshot that lacks this member's name or its addresses.
 	Moved bool `json:"moved,omitempty"`
 	// Sessions describes the end of the sessions. It is nil with Options.KeepLeases, and until the keys are known: a dry
 	// run reads those of a stopped data file, without the last entries of its WAL.
@@ -99,7 +101,9 @@ type Plan struct {
 	PassedOver PassedOver `json:"passed_over,omitzero"`
 	// Others names the other members of the old cluster.
 	Others []string `json:"other_members,omitempty"`
-	Voters int      `json:"expected_voters,omitempty"`
+	// Unjoined names the voters that had not joined the old cluster after its own rebuild. The new one knows none of them.
+	Unjoined []string `json:"unjoined_voters,omitempty"`
+	Voters   int      `json:"expected_voters,omitempty"`
 }
 
 // rebuilding is one call of Rebuild.
@@ -114,6 +118,8 @@ type rebuilding struct {
 	unusedUndo bool
 	// witnesses has the snapshots that can show that an order is spent.
 	witnesses []*Source
+	// digests has those of the inputs, for the receipt.
+	digests []string
 	// moved is the field of sorted.
 	moved bool
 }
@@ -211,19 +217,10 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 		// The name is in the locked data file.
 		return checkStopped(r.own, nil, nil)
 	case r.skips():
-	case unused && before.Request == r.request() && before.fits(r.Dir, r.Use):
-		// The result tells the operator to start the member, which is wrong if another cluster has started meanwhile.
-		if err := r.askAgain(ctx, before); err != nil {
-			return err
-		}
-		if err := r.checkAlone(); err != nil {
-			return err
-		}
-		r.plan = before.Plan
-		if !resumed {
-			r.plan.Outcome = AlreadyDone
-		}
 	case unused:
+		if err := r.reuse(ctx, before, resumed); err != nil {
+			return err
+		}
 		r.replaced = before.Replaced
 		r.unusedUndo = before.Undo
 	case before != nil:
@@ -237,6 +234,28 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 	return nil
 }
 
+// reuse takes the plan of an earlier command whose result is unused, if that was the same command on the same data.
+func (r *rebuilding) reuse(ctx context.Context, before *receipt, resumed bool) error {
+	if before.Request != r.request() {
+		return nil
+	}
+	if other, err := r.findsOtherData(ctx, before); other || err != nil {
+		return err
+	}
+	// The result tells the operator to start the member, which is wrong if another cluster has started meanwhile.
+	if err := r.askAgain(ctx, before); err != nil {
+		return err
+	}
+	if err := r.checkAlone(); err != nil {
+		return err
+	}
+	r.plan = before.Plan
+	if !resumed {
+		r.plan.Outcome = AlreadyDone
+	}
+	return nil
+}
+
 // run surveys, decides, asks and acts.
 func (r *rebuilding) run(ctx context.Context) (err error) {
 	if r.Undo {
@@ -246,6 +265,9 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 	}
 	if err := r.listSources(ctx); err != nil {
 		return err
+	}
+	for _, s := range r.inputs() {
+		r.digests = append(r.digests, s.digest())
 	}
 	if err := r.addNewerTimelines(ctx); err != nil {
 		return err
@@ -347,28 +369,6 @@ func (r *rebuilding) expectedState(chosen *Source) *Source {
 	return &state
 }
 
-// formerMembers returns the members that are to rejoin. A backup may come from a cluster on other machines, which
-// must stay where they are.
-func (r *rebuilding) formerMembers(state *Source) []*member.Member {
-	if r.copies {
-		return r.replacedByCopy(state)
-	}
-	known := slices.Clone(r.PeerURLs)
-	for _, to := range r.Addresses {
-		known = append(known, to.URL)
-	}
-	members := r.membersOf(state)
-	here := slices.ContainsFunc(members, func(m *member.Member) bool { return overlap(m.PeerURLs, known) })
-	if here || state.Kind == Directory {
-		return members
-	}
-	if r.own.id == 0 {
-		// Restored data that have never started still list the members of their backup.
-		return nil
-	}
-	return r.own.members
-}
-
 // describe adds the chosen state to the plan.
 func (r *rebuilding) describe(chosen, state *Source) {
 	r.plan.Chosen = state
@@ -395,6 +395,7 @@ func (r *rebuilding) describe(chosen, state *Source) {
 		}
 		r.plan.Sides = sidesOf(r.objections(chosen))
 	}
+	r.plan.Unjoined = r.unjoined(r.formerMembers(state))
 	r.plan.Others = nil
 	for _, m := range r.formerMembers(state) {
 		if !overlap(m.PeerURLs, r.PeerURLs) && m.ID != r.own.id {

@@ -4,13 +4,14 @@ package rebuild
 
 import (
 	"cmp"
+	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/coordd/coordd/datadir"
@@ -27,8 +28,8 @@ type receipt struct {
 	Request string `json:"request"`
 	// RawRequest is the result of [rawIfInvalid] for Request. MarshalJSON sets it.
 	RawRequest []byte `json:"raw_request,omitempty"`
-	// Used is the result of [stamp] for Options.Use. Release 0.8 does not store it.
-	Used string `json:"used,omitempty"`
+	// Inputs has the digests of [rebuilding.inputs]. Release 0.8 does not store it.
+	Inputs []string `json:"inputs,omitempty"`
 	// Replaced has the last files with which a member has run on this machine, or is empty.
 	Replaced string `json:"replaced,omitempty"`
 	// Undo is set if the rebuild was an undo.
@@ -38,39 +39,47 @@ type receipt struct {
 	LastWrite uint64 `json:"last_write,omitempty"`
 }
 
-// stamp returns a text that changes if a value of Options.Use comes to name another source: in another working
-// directory, or after its files were replaced. It returns "" if the value names no files.
-func stamp(d datadir.Dir, use string) string {
-	info, err := os.Stat(use)
-	if err != nil || use == string(Archive) || use == string(Snapshot) {
-		return ""
+// errSourceMissing is the error for the path of a source at which there are no files.
+var errSourceMissing = errors.New("correct the path, or mount its volume")
+
+// inputs returns the sources that decide which data the new cluster gets.
+func (r *rebuilding) inputs() []*Source {
+	if r.explicit != nil {
+		return []*Source{r.explicit}
 	}
-	source := datadir.Dir{Root: use}.Source()
-	name := strconv.Quote(absolute(use))
-	// The rebuild itself replaces the files in d.
-	if sameFile(use, d.Data()) || sameFile(source.Member(), d.Member()) {
-		return name
-	}
-	files := []string{use}
-	if info.IsDir() {
-		files = []string{source.Data()}
-		entries, _ := os.ReadDir(source.WALDir()) // a source needs no WAL
-		for _, e := range entries {
-			if strings.HasSuffix(e.Name(), layout.SegmentSuffix) {
-				files = append(files, filepath.Join(source.WALDir(), e.Name()))
-			}
+	return r.sources
+}
+
+// digest tells the state of a source from other states. It is the same wherever and whenever the files were copied.
+func (s *Source) digest() string {
+	state := fmt.Sprint(s.Origin, s.replay.Until)
+	if s.Kind != Archive {
+		state = fmt.Sprint(s.Origin, s.Index, s.Term, s.Revision, s.Time.UnixMilli())
+		for _, m := range s.members {
+			state += " " + m.ID.String()
 		}
 	}
-	var versions []byte
-	for _, file := range files {
-		if info, err := os.Stat(file); err == nil {
-			versions = fmt.Appendf(versions, " %d %d", info.Size(), info.ModTime().UnixNano())
-		}
+	return fmt.Sprintf("%.12x", sha256.Sum256([]byte(state)))
+}
+
+// findsOtherData reports whether the command that has left a receipt would now read data that it did not read then.
+// Sources that have vanished since do not count.
+func (r *rebuilding) findsOtherData(ctx context.Context, before *receipt) (bool, error) {
+	if before.Inputs == nil || r.Undo {
+		return false, nil
 	}
-	if versions == nil {
-		return ""
+	again := *r
+	again.sources = slices.Clone(r.sources)
+	again.replaced = before.Replaced
+	err := again.listSources(ctx)
+	defer closeAll(again.sources[1:])
+	if errors.Is(err, errSourceMissing) {
+		return false, nil
 	}
-	return name + string(versions)
+	return slices.ContainsFunc(again.inputs(), func(s *Source) bool {
+		isResult := s == r.own || sameFile(s.data, r.Dir.Data())
+		return hasData(s) && !isResult && !slices.Contains(before.Inputs, s.digest())
+	}), err
 }
 
 // sameFile reports whether two paths exist and name the same file.
@@ -78,13 +87,6 @@ func sameFile(a, b string) bool {
 	x, errA := os.Stat(a)
 	y, errB := os.Stat(b)
 	return errA == nil && errB == nil && os.SameFile(x, y)
-}
-
-// fits reports whether a value of Options.Use may still name the source of the rebuild. A source that was deleted since
-// fits.
-func (r receipt) fits(d datadir.Dir, use string) bool {
-	now := stamp(d, use)
-	return r.Used == "" || now == "" || now == r.Used
 }
 
 // rawIfInvalid returns the bytes of a text with invalid UTF-8, which a string in JSON would lose, and otherwise nil.

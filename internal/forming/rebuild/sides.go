@@ -66,6 +66,9 @@ func (s *Source) asPeerInfo() *peerpb.InfoResponse {
 			IsLearner: m.IsLearner,
 		})
 	}
+	for _, id := range s.removed {
+		info.Removed = append(info.Removed, uint64(id))
+	}
 	return info
 }
 

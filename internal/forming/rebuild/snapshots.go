@@ -7,8 +7,8 @@ package rebuild
 //
 //   - A source, if another source has the same origin, or if its members show that its cluster ran here. That includes
 //     the cluster from before a wipe, so that the operator must choose.
-//   - Also a source, if it has a member of this name at another address, and nothing else shows a cluster of this
-//     machine. The machine may replace a lost one. That is a guess, so the plan warns of it.
+//   - Also a source, if nothing else shows a cluster of this machine, and it has a member of this name, or is of the
+//     only cluster in the directory. The machine may replace a lost one. That is a guess, so the plan warns of it.
 //   - Replaced, if its cluster ran here, but a rebuild or a restore has put that of a source, or of a later snapshot,
 //     in its place.
 //   - A neighbour's, otherwise.
@@ -95,7 +95,7 @@ func (r *rebuilding) addSnapshots(ctx context.Context) error {
 	return r.withNeighbours(ctx, err, added)
 }
 
-// checkGuess passes over the snapshots that only the member's name has made sources, if the running members in the
+// checkGuess passes over the snapshots that only a guess has made sources, if the running members in the
 // settings have the data of another cluster.
 func (r *rebuilding) checkGuess(peers []peer) {
 	survivors := slices.DeleteFunc(slices.Clone(peers), func(p peer) bool {
@@ -197,7 +197,7 @@ func lastWriteIn(b *backend.Backend) time.Time {
 // sorted has the files of --backup-dir that matter, as the comment of this file describes them.
 type sorted struct {
 	own, replaced, neighbours, unreadable []*Source
-	// moved is set if only the name of this member makes the files in own its own.
+	// moved is set if it is a guess that the files in own are those of this member.
 	moved bool
 }
 
@@ -229,8 +229,10 @@ func (m *Machine) sortOut(files, sources, timelines []*Source) (found sorted) {
 		}
 	}
 	if len(found.own)+len(elsewhere) == 0 && !slices.ContainsFunc(sources, hasData) {
-		elsewhere = slices.DeleteFunc(slices.Clone(found.neighbours), m.lacksName)
-		found.neighbours = slices.DeleteFunc(found.neighbours, func(s *Source) bool { return !m.lacksName(s) })
+		several := len(found.neighbours) > 1
+		foreign := func(s *Source) bool { return several && m.lacksName(s) }
+		elsewhere = slices.DeleteFunc(slices.Clone(found.neighbours), foreign)
+		found.neighbours = slices.DeleteFunc(found.neighbours, func(s *Source) bool { return !foreign(s) })
 		found.moved = len(elsewhere) > 0
 	}
 	known := slices.Concat(sources, found.own)

@@ -71,11 +71,21 @@ func TestOwnSnapshotAtANewAddress(t *testing.T) {
 	backups := t.TempDir()
 	d, _ := stoppedMember(t)
 	saved := saveAs(t, d, backups, 2030, "m1")
-	m := machineAt(datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}, nil)
-	m.Name, m.PeerURLs = "m1", []string{"http://replacement:2380"}
-	plan := must.Get(Rebuild(t.Context(), m, Options{BackupDir: backups}))(t)
-	if plan.Chosen.Path != saved || !plan.Moved {
-		t.Errorf("it takes %v, and warns: %v", plan.Chosen, plan.Moved)
+	for name, witnesses := range map[string]int{"m1": 1, "drill": 0} {
+		m := machineAt(datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}, nil)
+		m.Name, m.PeerURLs = name, []string{"http://replacement:2380"}
+		// A snapshot without the name must not make an order spent.
+		if found := must.Get(m.Backups(t.Context(), Options{BackupDir: backups}))(t); len(found) != witnesses {
+			t.Errorf("%s has the backups %v", name, found)
+		}
+		plan := must.Get(Rebuild(t.Context(), m, Options{BackupDir: backups, DryRun: true}))(t)
+		if strings.Contains(plan.Order, "/use=") != (witnesses == 0) {
+			t.Errorf("%s gets the order %q", name, plan.Order)
+		}
+		plan = must.Get(Rebuild(t.Context(), m, Options{BackupDir: backups}))(t)
+		if plan.Chosen.Path != saved || !plan.Moved {
+			t.Errorf("%s takes %v, and warns: %v", name, plan.Chosen, plan.Moved)
+		}
 	}
 }
 

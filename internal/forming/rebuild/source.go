@@ -99,6 +99,8 @@ type identity struct {
 // tables is the replicated state after the last entry. For the archive, only the replay shows it.
 type tables struct {
 	members []*member.Member
+	// removed has the ids of the removed members, as of the data file.
+	removed []member.ID
 	// electors are the members before a last change that may be uncommitted, or nil.
 	electors []*member.Member
 	// keyless is set if the readable or chosen state is from before the first key. Unlike with Empty, users do not

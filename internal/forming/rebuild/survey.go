@@ -60,7 +60,7 @@ func (r *rebuilding) addPath(ctx context.Context, d datadir.Dir) (*Source, error
 	info, err := os.Stat(d.Root)
 	if errors.Is(err, os.ErrNotExist) {
 		// Callers would take the wrapped error for that of an object in the archive.
-		return nil, fmt.Errorf("cannot read a source: %v: correct the path, or mount its volume", err)
+		return nil, fmt.Errorf("cannot read a source: %v: %w", err, errSourceMissing)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot read a source: %w", err)
@@ -80,7 +80,7 @@ func (r *rebuilding) addPath(ctx context.Context, d datadir.Dir) (*Source, error
 	}
 	r.sources = append(r.sources, s)
 	if s.Empty && s.id == 0 && s.Kind == Directory && d.Root != r.replaced {
-		return nil, fmt.Errorf("%s has no files of a member: correct the path, or mount its volume", d.Root)
+		return nil, fmt.Errorf("%s has no files of a member: %w", d.Root, errSourceMissing)
 	}
 	return s, nil
 }

@@ -304,22 +304,40 @@ func TestRepeatedCommandWithAnotherSource(t *testing.T) {
 		want("copy", AlreadyDone)
 	}
 	file := filepath.Join(t.TempDir(), "backup.db")
-	for i, dir := range []string{first, second} {
+	for _, dir := range []string{first, second} {
 		data := must.Get(os.ReadFile(filepath.Join(dir, "copy", layout.Member, layout.Snap, layout.Data)))(t)
 		must.OK(t, os.WriteFile(file, data, 0o600))
-		must.OK(t, os.Chtimes(file, time.Time{}, time.Unix(int64(i+1), 0)))
+		must.OK(t, os.Chtimes(file, time.Time{}, time.Unix(1, 0)))
 		want(file, Done)
+		// A script downloads the same data again.
+		must.OK(t, os.WriteFile(file, data, 0o600))
 		want(file, AlreadyDone)
 	}
 	must.OK(t, os.Remove(file))
 	want(file, AlreadyDone)
 
+	// Without a choice, each source counts.
+	saved := filepath.Join(t.TempDir(), "m1-1-20270101T000000Z-1.db")
+	for _, o := range []Options{{From: []datadir.Dir{{Root: saved}}}, {BackupDir: filepath.Dir(saved), Use: "snapshot"}} {
+		o.Force = true
+		m := machineAt(datadir.Dir{Root: t.TempDir(), FS: d.FS}, nil)
+		m.Name, m.PeerURLs = "m1", []string{"http://replacement:2380"}
+		for _, dir := range []string{first, second} {
+			data := must.Get(os.ReadFile(datadir.Dir{Root: filepath.Join(dir, "copy")}.Data()))(t)
+			must.OK(t, os.WriteFile(saved, data, 0o600))
+			for _, outcome := range []Outcome{Done, AlreadyDone} {
+				if got := must.Get(Rebuild(t.Context(), m, o))(t); got.Outcome != outcome {
+					t.Fatalf("%+v: got %s, want %s", o, got.Outcome, outcome)
+				}
+			}
+		}
+	}
+
 	// A directory is replaced. Then its files vanish, as when a volume is unmounted.
 	latest := filepath.Join(t.TempDir(), "latest")
-	for i, dir := range []string{first, second} {
+	for _, dir := range []string{first, second} {
 		must.OK(t, os.RemoveAll(latest))
 		must.OK(t, os.Rename(filepath.Join(dir, "copy"), latest))
-		must.OK(t, os.Chtimes(datadir.Dir{Root: latest}.Data(), time.Time{}, time.Unix(int64(i+1), 0)))
 		want(latest, Done)
 		want(latest, AlreadyDone)
 	}

@@ -73,7 +73,7 @@ var memberChecks = []Check{
 		Name:       "order-left",
 		Severities: of(Urgent),
 		Section:    "recovery.md#rebuild-at-the-start",
-		Meaning:    "Members still have an order in `--rebuild`, which was carried out, or is for another cluster.",
+		Meaning:    "Members still have an order in `--rebuild`, which was carried out, is spent, or is for another cluster.",
 	},
 	{
 		Name:       "cluster-restored",

@@ -8,10 +8,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/forming/order"
 )
 
@@ -233,11 +236,9 @@ func (e *exam) leftOrders() {
 	if len(with) == 0 || !e.serves() || needed {
 		return
 	}
-	effect := "is for another cluster, and has NOT rebuilt or restored this one"
-	made := cmp.Or(e.leader, e.self).Report.GetRebuild()
-	replaced := append([]uint64{made.GetOrigin()}, made.GetGivenUp()...)
-	if o, _ := order.Parse(with[0].Report.Setup.Order); o != nil && slices.ContainsFunc(replaced, o.Names) {
-		effect = "was carried out"
+	effect := "differs between them"
+	if text := with[0].Report.Setup.Order; !slices.ContainsFunc(with, func(m *member) bool { return m.Report.Setup.Order != text }) {
+		effect = effectOf(text, cmp.Or(e.leader, e.self).Report.GetRebuild())
 	}
 	e.add("order-left", Urgent,
 		fmt.Sprintf("%s still %s an order to rebuild, which %s.", names(with), verb(with, "has", "have"), effect),
@@ -252,6 +253,20 @@ func (e *exam) leftOrders() {
 	for _, m := range with {
 		e.addDetails([]string{fmt.Sprintf("%s has the order %s", m.name, m.Report.Setup.Order)})
 	}
+}
+
+// effectOf says what an order has done. made describes the rebuild that has created the cluster, and may be nil.
+func effectOf(text string, made *coorddpb.Rebuild) string {
+	o, _ := order.Parse(text)
+	replaced := append([]uint64{made.GetOrigin()}, made.GetGivenUp()...)
+	rebuild := fmt.Sprintf("at %s, from %s", time.UnixMilli(made.GetUnixMs()).Local().Format(spelling.TimeLayout), made.GetSource())
+	switch {
+	case o != nil && o.String() == made.GetOrder():
+		return "was carried out " + rebuild
+	case o != nil && slices.ContainsFunc(replaced, o.Names):
+		return "is spent: this cluster was rebuilt WITHOUT that order, " + rebuild
+	}
+	return "is for another cluster, and has NOT rebuilt or restored this one"
 }
 
 // choiceAdvice returns what to do after the operator has chosen one of several clusters: how the members of the others

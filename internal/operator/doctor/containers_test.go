@@ -186,6 +186,22 @@ func TestOrderLeft(t *testing.T) {
 	if f := findingOf("order-left", Answer{Description: rebuilt()}); !strings.HasPrefix(f.Seen, "m1 and m2 still have") {
 		t.Errorf("after the rebuild: %+v", f)
 	}
+	later := strings.Replace(oldOrder, "/cluster=", "/keep-leases/cluster=", 1)
+	for want, orders := range map[string][2]string{
+		"was carried out at":   {oldOrder, oldOrder},
+		"WITHOUT that order":   {later, later},
+		"differs between them": {oldOrder, later},
+		"for another cluster":  {"on=m1/seen=1/cluster=0000000000000099", "on=m1/seen=1/cluster=0000000000000099"},
+	} {
+		d := rebuilt()
+		for i, text := range orders {
+			d.Members[i].Report.Setup.Order = text
+			d.Members[i].Report.Rebuild.Order = oldOrder
+		}
+		if f := findingOf("order-left", Answer{Description: d}); !strings.Contains(f.Seen, want) {
+			t.Errorf("got %q, want %q", f.Seen, want)
+		}
+	}
 	unfinished, waiting := rebuilt(), rebuilt()
 	unfinished.Members[0].Report.Rebuild.Unfinished = true
 	waitWithOrder(waiting.Members[2], oldOrder)

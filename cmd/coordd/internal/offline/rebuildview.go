@@ -92,7 +92,7 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 		w.Line("Clients of that cluster would then read and write the copy. Unless this machine is retired, use another one.")
 	}
 	if p.Moved {
-		w.Line("WARNING: in this snapshot, %s has another address. If several clusters share --backup-dir,", p.Name)
+		w.Line("WARNING: this snapshot has no member %s at this address. If several clusters share --backup-dir,", p.Name)
 		w.Line("check that the snapshot is one of yours.")
 	}
 	if len(p.Writes) == 0 {
@@ -158,6 +158,11 @@ func (v *rebuildView) warnings(w *output.Lines, p *rebuild.Plan) {
 	list("That gives up another cluster:", p.Sides, before.Sides)
 	list("These members still run. Stop them before you start the new one:", p.Running, before.Running)
 	list("The new cluster LACKS:", p.Writes, before.Writes)
+	if len(p.Unjoined) > 0 && !slices.Equal(p.Unjoined, before.Unjoined) {
+		w.Filled("", "  ", sentence("WARNING: the new cluster does not await the voters that had not joined the old one:", p.Unjoined)...)
+		w.Line("If they are to join it, run `coordd rejoin --endpoints` with this member's client address on their machines")
+		w.Line("BEFORE you start them. Otherwise they could bootstrap an empty cluster.")
+	}
 	printRights(w, p, before)
 	if len(p.Unseen) > 0 && !slices.Equal(p.Unseen, before.Unseen) {
 		w.Filled("", "  ", sentence("The data of these members were not seen, and may be newer:", p.Unseen)...)
