@@ -6,7 +6,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -44,4 +47,17 @@ func TestProgressAfterIgnoredRequests(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The header of a watch stream tells the Go client to ask for a sign of life without a progress request.
+func TestWatchHeaderHasCostlyProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := must.Get(services.NewWatchClient(newLockClient(t)).Watch(t.Context()))(t)
+		create := &rpcpb.WatchCreateRequest{Key: []byte("k")}
+		must.OK(t, s.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}))
+		must.Get(s.Recv())(t)
+		if header := must.Get(s.Header())(t); len(header[protocol.CostlyProgress]) == 0 {
+			t.Errorf("the header %v lacks %s", header, protocol.CostlyProgress)
+		}
+	})
 }
