@@ -152,6 +152,14 @@ func (h *holdStream) followKey(ctx context.Context, r *coorddpb.HoldRequest) err
 	if err := h.s.followGuard(ctx, &h.key, kv); err != nil {
 		return err
 	}
+	// The copy that run uses can be behind, and would report a wait to a caller that holds the lock. If a check
+	// fails, run finds the reason.
+	if h.s.checkHeld(ctx, &h.key) == nil && h.s.checkGuard(ctx, &h.key) == nil {
+		h.held = true
+		if err := h.sendState(ctx, 0); err != nil {
+			return err
+		}
+	}
 	return h.run(ctx)
 }
 

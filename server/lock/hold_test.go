@@ -266,3 +266,21 @@ func TestWhyAWaiterIsLost(t *testing.T) {
 		}
 	})
 }
+
+// A stream that follows a holder reports no wait, although the member's copy of the queue is behind.
+func TestHoldFollowsKeyAheadOfCopy(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := one(t)
+		c, err := m.openCopy(bg(t), []byte("l"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer m.closeCopy(c)
+		m.mu.Lock()
+		delete(m.dispatcher.copies, c.watchID) // the copy gets no events from now on
+		m.mu.Unlock()
+		r := m.mustLock(ask1("l", m.lease(600)))
+		m.hold(&coorddpb.HoldRequest{Key: r.Key, FencingToken: r.FencingToken}).want(t, held, none)
+	})
+}
