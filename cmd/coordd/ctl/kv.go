@@ -196,6 +196,10 @@ func newCompaction(s *settings) *cobra.Command {
 				}
 			}
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+				// Either clock may be the wrong one, and a compaction is final, so the earlier time counts.
+				if t := s.byLeaderClock(ctx, c, p, &o.at); t.Before(o.at.Time) {
+					o.at.Time = t
+				}
 				return o.compact(ctx, c, p, rev)
 			})
 		},

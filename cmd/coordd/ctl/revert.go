@@ -291,6 +291,8 @@ func (r *reverting) findRevision(ctx context.Context, c *client.Client, p *outpu
 	if !r.at.Given {
 		return nil
 	}
+	// Either clock may be the wrong one, and neither time is the safer one, so the user only gets the warning.
+	r.s.byLeaderClock(ctx, c, p, &r.at)
 	at := r.s.revisionAt(c)
 	if r.request.Snapshot != nil {
 		at = r.request.Snapshot.RevisionAt

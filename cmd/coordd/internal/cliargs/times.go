@@ -55,6 +55,20 @@ func (f *TimeFlag) Set(text string) (err error) {
 
 var isUTC = regexp.MustCompile(`^:?((Etc/)?(UTC|GMT)[+-]?0*)?$`)
 
+// From returns the time that the flag would mean if the current time were now.
+func (f *TimeFlag) From(now time.Time) time.Time {
+	t, err := spelling.Time(f.Text, now.Local())
+	if err != nil { // the flag is not given, or that day lacks its time of day
+		return f.Time
+	}
+	return t
+}
+
+// Relative reports whether the flag is given, and its time depends on the clock, as "10m ago" and "yesterday" do.
+func (f *TimeFlag) Relative() bool {
+	return f.Given && !f.From(time.Now().AddDate(-1, 0, 0)).Equal(f.Time)
+}
+
 // RefuseSplitTimes makes a command refuse an argument that continues the time in a flag. It would be the end of a
 // range.
 func RefuseSplitTimes(c *cobra.Command, flags ...*TimeFlag) {

@@ -1,0 +1,39 @@
+package ctl
+
+import (
+	"context"
+	"time"
+
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
+	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/internal/tables/timeline"
+)
+
+// byLeaderClock returns what a time such as "1h ago" means by the leader's clock, which dates the writes. It warns if
+// that clock differs from this machine's. If the clocks agree, or the leader's is unknown, it returns at.Time.
+func (s *settings) byLeaderClock(ctx context.Context, c *client.Client, p *output.Printer, at *cliargs.TimeFlag) time.Time {
+	if !at.Relative() {
+		return at.Time
+	}
+	// Describe waits for a member that hangs, which must not use up the time of the command.
+	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout/2)
+	defer cancel()
+	d, err := c.Describe(ctx, "")
+	if err != nil {
+		return at.Time
+	}
+	now, known := doctor.LeaderTime([]doctor.Answer{{Description: d}})
+	if !known || time.Since(now).Abs() <= timeline.Skew {
+		return at.Time
+	}
+	t := at.From(now)
+	if !t.Equal(at.Time) {
+		p.Note("Warning: the clocks of this machine and of the leader differ. --at means %s here, and %s at the leader. "+
+			"Correct the wrong clock, or write the time with its date.",
+			at.Time.Format(spelling.TimeLayout), t.Format(spelling.TimeLayout))
+	}
+	return t
+}
