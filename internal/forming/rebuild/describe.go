@@ -157,8 +157,13 @@ func (s *Source) ancestry(all []*Source) (traits []string) {
 			return append(traits, "made by the rebuild of "+when)
 		}
 	}
-	if s.beganAnew(timelines, others) {
-		return append(traits, "has BEGUN WITHOUT the data of the earlier cluster")
+	const anew = "has BEGUN WITHOUT the data of the earlier cluster"
+	switch {
+	case s.beganAnew(timelines, others):
+		return append(traits, anew)
+	case slices.ContainsFunc(others, func(o *Source) bool { return s.Profile().BeganEmptyAfter(o.Profile()) }):
+		// Only the times point to s. After a wrong clock, s has the real data.
+		return append(traits, anew+" (unless a clock was wrong: check the dates)")
 	}
 	return append(traits, fmt.Sprintf("origin %016x", s.Origin))
 }
@@ -167,10 +172,7 @@ func (s *Source) ancestry(all []*Source) (traits []string) {
 // their contents show.
 func (s *Source) beganAnew(timelines, others []*Source) bool {
 	archived := func(t *Source) bool { return t.beganEmpty && sameCluster(s, t) }
-	older := func(o *Source) bool {
-		// A description advises nothing, so the times alone are enough for it.
-		return s.Profile().BeganEmptyAfter(o.Profile()) || beginningOf(s, o.asPeerInfo()) == ownBeganEmpty
-	}
+	older := func(o *Source) bool { return beginningOf(s, o.asPeerInfo()) == ownBeganEmpty }
 	return slices.ContainsFunc(timelines, archived) || slices.ContainsFunc(others, older)
 }
 

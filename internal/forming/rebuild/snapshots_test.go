@@ -226,4 +226,9 @@ func TestDescriptions(t *testing.T) {
 	if !says(0, "BEGUN WITHOUT") || says(1, "BEGUN WITHOUT") || says(0, theNewest) {
 		t.Errorf("only the younger cluster has begun without data: %s", listChoices(wiped, wiped))
 	}
+	// The real cluster has more writes, and the empty one has begun in 1970.
+	wiped = all{dir(1, "1", counted(1e5)), backup(Snapshot, "11", foreign, counted(1e12))}
+	if says(1, "BEGUN WITHOUT") && !says(1, "unless a clock was wrong") {
+		t.Errorf("the times alone have marked the real data as an empty start: %s", listChoices(wiped, wiped))
+	}
 }

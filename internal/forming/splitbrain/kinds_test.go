@@ -236,3 +236,20 @@ func TestAncestorHasNotBegunEmpty(t *testing.T) {
 		}
 	}
 }
+
+// If wiped members boot in 1970, their empty cluster seems older than the real one.
+func TestReasonDoubtsTheTimesAlone(t *testing.T) {
+	for beganMs, doubts := range map[int64]bool{1000: true, 3000: false} {
+		wiped, survivor := written(2, 1), written(1, 500)
+		dated(wiped.Info, beganMs)
+		dated(survivor.Info, 2000)
+		for _, p := range []problem{
+			facts{self: survivor.Info}.quarantinedFor(wiped, sideID{}),
+			facts{self: wiped.Info}.quarantinedFor(survivor, sideID{}),
+		} {
+			if strings.Contains(p.reason, "unless a clock was wrong") != doubts {
+				t.Errorf("with the first write at %d: got %s", beganMs, p.reason)
+			}
+		}
+	}
+}

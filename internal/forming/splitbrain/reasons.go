@@ -121,13 +121,18 @@ func (f facts) describeBoth(a answer, id sideID) string {
 		return text
 	}
 	ours, theirs := lineage.ProfileOf(f.self).String(), lineage.ProfileOf(a.Info).String()
+	theyBegan, weBegan := f.otherBeganEmpty(a), BeganEmpty(f.self, a.Info)
+	var doubt string
+	if !theyBegan && !weBegan {
+		doubt = "unless a clock was wrong, "
+	}
 	switch {
-	case f.otherBeganEmpty(a) || seemsYounger(a.Info, f.self):
-		return fmt.Sprintf("%s; that cluster began empty (%s), and has none of the data of this member (%s)",
-			text, theirs, ours)
-	case BeganEmpty(f.self, a.Info) || seemsYounger(f.self, a.Info):
-		return fmt.Sprintf("%s; the cluster of this member began empty (%s), and has none of the data of that one (%s)",
-			text, ours, theirs)
+	case theyBegan || seemsYounger(a.Info, f.self):
+		return fmt.Sprintf("%s; %sthat cluster began empty (%s), and has none of the data of this member (%s)",
+			text, doubt, theirs, ours)
+	case weBegan || seemsYounger(f.self, a.Info):
+		return fmt.Sprintf("%s; %sthe cluster of this member began empty (%s), and has none of the data of that one (%s)",
+			text, doubt, ours, theirs)
 	}
 	return fmt.Sprintf("%s; neither has the data of the other (here: %s; there: %s)", text, ours, theirs)
 }
