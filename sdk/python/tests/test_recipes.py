@@ -8,7 +8,7 @@ import pytest
 from members import LIMIT, ROOT, eventually
 
 import coordd
-from coordd import _calls, _http, _lines, _locks
+from coordd import _calls, _http, _lines, _locks, _observe
 
 
 def queued(c, prefix):
@@ -113,6 +113,42 @@ def test_observe(c, connect, relay, shared, name, background):
         assert seen.get(timeout=LIMIT) == "c"
         observer.close()
     assert len(reader.result(LIMIT)) == 6
+
+
+def test_observe_looks_at_each_candidate_once(c, name, monkeypatch):
+    looks = []
+    monkeypatch.setattr(_observe.Leaders, "_in_other_queue", lambda _, entry: looks.append(entry))
+    keys = [f"{name}/{number}" for number in range(40, 10, -1)]
+    for key in keys[:10]:
+        c.put(key, "")
+    with c.observe(name) as observer:
+        leaders = iter(observer)
+        for key in keys[10:]:
+            c.put(key, "")
+        for key in keys:
+            assert next(leaders).key == key
+            c.delete(key)
+        assert next(leaders) is None
+    assert len(looks) == len(keys)
+
+
+def test_observe_prefers_the_holder_to_its_guard(c, name):
+    guard, holder = name + "/1", name + "/2"
+    c.transaction(put={guard: b"\0coordd-lock guards=2", holder: b"\0coordd-lock guard=1"})
+    c.put(name + "/0", "")
+    with c.observe(name) as observer:
+        leaders = iter(observer)
+        assert next(leaders).key == holder
+        c.delete(holder)
+        assert next(leaders).key == guard
+
+
+def test_observe_keeps_the_age_of_a_key_that_loses_its_lease(c, name):
+    with c.lock(name + "/nested") as nested, c.election(name, "a"), c.observe(name) as observer:
+        leaders = iter(observer)
+        assert next(leaders).text == "a"
+        c.put(nested.key, "data")
+        assert next(leaders).text == "data"
 
 
 def test_update_survives_an_outage(c, connect, relay, shared, name, monkeypatch):

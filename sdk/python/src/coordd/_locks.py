@@ -88,6 +88,11 @@ def _is_shared(value: bytes) -> bool:
     return value.startswith(_MODE_MARK) and b"shared" in value.split()
 
 
+def is_guard(value: bytes) -> bool:
+    """Reports whether a value is that of a guard, which keeps a lost lock from others during a lock delay."""
+    return value.startswith(_MODE_MARK) and b" guards=" in value
+
+
 class Tenure:
     """One acquisition of a lock, from its wait to its release. It is a _core.Resource, and the fenced writer.
 
