@@ -478,32 +478,49 @@ func TestSemaphoreLeavesHungMemberBehindBalancer(t *testing.T) {
 	})
 }
 
-// A waiter lists a long queue rarely, and still notices its turn at the next look.
+// A waiter lists a long queue rarely or never, and still notices its turn at the next look.
 func TestWaiterInLongQueueBehindBalancer(t *testing.T) {
-	withBalancer(t, func(b *balancer) {
-		c, ctx := b.rotatingClient(1, client.WithKeepAlive(ms, time.Minute)), b.t.Context()
-		b.rotates.Store(false)
-		release := b.occupy()
-		request, done := &lockpb.LockRequest{Name: []byte("m"), Lease: b.grant(c)}, make(chan error, 1)
-		limited := deadline(b.t, 90*time.Second)
-		go func() {
-			_, err := c.Lock(limited, request)
-			done <- err
-		}()
-		time.Sleep(time.Second)
-		for range 100 {
-			id := b.grant(b.direct)
-			must.Get(b.direct.Put(ctx, fmt.Sprintf("m/%x", id), "", client.WithLease(client.LeaseID(id))))(b.t)
-		}
-		time.Sleep(time.Minute)
-		lists, reads := b.count(services.Locks_List_FullMethodName), b.count(services.KV_Range_FullMethodName)
-		if lists != 1 || reads > 14 {
-			b.t.Errorf("the waiter has listed the queue %d times, and made %d reads", lists, reads)
-		}
-		b.hang()
-		release()
-		must.OK(b.t, <-done)
-	})
+	for name, test := range map[string]struct {
+		request *lockpb.LockRequest
+		lists   int
+	}{
+		"mutex":     {&lockpb.LockRequest{}, 0},
+		"semaphore": {&lockpb.LockRequest{Limit: 3}, 0},
+		"reader":    {&lockpb.LockRequest{Shared: true}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBalancer(t, func(b *balancer) {
+				c, ctx := b.rotatingClient(1, client.WithKeepAlive(ms, time.Minute)), b.t.Context()
+				b.rotates.Store(false)
+				var holder *lockpb.LockResponse
+				for range max(test.request.Limit, 1) {
+					hold := &lockpb.LockRequest{Name: []byte("m"), Lease: b.grant(b.direct), Limit: test.request.Limit}
+					holder = must.Get(b.direct.Lock(ctx, hold))(b.t)
+				}
+				request, done := test.request, make(chan error, 1)
+				request.Name = []byte("m")
+				request.Lease = b.grant(c)
+				limited := deadline(b.t, 90*time.Second)
+				go func() {
+					_, err := c.Lock(limited, request)
+					done <- err
+				}()
+				time.Sleep(time.Second)
+				for range 100 {
+					id := b.grant(b.direct)
+					must.Get(b.direct.Put(ctx, fmt.Sprintf("m/%x", id), "", client.WithLease(client.LeaseID(id))))(b.t)
+				}
+				time.Sleep(time.Minute)
+				lists, reads := b.count(services.Locks_List_FullMethodName), b.count(services.KV_Range_FullMethodName)
+				if lists != test.lists || reads > 14 {
+					b.t.Errorf("the waiter has listed the queue %d times, and made %d reads", lists, reads)
+				}
+				b.hang()
+				must.Get(b.direct.Delete(ctx, string(holder.Key)))(b.t)
+				must.OK(b.t, <-done)
+			})
+		})
+	}
 }
 
 func TestLateCallsShareProbes(t *testing.T) {

@@ -3,7 +3,10 @@ package client
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
@@ -56,15 +59,16 @@ const waitersPerLook = 8
 
 // queueLook has the reads with which the sentry of a request looks at its queue.
 //
-// Only a list of the whole queue shows who holds the lock. In a long queue, a look first reads the key just ahead
-// instead. While that exists, an exclusive lock cannot be held. Other locks can, so lists only become rarer.
+// Only a list of the whole queue shows who holds the lock, and a list costs the member a read of all keys. So a look
+// first reads the keys just ahead, which often prove that the lock cannot be held. After a list of a long queue, the
+// next lists also become rarer while the key just ahead exists.
 type queueLook struct {
 	c *Client
 	e *endpoint
 	k call
 	r queued
 
-	ahead *kvpb.KeyValue // the key just ahead at the last list, or nil
+	ahead *kvpb.KeyValue // the key just ahead at an earlier look, or nil
 	skips int64          // the number of looks that need no list while ahead exists
 }
 
@@ -76,16 +80,18 @@ func (q *queueLook) waitIsOver(ctx context.Context) bool {
 	if o, err := offerOf(&limit{ctx: ctx}, q.e); err != nil || o.origin == 0 {
 		return false
 	}
-	prefix := string(q.r.GetName()) + "/"
-	own, ok := q.first(ctx, newRange(fmt.Sprintf("%s%x", prefix, q.r.GetLease()), nil))
+	own, ok := q.first(ctx, newRange(fmt.Sprintf("%s/%x", q.r.GetName(), q.r.GetLease()), nil))
 	if own == nil {
 		return ok
 	}
 	if q.skips--; q.skips >= 0 && q.ahead != nil {
-		kv, ok := q.first(ctx, &rpcpb.RangeRequest{Key: q.ahead.Key})
+		kv, ok := q.first(ctx, &rpcpb.RangeRequest{Key: q.ahead.Key, KeysOnly: true})
 		if !ok || kv.GetCreateRevision() == q.ahead.CreateRevision {
 			return false
 		}
+	}
+	if q.blocked(ctx, own) {
+		return false
 	}
 	list := new(coorddpb.ListLocksResponse)
 	request := &coorddpb.ListLocksRequest{Name: q.r.GetName(), Limit: 1, MaxHolders: 1}
@@ -96,19 +102,65 @@ func (q *queueLook) waitIsOver(ctx context.Context) bool {
 		return true
 	}
 	if q.skips = list.Waiting / waitersPerLook; q.skips > 0 {
-		last := newRange(prefix, []GetOption{WithPrefix()})
-		last.MaxCreateRevision = own.CreateRevision - 1
-		last.SortTarget = SortByCreateRevision
-		last.SortOrder = SortDescend
-		q.ahead, _ = q.first(ctx, last)
+		q.ahead, _ = q.first(ctx, q.keysAhead(own, 1))
 	}
 	return false
 }
 
-// first returns the first key of a read without its value, or nil. ok is false after an error.
+// keysAhead returns the request for up to limit keys that are older than own, the newest first.
+func (q *queueLook) keysAhead(own *kvpb.KeyValue, limit int64) *rpcpb.RangeRequest {
+	req := newRange(string(q.r.GetName())+"/", []GetOption{WithPrefix(), WithKeysOnly(), WithLimit(limit)})
+	req.MaxCreateRevision = own.CreateRevision - 1
+	req.SortTarget = SortByCreateRevision
+	req.SortOrder = SortDescend
+	return req
+}
+
+// blocked reports whether the keys just ahead of own are enough to fill the lock. It also reports true after an error,
+// because a list would add load to a member that is slow already.
+func (q *queueLook) blocked(ctx context.Context, own *kvpb.KeyValue) bool {
+	places := placesOf(own.Value)
+	if places == 0 {
+		return false
+	}
+	// A holder can have a second key, its guard, with the same create revision.
+	resp := new(rpcpb.RangeResponse)
+	if !q.ask(ctx, services.KV_Range_FullMethodName, q.keysAhead(own, 2*places), resp) {
+		return true
+	}
+	ahead := slices.DeleteFunc(resp.Kvs, func(kv *kvpb.KeyValue) bool {
+		name, _ := protocol.LockName(kv.Key, kv.Lease)
+		return len(name) > len(q.r.GetName())
+	})
+	ahead = slices.CompactFunc(ahead, func(a, b *kvpb.KeyValue) bool { return a.CreateRevision == b.CreateRevision })
+	if places == 1 && len(ahead) > 0 {
+		q.ahead = ahead[0]
+		q.skips = math.MaxInt64
+	}
+	return int64(len(ahead)) >= places
+}
+
+// placesOf returns the number of holders that the value of an owner key allows, or 0 for a shared lock.
+func placesOf(value []byte) int64 {
+	mode, ok := strings.CutPrefix(string(value), lockpb.ModeMark)
+	if !ok {
+		return 1
+	}
+	for word := range strings.FieldsSeq(mode) {
+		if word == lockpb.WordShared {
+			return 0
+		}
+		if text, ok := strings.CutPrefix(word, lockpb.WordLimit+"="); ok {
+			// After an error, the result is 0 or very large, so that a list decides.
+			limit, _ := strconv.ParseInt(text, 10, 32)
+			return max(limit, 0)
+		}
+	}
+	return 1
+}
+
+// first returns the first key of a read, or nil. ok is false after an error.
 func (q *queueLook) first(ctx context.Context, req *rpcpb.RangeRequest) (_ *kvpb.KeyValue, ok bool) {
-	req.Limit = 1
-	req.KeysOnly = true
 	resp := new(rpcpb.RangeResponse)
 	if ok = q.ask(ctx, services.KV_Range_FullMethodName, req, resp); !ok || len(resp.Kvs) == 0 {
 		return nil, ok
