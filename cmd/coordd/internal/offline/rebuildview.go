@@ -118,6 +118,11 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 		}
 		if p.Order == "" {
 			w.Line("(in a script: --yes --on %s).", name)
+			if v.flags.unlikeStart {
+				w.Line("There is no order for containers, because a member's start does not unpack files, and takes its")
+				w.Line("archive, --backup-dir and number of voters from its settings. For an order, unpack the source,")
+				w.Line("and omit the flags that differ from these settings.")
+			}
 			return
 		}
 		w.Line("(in a script: --yes --on %s). In containers, restart all members with this order in --rebuild:", name)

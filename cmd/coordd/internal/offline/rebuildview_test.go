@@ -100,6 +100,18 @@ func TestPlanAndResultFitOneScreen(t *testing.T) {
 	}
 }
 
+func TestPlanSaysWhyItHasNoOrder(t *testing.T) {
+	for _, unlikeStart := range []bool{false, true} {
+		flags := &rebuildFlags{unlikeStart: unlikeStart}
+		flags.dryRun = true
+		w := new(output.Lines)
+		(&rebuildView{flags: flags}).of(afterLostQuorum(), nil).Simple(w)
+		if text := w.String(); strings.Contains(text, "There is no order") != unlikeStart {
+			t.Errorf("with unlikeStart %t:\n%s", unlikeStart, text)
+		}
+	}
+}
+
 func TestSecondRebuildNamesTheFilesFromBeforeTheFirst(t *testing.T) {
 	p := afterLostQuorum()
 	p.Outcome = rebuild.Done
