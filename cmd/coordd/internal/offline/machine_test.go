@@ -215,6 +215,8 @@ func TestSettingsThatTheCommandsCannotSee(t *testing.T) {
 		{dir + `DAEMON_ARGS="--log-level debug"`, "", "", ""},
 		{dir + `DAEMON_ARGS=""`, "", "", ""},
 		{dir + `OPTIONS="--wal-dir /w"`, "", "", "OPTIONS has flags"},
+		{dir + `OPTIONS="-wal-dir /w"`, "", "", "OPTIONS has flags"},
+		{dir + "LESS=-R\nNICE=-10\nOUTPUT=-", "", "", ""},
 
 		{dir + "ETCD_WALDIR=/w", "", "", "unrecognized environment variable, environment-variable=ETCD_WALDIR"},
 		{"ETCD_NAME=m1", "", "data directory is unknown", ""},

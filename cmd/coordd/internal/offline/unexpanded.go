@@ -90,7 +90,7 @@ func (in invocation) withFlagsInVariables(cmd *cobra.Command, c *embed.Config, o
 		name, value, _ := strings.Cut(v, "=")
 		words := strings.Fields(value)
 		passed := name == daemonArgs && !ownUnit
-		if len(words) == 0 || !passed && !strings.HasPrefix(words[0], "--") {
+		if len(words) == 0 || !passed && !strings.HasPrefix(words[0], "-") {
 			continue
 		}
 		with, err := invocation{args: slices.Concat(words, in.args), environ: in.environ}.load()
