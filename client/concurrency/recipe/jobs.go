@@ -19,7 +19,7 @@ import (
 // one gets the job.
 //
 // A worker has two keys while it runs a job, so under a quota, producers must leave room for them. Its one key while it
-// is idle gives way to jobs, and to the operations of [Job.Then].
+// is idle gives way to the operations of [Job.Then], and to the jobs of producers that may write below name + "/idle/".
 type JobQueue struct {
 	c                                *client.Client
 	prefix, jobs, claims, runs, idle string
