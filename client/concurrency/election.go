@@ -120,7 +120,7 @@ func (e *Election) Leader(ctx context.Context) (Leader, error) {
 
 // leader returns the owner key of the leader, or ErrNoLeader.
 func (e *Election) leader(ctx context.Context) (*kvpb.KeyValue, error) {
-	kv, _, err := firstKey(ctx, e.s.c, e.queue.prefix, 0, e.queue.waitsFor)
+	kv, _, err := leaderKey(ctx, e.s.c, e.queue.prefix, 0)
 	if err == nil && kv == nil {
 		err = ErrNoLeader
 	}

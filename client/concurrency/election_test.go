@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/internal/test/must"
@@ -297,4 +298,25 @@ func TestCampaignWithLeaseOfReader(t *testing.T) {
 		must.OK(t, later.RUnlock(ctx))
 		must.OK(t, <-won)
 	})
+}
+
+// The holder of a lock with a delay leads, also if the key of its guard sorts first. The guard leads during the delay.
+func TestLeaderIsNotIdleGuard(t *testing.T) {
+	c, ctx := testnode.Start(t).Client(), testnode.Context(t)
+	const lease = 0xfffffff
+	must.Get(c.Grant(ctx, 600, client.WithLeaseID(lease)))(t)
+	request := &lockpb.LockRequest{Name: []byte("m"), Lease: lease, LockDelayMs: time.Hour.Milliseconds()}
+	holder := string(must.Get(c.Lock(ctx, request))(t).Key)
+	e := concurrency.NewElection(session(t, c), "m")
+	o := e.Observe(ctx)
+	if l := must.Get(e.Leader(ctx))(t); l.Key != holder {
+		t.Errorf("the leader is %s, want %s", l.Key, holder)
+	}
+	if l := must.Get(o.Next())(t); l.Leader.Key != holder {
+		t.Fatalf("the observer reports %s, want %s", l.Leader.Key, holder)
+	}
+	must.Get(c.Revoke(ctx, lease))(t)
+	if l := must.Get(o.Next())(t); l.Change != concurrency.Elected || l.Leader.Key == holder {
+		t.Errorf("during the delay, the observer reports %+v, want the guard", l)
+	}
 }

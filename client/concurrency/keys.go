@@ -2,10 +2,15 @@ package concurrency
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/base/protocol"
@@ -61,4 +66,40 @@ func firstKey(ctx context.Context, c *client.Client, prefix string, rev int64, m
 		at = rev
 	}
 	return first, at, err
+}
+
+// leaderKey is firstKey for the leader of a queue. The guard of a lock with a delay has the create revision of its
+// owner key, and leads only without that key.
+func leaderKey(ctx context.Context, c *client.Client, prefix string, rev int64) (*kvpb.KeyValue, int64, error) {
+	for {
+		first, at, err := firstKey(ctx, c, prefix, rev, func(kv *kvpb.KeyValue) bool { return !inOtherQueue(prefix, kv) })
+		lease := guardedLease(first.GetValue())
+		if err != nil || lease == 0 {
+			return first, at, err
+		}
+		r, err := c.Get(ctx, keyOf(prefix, lease), client.WithRev(at))
+		if rev == 0 && errors.Is(err, errs.ErrCompacted) {
+			continue
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+		if len(r.Kvs) > 0 && r.Kvs[0].CreateRevision == first.CreateRevision {
+			first = r.Kvs[0]
+		}
+		return first, at, nil
+	}
+}
+
+// guardedLease returns the lease of the owner key that the value of a guard names, or 0 for the value of another key.
+func guardedLease(value []byte) int64 {
+	if mode, ok := strings.CutPrefix(string(value), lockpb.ModeMark); ok {
+		for word := range strings.FieldsSeq(mode) {
+			if text, ok := strings.CutPrefix(word, lockpb.WordGuards+"="); ok {
+				lease, _ := strconv.ParseUint(text, 16, 64) // an invalid text names no key
+				return int64(lease)
+			}
+		}
+	}
+	return 0
 }

@@ -148,7 +148,7 @@ func (o *Observer) read(rev int64) (Leadership, error) {
 	}
 	o.watch = nil
 	o.events = nil
-	kv, at, err := firstKey(o.ctx, o.c, o.prefix, rev, o.isCandidate)
+	kv, at, err := leaderKey(o.ctx, o.c, o.prefix, rev)
 	if err != nil {
 		return Leadership{}, o.cause(err)
 	}
