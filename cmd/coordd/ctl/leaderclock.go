@@ -7,13 +7,16 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/tables/timeline"
 )
 
 // byLeaderClock returns what a time such as "1h ago" means by the leader's clock, which dates the writes. It warns if
-// that clock differs from this machine's. If the clocks agree, or the leader's is unknown, it returns at.Time.
+// that clock differs from this machine's, or if a namespace hides it. If the clocks agree, or the leader's is unknown,
+// it returns at.Time.
 func (s *settings) byLeaderClock(ctx context.Context, c *client.Client, p *output.Printer, at *cliargs.TimeFlag) time.Time {
 	if !at.Relative() {
 		return at.Time
@@ -22,6 +25,10 @@ func (s *settings) byLeaderClock(ctx context.Context, c *client.Client, p *outpu
 	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout/2)
 	defer cancel()
 	d, err := c.Describe(ctx, "")
+	if errcode.Is(err, advice.NotInNamespace) {
+		p.Note("Warning: a namespace hides the leader's clock, so --at counts from the clock of this machine, unchecked. " +
+			"If that clock may be wrong, write the time with its date.")
+	}
 	if err != nil {
 		return at.Time
 	}

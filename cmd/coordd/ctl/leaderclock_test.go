@@ -68,3 +68,17 @@ func TestRelativeTimeWithDifferentClocks(t *testing.T) {
 		}
 	})
 }
+
+func TestRelativeTimeInNamespace(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1")
+		l.writeByMinute()
+		defer l.proxy("ns/")()
+		for at, warns := range map[string]bool{"90s": true, time.Now().Add(-90 * time.Second).Format(time.RFC3339): false} {
+			out := l.runSkewed(0, "compaction --endpoints proxy:2379 --at "+at)
+			if !strings.Contains(out, "is revision 3.") || strings.Contains(out, "hides the leader's clock") != warns {
+				l.t.Errorf("--at %s: want revision 3 and a warning (%v), got:\n%s", at, warns, out)
+			}
+		}
+	})
+}
