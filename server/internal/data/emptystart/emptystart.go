@@ -9,7 +9,8 @@
 //     member records these origins in its data directory, so the record is lost exactly when the data are.
 //
 // A member that joins, such as a read replica, may be the only one with snapshots. It has not seen the cluster begin,
-// so it goes by the times: the last write in the snapshot must be older than the first write of this cluster.
+// so it goes by the times: the last write in the snapshot must be older than the first write of this cluster. If it is
+// not, a clock may have been wrong, so the member still logs a warning.
 //
 // So a cluster whose disks return after an empty one has served in its place does not take that one for its past.
 //
@@ -126,11 +127,15 @@ func (f *Finder) Run(ctx context.Context, o Options) error {
 // note records the other clusters of this place that have snapshots.
 func (o Options) note(all []snapshot) (earlier record) {
 	own := o.Members()
-	var namesakes []uint64
+	var namesakes, later []uint64
 	for _, s := range all {
 		same := lineage.Relate(s.cluster, lineage.Cluster{Origin: own.Origin()}).OneOrigin()
 		switch origin := s.cluster.Origin; {
-		case same, slices.Contains(earlier.Origins, origin), !o.beganAfter(s):
+		case same, slices.Contains(earlier.Origins, origin):
+		case !o.beganAfter(s):
+			if s.sharesMember(own.Members()) {
+				later = append(later, origin)
+			}
 		case s.sharesMember(own.Members()):
 			earlier.Origins = append(earlier.Origins, origin)
 		case s.sharesName(own.Members()):
@@ -139,6 +144,7 @@ func (o Options) note(all []snapshot) (earlier record) {
 	}
 	if len(earlier.Origins) == 0 {
 		o.warnOfNamesakes(newest(all, namesakes))
+		o.warnOfLater(newest(all, later))
 		return earlier
 	}
 	o.Logger.Warn("this cluster begins empty, although --backup-dir has the data of an earlier cluster at its addresses",
@@ -165,6 +171,21 @@ func (o Options) warnOfNamesakes(found []snapshot) {
 		o.Logger.Warn("this cluster begins empty, although --backup-dir has data of members with its names at other addresses",
 			zap.String("snapshot", s.path),
 			zap.String("next-step", "if this cluster replaces that one, run coordd rebuild --dry-run, with that snapshot in --use"))
+	}
+}
+
+// warnOfLater logs snapshots of this place that are dated after the first write of a cluster that has begun empty.
+// Either their cluster has served while this one was away, or it is the earlier one, and a clock was wrong. Only the
+// operator knows which, so they are no finding.
+func (o Options) warnOfLater(found []snapshot) {
+	for _, s := range found {
+		firstWrite, empty := o.BeganEmpty()
+		if !empty {
+			return
+		}
+		o.Logger.Warn("--backup-dir has data of another cluster at these addresses, which is the earlier one if a clock was wrong",
+			zap.String("snapshot", s.path), zap.Time("its-last-write", s.written), zap.Time("first-write-of-this-cluster", firstWrite),
+			zap.String("next-step", "if this cluster lacks your data, run coordd rebuild --dry-run, with that snapshot in --use"))
 	}
 }
 

@@ -1,0 +1,52 @@
+package emptystart
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/coordd/coordd/internal/forming/lineage"
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
+)
+
+// A joining member warns of a snapshot of its place even if the empty cluster has begun with a clock in 1970.
+func TestJoinerWarnsOfLaterSnapshot(t *testing.T) {
+	b := must.Get(backend.Open(filepath.Join(t.TempDir(), "db"), backend.Options{}))(t)
+	defer b.Close()
+	own := must.Get(member.Open(b))(t)
+	own.Replace([]member.Member{{ID: 1, Name: "m1", PeerURLs: []string{"http://m1:2380"}}}, false)
+	own.SetOrigin(1)
+	for _, c := range []struct {
+		name, peerURL string
+		origin        uint64
+		beganEmpty    bool
+		warnings      int
+	}{
+		{"another cluster of this place", "http://m1:2380", 2, true, 1},
+		{"this cluster", "http://m1:2380", 1, true, 0},
+		{"a neighbour", "http://other:2380", 2, true, 0},
+		{"the source of a rebuild", "http://m1:2380", 2, false, 0},
+	} {
+		core, logs := observer.New(zap.WarnLevel)
+		o := Options{
+			Joins:      true,
+			BeganEmpty: func() (time.Time, bool) { return time.Unix(100, 0), c.beganEmpty },
+			Members:    func() *member.Set { return own },
+			Logger:     zap.New(core),
+		}
+		earlier := o.note([]snapshot{{
+			cluster: lineage.Cluster{Origin: c.origin},
+			members: []*member.Member{{Name: "m1", PeerURLs: []string{c.peerURL}}},
+			at:      backend.Position{Index: 10},
+			written: time.Date(2027, 1, 5, 0, 0, 0, 0, time.UTC),
+		}})
+		if len(earlier.Origins) > 0 || logs.Len() != c.warnings {
+			t.Errorf("%s: want no finding and %d warnings, got %v and %v", c.name, c.warnings, earlier, logs.All())
+		}
+	}
+}
