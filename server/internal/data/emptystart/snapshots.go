@@ -1,11 +1,12 @@
 package emptystart
 
-// This file reads the snapshots. It reads their small tables, and no keys.
+// This file reads the snapshots. It reads their small tables, and no values.
 
 import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -16,7 +17,6 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/internal/forming/lineage"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/internal/tables/timeline"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -28,7 +28,7 @@ type snapshot struct {
 	cluster lineage.Cluster
 	members []*member.Member
 	at      backend.Position
-	// written is the time of the last write. used is set if there is one, or if the format level has no times.
+	// written is the time of the last write, or zero if that is unknown. used is set if clients have written.
 	written time.Time
 	used    bool
 }
@@ -140,6 +140,27 @@ func read(ctx context.Context, path string) snapshot {
 		members: members.Members(),
 		at:      b.Position(),
 		written: times.Last(),
-		used:    !times.Last().IsZero() || members.Level() < formatlevel.RevisionTimes,
+		used:    !times.Last().IsZero() || hasKeys(b),
 	}
+}
+
+// maxEmptySize is far above the size of a snapshot without keys.
+const maxEmptySize = 1 << 20
+
+// hasKeys reports whether a snapshot has keys, or may have some. Keys have no times if they come from etcd, from an
+// early format level, or from before a rebuild.
+func hasKeys(b *backend.Backend) bool {
+	f, err := os.Open(b.Path())
+	if err != nil {
+		return true
+	}
+	defer f.Close() // error ignored: The file is only read.
+	// The disk must first deliver the pages of the keys, too. See read.
+	if _, err := io.CopyN(io.Discard, f, maxEmptySize); !errors.Is(err, io.EOF) {
+		return true
+	}
+	v := b.View()
+	defer v.Release()
+	_, _, found := v.Bounds()
+	return found
 }
