@@ -297,8 +297,7 @@ func (r *rejoining) addNewerSnapshots(ctx context.Context, cluster peer) {
 	survey := &rebuilding{Machine: r.Machine, Options: Options{BackupDir: r.BackupDir}}
 	files, _ := survey.peekAll(ctx) // the member reports a directory that it cannot use
 	files = slices.DeleteFunc(files, func(s *Source) bool {
-		newer := s.Origin == made.Origin && s.Index > made.Index
-		return s.Problem != "" || !newer || r.own.Problem == "" && r.own.covers(s)
+		return s.Problem != "" || !r.missed(s, cluster) || r.own.Problem == "" && r.own.covers(s)
 	})
 	for _, s := range newestFiles(files) {
 		if r.plan.Loss != "" {
@@ -307,6 +306,21 @@ func (r *rejoining) addNewerSnapshots(ctx context.Context, cluster peer) {
 		r.plan.Loss += fmt.Sprintf("any writes that only %v has, which is newer than the source of the rebuild", s)
 		r.plan.NewerSnapshots = append(r.plan.NewerSnapshots, s.Path)
 	}
+}
+
+// missed reports whether a snapshot is newer than the source from which a cluster was rebuilt. That includes the
+// snapshot of another rebuild here, whose cluster has served and was lost, unless the operator has given it up.
+func (m *Machine) missed(s *Source, cluster peer) bool {
+	made := cluster.peerInfo.GetPredecessor().GetRebuild()
+	switch {
+	case s.Origin == made.Origin:
+		return s.Index > made.Index
+	case s.Origin == cluster.peerInfo.Origin, cluster.lineage().GaveUp(s.lineage()), !m.ranHere(s):
+		return false
+	}
+	// A rebuild raises the term. A cluster from before an empty start may have a higher term, too, but older writes.
+	ended := !s.Time.IsZero() && s.Time.UnixMilli() < made.FirstWriteMs
+	return s.Term > made.Term && s.Revision > 1 && !ended
 }
 
 // wasReplica reports whether the data with which a cluster has begun had a read replica at this member's address, and
