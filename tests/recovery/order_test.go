@@ -437,6 +437,7 @@ func TestForgottenOrder(t *testing.T) {
 		p.give(order, p.Members...)
 		for _, m := range p.Members {
 			p.waits(m, "this order is spent")
+			p.waits(m, "on the machine that shows that cluster")
 		}
 	})
 	t.Run("a snapshot from other addresses", func(t *testing.T) {

@@ -94,7 +94,8 @@ func (f *facts) decide() step {
 	}
 	if witness := f.spentBy(); witness != "" {
 		return wait("this order is spent, because %s shows a later cluster. Start the members of that cluster. "+
-			"Only if they are lost, replace the order by the one that `coordd rebuild --dry-run` prints", witness)
+			"Only if they are lost, replace the order by the one that `coordd rebuild --dry-run` prints "+
+			"on the machine that shows that cluster", witness)
 	}
 	for _, a := range f.answers {
 		if theirs := a.Info.GetOrder(); theirs != "" && theirs != f.order.String() {
