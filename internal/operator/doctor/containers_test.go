@@ -222,6 +222,20 @@ func TestOrderLeft(t *testing.T) {
 	}
 }
 
+func TestAutomaticRestoreNamesTheSnapshots(t *testing.T) {
+	for _, interval := range []int64{0, 1000} {
+		d := healthy(3)
+		d.Members[1].Report.AutomaticRestore = &coorddpb.AutomaticRestore{UnixMs: now, Position: "P"}
+		for _, m := range d.Members {
+			m.Report.Backups = &coorddpb.Backups{IntervalMs: interval}
+		}
+		step := findingOf("cluster-restored", Answer{Description: d}).Next[0]
+		if strings.Contains(step.Command, "--from-snapshot") != (interval > 0) {
+			t.Errorf("with snapshots every %d ms: got %+v", interval, step)
+		}
+	}
+}
+
 func TestAutomaticRestore(t *testing.T) {
 	for age, reported := range map[time.Duration]bool{time.Minute: true, restoreReported + time.Minute: false} {
 		d := healthy(3)
