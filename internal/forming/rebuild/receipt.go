@@ -52,7 +52,8 @@ func (r *rebuilding) inputs() []*Source {
 
 // digest tells the state of a source from other states. It is the same wherever and whenever the files were copied.
 func (s *Source) digest() string {
-	state := fmt.Sprint(s.Origin, s.replay.Until)
+	// A replay up to a revision has the same result however far the archive reaches.
+	state := fmt.Sprint(s.Origin, cmp.Or(uint64(s.replay.Revision), s.replay.Until))
 	if s.Kind != Archive {
 		state = fmt.Sprint(s.Origin, s.Index, s.Term, s.Revision, s.Time.UnixMilli())
 		for _, m := range s.members {
@@ -63,7 +64,7 @@ func (s *Source) digest() string {
 }
 
 // findsOtherData reports whether the command that has left a receipt would now read data that it did not read then.
-// Sources that have vanished since do not count.
+// Sources that have vanished since do not count, nor do backups that cannot be listed.
 func (r *rebuilding) findsOtherData(ctx context.Context, before *receipt) (bool, error) {
 	if before.Inputs == nil || r.Undo {
 		return false, nil
@@ -71,15 +72,26 @@ func (r *rebuilding) findsOtherData(ctx context.Context, before *receipt) (bool,
 	again := *r
 	again.sources = slices.Clone(r.sources)
 	again.replaced = before.Replaced
-	err := again.listSources(ctx)
-	defer closeAll(again.sources[1:])
-	if errors.Is(err, errSourceMissing) {
+	defer func() { closeAll(again.sources[1:]) }()
+	for _, d := range r.From {
+		if _, err := again.addPath(ctx, d); err != nil && !errors.Is(err, errSourceMissing) {
+			return false, err
+		}
+	}
+	switch err := again.addKeptAndUsed(ctx); {
+	case errors.Is(err, errSourceMissing):
 		return false, nil
+	case err != nil:
+		return false, err
+	case again.explicit == nil && again.addBackups(ctx) != nil:
+		// The backups no longer offer the chosen state.
+		return false, context.Cause(ctx)
 	}
 	return slices.ContainsFunc(again.inputs(), func(s *Source) bool {
 		isResult := s == r.own || sameFile(s.data, r.Dir.Data())
-		return hasData(s) && !isResult && !slices.Contains(before.Inputs, s.digest())
-	}), err
+		unlisted := s.Kind == Archive && len(again.timelines) == 0 || s.Path == r.BackupDir
+		return hasData(s) && !isResult && !unlisted && !slices.Contains(before.Inputs, s.digest())
+	}), nil
 }
 
 // sameFile reports whether two paths exist and name the same file.

@@ -20,12 +20,20 @@ import (
 )
 
 // listSources adds all sources but the member's own, and finds the one that the operator has chosen.
-func (r *rebuilding) listSources(ctx context.Context) (err error) {
+func (r *rebuilding) listSources(ctx context.Context) error {
 	for _, d := range r.From {
 		if _, err := r.addPath(ctx, d); err != nil {
 			return err
 		}
 	}
+	if err := r.addKeptAndUsed(ctx); err != nil {
+		return err
+	}
+	return r.addBackups(ctx)
+}
+
+// addKeptAndUsed adds the files that an earlier command has replaced, and the path in Options.Use.
+func (r *rebuilding) addKeptAndUsed(ctx context.Context) (err error) {
 	if r.replaced = earlierFiles(r.Dir, r.replaced); r.replaced != "" {
 		if r.own, err = r.addPath(ctx, datadir.Dir{Root: r.replaced}); err != nil {
 			return err
@@ -40,6 +48,11 @@ func (r *rebuilding) listSources(ctx context.Context) (err error) {
 		// The operator means the member's data, which an earlier command may have moved.
 		r.explicit = r.own
 	}
+	return nil
+}
+
+// addBackups adds the archive and the scheduled snapshots, and carries out a choice among them.
+func (r *rebuilding) addBackups(ctx context.Context) error {
 	s, err := r.addArchive(ctx)
 	if err == nil && (r.Use == string(Archive) || r.pointInTime) {
 		if s == nil {
