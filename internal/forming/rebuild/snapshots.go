@@ -57,7 +57,7 @@ var snapshotName = regexp.MustCompile(`([^-]*)-(\d{8}T\d{6}Z)-(\d+)\.db(\.unconf
 // addSnapshots adds the sources in --backup-dir, and carries out --use snapshot. It needs all other sources.
 func (r *rebuilding) addSnapshots(ctx context.Context) error {
 	files, err := r.peekAll(ctx)
-	found := r.sortOut(files, r.sources, r.timelines)
+	found := r.sortOut(files, r.withoutGuess(), r.timelines)
 	current := found.own
 	if r.Use == string(Snapshot) && len(found.own) == 0 {
 		found.own, found.replaced = found.replaced, nil
@@ -93,6 +93,17 @@ func (r *rebuilding) addSnapshots(ctx context.Context) error {
 		r.explicit, err = chooseAmong(added, r.sources)
 	}
 	return r.withNeighbours(ctx, err, added)
+}
+
+// withoutGuess returns the sources, except for the unused result of a rebuild from a snapshot that was only guessed to
+// be this member's. That result would confirm the guess, and hide the right snapshots.
+func (r *rebuilding) withoutGuess() []*Source {
+	if result := r.sources[0]; result.builtFrom != nil {
+		if before, _ := readReceipt(r.Dir, result); before != nil && before.Plan.Moved {
+			return r.sources[1:]
+		}
+	}
+	return r.sources
 }
 
 // checkGuess passes over the snapshots that only a guess has made sources, if the running members in the

@@ -67,6 +67,28 @@ func TestSharedBackupDirectory(t *testing.T) {
 	}
 }
 
+// The plan has warned of another cluster's snapshot, so the operator adds the right one, and repeats the command.
+func TestRepeatedCommandAfterAWrongGuess(t *testing.T) {
+	staging, _ := stoppedMember(t)
+	prod, _ := stoppedMember(t)
+	for _, use := range []string{"", "snapshot"} {
+		o := Options{BackupDir: t.TempDir(), Use: use}
+		m := machineAt(datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}, nil)
+		m.Name, m.PeerURLs = "prod", []string{"http://replacement:2380"}
+		saveAs(t, staging, o.BackupDir, 2030, "staging")
+		for _, want := range []Outcome{Done, AlreadyDone} {
+			if plan := must.Get(Rebuild(t.Context(), m, o))(t); plan.Outcome != want || !plan.Moved {
+				t.Fatalf("--use %q: got %s, want %s with a warning", use, plan.Outcome, want)
+			}
+		}
+		right := saveAs(t, prod, o.BackupDir, 2031, "prod")
+		plan, err := Rebuild(t.Context(), m, o)
+		if err == nil && plan.Chosen.Path != right || err != nil && !strings.Contains(err.Error(), right) {
+			t.Errorf("--use %q neither takes nor offers %s: got %s from %v, %v", use, right, plan.Outcome, plan.Chosen, err)
+		}
+	}
+}
+
 func TestOwnSnapshotAtANewAddress(t *testing.T) {
 	backups := t.TempDir()
 	d, _ := stoppedMember(t)
