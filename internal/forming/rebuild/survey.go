@@ -20,20 +20,12 @@ import (
 )
 
 // listSources adds all sources but the member's own, and finds the one that the operator has chosen.
-func (r *rebuilding) listSources(ctx context.Context) error {
+func (r *rebuilding) listSources(ctx context.Context) (err error) {
 	for _, d := range r.From {
 		if _, err := r.addPath(ctx, d); err != nil {
 			return err
 		}
 	}
-	if err := r.addKeptAndUsed(ctx); err != nil {
-		return err
-	}
-	return r.addBackups(ctx)
-}
-
-// addKeptAndUsed adds the files that an earlier command has replaced, and the path in Options.Use.
-func (r *rebuilding) addKeptAndUsed(ctx context.Context) (err error) {
 	if r.replaced = earlierFiles(r.Dir, r.replaced); r.replaced != "" {
 		if r.own, err = r.addPath(ctx, datadir.Dir{Root: r.replaced}); err != nil {
 			return err
@@ -48,11 +40,6 @@ func (r *rebuilding) addKeptAndUsed(ctx context.Context) (err error) {
 		// The operator means the member's data, which an earlier command may have moved.
 		r.explicit = r.own
 	}
-	return nil
-}
-
-// addBackups adds the archive and the scheduled snapshots, and carries out a choice among them.
-func (r *rebuilding) addBackups(ctx context.Context) error {
 	s, err := r.addArchive(ctx)
 	if err == nil && (r.Use == string(Archive) || r.pointInTime) {
 		if s == nil {
@@ -73,7 +60,7 @@ func (r *rebuilding) addPath(ctx context.Context, d datadir.Dir) (*Source, error
 	info, err := os.Stat(d.Root)
 	if errors.Is(err, os.ErrNotExist) {
 		// Callers would take the wrapped error for that of an object in the archive.
-		return nil, fmt.Errorf("cannot read a source: %v: %w", err, errSourceMissing)
+		return nil, fmt.Errorf("cannot read a source: %v: correct the path, or mount its volume", err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot read a source: %w", err)
@@ -93,7 +80,7 @@ func (r *rebuilding) addPath(ctx context.Context, d datadir.Dir) (*Source, error
 	}
 	r.sources = append(r.sources, s)
 	if s.Empty && s.id == 0 && s.Kind == Directory && d.Root != r.replaced {
-		return nil, fmt.Errorf("%s has no files of a member: %w", d.Root, errSourceMissing)
+		return nil, fmt.Errorf("%s has no files of a member: correct the path, or mount its volume", d.Root)
 	}
 	return s, nil
 }

@@ -44,6 +44,12 @@ func TestJoinerWarnsOfLaterSnapshot(t *testing.T) {
 			members: []*member.Member{{Name: "m1", PeerURLs: []string{c.peerURL}}},
 			at:      backend.Position{Index: 10},
 			written: time.Date(2027, 1, 5, 0, 0, 0, 0, time.UTC),
+		}, {
+			// An old snapshot of the same cluster does not make it the earlier one.
+			cluster: lineage.Cluster{Origin: c.origin},
+			members: []*member.Member{{Name: "m1", PeerURLs: []string{c.peerURL}}},
+			at:      backend.Position{Index: 5},
+			written: time.Unix(50, 0),
 		}})
 		if len(earlier.Origins) > 0 || logs.Len() != c.warnings {
 			t.Errorf("%s: want no finding and %d warnings, got %v and %v", c.name, c.warnings, earlier, logs.All())

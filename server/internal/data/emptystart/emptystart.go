@@ -130,9 +130,11 @@ func (o Options) note(all []snapshot) (earlier record) {
 	var namesakes, later []uint64
 	for _, s := range all {
 		same := lineage.Relate(s.cluster, lineage.Cluster{Origin: own.Origin()}).OneOrigin()
+		// One later snapshot shows that both clusters have run side by side.
+		overlaps := func(t snapshot) bool { return t.cluster.Origin == s.cluster.Origin && !o.beganAfter(t) }
 		switch origin := s.cluster.Origin; {
 		case same, slices.Contains(earlier.Origins, origin):
-		case !o.beganAfter(s):
+		case slices.ContainsFunc(all, overlaps):
 			if s.sharesMember(own.Members()) {
 				later = append(later, origin)
 			}
