@@ -104,7 +104,7 @@ func (f *facts) decide() step {
 	}
 	if f.own.Name != f.order.On {
 		return wait("%s must rebuild the cluster first, and this is %s. Start that member with the same order, "+
-			"and read its log", f.order.On, f.own.Name)
+			"and read its log. If it has rebuilt already, this member's settings lack its address", f.order.On, f.own.Name)
 	}
 	return f.asRebuilder()
 }
