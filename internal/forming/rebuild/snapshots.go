@@ -367,7 +367,12 @@ func replaced(s *Source, known []*Source) bool {
 		// and one that replaces it begins above its own. A cluster that has begun empty since has low revisions, too, so
 		// the times must agree. If they do not, or are unknown, the operator chooses.
 		above := slices.ContainsFunc(known, func(o *Source) bool { return sameCluster(o, heir) && o.Revision > s.Revision })
-		return above && !s.Time.IsZero() && s.Time.Before(heir.began())
+		last := s.Time
+		if last.IsZero() {
+			// A restored cluster saves its first snapshot before it has dated a write.
+			last = s.lastSign()
+		}
+		return above && !last.IsZero() && last.Before(heir.began())
 	})
 }
 

@@ -68,6 +68,8 @@ func TestWhoseSnapshots(t *testing.T) {
 		"before two":         {own(rebuilt), all{at(1000, of("a", third, "11", here))}, "[] [a] [] []"},
 		"began empty since":  {own(rebuilt), all{at(3000, of("a", third, "11", here))}, "[a] [] [] []"},
 		"without a time":     {own(rebuilt), all{of("a", third, "11", here)}, "[a] [] [] []"},
+		"saved before it":    {own(rebuilt), all{of("m1-1-19700101T000001Z-2.db", third, "11", here)}, "[] [2.db] [] []"},
+		"saved after it":     {own(rebuilt), all{of("m1-1-19700101T000003Z-2.db", third, "11", here)}, "[2.db] [] [] []"},
 		"before a restore":   {own(rebuiltBy(nil)), all{of("a", other, "1111", here)}, "[] [a] [] []"},
 		"before the archive": {append(wiped, restoredArchive), all{of("a", other, "1111", here)}, "[] [a] [] []"},
 		"unseen by it":       {own(rebuilt), all{of("a", other, "111", here)}, "[a] [] [] []"},
