@@ -57,6 +57,8 @@ type Options struct {
 // Plan describes a rebuild, before or after it has happened.
 type Plan struct {
 	Outcome Outcome `json:"outcome"`
+	// Unread is set if the plan is that of an earlier run, whose sources may have changed since.
+	Unread bool `json:"sources_unread,omitempty"`
 	// Name is the name of this machine for Options.On.
 	Name string `json:"name"`
 	// NameUnknown is set if Name is only that of the host, because the settings have none and the member runs.
@@ -118,8 +120,6 @@ type rebuilding struct {
 	unusedUndo bool
 	// witnesses has the snapshots that can show that an order is spent.
 	witnesses []*Source
-	// digests has those of the inputs, for the receipt.
-	digests []string
 	// moved is the field of sorted.
 	moved bool
 }
@@ -234,13 +234,18 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 	return nil
 }
 
-// reuse takes the plan of an earlier command whose result is unused, if that was the same command on the same data.
+// reuse takes the plan of an earlier command whose result is unused, if that was the same command.
+//
+// Of the sources, it compares only a file in Options.Use. All others may have vanished or grown since, as an archive
+// does, and a repeated script must still succeed. So the plan says that they were not read.
 func (r *rebuilding) reuse(ctx context.Context, before *receipt, resumed bool) error {
 	if before.Request != r.request() {
 		return nil
 	}
-	if other, err := r.findsOtherData(ctx, before); other || err != nil {
-		return err
+	now := r.checksumOfUse(ctx)
+	compared := now != "" && before.Checksum != ""
+	if ctx.Err() != nil || compared && now != before.Checksum {
+		return context.Cause(ctx)
 	}
 	// The result tells the operator to start the member, which is wrong if another cluster has started meanwhile.
 	if err := r.askAgain(ctx, before); err != nil {
@@ -250,6 +255,7 @@ func (r *rebuilding) reuse(ctx context.Context, before *receipt, resumed bool) e
 		return err
 	}
 	r.plan = before.Plan
+	r.plan.Unread = !compared
 	if !resumed {
 		r.plan.Outcome = AlreadyDone
 	}
@@ -265,9 +271,6 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 	}
 	if err := r.listSources(ctx); err != nil {
 		return err
-	}
-	for _, s := range r.inputs() {
-		r.digests = append(r.digests, s.digest())
 	}
 	if err := r.addNewerTimelines(ctx); err != nil {
 		return err

@@ -6,12 +6,13 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"unicode/utf8"
 
 	"github.com/coordd/coordd/datadir"
@@ -28,8 +29,8 @@ type receipt struct {
 	Request string `json:"request"`
 	// RawRequest is the result of [rawIfInvalid] for Request. MarshalJSON sets it.
 	RawRequest []byte `json:"raw_request,omitempty"`
-	// Inputs has the digests of [rebuilding.inputs]. Release 0.8 does not store it.
-	Inputs []string `json:"inputs,omitempty"`
+	// Checksum is the result of [rebuilding.checksumOfUse]. Release 0.8 does not store it.
+	Checksum string `json:"checksum,omitempty"`
 	// Replaced has the last files with which a member has run on this machine, or is empty.
 	Replaced string `json:"replaced,omitempty"`
 	// Undo is set if the rebuild was an undo.
@@ -39,59 +40,26 @@ type receipt struct {
 	LastWrite uint64 `json:"last_write,omitempty"`
 }
 
-// errSourceMissing is the error for the path of a source at which there are no files.
-var errSourceMissing = errors.New("correct the path, or mount its volume")
-
-// inputs returns the sources that decide which data the new cluster gets.
-func (r *rebuilding) inputs() []*Source {
-	if r.explicit != nil {
-		return []*Source{r.explicit}
+// checksumOfUse returns a checksum of the file that Options.Use names. It returns "" for another kind of source, for a
+// file that cannot be read, and for the member's own data file, which the rebuild replaces.
+func (r *rebuilding) checksumOfUse(ctx context.Context) string {
+	isWord := r.Use == string(Archive) || r.Use == string(Snapshot)
+	if info, err := os.Stat(r.Use); err != nil || !info.Mode().IsRegular() || isWord || sameFile(r.Use, r.Dir.Data()) {
+		return ""
 	}
-	return r.sources
-}
-
-// digest tells the state of a source from other states. It is the same wherever and whenever the files were copied.
-func (s *Source) digest() string {
-	// A replay up to a revision has the same result however far the archive reaches.
-	state := fmt.Sprint(s.Origin, cmp.Or(uint64(s.replay.Revision), s.replay.Until))
-	if s.Kind != Archive {
-		state = fmt.Sprint(s.Origin, s.Index, s.Term, s.Revision, s.Time.UnixMilli())
-		for _, m := range s.members {
-			state += " " + m.ID.String()
-		}
+	f, err := os.Open(r.Use)
+	if err != nil {
+		return ""
 	}
-	return fmt.Sprintf("%.12x", sha256.Sum256([]byte(state)))
-}
-
-// findsOtherData reports whether the command that has left a receipt would now read data that it did not read then.
-// Sources that have vanished since do not count, nor do backups that cannot be listed.
-func (r *rebuilding) findsOtherData(ctx context.Context, before *receipt) (bool, error) {
-	if before.Inputs == nil || r.Undo {
-		return false, nil
+	defer f.Close() // error ignored: The file is only read.
+	sum := sha256.New()
+	for err == nil && ctx.Err() == nil {
+		_, err = io.CopyN(sum, f, 8<<20)
 	}
-	again := *r
-	again.sources = slices.Clone(r.sources)
-	again.replaced = before.Replaced
-	defer func() { closeAll(again.sources[1:]) }()
-	for _, d := range r.From {
-		if _, err := again.addPath(ctx, d); err != nil && !errors.Is(err, errSourceMissing) {
-			return false, err
-		}
+	if !errors.Is(err, io.EOF) {
+		return ""
 	}
-	switch err := again.addKeptAndUsed(ctx); {
-	case errors.Is(err, errSourceMissing):
-		return false, nil
-	case err != nil:
-		return false, err
-	case again.explicit == nil && again.addBackups(ctx) != nil:
-		// The backups no longer offer the chosen state.
-		return false, context.Cause(ctx)
-	}
-	return slices.ContainsFunc(again.inputs(), func(s *Source) bool {
-		isResult := s == r.own || sameFile(s.data, r.Dir.Data())
-		unlisted := s.Kind == Archive && len(again.timelines) == 0 || s.Path == r.BackupDir
-		return hasData(s) && !isResult && !unlisted && !slices.Contains(before.Inputs, s.digest())
-	}), nil
+	return hex.EncodeToString(sum.Sum(nil))
 }
 
 // sameFile reports whether two paths exist and name the same file.

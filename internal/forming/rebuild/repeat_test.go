@@ -3,14 +3,17 @@
 package rebuild
 
 import (
-	"errors"
+	"bytes"
 	"os"
 	"path/filepath"
 	"testing"
 
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 func TestRepeatedCommandNeedsNoBackups(t *testing.T) {
@@ -24,7 +27,7 @@ func TestRepeatedCommandNeedsNoBackups(t *testing.T) {
 		repeat := func(want Outcome) {
 			t.Helper()
 			o.Archive = must.Get(archive.Access{URL: url}.Open(nil))(t)
-			if got, err := Rebuild(t.Context(), machineAt(d, nil), o); err != nil || got.Outcome != want {
+			if got, err := Rebuild(t.Context(), machineAt(d, nil), o); err != nil || got.Outcome != want || got.Unread != (want == AlreadyDone) {
 				t.Errorf("--use %q: got %s and %v, want %s", use, got.Outcome, err, want)
 			}
 		}
@@ -37,38 +40,53 @@ func TestRepeatedCommandNeedsNoBackups(t *testing.T) {
 	}
 }
 
-func TestVanishedSourceHidesNoReplacedOne(t *testing.T) {
-	d, _ := stoppedMember(t)
-	vanishing := filepath.Join(t.TempDir(), "other.db")
-	o := Options{From: []datadir.Dir{{Root: vanishing}}, Use: filepath.Join(t.TempDir(), "backup.db"), Force: true}
-	copyData(t, d, vanishing)
-	copyData(t, d, o.Use)
-	m := machineAt(datadir.Dir{Root: t.TempDir(), FS: d.FS}, nil)
-	m.Name, m.PeerURLs = "m1", []string{"http://replacement:2380"}
-	must.Get(Rebuild(t.Context(), m, o))(t)
-
-	must.OK(t, os.Remove(vanishing))
-	if got := must.Get(Rebuild(t.Context(), m, o))(t); got.Outcome != AlreadyDone {
-		t.Errorf("with the same data: got %s", got.Outcome)
-	}
+// Before the start of the member, the same words are another command if their file has other data.
+func TestRepeatedCommandWithAnotherFile(t *testing.T) {
+	d := datadir.Dir{Root: t.TempDir()}
+	RunMember(t, d, func(c *client.Client) { must.Get(c.Put(t.Context(), "k", "intact"))(t) })
+	intact := must.Get(os.ReadFile(d.Data()))(t)
+	damaged := bytes.ReplaceAll(intact, []byte("intact"), []byte("broken"))
 	putEmbedded(t, d)
-	copyData(t, d, o.Use)
-	if got, err := Rebuild(t.Context(), m, o); !errors.Is(err, errSourceMissing) {
-		t.Errorf("with other data: got %s and %v", got.Outcome, err)
+	later := must.Get(os.ReadFile(d.Data()))(t)
+	o := Options{Use: filepath.Join(t.TempDir(), "backup.db"), Force: true}
+	for i, data := range [][]byte{damaged, intact, later} {
+		for _, want := range []Outcome{Done, AlreadyDone} {
+			// A script downloads the file in each run.
+			must.OK(t, os.WriteFile(o.Use, data, 0o600))
+			if got := must.Get(Rebuild(t.Context(), machineAt(d, nil), o))(t); got.Outcome != want || got.Unread {
+				t.Fatalf("file %d: got %s, want %s; unread: %v", i, got.Outcome, want, got.Unread)
+			}
+		}
+	}
+	must.OK(t, os.Remove(o.Use))
+	if got := must.Get(Rebuild(t.Context(), machineAt(d, nil), o))(t); got.Outcome != AlreadyDone || !got.Unread {
+		t.Errorf("without the file: got %s; unread: %v", got.Outcome, got.Unread)
 	}
 }
 
-func TestDigestOfGrowingArchive(t *testing.T) {
-	digest := func(until uint64, revision int64) string {
-		s := backup(Archive, "1")
-		s.replay = archive.Plan{Until: until, Revision: revision}
-		return s.digest()
+// The rebuild replaces the member's own files, which stay the same source.
+func TestRepeatedCommandWithOwnFiles(t *testing.T) {
+	for _, own := range []string{".", layout.Member, filepath.Join(layout.Member, layout.Snap, layout.Data)} {
+		d, _ := stoppedMember(t)
+		o := Options{Use: filepath.Join(d.Root, own), Force: true}
+		for _, want := range []Outcome{Done, AlreadyDone} {
+			if got := must.Get(Rebuild(t.Context(), machineAt(d, nil), o))(t); got.Outcome != want {
+				t.Errorf("%s: got %s, want %s", own, got.Outcome, want)
+			}
+		}
 	}
-	if digest(10, 0) == digest(11, 0) {
-		t.Error("later entries have not changed the newest state")
-	}
-	if digest(10, 5) != digest(11, 5) {
-		t.Error("later entries have changed the state at a revision")
+}
+
+// An unused result that a second rebuild has set aside is no source of a third.
+func TestThreeRebuildsOnAnEmptyMachine(t *testing.T) {
+	from, s := stoppedMember(t)
+	m := machineAt(datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}, nil)
+	m.PeerURLs = s.self().PeerURLs
+	for voters := 1; voters <= 3; voters++ {
+		o := Options{From: []datadir.Dir{from}, Voters: voters, Force: true}
+		if got := must.Get(Rebuild(t.Context(), m, o))(t); got.Chosen.Path != from.Root || got.Replaced != "" {
+			t.Errorf("rebuild %d takes %v, and has replaced %q", voters, got.Chosen, got.Replaced)
+		}
 	}
 }
 

@@ -67,12 +67,12 @@ func TestSharedBackupDirectory(t *testing.T) {
 	}
 }
 
-// The plan has warned of another cluster's snapshot, so the operator adds the right one, and repeats the command.
+// The plan has warned of another cluster's snapshot, so the operator adds the right one, and rebuilds again.
 func TestRepeatedCommandAfterAWrongGuess(t *testing.T) {
 	staging, _ := stoppedMember(t)
 	prod, _ := stoppedMember(t)
-	for _, use := range []string{"", "snapshot"} {
-		o := Options{BackupDir: t.TempDir(), Use: use}
+	for first, use := range map[string]string{"": "snapshot", "snapshot": ""} {
+		o := Options{BackupDir: t.TempDir(), Use: first}
 		m := machineAt(datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}, nil)
 		m.Name, m.PeerURLs = "prod", []string{"http://replacement:2380"}
 		saveAs(t, staging, o.BackupDir, 2030, "staging")
@@ -82,6 +82,7 @@ func TestRepeatedCommandAfterAWrongGuess(t *testing.T) {
 			}
 		}
 		right := saveAs(t, prod, o.BackupDir, 2031, "prod")
+		o.Use = use
 		plan, err := Rebuild(t.Context(), m, o)
 		if err == nil && plan.Chosen.Path != right || err != nil && !strings.Contains(err.Error(), right) {
 			t.Errorf("--use %q neither takes nor offers %s: got %s from %v, %v", use, right, plan.Outcome, plan.Chosen, err)

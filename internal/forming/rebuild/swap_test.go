@@ -14,7 +14,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/client"
@@ -281,73 +280,4 @@ func TestRepeatedCommandWithInvalidUTF8(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	})
-}
-
-// Before the start of the member, the same words are another command if they name another source.
-func TestRepeatedCommandWithAnotherSource(t *testing.T) {
-	d, _ := stoppedMember(t)
-	first, second := t.TempDir(), t.TempDir()
-	for _, dir := range []string{first, second} {
-		must.OK(t, os.CopyFS(filepath.Join(dir, "copy"), os.DirFS(d.Root)))
-		putEmbedded(t, d)
-	}
-	want := func(use string, outcome Outcome) {
-		t.Helper()
-		o := Options{Use: use, Force: true}
-		if got := must.Get(Rebuild(t.Context(), machineAt(d, nil), o))(t); got.Outcome != outcome {
-			t.Fatalf("%s: got %s, want %s", use, got.Outcome, outcome)
-		}
-	}
-	for _, dir := range []string{first, second} {
-		t.Chdir(dir)
-		want("copy", Done)
-		want("copy", AlreadyDone)
-	}
-	file := filepath.Join(t.TempDir(), "backup.db")
-	for _, dir := range []string{first, second} {
-		data := must.Get(os.ReadFile(filepath.Join(dir, "copy", layout.Member, layout.Snap, layout.Data)))(t)
-		must.OK(t, os.WriteFile(file, data, 0o600))
-		must.OK(t, os.Chtimes(file, time.Time{}, time.Unix(1, 0)))
-		want(file, Done)
-		// A script downloads the same data again.
-		must.OK(t, os.WriteFile(file, data, 0o600))
-		want(file, AlreadyDone)
-	}
-	must.OK(t, os.Remove(file))
-	want(file, AlreadyDone)
-
-	// Without a choice, each source counts.
-	saved := filepath.Join(t.TempDir(), "m1-1-20270101T000000Z-1.db")
-	for _, o := range []Options{{From: []datadir.Dir{{Root: saved}}}, {BackupDir: filepath.Dir(saved), Use: "snapshot"}} {
-		o.Force = true
-		m := machineAt(datadir.Dir{Root: t.TempDir(), FS: d.FS}, nil)
-		m.Name, m.PeerURLs = "m1", []string{"http://replacement:2380"}
-		for _, dir := range []string{first, second} {
-			data := must.Get(os.ReadFile(datadir.Dir{Root: filepath.Join(dir, "copy")}.Data()))(t)
-			must.OK(t, os.WriteFile(saved, data, 0o600))
-			for _, outcome := range []Outcome{Done, AlreadyDone} {
-				if got := must.Get(Rebuild(t.Context(), m, o))(t); got.Outcome != outcome {
-					t.Fatalf("%+v: got %s, want %s", o, got.Outcome, outcome)
-				}
-			}
-		}
-	}
-
-	// A directory is replaced. Then its files vanish, as when a volume is unmounted.
-	latest := filepath.Join(t.TempDir(), "latest")
-	for _, dir := range []string{first, second} {
-		must.OK(t, os.RemoveAll(latest))
-		must.OK(t, os.Rename(filepath.Join(dir, "copy"), latest))
-		want(latest, Done)
-		want(latest, AlreadyDone)
-	}
-	must.OK(t, os.RemoveAll(filepath.Join(latest, layout.Member)))
-	want(latest, AlreadyDone)
-
-	// The rebuild replaces the member's own files, which stay the same source.
-	for _, own := range []string{".", layout.Member, filepath.Join(layout.Member, layout.Snap, layout.Data)} {
-		d, _ = stoppedMember(t)
-		want(filepath.Join(d.Root, own), Done)
-		want(filepath.Join(d.Root, own), AlreadyDone)
-	}
 }

@@ -179,6 +179,10 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 	if p.Outcome == rebuild.AlreadyDone {
 		w.Line("Nothing was changed, because an earlier run has finished.")
 	}
+	if p.Unread {
+		w.Line("This run has not read the sources. If they now have other data, repeat it with another value for --use,")
+		w.Line("such as the path of a snapshot. That rebuilds again.")
+	}
 	w.Line("\nRebuilt %s from %v, with the keys of revision %d.", p.DataDir, p.Chosen, p.Chosen.Revision)
 	printKept(w, p)
 	if len(p.Writes) > 0 {
