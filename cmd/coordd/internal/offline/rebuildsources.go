@@ -36,6 +36,12 @@ func printSources(w *output.Lines, p *rebuild.Plan, o rebuild.Options, refusal e
 	if older := slices.Concat(p.KeptBefore, p.PassedOver.Replaced); len(older) > 0 {
 		w.Filled("  ", "    ", sentence("Not compared, unless --from names them:", somePaths(older))...)
 	}
+	// A snapshot names no predecessor, so the clocks decide which cluster has replaced the others.
+	takesNewest := o.Use == "" || o.Use == string(rebuild.Snapshot)
+	if len(p.PassedOver.Replaced) > 0 && takesNewest && p.Chosen != nil && p.Chosen.Kind == rebuild.Snapshot {
+		w.Line("  Warning: those snapshots seem to be of replaced clusters. If a clock was wrong at an earlier")
+		w.Line("  rebuild or restore, one of them may have the newest data. If in doubt, add each with --from.")
+	}
 	// A plan that takes the newest data has no use for them.
 	if older := p.PassedOver.Older; len(older) > 0 && (refusal != nil || o.Use != "") {
 		w.Filled("  ", "    ", sentence("Older snapshots for --use:", somePaths(older))...)
