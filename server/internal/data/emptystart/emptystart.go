@@ -10,7 +10,8 @@
 //
 // A member that joins, such as a read replica, may be the only one with snapshots. It has not seen the cluster begin,
 // so it goes by the times: the last write in the snapshot must be older than the first write of this cluster. If it is
-// not, a clock may have been wrong, so the member still logs a warning.
+// not, a clock may have been wrong, so the member still logs a warning. If the snapshot has no times, its file must be
+// older instead.
 //
 // So a cluster whose disks return after an empty one has served in its place does not take that one for its past.
 //
@@ -131,10 +132,10 @@ func (o Options) note(all []snapshot) (earlier record) {
 	for _, s := range all {
 		same := lineage.Relate(s.cluster, lineage.Cluster{Origin: own.Origin()}).OneOrigin()
 		// One later snapshot shows that both clusters have run side by side.
-		overlaps := func(t snapshot) bool { return t.cluster.Origin == s.cluster.Origin && !o.beganAfter(t) }
+		overlaps := func(t snapshot) bool { return t.cluster.Origin == s.cluster.Origin && !o.beganAfter(t.written) }
 		switch origin := s.cluster.Origin; {
 		case same, slices.Contains(earlier.Origins, origin):
-		case slices.ContainsFunc(all, overlaps):
+		case slices.ContainsFunc(all, overlaps), !o.beganAfter(s.date()):
 			if s.sharesMember(own.Members()) {
 				later = append(later, origin)
 			}
@@ -157,13 +158,13 @@ func (o Options) note(all []snapshot) (earlier record) {
 	return earlier
 }
 
-// beganAfter reports whether this cluster has begun empty after the last write in a snapshot.
-func (o Options) beganAfter(s snapshot) bool {
+// beganAfter reports whether this cluster has begun empty after a time.
+func (o Options) beganAfter(t time.Time) bool {
 	if o.Bootstraps {
 		return true
 	}
 	firstWrite, empty := o.BeganEmpty()
-	return empty && (firstWrite.IsZero() || s.written.Before(firstWrite))
+	return empty && (firstWrite.IsZero() || t.Before(firstWrite))
 }
 
 // warnOfNamesakes logs snapshots that have a member's name at another address. They are of this cluster's past if all
@@ -186,7 +187,7 @@ func (o Options) warnOfLater(found []snapshot) {
 			return
 		}
 		o.Logger.Warn("--backup-dir has data of another cluster at these addresses, which is the earlier one if a clock was wrong",
-			zap.String("snapshot", s.path), zap.Time("its-last-write", s.written), zap.Time("first-write-of-this-cluster", firstWrite),
+			zap.String("snapshot", s.path), zap.Time("its-last-write", s.date()), zap.Time("first-write-of-this-cluster", firstWrite),
 			zap.String("next-step", "if this cluster lacks your data, run coordd rebuild --dry-run, with that snapshot in --use"))
 	}
 }

@@ -31,6 +31,16 @@ type snapshot struct {
 	// written is the time of the last write, or zero if that is unknown. used is set if clients have written.
 	written time.Time
 	used    bool
+	// modified is the modification time of the file.
+	modified time.Time
+}
+
+// date returns the time of the last write or, if that is unknown, the latest time that it can have.
+func (s snapshot) date() time.Time {
+	if s.written.IsZero() {
+		return s.modified
+	}
+	return s.written
 }
 
 // sharesMember reports whether the snapshot has one of some members, with its name and one of its peer URLs. Names
@@ -108,6 +118,7 @@ func (d *directory) list(ctx context.Context) (all []snapshot, _ error) {
 		s, ok := d.known[v]
 		if !ok {
 			s = read(ctx, path)
+			s.modified = info.ModTime()
 		}
 		if known[v] = s; s.used && s.cluster.Origin != 0 {
 			all = append(all, s)
