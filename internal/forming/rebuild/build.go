@@ -84,7 +84,7 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	}
 	done := receipt{
 		Request:   r.request(),
-		Checksum:  r.checksumOfUse(ctx),
+		Checksum:  r.checksum,
 		Replaced:  r.plan.Replaced,
 		Undo:      r.Undo,
 		Plan:      r.plan,

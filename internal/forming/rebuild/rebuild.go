@@ -120,6 +120,8 @@ type rebuilding struct {
 	unusedUndo bool
 	// witnesses has the snapshots that can show that an order is spent.
 	witnesses []*Source
+	// checksum is for the receipt.
+	checksum string
 	// moved is the field of sorted.
 	moved bool
 }
@@ -264,6 +266,10 @@ func (r *rebuilding) reuse(ctx context.Context, before *receipt, resumed bool) e
 
 // run surveys, decides, asks and acts.
 func (r *rebuilding) run(ctx context.Context) (err error) {
+	if !r.DryRun {
+		// A file that is replaced after this line must make a repeated command rebuild again.
+		r.checksum = r.checksumOfUse(ctx)
+	}
 	if r.Undo {
 		if err := r.addUndone(ctx); err != nil {
 			return err

@@ -58,6 +58,15 @@ func TestRepeatedCommandWithAnotherFile(t *testing.T) {
 			}
 		}
 	}
+	// The file is replaced while the command asks.
+	must.OK(t, os.WriteFile(o.Use, intact, 0o600), os.WriteFile(o.Use+".new", later, 0o600))
+	o.Confirm = func(*Plan) error { return os.Rename(o.Use+".new", o.Use) }
+	for range 2 {
+		if got := must.Get(Rebuild(t.Context(), machineAt(d, nil), o))(t); got.Outcome != Done {
+			t.Fatalf("around the replacement: got %s", got.Outcome)
+		}
+		o.Confirm = nil
+	}
 	must.OK(t, os.Remove(o.Use))
 	if got := must.Get(Rebuild(t.Context(), machineAt(d, nil), o))(t); got.Outcome != AlreadyDone || !got.Unread {
 		t.Errorf("without the file: got %s; unread: %v", got.Outcome, got.Unread)

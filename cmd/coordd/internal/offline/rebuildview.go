@@ -180,8 +180,8 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 		w.Line("Nothing was changed, because an earlier run has finished.")
 	}
 	if p.Unread {
-		w.Line("This run has not read the sources. If they now have other data, repeat it with another value for --use,")
-		w.Line("such as the path of a snapshot. That rebuilds again.")
+		w.Line("This run has not read the sources. If they now have other data, choose them with other flags,")
+		w.Line("such as --use with a new path. That rebuilds again.")
 	}
 	w.Line("\nRebuilt %s from %v, with the keys of revision %d.", p.DataDir, p.Chosen, p.Chosen.Revision)
 	printKept(w, p)
