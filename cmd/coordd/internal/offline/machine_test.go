@@ -206,11 +206,13 @@ func TestSettingsThatTheCommandsCannotSee(t *testing.T) {
 
 		{dir + `DAEMON_ARGS="--initial-advertise-peer-urls http://10.0.0.1:2380"`, "", "", "taking the flags in DAEMON_ARGS"},
 		{dir + `DAEMON_ARGS="--wal-dir $W"`, "", "--wal-dir has $W,", "taking the flags in DAEMON_ARGS"},
-		{dir + `DAEMON_ARGS="--wal-dir '/w'"`, "", "DAEMON_ARGS has flags", ""},
-		{dir + `DAEMON_ARGS="--wal-dir '/w'"`, "-- --name m1", "", "DAEMON_ARGS has flags"},
+		{dir + `DAEMON_ARGS="--wal-dir '/w'"`, "", "", "taking the flags in DAEMON_ARGS"},
+		{dir + `DAEMON_ARGS="--wal-dir '/w'"`, "-- --name m1", "", "taking the flags in DAEMON_ARGS"},
 		{dir + `DAEMON_ARGS="--wal-dir '/w'"`, "-- --wal-dir /w", "", ""},
 		{dir + `DAEMON_ARGS="--wal-dir /w"`, "-- --name m1", "", "taking the flags in DAEMON_ARGS"},
-		{dir + `DAEMON_ARGS="--name 'm 1'"`, "", "DAEMON_ARGS has flags", ""},
+		{dir + `DAEMON_ARGS="--name 'm 1'"`, "", "", "taking the flags in DAEMON_ARGS"},
+		{dir + `DAEMON_ARGS="--auto-compaction-retention='1h'"`, "", "", ""},
+		{dir + `DAEMON_ARGS="--unknown"`, "", "", "DAEMON_ARGS has flags"},
 		{dir + `DAEMON_ARGS="--wal-dir /w"`, "--wal-dir /w", "", ""},
 		{dir + `DAEMON_ARGS="--log-level debug"`, "", "", ""},
 		{dir + `DAEMON_ARGS=""`, "", "", ""},
@@ -237,6 +239,25 @@ func TestSettingsThatTheCommandsCannotSee(t *testing.T) {
 		}
 		if (warnings != "") != (row.warning != "") || !strings.Contains(warnings, row.warning) {
 			t.Errorf("%q with %q: got %q, want the warning %q", row.file, row.command, warnings, row.warning)
+		}
+	}
+}
+
+func TestQuotesInDebiansVariable(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for text, want := range map[string]string{
+		`"--wal-dir '/a b' --name m1"`:  "/a b",
+		`'--wal-dir="/a b"/c'`:          "/a b/c",
+		`'--wal-dir /a\ b'`:             "/a b",
+		`'--wal-dir "/a\"b"'`:           `/a"b`,
+		`"--wal-dir \"/it's\""`:         "/it's",
+		`"--cert-file '' --wal-dir /w"`: "/w",
+	} {
+		putFile(t, "f", "ETCD_DATA_DIR=/d\nDAEMON_ARGS="+text)
+		c, _, err := seenByCommand(t, t.TempDir(), "--env-file f")
+		must.OK(t, err)
+		if c.WALDir != want {
+			t.Errorf("with %s, the WAL is in %q, want %q", text, c.WALDir, want)
 		}
 	}
 }

@@ -85,7 +85,7 @@ func (o *memberSettings) load(cmd *cobra.Command, args []string) (*embed.Config,
 			terminal.Warn(cmd, "in the settings of the member: "+noteText(note))
 		}
 	}
-	return start.withFlagsInVariables(cmd, loaded.Config, o.unit.has(o.envFile))
+	return start.withFlagsInVariables(cmd, loaded.Config, o.unit.has(o.envFile)), nil
 }
 
 // loadProcess returns the settings of the member that --from-pid names. It does not repeat the member's warnings about

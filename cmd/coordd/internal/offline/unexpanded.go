@@ -13,7 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/embed"
@@ -79,16 +78,36 @@ func checkExpanded(cmd *cobra.Command, c *embed.Config, flags ...string) error {
 // daemonArgs is the variable whose words Debian's unit for etcd passes to the member as flags.
 const daemonArgs = "DAEMON_ARGS"
 
+// The syntax by which systemd splits a variable in a command line.
+var (
+	argQuoted  = regexp.MustCompile(`(?s)\\.|'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"`)
+	argWord    = regexp.MustCompile(`(?:` + argQuoted.String() + `|\S)+`)
+	argEscaped = regexp.MustCompile(`(?s)\\(.)`)
+)
+
+// wordsOf returns the arguments that a unit makes of the value of a variable.
+func wordsOf(value string) []string {
+	words := argWord.FindAllString(value, -1)
+	for i, word := range words {
+		words[i] = argQuoted.ReplaceAllStringFunc(word, func(part string) string {
+			if part[0] != '\\' {
+				part = part[1 : len(part)-1]
+			}
+			return argEscaped.ReplaceAllString(part, "$1")
+		})
+	}
+	return words
+}
+
 // withFlagsInVariables returns the settings c together with the flags in [daemonArgs]. It warns of other variables with
 // flags that would change the settings, because a unit may or may not pass them on. ownUnit is set for the unit of the
 // packages, which does not pass daemonArgs.
-func (in invocation) withFlagsInVariables(cmd *cobra.Command, c *embed.Config, ownUnit bool) (*embed.Config, error) {
+func (in invocation) withFlagsInVariables(cmd *cobra.Command, c *embed.Config, ownUnit bool) *embed.Config {
 	const step = "if the member gets them, append -- and these flags to the command"
-	_, flags := cliargs.SplitMemberFlags(cmd, cmd.Flags().Args())
 	settings := c
 	for _, v := range in.environ {
 		name, value, _ := strings.Cut(v, "=")
-		words := strings.Fields(value)
+		words := wordsOf(value)
 		passed := name == daemonArgs && !ownUnit
 		if len(words) == 0 || !passed && !strings.HasPrefix(words[0], "-") {
 			continue
@@ -97,19 +116,15 @@ func (in invocation) withFlagsInVariables(cmd *cobra.Command, c *embed.Config, o
 		problem := name + " has flags that this command does not read"
 		changes := err != nil || !maps.Equal(usedSettings(cmd, with.Config), usedSettings(cmd, c))
 		switch {
-		case passed && err == nil && !strings.ContainsAny(value, `"'\`):
+		case passed && err == nil:
 			// The commands also use settings that are not compared, such as the files with keys.
 			settings = with.Config
 			if changes {
 				terminal.Warn(cmd, "taking the flags in "+name+", which Debian's unit for etcd passes to the member")
 			}
-		case !changes:
-		// Words with quotes or variables cannot be compared, so the flags after -- may stand for them.
-		case passed && len(flags) == 0:
-			return nil, exit.Advise(exit.Errorf(exit.Arguments, "%s", problem), step+"; otherwise remove that variable")
-		case passed || err == nil:
+		case changes && (passed || err == nil):
 			terminal.Warn(cmd, problem+": "+step)
 		}
 	}
-	return settings, nil
+	return settings
 }
