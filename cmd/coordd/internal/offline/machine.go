@@ -22,6 +22,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/disk/layout"
@@ -46,6 +47,8 @@ type machineFlags struct {
 	yes, dryRun       bool
 	// lacksSettings is set if load has found only the flags of the command.
 	lacksSettings bool
+	// pathChosen is set if --use names a path, and the result is no copy. The backups in the settings are then optional.
+	pathChosen bool
 }
 
 func (o *machineFlags) register(f *pflag.FlagSet) {
@@ -128,7 +131,11 @@ func (o *machineFlags) load(cmd *cobra.Command, args []string) (*embed.Config, e
 // suggests one.
 func (o *machineFlags) settle(cmd *cobra.Command, loaded *embed.Config) (*embed.Config, error) {
 	used := []string{"data-dir", "wal-dir", "initial-advertise-peer-urls", "initial-cluster", "join", "discovery-srv"}
-	if !o.settings.withoutArchive {
+	if o.pathChosen {
+		if err := checkExpanded(cmd, loaded, "backup-url", "backup-dir"); err != nil {
+			terminal.Warn(cmd, advice.WithoutRemedy(err).Error()+", so it cannot see whether those backups have newer data")
+		}
+	} else if !o.settings.withoutArchive {
 		used = append(used, "backup-url", "backup-dir")
 	}
 	if err := checkExpanded(cmd, loaded, used...); err != nil {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/rebuild"
@@ -239,6 +240,24 @@ func TestSettingsThatTheCommandsCannotSee(t *testing.T) {
 		}
 		if (warnings != "") != (row.warning != "") || !strings.Contains(warnings, row.warning) {
 			t.Errorf("%q with %q: got %q, want the warning %q", row.file, row.command, warnings, row.warning)
+		}
+	}
+}
+
+func TestVariableInBackupsDoesNotStopRebuildFromFile(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, variable := range []string{"COORDD_BACKUP_DIR", "COORDD_BACKUP_URL"} {
+		putFile(t, "f", "ETCD_DATA_DIR=d\n"+variable+"=$BASE/backups")
+		for use, refused := range map[string]bool{"": true, "archive": true, "snapshot": true, "backup.db": false} {
+			cmd, out := NewRebuild(&Settings{Flags: &output.Flags{Format: "simple"}}), new(strings.Builder)
+			cmd.SetOut(out)
+			cmd.SetErr(out)
+			// The missing --on ends the command after it has read the settings.
+			cmd.SetArgs([]string{"--env-file", "f", "--yes", "--use", use})
+			err := cmd.ExecuteContext(t.Context())
+			if strings.Contains(fmt.Sprint(err), "has $BASE") != refused || !refused && !strings.Contains(out.String(), "has $BASE") {
+				t.Errorf("%s with --use %q: got %v and the output %q", variable, use, err, out)
+			}
 		}
 	}
 }

@@ -163,6 +163,8 @@ func sameDir(a, b string) bool {
 }
 
 func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error {
+	use := o.options.Use
+	o.pathChosen = use != "" && use != string(rebuild.Archive) && use != string(rebuild.Snapshot) && !o.options.AsCopy
 	c, err := o.load(cmd, args)
 	if err != nil {
 		return err
