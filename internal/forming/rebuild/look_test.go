@@ -50,3 +50,23 @@ func TestPreviewHasTheSessionsWhileTheClusterServes(t *testing.T) {
 		t.Errorf("got the order %q, the sessions %v, and %v", plan.Order, plan.Sessions, err)
 	}
 }
+
+func TestNoOrderForDataThatHaveNeverStarted(t *testing.T) {
+	d, _ := stoppedMember(t)
+	backup := filepath.Join(t.TempDir(), "backup.db")
+	copyData(t, d, backup)
+	putEmbedded(t, d)
+	check := func(state string, want bool) {
+		t.Helper()
+		o := Options{Use: backup, DryRun: true}
+		if plan := must.Get(Rebuild(t.Context(), machineAt(d, nil), o))(t); (plan.Order != "") != want {
+			t.Errorf("%s: got the order %q", state, plan.Order)
+		}
+	}
+	check("before the rebuild", true)
+	must.Get(Rebuild(t.Context(), machineAt(d, nil), Options{Use: d.Data(), Force: true}))(t)
+	check("an unused result", false)
+	// Without its receipt, the result is like that of a restore.
+	must.OK(t, os.Remove(filepath.Join(d.Member(), receiptFile)))
+	check("restored data", false)
+}

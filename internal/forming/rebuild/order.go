@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/forming/order"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 )
 
@@ -45,8 +46,21 @@ func (r *rebuilding) offerOrder(ctx context.Context, chosen *Source, s *swap) er
 	if err := cmp.Or(s.checkMounts(), r.checkSpace(ctx, chosen.stored())); err != nil {
 		return err
 	}
-	r.plan.Order = r.order(chosen)
+	if !r.ignoresOrders() {
+		r.plan.Order = r.order(chosen)
+	}
 	return nil
+}
+
+// ignoresOrders reports whether the directory has the result of a rebuild or a restore that has never started.
+// Such data have no origin that an order could name, so the member would serve them despite the order.
+func (r *rebuilding) ignoresOrders() bool {
+	// Beside an unused result, r.own stands for the files that it has replaced.
+	own := r.sources[0]
+	// A damaged seed shows nothing.
+	seed, _ := restored.ReadSeed(r.Dir.FS, r.Dir.Member())
+	unstarted := own.Origin == 0 && hasData(own) && own.Problem == "" && !own.Running
+	return seed.Rejoin == nil && (unstarted || seed.Name != "" || own.builtFrom != nil)
 }
 
 // order returns the text of the order that carries out the plan of a dry run, or "" if no order can.
