@@ -100,7 +100,8 @@ func objectToUnrelated(own *Source, cluster peer) []objection {
 		reason = fmt.Sprintf("the cluster of %v began empty, so it lacks all writes in %s", cluster, own.Path)
 		advice = adviseReplacing
 	case began == ownBeganEmpty:
-		reason = fmt.Sprintf("%s is of a cluster that began empty, whose writes the cluster of %v lacks", own.Path, cluster)
+		reason = fmt.Sprintf("%s is of a cluster that began empty%s, whose writes the cluster of %v lacks",
+			own.Path, own.doubt(), cluster)
 		advice = "to look at them, run `" + own.openCommand() + "`"
 	}
 	return objectToLoss(guardUnrelated, reason, advice)

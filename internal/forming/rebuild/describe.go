@@ -160,7 +160,7 @@ func (s *Source) ancestry(all []*Source) (traits []string) {
 	const anew = "has BEGUN WITHOUT the data of the earlier cluster"
 	switch {
 	case s.beganAnew(timelines, others):
-		return append(traits, anew)
+		return append(traits, anew+s.doubt())
 	case slices.ContainsFunc(others, func(o *Source) bool { return s.Profile().BeganEmptyAfter(o.Profile()) }):
 		// Only the times point to s. After a wrong clock, s has the real data.
 		return append(traits, anew+" (unless a clock was wrong: check the dates)")

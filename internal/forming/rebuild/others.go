@@ -148,7 +148,7 @@ func (f *facts) describeRival(rival *peerpb.InfoResponse) (reason, advice string
 	case otherBeganEmpty:
 		return standsAside + ", which began empty, and not with these data", "stop all members of that cluster"
 	case ownBeganEmpty:
-		return standsAside + ", and these data are of a cluster that began empty", join
+		return standsAside + ", and these data are of a cluster that began empty" + f.own.doubt(), join
 	}
 	return standsAside + ", which was not made from these data", "compare both. To keep the other one, " + join
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
+	"github.com/coordd/coordd/member"
 )
 
 // sides describes the data of a source and of another cluster, in keys and times.
@@ -40,6 +41,15 @@ func beginningOf(own *Source, other *peerpb.InfoResponse) beginning {
 		return ownBeganEmpty
 	}
 	return neitherIsYounger
+}
+
+// doubt returns a caveat for the statement that the cluster of s began empty, or "". A voter that has never started
+// suggests an empty start, but the real cluster may also have run without one.
+func (s *Source) doubt() string {
+	if !slices.ContainsFunc(votersOf(s.members), func(m *member.Member) bool { return m.Name == "" }) {
+		return ""
+	}
+	return " (unless the real cluster had a voter that never started: check the keys)"
 }
 
 // asPeerInfo returns what a member with the data of s would say about their age and size.

@@ -105,6 +105,32 @@ func TestUndatedFilesBeganEmpty(t *testing.T) {
 	}
 }
 
+// The real cluster has never seen its third voter, and all three members have begun empty since.
+func TestAbsentVoterIsNoProofOfEmptyStart(t *testing.T) {
+	own := dir(1, "11", func(s *Source) { s.contents = &peerpb.Contents{Keys: 50} })
+	later := dir(2, "1", foreign, func(s *Source) { s.contents = wipedContents })
+	for _, s := range []*Source{own, later} {
+		for _, m := range s.members {
+			m.PeerURLs = []string{fmt.Sprint("http://m", m.ID)}
+			if s == later || m.ID != 3 {
+				m.Name = fmt.Sprint("m", m.ID)
+			}
+		}
+	}
+	wiped := anew(wipedContents)
+	wiped.peerInfo.Members = later.asPeerInfo().Members
+	refusals := refusalsBeside(own, wiped)
+	for name, text := range map[string]string{
+		"choice":     own.describe([]*Source{own, later}).Relation,
+		"rejoin":     fmt.Sprint(refusals["rejoin"]),
+		"quarantine": fmt.Sprint(refusals["rebuild in quarantine"]),
+	} {
+		if !strings.Contains(text, "check the keys") {
+			t.Errorf("%s states a guess as a fact: %s", name, text)
+		}
+	}
+}
+
 func TestNoAdviceLeadsFromTheRealCluster(t *testing.T) {
 	own := dir(1, "11", func(s *Source) { s.contents = wipedContents })
 	all := refusalsBeside(own, anew(realContents))
