@@ -2696,7 +2696,7 @@ type Backups struct {
 	Archive *Archive `protobuf:"bytes,6,opt,name=archive,proto3" json:"archive,omitempty"`
 	// mistakes describes the settings of the member that evidently miss their purpose.
 	Mistakes []string `protobuf:"bytes,7,rep,name=mistakes,proto3" json:"mistakes,omitempty"`
-	// earlier is set if the member has bootstrapped an empty cluster although its directory for backups
+	// earlier is set if the cluster has begun empty although this member's directory for backups
 	// had the data of other clusters at the same addresses. It contains the newest snapshot of up to 8
 	// of them, as long as one is there. Releases before 0.9 do not report it.
 	Earlier       []*EarlierSnapshot `protobuf:"bytes,8,rep,name=earlier,proto3" json:"earlier,omitempty"`

@@ -40,7 +40,7 @@ const (
 	Runs = "runs"
 	// Backups lists the scheduled snapshots that the member has saved, and may delete (server/backup).
 	Backups = "backups.json"
-	// EmptyStart lists the clusters that had snapshots when the member bootstrapped an empty one in their place
+	// EmptyStart lists the clusters that had snapshots when an empty one began in their place
 	// (server/internal/data/emptystart).
 	EmptyStart = "empty-start"
 	// ArchiveVolume has the mount point at which the member has seen its archive (internal/backup/archive).

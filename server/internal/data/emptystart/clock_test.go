@@ -1,6 +1,7 @@
 package emptystart
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"testing"
@@ -106,6 +107,35 @@ func TestJoinerDatesSnapshotByItsFile(t *testing.T) {
 		}
 		if earlier := o.note(all); len(earlier.Origins) != c.findings || logs.Len() != 1 {
 			t.Errorf("%s: want %d findings and a warning, got %v and %v", c.name, c.findings, earlier, logs.All())
+		}
+	}
+}
+
+// A member that is stopped before it has read the directory reads it at its next start.
+func TestRestartBeforeTheFirstLook(t *testing.T) {
+	b := must.Get(backend.Open(filepath.Join(t.TempDir(), "db"), backend.Options{}))(t)
+	defer b.Close()
+	own := must.Get(member.Open(b))(t)
+	var looks int
+	ready := make(chan struct{})
+	o := Options{
+		Dir:        t.TempDir(),
+		Record:     filepath.Join(t.TempDir(), "record"),
+		FS:         vfs.OS(),
+		Bootstraps: true,
+		Ready:      ready,
+		Members:    func() *member.Set { looks++; return own },
+		Logger:     zap.NewNop(),
+	}
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	must.OK(t, new(Finder).Run(stopped, o))
+
+	o.Bootstraps = false
+	close(ready)
+	for start := 2; start <= 3; start++ {
+		if must.OK(t, new(Finder).Run(t.Context(), o)); looks != 1 {
+			t.Errorf("after start %d, the member has judged the snapshots %d times", start, looks)
 		}
 	}
 }

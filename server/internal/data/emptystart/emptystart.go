@@ -67,6 +67,9 @@ type Options struct {
 // record lists the earlier clusters.
 type record struct {
 	Origins []uint64 `json:"origins"`
+	// Unread is set until the member has read the directory. After a restart, it goes by the times, like a member that
+	// joins.
+	Unread bool `json:"unread,omitempty"`
 }
 
 // Check implements statefile.Value.
@@ -96,8 +99,9 @@ func (f *Finder) Run(ctx context.Context, o Options) error {
 	if err != nil {
 		o.Logger.Warn("failed to read whether this cluster has begun without the data in --backup-dir", zap.Error(err))
 	}
-	first := o.Bootstraps || o.Joins
+	first := o.Bootstraps || o.Joins || earlier.Unread
 	if first {
+		o.save(record{Origins: earlier.Origins, Unread: true})
 		select {
 		case <-o.Ready:
 		case <-ctx.Done():
@@ -111,6 +115,7 @@ func (f *Finder) Run(ctx context.Context, o Options) error {
 		if all, err := watchdog.Run(ctx, slot, func() ([]snapshot, error) { return dir.list(ctx) }); err == nil {
 			if first {
 				earlier = o.note(all)
+				o.save(earlier)
 				first = false
 			}
 			found := newest(all, earlier.Origins)
@@ -152,10 +157,14 @@ func (o Options) note(all []snapshot) (earlier record) {
 	}
 	o.Logger.Warn("this cluster begins empty, although --backup-dir has the data of an earlier cluster at its addresses",
 		zap.String("directory", o.Dir), zap.String("next-step", "run coordd doctor before clients write"))
+	return earlier
+}
+
+// save replaces the record.
+func (o Options) save(earlier record) {
 	if err := statefile.Write(o.FS, o.Record, earlier); err != nil {
 		o.Logger.Warn("failed to record the empty start; doctor reports it only until a restart", zap.Error(err))
 	}
-	return earlier
 }
 
 // beganAfter reports whether this cluster has begun empty after a time.
