@@ -253,3 +253,22 @@ func TestReasonDoubtsTheTimesAlone(t *testing.T) {
 		}
 	}
 }
+
+// The real cluster may have run without one of its initial members, and then looks like wiped members that lack one.
+func TestReasonDoubtsAnAbsentVoter(t *testing.T) {
+	for keys, doubts := range map[int64]bool{1: false, 50: true} {
+		lacking, complete := written(2, 50), written(1, 1)
+		lacking.Info.Members = listOf(1, 2, 3)
+		lacking.Info.Members[0].Name = ""
+		lacking.Info.Contents = &peerpb.Contents{Keys: keys}
+		dated(complete.Info, 2000)
+		for _, p := range []problem{
+			facts{self: complete.Info}.quarantinedFor(lacking, sideID{}),
+			facts{self: lacking.Info}.quarantinedFor(complete, sideID{}),
+		} {
+			if !strings.Contains(p.reason, "began empty") || strings.Contains(p.reason, "never started") != doubts {
+				t.Errorf("with %d keys: got %s", keys, p.reason)
+			}
+		}
+	}
+}

@@ -123,8 +123,11 @@ func (f facts) describeBoth(a answer, id sideID) string {
 	ours, theirs := lineage.ProfileOf(f.self).String(), lineage.ProfileOf(a.Info).String()
 	theyBegan, weBegan := f.otherBeganEmpty(a), BeganEmpty(f.self, a.Info)
 	var doubt string
-	if !theyBegan && !weBegan {
+	switch {
+	case !theyBegan && !weBegan:
 		doubt = "unless a clock was wrong, "
+	case theyBegan && mayBeReal(a.Info, f.self), weBegan && mayBeReal(f.self, a.Info):
+		doubt = "unless the real cluster had a voter that never started (compare the keys), "
 	}
 	switch {
 	case theyBegan || seemsYounger(a.Info, f.self):
@@ -135,6 +138,12 @@ func (f facts) describeBoth(a answer, id sideID) string {
 			text, doubt, ours, theirs)
 	}
 	return fmt.Sprintf("%s; neither has the data of the other (here: %s; there: %s)", text, ours, theirs)
+}
+
+// mayBeReal reports whether a cluster that seems to have begun empty is the larger one, and lacks a voter. The real
+// cluster looks the same if it has always run without one of its initial members.
+func mayBeReal(young, old *peerInfo) bool {
+	return beganWithout(young, old) && young.Contents.GetKeys() > old.Contents.GetKeys()
 }
 
 // describeSuccessor describes our side and a successor in the archive.
