@@ -577,3 +577,21 @@ func TestOrderWithSecret(t *testing.T) {
 		}
 	}
 }
+
+// A member with etcd's files takes them over, whatever its order says.
+func TestNoOrderBesideEtcdFiles(t *testing.T) {
+	t.Parallel()
+	p := newPods(t, "join")
+	m := p.Members[0]
+	file := save(t, m)
+	p.Kill()
+	p.wipe(m)
+	p.plan(m, "--use", file)
+
+	wal := filepath.Join(m.Dir, "member", "wal")
+	must.OK(t, os.MkdirAll(wal, 0o700), os.WriteFile(filepath.Join(wal, "0000000000000000-0000000000000000.wal"), nil, 0o600))
+	r := cluster.Run(t, limit, slices.Concat([]string{"rebuild", "--dry-run", "--use", file, "--"}, m.Args())...)
+	if strings.Contains(r.Stdout, "/cluster=") || !strings.Contains(r.Stdout, "has etcd's files") {
+		t.Errorf("got %+v", r)
+	}
+}

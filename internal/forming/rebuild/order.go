@@ -46,7 +46,7 @@ func (r *rebuilding) offerOrder(ctx context.Context, chosen *Source, s *swap) er
 	if err := cmp.Or(s.checkMounts(), r.checkSpace(ctx, chosen.stored())); err != nil {
 		return err
 	}
-	if !r.ignoresOrders() {
+	if r.plan.IgnoresOrders = r.ignoresOrders(); !r.plan.IgnoresOrders {
 		r.plan.Order = r.order(chosen)
 	}
 	return nil

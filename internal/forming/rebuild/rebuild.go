@@ -84,6 +84,8 @@ type Plan struct {
 	Preview bool `json:"preview,omitempty"`
 	// Order is set by a dry run if the members can carry out the plan at their start, see package order.
 	Order string `json:"order,omitempty"`
+	// IgnoresOrders is set by a dry run if the member would start on its present files despite any order.
+	IgnoresOrders bool `json:"ignores_orders,omitempty"`
 	// Running names the other members of the old cluster that still run.
 	Running []string `json:"running_members,omitempty"`
 	// Overridden has the reasons to refuse that Options.Force overrides.

@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/forming/rebuild"
+	"github.com/coordd/coordd/internal/forming/takeover"
 )
 
 const rebuildHelp = `Makes a new cluster of one member from the best data: after a lost quorum, lost disks or damage on most
@@ -212,7 +213,11 @@ func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error
 	}
 	plan, err := rebuild.Rebuild(cmd.Context(), m, o.options)
 	pause()
-	if o.unlikeStart {
+	// The rebuild has reported a directory that cannot be listed.
+	if begun, etcd, _ := takeover.Traces(m.Dir); o.dryRun && (begun || etcd) {
+		plan.IgnoresOrders = true
+	}
+	if o.unlikeStart || plan.IgnoresOrders {
 		plan.Order = ""
 	}
 	warnOfClockInSources(cmd, plan) // a refusal and a dry run ask no question
