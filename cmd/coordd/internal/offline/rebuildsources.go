@@ -36,9 +36,10 @@ func printSources(w *output.Lines, p *rebuild.Plan, o rebuild.Options, refusal e
 	if older := slices.Concat(p.KeptBefore, p.PassedOver.Replaced); len(older) > 0 {
 		w.Filled("  ", "    ", sentence("Not compared, unless --from names them:", somePaths(older))...)
 	}
-	// A snapshot names no predecessor, so the clocks decide which cluster has replaced the others.
+	// A snapshot names no predecessor, and other sources name only the last one. So the clocks may have decided which
+	// cluster has replaced the others.
 	takesNewest := o.Use == "" || o.Use == string(rebuild.Snapshot)
-	if len(p.PassedOver.Replaced) > 0 && takesNewest && p.Chosen != nil && p.Chosen.Kind == rebuild.Snapshot {
+	if len(p.PassedOver.Replaced) > 0 && takesNewest && p.Chosen != nil {
 		w.Line("  Warning: those snapshots seem to be of replaced clusters. If a clock was wrong at an earlier")
 		w.Line("  rebuild or restore, one of them may have the newest data. If in doubt, add each with --from.")
 	}

@@ -20,7 +20,9 @@ func TestPlanWarnsIfClocksChooseAmongSnapshots(t *testing.T) {
 		{rebuild.Snapshot, "snapshot", replaced, true},
 		{rebuild.Snapshot, "/backup/chosen.db", replaced, false},
 		{rebuild.Snapshot, "", nil, false},
-		{rebuild.Directory, "", replaced, false},
+		{rebuild.Directory, "", replaced, true},
+		{rebuild.Archive, "", replaced, true},
+		{rebuild.Archive, "archive", replaced, false},
 	} {
 		p := &rebuild.Plan{Chosen: &rebuild.Source{Kind: c.chosen}, PassedOver: rebuild.PassedOver{Replaced: c.replaced}}
 		w := new(output.Lines)
