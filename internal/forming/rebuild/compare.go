@@ -97,7 +97,8 @@ func objectToUnrelated(own *Source, cluster peer) []objection {
 			"the same or newer data, so it lacks only the writes since the rebuild here", cluster, own.Path)
 		advice = "to keep the writes of both, add --force, and then run the `coordd revert` that this command prints"
 	case began == otherBeganEmpty:
-		reason = fmt.Sprintf("the cluster of %v began empty, so it lacks all writes in %s", cluster, own.Path)
+		reason = fmt.Sprintf("the cluster of %v began empty%s, so it lacks all writes in %s",
+			cluster, doubtOf(cluster.peerInfo), own.Path)
 		advice = adviseReplacing
 	case began == ownBeganEmpty:
 		reason = fmt.Sprintf("%s is of a cluster that began empty%s, whose writes the cluster of %v lacks",

@@ -51,9 +51,9 @@ func (f *facts) checkBeside(p peer, related bool) error {
 			"To keep these data, stop all its members, and repeat the command. To keep that cluster, %s%s",
 			p, indented(sides(f.own, p.profile())), adviseRejoin, otherwise)
 	case p.serves && older != nil:
-		return refuse(guardServes, "the cluster of %v serves, but it began empty, and not with the data of %v:%s\n"+
+		return refuse(guardServes, "the cluster of %v serves, but it began empty%s, and not with the data of %v:%s\n"+
 			"To bring these data back, stop all its members, and repeat the command%s",
-			p, older, indented(sides(older, p.profile())), otherwise)
+			p, doubtOf(p.peerInfo), older, indented(sides(older, p.profile())), otherwise)
 	case p.serves:
 		return refuse(guardServes, "the cluster of %v serves, so a rebuild would create a second one.\n"+
 			"To replace its data, stop all its members, and repeat the command. To return to it with a lost or "+
@@ -146,7 +146,8 @@ func (f *facts) describeRival(rival *peerpb.InfoResponse) (reason, advice string
 	}
 	switch beginningOf(f.own, rival) {
 	case otherBeganEmpty:
-		return standsAside + ", which began empty, and not with these data", "stop all members of that cluster"
+		return standsAside + ", which began empty" + doubtOf(rival) + ", and not with these data",
+			"stop all members of that cluster"
 	case ownBeganEmpty:
 		return standsAside + ", and these data are of a cluster that began empty" + f.own.doubt(), join
 	}

@@ -49,8 +49,19 @@ func (s *Source) doubt() string {
 	if !slices.ContainsFunc(votersOf(s.members), func(m *member.Member) bool { return m.Name == "" }) {
 		return ""
 	}
-	return " (unless the real cluster had a voter that never started: check the keys)"
+	return absentVoterDoubt
 }
+
+// doubtOf is like [Source.doubt] for the cluster of another member. A cluster without writes needs no caveat.
+func doubtOf(other *peerpb.InfoResponse) string {
+	absent := func(m *rpcpb.Member) bool { return m.GetName() == "" && !m.GetIsLearner() }
+	if other.Unused || !slices.ContainsFunc(other.Members, absent) {
+		return ""
+	}
+	return absentVoterDoubt
+}
+
+const absentVoterDoubt = " (unless the real cluster had a voter that never started: check the keys)"
 
 // asPeerInfo returns what a member with the data of s would say about their age and size.
 func (s *Source) asPeerInfo() *peerpb.InfoResponse {

@@ -131,6 +131,25 @@ func TestAbsentVoterIsNoProofOfEmptyStart(t *testing.T) {
 	}
 }
 
+// The real cluster has never seen its third voter, which has the data of a later empty start.
+func TestAbsentVoterOfOtherClusterIsNoProofOfEmptyStart(t *testing.T) {
+	own := dir(3, "11", func(s *Source) { s.contents = wipedContents })
+	other := anew(&peerpb.Contents{Keys: 50})
+	for i, m := range own.members {
+		m.Name = fmt.Sprint("m", m.ID)
+		m.PeerURLs = []string{"http://" + m.Name}
+		other.peerInfo.Members[i].PeerURLs = m.PeerURLs
+		if m.ID != own.id {
+			other.peerInfo.Members[i].Name = m.Name
+		}
+	}
+	for name, err := range refusalsBeside(own, other) {
+		if text := fmt.Sprint(err); !strings.Contains(text, "check the keys") {
+			t.Errorf("%s states a guess as a fact: %s", name, text)
+		}
+	}
+}
+
 func TestNoAdviceLeadsFromTheRealCluster(t *testing.T) {
 	own := dir(1, "11", func(s *Source) { s.contents = wipedContents })
 	all := refusalsBeside(own, anew(realContents))
