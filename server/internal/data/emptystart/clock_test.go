@@ -138,4 +138,11 @@ func TestRestartBeforeTheFirstLook(t *testing.T) {
 			t.Errorf("after start %d, the member has judged the snapshots %d times", start, looks)
 		}
 	}
+
+	// A member that joins again does not replace what it has found.
+	o.save(record{Origins: []uint64{7}})
+	o.Joins = true
+	if must.OK(t, new(Finder).Run(t.Context(), o)); looks != 1 {
+		t.Error("the member has judged the snapshots again")
+	}
 }

@@ -99,9 +99,10 @@ func (f *Finder) Run(ctx context.Context, o Options) error {
 	if err != nil {
 		o.Logger.Warn("failed to read whether this cluster has begun without the data in --backup-dir", zap.Error(err))
 	}
-	first := o.Bootstraps || o.Joins || earlier.Unread
+	// A member that replaces damaged data joins again, and keeps its record.
+	first := o.Bootstraps || o.Joins && len(earlier.Origins) == 0 || earlier.Unread
 	if first {
-		o.save(record{Origins: earlier.Origins, Unread: true})
+		o.save(record{Unread: true})
 		select {
 		case <-o.Ready:
 		case <-ctx.Done():
@@ -163,7 +164,7 @@ func (o Options) note(all []snapshot) (earlier record) {
 // save replaces the record.
 func (o Options) save(earlier record) {
 	if err := statefile.Write(o.FS, o.Record, earlier); err != nil {
-		o.Logger.Warn("failed to record the empty start; doctor reports it only until a restart", zap.Error(err))
+		o.Logger.Warn("failed to record whether the cluster has begun empty; after a restart, doctor may not report that", zap.Error(err))
 	}
 }
 
