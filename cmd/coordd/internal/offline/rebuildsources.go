@@ -38,8 +38,7 @@ func printSources(w *output.Lines, p *rebuild.Plan, o rebuild.Options, refusal e
 	}
 	// A snapshot names no predecessor, and other sources name only the last one. So the clocks may have decided which
 	// cluster has replaced the others.
-	takesNewest := o.Use == "" || o.Use == string(rebuild.Snapshot)
-	if len(p.PassedOver.Replaced) > 0 && takesNewest && p.Chosen != nil {
+	if len(p.PassedOver.Replaced) > 0 && takesNewest(o) && p.Chosen != nil {
 		w.Line("  Warning: those snapshots seem to be of replaced clusters. If a clock was wrong at an earlier")
 		w.Line("  rebuild or restore, one of them may have the newest data. If in doubt, add each with --from.")
 	}
@@ -56,6 +55,9 @@ func printSources(w *output.Lines, p *rebuild.Plan, o rebuild.Options, refusal e
 	}
 	w.Line("")
 }
+
+// takesNewest reports whether the command is left to find the newest source, or the newest snapshot.
+func takesNewest(o rebuild.Options) bool { return o.Use == "" || o.Use == string(rebuild.Snapshot) }
 
 // printSource prints one source. It does not repeat a problem that the refusal describes.
 func printSource(w *output.Lines, s *rebuild.Source, refusal error) {

@@ -104,8 +104,9 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 	} else if len(p.Unseen) > 0 && o.Use == "" && o.Target == (archive.Target{}) {
 		w.Line("If a stopped one has its files, even damaged ones, first copy its directory here, and add --from.")
 	}
-	if len(p.Unseen) > 0 && p.Chosen.Kind == rebuild.Snapshot {
-		w.Line("Their --backup-dir may have a newer snapshot. For the newest data, compare the plans of all machines.")
+	// The snapshot may be of an abandoned rebuild, which lists no other member.
+	if p.Chosen.Kind == rebuild.Snapshot && (len(p.Unseen) > 0 || takesNewest(v.flags.options)) {
+		w.Line("Another machine may have a newer snapshot. For the newest data, compare the plans of all machines.")
 	}
 	printClaims(w, p.Sessions)
 	w.Line("A lock that was granted in a lost write can get a second holder.")

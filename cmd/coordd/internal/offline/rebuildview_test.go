@@ -100,6 +100,16 @@ func TestPlanAndResultFitOneScreen(t *testing.T) {
 	}
 }
 
+// The snapshot of an abandoned rebuild lists no other member.
+func TestPlanFromSnapshotPointsToOtherMachines(t *testing.T) {
+	p := afterLostQuorum()
+	p.Unseen = nil
+	p.Chosen.Kind = rebuild.Snapshot
+	if text := printed(p); !strings.Contains(text, "may have a newer snapshot") {
+		t.Errorf("got:\n%s", text)
+	}
+}
+
 func TestPlanSaysWhyItHasNoOrder(t *testing.T) {
 	for _, unlikeStart := range []bool{false, true} {
 		flags := &rebuildFlags{unlikeStart: unlikeStart}
