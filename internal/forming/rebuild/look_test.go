@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/layout"
@@ -69,4 +70,27 @@ func TestNoOrderForDataThatHaveNeverStarted(t *testing.T) {
 	// Without its receipt, the result is like that of a restore.
 	must.OK(t, os.Remove(filepath.Join(d.Member(), receiptFile)))
 	check("restored data", false)
+}
+
+// A restored member that runs without a quorum has no origin yet.
+func TestNoOrderForARunningMemberWithoutAnOrigin(t *testing.T) {
+	d, s := stoppedMember(t)
+	backup := filepath.Join(t.TempDir(), "backup.db")
+	copyData(t, d, backup)
+	lock := must.Get(d.Lock())(t)
+	defer lock.Close()
+	for origin, want := range map[uint64]bool{s.Origin: true, 0: false} {
+		m := machineAt(d, &peerpb.InfoResponse{
+			ClusterId: uint64(s.cluster),
+			MemberId:  uint64(s.id),
+			Origin:    origin,
+			Members:   []*rpcpb.Member{{ID: uint64(s.id)}},
+		})
+		m.Name = "m1"
+		m.PeerURLs = []string{"http://here:2380"}
+		plan, err := Rebuild(t.Context(), m, Options{Use: backup, DryRun: true})
+		if (plan.Order != "") != want || plan.IgnoresOrders == want {
+			t.Errorf("origin %x: got the order %q, and %v", origin, plan.Order, err)
+		}
+	}
 }

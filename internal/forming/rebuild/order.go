@@ -52,14 +52,16 @@ func (r *rebuilding) offerOrder(ctx context.Context, chosen *Source, s *swap) er
 	return nil
 }
 
-// ignoresOrders reports whether the directory has the result of a rebuild or a restore that has never started.
+// ignoresOrders reports whether the directory has the result of a rebuild or a restore that has never had a leader.
 // Such data have no origin that an order could name, so the member would serve them despite the order.
 func (r *rebuilding) ignoresOrders() bool {
 	// Beside an unused result, r.own stands for the files that it has replaced.
 	own := r.sources[0]
 	// A damaged seed shows nothing.
 	seed, _ := restored.ReadSeed(r.Dir.FS, r.Dir.Member())
-	unstarted := own.Origin == 0 && hasData(own) && own.Problem == "" && !own.Running
+	// The origin of a running member is certain only if that member has answered.
+	known := !own.Running || len(own.members) > 0
+	unstarted := known && own.Origin == 0 && hasData(own) && own.Problem == ""
 	return seed.Rejoin == nil && (unstarted || seed.Name != "" || own.builtFrom != nil)
 }
 
