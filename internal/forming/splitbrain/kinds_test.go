@@ -255,8 +255,9 @@ func TestReasonDoubtsTheTimesAlone(t *testing.T) {
 }
 
 // The real cluster may have run without one of its initial members, and then looks like wiped members that lack one.
+// Its size proves nothing, because clients may have written more keys to the empty cluster.
 func TestReasonDoubtsAnAbsentVoter(t *testing.T) {
-	for keys, doubts := range map[int64]bool{1: false, 50: true} {
+	for _, keys := range []int64{1, 50} {
 		lacking, complete := written(2, 50), written(1, 1)
 		lacking.Info.Members = listOf(1, 2, 3)
 		lacking.Info.Members[0].Name = ""
@@ -266,7 +267,7 @@ func TestReasonDoubtsAnAbsentVoter(t *testing.T) {
 			facts{self: complete.Info}.quarantinedFor(lacking, sideID{}),
 			facts{self: lacking.Info}.quarantinedFor(complete, sideID{}),
 		} {
-			if !strings.Contains(p.reason, "began empty") || strings.Contains(p.reason, "never started") != doubts {
+			if !strings.Contains(p.reason, "began empty") || !strings.Contains(p.reason, "never started") {
 				t.Errorf("with %d keys: got %s", keys, p.reason)
 			}
 		}

@@ -140,10 +140,10 @@ func (f facts) describeBoth(a answer, id sideID) string {
 	return fmt.Sprintf("%s; neither has the data of the other (here: %s; there: %s)", text, ours, theirs)
 }
 
-// mayBeReal reports whether a cluster that seems to have begun empty is the larger one, and lacks a voter. The real
+// mayBeReal reports whether a cluster that seems to have begun empty has writes, and lacks a voter. The real
 // cluster looks the same if it has always run without one of its initial members.
 func mayBeReal(young, old *peerInfo) bool {
-	return beganWithout(young, old) && young.Contents.GetKeys() > old.Contents.GetKeys()
+	return beganWithout(young, old) && !young.Unused
 }
 
 // describeSuccessor describes our side and a successor in the archive.
