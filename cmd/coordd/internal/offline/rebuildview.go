@@ -120,8 +120,8 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 		if p.Order == "" {
 			w.Line("(in a script: --yes --on %s).", name)
 			if p.IgnoresOrders {
-				w.Line("There is no order for containers, because this directory has etcd's files, or restored data that have")
-				w.Line("never had a leader. The member would serve those despite any order.")
+				w.Line("There is no order for containers, because this directory has etcd's files, data of release 0.1,")
+				w.Line("or restored data that have never had a leader. The member would serve those despite any order.")
 			} else if v.flags.unlikeStart {
 				w.Line("There is no order for containers, because a member's start does not unpack files, and takes its")
 				w.Line("archive, --backup-dir and number of voters from its settings. For an order, unpack the source,")
