@@ -58,8 +58,9 @@ func judge(all []Use, now int64) []Use {
 		return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(b.Issued, a.Issued), cmp.Compare(b.First, a.First))
 	})
 	last, newer := map[string]int64{}, map[string]int64{} // by user: any last use, and the first of a newer certificate
+	// Times after now are from a clock that has been corrected since, so they do not show the order of the uses.
 	for _, u := range all {
-		last[u.User] = max(last[u.User], u.Last)
+		last[u.User] = max(last[u.User], min(u.Last, now))
 	}
 	for i := range all {
 		u := &all[i]
@@ -70,7 +71,7 @@ func judge(all []Use, now int64) []Use {
 		// A connection after the renewal is from a copy that was not replaced. Its program gets time to return.
 		idleTimeout := min(max(25*hour, 2*u.Pause), max((u.Expiry-u.Issued)/8, connected))
 		u.Replaced = u.Renewed && u.Opened <= since || last[u.User]-u.Last > idleTimeout
-		if !renewed || u.First < since {
+		if u.First <= now && (!renewed || u.First < since) {
 			newer[u.User] = u.First
 		}
 	}

@@ -265,3 +265,21 @@ func TestForgottenProgramStaysVisibleAfterARotation(t *testing.T) {
 		check(0)
 	})
 }
+
+func TestUseInTheFutureReplacesNoCredentialsInUse(t *testing.T) {
+	const now = 1000 * day
+	renewed := Use{ID: ID{"shop", "new", now - hour, now + 365*day}, First: now + 3*day, Opened: now + 3*day, Last: now + 3*day}
+	for name, c := range map[string]struct {
+		idle     int64
+		replaced bool
+	}{
+		"connected":         {0, false},
+		"idle for a minute": {minute, false},
+		"idle for two days": {2 * day, true},
+	} {
+		old := Use{ID: ID{"shop", "old", now - 9*day, now + 356*day}, First: now - 9*day, Opened: now - c.idle, Last: now - c.idle}
+		if got := judge([]Use{old, renewed}, now)[0]; got.Secret != "old" || got.Replaced != c.replaced {
+			t.Errorf("%s: got %+v, want the old credentials with Replaced = %v", name, got, c.replaced)
+		}
+	}
+}
