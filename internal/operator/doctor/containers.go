@@ -255,7 +255,7 @@ func (e *exam) leftOrders() {
 	}
 }
 
-// effectOf says what an order has done. made describes the rebuild that has created the cluster, and may be nil.
+// effectOf describes what an order has done. made describes the rebuild that has created the cluster, and may be nil.
 func effectOf(text string, made *coorddpb.Rebuild) string {
 	o, _ := order.Parse(text)
 	replaced := append([]uint64{made.GetOrigin()}, made.GetGivenUp()...)
