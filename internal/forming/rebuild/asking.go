@@ -5,6 +5,7 @@ package rebuild
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/status"
@@ -44,13 +45,28 @@ func (m *Machine) askAll(ctx context.Context, sources []*Source) ([]peer, error)
 		}
 	}
 	var peers []peer
-	for _, a := range ask.All(ctx, 4*answerTime, addresses, m.askOne) {
-		if a.Err == nil {
+	answers := ask.All(ctx, 4*answerTime, addresses, m.askOne)
+	// Data from before TLS was turned on or off have the other scheme, which the process at that port refuses.
+	// That is no reason for doubt if the scheme in the settings has shown who is there.
+	settled := map[ask.Address]bool{}
+	for _, a := range answers {
+		if a.Value.unclear == "" && (slices.Contains(m.Addresses, a.To) || slices.Contains(m.PeerURLs, a.To.URL)) {
+			settled[withoutTLS(a.To)] = true
+		}
+	}
+	for _, a := range answers {
+		if a.Err == nil && (a.Value.unclear == "" || !settled[withoutTLS(a.To)]) {
 			a.Value.listed = slices.Contains(m.Addresses, a.To)
 			peers = append(peers, a.Value)
 		}
 	}
 	return peers, context.Cause(ctx)
+}
+
+// withoutTLS returns an address with the scheme http in place of https.
+func withoutTLS(to ask.Address) ask.Address {
+	to.URL = strings.Replace(to.URL, "https://", "http://", 1)
+	return to
 }
 
 // askOne asks at one address. It returns an error if no member with usable data runs there.

@@ -1,12 +1,16 @@
 package rebuild
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 
+	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/probecases"
+	"github.com/coordd/coordd/member"
 )
 
 func TestProbeCases(t *testing.T) {
@@ -48,5 +52,41 @@ func TestRepeatedAddressIsOnePeer(t *testing.T) {
 				t.Errorf("%s: got %v", c.Name, peers)
 			}
 		})
+	}
+}
+
+// oneScheme is a process that answers only at one URL.
+type oneScheme struct {
+	ask.Network
+	url string
+}
+
+func (n oneScheme) Info(ctx context.Context, to ask.Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
+	if to.URL != n.url {
+		return nil, errors.New("remote error: tls: bad certificate")
+	}
+	return n.Network.Info(ctx, to, r)
+}
+
+// A snapshot from before TLS was turned on or off has the members with the other scheme.
+func TestOtherSchemeInASourceAddsNoDoubt(t *testing.T) {
+	const plain, secure = "http://other.test:2380", "https://other.test:2380"
+	for _, c := range probecases.All() {
+		for now, before := range map[string]string{plain: secure, secure: plain} {
+			synctest.Test(t, func(t *testing.T) {
+				m := Machine{
+					Addresses: []ask.Address{{URL: now}},
+					Network:   oneScheme{c.Peer, now},
+					Dial:      c.Peer.Dial,
+					Progress:  func(string, int64, int64) {},
+				}
+				old := &Source{}
+				old.members = []*member.Member{{PeerURLs: []string{before}}}
+				f := facts{peers: must.Get(m.askAll(t.Context(), []*Source{old}))(t)}
+				if got := f.unclearAnswers(); (len(got) > 0) != (c.Rebuild == "unclear") {
+					t.Errorf("%s at %s: got %v", c.Name, now, got)
+				}
+			})
+		}
 	}
 }
