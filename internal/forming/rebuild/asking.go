@@ -4,6 +4,7 @@ package rebuild
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +18,9 @@ import (
 
 // answerTime is the time that a member has for one answer.
 const answerTime = 3 * time.Second
+
+// errDown means that no process has accepted a connection.
+var errDown = errors.New("no process accepts connections")
 
 // Heard is an answer in which a member has described itself.
 type Heard struct {
@@ -47,10 +51,10 @@ func (m *Machine) askAll(ctx context.Context, sources []*Source) ([]peer, error)
 	var peers []peer
 	answers := ask.All(ctx, 4*answerTime, addresses, m.askOne)
 	// Data from before TLS was turned on or off have the other scheme, which the process at that port refuses.
-	// That is no reason for doubt if the scheme in the settings has shown who is there.
+	// That is no reason for doubt if an answer with either scheme has shown who is there.
 	settled := map[ask.Address]bool{}
 	for _, a := range answers {
-		if a.Value.unclear == "" && (slices.Contains(m.Addresses, a.To) || slices.Contains(m.PeerURLs, a.To.URL)) {
+		if a.Value.unclear == "" && !errors.Is(a.Err, errDown) {
 			settled[withoutTLS(a.To)] = true
 		}
 	}
@@ -74,6 +78,9 @@ func (m *Machine) askOne(ctx context.Context, to ask.Address) (peer, error) {
 	found := ask.Prober{Network: m.Network, Dial: m.Dial, Limit: answerTime}.Probe(ctx, to)
 	switch ask.ForRebuild.Judge(found) {
 	case ask.Gone:
+		if found.Presence == ask.Down {
+			return peer{}, errDown
+		}
 		return peer{}, found.Err
 	case ask.Doubt, ask.Wait:
 		return peer{url: to.URL, unclear: status.Convert(found.Err).Message()}, nil

@@ -90,3 +90,30 @@ func TestOtherSchemeInASourceAddsNoDoubt(t *testing.T) {
 		}
 	}
 }
+
+// The settings of the first member of a cluster that has grown do not list the others.
+func TestOtherSchemeOfAnUnlistedMember(t *testing.T) {
+	const plain, secure = "http://other.test:2380", "https://other.test:2380"
+	for _, c := range probecases.All() {
+		synctest.Test(t, func(t *testing.T) {
+			m := Machine{
+				Network: oneScheme{c.Peer, secure},
+				Dial: func(ctx context.Context, to ask.Address) error {
+					if to.URL == plain {
+						return nil
+					}
+					return c.Peer.Dial(ctx, to)
+				},
+				Progress: func(string, int64, int64) {},
+			}
+			data := &Source{}
+			data.members = []*member.Member{{PeerURLs: []string{plain, secure}}}
+			f := facts{peers: must.Get(m.askAll(t.Context(), []*Source{data}))(t)}
+			// A connection that fails does not show who has accepted the other one.
+			want := c.Rebuild == "unclear" || c.Peer.Dial(t.Context(), ask.Address{}) != nil
+			if got := f.unclearAnswers(); (len(got) > 0) != want {
+				t.Errorf("%s: got %v", c.Name, got)
+			}
+		})
+	}
+}
