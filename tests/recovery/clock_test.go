@@ -77,8 +77,9 @@ func TestClockAndQuotas(t *testing.T) {
 	}
 }
 
-// usualNotes matches what a restore or a recovery prints last, also without a clock.
-var usualNotes = regexp.MustCompile(`Note: this is a cluster of one member.*\nFor more members.*\n$` +
+// usualNotes matches what a restore or a recovery prints also without a clock.
+var usualNotes = regexp.MustCompile(`Note: the new cluster replaces that of the backup.*\n` +
+	`|Note: this is a cluster of one member.*\nFor more members.*\n` +
 	`|Note: if the cluster has an archive(.*\n){3}Recover on only one machine.*\n$`)
 
 // startWithClock starts the member that a command creates, and checks its revision. It returns the command's notes,
