@@ -274,7 +274,7 @@ func refusal(s *site) {
 	s.awaitLog("store-2", logged, "this member has rebuilt the cluster")
 	logged = len(s.log("store-1"))
 	must.OK(s.t, os.Symlink(ahead+".away", ahead+".link"), os.Rename(ahead+".link", ahead))
-	s.awaitLog("store-1", logged, "An order overrides no refusal")
+	s.awaitLog("store-1", logged, "An order cannot add --force")
 	s.run(s.commands("If a pod stays unready")[0] + " --yes") // the test has no terminal
 	s.finish()
 	s.replaces(first)
