@@ -29,11 +29,14 @@ func TestRemovalOnFullDisk(t *testing.T) {
 		finished := 0
 		b = open(t, newPath(t), Options{
 			NoSync: true, FreeSpace: func(string) (int64, error) { return free, nil },
-			CommitBy: func(write func() error) error {
+			// A read within CommitBy could wait for the end of that commit.
+			OnCommit: func(time.Duration) {
+				if b == nil {
+					return
+				}
 				if _, ok := b.Get(BucketMeta, []byte(MetaFinishedCompactRev)); ok {
 					finished++
 				}
-				return write()
 			},
 		})
 		var doomed []RowID
@@ -57,8 +60,8 @@ func TestRemovalOnFullDisk(t *testing.T) {
 			t.Errorf("rows of %d bytes: the file has grown by %d bytes", size, after-before)
 		}
 		left := len(contents(t, b.View()))
-		if _, ok := b.Get(BucketMeta, []byte(MetaFinishedCompactRev)); !ok || finished > 0 || left != len(doomed) {
-			t.Errorf("%d rows are left, want %d; ended: %t, %d commits early", left, len(doomed), ok, finished)
+		if _, ok := b.Get(BucketMeta, []byte(MetaFinishedCompactRev)); !ok || finished != 1 || left != len(doomed) {
+			t.Errorf("%d rows are left, want %d; ended: %t, %d commits early", left, len(doomed), ok, finished-1)
 		}
 	}
 }
