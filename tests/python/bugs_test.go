@@ -63,8 +63,8 @@ var bugs = []bug{
 	{
 		name:  "observer-reports-the-newest-key",
 		file:  "_observe.py",
-		old:   "leader = min(candidates",
-		new:   "leader = max(candidates",
+		old:   "itertools.groupby(self._keys.values()",
+		new:   "itertools.groupby(reversed(self._keys.values())",
 		scene: revokeHolder,
 		want:  errLeaders,
 	},
