@@ -113,7 +113,7 @@ func logRebuild(lg *zap.Logger, p *rebuild.Plan) {
 			zap.String("next-step", "if several clusters share --backup-dir, check that the snapshot is one of yours"))
 	}
 	if len(p.Unjoined) > 0 {
-		lg.Warn("the new cluster does not await the voters that had not joined the old one",
+		lg.Warn("the new cluster does not know the voters that had not joined the old one",
 			zap.Strings("voters", p.Unjoined),
 			zap.String("next-step", "if they are to join it, start them only with the same order"))
 	}

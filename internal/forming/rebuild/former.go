@@ -3,6 +3,7 @@ package rebuild
 // This file finds the members that are to rejoin a rebuilt cluster.
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/coordd/coordd/internal/forming/restored"
@@ -31,8 +32,23 @@ func (r *rebuilding) formerMembers(state *Source) []*member.Member {
 	return r.own.members
 }
 
+// formerSize returns the number of voters that the old cluster has had, or was to have after its own rebuild.
+//
+// The new cluster stops admitting its former voters at this number; see [restored.Awaits]. If the voters that had not
+// joined did not count, one of them could use up the place of a member that rejoin has already prepared.
+func (r *rebuilding) formerSize(chosen, state *Source) int {
+	size := cmp.Or(len(votersOf(r.formerMembers(state))), len(votersOf(r.membersOf(state))))
+	// Only a directory has the record of a rebuild.
+	dir := chosen
+	if chosen.Kind != Directory && sameCluster(r.own, chosen) {
+		dir = r.own
+	}
+	expected := int(dir.record.Predecessor.GetRebuild().GetExpectedVoters())
+	return max(size, expected-len(dir.removed))
+}
+
 // unjoined names the voters that the member's present cluster still awaits after an earlier rebuild, and that are not
-// among former. The new cluster does not await them, because no record tells production's voters from those that
+// among former. The new cluster does not know them, because no record tells production's voters from those that
 // staging has only copied. So the operator must decide.
 func (r *rebuilding) unjoined(former []*member.Member) (labels []string) {
 	peerInfo := r.own.asPeerInfo()

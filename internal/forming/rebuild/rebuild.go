@@ -384,7 +384,7 @@ func (r *rebuilding) expectedState(chosen *Source) *Source {
 func (r *rebuilding) describe(chosen, state *Source) {
 	r.plan.Chosen = state
 	r.plan.Losses = r.losses(chosen, state, r.PeerURLs)
-	r.plan.Voters = cmp.Or(r.Voters, len(votersOf(r.formerMembers(state))), len(votersOf(r.membersOf(state))))
+	r.plan.Voters = cmp.Or(r.Voters, r.formerSize(chosen, state))
 	r.plan.Copy = r.copies || r.continuedCopy(chosen) != nil
 	if r.copies {
 		r.plan.OnSource = r.own.id != 0 && r.ownLooksOriginal(chosen) && !r.ownIsDetached()

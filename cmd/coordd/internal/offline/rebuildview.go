@@ -168,7 +168,7 @@ func (v *rebuildView) warnings(w *output.Lines, p *rebuild.Plan) {
 	list("These members still run. Stop them before you start the new one:", p.Running, before.Running)
 	list("The new cluster LACKS:", p.Writes, before.Writes)
 	if len(p.Unjoined) > 0 && !slices.Equal(p.Unjoined, before.Unjoined) {
-		w.Filled("", "  ", sentence("WARNING: the new cluster does not await the voters that had not joined the old one:", p.Unjoined)...)
+		w.Filled("", "  ", sentence("WARNING: the new cluster does not know the voters that had not joined the old one:", p.Unjoined)...)
 		w.Line("If they are to join it, run `coordd rejoin --endpoints` with this member's client address on their machines")
 		w.Line("BEFORE you start them. Otherwise they could bootstrap an empty cluster.")
 	}
