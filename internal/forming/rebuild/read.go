@@ -176,13 +176,7 @@ func (s *Source) readTables() error {
 	pending := s.after(s.applied)
 	machine := &apply.Machine{Members: members}
 	s.Origin = machine.OriginAfter(pending)
-	s.members = machine.MembersAfter(pending)
-	s.removed = members.RemovedIDs()
-	for i, e := range pending {
-		if e.GetType() != raftpb.EntryNormal && e.GetIndex() > s.committed {
-			s.electors = machine.MembersAfter(pending[:i])
-		}
-	}
+	s.readMembers(machine, pending)
 	s.keyless = s.Revision <= 1 && !slices.ContainsFunc(s.log, apply.IsClientWrite) && hasIntactRows(s.data)
 	if err := s.readAccess(); err != nil {
 		return err
@@ -263,4 +257,25 @@ func (s *Source) openVerified(ctx context.Context, progress func(done, size int6
 		return err
 	}
 	return nil
+}
+
+// readMembers sets the present and the removed members, as they are after the pending entries.
+func (s *Source) readMembers(machine *apply.Machine, pending []*raftpb.Entry) {
+	s.members = machine.Members.Members()
+	s.removed = machine.Members.RemovedIDs()
+	for i, e := range pending {
+		if e.GetType() == raftpb.EntryNormal {
+			continue
+		}
+		before := s.members
+		if e.GetIndex() > s.committed {
+			s.electors = before
+		}
+		s.members = machine.MembersAfter(pending[:i+1])
+		for _, old := range before {
+			if !slices.ContainsFunc(s.members, func(m *member.Member) bool { return m.ID == old.ID }) {
+				s.removed = append(s.removed, old.ID)
+			}
+		}
+	}
 }

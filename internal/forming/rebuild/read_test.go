@@ -6,13 +6,20 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
 )
 
 // withDamagedWrite returns a member with three writes, of which its data file has the first. One of them, counted
@@ -76,5 +83,27 @@ func TestDamagedRecordThatTheDataFileLacks(t *testing.T) {
 	d, _ := withDamagedWrite(t, 1)
 	if _, err := Rebuild(t.Context(), machineAt(d, nil), Options{Force: true}); guardOf(err) != guardUnusable {
 		t.Errorf("got %v", err)
+	}
+}
+
+// The command member remove --missing adds a member and removes it. After a crash, only the WAL may have both.
+func TestRemovalThatOnlyTheWALHas(t *testing.T) {
+	d, _ := stoppedMember(t)
+	s := must.Get(readDirectory(t.Context(), d))(t)
+	defer s.close()
+	b := must.Get(backend.Open(s.data, backend.Options{ReadOnly: true, TablesOnly: true}))(t)
+	defer b.Close()
+	standIn := member.Member{ID: 7, PeerURLs: []string{"http://missing:1"}, IsLearner: true}
+	var pending []*raftpb.Entry
+	for _, cc := range []*raftpb.ConfChange{member.NewAdd(member.Request{}, standIn, 1), member.NewRemove(member.Request{}, 7)} {
+		pending = append(pending, &raftpb.Entry{
+			Index: new(s.Index + 1 + uint64(len(pending))),
+			Type:  raftpb.EntryConfChange.Enum(),
+			Data:  must.Get(proto.Marshal(cc))(t),
+		})
+	}
+	s.readMembers(&apply.Machine{Members: must.Get(member.Open(b))(t)}, pending)
+	if !slices.Equal(s.removed, []member.ID{7}) || len(s.members) != 1 || len(s.electors) != 2 {
+		t.Errorf("removed %v, members %v, electors %v", s.removed, s.members, s.electors)
 	}
 }

@@ -99,7 +99,7 @@ type identity struct {
 // tables is the replicated state after the last entry. For the archive, only the replay shows it.
 type tables struct {
 	members []*member.Member
-	// removed has the ids of the removed members, as of the data file.
+	// removed has the ids of the removed members.
 	removed []member.ID
 	// electors are the members before a last change that may be uncommitted, or nil.
 	electors []*member.Member
