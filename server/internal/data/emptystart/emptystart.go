@@ -67,8 +67,8 @@ type Options struct {
 // record lists the earlier clusters.
 type record struct {
 	Origins []uint64 `json:"origins"`
-	// Unread is set until the member has read the directory. After a restart, it goes by the times, like a member that
-	// joins.
+	// Unread is set until the member has read the directory. After a restart, it goes by the times,
+	// like a member that joins.
 	Unread bool `json:"unread,omitempty"`
 }
 
