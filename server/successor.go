@@ -48,11 +48,11 @@ func (n *Node) invitedVoters() []string {
 	return restored.Invited(n.describeRebuild(), n.admitter.Advertised(), time.Now())
 }
 
-// inviteToReplica invites the addresses of the predecessor and those in the settings, if this member is in the place
-// of a replica. The others do not know that address. It ends when they can find this cluster at the addresses in the
-// settings. Later, the old addresses may belong to strangers.
+// inviteToReplica invites the addresses of the predecessor and those in the settings, if this member is a voter in the
+// place of a replica. The others do not know that address. It ends when they can find this cluster at the addresses in
+// the settings. Later, the old addresses may belong to strangers, so a restart must not invite them again.
 func (n *Node) inviteToReplica(ctx context.Context) error {
-	if !n.awaitInviting(ctx) {
+	if !n.awaitInviting(ctx) || n.IsReplica() {
 		return nil
 	}
 	former := map[string]founding.Address{}
@@ -63,16 +63,20 @@ func (n *Node) inviteToReplica(ctx context.Context) error {
 			wasReplica = wasReplica || m.IsLearner && slices.Contains(n.admitter.Advertised(), url)
 		}
 	}
-	for wasReplica && ctx.Err() == nil {
+	// The settings may have other names for the members. So if there are others, the first round only asks there.
+	for first := true; wasReplica && ctx.Err() == nil; first = false {
 		listed := n.listed(ctx)
 		joins := len(n.cfg.Join) > 0
 		listsNoOther := !joins && len(listed) <= 1
 		_, listsSelf := listed[n.admitter.Advertised()[0]]
 		// An operator who puts this member into Config.Join ends the invitations.
-		if listsNoOther || joins && listsSelf {
+		if listsNoOther || joins && listsSelf || n.hasMembersAtMost(listed) {
 			return nil
 		}
 		all := maps.Clone(former)
+		if first && len(n.data.Members().Members()) > 1 {
+			clear(all)
+		}
 		maps.Copy(all, listed)
 		ours := n.invite(ctx, all)
 		listedOurs := slices.DeleteFunc(ours, func(name string) bool { return listed[name].URL == "" })
@@ -81,6 +85,18 @@ func (n *Node) inviteToReplica(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// hasMembersAtMost reports whether most of the addresses are those of members.
+func (n *Node) hasMembersAtMost(addresses map[string]founding.Address) bool {
+	members := n.data.Members().Members()
+	ours := 0
+	for _, a := range addresses {
+		if slices.ContainsFunc(members, func(m *member.Member) bool { return slices.Contains(m.PeerURLs, a.URL) }) {
+			ours++
+		}
+	}
+	return 2*ours > len(addresses)
 }
 
 // awaitInviting waits until this member is ready, and reports whether it can invite others.

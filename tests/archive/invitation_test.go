@@ -64,3 +64,50 @@ func TestRebuildInvitesMissingVoters(t *testing.T) {
 	c.Start(t)
 	wantEverywhere(t, c, "real")
 }
+
+// The cluster was rebuilt on a read replica, and can be found again. Another cluster then gets the addresses of two
+// voters that have not returned.
+func TestRestartedReplicasInviteNoStrangers(t *testing.T) {
+	t.Parallel()
+	for _, host := range []string{"127.0.0.1", "localhost"} {
+		t.Run(host, func(t *testing.T) { restartReplicasBesideStrangers(t, host) })
+	}
+}
+
+// restartReplicasBesideStrangers runs that case. host is the name by which the replicas know the returning voter.
+func restartReplicasBesideStrangers(t *testing.T, host string) {
+	t.Parallel()
+	c := joined(t)
+	c.Start(t)
+	c.AwaitLevel(t)
+	voter, strangers := c.Members[0], &cluster.Cluster{Members: slices.Clone(c.Members[1:])}
+	join := strings.Replace(voter.PeerURL, "127.0.0.1", host, 1)
+	rebuilt := cluster.NewMember(t, "r1", "--replica", "--join", join)
+	replica := cluster.NewMember(t, "r2", "--replica", "--join", join)
+	c.Members = append(c.Members, rebuilt, replica)
+	c.Start(t)
+	put(t, c.Native(t, 0), "k", "real")
+	wantEverywhere(t, c, "real")
+	c.Kill()
+	wipe(t, c.Members[:3]...)
+	prints(t, "read replica", rebuildOn(rebuilt)...)
+	rebuilt.Restart(t)
+	voter.Restart(t)
+	prints(t, "is ready to join", rejoinOn(replica, "--endpoints", rebuilt.ClientURL)...)
+	replica.Restart(t)
+	rebuilt.Stop()
+	replica.Stop()
+
+	for _, m := range strangers.Members {
+		m.Use(cluster.Program(t), "--join", strangers.Members[0].PeerURL+","+strangers.Members[1].PeerURL, "--expect", "2")
+	}
+	must.OK(t, strangers.Members[0].Start())
+	awaitLog(t, "1 of 2 members are here", strangers.Members[0])
+	rebuilt.Restart(t)
+	replica.Restart(t)
+	put(t, c.Native(t, 0), "other", "write")
+	strangers.Members[1].Restart(t)
+	if got, _ := value(t, strangers.Native(t), "k"); got != "" {
+		t.Errorf("the other cluster has the value %q", got)
+	}
+}
