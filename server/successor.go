@@ -63,20 +63,19 @@ func (n *Node) inviteToReplica(ctx context.Context) error {
 			wasReplica = wasReplica || m.IsLearner && slices.Contains(n.admitter.Advertised(), url)
 		}
 	}
-	// The settings may have other names for the members. So if there are others, the first round only asks there.
-	for first := true; wasReplica && ctx.Err() == nil; first = false {
+	if !wasReplica || n.holdsMost(ctx, n.listed(ctx)) {
+		return nil
+	}
+	for ctx.Err() == nil {
 		listed := n.listed(ctx)
 		joins := len(n.cfg.Join) > 0
 		listsNoOther := !joins && len(listed) <= 1
 		_, listsSelf := listed[n.admitter.Advertised()[0]]
 		// An operator who puts this member into Config.Join ends the invitations.
-		if listsNoOther || joins && listsSelf || n.hasMembersAtMost(listed) {
+		if listsNoOther || joins && listsSelf {
 			return nil
 		}
 		all := maps.Clone(former)
-		if first && len(n.data.Members().Members()) > 1 {
-			clear(all)
-		}
 		maps.Copy(all, listed)
 		ours := n.invite(ctx, all)
 		listedOurs := slices.DeleteFunc(ours, func(name string) bool { return listed[name].URL == "" })
@@ -87,12 +86,23 @@ func (n *Node) inviteToReplica(ctx context.Context) error {
 	return nil
 }
 
-// hasMembersAtMost reports whether most of the addresses are those of members.
-func (n *Node) hasMembersAtMost(addresses map[string]founding.Address) bool {
+// holdsMost reports whether most of the addresses belong to members that have started. It invites nobody.
+func (n *Node) holdsMost(ctx context.Context, addresses map[string]founding.Address) bool {
 	members := n.data.Members().Members()
+	if len(members) == 1 {
+		return false // silent addresses must not delay the first invitations
+	}
+	isOurs := func(ctx context.Context, to founding.Address) (bool, error) {
+		if slices.ContainsFunc(members, func(m *member.Member) bool { return m.Name != "" && slices.Contains(m.PeerURLs, to.URL) }) {
+			return true, nil
+		}
+		// The settings may have another name for a member.
+		answer, err := n.cfg.network.Found(ctx, ask.Address(to), new(peerpb.FoundRequest))
+		return answer.GetClusterId() == n.clusterID, err
+	}
 	ours := 0
-	for _, a := range addresses {
-		if slices.ContainsFunc(members, func(m *member.Member) bool { return slices.Contains(m.PeerURLs, a.URL) }) {
+	for _, a := range ask.All(ctx, n.cfg.electionTimeout(), slices.Collect(maps.Values(addresses)), isOurs) {
+		if a.Value {
 			ours++
 		}
 	}
