@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/server/founding"
@@ -48,65 +49,66 @@ func (n *Node) invitedVoters() []string {
 	return restored.Invited(n.describeRebuild(), n.admitter.Advertised(), time.Now())
 }
 
-// inviteToReplica invites the addresses of the predecessor and those in the settings, if this member is a voter in the
-// place of a replica. The others do not know that address. It ends when they can find this cluster at the addresses in
-// the settings. Later, the old addresses may belong to strangers, so a restart must not invite them again.
+// inviteToReplica invites the addresses of the predecessor and those in the settings, if the cluster has begun on this
+// member, in the place of a replica. The others do not know that address. It ends when they need no invitation any
+// more, and stores that end, because the old addresses may later belong to strangers.
 func (n *Node) inviteToReplica(ctx context.Context) error {
-	if !n.awaitInviting(ctx) || n.IsReplica() {
+	dir := n.cfg.dir().Member()
+	if !splitbrain.Inviting(n.cfg.FS, dir) || !n.awaitInviting(ctx) {
 		return nil
 	}
+	predecessor := n.admitter.Detector.Info().Predecessor
 	former := map[string]founding.Address{}
-	wasReplica := false
-	for _, m := range n.admitter.Detector.Info().Predecessor.GetMembers() {
-		for _, url := range m.PeerURLs { // a copy at other addresses has none
+	for _, m := range predecessor.GetMembers() {
+		for _, url := range m.PeerURLs {
 			former[url] = founding.Address{URL: url}
-			wasReplica = wasReplica || m.IsLearner && slices.Contains(n.admitter.Advertised(), url)
 		}
 	}
-	if !wasReplica || n.holdsMost(ctx, n.listed(ctx)) {
-		return nil
-	}
-	for ctx.Err() == nil {
+	var answered []string
+	for {
 		listed := n.listed(ctx)
-		joins := len(n.cfg.Join) > 0
-		listsNoOther := !joins && len(listed) <= 1
-		_, listsSelf := listed[n.admitter.Advertised()[0]]
-		// An operator who puts this member into Config.Join ends the invitations.
-		if listsNoOther || joins && listsSelf {
+		if !n.mustInvite(predecessor, listed, answered) {
+			break
+		}
+		if ctx.Err() != nil {
 			return nil
 		}
 		all := maps.Clone(former)
 		maps.Copy(all, listed)
-		ours := n.invite(ctx, all)
-		listedOurs := slices.DeleteFunc(ours, func(name string) bool { return listed[name].URL == "" })
-		if 2*len(listedOurs) > len(listed) {
-			return nil
-		}
+		answered = n.invite(ctx, all)
 	}
+	if err := splitbrain.EndInvitations(n.cfg.FS, dir); err != nil {
+		n.lg.Warn("cannot store that this member no longer invites the former voters; its next start may do so again", zap.Error(err))
+		return nil
+	}
+	n.lg.Info("this member no longer invites the former voters")
 	return nil
 }
 
-// holdsMost reports whether most of the addresses belong to members that have started. It invites nobody.
-func (n *Node) holdsMost(ctx context.Context, addresses map[string]founding.Address) bool {
+// mustInvite reports whether the former voters still need an invitation of this member to find its cluster. listed are
+// the addresses in the settings, and answered the names of those that have answered for this cluster.
+func (n *Node) mustInvite(predecessor *peerpb.Predecessor, listed map[string]founding.Address, answered []string) bool {
+	self := n.admitter.Advertised()
+	joins := len(n.cfg.Join) > 0
+	_, listsSelf := listed[self[0]]
+	switch {
+	case !splitbrain.ReplacesReplica(predecessor, self):
+		return false
+	case joins && listsSelf: // this is how an operator ends the invitations
+		return false
+	case !joins && len(listed) <= 1: // the settings name no other member
+		return false
+	}
 	members := n.data.Members().Members()
-	if len(members) == 1 {
-		return false // silent addresses must not delay the first invitations
-	}
-	isOurs := func(ctx context.Context, to founding.Address) (bool, error) {
-		if slices.ContainsFunc(members, func(m *member.Member) bool { return m.Name != "" && slices.Contains(m.PeerURLs, to.URL) }) {
-			return true, nil
-		}
-		// The settings may have another name for a member.
-		answer, err := n.cfg.network.Found(ctx, ask.Address(to), new(peerpb.FoundRequest))
-		return answer.GetClusterId() == n.clusterID, err
-	}
 	ours := 0
-	for _, a := range ask.All(ctx, n.cfg.electionTimeout(), slices.Collect(maps.Values(addresses)), isOurs) {
-		if a.Value {
+	for name, address := range listed {
+		startedThere := func(m *member.Member) bool { return m.Started() && slices.Contains(m.PeerURLs, address.URL) }
+		// The settings may have another name for a member, which only its answer shows.
+		if slices.ContainsFunc(members, startedThere) || slices.Contains(answered, name) {
 			ours++
 		}
 	}
-	return 2*ours > len(addresses)
+	return 2*ours <= len(listed)
 }
 
 // awaitInviting waits until this member is ready, and reports whether it can invite others.

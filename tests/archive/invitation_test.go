@@ -65,8 +65,8 @@ func TestRebuildInvitesMissingVoters(t *testing.T) {
 	wantEverywhere(t, c, "real")
 }
 
-// The cluster was rebuilt on a read replica, and can be found again. Another cluster then gets the addresses of two
-// voters that have not returned.
+// The cluster was rebuilt on a read replica, and the voter in its --join has returned. That voter then leaves, and
+// another cluster gets the addresses of the two that have not returned.
 func TestRestartedReplicasInviteNoStrangers(t *testing.T) {
 	t.Parallel()
 	for _, host := range []string{"127.0.0.1", "localhost"} {
@@ -95,17 +95,19 @@ func restartReplicasBesideStrangers(t *testing.T, host string) {
 	voter.Restart(t)
 	prints(t, "is ready to join", rejoinOn(replica, "--endpoints", rebuilt.ClientURL)...)
 	replica.Restart(t)
-	rebuilt.Stop()
-	replica.Stop()
+	awaitLog(t, "no longer invites the former voters", rebuilt)
+	awaitOutput(t, "romoted", "member", "promote", replica.Name, "--endpoints", rebuilt.ClientURL)
+	awaitOutput(t, "emoved", "member", "remove", voter.Name, "--endpoints", rebuilt.ClientURL)
+	c.Kill()
 
 	for _, m := range strangers.Members {
 		m.Use(cluster.Program(t), "--join", strangers.Members[0].PeerURL+","+strangers.Members[1].PeerURL, "--expect", "2")
 	}
 	must.OK(t, strangers.Members[0].Start())
 	awaitLog(t, "1 of 2 members are here", strangers.Members[0])
-	rebuilt.Restart(t)
-	replica.Restart(t)
-	put(t, c.Native(t, 0), "other", "write")
+	own := &cluster.Cluster{Members: []*cluster.Member{rebuilt, replica}}
+	own.Start(t)
+	put(t, own.Native(t), "other", "write")
 	strangers.Members[1].Restart(t)
 	if got, _ := value(t, strangers.Native(t), "k"); got != "" {
 		t.Errorf("the other cluster has the value %q", got)

@@ -32,6 +32,8 @@ const (
 	Overrule = "overrule"
 	// ChoicePrefix and the time of that order ask the member to record it in the archive.
 	ChoicePrefix = Overrule + "-"
+	// Inviting shows that a member in the place of a read replica still invites the former voters (splitbrain).
+	Inviting = "inviting"
 	// NeedsSecret keeps a member that has had a secret from starting without one (embed).
 	NeedsSecret = "needs-secret"
 	// Credentials lists the credentials that the member has seen, only for warnings (embed).

@@ -102,8 +102,11 @@ func store(files vfs.FS, dir string, r record) error {
 }
 
 // remove deletes the record durably, if there is one.
-func remove(files vfs.FS, dir string) error {
-	err := files.Remove(filepath.Join(dir, recordFile))
+func remove(files vfs.FS, dir string) error { return removeFile(files, dir, recordFile) }
+
+// removeFile deletes a file durably, if it exists.
+func removeFile(files vfs.FS, dir, name string) error {
+	err := files.Remove(filepath.Join(dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -113,26 +116,44 @@ func remove(files vfs.FS, dir string) error {
 // Begin replaces the record in dir, the directory of a member that begins a new cluster or joins one. old are the
 // members of the cluster whose data it begins with, if any, and origin is that cluster's. urls are the peer URLs
 // of the new cluster. recovered is the field of [peerpb.Predecessor]. After [PlanCopy], the old cluster is the source
-// of a copy, and not its predecessor. The predecessor of [PlanJoin] remains.
+// of a copy, and not its predecessor. The predecessor of [PlanJoin] remains. Begin also sets the result of [Inviting].
 func Begin(files vfs.FS, dir string, origin uint64, old []*member.Member, urls []string, recovered bool) error {
 	before, _ := load(files, dir) // a record that cannot be read shows nothing
-	if before.plannedCopy() {
+	p := before.nextPredecessor(origin, old, urls, recovered)
+	var err error
+	if len(old) > 0 && ReplacesReplica(p, urls) {
+		err = createEmpty(files, dir, layout.Inviting)
+	} else {
+		err = EndInvitations(files, dir)
+	}
+	switch {
+	case err != nil:
+		return err
+	case p == nil:
+		return remove(files, dir)
+	}
+	return store(files, dir, record{Predecessor: p})
+}
+
+// nextPredecessor returns the predecessor that [Begin] stores in the place of this record, or nil.
+func (r record) nextPredecessor(origin uint64, old []*member.Member, urls []string, recovered bool) *peerpb.Predecessor {
+	if r.plannedCopy() {
 		if len(old) > 0 {
-			completeSource(before.Predecessor.CopyOf, origin, old, urls)
+			completeSource(r.Predecessor.CopyOf, origin, old, urls)
 		}
-		return store(files, dir, record{Predecessor: before.Predecessor})
+		return r.Predecessor
 	}
 	if len(old) == 0 {
-		return remove(files, dir)
+		return nil
 	}
 	// A cluster at other addresses never contacts the old members.
 	inPlace := slices.ContainsFunc(old, func(m *member.Member) bool { return overlap(m.PeerURLs, urls) })
 	p := &peerpb.Predecessor{Origin: origin, Members: formerMembers(old, inPlace), Recovered: recovered}
-	if before.Self.Origin == origin {
+	if r.Self.Origin == origin {
 		// A copy remains one after --force-new-cluster.
-		p.CopyOf = before.Predecessor.GetCopyOf()
+		p.CopyOf = r.Predecessor.GetCopyOf()
 	}
-	return store(files, dir, record{Predecessor: p})
+	return p
 }
 
 // formerMembers returns the members of a predecessor.
