@@ -50,65 +50,62 @@ func (n *Node) invitedVoters() []string {
 }
 
 // inviteToReplica invites the addresses of the predecessor and those in the settings, if the cluster has begun on this
-// member, in the place of a replica. The others do not know that address. It ends when they need no invitation any
-// more, and stores that end, because the old addresses may later belong to strangers.
+// member, in the place of a replica. The others do not know that address. It ends when they can find this cluster at the
+// addresses in the settings, and stores that end, because the old addresses may later belong to strangers.
 func (n *Node) inviteToReplica(ctx context.Context) error {
-	dir := n.cfg.dir().Member()
-	if !splitbrain.Inviting(n.cfg.FS, dir) || !n.awaitInviting(ctx) {
+	if !splitbrain.Inviting(n.cfg.FS, n.cfg.dir().Member()) || !n.awaitInviting(ctx) {
 		return nil
 	}
+	self := n.admitter.Advertised()
 	predecessor := n.admitter.Detector.Info().Predecessor
+	if !splitbrain.ReplacesReplica(predecessor, self) {
+		return nil
+	}
 	former := map[string]founding.Address{}
 	for _, m := range predecessor.GetMembers() {
 		for _, url := range m.PeerURLs {
 			former[url] = founding.Address{URL: url}
 		}
 	}
-	var answered []string
+	joins := len(n.cfg.Join) > 0
 	for {
 		listed := n.listed(ctx)
-		if !n.mustInvite(predecessor, listed, answered) {
-			break
-		}
-		if ctx.Err() != nil {
-			return nil
+		listsNoOther := !joins && len(listed.addresses) <= 1
+		if ctx.Err() != nil || listsNoOther {
+			return nil // the next start decides again
 		}
 		all := maps.Clone(former)
-		maps.Copy(all, listed)
-		answered = n.invite(ctx, all)
+		maps.Copy(all, listed.addresses)
+		// An operator who puts this member into Config.Join ends the invitations.
+		_, listsSelf := listed.addresses[self[0]]
+		if joins && listsSelf || n.holdsMost(listed, nil) || n.holdsMost(listed, n.invite(ctx, all)) {
+			n.endInvitations()
+			return nil
+		}
 	}
-	if err := splitbrain.EndInvitations(n.cfg.FS, dir); err != nil {
-		n.lg.Warn("cannot store that this member no longer invites the former voters; its next start may do so again", zap.Error(err))
-		return nil
-	}
-	n.lg.Info("this member no longer invites the former voters")
-	return nil
 }
 
-// mustInvite reports whether the former voters still need an invitation of this member to find its cluster. listed are
-// the addresses in the settings, and answered the names of those that have answered for this cluster.
-func (n *Node) mustInvite(predecessor *peerpb.Predecessor, listed map[string]founding.Address, answered []string) bool {
-	self := n.admitter.Advertised()
-	joins := len(n.cfg.Join) > 0
-	_, listsSelf := listed[self[0]]
-	switch {
-	case !splitbrain.ReplacesReplica(predecessor, self):
-		return false
-	case joins && listsSelf: // this is how an operator ends the invitations
-		return false
-	case !joins && len(listed) <= 1: // the settings name no other member
-		return false
-	}
+// holdsMost reports whether most of the listed addresses belong to this cluster. answered has the names of those that
+// have answered for it, which also shows members that the settings know by another name.
+func (n *Node) holdsMost(listed listedAddresses, answered []string) bool {
 	members := n.data.Members().Members()
 	ours := 0
-	for name, address := range listed {
+	for name, address := range listed.addresses {
 		startedThere := func(m *member.Member) bool { return m.Started() && slices.Contains(m.PeerURLs, address.URL) }
-		// The settings may have another name for a member, which only its answer shows.
 		if slices.ContainsFunc(members, startedThere) || slices.Contains(answered, name) {
 			ours++
 		}
 	}
-	return 2*ours <= len(listed)
+	return 2*ours > len(listed.addresses)+listed.unresolved
+}
+
+// endInvitations stores the end of [Node.inviteToReplica].
+func (n *Node) endInvitations() {
+	if err := splitbrain.EndInvitations(n.cfg.FS, n.cfg.dir().Member()); err != nil {
+		n.lg.Warn("cannot store the end of this member's invitations, so its next start may resume them", zap.Error(err))
+		return
+	}
+	n.lg.Info("this member no longer invites the former voters")
 }
 
 // awaitInviting waits until this member is ready, and reports whether it can invite others.
@@ -144,8 +141,14 @@ func (n *Node) invite(ctx context.Context, to map[string]founding.Address) (ours
 	return ours
 }
 
-// listed returns the addresses in Config.Join, or else those in Config.InitialCluster, by their readable names.
-func (n *Node) listed(ctx context.Context) map[string]founding.Address {
+// listedAddresses are the addresses of members in the settings.
+type listedAddresses struct {
+	addresses  map[string]founding.Address // by their readable names
+	unresolved int                         // the number of DNS names without an address
+}
+
+// listed returns the addresses in Config.Join, or else those in Config.InitialCluster.
+func (n *Node) listed(ctx context.Context) listedAddresses {
 	join := n.cfg.Join
 	// An invalid list has no members.
 	if initial, _ := member.ParseInitialCluster(n.cfg.InitialCluster, n.cfg.ClusterToken); len(join) == 0 {
@@ -153,12 +156,20 @@ func (n *Node) listed(ctx context.Context) map[string]founding.Address {
 			join = append(join, m.PeerURLs...)
 		}
 	}
-	return founding.Resolve(ctx, founding.Config{
-		PeerURLs:   n.admitter.Advertised(),
-		Join:       join,
-		LookupHost: n.cfg.LookupHost,
-		Timeout:    n.cfg.requestTimeout(),
-	})
+	listed := listedAddresses{addresses: map[string]founding.Address{}}
+	for _, entry := range join {
+		addresses := founding.Resolve(ctx, founding.Config{
+			PeerURLs:   n.admitter.Advertised(),
+			Join:       []string{entry},
+			LookupHost: n.cfg.LookupHost,
+			Timeout:    n.cfg.requestTimeout(),
+		})
+		if len(addresses) == 0 {
+			listed.unresolved++
+		}
+		maps.Copy(listed.addresses, addresses)
+	}
+	return listed
 }
 
 // followFormerReplicas adds the replicas of the predecessor to the reports, until none is left behind.

@@ -113,3 +113,35 @@ func restartReplicasBesideStrangers(t *testing.T, host string) {
 		t.Errorf("the other cluster has the value %q", got)
 	}
 }
+
+// After a rebuild on a read replica, that member runs once with other settings before the wiped voters start.
+func TestInvitationsOutlastOtherSettings(t *testing.T) {
+	t.Parallel()
+	c := joined(t)
+	c.Start(t)
+	c.AwaitLevel(t)
+	voters := slices.Clone(c.Members)
+	rebuilt := cluster.NewMember(t, "r1", "--replica", "--join", voters[0].PeerURL)
+	c.Members = append(c.Members, rebuilt)
+	c.Start(t)
+	put(t, c.Native(t, 0), "k", "real")
+	wantEverywhere(t, c, "real")
+	c.Kill()
+	wipe(t, voters...)
+	prints(t, "Rebuilt", rebuildOn(rebuilt)...)
+
+	replica := cluster.NewMember(t, "r2", "--replica", "--join", rebuilt.PeerURL)
+	// A look-up rejects this name without asking a server.
+	const unresolvable = "dns://no..name:2380"
+	for _, flags := range [][]string{nil, {"--replica", "--join", replica.PeerURL + "," + unresolvable}} {
+		rebuilt.Use(cluster.Program(t), flags...)
+		rebuilt.Restart(t)
+		replica.Restart(t)
+		replica.Stop()
+		rebuilt.Stop()
+	}
+	rebuilt.Use(cluster.Program(t), "--replica", "--join", voters[0].PeerURL)
+	rebuilt.Restart(t)
+	c.Start(t)
+	wantEverywhere(t, c, "real")
+}
