@@ -126,7 +126,8 @@ func (n *Node) invite(ctx context.Context, to map[string]founding.Address) (ours
 		// Initial members listen for only a few ticks before they bootstrap.
 		for ; err == nil; err = backoff.Sleep(ctx, n.cfg.Tick) {
 			answer, _ := n.cfg.network.Found(ctx, ask.Address(to[name]), invitation)
-			if answer.GetClusterId() == n.clusterID {
+			// After --force-new-cluster, the old members still answer with this cluster's id.
+			if answer.GetClusterId() == n.clusterID && n.members.Get(answer.GetMember().GetId()) != nil {
 				<-ctx.Done()
 				return true, nil
 			}
