@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -114,34 +115,66 @@ func restartReplicasBesideStrangers(t *testing.T, host string) {
 	}
 }
 
-// After a rebuild on a read replica, that member runs once with other settings before the wiped voters start.
-func TestInvitationsOutlastOtherSettings(t *testing.T) {
-	t.Parallel()
-	c := joined(t)
+// stoppedWithReplica returns three voters and the read replica r1, whose --join has the first voter. All have the value
+// "real", and have been killed.
+func stoppedWithReplica(t *testing.T) (c *cluster.Cluster, voters []*cluster.Member, r1 *cluster.Member) {
+	t.Helper()
+	c = joined(t)
 	c.Start(t)
 	c.AwaitLevel(t)
-	voters := slices.Clone(c.Members)
-	rebuilt := cluster.NewMember(t, "r1", "--replica", "--join", voters[0].PeerURL)
-	c.Members = append(c.Members, rebuilt)
+	voters = slices.Clone(c.Members)
+	r1 = cluster.NewMember(t, "r1")
+	r1.Use(cluster.Program(t), "--replica", "--join", voters[0].PeerURL)
+	c.Members = append(c.Members, r1)
 	c.Start(t)
 	put(t, c.Native(t, 0), "k", "real")
 	wantEverywhere(t, c, "real")
 	c.Kill()
-	wipe(t, voters...)
-	prints(t, "Rebuilt", rebuildOn(rebuilt)...)
+	return c, voters, r1
+}
 
-	replica := cluster.NewMember(t, "r2", "--replica", "--join", rebuilt.PeerURL)
-	// A look-up rejects this name without asking a server.
-	const unresolvable = "dns://no..name:2380"
-	for _, flags := range [][]string{nil, {"--replica", "--join", replica.PeerURL + "," + unresolvable}} {
-		rebuilt.Use(cluster.Program(t), flags...)
-		rebuilt.Restart(t)
-		replica.Restart(t)
-		replica.Stop()
-		rebuilt.Stop()
-	}
-	rebuilt.Use(cluster.Program(t), "--replica", "--join", voters[0].PeerURL)
-	rebuilt.Restart(t)
+// wantInvitations starts r1 with its usual settings, and expects that the wiped voters join it.
+func wantInvitations(t *testing.T, c *cluster.Cluster, r1 *cluster.Member) {
+	t.Helper()
+	r1.Use(cluster.Program(t), "--replica", "--join", c.Members[0].PeerURL)
+	r1.Restart(t)
 	c.Start(t)
 	wantEverywhere(t, c, "real")
+}
+
+// After a rebuild on a read replica, that member runs with other settings before the wiped voters start.
+func TestInvitationsOutlastOtherSettings(t *testing.T) {
+	t.Parallel()
+	c, voters, r1 := stoppedWithReplica(t)
+	wipe(t, voters...)
+	prints(t, "Rebuilt", rebuildOn(r1)...)
+	r2 := cluster.NewMember(t, "r2", "--replica", "--join", r1.PeerURL)
+	// A look-up rejects this name without asking a server.
+	const unresolvable = "dns://no..name:2380"
+	for _, flags := range [][]string{{"--replica", "--join", r2.PeerURL + "," + unresolvable}, nil} {
+		r1.Use(cluster.Program(t), flags...)
+		r1.Restart(t)
+		r2.Restart(t)
+		r2.Stop()
+		r1.Stop()
+	}
+	wantInvitations(t, c, r1)
+}
+
+// --force-new-cluster keeps the cluster's id, with which an old voter answers until it is quarantined.
+func TestInvitationsOutlastAnOldVoter(t *testing.T) {
+	t.Parallel()
+	c, voters, r1 := stoppedWithReplica(t)
+	r1.Use(cluster.Program(t), "--force-new-cluster", "--join", voters[0].PeerURL)
+	r1.Restart(t)
+	// The old voter waits for the answer of this one before it decides.
+	silent := must.Get(net.Listen("tcp", strings.TrimPrefix(voters[1].PeerURL, "http://")))(t)
+	defer silent.Close()
+	must.OK(t, voters[0].Start())
+	awaitLog(t, "this member stands aside", voters[0])
+	must.OK(t, silent.Close())
+	voters[0].Stop()
+	r1.Stop()
+	wipe(t, voters...)
+	wantInvitations(t, c, r1)
 }
