@@ -246,7 +246,8 @@ func (u *outliver) checkResumed(successors []int64) {
 		time.Sleep(time.Second)
 		return u.stations[0].member.reads(&state) && !slices.ContainsFunc(successors, func(id int64) bool { return slices.Contains(state.leases, id) })
 	}
-	if !u.await(recovery, expired) && !u.failed() {
+	// A restart of the leader gives each session its whole TTL again.
+	if !u.await(u.shape.longest(sessionTTL)+recovery, expired) && !u.failed() {
 		u.violate("the sessions %x should have expired, but the cluster has the leases %x", successors, state.leases)
 	}
 	u.checkHashes()
