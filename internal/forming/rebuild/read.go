@@ -43,7 +43,8 @@ func readDirectory(ctx context.Context, d datadir.Dir) (*Source, error) {
 	if err != nil && !s.Running {
 		return nil, err
 	}
-	if _, err := os.Stat(s.data); errors.Is(err, fs.ErrNotExist) && !hasWAL {
+	_, err = os.Stat(s.data)
+	if !hasWAL && (errors.Is(err, fs.ErrNotExist) || !s.Running && isHalfCreated(d)) {
 		s.Empty = true
 		return s, nil
 	}
@@ -70,6 +71,15 @@ func readDirectory(ctx context.Context, d datadir.Dir) (*Source, error) {
 		return nil, context.Cause(ctx)
 	}
 	return s, nil
+}
+
+// isHalfCreated reports whether the data file of a directory without a WAL is from a first start that was interrupted.
+// The next start replaces such a file; see [datadir.Dir.Create].
+func isHalfCreated(d datadir.Dir) bool {
+	// The data file of a member that has run can lag behind a WAL that is only not mounted. Its record has its id.
+	record, recordErr := splitbrain.Recall(d.FS, d.Member())
+	seed, seedErr := restored.ReadSeed(d.FS, d.Member())
+	return errors.Join(recordErr, seedErr, d.CheckUnused()) == nil && record.Member == 0 && seed.Name == ""
 }
 
 // readWAL reads the entries, and finds the data file to which they belong.

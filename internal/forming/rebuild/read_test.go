@@ -17,9 +17,11 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // withDamagedWrite returns a member with three writes, of which its data file has the first. One of them, counted
@@ -105,5 +107,27 @@ func TestRemovalThatOnlyTheWALHas(t *testing.T) {
 	s.readMembers(&apply.Machine{Members: must.Get(member.Open(b))(t)}, pending)
 	if !slices.Equal(s.removed, []member.ID{7}) || len(s.members) != 1 || len(s.electors) != 2 {
 		t.Errorf("removed %v, members %v, electors %v", s.removed, s.members, s.electors)
+	}
+}
+
+// A first start that ends before the WAL exists leaves the same data file as a new member whose WAL is not mounted.
+func TestOnlyAnInterruptedFirstStartIsEmptyWithoutAWAL(t *testing.T) {
+	half := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
+	must.OK(t, half.Make())
+	joiner := datadir.New{Self: 1, Cluster: 2, Members: []member.Member{{ID: 1, PeerURLs: []string{"http://127.0.0.1:1"}}}}
+	must.OK(t, must.Get(half.Create(joiner, datadir.Options{}))(t).Close(), os.RemoveAll(half.WALDir()))
+
+	lagging, _ := stoppedMember(t)
+	must.OK(t, os.WriteFile(lagging.Data(), must.Get(os.ReadFile(half.Data()))(t), 0o600), os.RemoveAll(lagging.WALDir()))
+
+	withoutRecord, _ := stoppedMember(t)
+	must.OK(t, os.Remove(filepath.Join(withoutRecord.Member(), layout.Standing)), os.RemoveAll(withoutRecord.WALDir()))
+
+	for name, d := range map[string]datadir.Dir{"half": half, "lagging": lagging, "without a record": withoutRecord} {
+		s := must.Get(readDirectory(t.Context(), d))(t)
+		s.close()
+		if want := name == "half"; s.Empty != want || s.noWAL == want {
+			t.Errorf("%s: empty %t, without a WAL %t", name, s.Empty, s.noWAL)
+		}
 	}
 }

@@ -352,8 +352,6 @@ func (u *orderer) rejoinBeside(winner, s *station) {
 		return
 	case r.code == "done":
 		u.violate("%s has not joined by itself, although rejoin has no objection", s.name)
-	case r.code == "unusable-source" && needed:
-		// A crash has left a part of the files with which the member was to join.
 	case !u.expect(r, "lost-writes", "unrelated"), s.beganEmpty:
 	case len(u.holds[s.disk.Root].without(u.awaitKeys(winner))) == 0:
 		u.violate("%s stays out, although the cluster has all its writes: %v", s.name, r.err)
