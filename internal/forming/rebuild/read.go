@@ -43,8 +43,7 @@ func readDirectory(ctx context.Context, d datadir.Dir) (*Source, error) {
 	if err != nil && !s.Running {
 		return nil, err
 	}
-	_, err = os.Stat(s.data)
-	if !hasWAL && (errors.Is(err, fs.ErrNotExist) || !s.Running && isHalfCreated(d)) {
+	if _, err := os.Stat(s.data); !hasWAL && (errors.Is(err, fs.ErrNotExist) || !s.Running && isHalfCreated(d)) {
 		s.Empty = true
 		return s, nil
 	}
@@ -73,13 +72,20 @@ func readDirectory(ctx context.Context, d datadir.Dir) (*Source, error) {
 	return s, nil
 }
 
-// isHalfCreated reports whether the data file of a directory without a WAL is from a first start that was interrupted.
-// The next start replaces such a file; see [datadir.Dir.Create].
+// isHalfCreated reports whether the data file of a directory without a WAL is from the interrupted first start of an
+// empty member. The next start replaces such a file; see [datadir.Dir.Create].
 func isHalfCreated(d datadir.Dir) bool {
-	// The data file of a member that has run can lag behind a WAL that is only not mounted. Its record has its id.
+	file, fileErr := os.Stat(d.Data())
 	record, recordErr := splitbrain.Recall(d.FS, d.Member())
 	seed, seedErr := restored.ReadSeed(d.FS, d.Member())
-	return errors.Join(recordErr, seedErr, d.CheckUnused()) == nil && record.Member == 0 && seed.Name == ""
+	if errors.Join(fileErr, recordErr, seedErr) != nil || file.Size() == 0 {
+		return false
+	}
+	// The data file of a member that has run can lag behind a WAL that is only not mounted.
+	hasRun := record.Member != 0
+	// Restored data may have users, but no keys.
+	isRestored := record.Predecessor != nil || seed.Name != ""
+	return !hasRun && !isRestored && d.CheckUnused() == nil
 }
 
 // readWAL reads the entries, and finds the data file to which they belong.

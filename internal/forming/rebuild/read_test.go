@@ -112,18 +112,32 @@ func TestRemovalThatOnlyTheWALHas(t *testing.T) {
 
 // A first start that ends before the WAL exists leaves the same data file as a new member whose WAL is not mounted.
 func TestOnlyAnInterruptedFirstStartIsEmptyWithoutAWAL(t *testing.T) {
-	half := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
-	must.OK(t, half.Make())
 	joiner := datadir.New{Self: 1, Cluster: 2, Members: []member.Member{{ID: 1, PeerURLs: []string{"http://127.0.0.1:1"}}}}
-	must.OK(t, must.Get(half.Create(joiner, datadir.Options{}))(t).Close(), os.RemoveAll(half.WALDir()))
+	withoutWAL := func(n datadir.New) datadir.Dir {
+		d := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
+		must.OK(t, d.Make())
+		must.OK(t, must.Get(d.Create(n, datadir.Options{}))(t).Close(), os.RemoveAll(d.WALDir()))
+		return d
+	}
+	half := withoutWAL(joiner)
+	unused := must.Get(os.ReadFile(half.Data()))(t)
+
+	truncated := withoutWAL(joiner)
+	must.OK(t, os.Truncate(truncated.Data(), 0))
+
+	founder := datadir.Founder(1, joiner.Members)
+	founder.Fill = func(path string) error { return os.WriteFile(path, unused, 0o600) }
+	keyless := withoutWAL(founder)
 
 	lagging, _ := stoppedMember(t)
-	must.OK(t, os.WriteFile(lagging.Data(), must.Get(os.ReadFile(half.Data()))(t), 0o600), os.RemoveAll(lagging.WALDir()))
+	must.OK(t, os.WriteFile(lagging.Data(), unused, 0o600), os.RemoveAll(lagging.WALDir()))
 
 	withoutRecord, _ := stoppedMember(t)
 	must.OK(t, os.Remove(filepath.Join(withoutRecord.Member(), layout.Standing)), os.RemoveAll(withoutRecord.WALDir()))
 
-	for name, d := range map[string]datadir.Dir{"half": half, "lagging": lagging, "without a record": withoutRecord} {
+	for name, d := range map[string]datadir.Dir{
+		"half": half, "truncated": truncated, "restored": keyless, "lagging": lagging, "without a record": withoutRecord,
+	} {
 		s := must.Get(readDirectory(t.Context(), d))(t)
 		s.close()
 		if want := name == "half"; s.Empty != want || s.noWAL == want {
