@@ -343,12 +343,13 @@ gen:
 
 # go test and the script tests/arm/coordd start the emulator, so the kernel needs no handler for foreign programs.
 # qemu keeps a table of all addresses that were ever mapped, which -R limits to 6 GB of memory. It ignores the advice
-# against reading ahead, so the tests that count read pages cannot pass.
+# against reading ahead, so the tests that count read pages cannot pass. Neither can TestAddressLimit, which starts its
+# own program without the emulator.
 counting_reads := OpenReadsNoValues|OpenSkipsLeaves|ColdSaveReadsLittle|SaveReadsFewLeaves
 test-arm: build
 	@command -v qemu-aarch64 >/dev/null || { echo 'qemu-aarch64 is missing; install it with: apt-get install qemu-user'; exit 1; }
 	GOARCH=arm64 $(GO) build -o bin/coordd-arm64 ./cmd/coordd
-	GOARCH=arm64 $(GO) test -vet=off -timeout 30m -exec 'qemu-aarch64 -R 1024G' -skip '$(counting_reads)' \
+	GOARCH=arm64 $(GO) test -vet=off -timeout 30m -exec 'qemu-aarch64 -R 1024G' -skip '$(counting_reads)|AddressLimit' \
 		./pkg/vfs ./wal ./snap ./mvcc/...
 	cd tests && $(test_program) ./arm -arm $(CURDIR)/tests/arm/coordd
 	cd tests && export COORDD_BINARY=$(CURDIR)/tests/arm/coordd && $(test_program) -timeout 1h -p 1 -parallel 1 ./conformance/...
