@@ -50,8 +50,8 @@ func (n *Node) invitedVoters() []string {
 }
 
 // inviteToReplica invites the addresses of the predecessor and those in the settings, if the cluster has begun on this
-// member, in the place of a replica. The others do not know that address. It ends when they can find this cluster at the
-// addresses in the settings, and stores that end, because the old addresses may later belong to strangers.
+// member, in the place of a replica. The others do not know that address. It ends when they can find this cluster at
+// the addresses in the settings, and stores that end, because the old addresses may later belong to strangers.
 func (n *Node) inviteToReplica(ctx context.Context) error {
 	if !splitbrain.Inviting(n.cfg.FS, n.cfg.dir().Member()) || !n.awaitInviting(ctx) {
 		return nil
