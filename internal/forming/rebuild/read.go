@@ -43,7 +43,7 @@ func readDirectory(ctx context.Context, d datadir.Dir) (*Source, error) {
 	if err != nil && !s.Running {
 		return nil, err
 	}
-	if _, err := os.Stat(s.data); !hasWAL && (errors.Is(err, fs.ErrNotExist) || !s.Running && isHalfCreated(d)) {
+	if _, err := os.Stat(s.data); !hasWAL && (errors.Is(err, fs.ErrNotExist) || isHalfCreated(d)) {
 		s.Empty = true
 		return s, nil
 	}
@@ -73,7 +73,8 @@ func readDirectory(ctx context.Context, d datadir.Dir) (*Source, error) {
 }
 
 // isHalfCreated reports whether the data file of a directory without a WAL is from the interrupted first start of an
-// empty member. The next start replaces such a file; see [datadir.Dir.Create].
+// empty member. The next start replaces such a file; see [datadir.Dir.Create]. That start may be waiting for a cluster.
+// A member that uses the file has locked it, so the check fails.
 func isHalfCreated(d datadir.Dir) bool {
 	file, fileErr := os.Stat(d.Data())
 	record, recordErr := splitbrain.Recall(d.FS, d.Member())

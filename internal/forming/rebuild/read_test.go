@@ -129,6 +129,14 @@ func TestOnlyAnInterruptedFirstStartIsEmptyWithoutAWAL(t *testing.T) {
 	founder.Fill = func(path string) error { return os.WriteFile(path, unused, 0o600) }
 	keyless := withoutWAL(founder)
 
+	waiting := withoutWAL(joiner)
+	defer must.Get(waiting.Lock())(t).Close()
+
+	// The WAL of a running member is elsewhere, and its release writes no record.
+	inUse := withoutWAL(joiner)
+	defer must.Get(inUse.Lock())(t).Close()
+	defer must.Get(apply.Open(inUse.Data(), apply.Options{}))(t).Close()
+
 	lagging, _ := stoppedMember(t)
 	must.OK(t, os.WriteFile(lagging.Data(), unused, 0o600), os.RemoveAll(lagging.WALDir()))
 
@@ -136,11 +144,17 @@ func TestOnlyAnInterruptedFirstStartIsEmptyWithoutAWAL(t *testing.T) {
 	must.OK(t, os.Remove(filepath.Join(withoutRecord.Member(), layout.Standing)), os.RemoveAll(withoutRecord.WALDir()))
 
 	for name, d := range map[string]datadir.Dir{
-		"half": half, "truncated": truncated, "restored": keyless, "lagging": lagging, "without a record": withoutRecord,
+		"half":             half,
+		"waiting":          waiting,
+		"in use":           inUse,
+		"truncated":        truncated,
+		"restored":         keyless,
+		"lagging":          lagging,
+		"without a record": withoutRecord,
 	} {
 		s := must.Get(readDirectory(t.Context(), d))(t)
 		s.close()
-		if want := name == "half"; s.Empty != want || s.noWAL == want {
+		if want := d == half || d == waiting; s.Empty != want || s.noWAL == want {
 			t.Errorf("%s: empty %t, without a WAL %t", name, s.Empty, s.noWAL)
 		}
 	}
