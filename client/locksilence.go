@@ -77,7 +77,7 @@ type queueLook struct {
 func (q *queueLook) waitIsOver(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	if o, err := offerOf(&limit{ctx: ctx}, q.e); err != nil || o.origin == 0 {
+	if o, err := q.c.offerOf(&limit{ctx: ctx}, q.e); err != nil || o.origin == 0 {
 		return false
 	}
 	own, ok := q.first(ctx, newRange(fmt.Sprintf("%s/%x", q.r.GetName(), q.r.GetLease()), nil))

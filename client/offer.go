@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -38,7 +39,7 @@ type offer struct {
 }
 
 // offerOf returns the offer of an endpoint, and asks for it if needed.
-func offerOf(l *limit, e *endpoint) (*offer, error) {
+func (c *Client) offerOf(l *limit, e *endpoint) (*offer, error) {
 	if !e.setsPeer { // nothing is known about the connection
 		return new(offer), nil
 	}
@@ -62,6 +63,7 @@ func offerOf(l *limit, e *endpoint) (*offer, error) {
 		}
 	}
 	// The write finds out whether the endpoint has failed, or a proxy only lacks this route.
+	c.opts.log.Debug("a call cannot be repeated, because its endpoint has not answered Begin", zap.String("endpoint", e.name))
 	return new(offer), nil
 }
 

@@ -95,7 +95,7 @@ func (c *Client) prepare(l *limit, e *endpoint, w *write) error {
 	if w.doubt != nil {
 		return nil
 	}
-	o, err := offerOf(l, e)
+	o, err := c.offerOf(l, e)
 	if w.id = nil; err == nil {
 		c.setID(w, o)
 	}

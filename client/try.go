@@ -207,7 +207,7 @@ func (c *Client) tryWaiting(ctx context.Context, e *endpoint, k call, req, resp 
 		moves = never
 	} else if r != nil {
 		ask := func(l *limit) attempt {
-			o, err := offerOf(l, e)
+			o, err := c.offerOf(l, e)
 			lingers = err == nil && o.origin != 0
 			return attempt{err: err}
 		}

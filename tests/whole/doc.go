@@ -15,7 +15,8 @@
 //
 // The checks of histories would accept a cluster that serves nobody. So the test also demands:
 //
-//   - Our client answers each call that waits long enough, and ends a watch only after a compaction.
+//   - Our client answers each call that waits long enough, unless it could get no id for a write.
+//   - Our client ends a watch only after a compaction.
 //   - While one member is down, cut off or slow, our client writes, and all its watches get the event.
 //   - While connections can be opened in only one direction, each member writes and renews a lease.
 //   - After the faults, that holds for all members and clients, and each kind of lock is acquired.

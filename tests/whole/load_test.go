@@ -5,11 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/testbed"
 )
 
@@ -83,10 +88,23 @@ func (r *run) callPatiently(think time.Duration) {
 	r.loop(r.load, think, func(context.Context, *rand.Rand) {
 		ctx, cancel := context.WithTimeout(context.Background(), testbed.Timeout)
 		defer cancel()
-		if err := caller.Call(ctx); err != nil && !errors.Is(err, errs.ErrResponseGone) {
+		began := time.Now()
+		err := caller.Call(ctx)
+		if err != nil && !errors.Is(err, errs.ErrResponseGone) && !r.wentWithoutID(err, began) {
 			r.record.Violate("our client has failed a call: %v", err)
 		}
 	})
+}
+
+// wentWithoutID reports whether a call has lost the answer to a write that it could not repeat. The client sends such
+// a write if its first calls of Begin at an endpoint fail, as they do at a proxy without that route.
+func (r *run) wentWithoutID(err error, began time.Time) bool {
+	failure, ok := errors.AsType[*client.CallError](err)
+	if !ok || !failure.MaybeApplied || errors.Is(err, context.DeadlineExceeded) {
+		return false
+	}
+	entries := r.clientLog.FilterMessageSnippet("has not answered Begin").FilterField(zap.String("endpoint", failure.Endpoint))
+	return slices.ContainsFunc(entries.All(), func(e observer.LoggedEntry) bool { return !e.Time.Before(began) })
 }
 
 // callHastily starts a loop of calls with deadlines between a millisecond and a few seconds.

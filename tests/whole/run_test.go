@@ -14,6 +14,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+	"go.uber.org/zap/zaptest/observer"
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/client"
@@ -41,6 +43,8 @@ type run struct {
 	etcds   etcds
 	plan    []string // the faults so far
 	begun   time.Time
+
+	clientLog *observer.ObservedLogs // that of our client
 
 	noise, load, watches *loops                     // stop in this order
 	seen                 map[string][]*atomic.Int64 // by host, the revisions that its watchers have reached
@@ -120,7 +124,10 @@ func (r *run) startMembers() {
 // connect creates the clients.
 func (r *run) connect() {
 	dial := r.links.Dialer(ourHost, r.dial)
-	r.ours.c = must.Get(client.New(r.endpoints(), client.WithLogger(r.record.Logger("client")),
+	var debug zapcore.Core
+	debug, r.clientLog = observer.New(zap.DebugLevel)
+	log := zap.New(zapcore.NewTee(r.record.Logger("client").Core(), debug))
+	r.ours.c = must.Get(client.New(r.endpoints(), client.WithLogger(log),
 		client.WithDialer(func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) })))(r.t)
 	r.t.Cleanup(func() { must.OK(r.t, r.ours.c.Close()) })
 	r.etcds.c = must.Get(clientv3.New(clientv3.Config{
