@@ -63,7 +63,7 @@ func (c *Client) offerOf(l *limit, e *endpoint) (*offer, error) {
 		}
 	}
 	// The write finds out whether the endpoint has failed, or a proxy only lacks this route.
-	c.opts.log.Debug("a call cannot be repeated, because its endpoint has not answered Begin", zap.String("endpoint", e.name))
+	c.opts.log.Debug("an endpoint has not answered Begin, so a write there cannot be repeated", zap.String("endpoint", e.name))
 	return new(offer), nil
 }
 

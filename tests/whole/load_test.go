@@ -97,7 +97,8 @@ func (r *run) callPatiently(think time.Duration) {
 }
 
 // wentWithoutID reports whether a call has lost the answer to a write that it could not repeat. The client sends such
-// a write if its first calls of Begin at an endpoint fail, as they do at a proxy without that route.
+// a write if its first calls of Begin at an endpoint fail, as they do at a proxy without that route. The log does not
+// name the call, so the entry of any call at that endpoint meanwhile counts.
 func (r *run) wentWithoutID(err error, began time.Time) bool {
 	failure, ok := errors.AsType[*client.CallError](err)
 	if !ok || !failure.MaybeApplied || errors.Is(err, context.DeadlineExceeded) {
