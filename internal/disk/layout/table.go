@@ -86,7 +86,7 @@ var files = []struct {
 	{InMember, Standing, fates{Refused, SetAside, SetAside, SetAside}},
 	{InMember, Overrule, fates{Refused, SetAside, SetAside, Stays}},
 	{InMember, ChoicePrefix + "*", fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, Inviting, fates{Refused, SetAside, SetAside, Stays}},
+	{InMember, Inviting, fates{Refused, SetAside, SetAside, Deleted}},
 	{InMember, NeedsSecret, fates{Refused, Carried, Carried, Stays}},
 	{InMember, Credentials, fates{Refused, SetAside, SetAside, Stays}},
 	{InMember, Runs, fates{Refused, SetAside, SetAside, Stays}},
