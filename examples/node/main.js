@@ -1,4 +1,4 @@
-// A lock and an election for Node.js 18 or later, without other packages.
+// A lock and an election for Node.js 26 or later, without other packages.
 //
 // Start a cluster with "coordd cluster", and run "node main.js" in two terminals. One process works, and the other
 // takes over when that one ends. To use the lock in your program, copy all but main. docs/locks.md explains it.
