@@ -283,9 +283,9 @@ cover:
 # The complete run has no list of packages, so it cannot miss a new one.
 race_packages := $(or $(PACKAGES),$(if $(short),$(core),./...))
 
-# In Go 1.26, all timers of a synctest bubble share one context of the race detector, which can crash if two threads
-# use it at once. So each package with tests in virtual time gets one processor. The detector does not need parallel
-# threads. Both groups of packages may test signals, so the one in the background must not ignore them.
+# The race detector can crash if two threads run the timers of a synctest bubble at once, as in Go's issue 78156.
+# So each package with tests in virtual time gets one processor. The detector does not need parallel threads.
+# Both groups of packages may test signals, so the one in the background must not ignore them.
 test_imports = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(race_packages)
 test_race    = CGO_ENABLED=1 $(GO) test -vet=off -race -timeout $(if $(short),20m,1h) $(short)
 

@@ -34,6 +34,12 @@ func TestSameBytes(t *testing.T) {
 	}
 }
 
+// A chosen alternative of a oneof without a message is encoded as an empty message.
+func TestOneofWithoutMessage(t *testing.T) {
+	msg := &rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_ProgressRequest{}}
+	checkTransfer(t, codec.New(), encoding.GetCodecV2("proto"), msg, &rpcpb.WatchRequest{})
+}
+
 // checkTransfer encodes msg with one codec and decodes it with the other one, into a message that
 // is not empty.
 func checkTransfer(t *testing.T, from, to encoding.CodecV2, msg, got proto.Message) {

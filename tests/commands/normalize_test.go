@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/embed"
+	"go.etcd.io/etcd/api/v3/version"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -31,6 +33,8 @@ type replacement struct {
 // newNormalizer returns a normalizer for the outputs of commands on a cluster with these members.
 func newNormalizer(cluster *clientv3.MemberListResponse) *normalizer {
 	n := &normalizer{ids: map[uint64]string{cluster.Header.ClusterId: "CLUSTER"}}
+	// The patch releases of etcd have the same API, so the one in go.mod may be newer than the one that coordd reports.
+	n.texts = append(n.texts, replacement{regexp.MustCompile(`\b` + regexp.QuoteMeta(version.Version) + `\b`), embed.APIVersion})
 	for _, m := range cluster.Members {
 		n.ids[m.ID] = "MEMBER"
 		n.texts = append(n.texts,

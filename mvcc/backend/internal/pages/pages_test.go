@@ -165,7 +165,7 @@ func surveyed(data []byte) (s *Survey, err error) {
 }
 
 func TestVersionOfBbolt(t *testing.T) {
-	const compared = "go.etcd.io/bbolt v1.5.0"
+	const compared = "go.etcd.io/bbolt v1.5.1"
 	mod := string(must.Value(os.ReadFile("../../../../go.mod")))
 	if !strings.Contains(mod, compared+"\n") || strings.Count(mod, "go.etcd.io/bbolt") != 1 {
 		t.Fatalf("go.mod does not use %s: compare the assumptions in doc.go with the new source", compared)
