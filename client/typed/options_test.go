@@ -2,6 +2,8 @@ package typed_test
 
 import (
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"reflect"
 	"strings"
@@ -190,6 +192,42 @@ func TestOptionsNeedKnownFields(t *testing.T) {
 	}
 }
 
+// sum decodes itself with the method of encoding/json/v2.
+type sum struct{ Total int }
+
+func (s *sum) UnmarshalJSONFrom(d *jsontext.Decoder) error {
+	var terms map[string]int
+	err := jsonv2.UnmarshalDecode(d, &terms)
+	for _, n := range terms {
+		s.Total += n
+	}
+	return err
+}
+
+func TestTypesThatTakeAnyName(t *testing.T) {
+	type open struct {
+		Rest map[string]int `json:",embed"`
+	}
+	type outer struct {
+		Sum  sum
+		Open open
+	}
+	ctx, c := start(t)
+	_, err := c.Put(ctx, "k", `{"Sum":{"a":1,"b":2},"Open":{"a":1,"b":2}}`)
+	must.OK(t, err)
+	v := typed.NewValue(c, "k", outer{})
+	if got, err := v.WithUnknownRefused().Get(ctx); err != nil || got.Sum.Total != 3 || len(got.Open.Rest) != 2 {
+		t.Errorf("got %+v, %v", got, err)
+	}
+	_, err = v.WithUnknownKept(nil).Update(ctx, func(o *outer) error { o.Open.Rest = map[string]int{"a": 5}; return nil })
+	must.OK(t, err)
+	if got, err := v.Get(ctx); err != nil || !reflect.DeepEqual(got.Open.Rest, map[string]int{"a": 5}) {
+		t.Errorf("after the update: got %+v, %v", got, err)
+	}
+	_, err = typed.NewValue(c, "k", open{}).WithUnknownRefused().Get(ctx)
+	wantText(t, err, "the option embed")
+}
+
 // A field is unknown exactly if encoding/json does not use it.
 func TestNamesMatchAsInPackageJSON(t *testing.T) {
 	type Left struct{ Both, Tagged, Deep int }
@@ -206,9 +244,16 @@ func TestNamesMatchAsInPackageJSON(t *testing.T) {
 		//lint:ignore SA5008 likewise
 		Odd  int `json:"o'dd"`
 		Kind int
+		//lint:ignore SA5008 likewise
+		Digit int `json:"1'st"`
+		//lint:ignore SA5008 likewise
+		Euro  int                `json:"€"`
+		Exact int                `json:",case:strict"`
+		Inner struct{ Flat int } `json:",embed"`
 	}
 	ctx, c := start(t)
-	for _, name := range strings.Fields("Both Tagged Other deep Left Right - Dash Odd o'dd \u212aind") {
+	const names = "Both Tagged Other deep Left Right - Dash Odd o'dd o \u212aind Digit 1 Euro € Exact exact Inner Flat"
+	for name := range strings.FieldsSeq(names) {
 		stored := `{"` + name + `":1}`
 		_, err := c.Put(ctx, "k", stored)
 		must.OK(t, err)

@@ -45,6 +45,7 @@ func TestValuesAsPeopleSaveThem(t *testing.T) {
 			"\xff\xfe{\x00}\x00": "UTF-16", "\xfe\xff\x00{\x00}": "UTF-16", "{\x00}\x00": "UTF-16", "\ufeff": "end of JSON",
 			"{\n\u00a0}": "line 2 has the character U+00A0", "{\n\xa0}": "line 2 has the byte 0xa0",
 			`{"Steps":[{"Wait":"5"}]}`: `"5" in "Steps[0].Wait" is not a duration`,
+			"{\n\"Name\":\"caf\u00e9":  "line 2: unexpected end",
 			`{"Wait":"9999999h"}`:      "not a duration",
 			`{"Wait":true}`:            "bool", `{"Wait":"5s","Name":1}`: "number", "{\n\"Wait\":1,\n}": "line 3: invalid",
 		} {

@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"encoding"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"reflect"
 	"slices"
 	"strings"
@@ -23,6 +24,8 @@ type field struct {
 	typ    reflect.Type
 	tagged bool // the name is from a tag
 	quoted bool // the tag has the option string
+	exact  bool // the tag has the option case:strict
+	rest   bool // the tag has the option embed, with which a map or raw JSON takes all unknown names
 	// optional means that an embedded pointer promotes the field. Storing it would set that pointer.
 	optional bool
 }
@@ -56,22 +59,20 @@ func candidates(t reflect.Type, index []int, outer []reflect.Type) (all []field)
 	}
 	for f := range t.Fields() {
 		tag := f.Tag.Get("json")
-		embedded := f.Anonymous && target(f.Type).Kind() == reflect.Struct
-		if tag == "-" || !f.IsExported() && !embedded {
+		isStruct := target(f.Type).Kind() == reflect.Struct
+		if tag == "-" || !f.IsExported() && !(f.Anonymous && isStruct) {
 			continue
 		}
 		parts, at := strings.Split(tag, ","), slices.Concat(index, f.Index)
-		name := parts[0]
-		if strings.ContainsFunc(name, invalidInTag) {
-			name = ""
-		}
-		if embedded && name == "" {
+		name, options := nameIn(parts[0]), parts[1:]
+		embed := name == "" && slices.Contains(options, "embed")
+		if isStruct && (embed || f.Anonymous && name == "") {
 			for _, inner := range candidates(target(f.Type), at, append(outer, t)) {
 				inner.optional = inner.optional || f.Type.Kind() == reflect.Pointer
 				all = append(all, inner)
 			}
 		} else {
-			quoted := slices.Contains(parts[1:], "string")
+			quoted := slices.Contains(options, "string")
 			if quoted { // the string of such a duration has nanoseconds
 				f.Type = cmp.Or(asNumber[f.Type], f.Type)
 			}
@@ -81,25 +82,33 @@ func candidates(t reflect.Type, index []int, outer []reflect.Type) (all []field)
 				typ:    f.Type,
 				tagged: name != "",
 				quoted: quoted,
+				exact:  slices.Contains(options, "case:strict"),
+				rest:   embed,
 			})
 		}
 	}
 	return all
 }
 
-// invalidInTag reports whether encoding/json ignores a name with the character r.
-func invalidInTag(r rune) bool {
-	if r < ' ' || r > '~' {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r)
+// nameIn returns the name that encoding/json reads from the first part of a tag. If that part has a quote or a
+// backslash, only an identifier at its start counts.
+func nameIn(part string) string {
+	if !strings.ContainsAny(part, "\"'`\\") {
+		return part
 	}
-	return strings.ContainsRune("\"'`\\", r)
+	for i, r := range part {
+		if r != '_' && !unicode.IsLetter(r) && (i == 0 || !unicode.IsNumber(r)) {
+			return part[:i]
+		}
+	}
+	return part
 }
 
 // find returns the field that a stored name sets. An exact match precedes one in another case.
 func find(all []field, name string) (field, bool) {
 	i := slices.IndexFunc(all, func(f field) bool { return f.name == name })
 	if i < 0 {
-		i = slices.IndexFunc(all, func(f field) bool { return strings.EqualFold(f.name, name) })
+		i = slices.IndexFunc(all, func(f field) bool { return !f.exact && strings.EqualFold(f.name, name) })
 	}
 	if i < 0 {
 		return field{}, false
@@ -115,13 +124,15 @@ func target(t reflect.Type) reflect.Type {
 	return t
 }
 
-// Opaque reports whether a type encodes or decodes itself, so that its fields are not known.
+// Opaque reports whether the fields of a type are not known: it encodes or decodes itself, or it takes any name.
 func Opaque(t reflect.Type) bool {
-	switch reflect.Zero(reflect.PointerTo(target(t))).Interface().(type) {
-	case json.Marshaler, json.Unmarshaler, encoding.TextMarshaler, encoding.TextUnmarshaler:
+	t = target(t)
+	switch reflect.Zero(reflect.PointerTo(t)).Interface().(type) {
+	case json.Marshaler, json.Unmarshaler, encoding.TextMarshaler, encoding.TextUnmarshaler,
+		jsonv2.MarshalerTo, jsonv2.UnmarshalerFrom:
 		return true
 	}
-	return false
+	return t.Kind() == reflect.Struct && slices.ContainsFunc(candidates(t, nil, nil), func(f field) bool { return f.rest })
 }
 
 // nullable reports whether null can be the encoding of a value of type t.

@@ -3,8 +3,10 @@ package fields
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
+	"io"
 	"reflect"
 	"time"
 	"unicode/utf8"
@@ -29,8 +31,9 @@ func Unmarshal(data []byte, pointer any) error {
 		if cause := CheckUTF8(data); cause != nil {
 			return fmt.Errorf("%w (%w)", cause, err)
 		}
-		at := max(int(e.Offset)-1, 0)
-		if r, size := utf8.DecodeRune(data[at:]); size > 1 { // err shows only the first byte
+		r, size := utf8.DecodeLastRune(data[:e.Offset])
+		at := int(e.Offset) - size
+		if size > 1 && !isCut(data) {
 			return fmt.Errorf("line %d has the character %#U (%w)", lineAt(data, at), r, err)
 		}
 		if line := lineAt(data, at); line > 1 {
@@ -38,6 +41,12 @@ func Unmarshal(data []byte, pointer any) error {
 		}
 	}
 	return err
+}
+
+// isCut reports whether data is only the start of a value.
+func isCut(data []byte) bool {
+	_, err := jsontext.NewDecoder(bytes.NewReader(data), jsontext.AllowDuplicateNames(true)).ReadValue()
+	return errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // CheckUTF8 returns an error with the cause if JSON has another encoding than UTF-8.
