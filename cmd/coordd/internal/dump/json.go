@@ -2,6 +2,7 @@ package dump
 
 import (
 	"cmp"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -25,7 +26,7 @@ func (f *File) readJSON(read func(*json.Decoder) error) error {
 	}
 	d := json.NewDecoder(f.in)
 	d.DisallowUnknownFields() // a misspelled field would give an empty value
-	if err := read(d); errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+	if err := read(d); endsEarly(err) {
 		return errCut
 	} else if err != nil {
 		return err
@@ -34,6 +35,15 @@ func (f *File) readJSON(read func(*json.Decoder) error) error {
 		return cmp.Or(err, errors.New("text follows the end of the JSON: load each export separately"))
 	}
 	return nil
+}
+
+// endsEarly reports whether a decoder has failed because its input has ended. Between two elements, only the text of
+// the error shows that.
+func endsEarly(err error) bool {
+	if e, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return e.Error() == "unexpected end of JSON input"
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // readArray calls add for each element of an array, and returns their number.
@@ -46,7 +56,9 @@ func readArray[T any](d *json.Decoder, add func(T) error) (n int64, err error) {
 		if err = d.Decode(&element); err == nil {
 			err = add(element)
 		}
-		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok { // its text names types of Go
+		if corrupt, ok := errors.AsType[base64.CorruptInputError](err); ok {
+			err = corrupt
+		} else if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok { // its text names types of Go
 			err = fmt.Errorf("%s cannot be this %.40s: keep the form of the export", cmp.Or(strings.ToLower(wrong.Field), "an entry"), wrong.Value)
 		}
 		if err != nil {
