@@ -283,16 +283,8 @@ cover:
 # The complete run has no list of packages, so it cannot miss a new one.
 race_packages := $(or $(PACKAGES),$(if $(short),$(core),./...))
 
-# The race detector can crash if two threads run the timers of a synctest bubble at once, as in Go's issue 78156.
-# So each package with tests in virtual time gets one processor. The detector does not need parallel threads.
-# Both groups of packages may test signals, so the one in the background must not ignore them.
-test_imports = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(race_packages)
-test_race    = CGO_ENABLED=1 $(GO) test -vet=off -race -timeout $(if $(short),20m,1h) $(short)
-
 race: race-build
-	$(call beside,\
-		$(test_imports) | awk '/testing\/synctest/ {print $$1}' | xargs -r env $(test_race) -cpu 1,\
-		trap - INT QUIT; $(test_imports) | awk '!/testing\/synctest/ {print $$1}' | xargs -r env $(test_race))
+	CGO_ENABLED=1 $(GO) test -vet=off -race -timeout $(if $(short),20m,1h) -p $(jobs) $(short) $(race_packages)
 
 # Compiles the tests of make race into the build cache, so that .ci/run can do that while other tests wait.
 race-build:
