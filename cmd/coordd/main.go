@@ -1,3 +1,6 @@
+// On macOS and Windows, SSL_CERT_FILE and SSL_CERT_DIR must not replace the system's CAs.
+//go:debug x509sslcertoverrideplatform=0
+
 package main
 
 import (
