@@ -60,8 +60,8 @@ func (l *loader) inEffect(s *setting, data any) bool {
 
 // place describes the position of the setting in the file.
 func (s *setting) place() string {
-	if i := strings.LastIndex(s.key, "."); i >= 0 {
-		return s.key[i+1:] + " in the block " + s.key[:i]
+	if block, name, ok := strings.CutLast(s.key, "."); ok {
+		return name + " in the block " + block
 	}
 	return s.key + " at the top level"
 }

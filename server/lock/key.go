@@ -18,16 +18,16 @@ func keyOf(name []byte, lease int64) []byte {
 // parseKey returns the name of the queue and the lease of an owner key. It reports false if key
 // does not have the form of one.
 func parseKey(key []byte) (name []byte, lease int64, ok bool) {
-	i := bytes.LastIndexByte(key, '/')
-	if i < 0 {
+	name, last, ok := bytes.CutLast(key, []byte("/"))
+	if !ok {
 		return nil, 0, false
 	}
-	text := string(key[i+1:])
+	text := string(last)
 	id, err := strconv.ParseInt(text, 16, 64)
 	if err != nil || id == 0 || strconv.FormatInt(id, 16) != text {
 		return nil, 0, false
 	}
-	return key[:i], id, true
+	return name, id, true
 }
 
 // inOtherQueue reports whether a key below the prefix of a name is an owner key of a longer name:
