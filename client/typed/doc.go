@@ -58,9 +58,9 @@
 //		WithDefaults().WithValidation(Config.Check).WithUnknownKept(warn).WithStrictUTF8()
 //
 // With any option, a field that occurs twice does not decode. Neither does null in place of the whole
-// value, except for a type such as a map or a slice. Names match in any case. A field whose type
-// encodes or decodes itself, such as time.Time, counts as one value without fields. So does a struct
-// that collects unknown fields in a map with the option embed.
+// value, except for a type such as a map or a slice. Names match in any case, unless the tag has
+// case:strict. A field whose type encodes or decodes itself, such as time.Time, counts as one value
+// without fields. The names that a map with the tag option embed takes are not unknown.
 //
 // With [Value.WithDefaults], Update stores the defaults, so those of a later version of the program do not apply.
 package typed

@@ -65,8 +65,8 @@ func (v *Value[T]) with(change func(*options[T])) *Value[T] {
 	change(&o)
 	w := *v
 	if t := reflect.TypeFor[T](); fields.Opaque(t) && (o.defaults != nil || o.unknown != dropUnknown) {
-		w.err = fmt.Errorf("typed: the fields of %q are not known, because %v encodes or decodes itself, or has a map "+
-			"with the option embed: remove those methods or that option, or use only WithValidation", v.key, t)
+		w.err = fmt.Errorf("typed: the fields of %q are not known, because %v encodes or decodes itself: "+
+			"remove those methods, or use only WithValidation", v.key, t)
 	}
 	o.err = w.err
 	w.codec = o

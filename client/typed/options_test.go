@@ -204,28 +204,62 @@ func (s *sum) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 	return err
 }
 
-func TestTypesThatTakeAnyName(t *testing.T) {
-	type open struct {
-		Rest map[string]int `json:",embed"`
-	}
-	type outer struct {
-		Sum  sum
-		Open open
-	}
+// label encodes itself, but cannot be decoded.
+type label struct{ N int }
+
+func (l label) AppendText(b []byte) ([]byte, error) { return append(b, "text"...), nil }
+
+func TestMethodsHideFields(t *testing.T) {
 	ctx, c := start(t)
-	_, err := c.Put(ctx, "k", `{"Sum":{"a":1,"b":2},"Open":{"a":1,"b":2}}`)
+	_, err := c.Put(ctx, "k", `{"S":{"a":1,"b":2}}`)
 	must.OK(t, err)
-	v := typed.NewValue(c, "k", outer{})
-	if got, err := v.WithUnknownRefused().Get(ctx); err != nil || got.Sum.Total != 3 || len(got.Open.Rest) != 2 {
+	if got, err := typed.NewValue(c, "k", struct{ S sum }{}).WithUnknownRefused().Get(ctx); err != nil || got.S.Total != 3 {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	_, err = v.WithUnknownKept(nil).Update(ctx, func(o *outer) error { o.Open.Rest = map[string]int{"a": 5}; return nil })
-	must.OK(t, err)
-	if got, err := v.Get(ctx); err != nil || !reflect.DeepEqual(got.Open.Rest, map[string]int{"a": 5}) {
-		t.Errorf("after the update: got %+v, %v", got, err)
+	type labeled struct{ L label }
+	if err := typed.NewValue(c, "l", labeled{}).WithDefaults().Put(ctx, labeled{label{7}}); err == nil {
+		t.Error("a value that cannot be read again was stored")
 	}
-	_, err = typed.NewValue(c, "k", open{}).WithUnknownRefused().Get(ctx)
-	wantText(t, err, "the option embed")
+}
+
+func TestEmbeddedMapTakesOtherNames(t *testing.T) {
+	type open struct {
+		Wait time.Duration
+		N    int
+		Rest map[string]backend `json:",embed"`
+	}
+	ctx, c := start(t)
+	_, err := c.Put(ctx, "k", `{"Wait":"5s","a":{"Host":"a","New":1},"b":{"Host":"b"}}`)
+	must.OK(t, err)
+	v := typed.NewValue(c, "k", open{N: 3}).WithDefaults()
+	_, err = v.WithUnknownRefused().Get(ctx)
+	wantText(t, err, `unknown fields ["a.New"]`)
+	_, err = v.WithUnknownKept(nil).Update(ctx, func(o *open) error {
+		o.Rest["a"] = backend{Host: "changed"}
+		delete(o.Rest, "b")
+		return nil
+	})
+	must.OK(t, err)
+	r, err := c.Get(ctx, "k")
+	must.OK(t, err)
+	if got := string(r.Kvs[0].Value); got != `{"Wait":"5s","N":3,"a":{"Host":"changed","New":1}}` {
+		t.Errorf("stored %s", got)
+	}
+}
+
+func TestLeastEmbeddedFieldTakesAnotherCase(t *testing.T) {
+	type Deep struct{ Ab int }
+	type outer struct {
+		Deep
+		AB int
+	}
+	ctx, c := start(t)
+	_, err := c.Put(ctx, "k", `{"ab":5}`)
+	must.OK(t, err)
+	v := typed.NewValue(c, "k", outer{})
+	if plain, got := must.Get(v.Get(ctx))(t), must.Get(v.WithUnknownRefused().Get(ctx))(t); got != plain {
+		t.Errorf("got %+v with an option, and %+v without", got, plain)
+	}
 }
 
 // A field is unknown exactly if encoding/json does not use it.

@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"encoding"
 	"encoding/json"
+	"encoding/json/jsontext"
 	jsonv2 "encoding/json/v2"
 	"reflect"
 	"slices"
@@ -25,17 +26,25 @@ type field struct {
 	tagged bool // the name is from a tag
 	quoted bool // the tag has the option string
 	exact  bool // the tag has the option case:strict
-	rest   bool // the tag has the option embed, with which a map or raw JSON takes all unknown names
+	rest   bool // the field takes all other names. It has no name, and typ is the type of their values.
 	// optional means that an embedded pointer promotes the field. Storing it would set that pointer.
 	optional bool
 }
 
-// fieldsOf returns the fields of a struct, including those that embedded structs promote.
-func fieldsOf(t reflect.Type) []field {
+// fieldsOf returns the fields of a struct, including those that embedded structs promote. If the struct takes all
+// other names, too, rest is the type of their values.
+func fieldsOf(t reflect.Type) (known []field, rest reflect.Type) {
 	all := candidates(t, nil, nil)
-	return slices.DeleteFunc(slices.Clone(all), func(f field) bool {
-		return slices.ContainsFunc(all, f.hiddenBy)
-	})
+	for _, f := range all {
+		switch {
+		case slices.ContainsFunc(all, f.hiddenBy):
+		case f.rest:
+			rest = f.typ
+		default:
+			known = append(known, f)
+		}
+	}
+	return known, rest
 }
 
 // hiddenBy reports whether g takes the name of f, or makes it ambiguous.
@@ -71,6 +80,8 @@ func candidates(t reflect.Type, index []int, outer []reflect.Type) (all []field)
 				inner.optional = inner.optional || f.Type.Kind() == reflect.Pointer
 				all = append(all, inner)
 			}
+		} else if rest := restType(f.Type); embed && rest != nil {
+			all = append(all, field{index: at, typ: rest, rest: true})
 		} else {
 			quoted := slices.Contains(options, "string")
 			if quoted { // the string of such a duration has nanoseconds
@@ -83,11 +94,21 @@ func candidates(t reflect.Type, index []int, outer []reflect.Type) (all []field)
 				tagged: name != "",
 				quoted: quoted,
 				exact:  slices.Contains(options, "case:strict"),
-				rest:   embed,
 			})
 		}
 	}
 	return all
+}
+
+// restType returns the type of the values that a field of type t takes with the option embed, or nil if it takes none.
+func restType(t reflect.Type) reflect.Type {
+	switch t = target(t); {
+	case t == reflect.TypeFor[jsontext.Value]():
+		return t
+	case t.Kind() == reflect.Map && t.Key().Kind() == reflect.String && !Opaque(t.Key()):
+		return t.Elem()
+	}
+	return nil
 }
 
 // nameIn returns the name that encoding/json reads from the first part of a tag. If that part has a quote or a
@@ -104,16 +125,18 @@ func nameIn(part string) string {
 	return part
 }
 
-// find returns the field that a stored name sets. An exact match precedes one in another case.
-func find(all []field, name string) (field, bool) {
-	i := slices.IndexFunc(all, func(f field) bool { return f.name == name })
-	if i < 0 {
-		i = slices.IndexFunc(all, func(f field) bool { return !f.exact && strings.EqualFold(f.name, name) })
+// find returns the field that a stored name sets. An exact match precedes those in another case, of which the least
+// deeply embedded one counts.
+func find(all []field, name string) (found field, ok bool) {
+	if i := slices.IndexFunc(all, func(f field) bool { return f.name == name }); i >= 0 {
+		return all[i], true
 	}
-	if i < 0 {
-		return field{}, false
+	for _, f := range all {
+		if !f.exact && strings.EqualFold(f.name, name) && (!ok || len(f.index) < len(found.index)) {
+			found, ok = f, true
+		}
 	}
-	return all[i], true
+	return found, ok
 }
 
 // target returns t without pointers.
@@ -124,15 +147,14 @@ func target(t reflect.Type) reflect.Type {
 	return t
 }
 
-// Opaque reports whether the fields of a type are not known: it encodes or decodes itself, or it takes any name.
+// Opaque reports whether a type encodes or decodes itself, so that its fields are not known.
 func Opaque(t reflect.Type) bool {
-	t = target(t)
-	switch reflect.Zero(reflect.PointerTo(t)).Interface().(type) {
-	case json.Marshaler, json.Unmarshaler, encoding.TextMarshaler, encoding.TextUnmarshaler,
-		jsonv2.MarshalerTo, jsonv2.UnmarshalerFrom:
+	switch reflect.Zero(reflect.PointerTo(target(t))).Interface().(type) {
+	case json.Marshaler, json.Unmarshaler, jsonv2.MarshalerTo, jsonv2.UnmarshalerFrom,
+		encoding.TextMarshaler, encoding.TextAppender, encoding.TextUnmarshaler:
 		return true
 	}
-	return t.Kind() == reflect.Struct && slices.ContainsFunc(candidates(t, nil, nil), func(f field) bool { return f.rest })
+	return false
 }
 
 // nullable reports whether null can be the encoding of a value of type t.

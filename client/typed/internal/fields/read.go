@@ -48,7 +48,7 @@ func (r *reader) value(t reflect.Type, data, defaults text, path string) text {
 	}
 	switch t.Kind() {
 	case reflect.Struct:
-		return r.structure(fieldsOf(t), data, defaults, path)
+		return r.structure(t, data, defaults, path)
 	case reflect.Map:
 		o, ok := r.object(data, nil, path)
 		for _, name := range o.names {
@@ -80,13 +80,18 @@ func (r *reader) duration(data text, path string) text {
 	return strconv.AppendInt(nil, int64(d), 10)
 }
 
-func (r *reader) structure(known []field, data, defaults text, path string) text {
+func (r *reader) structure(t reflect.Type, data, defaults text, path string) text {
+	known, rest := fieldsOf(t)
 	o, ok := r.object(data, known, path)
 	if !ok {
 		return data
 	}
 	for _, name := range o.names {
-		if _, ok := find(known, name); !ok {
+		switch _, ok := find(known, name); {
+		case ok:
+		case rest != nil:
+			o.set(name, r.value(rest, o.values[name], nil, below(path, name)))
+		default:
 			r.unknown = append(r.unknown, below(path, name))
 		}
 	}

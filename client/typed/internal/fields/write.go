@@ -36,7 +36,7 @@ func write(t reflect.Type, data, defaults, old text, path string) (text, error) 
 	switch kind := t.Kind(); {
 	case Opaque(t):
 	case kind == reflect.Struct:
-		return writeStruct(fieldsOf(t), data, defaults, old, path)
+		return writeStruct(t, data, defaults, old, path)
 	case kind == reflect.Map:
 		return writeMap(t.Elem(), data, old, path)
 	case kind == reflect.Slice || kind == reflect.Array:
@@ -59,7 +59,8 @@ func recode(t reflect.Type, data text) text {
 	return data
 }
 
-func writeStruct(known []field, data, defaults, old text, path string) (_ text, err error) {
+func writeStruct(t reflect.Type, data, defaults, old text, path string) (_ text, err error) {
+	known, rest := fieldsOf(t)
 	now, _ := objectOf(data, known)
 	initial, _ := objectOf(defaults, known)
 	before, _ := objectOf(old, known)
@@ -81,8 +82,16 @@ func writeStruct(known []field, data, defaults, old text, path string) (_ text, 
 		now.set(f.name, value)
 	}
 	for _, name := range before.names {
-		if _, ok := find(known, name); !ok {
+		switch _, ok := find(known, name); {
+		case ok:
+		case rest == nil:
 			now.set(name, before.values[name])
+		case now.values[name] != nil: // otherwise the program has deleted it
+			value, err := write(rest, now.values[name], nil, before.values[name], below(path, name))
+			if err != nil {
+				return nil, err
+			}
+			now.set(name, value)
 		}
 	}
 	return now.text(), nil

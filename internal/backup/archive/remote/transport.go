@@ -37,7 +37,7 @@ func dial(ctx context.Context, network, address string) (net.Conn, error) {
 func publicAuthorities() *x509.CertPool {
 	pool := x509.NewCertPool()
 	if system, _ := x509.SystemCertPool(); system != nil && !system.Equal(pool) {
-		_ = addAuthorities(system, os.Getenv("SSL_CERT_FILE")) // optional; our program lets Go ignore it on macOS and Windows
+		_ = addAuthorities(system, os.Getenv("SSL_CERT_FILE")) // optional; cmd/coordd makes Go ignore it on macOS and Windows
 		return system
 	}
 	for root := range bundle.Roots() {
