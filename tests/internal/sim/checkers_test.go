@@ -51,11 +51,11 @@ func newTestCluster(t *testing.T, changes [][]event, ops ...*op) *cluster {
 func validHistory() ([][]event, []*op) {
 	first := cell{"1.1", 2, 2, 1, 0}
 	return [][]event{
-			{putEvent("r/0", "1.1", 2, 2, 1)}, {putEvent("r/0", "2.1", 2, 3, 2)}, {{key: "r/0", tombstone: true, cell: cell{Mod: 4}}},
-		}, []*op{
-			wrote(1, 5, 10, "r/0", "1.1", 2), read(2, 12, 14, "r/0", first, 2), wrote(2, 15, 20, "r/0", "2.1", 3),
-			{client: 1, call: 25, back: 30, known: true, rev: 4, succeeded: true, req: request{then: []action{{kind: remove, key: "r/0"}}}, results: []result{{deleted: 1}}},
-		}
+		{putEvent("r/0", "1.1", 2, 2, 1)}, {putEvent("r/0", "2.1", 2, 3, 2)}, {{key: "r/0", tombstone: true, cell: cell{Mod: 4}}},
+	}, []*op{
+		wrote(1, 5, 10, "r/0", "1.1", 2), read(2, 12, 14, "r/0", first, 2), wrote(2, 15, 20, "r/0", "2.1", 3),
+		{client: 1, call: 25, back: 30, known: true, rev: 4, succeeded: true, req: request{then: []action{{kind: remove, key: "r/0"}}}, results: []result{{deleted: 1}}},
+	}
 }
 
 // findViolations runs opChecker and porcupine, and returns all violations.
