@@ -4,6 +4,7 @@ package errtext
 // handshake, it keeps no error of net, of crypto/tls or of coordd, but only the text.
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
@@ -204,4 +205,10 @@ func UnknownFlag(err error) string {
 // SuggestsCommands reports whether err is that of cobra for an unknown command, with similar ones below it.
 func SuggestsCommands(err error) bool {
 	return strings.HasPrefix(err.Error(), "unknown command ") && strings.Contains(err.Error(), "\nDid you mean")
+}
+
+// JSONEndsEarly reports whether err is the syntax error of package json for input that ends within a value.
+func JSONEndsEarly(err error) bool {
+	e, ok := errors.AsType[*json.SyntaxError](err)
+	return ok && e.Error() == "unexpected end of JSON input"
 }

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/internal/base/errtext"
 )
 
 // The flags with which Consul's clients mark the keys of locks and semaphores.
@@ -26,7 +27,7 @@ func (f *File) readJSON(read func(*json.Decoder) error) error {
 	}
 	d := json.NewDecoder(f.in)
 	d.DisallowUnknownFields() // a misspelled field would give an empty value
-	if err := read(d); endsEarly(err) {
+	if err := read(d); errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errtext.JSONEndsEarly(err) {
 		return errCut
 	} else if err != nil {
 		return err
@@ -35,15 +36,6 @@ func (f *File) readJSON(read func(*json.Decoder) error) error {
 		return cmp.Or(err, errors.New("text follows the end of the JSON: load each export separately"))
 	}
 	return nil
-}
-
-// endsEarly reports whether a decoder has failed because its input has ended. Between two elements, only the text of
-// the error shows that.
-func endsEarly(err error) bool {
-	if e, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return e.Error() == "unexpected end of JSON input"
-	}
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // readArray calls add for each element of an array, and returns their number.
