@@ -18,9 +18,9 @@ import (
 // and KEY2 stand for public keys, and SECRET1 and IDFILE1 for the identity of the first. CONFIG is a file with a URL.
 func wantMistakes(t *testing.T, withheld bool, wanted map[string]string) {
 	t.Helper()
-	first, err := age.GenerateX25519Identity()
+	first, err := age.GenerateHybridIdentity()
 	wantNoError(t, err, "first key")
-	second, err := age.GenerateX25519Identity()
+	second, err := age.GenerateHybridIdentity()
 	wantNoError(t, err, "second key")
 	file := func(content string) string {
 		path := filepath.Join(t.TempDir(), "file")

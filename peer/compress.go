@@ -39,6 +39,7 @@ func (c *compressor) chunk(data []byte) *peerpb.SnapshotChunk {
 	if c.buf == nil {
 		c.buf = make([]byte, s2.MaxEncodedLen(chunkBytes))
 	}
+	//lint:ignore SA1019 members of earlier releases read only S2
 	small := s2.Encode(c.buf, data)
 	if len(small) >= len(data)-len(data)/8 {
 		c.skip = plainChunks

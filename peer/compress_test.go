@@ -181,9 +181,10 @@ func TestCompressorTakesSamples(t *testing.T) {
 }
 
 func TestExpansionIsBounded(t *testing.T) {
-	whole := s2.Encode(nil, textBytes(chunkBytes))
+	//lint:ignore SA1019 S2 is the format between members
+	whole, tooLarge := s2.Encode(nil, textBytes(chunkBytes)), s2.Encode(nil, textBytes(chunkBytes+8))
 	for name, block := range map[string][]byte{
-		"too large":       s2.Encode(nil, textBytes(chunkBytes+8)),
+		"too large":       tooLarge,
 		"claims 2 GB":     binary.AppendUvarint(nil, 1<<31-1),
 		"claims too few":  append(binary.AppendUvarint(nil, chunkBytes-1), whole[3:]...),
 		"cut short":       whole[:len(whole)-1],

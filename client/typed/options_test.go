@@ -279,8 +279,7 @@ func TestNamesMatchAsInPackageJSON(t *testing.T) {
 		Odd  int `json:"o'dd"`
 		Kind int
 		//lint:ignore SA5008 likewise
-		Digit int `json:"1'st"`
-		//lint:ignore SA5008 likewise
+		Digit int                `json:"1'st"`
 		Euro  int                `json:"€"`
 		Exact int                `json:",case:strict"`
 		Inner struct{ Flat int } `json:",embed"`

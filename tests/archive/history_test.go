@@ -32,7 +32,7 @@ func writeCertificate(t *testing.T, server *httptest.Server) string {
 }
 
 func newIdentity(t *testing.T) (file, recipient string) {
-	identity, err := age.GenerateX25519Identity()
+	identity, err := age.GenerateHybridIdentity()
 	file = filepath.Join(t.TempDir(), "identity.txt")
 	must.OK(t, err)
 	must.OK(t, os.WriteFile(file, []byte(identity.String()+"\n"), 0o600))

@@ -79,7 +79,7 @@ func TestOpenArchive(t *testing.T) {
 }
 
 func openEncrypted(t *testing.T, url string) {
-	identity := must.Get(age.GenerateX25519Identity())(t)
+	identity := must.Get(age.GenerateHybridIdentity())(t)
 	key := filepath.Join(t.TempDir(), "key")
 	must.OK(t, os.WriteFile(key, []byte(identity.String()), 0o600))
 	c := cluster.New(t, 1, "--backup-url", url, "--backup-recipients", identity.Recipient().String())

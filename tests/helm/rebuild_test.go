@@ -204,7 +204,7 @@ func lostVolumes(s *site) {
 
 // pointInTime cancels an order, and then restores an earlier state of an encrypted archive.
 func pointInTime(s *site) {
-	identity := must.Get(age.GenerateX25519Identity())(s.t)
+	identity := must.Get(age.GenerateHybridIdentity())(s.t)
 	write(s.t, filepath.Join(s.home, "identity"), identity.String()+"\n")
 	s.must(s.t, http.MethodPost, s.path("persistentvolumeclaims"), `{"metadata":{"name":"shared"},
 "spec":{"accessModes":["ReadWriteMany"],"resources":{"requests":{"storage":"1Gi"}}}}`, nil)

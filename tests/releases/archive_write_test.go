@@ -137,6 +137,7 @@ func (f *archiveFolder) writeKeys(t *testing.T) {
 	if f.lastKey == "" {
 		return
 	}
+	//lint:ignore SA1019 users of the earlier releases have such keys
 	first, last := must.Get(age.GenerateX25519Identity())(t).String(), must.Get(age.GenerateX25519Identity())(t).String()
 	for name, text := range map[string]string{f.firstKey: first, f.lastKey: last, allKeys: first + "\n" + last} {
 		must.OK(t, os.WriteFile(filepath.Join(f.dir, name), []byte(text), 0o600))

@@ -27,7 +27,7 @@ type archive struct {
 }
 
 func newArchive(t *testing.T) archive {
-	identity := must.Get(age.GenerateX25519Identity())(t)
+	identity := must.Get(age.GenerateHybridIdentity())(t)
 	a := archive{
 		dir:          t.TempDir(),
 		identityFile: filepath.Join(t.TempDir(), "identity.txt"),

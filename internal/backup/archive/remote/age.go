@@ -23,6 +23,7 @@ func (Driver) Encrypter(recipients []string) (archive.Encrypt, error) {
 	}
 	var all []age.Recipient
 	for i, text := range recipients {
+		//lint:ignore SA1019 its successor refuses X25519 keys, which existing archives have
 		parsed, err := age.ParseRecipients(strings.NewReader(text))
 		if err != nil {
 			return nil, fmt.Errorf("recipient %d is not an age public key: copy it again from the output of age-keygen -y", i+1)

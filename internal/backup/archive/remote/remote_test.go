@@ -15,7 +15,7 @@ import (
 )
 
 func TestIdentityFileFromAnEditor(t *testing.T) {
-	identity, err := age.GenerateX25519Identity()
+	identity, err := age.GenerateHybridIdentity()
 	must.OK(t, err)
 	encrypt, err := Driver{}.Encrypter([]string{identity.Recipient().String()})
 	must.OK(t, err)
