@@ -18,6 +18,7 @@ type group struct {
 	serial    bool                         // no other test may run at the same time
 	gates     map[featuregate.Feature]bool // they are global, so a group with gates is serial, too
 	flags     []string                     // for the members
+	badKeys   bool                         // the store cannot find the name of a deleted pod in its key
 	functions []any
 }
 
@@ -39,10 +40,13 @@ var groups = []group{
 		kube.RunTestGuaranteedUpdateWithSuggestionAndConflict,
 		kube.RunTestGuaranteedUpdateWithTTL,
 		kube.RunTestKeySchema,
+		kube.RunTestOptimisticConcurrency,
 		kube.RunTestTransformationFailure,
+		kube.RunTestUpdateOnce,
 	}},
 	{name: "delete", functions: []any{
 		kube.RunTestConditionalDelete,
+		kube.RunTestDeleteOnce,
 		kube.RunTestDeleteWithConflict,
 		kube.RunTestDeleteWithSuggestion,
 		kube.RunTestDeleteWithSuggestionAndConflict,
@@ -83,9 +87,12 @@ var groups = []group{
 		kube.RunTestWatchFromNonZero,
 		kube.RunTestWatchFromZero,
 		kube.RunTestWatchInitializationSignal,
+		kube.RunTestWatchMultiKeyTransaction,
+		kube.RunTestWatchResync,
 		kube.RunTestWatcherTimeout,
 		kube.RunWatchErrorIsBlockingFurtherEvents,
 	}},
+	{name: "badkeys", badKeys: true, functions: []any{kube.RunTestWatchWithoutPrevKVReverseError}},
 	{name: "progress", flags: []string{"--watch-progress-notify-interval=1s"}, functions: []any{
 		kube.RunOptionalTestProgressNotify,
 		kube.RunTestWatchDispatchBookmarkEvents,

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/storage"
 	kube "k8s.io/apiserver/pkg/storage/testing"
@@ -100,6 +101,20 @@ func call(t *testing.T, function any, s *store) {
 		f(ctx, t, s, s.raiseRevision, s.cached, true, s.cached)
 	case func(C, T, S, kube.Compaction, bool, *kube.KubernetesRecorder):
 		f(ctx, t, s, s.compact, s.cached, kube.NewKubernetesRecorder(s.client.Kubernetes))
+	case func(C, T, S, string, runtime.Codec): // the text is the prefix of all keys
+		f(ctx, t, s, "", s.codec)
+	case func(C, T, S, *clientv3.Client):
+		f(ctx, t, s, s.client.Client)
+	case func(C, T, S, error):
+		f(ctx, t, s, errBadKey)
+	case func(C, T, kube.InterfaceWithPrefixTransformer, bool, *kube.KubernetesRecorder):
+		f(ctx, t, s, s.cached, s.recorder)
+	case func(C, T, S, bool, bool, *kube.WatchRecorder): // the first flag says that pods have a namespace
+		for _, withoutPrevious := range []bool{false, true} {
+			f(ctx, t, s, true, withoutPrevious, nil)
+		}
+	case func(C, T, S, bool, bool, kube.Compaction, func(), func()): // all but the compaction is for the cache
+		f(ctx, t, s, false, false, s.compact, nil, nil)
 	default:
 		t.Fatalf("call has no case for the signature %T; add one", function)
 	}

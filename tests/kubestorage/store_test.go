@@ -24,6 +24,7 @@ import (
 	"k8s.io/apiserver/pkg/storage/cacher"
 	"k8s.io/apiserver/pkg/storage/etcd3"
 	etcdfeature "k8s.io/apiserver/pkg/storage/feature"
+	kube "k8s.io/apiserver/pkg/storage/testing"
 	"k8s.io/apiserver/pkg/util/feature"
 	"k8s.io/utils/clock"
 
@@ -39,15 +40,23 @@ const (
 	waitTimeout = time.Minute
 )
 
+var errBadKey = errors.New("the test has made this key unreadable")
+
 // A store is Kubernetes' store of pods on a cluster, with the hooks that its tests need.
 type store struct {
 	storage.Interface
 	*transformer
-	cached  bool
-	codec   runtime.Codec
-	client  *kubernetes.Client
-	cluster *target.Cluster
+	direct      storage.Interface // without the cache
+	cached      bool
+	codec       runtime.Codec
+	client      *kubernetes.Client
+	recorder    *kube.KubernetesRecorder
+	cluster     *target.Cluster
+	compactions int64
 }
+
+// UnderlyingStorage implements kube.InterfaceWithPrefixTransformer.
+func (s *store) UnderlyingStorage() storage.Interface { return s.direct }
 
 func newPod() runtime.Object     { return new(example.Pod) }
 func newPodList() runtime.Object { return new(example.PodList) }
@@ -55,20 +64,29 @@ func newPodList() runtime.Object { return new(example.PodList) }
 // newStore starts a cluster and returns a store on it. Both end with the test.
 func newStore(t *testing.T, g group, size int) *store {
 	s := &store{
-		transformer: newTransformer(), cached: g.cached, codec: newCodec(t), cluster: target.Start(t, size, g.flags...),
+		transformer: newTransformer(),
+		cached:      g.cached,
+		codec:       newCodec(t),
+		cluster:     target.Start(t, size, g.flags...),
 	}
 	s.client = must.Get(kubernetes.New(clientv3.Config{Endpoints: s.cluster.Endpoints(), Logger: zap.NewNop()}))(t)
 	t.Cleanup(func() { s.client.Close() })
 	s.client.Lease = longerLeases{s.client.Lease}
+	s.recorder = kube.NewKubernetesRecorder(s.client.Kubernetes)
+	s.client.Kubernetes = s.recorder
 
 	// With the interval 0, the compactor only observes compactions.
 	compactor := etcd3.NewCompactor(s.client.Client, 0, clock.RealClock{}, nil)
 	t.Cleanup(compactor.Stop)
 	pods, versioner := example.Resource("pods"), storage.APIObjectVersioner{}
-	direct := must.Get(etcd3.New(s.client, compactor, s.codec, newPod, newPodList, "", podPrefix, pods, s.transformer,
-		etcd3.NewDefaultLeaseManagerConfig(), etcd3.NewDefaultDecoder(s.codec, versioner), versioner))(t)
+	parseKey := kube.PodReverseKeyFunc("/pods", true)
+	if g.badKeys {
+		parseKey = func(string) (_, _ string, _ error) { return "", "", errBadKey }
+	}
+	direct := must.Get(etcd3.New(s.client, compactor, s.codec, newPod, newPodList, parseKey, "", podPrefix, pods,
+		s.transformer, etcd3.NewDefaultLeaseManagerConfig(), etcd3.NewDefaultDecoder(s.codec, versioner), versioner))(t)
 	t.Cleanup(direct.Close)
-	s.Interface = direct
+	s.Interface, s.direct = direct, direct
 	requireFeatures(t)
 
 	if feature.DefaultFeatureGate.Enabled(features.AllowUnsafeMalformedObjectDeletion) {
@@ -127,10 +145,10 @@ func (s *store) raiseRevision(ctx context.Context, t *testing.T) int64 {
 }
 
 // compact compacts the history as an API server does, and waits until the store and all members know of it.
-// A cluster can be compacted once in this way.
 func (s *store) compact(ctx context.Context, t *testing.T, resourceVersion string) {
 	revision := must.Get(strconv.ParseInt(resourceVersion, 10, 64))(t)
-	_, _, compacted, err := etcd3.Compact(ctx, s.client.Client, 0, revision)
+	_, _, compacted, err := etcd3.Compact(ctx, s.client.Client, s.compactions, revision)
+	s.compactions++
 	if err != nil || compacted != revision {
 		t.Fatalf("compaction at revision %d: reached %d, error %v", revision, compacted, err)
 	}
