@@ -3,13 +3,13 @@ package fields
 import (
 	"bytes"
 	"encoding/json"
-	"encoding/json/jsontext"
 	"errors"
 	"fmt"
-	"io"
 	"reflect"
 	"time"
 	"unicode/utf8"
+
+	"github.com/coordd/coordd/internal/base/errtext"
 )
 
 var durationType = reflect.TypeFor[time.Duration]()
@@ -33,7 +33,7 @@ func Unmarshal(data []byte, pointer any) error {
 		}
 		r, size := utf8.DecodeLastRune(data[:e.Offset])
 		at := int(e.Offset) - size
-		if size > 1 && !isCut(data) {
+		if size > 1 && !errtext.JSONEndsEarly(e) {
 			return fmt.Errorf("line %d has the character %#U (%w)", lineAt(data, at), r, err)
 		}
 		if line := lineAt(data, at); line > 1 {
@@ -41,12 +41,6 @@ func Unmarshal(data []byte, pointer any) error {
 		}
 	}
 	return err
-}
-
-// isCut reports whether data is only the start of a value.
-func isCut(data []byte) bool {
-	_, err := jsontext.NewDecoder(bytes.NewReader(data), jsontext.AllowDuplicateNames(true)).ReadValue()
-	return errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // CheckUTF8 returns an error with the cause if JSON has another encoding than UTF-8.
