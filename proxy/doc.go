@@ -93,4 +93,5 @@
 //
 // hub.mu guards all feeds and watchers. renewals.mu guards the leases of a caller, and connection.mu the
 // connections of a client. None of them is held while another one is taken, or during a call that blocks.
+// Proxy.serving guards no data: it only lets Close wait for Serve.
 package proxy

@@ -88,7 +88,9 @@ type Proxy struct {
 	stop     context.CancelFunc
 	wg       sync.WaitGroup // goroutines that do not belong to a call
 
-	serving sync.WaitGroup // one for each listener and protocol
+	// Serve and ServePages share serving while they run, and Close takes it to wait for them. Unlike a WaitGroup, it
+	// allows them to begin during Close.
+	serving sync.RWMutex
 }
 
 // New returns a proxy. It connects to the cluster in the background. The caller must call Close.
@@ -185,8 +187,8 @@ func (p *Proxy) SetEndpoints(endpoints ...string) error {
 // Serve serves clients and HTTP requests of a listener until Close is called, which makes it return nil, or the
 // listener fails.
 func (p *Proxy) Serve(ln net.Listener) error {
-	p.serving.Add(1)
-	defer p.serving.Done()
+	p.serving.RLock()
+	defer p.serving.RUnlock()
 	g, h := transport.Split(ln)
 	defer g.Close() // error ignored: the server has closed it
 	defer h.Close() // error ignored: the server has closed it
@@ -207,8 +209,8 @@ func (p *Proxy) Serve(ln net.Listener) error {
 // ServePages serves only the HTTP pages, such as metrics, until Close is called, which makes it return nil, or the
 // listener fails.
 func (p *Proxy) ServePages(ln net.Listener) error {
-	p.serving.Add(1)
-	defer p.serving.Done()
+	p.serving.RLock()
+	defer p.serving.RUnlock()
 	if err := p.http.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve metrics on %s: %w", ln.Addr(), err)
 	}
@@ -233,7 +235,8 @@ func (p *Proxy) Close(ctx context.Context) {
 	p.grpc.Stop()
 	_ = p.http.Close() // fails only because the listeners are closed already
 	<-drained
-	p.serving.Wait()
+	p.serving.Lock()
+	defer p.serving.Unlock()
 	p.stop()
 	p.wg.Wait()
 	_ = p.client.Close() // returns nil

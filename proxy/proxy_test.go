@@ -178,3 +178,17 @@ func TestSharedWatch(t *testing.T) {
 		}
 	}
 }
+
+// A signal can close a proxy before its goroutines for the listeners have started. The race detector checks this.
+func TestCloseBesideStartOfServe(t *testing.T) {
+	for range 50 {
+		p := must.Get(proxy.New(proxy.Config{Endpoints: []string{testport.Address(t)}}))(t)
+		served := make(chan error, 2)
+		for _, serve := range []func(net.Listener) error{p.Serve, p.ServePages} {
+			ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
+			go func() { served <- serve(ln) }()
+		}
+		p.Close(t.Context())
+		must.OK(t, <-served, <-served)
+	}
+}
