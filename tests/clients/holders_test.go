@@ -62,7 +62,6 @@ const (
 // compileJava saves each process the seconds that it would need to compile the source.
 var compileJava = sync.OnceValues(exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-d", javaClasses, javaSource).CombinedOutput)
 
-func needNode(t *testing.T)   { program(t, "node", "nodejs") }
 func needPython(t *testing.T) { program(t, "python3", "python3") }
 
 func needJava(t *testing.T) {

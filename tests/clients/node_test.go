@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -14,10 +15,18 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
+// needNode does not name Debian's package, because its Node.js is too old.
+func needNode(t *testing.T) {
+	t.Helper()
+	if _, err := exec.LookPath("node"); err != nil {
+		missing(t, "Node.js 26; run bash .ci/programs node, and add the folder that it prints to PATH")
+	}
+}
+
 // TestNode runs the tests of node/main.js.
 func TestNode(t *testing.T) {
 	t.Parallel()
-	program(t, "node", "nodejs")
+	needNode(t)
 	if _, err := os.Stat("node/node_modules/etcd3"); err != nil {
 		missing(t, "the npm package etcd3; run npm ci in tests/clients/node")
 	}
@@ -33,7 +42,7 @@ func TestNode(t *testing.T) {
 // TestNodeProtos runs node/protos.js, whose packages the package etcd3 needs, too.
 func TestNodeProtos(t *testing.T) {
 	t.Parallel()
-	program(t, "node", "nodejs")
+	needNode(t)
 	if _, err := os.Stat("node/node_modules/@grpc/proto-loader"); err != nil {
 		missing(t, "the npm package @grpc/proto-loader; run npm ci in tests/clients/node")
 	}
