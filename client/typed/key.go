@@ -47,8 +47,13 @@ type codec[T any] interface {
 // plain is the codec without options.
 type plain[T any] struct{}
 
-func (plain[T]) encode(key string, v T, _ []byte) ([]byte, error) {
+func (plain[T]) encode(key string, v T, old []byte) ([]byte, error) {
 	data, err := json.Marshal(&v) // the pointer has all methods of T
+	if err == nil && old != nil {
+		// An update must not replace a value that T can read by one that it cannot. A program that only puts
+		// may use a type that only encodes.
+		err = json.Unmarshal(data, new(T))
+	}
 	if err != nil {
 		return nil, fmt.Errorf("typed: cannot encode a value for %q: %w", key, err)
 	}

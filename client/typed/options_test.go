@@ -247,6 +247,63 @@ func TestEmbeddedMapTakesOtherNames(t *testing.T) {
 	}
 }
 
+func TestUpdateKeepsAValueReadable(t *testing.T) {
+	type labeled struct{ L label }
+	ctx, c := start(t)
+	_, err := c.Put(ctx, "k", `{"L":{"N":7}}`)
+	must.OK(t, err)
+	v := typed.NewValue(c, "k", labeled{})
+	_, err = v.Update(ctx, func(*labeled) error { return nil })
+	wantText(t, err, "cannot encode")
+	if got, err := v.Get(ctx); err != nil || got.L.N != 7 {
+		t.Errorf("got %+v, %v", got, err)
+	}
+	must.OK(t, v.Put(ctx, labeled{})) // for programs that only write
+}
+
+func TestEmbeddedMapDoesNotReplaceAField(t *testing.T) {
+	type open struct {
+		N    int
+		Rest map[string]int `json:",embed"`
+	}
+	ctx, c := start(t)
+	v := typed.NewValue(c, "k", open{N: 1}).WithDefaults()
+	_, err := v.Update(ctx, func(o *open) error {
+		o.Rest = map[string]int{"n": 9}
+		return nil
+	})
+	wantText(t, err, `the field "N" occurs twice`)
+}
+
+func TestFieldThatIsEmbeddedAlongTwoPaths(t *testing.T) {
+	type (
+		Meta struct {
+			V int `json:",omitempty"`
+		}
+		Base  struct{ Meta }
+		Left  struct{ Base }
+		Right struct{ Base }
+		both  struct {
+			Left
+			Right
+		}
+	)
+	ctx, c := start(t)
+	_, err := c.Put(ctx, "k", `{"V":1}`)
+	must.OK(t, err)
+	v := typed.NewValue(c, "k", both{}).WithUnknownKept(nil)
+	for _, want := range []int{2, 0} {
+		_, err = v.Update(ctx, func(b *both) error {
+			b.Left.V = want
+			return nil
+		})
+		must.OK(t, err)
+		if got, err := v.Get(ctx); err != nil || got.Left.V != want {
+			t.Errorf("got %+v, %v after an update to %d", got, err, want)
+		}
+	}
+}
+
 func TestLeastEmbeddedFieldTakesAnotherCase(t *testing.T) {
 	type Deep struct{ Ab int }
 	type outer struct {

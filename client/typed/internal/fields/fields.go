@@ -34,7 +34,7 @@ type field struct {
 // fieldsOf returns the fields of a struct, including those that embedded structs promote. If the struct takes all
 // other names, too, rest is the type of their values.
 func fieldsOf(t reflect.Type) (known []field, rest reflect.Type) {
-	all := candidates(t, nil, nil)
+	all := candidates(t)
 	for _, f := range all {
 		switch {
 		case slices.ContainsFunc(all, f.hiddenBy):
@@ -61,43 +61,63 @@ var asNumber = map[reflect.Type]reflect.Type{
 	reflect.PointerTo(durationType): reflect.TypeFor[*int64](),
 }
 
-// candidates returns the fields of t, including hidden ones. The structs in outer embed t at index.
-func candidates(t reflect.Type, index []int, outer []reflect.Type) (all []field) {
-	if slices.Contains(outer, t) {
-		return nil
+// embedding is a struct within another one that promotes its fields.
+type embedding struct {
+	typ      reflect.Type
+	index    []int
+	optional bool // the path to it has a pointer
+}
+
+// candidates returns the fields of root in the order of their declaration, including hidden ones. Like encoding/json,
+// it searches level by level, and follows the embedded structs of a type only where it first meets that type.
+func candidates(root reflect.Type) (all []field) {
+	seen := map[reflect.Type]bool{}
+	for queue := []embedding{{typ: root}}; len(queue) > 0; queue = queue[1:] {
+		next := queue[0]
+		own, embedded := next.declared()
+		all = append(all, own...)
+		if !seen[next.typ] {
+			seen[next.typ] = true
+			queue = append(queue, embedded...)
+		}
 	}
-	for f := range t.Fields() {
+	slices.SortFunc(all, func(f, g field) int { return slices.Compare(f.index, g.index) })
+	return all
+}
+
+// declared returns the fields of e itself, and the structs that it embeds.
+func (e embedding) declared() (own []field, embedded []embedding) {
+	for f := range e.typ.Fields() {
 		tag := f.Tag.Get("json")
 		isStruct := target(f.Type).Kind() == reflect.Struct
 		if tag == "-" || !f.IsExported() && !(f.Anonymous && isStruct) {
 			continue
 		}
-		parts, at := strings.Split(tag, ","), slices.Concat(index, f.Index)
+		parts, at := strings.Split(tag, ","), slices.Concat(e.index, f.Index)
 		name, options := nameIn(parts[0]), parts[1:]
 		embed := name == "" && slices.Contains(options, "embed")
 		if isStruct && (embed || f.Anonymous && name == "") {
-			for _, inner := range candidates(target(f.Type), at, append(outer, t)) {
-				inner.optional = inner.optional || f.Type.Kind() == reflect.Pointer
-				all = append(all, inner)
-			}
+			optional := e.optional || f.Type.Kind() == reflect.Pointer
+			embedded = append(embedded, embedding{typ: target(f.Type), index: at, optional: optional})
 		} else if rest := restType(f.Type); embed && rest != nil {
-			all = append(all, field{index: at, typ: rest, rest: true})
+			own = append(own, field{index: at, typ: rest, rest: true})
 		} else {
 			quoted := slices.Contains(options, "string")
 			if quoted { // the string of such a duration has nanoseconds
 				f.Type = cmp.Or(asNumber[f.Type], f.Type)
 			}
-			all = append(all, field{
-				name:   cmp.Or(name, f.Name),
-				index:  at,
-				typ:    f.Type,
-				tagged: name != "",
-				quoted: quoted,
-				exact:  slices.Contains(options, "case:strict"),
+			own = append(own, field{
+				name:     cmp.Or(name, f.Name),
+				index:    at,
+				typ:      f.Type,
+				tagged:   name != "",
+				quoted:   quoted,
+				exact:    slices.Contains(options, "case:strict"),
+				optional: e.optional,
 			})
 		}
 	}
-	return all
+	return own, embedded
 }
 
 // restType returns the type of the values that a field of type t takes with the option embed, or nil if it takes none.

@@ -62,6 +62,9 @@ func recode(t reflect.Type, data text) text {
 func writeStruct(t reflect.Type, data, defaults, old text, path string) (_ text, err error) {
 	known, rest := fieldsOf(t)
 	now, _ := objectOf(data, known)
+	if len(now.repeated) > 0 {
+		return nil, fmt.Errorf("the field %q occurs twice: remove it from the embedded map", below(path, now.repeated[0]))
+	}
 	initial, _ := objectOf(defaults, known)
 	before, _ := objectOf(old, known)
 	for _, f := range known {
