@@ -60,7 +60,8 @@
 // With any option, a field that occurs twice does not decode. Neither does null in place of the whole
 // value, except for a type such as a map or a slice. Names match in any case, unless the tag has
 // case:strict. A field whose type encodes or decodes itself, such as time.Time, counts as one value
-// without fields. The names that a map with the tag option embed takes are not unknown.
+// without fields. The names that a map with the tag option embed takes are not unknown. Do not add
+// the name of a field to such a map, because encoding/json would read that entry into the field.
 //
 // With [Value.WithDefaults], Update stores the defaults, so those of a later version of the program do not apply.
 package typed

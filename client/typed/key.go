@@ -39,23 +39,31 @@ var conflicts = backoff.Policy{Min: 2 * time.Millisecond, Max: 500 * time.Millis
 
 // codec converts between values and their stored form.
 type codec[T any] interface {
-	// encode returns the stored form of v. old is the stored form that an update has read, or nil.
-	encode(key string, v T, old []byte) ([]byte, error)
+	encode(key string, v T) ([]byte, error)
+	// encodeUpdate is encode for an update. old is the stored form that the update has read, or nil.
+	encodeUpdate(key string, v T, old []byte) ([]byte, error)
 	decode(kv *kvpb.KeyValue) (T, error)
 }
 
 // plain is the codec without options.
 type plain[T any] struct{}
 
-func (plain[T]) encode(key string, v T, old []byte) ([]byte, error) {
+func (plain[T]) encode(key string, v T) ([]byte, error) {
 	data, err := json.Marshal(&v) // the pointer has all methods of T
-	if err == nil && old != nil {
-		// An update must not replace a value that T can read by one that it cannot. A program that only puts
-		// may use a type that only encodes.
-		err = json.Unmarshal(data, new(T))
-	}
 	if err != nil {
 		return nil, fmt.Errorf("typed: cannot encode a value for %q: %w", key, err)
+	}
+	return data, nil
+}
+
+// encodeUpdate refuses a value that the next update could not read. A program that only puts may use such a type.
+func (p plain[T]) encodeUpdate(key string, v T, _ []byte) ([]byte, error) {
+	data, err := p.encode(key, v)
+	if err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(data, new(T)); err != nil {
+		return nil, fmt.Errorf("typed: cannot update %q, because its type could not read the new value: %w", key, err)
 	}
 	return data, nil
 }
@@ -86,7 +94,7 @@ type store[T any] struct {
 }
 
 func (s store[T]) put(ctx context.Context, key string, v T, opts []client.PutOption) error {
-	data, err := s.codec.encode(key, v, nil)
+	data, err := s.codec.encode(key, v)
 	switch {
 	case err != nil:
 	case len(s.conditions) > 0:
@@ -113,7 +121,7 @@ func (s store[T]) update(
 		if err != nil {
 			return zero, err
 		}
-		data, err := s.codec.encode(key, v, old.GetValue())
+		data, err := s.codec.encodeUpdate(key, v, old.GetValue())
 		if err != nil {
 			return zero, err
 		}

@@ -31,7 +31,7 @@ func NewMap[T any](c *client.Client, prefix string) *Map[T] {
 // missing key, without validation. So the defaults may lack a field that each stored value needs.
 func (m *Map[T]) WithDefaults(defaults T) *Map[T] {
 	each := *m.each
-	each.initial, each.err = plain[T]{}.encode(m.prefix, defaults, nil)
+	each.initial, each.err = plain[T]{}.encode(m.prefix, defaults)
 	return &Map[T]{m.prefix, each.WithDefaults()}
 }
 

@@ -133,7 +133,11 @@ func (o options[T]) parse(data []byte) (v T, unknown []string, err error) {
 	return v, unknown, err
 }
 
-func (o options[T]) encode(key string, v T, old []byte) ([]byte, error) {
+func (o options[T]) encode(key string, v T) ([]byte, error) {
+	return o.encodeUpdate(key, v, nil)
+}
+
+func (o options[T]) encodeUpdate(key string, v T, old []byte) ([]byte, error) {
 	if o.err != nil {
 		return nil, o.err
 	}

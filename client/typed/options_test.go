@@ -254,11 +254,14 @@ func TestUpdateKeepsAValueReadable(t *testing.T) {
 	must.OK(t, err)
 	v := typed.NewValue(c, "k", labeled{})
 	_, err = v.Update(ctx, func(*labeled) error { return nil })
-	wantText(t, err, "cannot encode")
+	wantText(t, err, "could not read the new value")
 	if got, err := v.Get(ctx); err != nil || got.L.N != 7 {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	must.OK(t, v.Put(ctx, labeled{})) // for programs that only write
+
+	_, err = typed.NewMap[labeled](c, "m/").Update(ctx, "missing", func(*labeled) error { return nil })
+	wantText(t, err, "could not read the new value")
 }
 
 func TestEmbeddedMapDoesNotReplaceAField(t *testing.T) {

@@ -27,7 +27,7 @@ func NewValue[T any](c *client.Client, key string, initial T) *Value[T] {
 		store: store[T]{c: c, codec: plain[T]{}},
 		key:   key,
 	}
-	v.initial, v.err = v.codec.encode(key, initial, nil)
+	v.initial, v.err = v.codec.encode(key, initial)
 	return v
 }
 
