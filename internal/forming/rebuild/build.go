@@ -63,8 +63,7 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	if err := r.planCopy(state, staged); err != nil {
 		return err
 	}
-	// The index of the last pass is garbage, and need not stay in memory beside the next one.
-	runtime.GC()
+	beginPass()
 	log, err := staged.Create(n, datadir.Options{})
 	if err != nil {
 		return err
@@ -94,6 +93,10 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	done.Plan.Rights = r.plan.Rights.abridged()
 	return cmp.Or(context.Cause(ctx), statefile.Write(staged.FS, filepath.Join(staged.Member(), receiptFile), done))
 }
+
+// beginPass precedes each pass over the new data file. A pass builds an index of all keys. That of the last pass is
+// garbage, and would otherwise stay in memory beside it.
+func beginPass() { runtime.GC() }
 
 // reconsider decides again with the new data, which state describes. Time has passed since the plan, and only now are
 // the members, the alarms and the keys of an archive known.
@@ -179,6 +182,7 @@ func (r *rebuilding) writeData(ctx context.Context, chosen *Source, path string)
 	state.data = path
 	state.id = chosen.id
 	err = state.readTables()
+	beginPass()
 	state.count(ctx)
 	state.Time = changed
 	return state, err
@@ -238,6 +242,7 @@ func (r *rebuilding) applyEntries(ctx context.Context, entries []*raftpb.Entry, 
 		return nil
 	}
 	r.stage("applying the WAL")
+	beginPass()
 	m, err := apply.Open(path, apply.Options{Backend: backend.Options{NoSync: true}})
 	if err != nil {
 		return err
@@ -268,6 +273,7 @@ func (r *rebuilding) raise(path string, revision int64) error {
 	if floor <= revision {
 		return nil
 	}
+	beginPass()
 	m, err := apply.Open(path, apply.Options{Backend: backend.Options{NoSync: true, Adopt: true}})
 	if err != nil {
 		return err

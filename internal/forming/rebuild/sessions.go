@@ -3,7 +3,6 @@ package rebuild
 import (
 	"context"
 	"fmt"
-	"runtime"
 
 	"github.com/coordd/coordd/internal/forming/sessions"
 )
@@ -13,8 +12,7 @@ func (r *rebuilding) endSessions(ctx context.Context, path string) (sessions.Rep
 	if r.KeepLeases {
 		return sessions.Report{}, nil
 	}
-	// The index of the last pass is garbage, and need not stay in memory beside the next one.
-	runtime.GC()
+	beginPass()
 	report, err := sessions.End(ctx, path, sessions.Options{Now: r.Now(), Clock: r.Clock})
 	if err != nil {
 		return report, fmt.Errorf("cannot end the sessions: %w", err)
