@@ -204,9 +204,10 @@ func (q *queue) wait(ctx context.Context, k *ownerKey, try bool) error {
 		return ErrLocked
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
+	ownedAt := rev // the loop below changes rev
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if err := k.waitLost(ctx, rev); err != nil {
+		if err := k.waitLost(ctx, ownedAt); err != nil {
 			cancel(err)
 		}
 	})
