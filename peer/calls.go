@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	grpcpeer "google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
@@ -71,9 +72,10 @@ func call[Req, Resp any](ctx context.Context, t *Transport, to uint64, req Req,
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(conn.calls, cancel)()
-	resp, err := method(client, t.withIdentity(ctx, to), req)
+	var reached grpcpeer.Peer // stays zero if the call gets no connection
+	resp, err := method(client, t.withIdentity(ctx, to), req, grpc.Peer(&reached))
 	if err != nil {
-		r.failed(conn)
+		r.failed(conn, err, reached.Addr != nil)
 	}
 	if status.Code(err) == codes.Canceled && conn.calls.Err() != nil {
 		err = status.Errorf(codes.Unavailable, "peer: the connection to member %x has stalled", to)

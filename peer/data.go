@@ -38,7 +38,7 @@ func (t *Transport) Data(
 	defer stall.Stop()
 	s, err := client.Data(metadata.AppendToOutgoingContext(ctx, keyAccept, encodingS2), req)
 	if err != nil {
-		r.failed(conn)
+		r.failed(conn, err, false)
 		return err
 	}
 	first, err := s.Recv()

@@ -4,6 +4,10 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/status"
 )
 
 // link is the gRPC connection for the calls to another member.
@@ -23,6 +27,19 @@ func newLink(d Dialing, to route, limit time.Duration) (*link, error) {
 	conn, err := d.connect(context.Background(), to.url, limit)
 	l.callConn = conn
 	return l, err
+}
+
+// couldNotConnect reports whether the link's latest try to connect has failed, after a call has failed with err.
+// sent reports whether that call had a connection.
+//
+// gRPC fails the calls that wait for a connection before it changes the state. So while the state is Connecting, the
+// call decides. If its context has ended, or an earlier connection has broken, other calls may still wait for the try.
+func (l *link) couldNotConnect(err error, sent bool) bool {
+	state := l.GetState()
+	if state == connectivity.Connecting {
+		return !sent && status.Code(err) == codes.Unavailable
+	}
+	return state == connectivity.TransientFailure
 }
 
 // retire closes a link that gets no more users, when the last one is done or ctx ends. A direct

@@ -11,7 +11,6 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 	"golang.org/x/time/rate"
-	"google.golang.org/grpc/connectivity"
 
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/base/nettimeout"
@@ -247,13 +246,13 @@ func (r *remote) client() (services.PeerClient, *link, error) {
 	return services.NewPeerClient(r.bulk), r.bulk, nil
 }
 
-// failed is called after a call on l has failed. If l has no connection, failed drops it, and the
-// next call uses a new link to the next URL. So that call does not wait for gRPC's backoff. No
-// other call can be using a link without a connection.
-func (r *remote) failed(l *link) {
+// failed is called after a call on l has failed with err. sent reports whether the call had a connection.
+// If l could not connect, failed drops it, and the next call uses a new link to the next URL. So that call
+// does not wait for gRPC's backoff. No other call can be using a link without a connection.
+func (r *remote) failed(l *link, err error, sent bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.bulk == l && l.GetState() == connectivity.TransientFailure {
+	if r.bulk == l && l.couldNotConnect(err, sent) {
 		r.dropBulkLocked()
 		r.bulkAt++
 		if l.connector.TimedOut() && !r.active.IsZero() {

@@ -11,6 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/status"
+
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/test/must"
@@ -85,6 +89,62 @@ func TestSlowMemberIsReachedWithTheFirstTry(t *testing.T) {
 			_, err = a.tr.Info(t.Context(), 2, &peerpb.InfoRequest{})
 		}
 		must.OK(t, err)
+	})
+}
+
+// gRPC can fail a call a moment before the link leaves the state Connecting. Here, a slow dial holds that state.
+func TestFailedCallWhileTheLinkIsConnecting(t *testing.T) {
+	for name, tc := range map[string]struct {
+		code    codes.Code
+		sent    bool
+		dropped bool
+	}{
+		"the try has failed":               {code: codes.Unavailable, dropped: true},
+		"the call has timed out":           {code: codes.DeadlineExceeded},
+		"the call was canceled":            {code: codes.Canceled},
+		"an earlier connection has broken": {code: codes.Unavailable, sent: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				a, b := delayedPair(t, func() time.Duration { return dialTimeout / 2 })
+				a.knows(b)
+				r := (*a.tr.remotes.Load())[2]
+				_, first, err := r.client()
+				must.OK(t, err)
+				defer first.users.Done()
+				first.Connect()
+				synctest.Wait()
+				if state := first.GetState(); state != connectivity.Connecting {
+					t.Fatalf("the link is in state %v", state)
+				}
+
+				r.failed(first, status.Error(tc.code, name), tc.sent)
+				_, next, err := r.client()
+				must.OK(t, err)
+				defer next.users.Done()
+				if dropped := next != first; dropped != tc.dropped {
+					t.Errorf("dropped = %v, want %v", dropped, tc.dropped)
+				}
+			})
+		})
+	}
+}
+
+func TestImpatientCallDoesNotFailAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := delayedPair(t, func() time.Duration { return dialTimeout / 2 })
+		a.knows(b)
+		patient := make(chan error, 1)
+		go func() {
+			_, err := a.tr.Info(t.Context(), 2, &peerpb.InfoRequest{})
+			patient <- err
+		}()
+		ctx, cancel := context.WithTimeout(t.Context(), dialTimeout/4)
+		defer cancel()
+		if _, err := a.tr.Info(ctx, 2, &peerpb.InfoRequest{}); status.Code(err) != codes.DeadlineExceeded {
+			t.Errorf("the impatient call returned %v", err)
+		}
+		must.OK(t, <-patient)
 	})
 }
 

@@ -92,7 +92,7 @@ func (r *remote) sendSnapshot(m *raftpb.Message) (sent int64, err error) {
 	defer conn.users.Done()
 	s, err := client.Snapshot(ctx)
 	if err != nil {
-		r.failed(conn)
+		r.failed(conn, err, false)
 		return 0, err
 	}
 	stall := time.AfterFunc(stallTimeout, cancel)
