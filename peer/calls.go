@@ -72,7 +72,8 @@ func call[Req, Resp any](ctx context.Context, t *Transport, to uint64, req Req,
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(conn.calls, cancel)()
-	var reached grpcpeer.Peer // stays zero if the call gets no connection
+	// gRPC sets reached only if the call gets a connection.
+	var reached grpcpeer.Peer
 	resp, err := method(client, t.withIdentity(ctx, to), req, grpc.Peer(&reached))
 	if err != nil {
 		r.failed(conn, err, reached.Addr != nil)

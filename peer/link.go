@@ -29,11 +29,12 @@ func newLink(d Dialing, to route, limit time.Duration) (*link, error) {
 	return l, err
 }
 
-// couldNotConnect reports whether the link's latest try to connect has failed, after a call has failed with err.
+// couldNotConnect reports whether the link's latest try to connect has failed. err is the error of a call on l, and
 // sent reports whether that call had a connection.
 //
-// gRPC fails the calls that wait for a connection before it changes the state. So while the state is Connecting, the
-// call decides. If its context has ended, or an earlier connection has broken, other calls may still wait for the try.
+// gRPC fails the calls that wait for a connection before it leaves the state Connecting. In that state, only
+// Unavailable from a call without a connection shows that the try has failed. After any other error, the try may
+// still succeed, and other calls may be waiting for it.
 func (l *link) couldNotConnect(err error, sent bool) bool {
 	state := l.GetState()
 	if state == connectivity.Connecting {

@@ -248,7 +248,7 @@ func (r *remote) client() (services.PeerClient, *link, error) {
 
 // failed is called after a call on l has failed with err. sent reports whether the call had a connection.
 // If l could not connect, failed drops it, and the next call uses a new link to the next URL. So that call
-// does not wait for gRPC's backoff. No other call can be using a link without a connection.
+// does not wait for gRPC's backoff. Other calls that have waited for the same try fail anyway.
 func (r *remote) failed(l *link, err error, sent bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

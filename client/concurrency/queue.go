@@ -204,7 +204,8 @@ func (q *queue) wait(ctx context.Context, k *ownerKey, try bool) error {
 		return ErrLocked
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	ownedAt := rev // the loop below changes rev
+	// The goroutine needs a copy, because the loop below changes rev.
+	ownedAt := rev
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if err := k.waitLost(ctx, ownedAt); err != nil {

@@ -94,8 +94,8 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	return cmp.Or(context.Cause(ctx), statefile.Write(staged.FS, filepath.Join(staged.Member(), receiptFile), done))
 }
 
-// beginPass precedes each pass over the new data file. A pass builds an index of all keys. That of the last pass is
-// garbage, and would otherwise stay in memory beside it.
+// beginPass collects garbage before a pass over the new data file builds an index of all keys. Otherwise, the index
+// of the previous pass would stay in memory beside the new one.
 func beginPass() { runtime.GC() }
 
 // reconsider decides again with the new data, which state describes. Time has passed since the plan, and only now are
