@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -40,8 +41,18 @@ type cluster struct {
 	asked       func()         // if set, is called before Status returns
 	revoke      chan struct{}  // revokes are applied when it is closed
 	running     sync.WaitGroup // the members
-	clock       func() time.Duration
+	suspended   atomic.Int64   // nanoseconds that the members' clock has counted, but no timer
 }
+
+// change calls f, which may set the fields of the cluster while its members run.
+func (c *cluster) change(f func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f()
+}
+
+func (c *cluster) setCut(cut bool) { c.change(func() { c.cut = cut }) }
+func (c *cluster) nextTerm()       { c.change(func() { c.term++ }) }
 
 // member implements Member and Peers.
 type member struct {
@@ -64,12 +75,13 @@ func start(t *testing.T, size int, adjust ...func(*Options)) (c *cluster, end fu
 		t.Fatal(err)
 	}
 	began := time.Now()
-	c = &cluster{table: table, index: 1, term: 1, revoke: make(chan struct{}), clock: func() time.Duration { return time.Since(began) }}
+	c = &cluster{table: table, index: 1, term: 1, revoke: make(chan struct{})}
+	clock := func() time.Duration { return time.Since(began) + time.Duration(c.suspended.Load()) }
 	ctx, cancel := context.WithCancel(t.Context())
 	for i := range size {
 		m := &member{c: c, id: uint64(i + 1), applied: wait.NewWaitTime(), changed: make(chan struct{})}
 		o := Options{
-			Member: m, Peers: m, Applied: m.applied, Clock: func() time.Duration { return c.clock() },
+			Member: m, Peers: m, Applied: m.applied, Clock: clock,
 			ElectionTimeout: electionTimeout, RequestTimeout: 7 * time.Second, Ending: ctx.Done(),
 			Registerer: prometheus.NewRegistry(), Logger: zap.NewNop(),
 		}
@@ -347,7 +359,7 @@ func TestLostRevokeIsRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, end := start(t, 1)
 		defer end()
-		c.lost = 2
+		c.change(func() { c.lost = 2 })
 		close(c.revoke)
 		c.members[0].grant(t, 7, 2)
 		time.Sleep(time.Minute)
@@ -393,9 +405,6 @@ func TestConfirmationEnds(t *testing.T) {
 		c, end := start(t, 1)
 		defer end()
 		leader := c.members[0]
-		var suspended time.Duration
-		awake := c.clock
-		c.clock = func() time.Duration { return awake() + suspended }
 		leader.grant(t, 7, 600)
 		renew := func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
@@ -405,16 +414,16 @@ func TestConfirmationEnds(t *testing.T) {
 		}
 		confirmed := func() {
 			t.Helper()
-			c.cut = false
+			c.setCut(false)
 			if !renew() {
 				t.Fatal("not renewed, though a majority confirms the leader")
 			}
-			if c.cut = true; !renew() {
+			if c.setCut(true); !renew() {
 				t.Error("a fresh confirmation is not trusted")
 			}
 		}
 		confirmed()
-		suspended = time.Minute
+		c.suspended.Store(int64(time.Minute))
 		if renew() {
 			t.Error("renewed with a confirmation from before the machine was suspended")
 		}
@@ -429,16 +438,16 @@ func TestConfirmationEnds(t *testing.T) {
 			t.Error("renewed with a confirmation from before a transfer of leadership")
 		}
 		time.Sleep(doubtFor * electionTimeout)
-		if c.cut = false; !renew() {
+		if c.setCut(false); !renew() {
 			t.Fatal("not renewed after a failed transfer")
 		}
-		if c.cut = true; renew() {
+		if c.setCut(true); renew() {
 			t.Error("a confirmation is trusted, though the successor may still get the request to campaign")
 		}
-		c.term++
+		c.nextTerm()
 		leader.Applied(c.index, c.term)
 		confirmed()
-		c.term++
+		c.nextTerm()
 		leader.Applied(c.index, c.term)
 		if renew() {
 			t.Error("renewed with a confirmation of an earlier term")
@@ -467,7 +476,7 @@ func TestRevokesWaitForThePredecessor(t *testing.T) {
 			t.Error("a grant waits")
 		}
 		time.Sleep(2 * leader.leading.valid)
-		c.transferred = true
+		c.change(func() { c.transferred = true })
 		if leader.NoteLeader(); !waits(revoke) {
 			t.Error("a revoke does not wait after an election and a transfer")
 		}
@@ -483,11 +492,12 @@ func TestTimeToLiveNeedsANewConfirmation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, end := start(t, 1)
 		defer end()
-		for _, c.cut = range []bool{false, true} {
+		for _, cut := range []bool{false, true} {
+			c.setCut(cut)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			r, err := c.members[0].AnswerTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: 7})
-			if cancel(); (err != nil) != c.cut {
-				t.Errorf("cut off: %t; got %v, %v", c.cut, r, err)
+			if cancel(); (err != nil) != cut {
+				t.Errorf("cut off: %t; got %v, %v", cut, r, err)
 			}
 		}
 	})
@@ -501,15 +511,17 @@ func TestLeadsAgainBeforePromotion(t *testing.T) {
 		defer end()
 		leader := c.members[0]
 		leader.grant(t, 7, 60)
-		c.term++
+		c.nextTerm()
 		calls, term := 0, c.term
-		c.asked = func() {
+		asked := func() {
 			if calls++; calls == 2 { // after Applied has seen that this member leads
 				c.term += 2
 			}
 		}
+		synctest.Wait() // only the calls of Applied may count
+		c.change(func() { c.asked = asked })
 		leader.Applied(c.index, term)
-		c.asked = nil
+		c.change(func() { c.asked = nil })
 		if _, err := leader.expirer.Renew(7); !errors.Is(err, errs.ErrNotPrimaryLessor) {
 			t.Errorf("renewed in term %d with the leases as of term %d: %v", c.term, term, err)
 		}
@@ -534,7 +546,7 @@ func TestRenewalClearsCheckpoint(t *testing.T) {
 			if l, _ := c.table.Get(lease.ID(m.id)); l.Remaining == 0 {
 				t.Fatal("no checkpoint")
 			}
-			c.refuse = 1
+			c.change(func() { c.refuse = 1 })
 			if ttl, err := m.LeaseRenew(t.Context(), int64(m.id)); err != nil || ttl != 100 {
 				t.Errorf("%d, %v", ttl, err)
 			}
@@ -551,7 +563,7 @@ func TestAbandonedRenewals(t *testing.T) {
 		c, end := start(t, 2)
 		defer end()
 		c.members[0].grant(t, 7, 60)
-		c.cut = true
+		c.setCut(true)
 		follower := c.members[1]
 		for range 100 {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
