@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"go.uber.org/zap"
@@ -22,6 +23,30 @@ import (
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/pkg/vfs"
 )
+
+// nameServer is the server of the test that has called serveDNS, or nil. Dials can outlive their test, and they read
+// net.DefaultResolver. So only TestMain sets that variable.
+var nameServer atomic.Pointer[testNameServer]
+
+type testNameServer struct {
+	addr *net.UDPAddr
+	life context.Context
+}
+
+// dialNameServer is the Dial of net.DefaultResolver. Without a name server, only the names in the hosts file resolve.
+func dialNameServer(context.Context, string, string) (net.Conn, error) {
+	server := nameServer.Load()
+	if server == nil {
+		return nil, errors.New("the test has no name server")
+	}
+	query, err := net.DialUDP("udp", nil, server.addr)
+	if err != nil {
+		return nil, err
+	}
+	// Otherwise the query would wait for the answer of a server that has ended.
+	context.AfterFunc(server.life, func() { query.Close() })
+	return query, nil
+}
 
 // serveDNS makes this process resolve names with a server on loopback. It answers with the SRV records of
 // a service, and has the address 127.0.0.1 for all other names.
@@ -61,19 +86,9 @@ func serveDNS(t *testing.T, service string, records []dnsmessage.SRVResource) {
 			}
 		}
 	}()
-	system := net.DefaultResolver
-	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
-		// A query can outlive the test, and a net.Dialer would read the variable that the cleanup writes.
-		query, err := net.DialUDP("udp", nil, conn.LocalAddr().(*net.UDPAddr))
-		if err != nil {
-			return nil, err
-		}
-		// Otherwise it would wait for the answer of a server that has ended.
-		context.AfterFunc(t.Context(), func() { query.Close() })
-		return query, nil
-	}}
+	nameServer.Store(&testNameServer{addr: conn.LocalAddr().(*net.UDPAddr), life: t.Context()})
 	t.Cleanup(func() {
-		net.DefaultResolver = system
+		nameServer.Store(nil)
 		conn.Close()
 		<-ended
 	})
