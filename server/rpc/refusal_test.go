@@ -56,6 +56,8 @@ func TestRefusalDismisses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		// gRPC lets calls use a new connection before it reports the state Ready.
+		conn.WaitForStateChange(ctx, connectivity.Connecting)
 		set := func(quarantined bool) {
 			t.Helper()
 			n.quarantined.Store(quarantined)
