@@ -29,7 +29,7 @@ func TestRepository(t *testing.T) {
 	usedRule(exportedAnyway)(tree, func(f Finding) { t.Error(f) })
 	modulesRule(embedModules)(tree, func(f Finding) { t.Error(f) })
 	guardRule(unmapped)(tree, func(f Finding) { t.Error(f) })
-	frozenRule(frozenExports)(tree, func(f Finding) { t.Error(f) })
+	supportedRule(tree, func(f Finding) { t.Error(f) })
 }
 
 // TestFixtures applies the rules to each tree in testdata. The findings must be those in its

@@ -16,7 +16,7 @@
 //	marks     no comment marks unfinished work
 //	paths     no text contains a path that exists on one machine only
 //	used      other packages use what a package exports
-//	frozen    packages that programs should not import say so, and export no new names
+//	supported packages that programs should not import say so
 //	errtext   errors are recognized by their text only beside its definition
 //	shell     only package keytext quotes for shells, and suggested commands use it
 //	examples  examples import no internal package
