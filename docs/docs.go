@@ -9,9 +9,8 @@ import (
 	"io/fs"
 )
 
-//go:embed *.md redirects.txt monitoring/rules.yml monitoring/dashboard.json
+//go:embed *.md monitoring/rules.yml monitoring/dashboard.json
 var files embed.FS
 
-// Files returns the pages of the manual, their redirects, the alerts and the dashboard. Their names and texts change
-// with releases.
+// Files returns the pages of the manual, the alerts and the dashboard. Their names and texts change with releases.
 func Files() fs.FS { return files }

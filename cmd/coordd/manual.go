@@ -17,9 +17,10 @@ func newManual() *cobra.Command {
 		SuggestFor: []string{"doc", "docs"},
 		Short:      "Print or search the manual, which messages cite as docs/…",
 		Long: "Prints a page or a section of this release's manual as Markdown. Without an argument, it lists the pages\n" +
-			"by task. If the arguments name no page, it lists the sections that have these words or their synonyms.",
+			"by task. If the arguments name no page, it lists the sections that have all the words, or words that\n" +
+			"begin with them. Sections that have them in the heading come first.",
 		Example: "  coordd manual quickstart | less\n  coordd manual docs/recovery.md#lost-quorum\n  coordd manual split brain\n" +
-			"  coordd manual snapshot restore\n  coordd manual docs/monitoring/rules.yml > coordd-rules.yml",
+			"  coordd manual rotate cert\n  coordd manual docs/monitoring/rules.yml > coordd-rules.yml",
 		ValidArgsFunction: func(*cobra.Command, []string, string) (pages []cobra.Completion, _ cobra.ShellCompDirective) {
 			for _, g := range manual.Contents() {
 				for _, p := range g.Pages {
@@ -54,14 +55,8 @@ func printManual(out io.Writer, args []string) error {
 	}
 	found := manual.Search(args)
 	if len(found) == 0 {
-		if closest := manual.Closest(args); len(closest) > 0 {
-			if err := listPages(out, []manual.Group{{Task: "these sections have all words but one", Pages: closest}},
-				"To read one, run: coordd manual "+closest[0].Name); err != nil {
-				return err
-			}
-		}
-		return fmt.Errorf("the manual has no page %q, and no section with all these words: `coordd manual` lists the pages",
-			strings.Join(args, " "))
+		return fmt.Errorf("the manual has no page %q, and no section with all these words: "+
+			"use fewer words, or list the pages with `coordd manual`", strings.Join(args, " "))
 	}
 	return listPages(out, []manual.Group{{Task: "these sections match", Pages: found}},
 		"To read one, run: coordd manual "+found[0].Name)

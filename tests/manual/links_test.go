@@ -12,30 +12,6 @@ import (
 	"testing/fstest"
 )
 
-// runbook matches the citations that the runbook_url of an alert can have.
-var runbook = regexp.MustCompile(`^checks\.md|^(alerts|monitoring)\.md#coordd`)
-
-// A browser finds the runbook of each released alert, if necessary through a link to its new place. Package
-// cmd/coordd/internal/manual tests that `coordd manual` resolves all other citations.
-func TestLinksOfReleasedAlertsStay(t *testing.T) {
-	_, list, _ := strings.Cut(read(t, "tests/manual/released.txt"), "\n")
-	for cited := range strings.FieldsSeq(list) {
-		if !runbook.MatchString(cited) {
-			continue
-		}
-		page, anchor, _ := strings.Cut(cited, "#")
-		text := read(t, "docs/"+page)
-		if anchor != "" && !slices.Contains(anchors(text), anchor) && !hasFormerAnchor(text, anchor) {
-			t.Errorf("an alert cites docs/%s: keep its anchor, as package cmd/coordd/internal/manual describes", cited)
-		}
-	}
-}
-
-// hasFormerAnchor reports whether a page keeps an anchor for the readers of an earlier release.
-func hasFormerAnchor(text, anchor string) bool {
-	return strings.Contains(text, `<a id="`+anchor+`"></a>`)
-}
-
 func TestReadmeListsAllPages(t *testing.T) {
 	pages, err := fs.Glob(os.DirFS(root), "docs/*.md")
 	if err != nil || len(pages) == 0 {
@@ -57,16 +33,14 @@ func TestLinks(t *testing.T) {
 
 func TestBrokenLinksAreFound(t *testing.T) {
 	got := brokenLinks(t, fstest.MapFS{
-		"docs/a.md":   {Data: []byte("# A `b`\n[ok](#a-b) [ok](../main.go) [ok](https://x/y) [x](b.md) [x](a.md#c)")},
-		"docs/old.md": {Data: []byte(`<a id="e"></a>` + "\n\n# New")},
-		"main.go":     {Data: []byte("docs/a.md#a-b. docs/a.md#d, (docs/e.md) docs/old.md#e")},
+		"docs/a.md": {Data: []byte("# A `b`\n[ok](#a-b) [ok](../main.go) [ok](https://x/y) [x](b.md) [x](a.md#c)")},
+		"main.go":   {Data: []byte("docs/a.md#a-b. docs/a.md#d, (docs/e.md)")},
 	})
 	want := []string{
 		"docs/a.md: docs/b.md does not exist",
 		"docs/a.md: docs/a.md has no heading #c",
 		"main.go: docs/a.md has no heading #d",
 		"main.go: docs/e.md does not exist",
-		"main.go: docs/old.md keeps #e only for earlier releases; cite the present heading",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -141,8 +115,6 @@ func checkLink(files fs.FS, target, anchor string) string {
 		return err.Error()
 	case anchor == "" || slices.Contains(anchors(string(data)), anchor):
 		return ""
-	case hasFormerAnchor(string(data), anchor):
-		return "keeps #" + anchor + " only for earlier releases; cite the present heading"
 	}
 	return "has no heading #" + anchor
 }

@@ -2,13 +2,6 @@
 //
 // A citation is the path of a page in the repository, with an optional anchor: docs/recovery.md#lost-quorum. An anchor
 // is a heading in lower case, without punctuation, and with hyphens for spaces.
-//
-// Released programs keep citing the pages and anchors of their time, and people keep typing them. The table in
-// docs/redirects.txt leads from each former name to the present one. A browser does not know that table, so a renamed
-// heading that a release cites keeps its former anchor as an HTML element, on a line of its own above the heading.
-//
-// The runbook_url of an alert is meant for a browser, so its page and its anchor must stay. If its section has left the
-// page, a forwarding link at the end of that page keeps the anchor. This package hides these links.
 package manual
 
 import (
@@ -50,15 +43,12 @@ func Read(cited string) (string, error) {
 	if _, below, found := strings.Cut(name, "docs/"); found { // a browser makes a URL of the citation in an alert
 		name = below
 	}
-	if target, found := redirects().follow(strings.TrimSuffix(name, ".md"), anchor); found {
-		return Read(target)
-	}
 	text, err := file(name)
 	if err != nil {
 		return "", fmt.Errorf("the manual has no page %q: `coordd manual` lists the pages", name)
 	}
 	if anchor == "" {
-		return formerAnchor.ReplaceAllString(text, ""), nil
+		return text, nil
 	}
 	p := parse(text)
 	if s, found := p.find(anchor); found {
@@ -77,5 +67,5 @@ func file(name string) (string, error) {
 	if err != nil {
 		data, err = fs.ReadFile(coordd.Files(), strings.ToUpper(strings.TrimSuffix(name, ".md"))+".md")
 	}
-	return withoutForwarding(string(data)), err
+	return string(data), err
 }

@@ -7,10 +7,9 @@ import (
 )
 
 var (
-	heading      = regexp.MustCompile(`^(#+) (.*\S)`)
-	punctuation  = regexp.MustCompile(`[^\w -]`)
-	formerAnchor = regexp.MustCompile(`<a id="([\w-]+)"></a>\s*`)
-	link         = regexp.MustCompile(`\]\(([^):]+)\)`)
+	heading     = regexp.MustCompile(`^(#+) (.*\S)`)
+	punctuation = regexp.MustCompile(`[^\w -]`)
+	link        = regexp.MustCompile(`\]\(([^):]+)\)`)
 )
 
 // page is a parsed page of the manual.
@@ -23,14 +22,12 @@ type section struct {
 	level  int
 	title  string
 	anchor string
-	former []string // the anchors that earlier releases cite
 	text   string
 }
 
 // parse splits a page at its headings.
 func parse(text string) page {
 	var p page
-	var former []string
 	inCode := false
 	for line := range strings.Lines(text) {
 		if strings.HasPrefix(strings.TrimSpace(line), "```") {
@@ -42,12 +39,7 @@ func parse(text string) page {
 				level:  len(m[1]),
 				title:  m[2],
 				anchor: anchor,
-				former: former,
 			})
-			former = nil
-		}
-		for _, m := range formerAnchor.FindAllStringSubmatch(line, -1) {
-			former = append(former, m[1])
 		}
 		if len(p.sections) > 0 {
 			p.sections[len(p.sections)-1].text += line
@@ -58,9 +50,7 @@ func parse(text string) page {
 
 // find returns the section with an anchor, followed by its subsections.
 func (p page) find(anchor string) (text string, found bool) {
-	i := slices.IndexFunc(p.sections, func(s section) bool {
-		return s.anchor == anchor || slices.Contains(s.former, anchor)
-	})
+	i := slices.Index(p.anchors(), anchor)
 	if i < 0 {
 		return "", false
 	}
@@ -71,7 +61,7 @@ func (p page) find(anchor string) (text string, found bool) {
 		}
 		text += s.text
 	}
-	return formerAnchor.ReplaceAllString(text, ""), true
+	return text, true
 }
 
 // anchors returns the anchors of all headings.

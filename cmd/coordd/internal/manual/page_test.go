@@ -2,14 +2,11 @@ package manual
 
 import "testing"
 
-func TestFormerAnchors(t *testing.T) {
-	p := parse("# Page\n\n<a id=\"old\"></a>\n<a id=\"older\"></a>\n\n## New name\n\n```sh\n# a comment\n```\n\n" +
-		"### Part\n\n<a id=\"next\"></a>\n\n## Other\n")
-	const want = "## New name\n\n```sh\n# a comment\n```\n\n### Part\n\n"
-	for _, anchor := range []string{"new-name", "old", "older"} {
-		if got, _ := p.find(anchor); got != want {
-			t.Errorf("%s: got %q, want %q", anchor, got, want)
-		}
+func TestFindReturnsASectionWithItsSubsections(t *testing.T) {
+	const want = "## The name\n\n```sh\n# a comment\n```\n\n### Part\n\n"
+	p := parse("# Page\n\n" + want + "## Other\n")
+	if got, _ := p.find("the-name"); got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 	for _, anchor := range []string{"gone", "a-comment"} {
 		if got, found := p.find(anchor); found {

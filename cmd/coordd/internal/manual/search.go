@@ -1,17 +1,10 @@
 package manual
 
 import (
-	"cmp"
 	"slices"
 	"strings"
-	"sync"
+	"unicode"
 )
-
-// mostResults limits the list that Search returns, so that it fits on a screen.
-const mostResults = 12
-
-// mostWords limits the words for Closest, which rates each section once for each word.
-const mostWords = 10
 
 // Entry is a page or a section in a list.
 type Entry struct {
@@ -49,50 +42,14 @@ func Contents() []Group {
 	return groups
 }
 
-// Search returns the pages and sections that match some words or their synonyms, the best first.
+// Search returns the sections that have all words, in the order of [Contents]. Those that have them in the heading come
+// first. It skips the changelog, which does not describe the present.
 func Search(words []string) []Entry {
-	return search(newQuery(strings.Join(words, " ")).variants())
-}
-
-// Closest returns the pages and sections that match all words but one, the best first.
-func Closest(words []string) []Entry {
-	all := word.FindAllString(strings.Join(words, " "), -1)
-	if len(all) > mostWords {
+	wanted := wordsOf(strings.Join(words, " "))
+	if len(wanted) == 0 {
 		return nil
 	}
-	var queries []query
-	for i := range all {
-		others := slices.Concat(all[:i], all[i+1:])
-		queries = append(queries, newQuery(strings.Join(others, " ")).variants()...)
-	}
-	return search(queries)
-}
-
-// search returns the pages and sections that match any of the queries, the best first.
-func search(queries []query) (found []Entry) {
-	scores := map[Entry]int{}
-	for _, c := range candidates() {
-		for _, q := range queries {
-			scores[c.entry] = max(scores[c.entry], c.score(q))
-		}
-		if scores[c.entry] > 0 {
-			found = append(found, c.entry)
-		}
-	}
-	slices.SortStableFunc(found, func(a, b Entry) int { return cmp.Compare(scores[b], scores[a]) })
-	return found[:min(len(found), mostResults)]
-}
-
-// candidate is a section that a search can find.
-type candidate struct {
-	section
-	entry Entry
-	page  Entry
-	words []string // the stems of the heading and the text
-}
-
-// candidates returns the sections of all pages but the changelog, which does not describe the present.
-var candidates = sync.OnceValue(func() (all []candidate) {
+	var inHeading, inText []Entry
 	for _, g := range Contents() {
 		for _, p := range g.Pages {
 			if p.Name == "changelog" {
@@ -104,30 +61,30 @@ var candidates = sync.OnceValue(func() (all []candidate) {
 				if i > 0 {
 					entry = Entry{p.Name + "#" + s.anchor, s.title}
 				}
-				all = append(all, candidate{s, entry, p, stems(s.text)})
+				switch {
+				case hasAll(s.title, wanted):
+					inHeading = append(inHeading, entry)
+				case hasAll(s.text, wanted):
+					inText = append(inText, entry)
+				}
 			}
 		}
 	}
-	return all
-})
+	return append(inHeading, inText...)
+}
 
-// score rates a section, with 0 if it lacks a word. A heading with all words counts most, above all a short one or the
-// title of a page. Then come uses of the words as a command, and as a phrase. These count more on a page about the
-// subject, and in the list of errors.
-func (c candidate) score(q query) int {
-	if len(q.words) == 0 || q.in(c.words) < len(q.words) {
-		return 0
+// hasAll reports whether each wanted word begins a word of a text. So "auth" finds "authentication".
+func hasAll(text string, wanted []string) bool {
+	have := wordsOf(text)
+	for _, w := range wanted {
+		if !slices.ContainsFunc(have, func(h string) bool { return strings.HasPrefix(h, w) }) {
+			return false
+		}
 	}
-	inTitle := q.in(stems(c.title))
-	if inTitle == len(q.words) {
-		return 10000 - 1000*min(c.level, 2) - len(c.title)
-	}
-	text := strings.ToLower(strings.Join(strings.Fields(c.text), " "))
-	phrases := strings.Count(text, q.phrase)
-	commands := strings.Count(text, "coordd "+q.phrase)
-	score := 1 + 3*inTitle + 5*min(phrases, 2) + 10*min(commands, 3)
-	if q.in(stems(c.page.Title)) > 0 || c.page.Name == "troubleshooting" && phrases > 0 {
-		score *= 3
-	}
-	return score
+	return true
+}
+
+// wordsOf returns the words of a text in lower case.
+func wordsOf(text string) []string {
+	return strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
 }
