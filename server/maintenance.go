@@ -17,7 +17,7 @@ const (
 	// StorageVersion is the etcd release whose format the data file has.
 	StorageVersion = "3.7.0"
 	// Version is the version of coordd. It changes with each release.
-	Version = "0.9.0"
+	Version = "0.10.0"
 )
 
 // Status returns the status of this member. It does not ask other members.

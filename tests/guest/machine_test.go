@@ -26,7 +26,7 @@ var (
 
 const (
 	root        = "../.."
-	lastRelease = "2c55b88b"
+	lastRelease = "3d3babb6"
 	// waitTimeout is the time for one script. The processor is emulated.
 	waitTimeout = 15 * time.Minute
 	// accelerator emulates both processors in one thread. With two threads, one processor can run an old translation

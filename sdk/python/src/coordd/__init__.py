@@ -39,7 +39,7 @@ from ._keys import Entry
 from ._sync import Client, Held, Listing, Lock, Observer, Registration, View, Watch
 from ._watch import Event
 
-__version__ = "0.9.0"
+__version__ = "0.10.0"
 
 __all__ = [
     "AsyncClient",
