@@ -87,6 +87,14 @@ func (f *front) hostHandler(next http.Handler) http.Handler {
 	})
 }
 
+// removeForm removes the temporary files of an upload. The server does that only for its own request, not for a copy.
+func removeForm(r *http.Request) {
+	if r.MultipartForm != nil {
+		// The handler may have moved the files.
+		_ = r.MultipartForm.RemoveAll()
+	}
+}
+
 // logPanic logs the panic of a handler as an error, because the HTTP server's own log has the level debug. It must be
 // deferred.
 func (f *front) logPanic(r *http.Request) {

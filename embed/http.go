@@ -63,22 +63,10 @@ func limitBody(h http.Handler) http.Handler {
 		if r.ContentLength != 0 {
 			c := http.NewResponseController(w)
 			_ = c.SetReadDeadline(time.Now().Add(bodyTimeout)) // fails only if the connection is closed
-
-			// The server needs the original body in its own request, to see that the client awaits "100 Continue".
-			r = r.WithContext(r.Context())
-			defer removeForm(r)
 			r.Body = &limitedBody{r.Body, c}
 		}
 		h.ServeHTTP(w, r)
 	})
-}
-
-// removeForm removes the temporary files of an upload. The server does that only for its own request, not for a copy.
-func removeForm(r *http.Request) {
-	if r.MultipartForm != nil {
-		// The handler may have moved the files.
-		_ = r.MultipartForm.RemoveAll()
-	}
 }
 
 // limitedBody removes the time limit at its end.
