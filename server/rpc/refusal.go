@@ -45,7 +45,7 @@ func (g *gate) answer(ctx context.Context, m *method, err error) error {
 		dismiss(ctx, shortestStay)
 	}
 	refusal := status.Convert(grpcerr.ToStatus(err))
-	away := errors.As(err, new(sentAway))
+	_, away := errors.AsType[sentAway](err)
 	if (mayWrite(m) && (away || s.Elsewhere()) || away && m.LogsIn) && fromEtcdClient(ctx) {
 		if repeat, err := status.New(codes.Unavailable, errs.NotSent).WithDetails(refusal.Proto()); err == nil {
 			return repeat.Err()

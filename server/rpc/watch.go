@@ -116,8 +116,8 @@ func endOfWatch(outer, ctx context.Context, err error) error {
 	case errors.Is(err, watch.ErrHubClosed), errors.Is(err, watch.ErrClosed):
 		return errs.ErrStopped
 	}
-	var known *errs.Error
-	if isStatus || errors.As(err, &known) || errors.Is(err, context.DeadlineExceeded) {
+	_, known := errors.AsType[*errs.Error](err)
+	if isStatus || known || errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
 	// The error is this member's, such as a file that it cannot read. With Unavailable, clients try

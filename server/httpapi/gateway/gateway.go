@@ -274,11 +274,11 @@ func decode(data []byte, m proto.Message) error {
 
 // badBody returns the error for the client whose request could not be decoded because of err.
 func badBody(err error) error {
-	var tooLarge *http.MaxBytesError
+	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
 	switch {
 	case errors.Is(err, io.EOF):
 		return io.EOF
-	case errors.As(err, &tooLarge):
+	case tooLarge:
 		return grpcerr.ToStatus(errs.ErrRequestTooLarge)
 	}
 	if _, ok := status.FromError(err); ok {

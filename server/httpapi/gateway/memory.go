@@ -13,11 +13,6 @@ import (
 	"github.com/coordd/coordd/internal/base/undecoded"
 )
 
-// Hold frees the buffers of a response.
-//
-// Deprecated: A Gateway takes the buffers of large responses from its connection by itself.
-func Hold(_ context.Context, data mem.BufferSlice) { data.Free() }
-
 // inbox receives the responses of one call in their encoded form.
 type inbox struct{ last *wire }
 
