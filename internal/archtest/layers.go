@@ -29,6 +29,7 @@ var layers = []layer{
 	{"internal/base/memnet", 0, "a network in memory, for embedded members and tests"},
 	{"internal/base/protocol", 0, "names, limits and formats on which clients, proxies and members agree"},
 	{"internal/base/undecoded", 0, "passes responses within a process without decoding them"},
+	{"internal/base/h2frame", 0, "follows the frames of HTTP/2, and has those that we add to gRPC's"},
 	{"internal/base/hangup", 0, "whether the client has ended a call or a connection"},
 	{"internal/base/slowness", 0, "when one member is slower than another"},
 	{"internal/base/nettimeout", 0, "look-ups, dials and time limits that tell slow from dead"},
@@ -148,6 +149,12 @@ var alsoAllowed = []edge{
 		to:    []string{"internal/forming/lineage"},
 		exact: true,
 		why:   "doctor compares only positions of one cluster, by the same rule as a rebuild",
+	},
+	{
+		from:  []string{"internal/base/hangup"},
+		to:    []string{"internal/base/h2frame"},
+		exact: true,
+		why:   "after a GOAWAY frame, the end of a connection is no proof",
 	},
 	{
 		from:  []string{"pkg/transport", "internal/base/hangup", "internal/disk/diskfull"},

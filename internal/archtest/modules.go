@@ -23,7 +23,6 @@ var embedModules = map[string]string{
 	"go.uber.org/zap":                           "the text log",
 	"go.yaml.in/yaml/v2":                        "repeated keys in the configuration file; sigs.k8s.io/yaml needs the module, too",
 	"golang.org/x/crypto":                       "hashes of passwords",
-	"golang.org/x/net":                          "headers of HTTP/2, for the hint in status 415; gRPC links its package hpack anyway",
 	"golang.org/x/sync":                         "groups of goroutines, and semaphores",
 	"golang.org/x/sys":                          "system calls for files and sockets",
 	"golang.org/x/text":                         "files in UTF-16; gRPC needs the module, too",

@@ -119,7 +119,6 @@ type trackedConn struct {
 	// ends lies below pingConn, so that it sees all frames.
 	ends   *hangup.Conn
 	long   budget.Sender
-	hint   http1Hint       // used by Write only
 	shared *connshare.Conn // may be nil
 	fate   atomic.Int32    // 0 at first, then withLocks or dismissed
 }
@@ -138,15 +137,7 @@ func (c *trackedConn) RemoteAddr() net.Addr { return trackedAddr{c.Conn.RemoteAd
 const longWrite = 16 << 10
 
 // Write implements net.Conn. gRPC calls it in one goroutine.
-func (c *trackedConn) Write(p []byte) (int, error) {
-	if n, err := c.write(c.hint.rewrite(p)); err != nil {
-		return min(n, len(p)), err
-	}
-	return len(p), nil
-}
-
-// write writes frames that gRPC has made.
-func (c *trackedConn) write(p []byte) (n int, err error) {
+func (c *trackedConn) Write(p []byte) (n int, err error) {
 	if len(p) < longWrite {
 		return c.pingConn.Write(p)
 	}

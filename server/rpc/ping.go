@@ -1,12 +1,12 @@
 package rpc
 
 import (
-	"encoding/binary"
 	"net"
 	"sync"
 	"sync/atomic"
 
 	"github.com/coordd/coordd/internal/base/connshare"
+	"github.com/coordd/coordd/internal/base/h2frame"
 	"github.com/coordd/coordd/internal/base/hangup"
 )
 
@@ -23,12 +23,12 @@ type pingConn struct {
 	net.Conn
 	share    *connshare.Conn // may be nil
 	stream   atomic.Uint32   // the highest id of a stream that Read has passed to gRPC
-	received frames          // used by Read only
+	received h2frame.Scanner // used by Read only
 	due      atomic.Bool     // a ping must be written after the current frame
 	away     atomic.Bool     // goAway was called
 
 	writing sync.Mutex // guards the fields up to left; held while something is written
-	sent    frames
+	sent    h2frame.Scanner
 	greeted bool // gRPC has begun to write its SETTINGS, which must be the first frame
 	left    bool // the GOAWAY frame is written
 
@@ -44,25 +44,11 @@ func newPingConn(c net.Conn) *pingConn {
 	p := &pingConn{
 		Conn:     c,
 		share:    connshare.Of(c),
-		received: frames{payload: len(clientPreface)},
+		received: h2frame.ForClient(),
 	}
 	p.share.SetFarewell(p)
 	return p
 }
-
-const (
-	// clientPreface is what a client sends before its first frame.
-	clientPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-	pingData      = "coordd\x00\x00"
-	// pingFrame is a PING frame: the length of the payload, type 6, no flags, stream 0, and the
-	// payload.
-	pingFrame = "\x00\x00\x08\x06\x00\x00\x00\x00\x00" + pingData
-	// goAwayHeader begins a GOAWAY frame, type 7. The id of the last stream that may be served follows, and an error
-	// code.
-	goAwayHeader = "\x00\x00\x08\x07\x00\x00\x00\x00\x00"
-	// goAwayFrame is a GOAWAY frame with the highest stream id and no error. So open calls continue.
-	goAwayFrame = goAwayHeader + "\x7f\xff\xff\xff\x00\x00\x00\x00"
-)
 
 // ping pings the client. The returned channel is closed when the client has received everything that
 // was written before the call, and has responded.
@@ -99,23 +85,24 @@ func (c *pingConn) startPing() {
 // writePing writes a ping that is due, unless gRPC has written a part of a frame. It ignores
 // errors, because gRPC finds them too. The caller holds c.writing.
 func (c *pingConn) writePing() {
-	if c.sent.complete() && c.due.Swap(false) {
-		_, _ = c.Conn.Write([]byte(pingFrame))
+	if c.sent.Between() && c.due.Swap(false) {
+		_, _ = c.Conn.Write([]byte(h2frame.Ping))
 	}
 }
 
 // goAway tells the client with the next write to use another connection for new calls.
 func (c *pingConn) goAway() { c.away.Store(true) }
 
-// writeGoAway writes the frame of goAway if it is due and may follow. The caller holds c.writing.
+// writeGoAway writes the frame of goAway if it is due and may follow. It names the highest stream id, so open calls
+// continue. The caller holds c.writing.
 func (c *pingConn) writeGoAway() {
-	if c.away.Load() && !c.left && c.greeted && c.sent.complete() {
+	if c.away.Load() && !c.left && c.greeted && c.sent.Between() {
 		c.left = true
 		write := c.Conn.Write
 		if ends, ok := c.Conn.(*hangup.Conn); ok {
 			write = ends.WriteHarmless
 		}
-		_, _ = write([]byte(goAwayFrame)) // as in writePing
+		_, _ = write(h2frame.GoAway(h2frame.MaxStream)) // as in writePing
 	}
 }
 
@@ -132,10 +119,9 @@ func (c *pingConn) Ask() {
 func (c *pingConn) Last() {
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	if c.greeted && c.sent.complete() {
+	if c.greeted && c.sent.Between() {
 		c.left = true
-		frame := binary.BigEndian.AppendUint32([]byte(goAwayHeader), c.stream.Load())
-		_, _ = c.Conn.Write(append(frame, 0, 0, 0, 0)) // as in writePing
+		_, _ = c.Conn.Write(h2frame.GoAway(c.stream.Load())) // as in writePing
 	}
 }
 
@@ -144,7 +130,7 @@ func (c *pingConn) Write(p []byte) (int, error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	n, err := c.Conn.Write(p)
-	c.sent.add(p[:n])
+	c.sent.Add(p[:n])
 	c.greeted = c.greeted || n > 0
 	c.writePing()
 	c.writeGoAway()
@@ -154,14 +140,14 @@ func (c *pingConn) Write(p []byte) (int, error) {
 // Read implements net.Conn. Only one goroutine may call it at a time.
 func (c *pingConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if c.received.add(p[:n]) {
+	if c.received.Add(p[:n]) {
 		c.answered()
 	}
-	if c.received.stream != c.stream.Load() {
+	if last := c.received.LastStream(); last != c.stream.Load() {
 		if c.share.Leaving() { // gRPC may need some time to begin the call
 			c.share.Touch()
 		}
-		c.stream.Store(c.received.stream)
+		c.stream.Store(last)
 	}
 	return n, err
 }
@@ -180,54 +166,3 @@ func (c *pingConn) answered() {
 		c.startPing()
 	}
 }
-
-// Types and flags of HTTP/2 frames.
-const (
-	typeHeaders, typePing, typeContinuation = 1, 6, 9
-	flagAck, flagEndHeaders                 = 1, 4
-)
-
-// frames finds the ends of HTTP/2 frames in a stream of bytes.
-type frames struct {
-	header  [9]byte // the header of the current frame
-	have    int     // length of the part of the next header that was added
-	payload int     // length of the missing part of the payload
-	data    [len(pingData)]byte
-	block   bool   // a header block is incomplete, which only a CONTINUATION frame may follow
-	stream  uint32 // the highest stream id of a header block
-}
-
-// add adds the next bytes of the stream. It reports whether they complete a response to a ping of a
-// pingConn.
-func (f *frames) add(p []byte) (response bool) {
-	for len(p) > 0 {
-		if f.payload > 0 {
-			n := min(f.payload, len(p))
-			if f.header[3] == typePing && f.payload <= len(f.data) {
-				copy(f.data[len(f.data)-f.payload:], p[:n])
-			}
-			f.payload -= n
-			p = p[n:]
-			if f.payload == 0 && f.header[3] == typePing && f.header[4]&flagAck != 0 && string(f.data[:]) == pingData {
-				response = true
-			}
-			continue
-		}
-		n := copy(f.header[f.have:], p)
-		f.have += n
-		p = p[n:]
-		if f.have < len(f.header) {
-			break
-		}
-		f.have = 0
-		f.payload = int(f.header[0])<<16 | int(f.header[1])<<8 | int(f.header[2])
-		if kind := f.header[3]; kind == typeHeaders || kind == typeContinuation {
-			f.block = f.header[4]&flagEndHeaders == 0
-			f.stream = max(f.stream, binary.BigEndian.Uint32(f.header[5:])&^(1<<31))
-		}
-	}
-	return response
-}
-
-// complete reports whether any other frame may follow.
-func (f *frames) complete() bool { return f.have == 0 && f.payload == 0 && !f.block }

@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/net/http2"
 	"pgregory.net/rapid"
+
+	"github.com/coordd/coordd/internal/base/h2frame"
 )
 
 // wire is a connection to a client that is part of the test.
@@ -34,7 +36,7 @@ func testPingsBetweenFrames(t *rapid.T) {
 	w := &wire{}
 	c := newPingConn(w)
 	client := http2.NewFramer(&w.in, nil)
-	w.in.WriteString(clientPreface)
+	w.in.WriteString(http2.ClientPreface)
 	type call struct {
 		written  int // length of everything that was written before the call
 		response <-chan struct{}
@@ -43,14 +45,14 @@ func testPingsBetweenFrames(t *rapid.T) {
 	seen := 0 // length of what the client has read
 	respond := func() (pinged bool) {
 		text := w.out.String()
-		i := strings.Index(text[seen:], pingFrame)
+		i := strings.Index(text[seen:], h2frame.Ping)
 		if i < 0 {
 			return false
 		}
-		seen += i + len(pingFrame)
+		seen += i + len(h2frame.Ping)
 		_ = client.WriteData(1, false, make([]byte, rapid.IntRange(0, 20).Draw(t, "data before the response")))
 		_ = client.WritePing(true, [8]byte([]byte("another ")))
-		_ = client.WritePing(true, [8]byte([]byte(pingData)))
+		_ = client.WritePing(true, [8]byte([]byte(h2frame.Ping[9:])))
 		p := make([]byte, rapid.IntRange(1, 100).Draw(t, "read"))
 		for w.in.Len() > 0 {
 			_, _ = c.Read(p)
@@ -69,7 +71,7 @@ func testPingsBetweenFrames(t *rapid.T) {
 			_, _ = c.Write(stream.Next(rapid.SampledFrom([]int{1, 8, 9, 10, 50000}).Draw(t, "write")))
 		}
 		for _, call := range calls {
-			if isClosed(call.response) && call.written > seen-len(pingFrame) {
+			if isClosed(call.response) && call.written > seen-len(h2frame.Ping) {
 				t.Fatal("a response to an earlier ping counts")
 			}
 		}
@@ -81,7 +83,7 @@ func testPingsBetweenFrames(t *rapid.T) {
 			t.Fatal("a ping without a result, although the client responds")
 		}
 	}
-	if rest := strings.ReplaceAll(w.out.String(), pingFrame, ""); rest != string(sent) {
+	if rest := strings.ReplaceAll(w.out.String(), h2frame.Ping, ""); rest != string(sent) {
 		t.Fatal("the frames of gRPC have changed")
 	}
 	r := http2.NewFramer(nil, &w.out)
@@ -134,7 +136,7 @@ func TestPingWithoutReader(t *testing.T) {
 	before := runtime.NumGoroutine()
 	for range 100 {
 		response := c.ping()
-		go func() { _, _ = client.Write([]byte(strings.Replace(pingFrame, "\x06\x00", "\x06\x01", 1))) }()
+		go func() { _, _ = client.Write([]byte(strings.Replace(h2frame.Ping, "\x06\x00", "\x06\x01", 1))) }()
 		for p := make([]byte, 100); !isClosed(response); {
 			if _, err := c.Read(p); err != nil {
 				t.Fatal(err)
@@ -145,23 +147,4 @@ func TestPingWithoutReader(t *testing.T) {
 		t.Errorf("%d goroutines wait to write pings", got)
 	}
 	_ = server.Close()
-}
-
-// A client may send anything.
-func FuzzFrames(f *testing.F) {
-	f.Add([]byte(pingFrame), uint8(3))
-	f.Add([]byte("\x00\x00\x00\x06\x01\x00\x00\x00\x00\x00\x00\x10\x06\x01\x00\x00\x00\x000123456789abcdef"), uint8(1))
-	f.Fuzz(func(t *testing.T, stream []byte, part uint8) {
-		var whole, parts frames
-		want := whole.add(stream)
-		got := false
-		for len(stream) > 0 {
-			n := min(len(stream), int(part)+1)
-			got = parts.add(stream[:n]) || got
-			stream = stream[n:]
-		}
-		if got != want || parts.complete() != whole.complete() {
-			t.Errorf("%v and %v, or %+v and %+v", got, want, parts, whole)
-		}
-	})
 }

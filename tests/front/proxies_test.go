@@ -139,7 +139,7 @@ func TestHAProxyInModeHTTP(t *testing.T) {
 }
 
 // A load balancer that uses HTTP/2 for everything sends such requests, and several over one connection.
-func TestHTTPOverHTTP2IsToldToUseHTTP1(t *testing.T) {
+func TestHTTPOverHTTP2IsRefused(t *testing.T) {
 	t.Parallel()
 	url := cluster.New(t, 1).Members[0].ClientURL
 	transport := &http.Transport{Protocols: new(http.Protocols)}
@@ -149,7 +149,7 @@ func TestHTTPOverHTTP2IsToldToUseHTTP1(t *testing.T) {
 		request := must.Get(http.NewRequestWithContext(limited(t), http.MethodGet, url+path, nil))(t)
 		response := must.Get(transport.RoundTrip(request))(t)
 		must.OK(t, response.Body.Close())
-		if response.StatusCode != http.StatusUnsupportedMediaType || !strings.Contains(response.Header.Get("Coordd-Hint"), "use HTTP/1.1") {
+		if response.StatusCode != http.StatusUnsupportedMediaType {
 			t.Errorf("%s: got %s with the headers %v", path, response.Status, response.Header)
 		}
 	}

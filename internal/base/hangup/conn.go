@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/coordd/coordd/internal/base/h2frame"
 	"github.com/coordd/coordd/internal/base/syserr"
 )
 
@@ -21,11 +22,8 @@ type Conn struct {
 	first    atomic.Int32 // who was first seen to end the connection; 0 while it is open
 	doubtful atomic.Bool  // no end of the connection is proof
 
-	writing sync.Mutex // held during a write; guards the fields below
-	// header collects the header of the frame that is being written.
-	header  [9]byte
-	have    int // length of the written part of header
-	payload int // length of the rest of that frame
+	writing sync.Mutex // held during a write; guards sent
+	sent    h2frame.Scanner
 }
 
 // The values of Conn.first.
@@ -64,7 +62,8 @@ func (c *Conn) Read(p []byte) (int, error) {
 func (c *Conn) Write(p []byte) (int, error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	if c.beginsGoAway(p) {
+	c.sent.Add(p)
+	if c.sent.SawGoAway() {
 		c.doubtful.Store(true)
 	}
 	return c.write(p)
@@ -110,23 +109,4 @@ func (c *Conn) Close() error {
 func closedByPeer(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 		syserr.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
-}
-
-// typeGoAway is the type of the frame GOAWAY (RFC 9113, section 6.8).
-const typeGoAway = 7
-
-// beginsGoAway reports whether the next written bytes complete the header of a GOAWAY frame.
-func (c *Conn) beginsGoAway(p []byte) (found bool) {
-	for {
-		skip := min(c.payload, len(p))
-		c.payload -= skip
-		p = p[skip:]
-		n := copy(c.header[c.have:], p)
-		if c.have, p = c.have+n, p[n:]; c.have < len(c.header) {
-			return found
-		}
-		c.have = 0
-		c.payload = int(c.header[0])<<16 | int(c.header[1])<<8 | int(c.header[2])
-		found = found || c.header[3] == typeGoAway
-	}
 }
