@@ -37,8 +37,9 @@ type New struct {
 	Successor bool
 	// Clock is the clock by which a successor raises its revision. The default is that of the data.
 	Clock apply.Clock
-	// Lowering describes what Clock does to the format level.
-	Lowering Lowering
+	// ClockSetsLevel gives the data the lowest format level that has Clock. That suits etcd's data, and a stored seed
+	// may demand it. Other data would lose their quotas, the isolation of leases, and their credentials.
+	ClockSetsLevel bool
 	// Seed, if it is set, names the data of Fill and the three fields above. [Dir.Restore] then ignores the ids, and
 	// creates no WAL. At its start, the member founds a cluster with those in its --join that have the same Seed.
 	Seed string
@@ -83,6 +84,18 @@ func ParseFounder(name, cluster, token string, peerURLs []string) (New, error) {
 		return Founder(m.ID, members), nil
 	}
 	return New{}, fmt.Errorf("--initial-cluster %q does not name this member %q; add it, or correct --name", cluster, name)
+}
+
+// setClock selects the clock in the first data of the member.
+func (n New) setClock(data *apply.Machine) error {
+	switch {
+	case n.Clock == "":
+	case n.ClockSetsLevel:
+		return data.SetClock(n.Clock)
+	case n.Successor: // no other cluster uses its clock
+		return data.SetClockKeepingLevel(n.Clock)
+	}
+	return nil
 }
 
 // Options are the options for the files that Create opens.
@@ -149,7 +162,7 @@ func (d Dir) createData(n New, o apply.Options) error {
 			Name:      n.Seed,
 			Successor: n.Successor,
 			Clock:     string(n.Clock),
-			KeepLevel: n.Lowering.KeepLevel,
+			KeepLevel: n.Clock != "" && !n.ClockSetsLevel,
 		}
 		if err := errors.Join(data.Close(), statefile.Write(d.fs(), filepath.Join(d.Member(), layout.Seed), seed)); err != nil {
 			return err

@@ -95,8 +95,6 @@ type Recovery struct {
 	Force bool
 	// Clock is the clock by which the revision is raised. The default is that of the data.
 	Clock apply.Clock
-	// Lowering describes what Clock does to the format level.
-	Lowering datadir.Lowering
 	// SecretFile, if it is set, has the secret with which Run asks the members that still run.
 	SecretFile string
 }
@@ -105,7 +103,7 @@ type Recovery struct {
 // member is complete, or if Run refuses, nothing has changed.
 //
 // The exception is a full disk. Run then deletes the held WAL segments in To, as a running member would, and tries once
-// more, so it may call the functions of Lowering twice. Otherwise it deletes them when the new member is complete.
+// more. Otherwise it deletes them when the new member is complete.
 func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err error) {
 	r, self, err = c.attempt(ctx)
 	if diskfull.Is(err) && makeRoom(c.To) {
@@ -193,7 +191,6 @@ func (c *Recovery) attempt(ctx context.Context) (r Report, self member.Member, e
 			n.Fill = data.move
 			n.Successor = true
 			n.Clock = c.Clock
-			n.Lowering = c.Lowering
 			// Windows does not rename a directory with open files.
 			for _, m := range members {
 				err = errors.Join(err, m.file.Close())

@@ -37,8 +37,6 @@ type Restoring struct {
 	KeepRevisions bool
 	// Clock is the clock by which the revision is raised otherwise. The default is that of the snapshot.
 	Clock apply.Clock
-	// Lowering describes what Clock does to the format level.
-	Lowering datadir.Lowering
 
 	// Force, if it is set, accepts a damaged file that can still be read, and is called with the damage. The
 	// new cluster takes the data for correct. Without Force, the error of Restore wraps [ErrDamaged].
@@ -78,7 +76,8 @@ func RestoreContext(ctx context.Context, r Restoring) (_ datadir.New, err error)
 //
 // The ids differ from those of the old cluster, even if the URLs and the token are the same. So members of
 // one cluster that still run do not take part in the other. Founders also get different ids unless they
-// agree about the data, the revisions, the format level and AsCopy.
+// agree about the data, the revisions and AsCopy. The words in the seed and the token decide stored ids, so they never
+// change.
 func (r Restoring) Founder(data string) (datadir.New, error) {
 	if r.AsCopy {
 		data += " with --as-copy"
@@ -89,23 +88,21 @@ func (r Restoring) Founder(data string) (datadir.New, error) {
 			seed += " with --keep-revisions"
 		}
 		if r.Clock != "" {
-			seed += fmt.Sprintf(" with --revision-clock %s --keep-format-level=%t", r.Clock, r.Lowering.KeepLevel)
+			seed += fmt.Sprintf(" with --revision-clock %s --keep-format-level=true", r.Clock)
 		}
 		return datadir.New{
 			Seed:      seed,
 			Successor: !r.KeepRevisions,
 			Clock:     r.Clock,
-			Lowering:  r.Lowering,
 		}, nil
 	}
 	token := fmt.Sprintf("%s/%s/%t%s", r.Token, data, r.KeepRevisions, r.Clock)
-	if r.Clock != "" && r.Lowering.KeepLevel {
+	if r.Clock != "" {
 		token += "/level"
 	}
 	n, err := datadir.ParseFounder(r.Name, r.Cluster, token, r.PeerURLs)
 	n.Successor = !r.KeepRevisions
 	n.Clock = r.Clock
-	n.Lowering = r.Lowering
 	return n, err
 }
 

@@ -80,7 +80,6 @@ func TestCredentialsAreRenewedAndRevoked(t *testing.T) {
 	o.want("! coordd status --credentials old", "probably revoked[^\n]*\n$")
 	o.want("coordd user delete shop && coordd credentials shop --prefix /shop/ --out new && ! coordd get k --credentials shop", "was deleted")
 	o.want("coordd snapshot restore s.db --data-dir a", "valid again.*shop")
-	o.want("coordd snapshot restore s.db --data-dir b --revision-clock long", "revoked the credentials of shop")
 	o.want("coordd auth disable && coordd credentials shop --out shop", "authentication is off")
 	m := o.store.Members[0]
 	m.Stop()

@@ -151,12 +151,12 @@ func TestRevisionsOfRestores(t *testing.T) {
 	m.Use(cluster.Program(t), "--force-new-cluster")
 	m.Restart(t)
 	next(m, true)
-	next(created(t, "snapshot", "restore", held, "--revision-clock=short"), true)
+	next(created(t, "snapshot", "restore", held, "--revision-digits=14"), true)
 	long := save(t, next(created(t, "snapshot", "restore", held), false))
-	next(created(t, "snapshot", "restore", first, "--revision-clock=long"), false)
+	next(created(t, "snapshot", "restore", first, "--revision-digits=16"), false)
 	next(created(t, "snapshot", "restore", long), false)
 	next(created(t, "snapshot", "restore", long), false)
-	refused(t, []string{"cannot fall"}, "snapshot", "restore", long, "--revision-clock=short", "--data-dir", t.TempDir())
+	refused(t, []string{"cannot fall"}, "snapshot", "restore", long, "--revision-digits=14", "--data-dir", t.TempDir())
 	for _, c := range [][2]string{{held, "--revision-digits 14"}, {held, "--revision-digits 16"}, {first, "--revision-digits 16"}} {
 		if r := cluster.Run(t, limit, "snapshot", "restore", c[0], "--data-dir", t.TempDir()); !strings.Contains(r.Stderr, c[1]) {
 			t.Errorf("no note about %s in %+v", c[1], r)

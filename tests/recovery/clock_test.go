@@ -49,31 +49,14 @@ func TestClockAndQuotas(t *testing.T) {
 		with := func(flags ...string) []string { return slices.Concat(command, flags) }
 		for _, clock := range []string{"short", "long"} {
 			t.Run(name+"/"+clock, func(t *testing.T) {
-				c, notes := startWithClock(t, with("--revision-clock", clock), clock)
-				if quotas := must.Get(c.Native(t).Quotas(t.Context()))(t); len(quotas) > 0 || !strings.Contains(notes, "removed 2 quotas") {
-					t.Fatalf("the quotas are %v, after the notes %q", quotas, notes)
-				}
-				_, advice, _ := strings.Cut(notes, ":\n")
-				const prelude = `url=$1; coordd() { COORDD_ENDPOINTS=$url "$0" "$@"; }; `
-				if r := cluster.RunCommand(t, limit, "sh", "-ec", prelude+advice, cluster.Program(t), c.Members[0].ClientURL); r.Code != 0 {
-					t.Fatalf("%s: %+v", advice, r)
-				}
-				wantQuotas(t, c.Native(t))
-
-				c, notes = startWithClock(t, with("--revision-clock", clock, "--keep-format-level"), clock)
-				if notes != "" {
-					t.Errorf("notes in spite of --keep-format-level: %s", notes)
-				}
-				wantQuotas(t, c.Native(t))
-
 				digits := map[string]string{"short": "14", "long": "16"}[clock]
-				if c, notes = startWithClock(t, with("--revision-digits", digits), clock); notes != "" {
+				c, notes := startWithClock(t, with("--revision-digits", digits), clock)
+				if notes != "" {
 					t.Errorf("notes in spite of --revision-digits: %s", notes)
 				}
 				wantQuotas(t, c.Native(t))
 			})
 		}
-		refused(t, []string{"no effect without --revision-clock"}, with("--keep-format-level", "--data-dir", t.TempDir())...)
 	}
 }
 

@@ -32,7 +32,7 @@ func TestUndoRestore(t *testing.T) {
 	for i, m := range c.Members {
 		old = append(old, filepath.Join(t.TempDir(), m.Name))
 		must.Get(0, os.Rename(m.Dir, old[i]))(t)
-		run(t, "snapshot", "restore", backup, "--revision-clock=long", "--data-dir", m.Dir, "--name", m.Name,
+		run(t, "snapshot", "restore", backup, "--revision-digits=16", "--data-dir", m.Dir, "--name", m.Name,
 			"--initial-advertise-peer-urls", m.PeerURL, "--initial-cluster", strings.Join(founders, ","))
 	}
 	undo := func(from ...string) []string {
@@ -63,7 +63,7 @@ func TestUndoRestore(t *testing.T) {
 	refused(t, []string{"same cluster"}, undo(c.Members[1].Dir, c.Members[2].Dir)...)
 	refused(t, []string{"are swapped"}, "recover", "--data-dir", filepath.Join(t.TempDir(), "new"), "--instead-of", old[0], "--from", c.Members[1].Dir+","+c.Members[2].Dir)
 	refused(t, []string{"has the restored member"}, undo(first.Dir)...)
-	refused(t, []string{"revisions cannot fall"}, append(undo(old...), "--revision-clock=short")...)
+	refused(t, []string{"revisions cannot fall"}, append(undo(old...), "--revision-digits=14")...)
 	t.Log(run(t, undo(old[0], old[1])...))
 	first.Restart(t)
 	one := connect(t, first.ClientURL)

@@ -69,7 +69,7 @@ func TestSnapshotForEtcdPrintsTheWayBack(t *testing.T) {
 	})
 }
 
-func TestRestoreForOldReleaseWarnsOfLockout(t *testing.T) {
+func TestSnapshotForEtcdWarnsOfLockout(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.found("m1")
 		l.want("user add root --no-password", 0)
@@ -77,18 +77,13 @@ func TestRestoreForOldReleaseWarnsOfLockout(t *testing.T) {
 		l.want("role add coordd:backup", 0)
 		l.want("user grant-role admin coordd:backup", 0)
 		l.want("auth enable", 0)
-		restore := func(release string) string {
-			dir := l.t.TempDir()
-			l.want("snapshot save --user admin:pw "+dir+"/s.db", 0)
-			return "snapshot restore " + dir + "/s.db --data-dir " + dir + "/data --for-release " + release
-		}
+		save := func() string { return "snapshot save --user admin:pw --for-etcd 3.6 " + l.t.TempDir() + "/s.db" }
 		const warning = "no user with the role root has a password"
-		l.want(restore("0.4"), 0, warning)
-		l.lacks(restore("0.5"), warning)
+		l.want(save(), 0, warning)
 		if _, err := l.nodes["m1"].Client().Users().GrantRole(l.t.Context(), "admin", root); err != nil {
 			l.t.Fatal(err)
 		}
-		l.lacks(restore("0.4"), warning)
+		l.lacks(save(), warning)
 	})
 }
 

@@ -68,14 +68,6 @@ func TestTenantAddRefusesMistakes(t *testing.T) {
 	}
 }
 
-func TestRestoreNamesTheLostIsolation(t *testing.T) {
-	tl := newNamingTool(t)
-	path := filepath.Join(tl.dir, "tenants.db")
-	tl.expect("tenant add a:pw --keys 1 --leases 7", 0)
-	tl.expect("snapshot save "+path, 0)
-	tl.match(0, `level 5:\n  coordd lease isolate --leases 7 .*a\n`, "snapshot", "restore", path, "--data-dir", path+".data", "--revision-clock", "short")
-}
-
 func TestTenantTakesNoPrefixOfAnotherRole(t *testing.T) {
 	tl := newNamingTool(t)
 	for _, line := range []string{

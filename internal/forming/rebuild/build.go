@@ -59,7 +59,6 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	n.Fill = func(to string) error { return os.Rename(path, to) }
 	n.Successor = !ended.Final
 	n.Clock = r.Clock
-	n.Lowering.KeepLevel = true
 	if err := r.planCopy(state, staged); err != nil {
 		return err
 	}

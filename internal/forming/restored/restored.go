@@ -26,7 +26,8 @@ import (
 // SeedPrefix begins the name of each [Seed], and no position in an archive.
 const SeedPrefix = "the restored state "
 
-// Seed describes restored data. The fields after Name are those of datadir.New.
+// Seed describes restored data. The fields after Name are those of datadir.New, whose ClockSetsLevel is the opposite of
+// KeepLevel.
 type Seed struct {
 	Name      string `json:"name"` // identifies the data and the other fields
 	Successor bool   `json:"successor"`

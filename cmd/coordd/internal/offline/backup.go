@@ -227,7 +227,7 @@ func restoreSource(cmd *cobra.Command, args []string, settings *memberSettings, 
 func checkDestination(cmd *cobra.Command, file, identity string) error {
 	given := cmd.Flags().Changed
 	ofMember := []string{"data-dir", "wal-dir", "name", "initial-cluster", "initial-advertise-peer-urls",
-		"as-copy", "keep-revisions", "revision-digits", "for-release", "revision-clock", "keep-format-level"}
+		"as-copy", "keep-revisions", "revision-digits"}
 	switch i := slices.IndexFunc(ofMember, given); {
 	case file == "" && (given("to-snapshot") || given("for-etcd")):
 		return exit.Errorf(exit.Arguments, "name the file of the snapshot with --to-snapshot")

@@ -64,8 +64,7 @@ func newBackupChoose(s *Settings) *cobra.Command {
 			"    both sides of a split brain, and archived writes that these data lack.\n\n" +
 			"The last kind never replaces writes to another cluster, because you may not know of them. So you must choose\n" +
 			"if the old cluster was already restored, recovered or started empty, and clients may have written to the result.\n" +
-			"The archive cannot rule that out for a cluster from etcd's keys, from --force-new-cluster or from release 0.6.\n" +
-			"A recovery that release 0.6 runs, or whose member it runs before the first upload, counts as a restore.",
+			"The archive cannot rule that out for a cluster from etcd's keys, from --force-new-cluster or from release 0.6.",
 		Example: "  coordd backup choose s3://backups/prod --position 5f0c93d1a27be644-4711-9b1c03e7",
 		Args:    cliargs.Arguments(1, 1, archiveArgument),
 	}

@@ -336,10 +336,8 @@ func checkRevisionFlags(cmd *cobra.Command, bump uint64, mark, keep bool) error 
 	if bump > maxBump || bump > 0 && keep {
 		return exit.Errorf(exit.Arguments, "--bump-revision %d: omit it, since the revision is raised above all earlier ones without --keep-revisions", bump)
 	}
-	for _, name := range []string{"revision-clock", "revision-digits", "for-release"} {
-		if keep && cmd.Flags().Changed(name) {
-			return exit.Errorf(exit.Arguments, "--%s has no effect with --keep-revisions; omit one of them", name)
-		}
+	if keep && cmd.Flags().Changed("revision-digits") {
+		return exit.Errorf(exit.Arguments, "--revision-digits has no effect with --keep-revisions; omit one of them")
 	}
 	if mark != (bump > 0) {
 		return exit.Errorf(exit.Arguments, "--mark-compacted and --bump-revision must be set together; omit both, since this is the default")

@@ -53,8 +53,7 @@ func awaitChoice(ctx context.Context, dir datadir.Dir, earlier *splitbrain.Choic
 			c.adopt(last)
 		case now != successor:
 			c.State = choiceDeclined
-			c.Reason = "the member has no archive or runs an earlier release, or the other " +
-				"cluster was not restored from this one"
+			c.Reason = "the member has no archive, or the other cluster was not restored from this one"
 		}
 	}
 	return c

@@ -74,7 +74,7 @@ func NewImport(s *Settings) *cobra.Command {
 		if len(dirs) == 0 {
 			return exit.Errorf(exit.Arguments, "name the data directory of a stopped member of etcd with --from")
 		}
-		if err := clock.resolve(cmd, false); err != nil {
+		if err := clock.resolve(cmd); err != nil {
 			return err
 		}
 		if to.urls, err = ownurls.Respell(cmd.Context(), net.DefaultResolver, to.name, to.cluster, to.urls); err != nil {
@@ -86,8 +86,9 @@ func NewImport(s *Settings) *cobra.Command {
 		}
 		dir := to.dataDir()
 		report, err := recovery.Import(cmd.Context(), dirs, dir, func(data string) (datadir.New, error) {
-			founder, err = to.founder(data + clock.String())
+			founder, err = to.founder(data + string(clock.Clock))
 			founder.Clock = clock.Clock
+			founder.ClockSetsLevel = true
 			return founder, err
 		})
 		if err != nil {
@@ -137,7 +138,7 @@ func NewRecover(s *Settings) *cobra.Command {
 	from.register(f, "further stopped members, or copies of them")
 	f.StringSliceVar(&r.PeerURLs, "initial-advertise-peer-urls", nil, "URLs of the member for other members (default those that it had)")
 	f.StringVar(&r.InsteadOf.Root, "instead-of", "", "data directory of a stopped member of a cluster that was restored by mistake; may be that of --data-dir")
-	clock.registerWithLevel(f)
+	clock.register(f)
 	f.StringVar(&r.SecretFile, "secret-file", "", "file with the secret of the cluster, to ask the members that still run")
 	f.BoolVar(&r.Force, "force", false, "create a new cluster even if the old one can have a quorum again, or if the data are damaged")
 	c.RunE = func(cmd *cobra.Command, _ []string) (err error) {
@@ -147,11 +148,10 @@ func NewRecover(s *Settings) *cobra.Command {
 		if r.From, err = from.parse(cmd); err != nil {
 			return err
 		}
-		if err := clock.resolve(cmd, false); err != nil {
+		if err := clock.resolve(cmd); err != nil {
 			return err
 		}
 		r.Clock = clock.Clock
-		r.Lowering = clock.lowering()
 		report, self, err := r.Run(cmd.Context())
 		if locked, ok := errors.AsType[lockedDir](err); ok { // Its advice, another directory, is for a member's start.
 			return fmt.Errorf("data directory %s is in use: stop the member that runs there, and repeat the command",
@@ -160,7 +160,6 @@ func NewRecover(s *Settings) *cobra.Command {
 			return err
 		}
 		giveToOwner(cmd, r.To)
-		clock.noteRemoved(cmd)
 		warnOfRevocations(cmd, r.To)
 		warnOfSessions(cmd, r.To)
 		warnOfClockInData(cmd, r.To)

@@ -48,7 +48,7 @@ func (o *restoreFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&o.token, "initial-cluster-token", "etcd-cluster", "distinguishes clusters with equal URLs; equal for all members")
 	f.BoolVar(&o.keep, "keep-revisions", false, "start at the revision of the snapshot, with its history; for copies that no client of the old cluster uses")
 	f.BoolVar(&o.asCopy, "as-copy", false, asCopyUsage)
-	o.clock.registerWithLevel(f)
+	o.clock.register(f)
 	f.Uint64Var(&o.bump, "bump-revision", 0, "accepted for scripts; the revision is always raised")
 	f.BoolVar(&o.mark, "mark-compacted", false, "accepted for scripts; earlier revisions are always compacted")
 	f.Uint64("initial-memory-map-size", 10<<30, "accepted for scripts, without effect")
@@ -118,7 +118,7 @@ func (o *restoreFlags) restoring(cmd *cobra.Command, c *embed.Config) (r snapsho
 	if err := checkRevisionFlags(cmd, o.bump, o.mark, o.keep); err != nil {
 		return snapshot.Restoring{}, err
 	}
-	if err := o.clock.resolve(cmd, r.Join); err != nil {
+	if err := o.clock.resolve(cmd); err != nil {
 		return snapshot.Restoring{}, err
 	}
 	urls, err = ownurls.Respell(cmd.Context(), net.DefaultResolver, o.name, cluster, urls)
@@ -132,7 +132,6 @@ func (o *restoreFlags) restoring(cmd *cobra.Command, c *embed.Config) (r snapsho
 		AsCopy:        o.asCopy,
 		KeepRevisions: o.keep,
 		Clock:         o.clock.Clock,
-		Lowering:      o.clock.lowering(),
 	}, err
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
-// This file has what the commands tell an operator who returns to etcd, or to an early release.
+// This file has what the commands tell an operator who returns to etcd.
 
 // unitNote is for each way back to etcd. A unit that still runs coordd looks like a healthy etcd to etcdctl.
 const unitNote = "Note: if etcd's unit or container runs coordd, put etcd's program back before you start it, or coordd takes\n" +

@@ -22,7 +22,7 @@ func seedData(d datadir.Dir) string { return filepath.Join(d.Snap(), layout.Seed
 func plant(d datadir.Dir, seed restored.Seed, n *datadir.New) error {
 	n.Successor = seed.Successor
 	n.Clock = apply.Clock(seed.Clock)
-	n.Lowering.KeepLevel = seed.KeepLevel
+	n.ClockSetsLevel = !seed.KeepLevel
 	n.Fill = func(path string) error {
 		from, err := os.Open(seedData(d))
 		if err != nil {
