@@ -53,22 +53,15 @@ type Mutex struct {
 	queue queue
 	// value is the value of the owner key, which states the mode of the lock.
 	value string
-
-	service *Semaphore // writes and deletes the owner key if the Mutex has options
 }
 
-// NewMutex returns the lock with a name for a session. The options are deprecated: with any of them,
-// the Mutex behaves like the result of [NewSemaphore].
-func NewMutex(s *Session, name string, opts ...MutexOption) *Mutex {
+// NewMutex returns the lock with a name for a session.
+func NewMutex(s *Session, name string) *Mutex {
 	q := newQueue(s, name)
-	m := &Mutex{
+	return &Mutex{
 		holder: holder{s: s, key: q.key},
 		queue:  q,
 	}
-	if len(opts) > 0 {
-		m.service = NewSemaphore(s, name, 1, opts...)
-	}
-	return m
 }
 
 // Lock waits until the session holds the lock. It returns ErrInUse, ErrSessionExpired as soon as
@@ -82,9 +75,6 @@ func (m *Mutex) Lock(ctx context.Context) error { return m.lock(ctx, false) }
 func (m *Mutex) TryLock(ctx context.Context) error { return m.lock(ctx, true) }
 
 func (m *Mutex) lock(ctx context.Context, try bool) error {
-	if m.service != nil {
-		return m.service.lock(ctx, &m.holder, try)
-	}
 	k, err := m.queue.acquire(ctx, m.value, try)
 	if err != nil {
 		return err
@@ -97,9 +87,6 @@ func (m *Mutex) lock(ctx context.Context, try bool) error {
 // other error, call Unlock again: it never releases the lock of a later holder, not even of the
 // same session.
 func (m *Mutex) Unlock(ctx context.Context) error {
-	if m.service != nil {
-		return orNotHeld(m.release(ctx, m.service.delete))
-	}
 	held, err := m.release(ctx, func(ctx context.Context, k *ownerKey) (bool, error) { return k.delete(ctx) })
 	return orNotHeld(held, err)
 }

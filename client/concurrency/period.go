@@ -123,15 +123,27 @@ func Every(ctx context.Context, c *client.Client, name string, period time.Durat
 // OncePer is like the function [OncePer], for a caller that has just acquired m, for example with
 // TryLock. It never releases the lock, not even after a timeout. It returns ErrNotHeld if the lock is not held.
 func (m *Mutex) OncePer(ctx context.Context, period time.Duration, f func(ctx context.Context) error) (ran bool, err error) {
+	return m.oncePer(ctx, period, f)
+}
+
+// OncePer is like [Mutex.OncePer], for a job that needs a lock delay. The limit of m must be 1.
+func (m *Semaphore) OncePer(ctx context.Context, period time.Duration, f func(ctx context.Context) error) (ran bool, err error) {
+	if m.request.Limit > 1 {
+		return false, fmt.Errorf("concurrency: the semaphore has the limit %d: a job needs the limit 1", m.request.Limit)
+	}
+	return m.oncePer(ctx, period, f)
+}
+
+func (h *holder) oncePer(ctx context.Context, period time.Duration, f func(ctx context.Context) error) (ran bool, err error) {
 	j, err := newJob(period, f)
 	if err != nil {
 		return false, err
 	}
-	k := m.current()
+	k := h.current()
 	if k == nil {
 		return false, ErrNotHeld
 	}
-	held, done := m.WhileHeld(ctx)
+	held, done := h.whileHeld(ctx, ErrNotHeld)
 	defer done()
 	t, err := j.offer(k.fenced(held), k)
 	if err != nil {

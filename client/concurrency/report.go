@@ -18,25 +18,24 @@ import (
 func WithReport(report func(error)) SessionOption {
 	return func(c *sessionConfig) {
 		if report != nil {
-			c.report = &reporter{report}
+			c.report = report
 		}
 	}
 }
 
-// reporter receives the problems of [WithReport]. It is nil if nobody would see them. A plain function would keep
-// sessionConfig from being comparable, which it is in earlier releases.
-type reporter struct{ f func(error) }
+// reporter receives the problems of [WithReport]. It is nil if nobody would see them.
+type reporter func(error)
 
-func logReporter(log *zap.Logger) *reporter {
+func logReporter(log *zap.Logger) reporter {
 	if !log.Core().Enabled(zap.WarnLevel) {
 		return nil
 	}
-	return &reporter{func(err error) { log.Warn("a lock, election or job has a problem", zap.String("problem", err.Error())) }}
+	return func(err error) { log.Warn("a lock, election or job has a problem", zap.String("problem", err.Error())) }
 }
 
-func (r *reporter) send(err error) {
+func (r reporter) send(err error) {
 	if r != nil {
-		r.f(err)
+		r(err)
 	}
 }
 

@@ -51,14 +51,13 @@ func NewSemaphore(s *Session, name string, limit int64, opts ...SemaphoreOption)
 // Lock waits until the session is one of the holders. It returns the errors of [Mutex.Lock],
 // ErrMixedLimits if others use another limit, errs.ErrLockRequest for invalid options, or
 // errors.ErrUnsupported.
-func (m *Semaphore) Lock(ctx context.Context) error { return m.lock(ctx, &m.holder, false) }
+func (m *Semaphore) Lock(ctx context.Context) error { return m.lock(ctx, false) }
 
 // TryLock acquires the lock if that is possible without waiting, and returns ErrLocked otherwise.
 // Its other errors are those of Lock.
-func (m *Semaphore) TryLock(ctx context.Context) error { return m.lock(ctx, &m.holder, true) }
+func (m *Semaphore) TryLock(ctx context.Context) error { return m.lock(ctx, true) }
 
-// lock acquires the lock, and stores the owner key in h.
-func (m *Semaphore) lock(ctx context.Context, h *holder, try bool) error {
+func (m *Semaphore) lock(ctx context.Context, try bool) error {
 	if err := m.s.Err(); err != nil {
 		return err
 	}
@@ -72,7 +71,7 @@ func (m *Semaphore) lock(ctx context.Context, h *holder, try bool) error {
 	k, err := m.acquire(bound, sl, try)
 	searched(err)
 	if err == nil {
-		h.set(k)
+		m.set(k)
 		return nil
 	}
 	if errors.Is(err, ErrInUse) {
@@ -130,11 +129,7 @@ func (m *Semaphore) send(ctx context.Context, sl *slot, r *lockpb.LockRequest) (
 	name, rev := sl.attempt.Condition()
 	r.ConditionKey = []byte(name)
 	r.ConditionModRevision = rev
-	resp, err := m.s.c.Lock(ctx, r)
-	if m.missedNamespace(ctx, r, err) {
-		return nil, errOldProxy
-	}
-	return resp, err
+	return m.s.c.Lock(ctx, r)
 }
 
 // remove deletes the owner key after a failed call, whether the key exists or a request to create it

@@ -35,7 +35,7 @@ type sessionConfig struct {
 	name  string
 	life  context.Context
 
-	report     *reporter
+	report     reporter
 	jobTimeout time.Duration
 }
 
@@ -136,7 +136,7 @@ type Session struct {
 	singleUse bool
 	slots     slots
 
-	report     *reporter
+	report     reporter
 	obstacles  obstacles
 	jobTimeout time.Duration // 0 for none
 }

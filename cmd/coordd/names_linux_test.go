@@ -88,11 +88,6 @@ var nameUses = map[string][]nameUse{
 		hint:  "`(coordd locks .*)` shows",
 		paste: `coordd lock -- "$N" HINT | grep holder`,
 	}},
-	"lock list": {{
-		run:   `coordd lock list -- "$N/"`,
-		hint:  `write: (.*)`,
-		paste: `coordd lock -- "$N" coordd HINT | grep zq`,
-	}},
 	"locks": {{run: `coordd locks -- "$N"`}},
 	"ls":    {{run: `coordd ls -- "$N"`}},
 	"member add": {{

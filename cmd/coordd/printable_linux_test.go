@@ -90,8 +90,6 @@ var whileRunning = []nameRow{
 	{fails, "lock --try -- KEY/lock true"},
 	{fails, "lock -- KEY/other DIR/missing"},
 	{silent, "lock --once-per 1h --holder NAME -- KEY/job true"},
-	{shows, "lock list -- KEY/lock"},
-	{shows, "lock list -w table -- KEY/lock"},
 	{shows, "locks"},
 	{shows, "locks -w table"},
 	{shows, "locks -w fields"},

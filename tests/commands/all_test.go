@@ -25,7 +25,6 @@ var notCompared = map[string]string{
 // that matches the pattern. It replaces URL, FILE and PROGRAM.
 var ownCommands = map[string]struct{ line, want string }{
 	"bench":           {"bench put --operations 20 --endpoints URL", `(?m)^put +20 .*\n(.*\n)*put, up to\n +\d+[µm]?s .*\*$`},
-	"lock list":       {"lock jobs --endpoints URL PROGRAM lock list jobs --endpoints URL", `^holder jobs/`},
 	"locks":           {"lock jobs --endpoints URL PROGRAM locks --endpoints URL", `^lock jobs\n  holder `},
 	"check data":      {"check data FILE", `is correct: 1 keys`},
 	"snapshot verify": {"snapshot verify FILE", `is correct: 1 keys`},

@@ -223,18 +223,6 @@ func TestCommonOutageMovesNothing(t *testing.T) {
 	})
 }
 
-// An instance of release 0.5 takes no more than an even share.
-func TestNothingIsYieldedToAnOldInstance(t *testing.T) {
-	virtual(t, func(t *testing.T, w *world) {
-		w.pretend(`{"shards":4,"record":""}`)
-		w.serve(w.c, 4, failIf(func(int) bool { return true }))
-		pass(ttl)
-		if got := w.instances(2)[1].Shards; len(got) != 2 {
-			t.Errorf("the instance has the shards %v, want 2", got)
-		}
-	})
-}
-
 func TestShardsStopInWaves(t *testing.T) {
 	virtual(t, func(t *testing.T, w *world) {
 		a := w.serve(w.c, 600, idle)

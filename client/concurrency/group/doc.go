@@ -34,9 +34,6 @@
 // its failing shards, if another instance is neither failing nor yielding. So an outage that all instances have moves
 // nothing. To yield, it lowers its share for five minutes, and the instances that do not yield divide the difference.
 //
-// Instances of release 0.5 take no part in roll calls. While one of them has a share, no instance yields. So both
-// releases compute the same shares.
-//
 // # Changing the number of shards
 //
 // Shard 3 of 16 has other data than shard 3 of 32, so shards of different counts never run together.

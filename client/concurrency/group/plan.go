@@ -53,7 +53,7 @@ func divide(count int, peers []groupkeys.Instance) (shares []int, mayYield bool)
 			takers, mayYield = append(takers, i), mayYield || !in.Failing
 		}
 	}
-	if len(takers) == 0 || slices.ContainsFunc(peers, func(in groupkeys.Instance) bool { return !in.Answers }) {
+	if len(takers) == 0 {
 		return shares, false
 	}
 	for i, in := range peers {

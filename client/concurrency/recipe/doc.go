@@ -35,7 +35,7 @@
 // claim wakes the second. A worker that finds a backlog wakes more workers, by deleting their keys.
 //
 // The line only saves work: any worker may claim any free job. Workers that have no idle key watch the jobs
-// themselves. That applies to those of release 0.8, and to those whose key a quota or a permission prevents.
+// themselves. That applies to those whose key a quota or a permission prevents.
 //
 // The first workers may be dead or hang. So each idle worker also looks for jobs at random times. Such a patrol happens
 // about once a second in the whole line. If it finds a job, it also removes the first workers from the line.

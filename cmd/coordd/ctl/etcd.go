@@ -17,7 +17,7 @@ import (
 // additions are the sub-commands and flags that etcd's programs do not have. Under their names, the
 // sub-commands do not exist and the flags are hidden.
 var additions = []string{
-	"etcdctl lock list", "etcdctl lock --limit", "etcdctl lock --delay", "etcdctl elect --ttl",
+	"etcdctl lock --limit", "etcdctl lock --delay", "etcdctl elect --ttl",
 	"etcdctl lock --try", "etcdctl lock --timeout", "etcdctl lock --exit-codes",
 	"etcdctl lock --once-per", "etcdctl lock --run-timeout", "etcdctl lock --linger", "etcdctl txn --fail",
 	"etcdctl lock --holder", "etcdctl elect --holder", "etcdctl lease grant --name", "etcdctl lease timetolive --name",
@@ -34,10 +34,8 @@ var additions = []string{
 	"etcdutl snapshot restore --config-file", "etcdutl snapshot restore --env-file", "etcdutl snapshot restore --from-env",
 	"etcdctl snapshot restore --from-pid", "etcdutl snapshot restore --from-pid",
 	"etcdctl snapshot save --force", "etcdctl snapshot restore --force", "etcdutl snapshot restore --force",
-	"etcdctl snapshot save --for-etcd", "etcdctl snapshot restore --revision-clock", "etcdutl snapshot restore --revision-clock",
-	"etcdctl snapshot restore --keep-format-level", "etcdutl snapshot restore --keep-format-level",
+	"etcdctl snapshot save --for-etcd",
 	"etcdctl snapshot restore --revision-digits", "etcdutl snapshot restore --revision-digits",
-	"etcdctl snapshot restore --for-release", "etcdutl snapshot restore --for-release",
 	"etcdctl snapshot restore --as-copy", "etcdutl snapshot restore --as-copy",
 	"etcdctl check data", "etcdctl snapshot convert", "etcdctl compaction --now", "etcdctl compaction --at",
 	"etcdctl snapshot status --peer-urls", "etcdutl snapshot status --peer-urls",

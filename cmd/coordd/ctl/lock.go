@@ -5,21 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
-	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/lockview"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/services/period"
@@ -58,7 +53,7 @@ func (f *lockFlags) check(s *pflag.FlagSet, command []string) error {
 	case periodic && (len(command) == 0 || f.limit > 1):
 		return exit.Errorf(exit.Arguments, "--once-per needs a command, and does not work with --limit")
 	}
-	// Scripts for etcdctl and for earlier releases expect the exit code of their command.
+	// Scripts for etcdctl expect the exit code of their command.
 	f.linger.fails = f.linger.limit > 0 && (s.Changed("linger") || f.period > 0)
 	return cmp.Or(f.wait.check(s), f.wait.exit(lockFailed, checkCommand(command)))
 }
@@ -140,7 +135,6 @@ func newLock(s *settings) *cobra.Command {
 	c.Flags().DurationVar(&f.linger.limit, "linger", stopTime, "time to wait for processes that the command leaves behind")
 	f.wait.register(c.Flags())
 	c.Flags().SetInterspersed(false) // flags after the name can belong to the command
-	c.AddCommand(newLockList(s))
 	return c
 }
 
@@ -151,6 +145,11 @@ func nameAndCommand(cmd *cobra.Command, args []string) (string, []string, error)
 		return "", nil, exit.Errorf(exit.Arguments, "%s takes a name and optionally a command. Try `%s --help`", cmd.CommandPath(), cmd.CommandPath())
 	}
 	name := args[0]
+	// Whoever types "lock list jobs" wants a listing, and must not run a program "jobs" under the lock "list".
+	if name == "list" && cmd.ArgsLenAtDash() != 0 && cmd.Root().Name() != "etcdctl" {
+		return "", nil, exit.Errorf(exit.Arguments, "lock has no sub-command list: `coordd locks NAME/` shows the holders "+
+			"and waiters of a lock. To acquire a lock with the name list, write: coordd lock -- list")
+	}
 	if err := cmd.Flags().Parse(args[1:]); err != nil {
 		return "", nil, exit.With(exit.Arguments, cliargs.AdviseFlag(cmd.Flags(), cmd.CommandPath(), err))
 	}
@@ -180,6 +179,7 @@ type locker interface {
 	TryLock(context.Context) error
 	Unlock(context.Context) error
 	WhileHeld(context.Context) (context.Context, context.CancelFunc)
+	OncePer(context.Context, time.Duration, func(context.Context) error) (bool, error)
 	Key() string
 	FencingToken() int64
 }
@@ -189,9 +189,6 @@ type locker interface {
 func (f lockFlags) locker(session *concurrency.Session, name string) locker {
 	if f.limit == 1 && f.delay == 0 {
 		return concurrency.NewMutex(session, name)
-	}
-	if f.period > 0 { // only a Mutex runs jobs
-		return concurrency.NewMutex(session, name, concurrency.WithLockDelay(f.delay))
 	}
 	return concurrency.NewSemaphore(session, name, f.limit, concurrency.WithLockDelay(f.delay))
 }
@@ -241,7 +238,7 @@ func (f lockFlags) ifDue(ctx context.Context, m locker, p *output.Printer, use f
 	if f.period == 0 {
 		return use()
 	}
-	ran, err := m.(*concurrency.Mutex).OncePer(ctx, f.period, func(context.Context) error { return use() })
+	ran, err := m.OncePer(ctx, f.period, func(context.Context) error { return use() })
 	if ran {
 		return lost(err)
 	}
@@ -342,77 +339,6 @@ func lost(err error) error {
 		return &loss{err}
 	}
 	return err
-}
-
-func newLockList(s *settings) *cobra.Command {
-	var limit int64
-	c := &cobra.Command{
-		Use:     "list <name>",
-		Short:   "List the holders and waiters of a lock or an election",
-		Example: "  coordd lock list jobs/nightly\n  coordd lock list jobs/nightly -w table",
-		Args:    cliargs.Arguments(1, 1, "a name"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if limit < 0 {
-				return exit.Errorf(exit.Arguments, "--limit is %d: set it to the number of waiters to list, or to 0 for no limit", limit)
-			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
-				r, err := c.ListLocks(ctx, args[0], limit)
-				if status.Code(err) == codes.Unimplemented {
-					return exit.Advise(err, "the server is not coordd: with etcd, show the keys of a lock with `get --prefix NAME/`")
-				} else if err != nil {
-					return err
-				}
-				if err := p.Show(locksView(r)); err != nil {
-					return err
-				}
-				if name := strings.TrimRight(args[0], "/"); len(r.Holders) == 0 && name != args[0] && name != "" {
-					p.Hint("A slash at the end is part of the name. For the lock without it, write: lock list " + keytext.Operands(name))
-				}
-				return nil
-			})
-		},
-	}
-	c.Flags().Int64Var(&limit, "limit", 0, "maximum number of waiters to list; 0 for no limit")
-	return c
-}
-
-// locksView returns the view of the holders and waiters of a lock.
-func locksView(r *coorddpb.ListLocksResponse) output.View {
-	entries := lockview.Roles(r.Holders, r.Waiters)
-	rows := [][]string{{"ROLE", "KEY", "LEASE", "TOKEN", "TTL", "SHARED", "NAME"}}
-	for role, e := range entries {
-		rows = append(rows, []string{role, string(e.Key), fmt.Sprintf("%016x", e.Lease), fmt.Sprint(e.FencingToken), lockview.Remaining(e), fmt.Sprint(e.Shared), e.Name})
-	}
-	return output.View{
-		Simple: func(w *output.Lines) {
-			for role, e := range entries {
-				w.Line("%s %s lease %016x token %d ttl %s%s%s", role, w.Text(e.Key), e.Lease, e.FencingToken, lockview.Remaining(e), lockview.Sharing(e), lockview.Named(e.Name))
-			}
-			if more := r.Waiting - int64(len(r.Waiters)); more > 0 {
-				w.Line("and %d more wait", more)
-			}
-			if len(r.Holders) == 0 {
-				w.Line("nobody holds it")
-			}
-		},
-		Fields: func(w *output.Lines) {
-			w.Header(r.Header)
-			for role, e := range entries {
-				w.Field("Role", fmt.Sprintf("%q", role))
-				w.Field("Key", w.Quoted(e.Key))
-				w.Field("Lease", e.Lease)
-				w.Field("FencingToken", e.FencingToken)
-				w.Field("GrantedTTLMillis", e.GrantedTtlMs)
-				w.Field("RemainingTTLMillis", e.RemainingTtlMs)
-				w.Field("Shared", e.Shared)
-				w.Field("Name", w.Quoted([]byte(e.Name)))
-			}
-			w.Field("Waiting", r.Waiting)
-		},
-		Table:   rows,
-		JSON:    r,
-		Message: r,
-	}
 }
 
 // holderUsage is the help of the flag --holder.

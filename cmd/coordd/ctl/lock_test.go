@@ -95,20 +95,7 @@ func TestLockCommand(t *testing.T) {
 	_, _, second := tl.background(1, "lock", "m", "--ttl", "5", "--", "sh", "-c", "echo ran; exit 7")
 	tl.wait("m/", 2)
 
-	out, errOut, code := tl.run(context.Background(), "", "lock", "list", "m")
-	lines := strings.Split(strings.TrimSpace(out), "\n")
-	if code != 0 || len(lines) != 2 || !strings.HasPrefix(lines[0], "holder m/") || !strings.HasPrefix(lines[1], "waiter m/") ||
-		!strings.Contains(lines[0], "/10s name ") || !strings.Contains(lines[1], "/5s name ") {
-		t.Errorf("exit %d, %s%s", code, out, errOut)
-	}
-	for _, format := range []string{"table", "fields", "json", "protobuf"} {
-		if out, errOut, code := tl.run(context.Background(), "", "lock", "list", "m", "-w", format); code != 0 || !strings.Contains(out, "m/") && format != "json" {
-			t.Errorf("%s: exit %d, %s%s", format, code, out, errOut)
-		}
-	}
-	if out, _, code := tl.run(context.Background(), "", "lock", "list", "none"); out != "nobody holds it\n" || code != 0 {
-		t.Errorf("exit %d, %q", code, out)
-	}
+	tl.match(0, `^lock m\n  holder .*/10s name .*\n  waiter .*/5s name .*\n$`, "locks", "m/")
 
 	stop()
 	if out, _, code := end(); code != 0 || !strings.HasPrefix(out, "m/") || strings.Count(out, "\n") != 2 {

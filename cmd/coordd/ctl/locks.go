@@ -106,7 +106,7 @@ func (s *settings) findLocks(
 	names, more, err := locklist.Find(ctx, list, []byte(prefix), nil, limit)
 	switch {
 	case errors.Is(err, locklist.ErrUnsupported):
-		return nil, exit.Advise(err, "show one lock with `lock list NAME` or, at etcd, with `get --prefix NAME/`")
+		return nil, exit.Advise(err, "show the keys of one lock with `get --prefix NAME/`")
 	case errors.Is(err, errs.ErrPermissionDenied):
 		return nil, exit.Advise(err, fmt.Sprintf("the user may not read all keys that begin with %q: pass a prefix that its roles permit, as in `locks jobs/`", prefix))
 	case err != nil:

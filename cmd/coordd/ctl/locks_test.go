@@ -97,8 +97,7 @@ $`, "locks")
 		t.Errorf("got %+v, %v", got, err)
 	}
 
-	tl.match(0, `\nwaiter jobs/a/\S+`+entry+` name "second\\x1b\[2J\\n"\nwaiter jobs/a/\S+`+entry+`\n$`, "lock", "list", "jobs/a")
-	tl.match(0, `second\\x1b\[2J\\n │\n`, "lock", "list", "jobs/a", "-w", "table")
+	tl.match(0, `second\\x1b\[2J\\n +│`, "locks", "jobs/a/", "-w", "table")
 	tl.match(0, `(?m)^scheduler +0 +\S+ +\S+  boss\nuploads +0 .*  up 1 and 1 more$`, "top", "--interval", "100ms", "--dial-timeout", "1m")
 	tl.match(0, `"name":"jobs/a".*"waiting":2,"queue":{"holding":1,.*"waiters":\[{"name":"second\\\\x1b`, "top", "--interval", "100ms", "--dial-timeout", "1m", "-w", "json")
 }
@@ -142,7 +141,6 @@ func TestOtherKeysInQueue(t *testing.T) {
 	tl.match(0, "OK", "put", "cfg/short", "x", "--ttl", "1h")
 	tl.enqueue("cfg", "ann", "")
 	tl.match(0, `^lock cfg\n  data cfg/plain blocks .*\n  data cfg/short blocks .*\n  waiter .* name ann\n$`, "locks")
-	tl.match(0, `^data cfg/plain .*\ndata cfg/short .*\nwaiter cfg/`, "lock", "list", "cfg")
 	tl.enqueue("lost", "", lockpb.ModeMark+" guards=7")
-	tl.match(0, `^delay lost/`, "lock", "list", "lost")
+	tl.match(0, `^lock lost\n  delay `, "locks", "lost/")
 }

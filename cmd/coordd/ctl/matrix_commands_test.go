@@ -200,7 +200,7 @@ func cliLock(x *cell) {
 	must.OK(x, holder.stop())
 	elapse(moment)
 	x.wantListed(key.String(), "app/lock/")
-	x.wantListed(x.cli("lock list app/lock"), "holder "+strings.Fields(key.String())[0])
+	x.wantListed(x.cli("locks app/lock/"), "holder lease ")
 	must.OK(x, waiter.stop())
 	x.wantStored("app/", "")
 }

@@ -110,7 +110,6 @@ func TestRoundTrips(t *testing.T) {
 			{"ls /tenants/ --size", 25, "5 B /tenants/t0999/"},
 			{"dump /folders/", 20, "30,000 keys"},
 			{"locks --limit 0", 70, "/groups/t0999"},
-			{"lock list /locks/t0999", 5, "holder"},
 			{"doctor", 70, "990 more"},
 			{"status", 10, ""},
 			{"endpoint health", 10, "healthy"},

@@ -76,7 +76,6 @@ downgrade cancel
 + defrag
 + snapshot save FILE
 lock a
-lock list a
 locks
 elect a b
 elect a --listen

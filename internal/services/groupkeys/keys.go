@@ -25,11 +25,11 @@ type Entry[T any] struct {
 	Status
 }
 
-// Status is the part of an entry that release 0.5 neither writes nor reads. Package group describes its use.
+// Status is the part of an entry for roll calls and failing shards. Package group describes its use.
 type Status struct {
 	// Answers means that the instance takes part in roll calls, and in yielding shards.
 	Answers bool `json:"answers,omitempty"`
-	// Waits replaces Entry.Shards until the roll call has ended. So release 0.5 does not count the instance either.
+	// Waits replaces Entry.Shards until the roll call has ended.
 	Waits int `json:"waits,omitempty"`
 	// Failing means that the function of one of its shards keeps returning errors.
 	Failing bool `json:"failing,omitempty"`

@@ -19,15 +19,15 @@ func MayPass(err error) bool {
 	if known, ok := errors.AsType[*errs.Error](err); ok {
 		return known.Kind() == errs.Unavailable || known.Kind() == errs.DeadlineExceeded
 	}
-	var call *client.CallError
-	return errors.As(err, &call) && status.Code(call.Err) == codes.Unavailable
+	call, ok := errors.AsType[*client.CallError](err)
+	return ok && status.Code(call.Err) == codes.Unavailable
 }
 
 // AtLimit reports whether a call was refused because of a full store, a quota or another limit.
 func AtLimit(err error) bool {
-	var known *errs.Error
-	var call *client.CallError
+	known, isKnown := errors.AsType[*errs.Error](err)
+	call, isCall := errors.AsType[*client.CallError](err)
 	return errors.Is(err, errs.ErrTooManyLeases) ||
-		errors.As(err, &known) && known.Kind() == errs.ResourceExhausted ||
-		errors.As(err, &call) && status.Code(call.Err) == codes.ResourceExhausted
+		isKnown && known.Kind() == errs.ResourceExhausted ||
+		isCall && status.Code(call.Err) == codes.ResourceExhausted
 }

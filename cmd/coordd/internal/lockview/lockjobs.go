@@ -27,7 +27,7 @@ func jobTime(t time.Time) string {
 func (l jobList) simple(w *output.Lines) {
 	for _, j := range l {
 		w.Line("job %s once per %v", w.Key(j.Name), j.Period())
-		w.Line("  %s token %d%s started %s", string(j.State), j.Token, Named(j.Holder), jobTime(j.Start))
+		w.Line("  %s token %d%s started %s", string(j.State), j.Token, named(j.Holder), jobTime(j.Start))
 		switch j.State {
 		case period.Succeeded:
 			w.Line("  took %v, next due %s", j.Took(), jobTime(j.NextDue))

@@ -52,8 +52,8 @@ func (l *Listing) Show(p *output.Printer) error {
 	return nil
 }
 
-// Roles yields holders and waiters, each with its role.
-func Roles(holders, waiters []*coorddpb.LockEntry) iter.Seq2[string, *coorddpb.LockEntry] {
+// roles yields holders and waiters, each with its role.
+func roles(holders, waiters []*coorddpb.LockEntry) iter.Seq2[string, *coorddpb.LockEntry] {
 	return func(yield func(string, *coorddpb.LockEntry) bool) {
 		for i, e := range slices.Concat(holders, waiters) {
 			listed := locklist.Holder
@@ -113,7 +113,7 @@ func limited(l locklist.Lock) string {
 func (l *Listing) simple(w *output.Lines) {
 	for _, lock := range l.Locks {
 		w.Line("%s %s%s", lock.Kind, w.Key(lock.Name), limited(lock))
-		for role, e := range Roles(lock.Holders, lock.Waiters) {
+		for role, e := range roles(lock.Holders, lock.Waiters) {
 			if role == string(locklist.Data) {
 				w.Line("  data %s blocks the lock: move this key, or use another name for the lock", w.Key(e.Key))
 				continue
@@ -126,7 +126,7 @@ func (l *Listing) simple(w *output.Lines) {
 			if since != "" {
 				since = " since " + since
 			}
-			w.Line("  %s lease %016x token %d ttl %s%s%s%s%s", role, e.Lease, e.FencingToken, Remaining(e), Sharing(e), Named(e.Name), value, since)
+			w.Line("  %s lease %016x token %d ttl %s%s%s%s%s", role, e.Lease, e.FencingToken, remaining(e), sharing(e), named(e.Name), value, since)
 		}
 		if text := unlisted(lock); text != "" {
 			w.Line("  %s", text)
@@ -155,7 +155,7 @@ func (l *Listing) fields(w *output.Lines) {
 		if lock.Err != nil {
 			w.Field("Error", strconv.Quote(lock.Err.Error()))
 		}
-		for role, e := range Roles(lock.Holders, lock.Waiters) {
+		for role, e := range roles(lock.Holders, lock.Waiters) {
 			w.Field("Role", strconv.Quote(role))
 			w.Field("Name", strconv.Quote(e.Name))
 			w.ID("Lease", uint64(e.Lease))
@@ -180,14 +180,14 @@ func (l *Listing) table() [][]string {
 	rows := [][]string{{"LOCK", "KIND", "ROLE", "NAME", "LEASE", "TOKEN", "TTL", "VALUE", "SINCE"}}
 	for _, lock := range l.Locks {
 		name, kind := keytext.Key(lock.Name), string(lock.Kind)+limited(lock)
-		for role, e := range Roles(lock.Holders, lock.Waiters) {
+		for role, e := range roles(lock.Holders, lock.Waiters) {
 			who := e.Name
 			if role == string(locklist.Data) {
 				who = keytext.Key(e.Key)
 			}
 			rows = append(rows, []string{
-				name, kind, role + Sharing(e), who, fmt.Sprintf("%016x", e.Lease), fmt.Sprint(e.FencingToken),
-				Remaining(e), string(e.Value) + dots(e), heldSince(e),
+				name, kind, role + sharing(e), who, fmt.Sprintf("%016x", e.Lease), fmt.Sprint(e.FencingToken),
+				remaining(e), string(e.Value) + dots(e), heldSince(e),
 			})
 		}
 		if text := unlisted(lock); text != "" {
@@ -197,7 +197,7 @@ func (l *Listing) table() [][]string {
 	return slices.Concat(rows, l.Jobs.rows(), l.Groups.rows())
 }
 
-// json returns the JSON form. Its holders and waiters are those of lock list, and bytes are in base64.
+// json returns the JSON form. Bytes are in base64.
 func (l *Listing) json() any {
 	type lock struct {
 		Name    []byte                `json:"name"`
@@ -236,17 +236,17 @@ func (l *Listing) json() any {
 	return form
 }
 
-// Named returns the end of a line about a lease with a name, or "" for a lease without one.
-func Named(name string) string {
+// named returns the end of a line about a lease with a name, or "" for a lease without one.
+func named(name string) string {
 	if name == "" {
 		return ""
 	}
 	return " name " + keytext.Key([]byte(name))
 }
 
-// Remaining returns the remaining and the granted TTL of an entry. The remaining TTL can be
+// remaining returns the remaining and the granted TTL of an entry. The remaining TTL can be
 // unknown.
-func Remaining(e *coorddpb.LockEntry) string {
+func remaining(e *coorddpb.LockEntry) string {
 	granted := time.Duration(e.GrantedTtlMs) * time.Millisecond
 	if e.RemainingTtlMs < 0 {
 		return "?/" + granted.String()
@@ -254,8 +254,8 @@ func Remaining(e *coorddpb.LockEntry) string {
 	return (time.Duration(e.RemainingTtlMs) * time.Millisecond).Round(100*time.Millisecond).String() + "/" + granted.String()
 }
 
-// Sharing returns a suffix for an entry that shares the lock.
-func Sharing(e *coorddpb.LockEntry) string {
+// sharing returns a suffix for an entry that shares the lock.
+func sharing(e *coorddpb.LockEntry) string {
 	if e.Shared {
 		return " shared"
 	}
