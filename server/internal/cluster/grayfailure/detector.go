@@ -26,7 +26,6 @@ type Peers interface {
 	Send([]*raftpb.Message)
 	// ActiveSince returns the time since which a member is connected, or the zero time.
 	ActiveSince(id uint64) time.Time
-	Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
 }
 
 // State is that of this member at one moment.
@@ -153,13 +152,13 @@ func (det *Detector) priority(id uint64) int64 {
 // lowest number if that voter is faulty, says that it is not fit, or has a penalty.
 func (det *Detector) Rank(id uint64) int64 {
 	p := det.exchange.last(id)
-	if unfit := p.GetIntervalUs() != 0 && !p.Fit; unfit || det.history.penalized(id, time.Now()) || faulty(det.Report().GetSymptoms(), id) {
+	if unfit := p != nil && !p.Fit; unfit || det.history.penalized(id, time.Now()) || faulty(det.Report().GetSymptoms(), id) {
 		return math.MinInt64
 	}
 	return det.priority(id)
 }
 
-// Faulty reports whether this member is slow. A leader of an earlier release cannot see that itself.
+// Faulty reports whether this member is slow.
 func (det *Detector) Faulty() bool { return faulty(det.Report().GetSymptoms(), det.o.ID) }
 
 // Refusal returns why this member refuses the clients of other machines, or "".
@@ -203,7 +202,6 @@ func (det *Detector) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { newLoop(det).run(ctx) })
-	wg.Go(func() { det.askMute(ctx) })
 	for {
 		select {
 		case c := <-det.choices:

@@ -106,8 +106,6 @@ func TestLeaderStays(t *testing.T) {
 		"each majority needs it": {network(3, 0, -1), slowDisks(1), "SLOW_DISK 1", "no voter"},
 		"the others are behind":  {others(func(m *machine) { m.behind = true }), slowDisks(1), "SLOW_DISK 1", "no voter"},
 		"the others are unfit":   {others(func(m *machine) { m.unfit = true }), slowDisks(1), "SLOW_DISK 1", "no voter"},
-		"the others are old":     {others(func(m *machine) { m.old = true }), slowDisks(1), "", ""},
-		"one other is old":       {func(r *rig) { r.machines[3].old = true }, slowDisks(1), "SLOW_DISK 1", "earlier release"},
 		"only the arbiter":       {func(r *rig) { priorities(1, 1)(r); r.machines[2].unfit = true }, slowDisks(1), "SLOW_DISK 1", "no voter"},
 		"slow, with the flag":    {func(r *rig) { r.machines[1].keep = true }, slowDisks(1), "SLOW_DISK 1", "--keep-slow-leader"},
 		"silent, with the flag":  {others(func(m *machine) { m.keep = true }), network(1, 0, -1), "", ""},
@@ -265,18 +263,6 @@ func TestChoiceFromBeforeASetbackIsDropped(t *testing.T) {
 		c.to.penalized = true // the rule knew of the penalty
 		det.transferLeadership(r.t.Context(), c)
 		r.after(0, 1, 2)
-	})
-}
-
-func TestEarlierReleaseLeadsForItsPriority(t *testing.T) {
-	inRig(t, 3, func(r *rig) { r.machines[3].priority, r.machines[3].old = 1, true }, func(r *rig) {
-		r.after(time.Minute, 1, 3) // and is not suspected, although it sends no pulses
-		if got := r.detectors[1].Report(); len(got.Symptoms) > 0 || len(got.Compared) != 2 {
-			r.t.Errorf("report: %v", got)
-		}
-		r.with(func() { r.elect(2) })
-		r.after(9*time.Second, 2, 2)
-		r.after(3*time.Second, 3, 3)
 	})
 }
 

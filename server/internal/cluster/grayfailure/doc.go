@@ -21,15 +21,14 @@
 //
 // # Pulses
 //
-// A pulse is the context of a MsgBeat. Raft ignores such a message from the network, so earlier
-// releases do too. The leader and each follower exchange pulses at each evaluation, and followers twice a
+// A pulse is the context of a MsgBeat. Raft ignores such a message from the network.
+// The leader and each follower exchange pulses at each evaluation, and followers twice a
 // second. Pulses join the frames of Raft, so they cost an idle cluster few system calls. The loop
 // sends those that Raft has not taken along, so they never wait for a disk. Each pulse echoes one
 // of its receiver. A link is up while both directions are proven: by echoes, or by pulses whose
 // sender still gets bytes. So a link that is full of entries is not down.
 //
-// A voter of an earlier release is asked for its priority instead. It sends no measurements, is never
-// suspected, and gets the leadership only for its priority or from a hanging disk.
+// A voter without recent pulses does not get the leadership, because its answers to Raft take the same way.
 //
 // # The rule
 //
@@ -74,7 +73,7 @@
 //
 // # Goroutines and locks
 //
-// [Detector.Run] has the loop, a goroutine that asks earlier releases, and one that transfers leadership. The
+// [Detector.Run] has the loop, and a goroutine that transfers leadership. The
 // drive loop calls Attach, NoteLeader and Flushes.Add, and the transport calls Receive. exchange.mu,
 // history.mu and Detector.mu are never held together, or during a call of Options.
 package grayfailure

@@ -76,7 +76,7 @@ func (e *exchange) update(others []uint64, now time.Time) (links []*peerpb.Pulse
 			Up:      c.up,
 			AgeMs:   now.Sub(c.changed).Milliseconds(),
 			DelayUs: c.trips.value.Microseconds(),
-			Hears:   fresh && v.measured(),
+			Hears:   fresh,
 		})
 		if fresh {
 			heard = append(heard, v)

@@ -109,9 +109,7 @@ func (l *loop) evaluate(s State, now time.Time) {
 		}
 	}
 	for _, v := range w.voters {
-		if v.measured() {
-			r.Compared = append(r.Compared, v.id)
-		}
+		r.Compared = append(r.Compared, v.id)
 	}
 	var c choice
 	if s.Leader == l.o.ID {
@@ -198,7 +196,7 @@ func (l *loop) view(s State, now time.Time) view {
 // silence returns the time since the last byte of the leader if this member suspects it, or else 0.
 func (l *loop) silence(w view, now time.Time) time.Duration {
 	leader := w.find(w.voters[0].Leader)
-	if w.keepReason != "" || leader.id == l.o.ID || !leader.measured() || leader.Leader != leader.id {
+	if w.keepReason != "" || leader.id == l.o.ID || leader.Pulse == nil || leader.Leader != leader.id {
 		return 0
 	}
 	silence := min(now.Sub(leader.heard), now.Sub(l.o.Heard(leader.id)), now.Sub(l.awake))

@@ -42,7 +42,7 @@ func (w view) dispensable() bool {
 	for _, v := range w.voters[1:] {
 		// If all voters are slow, none has a symptom, so the delays are compared too.
 		quick := delay(v) < w.threshold || w.slow(delay(self), delay(v))
-		if v.measured() && v.Fit && !v.behind && v.Leader == self.Leader && quick && w.clientSymptom(v) == nil {
+		if v.Fit && !v.behind && v.Leader == self.Leader && quick && w.clientSymptom(v) == nil {
 			healthy, led = healthy+1, led || v.id == self.Leader
 		}
 	}

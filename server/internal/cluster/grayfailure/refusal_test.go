@@ -42,7 +42,7 @@ func TestWhoRefuses(t *testing.T) {
 		"all are slow":          {refuseWhenSlow, slowDisks(1, 2, 3), 0, ""},
 		"leader that stays":     {func(r *rig) { refuseWhenSlow(r); r.machines[1].keep = true }, slowDisks(1), 0, ""},
 		"one is down":           {func(r *rig) { refuseWhenSlow(r); network(3, 0, -1)(r) }, slowDisks(2), 0, ""},
-		"one sends no pulses":   {func(r *rig) { refuseWhenSlow(r); r.machines[3].old = true }, slowDisks(2), 0, ""},
+		"one sends no pulses":   {func(r *rig) { refuseWhenSlow(r); r.machines[3].mute = true }, slowDisks(2), 0, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inRig(t, 3, c.setUp, func(r *rig) {

@@ -10,8 +10,6 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
-
-	"github.com/coordd/coordd/api/peerpb"
 )
 
 const ms = time.Millisecond
@@ -38,7 +36,8 @@ type machine struct {
 
 	priority      int64
 	refuses       bool
-	keep, old     bool
+	keep          bool
+	mute          bool // it sends no pulses
 	flush, pause  time.Duration
 	hangs, unfit  bool
 	behind, balks bool
@@ -57,7 +56,7 @@ func inRig(t *testing.T, size uint64, setUp func(*rig), test func(*rig)) {
 			setUp(r)
 		}
 		for id, m := range r.machines {
-			if !m.old {
+			if !m.mute {
 				r.detectors[id] = New(Options{
 					ID: id, Priority: m.priority, KeepSlowLeader: m.keep, RefuseWhenSlow: m.refuses, Tick: 100 * ms, ElectionTimeout: time.Second,
 					Peers: m, Flushes: new(Flushes), State: m.state, Heard: r.heard, MoveLeader: r.move, Replace: m.replace,
@@ -190,12 +189,3 @@ func (m *machine) Send(msgs []*raftpb.Message) {
 }
 
 func (m *machine) ActiveSince(uint64) time.Time { return m.r.start }
-
-func (m *machine) Info(_ context.Context, to uint64, _ *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
-	o := m.r.machines[to]
-	if !o.old {
-		return nil, errors.New("timeout")
-	}
-	s := o.state()
-	return &peerpb.InfoResponse{MemberId: to, Leader: s.Leader, Priority: o.priority, Fit: s.Fit, AppliedIndex: s.Applied}, nil
-}

@@ -2,7 +2,6 @@ package grayfailure
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
@@ -40,13 +39,13 @@ func (w view) choose() (best choice) {
 // consider returns the best reason for a transfer to a voter.
 func (w view) consider(v voter) choice {
 	self := w.voters[0]
-	if !v.Fit || v.behind || v.Leader != self.id || v.measured() && !self.link(v.id).GetUp() {
+	if !v.Fit || v.behind || v.Leader != self.id || !self.link(v.id).GetUp() {
 		return choice{}
 	}
 	if w.hangs {
 		return choice{forDisk, v, symptom{symptomKey: symptomKey{kind: coorddpb.Symptom_HANGING_DISK, member: self.id}}}
 	}
-	if v.penalized || v.measured() && v.reach() < self.reach() {
+	if v.penalized || v.reach() < self.reach() {
 		return choice{}
 	}
 	for _, l := range self.Links {
@@ -68,13 +67,7 @@ func (w view) consider(v voter) choice {
 
 // whyStays returns why choose has found no successor for a slow leader.
 func (w view) whyStays() string {
-	switch {
-	case w.keepReason != "":
-		return w.keepReason
-	case slices.ContainsFunc(w.voters, func(v voter) bool { return !v.measured() }):
-		return "a voter of an earlier release cannot be compared"
-	}
-	return "no voter that may lead is known to be much faster"
+	return cmp.Or(w.keepReason, "no voter that may lead is known to be much faster")
 }
 
 // fitter compares two candidates.
@@ -84,8 +77,6 @@ func (w view) fitter(a, b voter) bool {
 	switch {
 	case a.penalized != b.penalized:
 		return b.penalized
-	case !a.measured() || !b.measured():
-		return a.Priority > b.Priority
 	case a.reach() != b.reach():
 		return a.reach() > b.reach()
 	case w.slow(max(costA, costB), min(costA, costB)):

@@ -68,7 +68,7 @@ func (w view) symptoms() (found []symptom) {
 		}
 		var disks, timers, links []int64 // the delays of the other voters
 		for _, o := range w.voters {
-			if o.id == v.id || !o.measured() {
+			if o.id == v.id {
 				continue
 			}
 			disks, timers = append(disks, o.DiskUs), append(timers, o.LateUs)

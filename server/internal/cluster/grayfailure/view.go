@@ -35,9 +35,6 @@ type voter struct {
 	arbiter   bool // its priority is below those of all other voters
 }
 
-// measured reports whether the release of the voter sends measurements.
-func (v voter) measured() bool { return v.GetIntervalUs() > 0 }
-
 // delay returns the time that the voter itself adds to a write.
 func (v voter) delay() time.Duration { return micros(v.DiskUs + v.LateUs) }
 
@@ -82,7 +79,7 @@ func (w view) cost(leader voter) (cost time.Duration, known bool) {
 	// The first element, 0, stands for the leader's own acknowledgement.
 	answers := make([]time.Duration, 1, 8)
 	for _, v := range w.voters {
-		if l := leader.link(v.id); l.GetUp() && v.measured() {
+		if l := leader.link(v.id); l.GetUp() {
 			answers = append(answers, micros(l.DelayUs)+v.delay())
 		}
 	}
