@@ -134,7 +134,7 @@ type GenerationResponse struct {
 	// generation has 32 hexadecimal digits. It is empty if the user has no valid credentials.
 	Generation string `protobuf:"bytes,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	// login is "certificate" for a user who was created without a password, and otherwise "password".
-	// Only Get sets it, from release 0.6 on.
+	// Only Get sets it.
 	Login         string `protobuf:"bytes,3,opt,name=login,proto3" json:"login,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

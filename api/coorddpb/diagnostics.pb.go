@@ -464,7 +464,6 @@ func (x *MemberDescription) GetSilenceKind() string {
 }
 
 // ErrorKind is a detail of a status, by which programs recognize an error without reading its text.
-// Releases before 0.9 send no codes.
 type ErrorKind struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// kind is a code, such as other-cluster. A later release may add codes.
@@ -577,7 +576,7 @@ func (x *Waiting) GetOrder() string {
 }
 
 // LogPosition is the last entry of a Raft log. Positions order data only if they have the same
-// origin. Releases before 0.9 report none.
+// origin.
 type LogPosition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// origin is the origin of the data, or 0 if they have none.
@@ -752,7 +751,6 @@ type MemberReport struct {
 	// and at most one serves.
 	Contested string `protobuf:"bytes,42,opt,name=contested,proto3" json:"contested,omitempty"`
 	// aside_conflict, split_conflict and contested_conflict are the codes for aside, split and contested.
-	// Release 0.8 does not set them.
 	AsideConflict     *Conflict `protobuf:"bytes,43,opt,name=aside_conflict,json=asideConflict,proto3" json:"aside_conflict,omitempty"`
 	SplitConflict     *Conflict `protobuf:"bytes,44,opt,name=split_conflict,json=splitConflict,proto3" json:"split_conflict,omitempty"`
 	ContestedConflict *Conflict `protobuf:"bytes,45,opt,name=contested_conflict,json=contestedConflict,proto3" json:"contested_conflict,omitempty"`
@@ -800,7 +798,7 @@ type MemberReport struct {
 	// damaged_files contains patterns for the old files that it has kept when it returned with a new
 	// id, as long as they exist.
 	DamagedFiles []string `protobuf:"bytes,70,rep,name=damaged_files,json=damagedFiles,proto3" json:"damaged_files,omitempty"`
-	// damaged_bytes is the size of these files. Release 0.6.0 does not report it.
+	// damaged_bytes is the size of these files.
 	DamagedBytes int64 `protobuf:"varint,71,opt,name=damaged_bytes,json=damagedBytes,proto3" json:"damaged_bytes,omitempty"`
 	// damaged_removable is set if the member has caught up, so that coordd remove-damaged removes
 	// these files.
@@ -2582,7 +2580,7 @@ type Space struct {
 	// auto_compaction is true if the member compacts the history while it is the leader.
 	AutoCompaction bool `protobuf:"varint,5,opt,name=auto_compaction,json=autoCompaction,proto3" json:"auto_compaction,omitempty"`
 	// compaction_wait is the reason why a compaction removes nothing from the data file, as a clause for people. It is
-	// empty if no compaction waits, and in the reports of older releases.
+	// empty if no compaction waits.
 	CompactionWait string `protobuf:"bytes,6,opt,name=compaction_wait,json=compactionWait,proto3" json:"compaction_wait,omitempty"`
 	// compaction_wait_ms is the duration of that wait so far.
 	CompactionWaitMs int64 `protobuf:"varint,7,opt,name=compaction_wait_ms,json=compactionWaitMs,proto3" json:"compaction_wait_ms,omitempty"`
@@ -2698,7 +2696,7 @@ type Backups struct {
 	Mistakes []string `protobuf:"bytes,7,rep,name=mistakes,proto3" json:"mistakes,omitempty"`
 	// earlier is set if the cluster has begun empty although this member's directory for backups
 	// had the data of other clusters at the same addresses. It contains the newest snapshot of up to 8
-	// of them, as long as one is there. Releases before 0.9 do not report it.
+	// of them, as long as one is there.
 	Earlier       []*EarlierSnapshot `protobuf:"bytes,8,rep,name=earlier,proto3" json:"earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2881,7 +2879,7 @@ type Archive struct {
 	Shared bool `protobuf:"varint,10,opt,name=shared,proto3" json:"shared,omitempty"`
 	// recipients is a checksum of those for whom this member encrypts, or 0.
 	Recipients uint32 `protobuf:"varint,11,opt,name=recipients,proto3" json:"recipients,omitempty"`
-	// verdict is not set by members without a vote, nor by release 0.4.
+	// verdict is not set by members without a vote.
 	Verdict *ArchiveVerdict `protobuf:"bytes,12,opt,name=verdict,proto3" json:"verdict,omitempty"`
 	// position is where the archive ends, if this member writes it and it has a snapshot.
 	Position string `protobuf:"bytes,13,opt,name=position,proto3" json:"position,omitempty"`
@@ -2894,8 +2892,7 @@ type Archive struct {
 	// retention_ms is its --backup-retention, or -1 if it keeps everything. It is 0 for a release that
 	// does not report it.
 	RetentionMs int64 `protobuf:"varint,30,opt,name=retention_ms,json=retentionMs,proto3" json:"retention_ms,omitempty"`
-	// url is the location with its parameters, for commands. It never has a secret. Releases before
-	// 0.7 do not report it.
+	// url is the location with its parameters, for commands. It never has a secret.
 	Url string `protobuf:"bytes,31,opt,name=url,proto3" json:"url,omitempty"`
 	// end is where the archive of the member's cluster ends. Its index is 0 if the archive has nothing
 	// of that cluster. A member looks for the end only while it has no leader.
@@ -3099,11 +3096,9 @@ type ArchiveVerdict struct {
 	Encrypted bool `protobuf:"varint,5,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
 	// plain_parts is true if any snapshot in the archive is not encrypted.
 	PlainParts bool `protobuf:"varint,6,opt,name=plain_parts,json=plainParts,proto3" json:"plain_parts,omitempty"`
-	// others contains up to 8 other timelines with a newest state, the oldest first. Releases before
-	// 0.8 do not report them.
+	// others contains up to 8 other timelines with a newest state, the oldest first.
 	Others []*ArchiveTimeline `protobuf:"bytes,7,rep,name=others,proto3" json:"others,omitempty"`
 	// undecided is set if the problem is that an operator must choose among diverged timelines.
-	// Releases before 0.9 do not set it.
 	Undecided     *UndecidedTimelines `protobuf:"bytes,20,opt,name=undecided,proto3" json:"undecided,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3397,7 +3392,7 @@ type Setup struct {
 	Certificates []*Certificate `protobuf:"bytes,10,rep,name=certificates,proto3" json:"certificates,omitempty"`
 	// tls_error is the reason why it could not start with its present TLS files.
 	TlsError string `protobuf:"bytes,11,opt,name=tls_error,json=tlsError,proto3" json:"tls_error,omitempty"`
-	// secret_error repeats tls_error if that is about the secret file. Releases before 0.9 do not set it.
+	// secret_error repeats tls_error if that is about the secret file.
 	SecretError string `protobuf:"bytes,40,opt,name=secret_error,json=secretError,proto3" json:"secret_error,omitempty"`
 	// clients_pass_as_members is true if its peer port trusts an authority of its clients, and allows
 	// any name.
@@ -3405,7 +3400,7 @@ type Setup struct {
 	// secrets contains the public ids of its secrets, oldest first.
 	Secrets []string `protobuf:"bytes,13,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	// credentials contains certificates of these secrets with which clients have connected, and which
-	// are not revoked. Replaced ones come last. Since release 0.8, so do idle ones that have expired. There
+	// are not revoked. Replaced ones come last. So do idle ones that have expired. There
 	// are at most 1,000, so a list of that length may be cut.
 	Credentials []*UsedCredentials `protobuf:"bytes,14,rep,name=credentials,proto3" json:"credentials,omitempty"`
 	// refused_credentials contains the certificate that the member has refused last, for each user.
@@ -3672,7 +3667,7 @@ type UsedCredentials struct {
 	IdleMs int64 `protobuf:"varint,4,opt,name=idle_ms,json=idleMs,proto3" json:"idle_ms,omitempty"`
 	// lifetime_ms is the time from its issue to its expiry.
 	LifetimeMs int64 `protobuf:"varint,5,opt,name=lifetime_ms,json=lifetimeMs,proto3" json:"lifetime_ms,omitempty"`
-	// used_for_ms is the time from its first use to its last. Release 0.5 omits this field and the next ones.
+	// used_for_ms is the time from its first use to its last.
 	UsedForMs int64 `protobuf:"varint,6,opt,name=used_for_ms,json=usedForMs,proto3" json:"used_for_ms,omitempty"`
 	// open_for_ms is the time from the start of its newest connection to its last use.
 	OpenForMs int64 `protobuf:"varint,7,opt,name=open_for_ms,json=openForMs,proto3" json:"open_for_ms,omitempty"`
@@ -3791,8 +3786,7 @@ type Certificate struct {
 	Authority bool `protobuf:"varint,4,opt,name=authority,proto3" json:"authority,omitempty"`
 	// generated is true if the member has made the certificate itself.
 	Generated bool `protobuf:"varint,5,opt,name=generated,proto3" json:"generated,omitempty"`
-	// needed is true if the member's own connections depend on the certificate. Releases before 0.8
-	// do not set it, and also report the unused authorities of a file.
+	// needed is true if the member's own connections depend on the certificate.
 	Needed bool `protobuf:"varint,6,opt,name=needed,proto3" json:"needed,omitempty"`
 	// client is the subject of one client that depends on an item of caller_certificates.
 	Client        string `protobuf:"bytes,7,opt,name=client,proto3" json:"client,omitempty"`

@@ -779,9 +779,9 @@ type ListLocksResponse struct {
 	Waiters []*LockEntry `protobuf:"bytes,3,rep,name=waiters,proto3" json:"waiters,omitempty"`
 	// waiting is the number of all waiters, regardless of the limit.
 	Waiting int64 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// holding is the number of all holders, regardless of max_holders. Earlier releases leave it 0.
+	// holding is the number of all holders, regardless of max_holders.
 	Holding int64 `protobuf:"varint,5,opt,name=holding,proto3" json:"holding,omitempty"`
-	// found is the answer to find. Earlier releases ignore find, and do not set this field.
+	// found is the answer to find.
 	Found         *FoundLocks `protobuf:"bytes,6,opt,name=found,proto3" json:"found,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -730,7 +730,7 @@ type InfoResponse struct {
 	// fit is true if the member serves, has no trouble with its disk or its data, and is connected to a
 	// majority of the voters.
 	Fit bool `protobuf:"varint,32,opt,name=fit,proto3" json:"fit,omitempty"`
-	// contents tells people which cluster this is. It decides nothing. Release 0.8 does not set it.
+	// contents tells people which cluster this is. It decides nothing.
 	Contents *Contents `protobuf:"bytes,33,opt,name=contents,proto3" json:"contents,omitempty"`
 	// order is the value of --rebuild of a member that waits because of it.
 	Order string `protobuf:"bytes,40,opt,name=order,proto3" json:"order,omitempty"`
@@ -1107,12 +1107,12 @@ type Predecessor struct {
 	// recovered is set if the data were taken from the disk of a member, by an operator who may not know of other
 	// successors. Release 0.6 never sets it.
 	Recovered bool `protobuf:"varint,3,opt,name=recovered,proto3" json:"recovered,omitempty"`
-	// rebuild is set if the command rebuild has created the successor. Release 0.7 drops it.
+	// rebuild is set if the command rebuild has created the successor.
 	Rebuild *coorddpb.Rebuild `protobuf:"bytes,4,opt,name=rebuild,proto3" json:"rebuild,omitempty"`
 	// copy_of is set if the cluster is a copy for staging or tests. The fields origin and members then describe only a
-	// cluster that the copy replaces, and never its source, because release 0.8 yields to a cluster that names it there.
+	// cluster that the copy replaces, and never its source.
 	CopyOf *CopySource `protobuf:"bytes,5,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"`
-	// automatic_restore is set if --backup-restore has created the successor. Release 0.8 drops it.
+	// automatic_restore is set if --backup-restore has created the successor.
 	AutomaticRestore *coorddpb.AutomaticRestore `protobuf:"bytes,10,opt,name=automatic_restore,json=automaticRestore,proto3" json:"automatic_restore,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -1920,10 +1920,10 @@ type FoundResponse struct {
 	Seeded bool `protobuf:"varint,12,opt,name=seeded,proto3" json:"seeded,omitempty"`
 	// cluster_level is the format level of its cluster. It is 0 for a release without replicas.
 	ClusterLevel uint32 `protobuf:"varint,13,opt,name=cluster_level,json=clusterLevel,proto3" json:"cluster_level,omitempty"`
-	// seed is what a seeded member would begin with. Release 0.4 does not set it.
+	// seed is what a seeded member would begin with.
 	Seed *FoundingSeed `protobuf:"bytes,14,opt,name=seed,proto3" json:"seed,omitempty"`
 	// served_urls contains the peer URLs of all members of its cluster if the member is connected to a
-	// leader, and those of the missing voters that it invites. Releases before 0.7 do not set it.
+	// leader, and those of the missing voters that it invites.
 	ServedUrls    []string `protobuf:"bytes,15,rep,name=served_urls,json=servedUrls,proto3" json:"served_urls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2143,7 +2143,7 @@ type JoinRequest struct {
 	// first checks FoundResponse.cluster_level.
 	Replica bool `protobuf:"varint,4,opt,name=replica,proto3" json:"replica,omitempty"`
 	// replaces is the former id of a member whose files are damaged, or 0. The new member gets its
-	// role, and is refused if the cluster lists neither id. Releases up to 0.5 ignore the field.
+	// role, and is refused if the cluster lists neither id.
 	Replaces      uint64 `protobuf:"varint,5,opt,name=replaces,proto3" json:"replaces,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2221,7 +2221,7 @@ type JoinResponse struct {
 	ClusterId uint64 `protobuf:"varint,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// members contains all members, with the new one.
 	Members []*rpcpb.Member `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
-	// predecessor is that of InfoResponse. Release 0.8 never sets it.
+	// predecessor is that of InfoResponse.
 	Predecessor   *Predecessor `protobuf:"bytes,3,opt,name=predecessor,proto3" json:"predecessor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
