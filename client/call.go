@@ -235,7 +235,7 @@ func (c *Client) decide(k call, a attempt) decision {
 	}
 	retriable := k.idempotent || !a.sent && a.connects
 	switch text := errtext.Message(a.err); {
-	case status.Code(a.err) == codes.Unavailable && errtext.ChangedNothing(text):
+	case status.Code(a.err) == codes.Unavailable && errtext.IsRefusal(text):
 		v.setAside = true
 		v.retry = true
 		return v

@@ -66,8 +66,8 @@ func (p poolConn) Invoke(ctx context.Context, method string, req, resp any, opts
 
 // unreachable reports whether err is that of a connection, not of a member.
 func unreachable(err error) bool {
-	var known *errs.Error
-	return status.Code(err) == codes.Unavailable && !errors.As(err, &known)
+	_, known := errors.AsType[*errs.Error](err)
+	return status.Code(err) == codes.Unavailable && !known
 }
 
 // reads reports whether a request changes nothing, so that it may run at any later time.

@@ -98,8 +98,11 @@ func (e *CallError) Is(target error) bool { return target == ErrUnknownOutcome &
 
 // withAdvice adds the next step to err that an embedded node has attached to the gRPC error of a call.
 func withAdvice(err, call error) error {
-	var advised interface{ Advice() string }
-	if errors.As(call, &advised) {
+	type adviser interface {
+		error
+		Advice() string
+	}
+	if advised, ok := errors.AsType[adviser](call); ok {
 		return fmt.Errorf("%w: %s", err, advised.Advice())
 	}
 	return err

@@ -33,7 +33,7 @@ const (
 type identity struct {
 	endpoint string
 	cluster  uint64 // 0 if unknown
-	origin   string // "" if unknown, as with etcd, older releases and proxies
+	origin   string // "" if unknown, as with etcd and its proxy
 	revision int64
 }
 

@@ -44,7 +44,7 @@ type ChangeTime struct {
 const timesPerCall = 10_000
 
 // Times returns a time for each revision, such as the ModRevision of a key or an event. It returns errs.ErrFutureRev
-// for a revision that does not exist yet, and errs.ErrTimesUnsupported for etcd and for releases before 0.4.
+// for a revision that does not exist yet, and errs.ErrTimesUnsupported for etcd and below format level 4.
 func (c *Client) Times(ctx context.Context, revisions ...int64) ([]ChangeTime, error) {
 	times := make([]ChangeTime, 0, len(revisions))
 	for some := range slices.Chunk(revisions, timesPerCall) {

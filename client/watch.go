@@ -291,7 +291,7 @@ func (w *Watcher) progressed(h *rpcpb.ResponseHeader, asked, requested bool) {
 	}
 	w.next = max(w.next, h.GetRevision()+1)
 	if (asked || w.cfg.progress) && h.GetRevision() >= w.cfg.rev {
-		// The gRPC proxy of release 0.8 can name a revision before events that it has sent.
+		// The header can be behind events that the watcher has got, and its revisions must not fall.
 		w.pushLocked(&WatchResponse{Revision: w.next - 1, Requested: requested, Header: h})
 	}
 }

@@ -311,7 +311,7 @@ func (s *lossyProgress) SendMsg(m any) error {
 	return s.ClientStream.SendMsg(m)
 }
 
-// staleProgress lowers the revision of requested notifications, as the gRPC proxy of release 0.8 can.
+// staleProgress lowers the revision of requested notifications.
 type staleProgress struct{ grpc.ClientStream }
 
 func (s staleProgress) RecvMsg(m any) error {

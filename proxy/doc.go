@@ -63,7 +63,7 @@
 // release a lock (hangup.Relayed), and the member leaves their keys to their leases. If the client hangs up, or was
 // told of a loss, the proxy releases the lock with a request that has the credentials of the call. If those have
 // expired, a session ends after its TTL. A lock with the client's own lease would have no such end, so a Hold stream
-// with a lease and a token is not marked. Members of release 0.6 ignore the mark.
+// with a lease and a token is not marked.
 //
 // The release spares a key that another call with the same lease has written (hangup.Written), as a member's does.
 //

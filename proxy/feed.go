@@ -119,7 +119,7 @@ func (h *hub) join(ctx context.Context, w *watcher) error {
 		}
 		h.mu.Lock()
 		f.joining--
-		var compacted *client.CompactedError
+		_, compacted := errors.AsType[*client.CompactedError](f.err)
 		switch {
 		case ctx.Err() != nil || w.gone:
 			f.closeUnused()
@@ -128,7 +128,7 @@ func (h *hub) join(ctx context.Context, w *watcher) error {
 			w.next = h.seen.Load() + 1
 			f.add(w)
 			return nil
-		case f.err != nil && !errors.As(f.err, &compacted):
+		case f.err != nil && !compacted:
 			return f.err
 		}
 	}
@@ -463,8 +463,7 @@ func (h *hub) fail(f *feed, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	f.err = err
-	var compacted *client.CompactedError
-	known := errors.As(err, &compacted)
+	compacted, known := errors.AsType[*client.CompactedError](err)
 	if known {
 		h.see(compacted.CompactRevision)
 	}

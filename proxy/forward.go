@@ -108,8 +108,6 @@ func (p *Proxy) unary(g grpc.ServerStream, name string, m *method) error {
 		defer end(nil)
 		defer context.AfterFunc(p.draining, func() { end(errs.ErrStopped) })()
 		if lease == 0 { // the session is renewed as long as the connection to the member lives
-			// Without the mark, a member of release 0.7 would release the lock at the end of that connection.
-			ctx = asRelayed(ctx)
 			var err error
 			if conn, err = connectionOf(ctx).ownConn(); err != nil {
 				return err

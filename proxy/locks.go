@@ -41,12 +41,6 @@ type owner struct {
 	session int64 // the lease that a member has created for the key, or 0
 }
 
-// asRelayed returns ctx with the metadata that keeps a member from releasing a lock when the call or its connection
-// ends.
-func asRelayed(ctx context.Context) context.Context {
-	return metadata.AppendToOutgoingContext(ctx, hangup.Relayed, "true")
-}
-
 // hold serves a Hold stream. ctx also ends when the proxy ends the stream.
 func (p *Proxy) hold(ctx context.Context, g grpc.ServerStream) error {
 	req := new(coorddpb.HoldRequest)
@@ -60,7 +54,8 @@ func (p *Proxy) hold(ctx context.Context, g grpc.ServerStream) error {
 	o, conn := owner{caller: callerOf(ctx)}, connectionOf(ctx).alive
 	releases := len(req.GetKey()) == 0 && (req.GetLease() == 0 || o.caller == caller{})
 	if releases {
-		out = asRelayed(out)
+		// The mark keeps a member from releasing the lock when the stream or its connection ends.
+		out = metadata.AppendToOutgoingContext(out, hangup.Relayed, "true")
 	}
 	answered := make(chan struct{})
 	answer := sync.OnceFunc(func() { close(answered) })
@@ -94,7 +89,7 @@ func (p *Proxy) hold(ctx context.Context, g grpc.ServerStream) error {
 		lost = err == nil && m.GetReason() == coorddpb.HoldReason_HOLD_REASON_LEASE_ENDED
 	}
 	if releases && o.key != "" && (lost || hangup.CallByClient(ctx, conn)) {
-		// Without the header, the other end is a member of release 0.6 or a proxy, and releases the lock by itself.
+		// Without the header, the other end is a proxy, and releases the lock by itself.
 		if header, _ := s.Header(); len(header[hangup.Written]) > 0 {
 			// As at a member, a stream that has not named the key deletes it only if it has created it.
 			o.written = o.token
@@ -147,7 +142,7 @@ func (p *Proxy) releaseOnce(ctx context.Context, o owner) error {
 }
 
 // releaseSession is releaseOnce for a key with a session, which it revokes unless the key stays. It uses a transaction,
-// because Unlock does not report whether the key stays, and ends the lock delay at a member of release 0.8.
+// because Unlock does not report whether the key stays.
 func (p *Proxy) releaseSession(ctx context.Context, o owner) error {
 	key := []byte(o.key)
 	resp, err := services.NewKVClient(p.conn).Txn(ctx, &rpcpb.TxnRequest{

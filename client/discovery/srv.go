@@ -71,7 +71,7 @@ func lookup(ctx context.Context, r Resolver, service, domain, suffix string, ins
 	}
 	for i, name := range names {
 		_, records, failed := r.LookupSRV(ctx, name, "tcp", domain)
-		if missing := (*net.DNSError)(nil); failed != nil && (!errors.As(failed, &missing) || !missing.IsNotFound) {
+		if lookup, ok := errors.AsType[*net.DNSError](failed); failed != nil && (!ok || !lookup.IsNotFound) {
 			err = errors.Join(err, failed)
 		}
 		for _, record := range records {

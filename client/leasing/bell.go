@@ -62,7 +62,7 @@ func (kv *KV) ringAndWait(ctx context.Context, found map[string]*kvpb.KeyValue, 
 	if allAsked {
 		return kv.wait(ctx, found, rev)
 	}
-	cause := fmt.Errorf("at a full quota, the holder cannot be asked if it uses etcd's client or that of coordd 0.7.0 or earlier, "+
+	cause := fmt.Errorf("at a full quota, the holder cannot be asked if it uses etcd's client, "+
 		"or if one of the two users may write only a part of %q. Stop the holder's program, or make room first; "+
 		"do not revoke its lease while it runs, or it may read old values: %w", kv.prefix, noSpace)
 	limited, cancel := context.WithTimeoutCause(ctx, bellTimeout, cause)

@@ -32,7 +32,7 @@
 // the holder's bell instead. The holder then gives up all its keys, and continues with a new lease.
 // The writer still waits until the leasing key is gone, so the guarantee does not depend on bells.
 //
-// A holder has no bell if it uses etcd's package or a release before 0.8, or may write only a part of
+// A holder has no bell if it uses etcd's package, or may write only a part of
 // the leasing prefix. At a full quota, the deletion of its keys fails with [ErrHeld] and
 // errs.ErrNoSpace. The same happens if the writer may not delete the bell.
 //

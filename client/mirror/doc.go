@@ -48,7 +48,7 @@
 //
 // In two cases, the mirror instead compares, and so copies the new source: if that has compacted the
 // mirror's revision, as after a restore, and if a Run starts with a source of another cluster id.
-// [OnWarning] reports a new cluster id or origin. etcd and older proxies have no origin.
+// [OnWarning] reports a new cluster id or origin. etcd and its proxy have no origin.
 //
 // Records up to release 0.7.0 have neither an origin nor a landmark. A Run then reads both sides, warns if
 // the copy does not match the source at the revision of the record, and follows from there.
@@ -64,7 +64,7 @@
 //
 // If the destination is restored or replaced, [OnWarning] reports that, but the mirror does not copy the lost
 // changes again. If the record has lost a change, too, the next transaction ends Run with [ErrSuperseded]. A new
-// Mirror completes the copy. With etcd and older proxies, there is no warning.
+// Mirror completes the copy. With etcd and its proxy, there is no warning.
 //
 // A new Mirror knows no earlier namespace. If it has Progress or a namespace, and finds no record, it warns
 // before it deletes keys.

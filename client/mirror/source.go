@@ -25,7 +25,7 @@ const checkInterval = 5 * time.Second
 type identity struct {
 	// Cluster is the id of the source. Clusters that were set up with the same flags share it.
 	Cluster uint64 `json:"cluster"`
-	// Origin distinguishes such clusters. It is missing with etcd, behind older proxies, and in records up to 0.7.0.
+	// Origin distinguishes such clusters. It is missing with etcd, behind etcd's proxy, and in records up to 0.7.0.
 	Origin string `json:"origin,omitempty"`
 	// Namespace is that of the source. Without an origin, a proxy may hide a part of it.
 	Namespace []byte `json:"namespace,omitempty"`
@@ -49,7 +49,7 @@ func (a identity) changeTo(b identity) string {
 	case a.Origin != "" && b.Origin != "" && a.Origin != b.Origin:
 		return "it is another cluster with the same id"
 	case a.Origin == "" && len(a.Namespace) == 0:
-		// Older records and proxies omit the namespace.
+		// Older records and etcd's proxy omit the namespace.
 		return ""
 	}
 	return namespaceChange(a.view(), b.view())

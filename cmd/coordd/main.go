@@ -115,8 +115,8 @@ func (e *signalError) Error() string { return "received signal " + e.signal.Stri
 // dieBy returns the exit code. The first process of a container does not die by signals, and
 // Windows has none: then the exit code is survived.
 func dieBy(cause error, survived int) int {
-	var s *signalError
-	if !errors.As(cause, &s) || os.Getpid() == 1 || runtime.GOOS == "windows" {
+	s, ok := errors.AsType[*signalError](cause)
+	if !ok || os.Getpid() == 1 || runtime.GOOS == "windows" {
 		return survived
 	}
 	if s.harmless {

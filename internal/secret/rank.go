@@ -2,7 +2,6 @@ package secret
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/coordd/coordd/api/coorddpb"
@@ -68,10 +67,6 @@ func MayLackLive(r *coorddpb.MemberReport) bool {
 	list := r.GetSetup().GetCredentials()
 	if !ReachedLimit(list) {
 		return false
-	}
-	var major, minor int
-	if _, err := fmt.Sscanf(r.Release, "%d.%d", &major, &minor); err != nil || major == 0 && minor < 8 {
-		return true // these releases report expired credentials first
 	}
 	// If a dead certificate has got a place, all live ones have.
 	return !slices.ContainsFunc(list, func(c *coorddpb.UsedCredentials) bool {

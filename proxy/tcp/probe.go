@@ -114,7 +114,7 @@ func (f *Forwarder) probe(p *prober, url string) time.Duration {
 		p.pause = 0
 		p.reached.Store(true)
 		return took // a member refuses a stranger only after the read
-	case errors.Is(err, errs.ErrNoLeader), errors.Is(err, errs.ErrNotSupportedForLearner), errtext.QuotesRefusal(err):
+	case errors.Is(err, errs.ErrNoLeader), errors.Is(err, errs.ErrNotSupportedForLearner), errtext.RefusalReason(err) != "":
 		p.reached.Store(true)
 		return probeTimeout
 	}

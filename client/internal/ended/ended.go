@@ -15,8 +15,8 @@ func Cause(ctx context.Context, err error) error {
 	if cause == nil {
 		return err
 	}
-	var call *client.CallError
-	if !errors.As(err, &call) || call.Last == nil {
+	call, ok := errors.AsType[*client.CallError](err)
+	if !ok || call.Last == nil {
 		return cause
 	}
 	return &client.CallError{

@@ -77,9 +77,7 @@ func (cn *connection) blameDNS(err error) string {
 
 // advise adds advice that depends on the flags, unless err has advice already.
 func (cn *connection) advise(err error) error {
-	var done *exit.Advised
-	var call *client.CallError
-	if errors.As(err, &done) {
+	if _, advised := errors.AsType[*exit.Advised](err); advised {
 		return err
 	}
 	if step := cn.blameDNS(err); step != "" {
@@ -88,15 +86,18 @@ func (cn *connection) advise(err error) error {
 	if step := cn.suggestLocalMembers(err); step != "" {
 		return exit.Advise(err, step)
 	}
+	call, isCall := errors.AsType[*client.CallError](err)
 	// The client makes only one attempt of some calls, and then does not call permanent.
-	if errors.As(err, &call) && status.Code(call.Err) == codes.Unavailable && errors.As(cn.permanent(call.Endpoint, call.Err), &done) {
-		if err == call {
-			return done
+	if isCall && status.Code(call.Err) == codes.Unavailable {
+		if done, ok := errors.AsType[*exit.Advised](cn.permanent(call.Endpoint, call.Err)); ok {
+			if err == call {
+				return done
+			}
+			return exit.Advise(err, done.Step)
 		}
-		return exit.Advise(err, done.Step)
 	}
 	switch {
-	case errors.Is(err, context.DeadlineExceeded) && (!errors.As(err, &call) || call.Endpoint == ""):
+	case errors.Is(err, context.DeadlineExceeded) && (!isCall || call.Endpoint == ""):
 		return exit.Advise(err, fmt.Sprintf("check that a server runs at %s, as --endpoints says, or increase --command-timeout", strings.Join(cn.endpoints, ",")))
 	case errors.Is(err, errs.ErrNoLeader) && cn.user != "":
 		return exit.AdviseDoctor(err, withoutLeader(cn.endpoints)+"; a login with a password needs a leader, even for a serializable read")

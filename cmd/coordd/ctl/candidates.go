@@ -4,8 +4,8 @@ package ctl
 //
 // Other users choose these names, and cobra's scripts are not safe for all of them. They split candidates at tabs and
 // line breaks. The script for bash expands each candidate, and those for bash and PowerShell insert the common
-// beginning of several candidates without quotes. People also keep scripts that an earlier release has printed. So the
-// program offers only names that no script can run or change.
+// beginning of several candidates without quotes. So the program
+// offers only names that no script can run or change.
 
 import (
 	"regexp"

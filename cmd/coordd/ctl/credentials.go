@@ -305,15 +305,16 @@ func (i *issuing) try(ctx context.Context, f credfiles.Folder) error {
 	} else {
 		_, err = c.Users().Get(ctx, i.order.User)
 	}
-	step := "see the log of the member, and repeat the command"
-	switch text := fmt.Sprint(err); {
-	case err == nil:
+	if err == nil {
 		return nil
-	case errtext.UnknownCA(text):
+	}
+	step := "see the log of the member, and repeat the command"
+	switch errtext.Certificate(err.Error()) {
+	case errtext.UnknownCA:
 		step = "the member presents its own certificate, so set --cacert to its CA"
-	case errtext.AnyExpired(text):
+	case errtext.Expired:
 		step = "check the clocks of this machine and of the member, and --valid-for"
-	case errtext.BadCertificate(text):
+	case errtext.Invalid:
 		step = "use one of the member's names in --endpoints, or add this one to its --tls-san"
 	}
 	return exit.Advise(fmt.Errorf("the new credentials do not work: %w", err), "no file was written: "+step)

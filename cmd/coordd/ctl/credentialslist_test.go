@@ -30,15 +30,13 @@ func TestCredentialsListSaysThatItIsCut(t *testing.T) {
 	const full = secret.MaxReported
 	tl := newTool(t)
 	for name, c := range map[string]struct {
-		release                string
 		live, expired, refused int
 		lacks                  string
 	}{
-		"below the limit": {"0.8.0", full - 1, 0, full - 1, ""},
-		"live":            {"0.8.0", full, 0, 0, "some that are in use"},
-		"expired":         {"0.8.0", 1, full - 1, 0, "expired, replaced or refused ones"},
-		"refused":         {"0.8.0", 1, 0, full, "expired, replaced or refused ones"},
-		"older member":    {"0.7.0", 1, full - 1, 0, "some that are in use"},
+		"below the limit": {full - 1, 0, full - 1, ""},
+		"live":            {full, 0, 0, "some that are in use"},
+		"expired":         {1, full - 1, 0, "expired, replaced or refused ones"},
+		"refused":         {1, 0, full, "expired, replaced or refused ones"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx := testnode.Context(t)
@@ -52,7 +50,6 @@ func TestCredentialsListSaysThatItIsCut(t *testing.T) {
 				}
 				return list
 			}
-			r.Release = c.release
 			r.Setup.Credentials = append(credentials("live", c.live, 1e6), credentials("expired", c.expired, -1e9)...)
 			r.Setup.RefusedCredentials = credentials("refused", c.refused, -1e9)
 

@@ -33,7 +33,7 @@ func (s *settings) diagnosticError(err error) error {
 		return s.advise(err)
 	}
 	cause := doctor.ErrNoDiagnostics
-	step := "use the client URL of a current member, or `endpoint status --cluster`"
+	step := "use the client URL of a member of coordd, or `endpoint status --cluster`"
 	switch {
 	case errcode.Is(err, advice.NotInNamespace):
 		cause = doctor.ErrNamespace

@@ -35,8 +35,7 @@ func withDisasterSteps(err error, answers []doctor.Answer) error {
 		return exit.AdviseFurther(err, orderSteps)
 	}
 	for _, a := range answers {
-		_, waits := errtext.RefusalReason(a.Err)
-		if !waits && (answered(a) || lacksDNS(a)) {
+		if errtext.RefusalReason(a.Err) == "" && (answered(a) || lacksDNS(a)) {
 			return err
 		}
 	}
@@ -45,7 +44,7 @@ func withDisasterSteps(err error, answers []doctor.Answer) error {
 
 // answered reports whether a process has answered at the endpoint, if only with an error.
 func answered(a doctor.Answer) bool {
-	if _, waits := errtext.RefusalReason(a.Err); waits { // the reason may quote the member's own failed connections
+	if errtext.RefusalReason(a.Err) != "" { // the reason may quote the member's own failed connections
 		return true
 	}
 	return !errors.Is(a.Err, context.DeadlineExceeded) && !errtext.DialFailed(a.Err)

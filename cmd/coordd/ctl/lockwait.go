@@ -119,9 +119,9 @@ func waitWarnings(p *output.Printer) (warn func(error), end func()) {
 
 // isOutage reports whether err means that no member could serve a call.
 func isOutage(err error) bool {
-	var call *client.CallError
+	call, isCall := errors.AsType[*client.CallError](err)
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, client.ErrLeaseUnconfirmed) || errors.Is(err, client.ErrUnknownOutcome) ||
-		errs.KindOf(err) == errs.Unavailable || errors.As(err, &call) && status.Code(call.Err) == codes.Unavailable
+		errs.KindOf(err) == errs.Unavailable || isCall && status.Code(call.Err) == codes.Unavailable
 }
 
 // acquire waits for a lock, and returns concurrency.ErrLocked if it gives up. It does so only after a member has
@@ -147,8 +147,8 @@ func (f *waitFlags) acquire(ctx context.Context, m locker, deadline time.Time, a
 // exit returns err with the exit code of an outcome, if the flags ask for that. The result of the command, an
 // interrupt and incorrect arguments keep their codes.
 func (f *waitFlags) exit(outcome int, err error) error {
-	var e *exit.Error
-	if !f.distinct || err == nil || errors.As(err, &e) && (e.Err == nil || e.Code >= exit.Arguments) {
+	e, hasCode := errors.AsType[*exit.Error](err)
+	if !f.distinct || err == nil || hasCode && (e.Err == nil || e.Code >= exit.Arguments) {
 		return err
 	}
 	return exit.With(f.codes+outcome, err)

@@ -235,8 +235,8 @@ func trouble(ctx context.Context, c *client.Client, limit time.Duration) string 
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	_, err := c.Get(ctx, "\x00", client.WithCountOnly())
-	var call *client.CallError
-	if !errors.As(err, &call) {
+	call, ok := errors.AsType[*client.CallError](err)
+	if !ok {
 		return "" // the cluster has responded, perhaps with an error
 	}
 	text := errtext.Message(cmp.Or(call.Last, call.Err))

@@ -174,7 +174,7 @@ func (s *settings) receiveSnapshot(
 	if offline.IsStream(path) {
 		return snap.Version(), exit.OfFile(offline.WriteSnapshot(cmd, path, receive))
 	}
-	check := func(temp string) error { // etcd and older members send their data unchecked
+	check := func(temp string) error { // etcd sends its data unchecked
 		p.End()
 		checking := terminal.NewProgress(cmd)
 		err := snapshot.CheckProgress(ctx, temp, checking.Update)

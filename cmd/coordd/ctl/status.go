@@ -237,7 +237,7 @@ func statusRows(s doctor.Summary) [][]string {
 	for _, m := range s.Members {
 		lag, data, free, release := "-", "-", "-", "-"
 		if m.Answers {
-			release = cmp.Or(m.Release, "older")
+			release = m.Release
 		}
 		if m.Answers && s.Condition != doctor.Unavailable { // a member that is cut off does not know what it lacks
 			lag = fmt.Sprint(m.Lag)

@@ -66,7 +66,7 @@ func (e tlsError) Error() string { return string(e) }
 func (cn *connection) permanent(endpoint string, err error) error {
 	text := exit.Reason(err)
 	switch {
-	case errtext.ServerFailedTLS(text), errtext.QuotesRefusal(err): // the server may recover
+	case errtext.ServerFailedTLS(text), errtext.RefusalReason(err) != "": // the server may recover
 		return nil
 	case errtext.RefusedByTLS(text):
 		return cn.adviseTLS(endpoint, text)

@@ -143,7 +143,7 @@ func (f *watchFlags) options(args []string) (string, []client.WatchOption, error
 func (f *watchFlags) start(ctx context.Context, s *settings, c *client.Client, p *output.Printer, key string, opts []client.WatchOption) (*client.Watcher, error) {
 	if f.times { // so a server without times is refused at once
 		if _, err := s.revisionAt(c)(ctx, time.Now()); errors.Is(err, errs.ErrTimesUnsupported) {
-			return nil, exit.Errorf(exit.Failed, "the cluster records no times, which needs release 0.4 and format level 4: omit --times")
+			return nil, exit.Errorf(exit.Failed, "the cluster records no times, which needs coordd with format level 4: omit --times")
 		}
 	}
 	if err := f.since.Resolve(ctx, s.revisionAt(c), p, &f.rev); err != nil {

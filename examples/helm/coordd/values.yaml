@@ -98,7 +98,6 @@ tls:
     secret: ""
     # With a Secret: a DNS name that only this certificate has. It admits a member.
     name: ""
-  # After a rollback to release 0.3 with cert-manager, delete all pods of the members at once.
   certManager:
     issuer: ""
     issuerKind: Issuer

@@ -24,8 +24,8 @@ const (
 	EmptyVolume = "an empty volume (docs/helm.md#replace-a-lost-volume), and keep the old one, " +
 		"which may have the only copy of some writes"
 	// WithoutOrder replaces a rebuild for which there is no order.
-	WithoutOrder = "follow docs/helm.md#recover-or-restore-the-cluster. Members of release 0.8 know no order, " +
-		"so they need the new image first. Without the Helm chart, see `coordd rebuild --help`."
+	WithoutOrder = "follow docs/helm.md#recover-or-restore-the-cluster. " +
+		"Without the Helm chart, see `coordd rebuild --help`."
 )
 
 // RejoinStep returns the step that makes some members rejoin. It continues the sentence in text. command is the

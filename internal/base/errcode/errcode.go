@@ -1,7 +1,5 @@
 // Package errcode carries the kind of an error from one program of coordd to another, beside its text: as a detail of
 // a gRPC status, or as a code in a header or a report. Receivers decide by the kind.
-//
-// Releases before 0.9 send only the text. This package is the one place that then falls back to [errtext.Shows].
 package errcode
 
 import (
@@ -51,33 +49,5 @@ func Of(err error) string {
 
 // Is reports whether err, which may come from another program, has a kind.
 func Is(err error, kind advice.Kind) bool {
-	return err != nil && Reported(Of(err), err.Error(), kind)
-}
-
-// Reported reports whether a problem in a report has a kind. The text counts only if the code is empty.
-func Reported(code, text string, kind advice.Kind) bool {
-	if code != "" {
-		return advice.Kind(code) == kind
-	}
-	return errtext.Shows(text, kind)
-}
-
-// Undecided describes the diverged timelines for which a verdict is bad. It returns nil if there is another problem, or
-// none.
-func Undecided(v *coorddpb.ArchiveVerdict) *coorddpb.UndecidedTimelines {
-	if u := v.GetUndecided(); u != nil {
-		return u
-	}
-	if cause, description, ok := errtext.CutUndecided(v.GetProblem()); ok {
-		return &coorddpb.UndecidedTimelines{Cause: cause, Description: description}
-	}
-	return nil
-}
-
-// SecretError returns the reason why a member cannot use its secret file, or "".
-func SecretError(s *coorddpb.Setup) string {
-	if s.GetSecretError() == "" && errtext.AboutSecretFile(s.GetTlsError()) {
-		return s.TlsError
-	}
-	return s.GetSecretError()
+	return Of(err) == string(kind) || err != nil && Of(err) == "" && errtext.Shows(err.Error(), kind)
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/coordd/coordd/internal/base/advice"
 )
 
-// The parts by which release 0.8 and [Conflict] recognize the kind of a conflict. Members still send them.
+// These are the parts by which [Conflict] recognizes the kind of a conflict.
 const (
 	NotedSuccessor   = "has served at the same addresses"
 	LaterCluster     = "was rebuilt or restored from this one, and has served at other addresses"
@@ -37,7 +37,7 @@ var oldConflicts = []struct {
 }
 
 // Conflict returns the kind of a conflict, and its reason without the advice, from a text that has come without a kind:
-// in a report or a record of release 0.8 or earlier, or among the errors of etcd's call Status. general is the kind
+// in a record that release 0.8 or an earlier one has stored, or among the errors of etcd's call Status. general is the kind
 // that the place of the text shows, such as [advice.Quarantined]. It is the result if the text shows no more.
 func Conflict(general advice.Kind, text string) (kind advice.Kind, reason string) {
 	reason, _, _ = strings.Cut(text, ". ")

@@ -5,9 +5,8 @@
 //
 //   - etcd.go: in etcd's v3 API, the text is the identity of an error.
 //   - libraries.go: gRPC and some other libraries keep nothing else.
-//   - older.go and conflict.go: older releases send no codes. They also search the texts of this release, so those
-//     must not change.
-//   - errtext.go: the text passes a released interface that has no room for a code.
+//   - conflict.go: stored records of quarantines, and etcd's call Status, can have a text without a kind.
+//   - errtext.go: the text is the reason of a refusal, or an answer in plain HTTP, which have no room for a kind.
 package errtext
 
 import "strings"

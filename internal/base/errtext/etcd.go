@@ -21,19 +21,17 @@ func Classify(message string) (known *errs.Error, details string) {
 	return known, ""
 }
 
-// IsRefusal reports whether a message is that of an [errs.Refusal], so the call has changed nothing.
-func IsRefusal(message string) bool { return strings.HasPrefix(message, errs.NotReady) }
+// IsRefusal reports whether a message is that of an [errs.Refusal], or its form for etcd's Go client, [errs.NotSent].
+// The call has then changed nothing.
+func IsRefusal(message string) bool {
+	return strings.HasPrefix(message, errs.NotReady) || message == errs.NotSent
+}
 
-// ChangedNothing is like IsRefusal, but also accepts the form of a refusal for etcd's Go client, [errs.NotSent].
-func ChangedNothing(message string) bool { return IsRefusal(message) || message == errs.NotSent }
-
-// QuotesRefusal reports whether err is or quotes an [errs.Refusal], which may be that of another call.
-func QuotesRefusal(err error) bool { return strings.Contains(fmt.Sprint(err), errs.NotReady) }
-
-// RefusalReason returns the reason of the refusal that [QuotesRefusal] finds.
-func RefusalReason(err error) (reason string, ok bool) {
-	_, reason, ok = strings.Cut(fmt.Sprint(err), errs.NotReady)
-	return reason, ok
+// RefusalReason returns the reason of the [errs.Refusal] that err is or quotes, or "". A quoted refusal may be that of
+// another call.
+func RefusalReason(err error) string {
+	_, reason, _ := strings.Cut(fmt.Sprint(err), errs.NotReady)
+	return reason
 }
 
 // CancelMessage returns the message in the cancel reason of a watch, which may be the whole text of a gRPC status.

@@ -86,14 +86,6 @@ func ConnectionCause(message string) (cause string, silent bool) {
 var silentPreface = regexp.MustCompile(
 	`(?s)^error reading server preface: .*(use of closed network connection|i/o timeout|deadline exceeded)$`)
 
-// DialCause returns the cause in the message of a failed dial, and any other message unchanged.
-func DialCause(message string) string {
-	if _, cause, ok := strings.Cut(message, "Error while dialing: "); ok {
-		return strings.TrimSuffix(cause, `"`)
-	}
-	return message
-}
-
 // connectTimeout matches gRPC's errors for a dial or a handshake that has reached its limit.
 var connectTimeout = regexp.MustCompile(`^connection error: desc = "(transport: Error while dialing|` +
 	`transport: authentication handshake failed|error reading server preface): .*(i/o timeout|deadline exceeded)"$`)
@@ -112,11 +104,6 @@ func ServerDown(text string) bool { return serverDown.MatchString(text) }
 // LookupFailed reports whether a connection has failed at the look-up of a host name.
 func LookupFailed(text string) bool { return containsAny(text, "no such host", "lookup ") }
 
-// Unanswered reports whether a connection or a call has got no answer in time, by the words of net or of a report.
-func Unanswered(text string) bool {
-	return containsAny(text, "lookup ", "timeout", "no answer", "not open yet")
-}
-
 // Refused reports whether the other machine has refused a connection.
 func Refused(text string) bool { return strings.Contains(text, "refused") }
 
@@ -125,13 +112,12 @@ func NoPreface(text string) bool { return strings.Contains(text, "error reading 
 
 // MayLackTLS reports whether a connection without TLS, without a certificate or without the right CA fails like this.
 func MayLackTLS(text string) bool {
-	return containsAny(text, "server preface", "connection reset", "broken pipe", "certificate required") ||
-		UnknownCA(text)
+	return containsAny(text, "server preface", "connection reset", "broken pipe", "certificate required", "unknown authority")
 }
 
 // RefusedByTLS reports whether one side of a connection has not accepted the TLS of the other.
 func RefusedByTLS(text string) bool {
-	return BadCertificate(text) || containsAny(text, "remote error: tls: ", "look like a TLS handshake")
+	return containsAny(text, "x509: ", "remote error: tls: ", "look like a TLS handshake")
 }
 
 // ServerFailedTLS reports whether a handshake has failed because of an error inside the server, which may recover.
@@ -139,14 +125,29 @@ func ServerFailedTLS(text string) bool {
 	return strings.Contains(text, "remote error: tls: internal error")
 }
 
-// BadCertificate reports whether this side has not accepted a certificate.
-func BadCertificate(text string) bool { return strings.Contains(text, "x509: ") }
+// CertificateFault is the reason why a handshake has refused a certificate.
+type CertificateFault int
 
-// UnknownCA reports whether this side does not trust the CA of a certificate.
-func UnknownCA(text string) bool { return strings.Contains(text, "signed by unknown authority") }
+// These are the results of [Certificate].
+const (
+	NoFault   CertificateFault = iota
+	UnknownCA                  // this side does not trust the CA
+	Expired                    // the certificate of either side has expired
+	Invalid                    // this side has another reason, such as a wrong name
+)
 
-// AnyExpired reports whether the certificate of either side has expired.
-func AnyExpired(text string) bool { return strings.Contains(text, "expired") }
+// Certificate returns the fault that the text of a failed handshake shows.
+func Certificate(text string) CertificateFault {
+	switch {
+	case strings.Contains(text, "signed by unknown authority"):
+		return UnknownCA
+	case strings.Contains(text, "expired"):
+		return Expired
+	case strings.Contains(text, "x509: "):
+		return Invalid
+	}
+	return NoFault
+}
 
 // tlsWords matches the errors of Go's TLS and of members about certificates, but not host names.
 var tlsWords = regexp.MustCompile(`\bx509: |\btls: | TLS\b| certificate\b`)
@@ -169,17 +170,10 @@ func CertificateExpired(err error) bool {
 	return strings.Contains(failure, "remote error: tls: expired certificate") || strings.Contains(advice, " expired at ")
 }
 
+// SecretsDiffer reports whether a handshake has failed because its ends have no secret in common.
+func SecretsDiffer(text string) bool { return containsAny(text, "the secrets differ", "has no secret") }
+
 var otherSecret = regexp.MustCompile(`the secrets differ: the other end has ([[:xdigit:]]+),`)
-
-// Innermost returns the last cause in the text of a wrapped error, such as "connection refused". It is only for
-// display.
-func Innermost(text string) string {
-	parts := strings.Split(text, ": ")
-	return strings.TrimRight(parts[len(parts)-1], ". ")
-}
-
-// WithoutAddress returns the text of a failed connection without the address at its beginning. It is only for display.
-func WithoutAddress(text, address string) string { return strings.TrimPrefix(text, address+": ") }
 
 // OtherSecret returns the id of the server's oldest secret, if err says that a dialer of package secret has no secret
 // in common with it. Otherwise it returns "".

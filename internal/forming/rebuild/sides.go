@@ -74,8 +74,6 @@ func (s *Source) asPeerInfo() *peerpb.InfoResponse {
 		Revision:     s.Revision,
 		Contents:     s.contents,
 		Unused:       s.Empty,
-		// Without a process, a member would count as one of format level 1.
-		Process: 1,
 		// An archive or a damaged source may have far more than it shows.
 		Served: s.Kind != Archive && s.Problem == "",
 	}

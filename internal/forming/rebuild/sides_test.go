@@ -161,7 +161,6 @@ func TestNoAdviceLeadsFromTheRealCluster(t *testing.T) {
 	}
 }
 
-// A member of release 0.8 does not tell its contents.
 func TestUnknownContentsLeaveTheChoiceOpen(t *testing.T) {
 	own := dir(1, "11", func(s *Source) { s.contents = realContents })
 	all := refusalsBeside(own, anew(nil))

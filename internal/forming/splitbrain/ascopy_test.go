@@ -28,7 +28,6 @@ func copiedTo(t *testing.T, source, replaced *peerInfo, origin uint64, machines 
 		must.OK(t, Begin(vfs.OS(), dir, source.Origin, membersOf(source), c.PeerUrls, false))
 	}
 	c.Predecessor = must.Get(Recall(vfs.OS(), dir))(t).Predecessor
-	MarkName(c)
 	return c
 }
 
@@ -61,16 +60,6 @@ func TestCopyConflictsOnlyWithWhatItReplaces(t *testing.T) {
 		if got := conflicts(x.self, x.other); got != x.want {
 			t.Errorf("%s: got %t", name, got)
 		}
-	}
-}
-
-// Release 0.8 drops the source, and judges the rest of the peer info.
-func TestCopyShowsNoDescentToEarlierReleases(t *testing.T) {
-	production := clusterAt(1, 1, 2)
-	c := copiedTo(t, production, nil, 3, 3)
-	c.Predecessor.CopyOf = nil
-	if conflicts(production, c) {
-		t.Errorf("production yields to %v", c)
 	}
 }
 

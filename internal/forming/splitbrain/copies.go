@@ -34,8 +34,7 @@ func (f facts) isDuplicate(a answer) bool {
 	if c == nil || c.Process == f.self.Process || c.MemberId != f.self.MemberId || c.Blank {
 		return false
 	}
-	// A release of level 1 names neither its process nor an origin.
-	return sameOrigin(f.self, c) || c.Process == 0 && sameIdentity(f.self, c)
+	return sameOrigin(f.self, c)
 }
 
 // storedURLs returns the peer URLs that the cluster has stored for this member, according to the member of our side

@@ -162,8 +162,6 @@ func (f facts) withLog(own clusterView) (d decision) {
 	for _, a := range own[1:] {
 		c := a.Info
 		switch {
-		case c.Process == 0 && len(c.Removed) > 0 && (self.Leader != 0 || f.listedByQuorum(own)):
-			// A release of level 1 does not show that --force-new-cluster has made it a cluster of its own.
 		case a.Confirmed && (a.Known || a.Verified) && slices.Contains(c.Removed, self.MemberId):
 			// Without a confirmed leader, the others may still need the vote of this member.
 			return decision{verdict: Leave, reason: f.removed()}
@@ -184,14 +182,6 @@ func (f facts) withLog(own clusterView) (d decision) {
 		d.add(decision{verdict: Join, floor: floor, reason: f.behind(floor)})
 	}
 	return d
-}
-
-// listedByQuorum reports whether most of our voters count this member among their cluster.
-func (f facts) listedByQuorum(own clusterView) bool {
-	ours := voters(f.self)
-	return 2*own.count(ours, func(m *rpcpb.Member, a answer) bool {
-		return a.Info.MemberId == m.GetID() && find(a.Info.Members, f.self.MemberId) != nil
-	}) > len(ours)
 }
 
 // callers makes a member wait that could serve without others, while a caller does not answer who it is.

@@ -157,10 +157,6 @@ func brokenBy(f facts, d decision) string {
 
 func TestVerdicts(t *testing.T) {
 	at := func(machine uint64, disk, phase string) answer { return answerOf(machine, disk, phase, true) }
-	level1 := func(a answer) answer {
-		a.Info.Process, a.Info.Origin, a.Info.Spans, a.Accepted = 0, 0, nil, !a.Known
-		return a
-	}
 	chosen := factsOf(1, "successor", "starting", at(2, "good", "led"))
 	chosen.overruled, chosen.answers[0].Info.Overruled = []sideID{{Cluster: 7, Origin: 70}}, []*peerpb.Side{{ClusterId: 81, Origin: 81}}
 	unrecorded := at(1, "refounded", "led") // it was recovered by a release that stores no predecessor
@@ -173,10 +169,6 @@ func TestVerdicts(t *testing.T) {
 		split bool
 	}{
 		"new majority":                   {f: factsOf(1, "wiped", "starting", at(2, "wiped", "starting")), want: Serve},
-		"forced member of level 1":       {f: factsOf(1, "good", "led", level1(at(2, "remover", "led"))), want: Serve},
-		"the same in an election":        {f: factsOf(1, "good", "starting", level1(at(2, "remover", "led")), at(3, "good", "starting")), want: Serve},
-		"removed by level 1":             {f: factsOf(1, "good", "leaderless", level1(at(2, "remover", "led"))), want: Leave},
-		"old copy, caller of level 1":    {f: factsOf(1, "sole copy", "starting", level1(answerOf(2, "good", "led", false))), want: Join},
 		"second successor boots":         {f: factsOf(1, "successor", "starting", at(2, "successor", "led")), want: Quarantine},
 		"two successors meet":            {f: factsOf(1, "successor", "led", at(2, "successor", "led")), want: Serve, split: true},
 		"operator has chosen anew":       {f: chosen, want: Wait},

@@ -218,13 +218,13 @@ func (det *Detector) Admitted() <-chan struct{} { return det.open }
 func (det *Detector) Info() *peerpb.InfoResponse {
 	c, s := det.o.Self(), det.state.Load()
 	c.Process = det.process
-	// Release 0.8 yields to a cluster whose settings list its address, and a copy may have the settings of its source.
+	// A copy may have the settings of its source, which must not count as a claim to those addresses.
 	if s.predecessor.GetCopyOf() == nil {
 		c.Configured = s.configured
 	}
 	c.Predecessor = s.predecessor
 	c.Spans = det.toProto()
-	// Rules depend on Split, also those of earlier releases, so a namesake does not set it.
+	// Rules depend on Split, so a namesake does not set it.
 	c.Aside = s.verdict == Quarantine
 	c.Split = s.split.exists()
 	c.Unused = c.Unused && s.predecessor == nil

@@ -40,8 +40,8 @@
 //   - Successor: a cluster that recover, restore or --force-new-cluster has made of the data of its predecessor.
 //     If they share an archive, the later clusters that it shows count, too.
 //   - Beside: a cluster that was made with --as-copy, and any other that it has not replaced, see [lineage.Beside].
-//     They never conflict, but may be namesakes. Release 0.8 has no such rule. So the peer info of such a copy shows
-//     neither its source as a predecessor, nor the addresses in its settings, nor its plain name ([MarkName]).
+//     They never conflict, but may be namesakes. The peer info of such a copy shows neither its source as a
+//     predecessor, nor the addresses in its settings.
 //   - Noted: a successor that has recorded one of our addresses in our archive. It conflicts without answering.
 //     Staging without --as-copy is a successor, too. Only the addresses tell the two apart.
 //   - Intruder: a side that is no successor, and consists of a minority of the members of the cluster that it conflicts
@@ -134,8 +134,8 @@
 // # Kinds and texts
 //
 // Each decision that needs an operator has a kind of package advice, which has the next steps, and a reason with the
-// facts. The record and the member's report carry both. They also carry the whole text, which release 0.8 searches, so
-// the parts in package errtext must stay in it. A kind never changes a verdict.
+// facts. The record and the member's report carry both. They also carry the whole text, which is all that etcd's call
+// Status shows, so the parts in package errtext must stay in it. A kind never changes a verdict.
 //
 // A member with the real data is quarantined if wiped members serve at most of its cluster's addresses. No rule can
 // tell that from an old disk after an intended new beginning. So the advice for clusters that were bootstrapped

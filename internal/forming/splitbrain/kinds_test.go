@@ -57,21 +57,7 @@ func exampleProblems() map[string]problem {
 	}
 }
 
-// Release 0.8.0 and scripts read these texts. Only the advice about a cluster that may have begun empty has changed.
-func TestTextsOfTheRelease(t *testing.T) {
-	released := releasedTexts(t)
-	unquoted := strings.NewReplacer("`", "", "'", "") // the release quotes commands and paths differently
-	changed := map[string]bool{"same ids": true, "other ids": true, "empty": true}
-	for name, p := range exampleProblems() {
-		facts, _, _ := strings.Cut(released[name], ". ")
-		same := unquoted.Replace(p.text) == unquoted.Replace(released[name])
-		if !same && !(changed[name] && strings.HasPrefix(p.text, facts)) {
-			t.Errorf("%s: got\n%s\nwant\n%s", name, p.text, released[name])
-		}
-	}
-}
-
-// An old member and a new one get the same advice for the same facts.
+// A text without a kind, as in a stored record or in the result of Status, gets the same advice as the facts.
 func TestKindsAgreeWithTheFallback(t *testing.T) {
 	released, problems := releasedTexts(t), exampleProblems()
 	for general, names := range map[advice.Kind]string{
@@ -82,8 +68,10 @@ func TestKindsAgreeWithTheFallback(t *testing.T) {
 	} {
 		for name := range strings.SplitSeq(names, ",") {
 			p := problems[name]
-			if kind, reason := errtext.Conflict(general, released[name]); kind != p.kind || !strings.HasPrefix(p.reason, reason) {
-				t.Errorf("%s: the fallback has %s and %q, the member %s and %q", name, kind, reason, p.kind, p.reason)
+			for _, text := range []string{released[name], p.text} {
+				if kind, reason := errtext.Conflict(general, text); kind != p.kind || !strings.HasPrefix(p.reason, reason) {
+					t.Errorf("%s: the fallback has %s and %q, the member %s and %q", name, kind, reason, p.kind, p.reason)
+				}
 			}
 		}
 	}

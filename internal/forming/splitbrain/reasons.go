@@ -21,7 +21,7 @@ import (
 type problem struct {
 	kind   advice.Kind // empty for a wait that needs no advice
 	reason string      // the facts
-	text   string      // the reason and the advice, for people and for release 0.8; no decision reads it
+	text   string      // the reason and the advice, for people; no decision reads it
 	// peerURL and clientURL are the addresses of the other member, if the advice needs them.
 	peerURL, clientURL string
 	// origin is that of the other cluster, or 0.

@@ -55,9 +55,9 @@ func used(a answer) bool      { return !a.Info.Unused }
 const raisedRevision = 1 << 40
 
 // isSuccessor reports whether a cluster may have begun with the data of another. Release 0.2 has stored no
-// predecessor, and the record can be lost, but the raised revision remains. A release of level 1 answers neither.
+// predecessor, and the record can be lost, but the raised revision remains.
 func isSuccessor(c *peerInfo) bool {
-	return c.Predecessor != nil || c.Revision >= raisedRevision || c.Process == 0
+	return c.Predecessor != nil || c.Revision >= raisedRevision
 }
 
 func ofSuccessor(a answer) bool { return isSuccessor(a.Info) }

@@ -63,9 +63,6 @@ func (v *visit) activity(ctx context.Context, _ *query) (any, error) {
 		Locks:    tallies(resp.Locks, rate),
 		Waiters:  tallies(resp.Queues, 1),
 	}
-	if len(a.Waiters) == 0 { // an older member counts only its own calls
-		a.Waiters = tallies(resp.Waiters, 1)
-	}
 	for _, m := range resp.Methods {
 		c := &a.Writes
 		switch m.Method {

@@ -63,8 +63,7 @@ func keySets(sc keytree.Scope, c *client.Client) []history.Keys {
 
 // statusOf returns the error of a route as a status error, without the endpoint that a client adds.
 func statusOf(err error) error {
-	var call *client.CallError
-	if errors.As(err, &call) {
+	if call, ok := errors.AsType[*client.CallError](err); ok {
 		if _, ok := status.FromError(call.Err); ok {
 			return call.Err
 		}

@@ -101,12 +101,12 @@ func (s *historySearch) goBack(ctx context.Context) error {
 		whole, err := s.walk.Step(step, s.sets, s.oldest(), s.current, found.add)
 		interrupted := !timer.Stop() && err != nil
 		cancel()
-		var compacted *client.CompactedError
+		compacted, isCompacted := errors.AsType[*client.CompactedError](err)
 		switch {
 		case interrupted:
 			s.cut = end.Equal(s.giveUp) // the same cursor would fail again
 			return nil
-		case errors.As(err, &compacted) && compacted.CompactRevision > s.compacted:
+		case isCompacted && compacted.CompactRevision > s.compacted:
 			s.compacted = compacted.CompactRevision
 		case err != nil:
 			return err

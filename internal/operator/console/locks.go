@@ -61,7 +61,7 @@ func (v *visit) locks(ctx context.Context, q *query) (any, error) {
 }
 
 // locksOfKeys looks for owner keys among the readable keys. It serves users who may read only a part of a
-// prefix, and members of earlier releases. Several pages can contain the same name.
+// prefix, and etcd. Several pages can contain the same name.
 func (v *visit) locksOfKeys(ctx context.Context, r readable, from []byte) (any, error) {
 	p := page[[]byte]{Partial: r.partial}
 	var size weight

@@ -58,8 +58,8 @@ func waitStep(list []*member) Step {
 // have refused to answer. Each counts for the member that alone advertises its endpoint.
 func AddRefusals(answers []Answer) {
 	for _, refused := range answers {
-		reason, ok := errtext.RefusalReason(refused.Err)
-		if !ok {
+		reason := errtext.RefusalReason(refused.Err)
+		if reason == "" {
 			continue
 		}
 		for _, a := range answers {

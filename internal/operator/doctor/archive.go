@@ -134,7 +134,7 @@ func (e *exam) archiveDiffers(model *member) {
 	}
 	want := model.archive()
 	if others := e.those(func(m *member) bool {
-		return m.votes() && m.Report.GetRelease() != "" && (m.archive().GetLocation() != want.Location || m.archive().Recipients != want.Recipients)
+		return m.votes() && m.Report != nil && (m.archive().GetLocation() != want.Location || m.archive().Recipients != want.Recipients)
 	}); len(others) > 0 {
 		severity := Advice // their checks find the cluster's state, so both places may be one
 		if slices.ContainsFunc(others, func(m *member) bool {
@@ -156,7 +156,7 @@ func (e *exam) replicaArchiveDiffers() {
 	}
 	want := e.leader.archive()
 	others := e.those(func(m *member) bool {
-		return m.Member.GetIsReplica() && m.Report.GetRelease() != "" && !sameBackupFlags(m.archive(), want)
+		return m.Member.GetIsReplica() && m.Report != nil && !sameBackupFlags(m.archive(), want)
 	})
 	if len(others) == 0 {
 		return
@@ -170,10 +170,6 @@ func (e *exam) replicaArchiveDiffers() {
 }
 
 // sameBackupFlags reports whether a, which may be nil, has the place, the recipients and the retention of want.
-// A release that reports no retention is taken to have the same one.
 func sameBackupFlags(a, want *coorddpb.Archive) bool {
-	if a == nil || a.Location != want.Location || a.Recipients != want.Recipients {
-		return false
-	}
-	return a.RetentionMs == want.RetentionMs || a.RetentionMs == 0 || want.RetentionMs == 0
+	return a != nil && a.Location == want.Location && a.Recipients == want.Recipients && a.RetentionMs == want.RetentionMs
 }

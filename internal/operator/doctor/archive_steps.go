@@ -4,39 +4,19 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // This file has the steps whose commands name the archive.
 
-// archiveURL returns the URL of the archive of m, or a placeholder, and a sentence about what the operator must add.
-// Release 0.6 reports only the location, without the parameters of a bucket. No URL has a password, because members
-// refuse such a one.
-func (m *member) archiveURL() (url, hint string) {
-	if url = m.archive().GetUrl(); url != "" {
-		return url, ""
-	}
-	url = m.archive().GetLocation()
-	if strings.HasPrefix(url, "s3://") {
-		hint = "If --backup-url has parameters, such as ?endpoint=, add them to the URL"
-	}
-	return cmp.Or(url, "URL"), hint
-}
+// archiveURL returns the URL of the archive of m, or a placeholder. No URL has a password, because members refuse such
+// a one.
+func (m *member) archiveURL() string { return cmp.Or(m.archive().GetUrl(), "URL") }
 
 // archiveStep returns a step with a command that ends with the URL of the archive of m. The text has no final stop.
 func (m *member) archiveStep(text string, words ...string) Step {
-	url, _ := m.archiveURL()
-	return Step{m.withURLHint(text), keytext.Command(slices.Concat([]string{"coordd"}, words, []string{url})...)}
-}
-
-// withURLHint completes the text of a step whose command has the URL of the archive of m.
-func (m *member) withURLHint(text string) string {
-	if _, hint := m.archiveURL(); hint != "" {
-		text += ". " + hint
-	}
-	return text + ":"
+	return Step{text + ":", keytext.Command(slices.Concat([]string{"coordd"}, words, []string{m.archiveURL()})...)}
 }
 
 // listArchive returns the step that lists the archive of m.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 )
@@ -133,12 +132,12 @@ func (c *cluster) summarizeArchive() *Archive {
 	if doubters := c.doubters(); len(doubters) > 0 {
 		m := doubters[0]
 		s.Reason = keytext.Printable("on " + m.name + ", " + m.problem())
-		if u := errcode.Undecided(m.archive().GetVerdict()); u != nil {
+		if u := m.archive().GetVerdict().GetUndecided(); u != nil {
 			s.shortReason = keytext.Printable("on " + m.name + ", " + u.Cause)
 		}
 		s.Trouble = cmp.Or(s.Trouble, keytext.Printable(c.doubt(m)))
 	} else if others := c.those(func(m *member) bool {
-		return m.votes() && m.Report.GetRelease() != "" && (m.archive() == nil || m.archive().Recipients != a.Recipients)
+		return m.votes() && m.Report != nil && (m.archive() == nil || m.archive().Recipients != a.Recipients)
 	}); len(others) > 0 {
 		s.Trouble = cmp.Or(s.Trouble, keytext.Printable("differs on "+names(others)))
 		s.Reason = "not all voters have --backup-url, and the same --backup-recipients"
@@ -154,7 +153,7 @@ func (c *cluster) summarizeArchive() *Archive {
 // started, or had no entries besides the one that founds a cluster.
 func (m *member) awaitsCheck() bool {
 	a, recent := m.archive(), m.within(archiveLate)
-	needsLevel := errcode.Reported(a.GetErrorKind(), a.GetError(), advice.ArchiveNeedsLevel)
+	needsLevel := advice.Kind(a.GetErrorKind()) == advice.ArchiveNeedsLevel
 	rises := needsLevel && m.Report.MaxFormatLevel >= archiveLevel // as in a new cluster
 	return a.GetVerdict() != nil && !a.Verdict.Checked && (a.Error == "" || rises) &&
 		(millis(m.Report.UptimeMs) < archiveLate || len(recent) > 0 && recent[0].AppliedIndex <= 1)

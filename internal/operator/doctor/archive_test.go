@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/advice"
 )
 
 func TestArchive(t *testing.T) {
@@ -39,6 +40,7 @@ func TestArchive(t *testing.T) {
 			l.Archive.Verdict, f.Archive.Verdict = good(), &coorddpb.ArchiveVerdict{Problem: "young"}
 		}},
 		{"", "is not checked yet", func(l, _ *coorddpb.Backups, _ int64) {
+			l.Archive.ErrorKind = string(advice.ArchiveNeedsLevel)
 			l.Archive.Error, l.Archive.BehindMs, l.Archive.Verdict = "the archive waits for format level 4", 100_000, &coorddpb.ArchiveVerdict{Problem: "young"}
 		}},
 		{"archive-differs", "works", func(l, f *coorddpb.Backups, _ int64) {
@@ -81,7 +83,7 @@ func TestArchive(t *testing.T) {
 func TestFollowersFindAnotherTimeline(t *testing.T) {
 	d := healthy(3)
 	for i, m := range d.Members {
-		a := &coorddpb.Archive{Location: "/archive", Verdict: &coorddpb.ArchiveVerdict{Checked: true}}
+		a := &coorddpb.Archive{Location: "/archive", Url: "/archive", Verdict: &coorddpb.ArchiveVerdict{Checked: true}}
 		if i == 0 {
 			a.Position = "own"
 		} else {
@@ -108,7 +110,7 @@ func TestReplicaWithOtherBackupFlags(t *testing.T) {
 	} {
 		d := healthy(4)
 		for _, m := range d.Members {
-			a := &coorddpb.Archive{Location: "/archive", Recipients: 1, RetentionMs: -1}
+			a := &coorddpb.Archive{Location: "/archive", Url: "/archive", Recipients: 1, RetentionMs: -1}
 			a.Verdict = &coorddpb.ArchiveVerdict{Checked: true}
 			m.Report.Backups = &coorddpb.Backups{Archive: a}
 		}

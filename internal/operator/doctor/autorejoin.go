@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"fmt"
-	"path"
 
 	"github.com/coordd/coordd/internal/base/keytext"
 )
@@ -33,14 +32,6 @@ func (m *member) oldFiles() string {
 // removeOldFiles returns the step that removes the old files of m, which must have some.
 func (m *member) removeOldFiles() Step {
 	r := m.Report
-	if r.DamagedBytes == 0 && !r.DamagedRemovable { // release 0.6 has neither these fields nor the command
-		find := []string{"find"}
-		for _, pattern := range r.DamagedFiles {
-			find = append(find, path.Dir(pattern))
-		}
-		return Step{"If the disk is intact and the cluster is healthy, move the old files away. This lists them:",
-			keytext.Command(append(find, "-maxdepth", "1", "-name", path.Base(r.DamagedFiles[0]))...)}
-	}
 	words := []string{"coordd", "remove-damaged", "--data-dir", m.dataDir()}
 	if wal := r.GetSetup().GetWalDir(); wal != "" {
 		words = append(words, "--wal-dir", wal)

@@ -15,7 +15,7 @@ func TestAutoRejoinedMember(t *testing.T) {
 		{Member: &rpcpb.Member{ID: 3}, Report: &coorddpb.MemberReport{DamagedFiles: []string{"/my wal/*.damaged", "/data/member/snap/*.damaged"}}},
 	}})}
 	e.autoRejoins()
-	want := "find '/my wal' /data/member/snap -maxdepth 1 -name '*.damaged'"
+	want := "coordd remove-damaged --data-dir"
 	if len(e.findings) != 1 || e.findings[0].Severity != Advice || !strings.Contains(fmt.Sprint(e.findings), want) {
 		t.Errorf("got %v, want advice with %s", e.findings, want)
 	}

@@ -49,7 +49,7 @@ func reported(by, m *member) *coorddpb.CatchUp {
 }
 
 // catchUp returns the catch-up of m, or nil if it has none. The leader knows more about a transfer, and the member
-// also knows the snapshots of earlier leaders. Either may have a release that reports only samples.
+// also knows the snapshots of earlier leaders.
 func (c *cluster) catchUp(m *member) *catchUp {
 	if m.Report == nil || c.leader == nil {
 		return nil

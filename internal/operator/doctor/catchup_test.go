@@ -78,7 +78,6 @@ func TestCatchUp(t *testing.T) {
 			"2.0 GiB of a snapshot of 3.0 GiB at 100 MiB/s, and needs about 10 s more",
 			func(d lagging) { d.sends(100, 100, 0) }},
 		{"advice member-catching-up", "receives a snapshot (50 %)", "1.5 GiB of a snapshot of 3.0 GiB.",
-			// earlier releases
 			func(d lagging) { d.receives(100, 1536) }},
 		{"urgent transfer-stuck", "receives a snapshot (3 %)", "and nothing for 15 s",
 			func(d lagging) { d.receives(100, 100) }},

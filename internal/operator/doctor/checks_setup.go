@@ -32,7 +32,7 @@ var settingChecks = []Check{
 		Severities: of(Advice),
 		Section:    "upgrade.md#upgrade-member-by-member",
 		Hides:      "format-level-held",
-		Meaning:    "Members differ in their release or their highest format level.",
+		Meaning:    "Members differ in their release or their highest format level, or one is older than 0.9.0.",
 	},
 	{
 		Name:       "format-level-held",

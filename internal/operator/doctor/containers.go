@@ -18,17 +18,13 @@ import (
 	"github.com/coordd/coordd/internal/forming/order"
 )
 
-// knowsNoOrder reports whether m has answered with release 0.8 or an earlier one. These report no position.
-func (m *member) knowsNoOrder() bool { return m.Report != nil && m.Report.Position == nil }
-
 // inContainer reports whether the container of m ends with its process. A member without a report is taken to run like
-// the answering one. Only the address of a pod shows it for release 0.8.
+// the answering one.
 func (c *cluster) inContainer(m *member) bool {
 	if m.Report == nil {
 		m = c.self
 	}
-	ofPod := func(url string) bool { return strings.Contains(url, ".svc.") || strings.Contains(url, ".svc:") }
-	return m.Report.GetContainerPid() != 0 || m.knowsNoOrder() && slices.ContainsFunc(m.Member.GetPeerURLs(), ofPod)
+	return m.Report.GetContainerPid() != 0
 }
 
 // inContainers reports whether the answering member is in a container, for advice about no member in particular.
@@ -48,10 +44,8 @@ func (c *cluster) inContainerOf(m *member, command string, flags ...string) stri
 	return keytext.Command(append([]string{"coordd", command, "--from-pid", fmt.Sprint(pid)}, flags...)...)
 }
 
-// takesOrders reports whether an order can name the cluster, and all members that answer know orders.
-func (c *cluster) takesOrders() bool {
-	return c.GetOrigin() != 0 && !slices.ContainsFunc(c.members, (*member).knowsNoOrder)
-}
+// takesOrders reports whether an order can name the cluster.
+func (c *cluster) takesOrders() bool { return c.GetOrigin() != 0 }
 
 // highestRevision returns the highest revision that a member has reported.
 func (c *cluster) highestRevision() (revision int64) {
@@ -198,8 +192,7 @@ func (m *member) waitsWithOrder() bool { return m.waits() && errtext.FollowsOrde
 
 // WaitsWithOrder reports whether the member at the endpoint has refused to answer because of its --rebuild.
 func (a Answer) WaitsWithOrder() bool {
-	reason, _ := errtext.RefusalReason(a.Err)
-	return errtext.FollowsOrder(reason)
+	return errtext.FollowsOrder(errtext.RefusalReason(a.Err))
 }
 
 // followReason is the advice for a member that waits with an order.

@@ -64,10 +64,9 @@ func TestOrderAfterLostQuorum(t *testing.T) {
 		}, "on=m2/seen=57/cluster=00000000000000ab", "container of m2"},
 		"without the role root": {func(d *described) { d.Members[0].Report.Setup = nil }, givenOrder, "--from-pid 7"},
 		"encrypted archive": {func(d *described) {
-			d.Members[0].Report.Backups.Archive = &coorddpb.Archive{Location: "/a", End: at(120, 0, 0), Recipients: 1}
+			d.Members[0].Report.Backups.Archive = &coorddpb.Archive{Location: "/a", Url: "/a", End: at(120, 0, 0), Recipients: 1}
 		}, givenOrder, "m1 needs --backup-identity-file"},
-		"default name":       {func(d *described) { d.Members[0].Member.Name = "default" }, "", "the order that it prints"},
-		"beside release 0.8": {func(d *described) { d.Members[2].Report.Position = nil }, "", "know no order"},
+		"default name": {func(d *described) { d.Members[0].Member.Name = "default" }, "", "the order that it prints"},
 		"pod that is no container": {func(d *described) {
 			d.Members[0].Member.PeerURLs = []string{"http://m1.store.svc:2380"}
 			d.Members[0].Report.ContainerPid = 0

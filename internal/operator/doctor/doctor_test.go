@@ -161,8 +161,14 @@ func TestFindings(t *testing.T) {
 		{"urgent history-grows", func(d described) { grow(d, 10); d.Members[0].Report.Space.QuotaBytes = 300 << 20 }},
 		{"", func(d described) { grow(d, 20) }},
 		{"urgent backup-fails: The newest backup of m2 is 3 hours old.", func(d described) { d.Members[1].Report.Backups.SavedUnixMs -= 3 * 3_600_000 }},
-		{"advice mixed-releases: The members differ. m1 and m3: release 1.0.0, format level up to 0; m2: an older release", func(d described) {
-			d.Members[1].Report = &coorddpb.MemberReport{Leader: 1, Samples: []*coorddpb.Sample{{AppliedIndex: 100}}}
+		{"advice mixed-releases: The members differ. m1 and m3: release 1.0.0, format level up to 0; m2: release 0.9.0",
+			func(d described) { d.Members[1].Report.Release = "0.9.0" }},
+		{"advice mixed-releases: m2 runs a release before 0.9.0. m2 has 0.8.0.",
+			func(d described) { d.Members[1].Report.Release = "0.8.0" }},
+		{"advice mixed-releases: m1, m2 and m3 run a release before 0.9.0.", func(d described) {
+			for _, m := range d.Members {
+				m.Report.Release = "0.5.0"
+			}
 		}},
 		{"", func(d described) { expire(d, 31*day, &coorddpb.Certificate{}) }},
 		{"advice certificate-expires", func(d described) { expire(d, 20*day, &coorddpb.Certificate{}) }},
@@ -177,10 +183,6 @@ func TestFindings(t *testing.T) {
 					m.Report.Setup.CallerCertificates = append(m.Report.Setup.CallerCertificates, &coorddpb.Certificate{ExpiryUnixMs: m.Report.UnixMs - i})
 				}
 			}
-		}},
-		{"advice certificate-expires", func(d described) { // the old authority of a finished replacement
-			expire(d, -day, &coorddpb.Certificate{Authority: true})
-			expire(d, 900*day, &coorddpb.Certificate{Authority: true, Subject: "new"})
 		}},
 	} {
 		d := healthy(3)
@@ -338,8 +340,7 @@ func FuzzExamine(f *testing.F) {
 	})
 }
 
-// The findings about held levels and plain connections claim nothing about a member of an older release, or a silent one.
-func TestWithOlderRelease(t *testing.T) {
+func TestHeldLevelAndPlainLinks(t *testing.T) {
 	type described = *coorddpb.DescribeResponse
 	link := func(d described, stored ...string) {
 		d.Members[1].Member.PeerURLs, d.Members[0].Report.Links[0].Urls = stored, []string{"https://b:1", "http://b:1"}
@@ -362,7 +363,7 @@ func TestWithOlderRelease(t *testing.T) {
 		}},
 		{"", nil, func(d described) { link(d, "http://b:1") }},
 		{"", nil, func(d described) { d.Members[1].Member.PeerURLs = []string{"https://b:1"} }},
-		{"peers-without-tls", []string{"without TLS from m1, for example at http://b:1.", "from m2 and m3 are unknown", "Restart m1 when"},
+		{"peers-without-tls", []string{"without TLS from m1, for example at http://b:1.", "Restart m1 when"},
 			func(d described) { link(d, "https://b:1") }},
 		{"peers-without-tls", []string{"member update m2 --peer-urls https://b:1"}, func(d described) { link(d, "http://b:1", "https://b:1") }},
 	} {

@@ -40,7 +40,7 @@ func TestNoRejoinToEmptyStart(t *testing.T) {
 	d := healthy(3)
 	d.Members[2].Report = nil
 	for _, m := range d.Members[:2] {
-		m.Report.Links[1] = &coorddpb.Link{To: 3, Error: "peer: member 1 of cluster 7 called member a of cluster 8: check"}
+		m.Report.Links[1] = &coorddpb.Link{To: 3, ErrorKind: "other-cluster", Error: "any words"}
 		m.Report.Backups.Earlier = []*coorddpb.EarlierSnapshot{{Path: "/a", Position: at(20, 2, 20)}}
 	}
 	if f := Examine([]Answer{{Description: d}}, nil)[0]; f.Check != "member-down" || strings.Contains(fmt.Sprint(f.Next), "rejoin") {

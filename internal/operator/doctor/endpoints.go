@@ -19,7 +19,7 @@ import (
 // These errors are the reasons why an endpoint that answers does not offer the diagnostics. Answer.Err may wrap them.
 var (
 	ErrNamespace     = errors.New("it is a proxy with a namespace")
-	ErrNoDiagnostics = errors.New("it is a peer port, etcd, or an older release of coordd")
+	ErrNoDiagnostics = errors.New("it is a peer port or etcd")
 	ErrNoGRPC        = errors.New("it answers gRPC calls with HTTP status 404")
 )
 
@@ -61,7 +61,7 @@ func (c *cluster) judgeEndpoint(a Answer, isOwn bool) (_ *member, trouble string
 		if m := c.silentAt(a); m != nil {
 			return m, ""
 		}
-		if reason, ok := errtext.RefusalReason(a.Err); ok {
+		if reason := errtext.RefusalReason(a.Err); reason != "" {
 			return nil, "waits: " + reason
 		}
 		if errors.Is(a.Err, ErrNamespace) {
@@ -128,7 +128,7 @@ func (e *exam) silentEndpoints(answers []Answer) {
 		}
 		cause := a.Err
 		next := "Start its member, or remove it from the endpoints of your clients."
-		switch _, waits := errtext.RefusalReason(a.Err); {
+		switch {
 		case errors.Is(a.Err, ErrNoDiagnostics):
 			cause = ErrNoDiagnostics
 			next = "A server answers there. If this is a peer port, use the member's client URL instead. " +
@@ -151,7 +151,7 @@ func (e *exam) silentEndpoints(answers []Answer) {
 		case e.unfinishedRebuild() != nil:
 			next = "If its machine has not joined the rebuilt cluster yet, " +
 				"run `coordd rejoin` there before you start its member."
-		case waits:
+		case errtext.RefusalReason(a.Err) != "":
 			next = "Its member runs. If this lasts, fix the reason why it waits. Its log has the details."
 		}
 		e.add("endpoint-fails", Urgent,

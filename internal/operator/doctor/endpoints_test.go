@@ -150,15 +150,12 @@ func TestQuarantinedClustersNameTheirEndpoints(t *testing.T) {
 	}
 }
 
-// Releases before 0.9 report their generated certificates.
+// Members do not report their generated certificates.
 func TestGeneratedCertificateCountsOnlyIfVerified(t *testing.T) {
 	at := time.UnixMilli(now)
 	for _, left := range []time.Duration{-time.Hour, time.Hour} {
 		cert := &x509.Certificate{NotAfter: at.Add(left)}
 		a := Answer{Endpoint: "m1", Description: healthy(3), Time: at}
-		a.Description.Members[0].Report.Setup.Certificates = []*coorddpb.Certificate{
-			{ExpiryUnixMs: cert.NotAfter.UnixMilli(), Generated: true, Needed: true},
-		}
 		if found, s := Examine([]Answer{a}, nil), Summarize(a.Description); len(found)+len(s.Faults) > 0 {
 			t.Errorf("got %+v and %+v", found, s)
 		}

@@ -16,8 +16,7 @@ const namedCallers = 5
 
 // expiring is a certificate that expires soon, and the places where members have it.
 type expiring struct {
-	cert   *coorddpb.Certificate
-	needed bool
+	cert *coorddpb.Certificate
 	// left is the shortest remaining validity by the clock of a member, and first is that member.
 	left    time.Duration
 	first   *member
@@ -25,17 +24,11 @@ type expiring struct {
 	files   []string
 }
 
-// certificates returns the certificates in the files of m. Releases before 0.9 also report those that the member has
-// generated. No member verifies them, and endpointCertificates finds them if doctor does.
-func (m *member) certificates() []*coorddpb.Certificate {
-	return slices.DeleteFunc(slices.Clone(m.Report.GetSetup().GetCertificates()), (*coorddpb.Certificate).GetGenerated)
-}
-
 // expiringCertificates returns the certificates in the files of members that expire. A CA appears once for all
 // members and files, because one rotation replaces it.
 func (c *cluster) expiringCertificates() (all []*expiring) {
 	for _, m := range c.members {
-		for _, cert := range m.certificates() {
+		for _, cert := range m.Report.GetSetup().GetCertificates() {
 			left := m.timeLeft(cert)
 			if left >= expiresSoon {
 				continue
@@ -62,7 +55,6 @@ func (x *expiring) covers(m *member, c *coorddpb.Certificate) bool {
 
 // add notes that m has the certificate.
 func (x *expiring) add(m *member, c *coorddpb.Certificate) {
-	x.needed = x.needed || m.needs(c)
 	if left := m.timeLeft(c); left < x.left {
 		x.left = left
 		x.first = m
@@ -97,14 +89,7 @@ func (e *exam) certificates() {
 				"To see the dates, on its machine:",
 			Command: keytext.Command("openssl", "x509", "-noout", "-dates", "-in", x.cert.File),
 		}
-		switch {
-		case !x.needed:
-			severity = Advice
-			means = "Certificates of this CA are refused after that time. The file also has a newer CA, " +
-				"and the member's release does not report which ones are in use."
-			next = Step{Text: "Replace the certificates that this CA has signed, and then remove the CA from the " +
-				"file (docs/tls.md)."}
-		case x.cert.Authority:
+		if x.cert.Authority {
 			means = "All certificates of this CA are refused after that time."
 			next = Step{Text: "Add a new CA to the CA files on all machines, replace the certificates, and then " +
 				"remove the old CA (docs/tls.md#rotate-the-ca). For an intermediate CA, it is enough to get " +
@@ -170,7 +155,7 @@ func (e *exam) callerCertificates() {
 func (e *exam) endpointCertificates(answers []Answer) {
 	var reported []*coorddpb.Certificate
 	for _, m := range e.members {
-		reported = slices.Concat(reported, m.certificates(), m.Report.GetSetup().GetCallerCertificates())
+		reported = slices.Concat(reported, m.Report.GetSetup().GetCertificates(), m.Report.GetSetup().GetCallerCertificates())
 	}
 	for _, a := range answers {
 		for _, cert := range a.Expiring {
@@ -195,25 +180,14 @@ func (e *exam) endpointCertificates(answers []Answer) {
 	}
 }
 
-// expiryFaults returns a fault for each expired certificate that members need.
+// expiryFaults returns a fault for each expired certificate.
 func (c *cluster) expiryFaults() (all []Fault) {
 	for _, x := range c.expiringCertificates() {
-		if x.left <= 0 && x.needed {
+		if x.left <= 0 {
 			all = append(all, newFault("certificate-expires", x.members, x.seen()))
 		}
 	}
 	return all
-}
-
-// needs reports whether connections of m are known to depend on a certificate. Releases before 0.8 report all CAs of
-// a file, and then that is known only if the file has no lasting CA.
-func (m *member) needs(c *coorddpb.Certificate) bool {
-	if c.Needed || !c.Authority {
-		return true
-	}
-	return !slices.ContainsFunc(m.Report.Setup.Certificates, func(other *coorddpb.Certificate) bool {
-		return other.Authority && other.File == c.File && m.timeLeft(other) >= expiresSoon
-	})
 }
 
 // timeLeft returns the remaining validity of a certificate by the clock of m, but at most expiresSoon.

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 )
@@ -30,7 +28,7 @@ func (c *cluster) fails(from, to *member) bool {
 
 // connects reports whether m has no connection to another member, and may only lack it because one of them has just started.
 func (m *member) connects(to *member) bool {
-	young := func(x *member) bool { return x.Report.GetRelease() != "" && millis(x.Report.UptimeMs) < lasting }
+	young := func(x *member) bool { return x.Report != nil && millis(x.Report.UptimeMs) < lasting }
 	return m.cannotDial(to) && (young(m) || young(to)) && !errtext.AboutTLS(m.link(to).Error)
 }
 
@@ -145,13 +143,13 @@ func (e *exam) links() {
 // linkAdvice returns what to do about the error of a connection.
 func (c *cluster) linkAdvice(why string, from, to *member) string {
 	switch {
-	case errcode.Reported(from.link(to).GetErrorKind(), why, advice.SecretsDiffer):
+	case errtext.SecretsDiffer(why):
 		return c.secretAdvice(why, from, to)
 	case errtext.AboutTLS(why):
 		return fmt.Sprintf("Correct the peer certificates and CAs of %s and %s (docs/tls.md). "+
 			"Members read changed files without a restart. "+
 			"Also check --peer-cert-allowed-cn, which takes effect only after a restart.", from.name, to.name)
-	case from.lookup().Took >= nettimeout.Slow && errtext.Unanswered(why):
+	case from.lookup().Took >= nettimeout.Slow && !errtext.Refused(why):
 		return fmt.Sprintf("DNS is slow on the machine of %s: fix that first. Then check the route and the firewalls to %s.", from.name, to.name)
 	case errtext.LookupFailed(why):
 		return fmt.Sprintf("Make the host name in that address resolve on the machine of %s.", from.name)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/errtext"
 )
 
@@ -40,15 +39,26 @@ func (e *exam) silence(m *member) string {
 // answersForOther reports whether a member of another cluster has answered at the address of m.
 func (c *cluster) answersForOther(m *member) bool {
 	if l := c.self.link(m); l.GetError() != "" {
-		return errcode.Reported(l.ErrorKind, l.Error, advice.OtherCluster)
+		return advice.Kind(l.ErrorKind) == advice.OtherCluster
 	}
-	return errcode.Reported(m.SilenceKind, m.Silence, advice.OtherCluster)
+	return advice.Kind(m.SilenceKind) == advice.OtherCluster
 }
 
 // failure returns the end of a sentence about a failed connection to m.
 func failure(m *member, why string) string {
+	return "at " + strings.Join(m.Member.GetPeerURLs(), ", ") + ": " + sentence(m.withoutAddress(why))
+}
+
+// withoutAddress returns the text of a failed connection to m without the addresses at its beginning.
+func (m *member) withoutAddress(why string) string {
 	urls := strings.Join(m.Member.GetPeerURLs(), ", ")
-	return "at " + urls + ": " + sentence(errtext.WithoutAddress(why, urls))
+	return strings.TrimPrefix(why, urls+": ")
+}
+
+// innermost returns the last cause in the text of a wrapped error, such as "connection refused".
+func innermost(text string) string {
+	parts := strings.Split(text, ": ")
+	return strings.TrimRight(parts[len(parts)-1], ". ")
 }
 
 const replicaMissing = "It is a read replica, so only its own clients depend on it. But the cluster's format level cannot rise without it."

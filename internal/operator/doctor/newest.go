@@ -9,15 +9,13 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/forming/lineage"
 )
 
 // Newest says where the newest data of a cluster without a leader are.
 type Newest struct {
-	// Member has the newest data of all members that have reported a position. It is "" if the data cannot be compared,
-	// as with a member of release 0.8.
+	// Member has the newest data of all members that have reported a position. It is "" if the data cannot be compared.
 	Member string `json:"member"`
 	Index  uint64 `json:"raft_index,omitempty"`
 	Term   uint64 `json:"raft_term,omitempty"`
@@ -34,8 +32,6 @@ type comparison struct {
 	// compared have data of the cluster, and newest is one of them. It is nil if there are none.
 	compared []*member
 	newest   *member
-	// older are those of compared whose release reports no position.
-	older []*member
 	// unseen may have data of the cluster, too.
 	unseen []*member
 	// witness has seen the latest end of the archive. It is nil if no member has seen one.
@@ -45,12 +41,6 @@ type comparison struct {
 // position returns the end of the log of m, or nil if that is unknown.
 func (m *member) position() *coorddpb.LogPosition {
 	return cmp.Or(m.Report.GetPosition(), m.Waiting.GetPosition())
-}
-
-// reach is like position, but returns what an older release has committed, without a term.
-func (m *member) reach() *coorddpb.LogPosition {
-	committed := max(m.now().GetCommitIndex(), m.now().GetAppliedIndex())
-	return cmp.Or(m.position(), &coorddpb.LogPosition{Index: committed, CommitIndex: committed})
 }
 
 func (m *member) damaged() bool { return m.Report.GetRepairing() || m.Report.GetDamage() != "" }
@@ -83,12 +73,9 @@ func (c *cluster) compare() (x comparison) {
 	for _, m := range c.members {
 		switch at := m.position(); {
 		case m.Report.GetAside() != "" || m.Report == nil && m.Member.GetName() == "": // it has other data, or none
-		case m.Report != nil && m.reach().Index == 0:
+		case m.Report != nil && at != nil && at.Index == 0:
 		case m.Report != nil && c.accused(m):
 			accused = append(accused, m)
-		case m.Report != nil && at == nil:
-			x.older = append(x.older, m)
-			x.compared = append(x.compared, m)
 		case c.inLog(at):
 			x.compared = append(x.compared, m)
 		default:
@@ -96,11 +83,11 @@ func (c *cluster) compare() (x comparison) {
 		}
 	}
 	for _, m := range x.compared {
-		committed = max(committed, m.reach().CommitIndex)
+		committed = max(committed, m.position().CommitIndex)
 	}
 	// A later term does not make up for committed entries that a log lacks.
 	rank := func(m *member) []uint64 {
-		at := m.reach()
+		at := m.position()
 		return []uint64{bit(at.Index >= committed), at.Term, at.Index, bit(m.intact()), bit(m.votes())}
 	}
 	if len(x.compared) > 0 {
@@ -108,7 +95,7 @@ func (c *cluster) compare() (x comparison) {
 	}
 	// The keys of such a member are wrong, but its WAL may have the only copy of the last writes.
 	for _, m := range accused {
-		if x.newest == nil || m.reach().Index > x.newest.reach().Index {
+		if x.newest == nil || m.position().GetIndex() > x.newest.position().Index {
 			x.unseen = append(x.unseen, m)
 		}
 	}
@@ -136,14 +123,14 @@ func (x comparison) archiveEnd() uint64 {
 
 // archiveLeads reports whether the archive has entries that all compared members lack.
 func (x comparison) archiveLeads() bool {
-	return x.archiveEnd() > 0 && (x.newest == nil || x.archiveEnd() > x.newest.reach().Index)
+	return x.archiveEnd() > 0 && (x.newest == nil || x.archiveEnd() > x.newest.position().Index)
 }
 
 // archiveMayLead reports whether the archive reaches beyond the entries that the newest member knows to be committed.
 // Its later entries may be those of a deposed leader, in whose place the archive has others. Only a rebuild compares
 // them.
 func (x comparison) archiveMayLead() bool {
-	return x.archiveLeads() || x.newest != nil && x.archiveEnd() > x.newest.reach().CommitIndex
+	return x.archiveLeads() || x.newest != nil && x.archiveEnd() > x.newest.position().CommitIndex
 }
 
 // machine returns the member on whose machine a rebuild finds the newest data, or nil.
@@ -164,11 +151,8 @@ func (c *cluster) describe(x comparison) string {
 }
 
 func (x comparison) describeMembers() string {
-	switch {
-	case x.newest == nil:
+	if x.newest == nil {
 		return "No member that answers has usable data."
-	case len(x.older) > 0:
-		return fmt.Sprintf("Doctor cannot compare the data, because the release of %s reports no position.", names(x.older))
 	}
 	at := x.newest.position()
 	text := fmt.Sprintf("%s has the data up to entry %d", x.newest.name, at.Index)
@@ -184,7 +168,7 @@ func (x comparison) describeMembers() string {
 func (c *cluster) describeArchive(x comparison) string {
 	failing := c.those(func(m *member) bool { return m.archive().GetEndError() != "" })
 	switch {
-	case x.archiveLeads() && len(x.older) == 0:
+	case x.archiveLeads():
 		return fmt.Sprintf("The archive is newer, up to entry %d, so a rebuild takes it.", x.archiveEnd())
 	case x.archiveMayLead():
 		return fmt.Sprintf("The archive ends at entry %d, and may be newer; a rebuild compares both.", x.archiveEnd())
@@ -192,7 +176,7 @@ func (c *cluster) describeArchive(x comparison) string {
 		return fmt.Sprintf("The archive ends at entry %d.", x.archiveEnd())
 	case len(failing) > 0:
 		m := failing[0]
-		return fmt.Sprintf("%s cannot read the archive (%s).", m.name, errtext.Innermost(m.archive().EndError))
+		return fmt.Sprintf("%s cannot read the archive (%s).", m.name, innermost(m.archive().EndError))
 	case x.witness != nil:
 		return "The archive has no data of this cluster."
 	case len(c.archiving()) > 0:
@@ -222,7 +206,7 @@ func (c *cluster) evidence() (all []string) {
 func (c *cluster) summarizeNewest() *Newest {
 	x := c.compare()
 	n := &Newest{ArchiveIndex: x.archiveEnd(), ArchiveMayLead: x.archiveMayLead(), Unseen: []string{}}
-	if x.newest != nil && len(x.older) == 0 {
+	if x.newest != nil {
 		n.Member = keytext.Printable(x.newest.name)
 		n.Index = x.newest.position().Index
 		n.Term = x.newest.position().Term

@@ -36,7 +36,7 @@ func survivors() *described {
 
 func TestNewestData(t *testing.T) {
 	archive := func(m *report, end *coorddpb.LogPosition) *coorddpb.Archive {
-		m.Backups.Archive = &coorddpb.Archive{Location: "/archive", End: end}
+		m.Backups.Archive = &coorddpb.Archive{Location: "/archive", Url: "/archive", End: end}
 		return m.Backups.Archive
 	}
 	for name, c := range map[string]struct {
@@ -76,8 +76,6 @@ func TestNewestData(t *testing.T) {
 		"the WAL of a member that waits": {func(d *described, _, _, _ *report) {
 			d.Members[3].Waiting = &coorddpb.Waiting{Reason: "its files are damaged", Position: at(120, 2, 0)}
 		}, "coordd rebuild --dry-run", "m4 has the newest data, up to entry 120, but its data file is damaged."},
-		"release 0.8": {func(_ *described, _, m2, _ *report) { m2.Position, m2.Samples[2].CommitIndex = nil, 101 },
-			"/m2 --dry-run", "cannot compare the data, because the release of m2 reports no position."},
 		"an older archive": {func(_ *described, _, m2, _ *report) { archive(m2, at(90, 0, 90)) },
 			"/m1 --dry-run", "up to entry 100. The archive ends at entry 90."},
 		"a newer archive": {func(_ *described, m1, m2, _ *report) {
@@ -110,15 +108,15 @@ func TestNewestDataInSummary(t *testing.T) {
 		t.Error(got)
 	}
 	d.Members[2].Report.Position = nil
-	if n := Summarize(d).Newest; n.Member != "" {
-		t.Errorf("beside release 0.8: %+v", n)
+	if n := Summarize(d).Newest; !slices.Contains(n.Unseen, "m3") {
+		t.Errorf("without the position of m3: %+v", n)
 	}
 }
 
 // The other cluster may have begun empty, so the survivor is neither sent there nor told to start its members.
 func TestLostQuorumBesideAnotherCluster(t *testing.T) {
 	d := survivors()
-	d.Members[3].Silence = "peer: member 1 of cluster 7 called member a of cluster 8: check"
+	d.Members[3].Silence, d.Members[3].SilenceKind = "any words", "other-cluster"
 	f := Examine([]Answer{{Description: d}}, nil)[0]
 	if !strings.HasPrefix(f.Next[0].Text, "Change nothing yet") || !strings.Contains(f.Seen, "m4 has data of another cluster") {
 		t.Errorf("%+v", f)

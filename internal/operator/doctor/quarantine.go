@@ -18,8 +18,8 @@ type conflict struct {
 	reason string
 }
 
-// conflictOf returns the conflict for a text of a report and its codes. An older member sends no codes, and a newer one
-// may send a kind for which this release has no steps. general is the kind for a text that shows no more.
+// conflictOf returns the conflict for a text of a report and its codes. A newer member may send a kind for which this
+// release has no steps, and then the text decides. general is the kind for a text that shows no more.
 func conflictOf(general advice.Kind, text string, codes *coorddpb.Conflict) conflict {
 	if text == "" {
 		return conflict{}

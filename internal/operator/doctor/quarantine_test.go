@@ -35,7 +35,7 @@ func TestRealDataAtTheAddressOfAMember(t *testing.T) {
 	d := healthy(3)
 	d.Members[2].Report, d.Members[2].Member.PeerURLs = nil, []string{"http://m3:2380"}
 	for _, m := range d.Members[:2] {
-		m.Report.Links[1] = &coorddpb.Link{To: 3, Error: "peer: member 1 of cluster 7 called member a of cluster 8: check"}
+		m.Report.Links[1] = &coorddpb.Link{To: 3, ErrorKind: "other-cluster", Error: "any words"}
 		m.Report.Contested = "a text"
 		m.Report.ContestedConflict = &coorddpb.Conflict{
 			Kind:           string(advice.ContestedByQuarantined),

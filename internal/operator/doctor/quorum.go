@@ -150,9 +150,9 @@ func (e *exam) absenceInShort(m *member) (one, several string) {
 	case e.answersForOther(m):
 		return "has data of another cluster", "have data of another cluster"
 	case e.refuses(m):
-		why = errtext.WithoutAddress(why, strings.Join(m.Member.GetPeerURLs(), ", "))
+		why = m.withoutAddress(why)
 		return "runs, but TLS fails (" + why + ")", "run, but TLS fails (" + why + ")"
 	}
-	why = errtext.Innermost(why)
+	why = innermost(why)
 	return "does not answer (" + why + ")", "do not answer (" + why + ")"
 }

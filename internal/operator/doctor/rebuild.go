@@ -18,7 +18,7 @@ const AddSettings = advice.AddSettings
 
 // onMachine returns a command for the files of m.
 func (e *exam) onMachine(m *member, command string, flags ...string) string {
-	if e.inContainer(m) && !m.knowsNoOrder() {
+	if e.inContainer(m) {
 		return e.inContainerOf(m, command, flags...)
 	}
 	words := []string{"coordd", command}
@@ -29,11 +29,8 @@ func (e *exam) onMachine(m *member, command string, flags ...string) string {
 	}
 	add("--data-dir", m.Report.GetSetup().GetDataDir())
 	add("--wal-dir", m.Report.GetSetup().GetWalDir())
-	// An incomplete URL would override the right one in the member's settings.
-	if url, hint := m.archiveURL(); command == "rebuild" && m.archive() != nil && hint == "" {
-		add("--backup-url", url)
-	}
 	if command == "rebuild" {
+		add("--backup-url", m.archive().GetUrl())
 		add("--backup-dir", m.Report.GetSetup().GetBackupDir())
 	}
 	add("--secret-file", e.secretFile())
@@ -57,7 +54,7 @@ func (e *exam) rebuildSteps(condition string) []Step {
 		e.onMachine(m, "rebuild", append(slices.Clone(flags), "--dry-run")...),
 	}}
 	// Without positions, only the plans compare the entries that are not known to be committed.
-	if others := without(slices.Concat(x.unseen, x.older), m); len(others) > 0 {
+	if others := without(x.unseen, m); len(others) > 0 {
 		next = append(next, Step{
 			"That plan cannot see the files on other machines, and even damaged files may have the only copy of the last " +
 				"writes. So see the plan on EACH other machine (" + names(others) + "), unless its disk is lost or empty, " +

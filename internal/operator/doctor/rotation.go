@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/secret"
@@ -105,7 +104,7 @@ func ExamineRotation(answers []Answer, ids, flags []string) Rotation {
 
 // secretInHandshake returns the id of the secret that a server has shown in a failed handshake, or "".
 func secretInHandshake(err error) string {
-	if id := errtext.OtherSecret(err); id != "" && !errtext.QuotesRefusal(err) {
+	if id := errtext.OtherSecret(err); id != "" && errtext.RefusalReason(err) == "" {
 		return id
 	}
 	return ""
@@ -150,7 +149,7 @@ func (r *Rotation) addMembers(c *cluster) {
 		for _, id := range m.secrets() {
 			h.Secrets = append(h.Secrets, keytext.Printable(id))
 		}
-		h.Problem = keytext.Printable(errcode.SecretError(setup))
+		h.Problem = keytext.Printable(setup.GetSecretError())
 		shown := secretInHandshake(errors.New(m.Silence))
 		if shown != "" {
 			h.Known = true
@@ -164,7 +163,7 @@ func (r *Rotation) addMembers(c *cluster) {
 			r.lacks("The secrets and the programs of %s are unknown: %s", m.name,
 				sentence(cmp.Or(m.Silence, "it does not answer")))
 		case setup == nil:
-			r.lacks("%s does not report its secrets: it runs an old release, or the user lacks the role root.", m.name)
+			r.lacks("%s does not report its secrets: the user lacks the role root.", m.name)
 		case len(r.Secrets) > 1 && secret.MayLackLive(m.Report):
 			r.lacks("%s reports only %d credentials, so check yourself that all programs are renewed.",
 				m.name, secret.MaxReported)

@@ -52,7 +52,6 @@ func TestStagesOfARotation(t *testing.T) {
 		{"ab", "ab ab ab ?", nil, StageUnchecked, "of m4 are unknown"},
 		{"b", "b b b b", func(r *report) { r.Setup = nil }, StageUnchecked, "m4 does not report"},
 		{"ab", "ab ab ab ab", func(r *report) {
-			r.Release = "0.7.0"
 			r.Setup.Credentials = slices.Repeat(shop("b", ""), secret.MaxReported)
 		}, StageUnchecked, "m4 reports only"},
 		{"b", "ab ab a ab", nil, StageOtherSecret, "in use on m3."},
@@ -60,7 +59,7 @@ func TestStagesOfARotation(t *testing.T) {
 		{"a", "a ab a a", nil, StageOtherFile, "on m2 is"},
 		{"ab", "ab b ab ab", nil, StageOtherFile, "on m2 is"},
 		{"ba", "ab ab ab ab", nil, StageOtherFile, "only to undo"},
-		{"a", "a a a a", func(r *report) { r.Setup.TlsError = "secret file f: it is empty" }, StageFixFile, "it is empty"},
+		{"a", "a a a a", func(r *report) { r.Setup.SecretError = "secret file f: it is empty" }, StageFixFile, "it is empty"},
 	} {
 		d := holding(c.members)
 		if c.replica != nil {

@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -69,15 +70,25 @@ func (e *exam) foundingFlags() {
 	}
 }
 
-// releases reports an upgrade that is incomplete.
+// unsupportedRelease matches the releases that cannot run beside this one.
+var unsupportedRelease = regexp.MustCompile(`^0\.[0-8]\.`)
+
+// releases reports an upgrade that is incomplete, or that must go through another release first.
 func (e *exam) releases() {
+	if old := e.those(func(m *member) bool { return unsupportedRelease.MatchString(m.Report.GetRelease()) }); len(old) > 0 {
+		e.add("mixed-releases", Advice,
+			fmt.Sprintf("%s %s a release before 0.9.0. %s has %s.",
+				names(old), verb(old, "runs", "run"), old[0].name, old[0].Report.Release),
+			"A rolling upgrade to this release starts from 0.9.0. Beside older members, locks and the protection against "+
+				"a split brain can fail, and the other findings may be wrong.",
+			Step{"Upgrade " + names(old) + " to 0.9.0 first, one at a time (docs/upgrade.md#supported-releases). " +
+				"Before each restart, see which members may be restarted:", e.command("status")})
+		return
+	}
 	var kinds []string
 	of := map[string][]*member{}
 	for _, m := range e.those(func(m *member) bool { return m.Report != nil }) {
 		kind := fmt.Sprintf("release %s, format level up to %d", m.Report.Release, m.Report.MaxFormatLevel)
-		if m.Report.Release == "" {
-			kind = "an older release that makes no reports"
-		}
 		if of[kind] = append(of[kind], m); len(of[kind]) == 1 {
 			kinds = append(kinds, kind)
 		}
@@ -93,8 +104,7 @@ func (e *exam) releases() {
 		Step{"Give all members the same release and --max-format-level, one after another (docs/upgrade.md). Before each restart, see which members may be restarted:", e.command("status")})
 }
 
-// heldLevel reports members that keep the cluster below the format level of their release. An older release does
-// not report which level it supports, so it never counts as such a member.
+// heldLevel reports members that keep the cluster below the format level of their release.
 func (e *exam) heldLevel() {
 	holders := e.those(func(m *member) bool {
 		return m.Report.GetMaxFormatLevel() <= e.FormatLevel && m.Report.GetSupportedFormatLevel() > e.FormatLevel
@@ -113,8 +123,8 @@ func (e *exam) heldLevel() {
 		"That keeps the way back to an older release open during an upgrade. The features of the higher levels are off until then (docs/upgrade.md).", next...)
 }
 
-// sharedSettings reports each flag that should be equal on all voters, and is not. A voter that reports no value, such as
-// one of release 0.5, does not count.
+// sharedSettings reports each flag that should be equal on all voters, and is not. A voter that reports no value does
+// not count.
 func (e *exam) sharedSettings() {
 	var flags []*coorddpb.Setting
 	values, with := map[string][]string{}, map[[2]string][]*member{}
@@ -241,8 +251,8 @@ func (e *exam) plainLinks() {
 	if len(seen) == 0 {
 		return
 	}
-	if unknown := e.those(func(m *member) bool { return m.Report.GetSupportedFormatLevel() == 0 }); len(unknown) > 0 {
-		seen = append(seen, fmt.Sprintf("The connections from %s are unknown, because of an older release or a missing answer.", names(unknown)))
+	if unknown := e.those(func(m *member) bool { return m.Report == nil }); len(unknown) > 0 {
+		seen = append(seen, fmt.Sprintf("The connections from %s are unknown, because of a missing answer.", names(unknown)))
 	}
 	check := Step{Text: "First check that TLS works between all members, as in docs/tls.md#2-check-the-certificates. If it does not, the cluster depends on the plain connections."}
 	restart := e.restart(e.those(func(m *member) bool { return slices.Contains(callers, m) }), "when TLS works, and then refuse plain connections as in docs/tls.md#5-refuse-plain-connections")

@@ -16,8 +16,6 @@ const (
 	leastTrips  = 4
 	// handoverTime is more than the longest wait for a handover, in election timeouts.
 	handoverTime = 700
-	// priorityLevel is the highest format level of the first release that has priorities.
-	priorityLevel = 4
 )
 
 // roundTrip returns the round trip that m has measured to another member, or 0.
@@ -86,21 +84,15 @@ func (e *exam) priorities() {
 	if !e.serves() || e.leader.Report == nil {
 		return
 	}
-	older := e.leader.Report.SupportedFormatLevel < priorityLevel
 	preferred := e.those(func(m *member) bool {
 		r := m.Report
 		return e.preferred(m) && e.trouble(m) == "" && !e.sick(m) && !e.replaced(m) &&
-			(older || min(r.UptimeMs, e.leader.Report.UptimeMs) > handoverTime*r.ElectionTimeoutMs)
+			min(r.UptimeMs, e.leader.Report.UptimeMs) > handoverTime*r.ElectionTimeoutMs
 	})
 	if len(preferred) == 0 {
 		return
 	}
 	seen := fmt.Sprintf("%s leads, although --leader-priority prefers %s.", e.leader.name, names(preferred))
-	if older {
-		e.add("leader-not-preferred", Advice, seen, "Priorities wait for the upgrade: the release of the leader does not know them.",
-			Step{Text: "Upgrade all members (docs/upgrade.md)."})
-		return
-	}
 	e.add("leader-not-preferred", Advice, seen,
 		"The leader waits while a preferred voter is behind or has a full disk, and for up to ten minutes after it has lost the leadership.",
 		Step{"Follow the other findings. If there are none, wait, or move the leadership now:", e.command("move-leader", preferred[0].argument())})

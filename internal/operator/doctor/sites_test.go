@@ -29,9 +29,6 @@ func TestSiteFindings(t *testing.T) {
 		{func(d described) { d.Members[3].Report.LeaderPriority = 1 }, ""},
 		{func(d described) { d.Members[1].Report.LeaderPriority = 1 }, "leader-not-preferred advice.*move-leader m2"},
 		{func(d described) { d.Members[1].Report.LeaderPriority, d.Members[1].Report.UptimeMs = 1, 60_000 }, ""},
-		{func(d described) {
-			d.Members[0].Report.LeaderPriority, d.Members[0].Report.SupportedFormatLevel = -1, 3
-		}, "leader-not-preferred advice.*wait for the upgrade"},
 	} {
 		d := healthy(4)
 		d.Members[3].Member.IsLearner, d.Members[3].Member.IsReplica = true, true

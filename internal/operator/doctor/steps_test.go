@@ -15,7 +15,7 @@ func TestSteps(t *testing.T) {
 	const position = "00000000000000ab-9-00000001"
 	archive := func(d *described, location string) *coorddpb.Archive {
 		for _, m := range d.Members {
-			m.Report.Backups.Archive = &coorddpb.Archive{Location: location}
+			m.Report.Backups.Archive = &coorddpb.Archive{Location: location, Url: location}
 		}
 		d.Members[0].Report.Backups.Archive.Position = position
 		return d.Members[0].Report.Backups.Archive
@@ -53,7 +53,7 @@ func TestSteps(t *testing.T) {
 		"other cluster at the address": {3, "", "member-down", func(d *described, _ *report) {
 			d.Members[2].Report, d.Members[2].Member.ClientURLs = nil, []string{"m3"}
 			for _, m := range d.Members[:2] {
-				m.Report.Links[1] = &coorddpb.Link{To: 3, Error: "peer: member 1 of cluster 7 called member a of cluster 8: check"}
+				m.Report.Links[1] = &coorddpb.Link{To: 3, ErrorKind: "other-cluster", Error: "any words"}
 			}
 		}, []string{"another cluster runs", "coordd doctor --endpoints m3", "coordd rejoin", "member remove m3"}, "check the network"},
 		"namesake": {3, "", "split", func(_ *described, m2 *report) { m2.Split = errtext.Namesake },
@@ -64,7 +64,7 @@ func TestSteps(t *testing.T) {
 		"namesake at the address": {3, "", "member-down", func(d *described, m2 *report) {
 			d.Members[2].Report, m2.Split = nil, errtext.Namesake
 			for _, m := range d.Members[:2] {
-				m.Report.Links[1] = &coorddpb.Link{To: 3, Error: "peer: member 1 of cluster 7 called member a of cluster 8: check"}
+				m.Report.Links[1] = &coorddpb.Link{To: 3, ErrorKind: "other-cluster", Error: "any words"}
 			}
 		}, []string{"the finding split"}, "coordd rejoin"},
 		"split by a note": {3, "", "split", func(d *described, m2 *report) {
@@ -80,7 +80,7 @@ func TestSteps(t *testing.T) {
 		"fork in a bucket": {3, "", "archive-fork", func(d *described, _ *report) {
 			a := archive(d, "s3://b/p")
 			a.Fork, a.Position = true, ""
-		}, []string{"?endpoint=", "backup list s3://b/p", "Take the last restore point", "backup choose s3://b/p --position POSITION"}, "--identity-file"},
+		}, []string{"backup list s3://b/p", "Take the last restore point", "backup choose s3://b/p --position POSITION"}, "--identity-file"},
 		"bucket with parameters": {3, "", "archive-fork", func(d *described, _ *report) {
 			a := archive(d, "s3://b/p")
 			a.Fork, a.Url = true, "s3://b/p?endpoint=https://minio:9000&region=r"
@@ -103,7 +103,7 @@ func TestSteps(t *testing.T) {
 		}, []string{"coordd rebuild --data-dir /data --dry-run"}, "--force"},
 		"lost quorum of pods": {3, "", "quorum-lost", func(d *described, _ *report) {
 			loseQuorum(d)
-			d.Members[0].Member.PeerURLs = []string{"https://store-0.store.default.svc:2380"}
+			d.Members[0].Report.ContainerPid = 1
 		}, []string{"docs/helm.md"}, "--data-dir"},
 		"full store with a retention": {3, "", "alarm-nospace", func(d *described, m2 *report) {
 			d.Alarms = []*coorddpb.StoredAlarm{{Type: "NOSPACE", MemberId: 2}}
@@ -175,7 +175,7 @@ func TestOldDiskAtTheAddressOfAMember(t *testing.T) {
 	serving, old := healthy(3), healthy(1)
 	serving.Members[2].Report, serving.Members[2].Member.PeerURLs = nil, []string{"http://m3:2380"}
 	for _, m := range serving.Members[:2] {
-		m.Report.Links[1] = &coorddpb.Link{To: 3, Error: "peer: member 1 of cluster 7 called member a of cluster 8: check"}
+		m.Report.Links[1] = &coorddpb.Link{To: 3, ErrorKind: "other-cluster", Error: "any words"}
 	}
 	old.Header.ClusterId, old.Members[0].Report.Aside = 8, errtext.RunningSuccessor
 	for _, c := range []struct{ oldURL, checks, trouble string }{
@@ -205,7 +205,7 @@ func TestNoRestartOfNamesake(t *testing.T) {
 	d := healthy(3)
 	d.Members[2].Report = nil
 	for _, m := range d.Members[:2] {
-		m.Report.Links[1] = &coorddpb.Link{To: 3, Error: "peer: member 1 of cluster 7 called member a of cluster 8: check"}
+		m.Report.Links[1] = &coorddpb.Link{To: 3, ErrorKind: "other-cluster", Error: "any words"}
 	}
 	if !Summarize(d).Members[2].MayRestart {
 		t.Error("a member with an old disk may not restart")

@@ -284,8 +284,8 @@ func (e *exam) backups() {
 	}
 }
 
-// complete reports whether all members have made a whole report, so that what none has reported does
+// complete reports whether all members have made a report, so that what none has reported does
 // not exist.
 func (e *exam) complete() bool {
-	return !slices.ContainsFunc(e.members, func(m *member) bool { return m.Report.GetRelease() == "" })
+	return !slices.ContainsFunc(e.members, func(m *member) bool { return m.Report == nil })
 }

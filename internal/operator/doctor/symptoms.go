@@ -171,7 +171,7 @@ func (c *cluster) secondary(s symptom) bool {
 }
 
 // slowSyncs returns the symptom of a disk that is slow by its own samples. No comparison finds it
-// on a learner, on an earlier release, or if all disks are slow.
+// on a learner, or if all disks are slow.
 func (m *member) slowSyncs() (s symptom, slow bool) {
 	recent := m.within(time.Minute)
 	if len(recent) < 2 || millis(recent[0].AgeMs) < lasting {

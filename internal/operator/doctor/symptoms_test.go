@@ -29,8 +29,8 @@ type ward struct {
 func newWard(n int) ward {
 	w := ward{healthy(n), new(coorddpb.Fitness)}
 	for _, m := range w.Members {
-		m.Report.Fitness, m.Report.ElectionTimeoutMs, m.Report.SupportedFormatLevel = w.fitness, 1000, priorityLevel
-		m.Report.MaxFormatLevel, w.fitness.Compared = priorityLevel, append(w.fitness.Compared, m.Member.ID)
+		m.Report.Fitness, m.Report.ElectionTimeoutMs, m.Report.SupportedFormatLevel = w.fitness, 1000, 5
+		m.Report.MaxFormatLevel, w.fitness.Compared = 5, append(w.fitness.Compared, m.Member.ID)
 	}
 	return w
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
 )
@@ -140,7 +139,7 @@ func (e *exam) emptyStartSteps(m *member, ignored []*coorddpb.ArchiveTimeline) [
 func (e *exam) chooseLine(m *member) []Step {
 	lines := fmt.Sprintf("Compare the timelines. The restore points of this cluster begin with %016x.", e.GetOrigin())
 	problem := m.problem()
-	if u := errcode.Undecided(m.archive().GetVerdict()); u != nil {
+	if u := m.archive().GetVerdict().GetUndecided(); u != nil {
 		problem = u.Description
 	}
 	if problem != "" {
@@ -167,10 +166,9 @@ func (e *exam) chooseLine(m *member) []Step {
 
 // compareTimeline returns a step with the preview of a revert to a position. The text has no final stop.
 func (e *exam) compareTimeline(m *member, text, position string, flags ...string) Step {
-	url, _ := m.archiveURL()
-	source := []string{"--dry-run", "--from-backup", url, "--position", position}
+	source := []string{"--dry-run", "--from-backup", m.archiveURL(), "--position", position}
 	words := slices.Concat([]string{"revert", "", "--prefix"}, flags, source, m.identityFlags())
-	return Step{m.withURLHint(text), e.command(words...)}
+	return Step{text + ":", e.command(words...)}
 }
 
 // chooseTimeline returns the step that makes restores take the timeline of a position. The text has no final stop.

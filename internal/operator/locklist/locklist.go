@@ -23,7 +23,7 @@ import (
 type Source func(context.Context, *coorddpb.ListLocksRequest) (*coorddpb.ListLocksResponse, error)
 
 // ErrUnsupported means that the server cannot find the names of locks.
-var ErrUnsupported = errors.New("the server does not list all locks: it is etcd, or an earlier release of coordd")
+var ErrUnsupported = errors.New("the server does not list all locks: it is not coordd")
 
 // Find returns the names of at most limit locks whose keys begin with prefix, and the number of further
 // ones. A limit of 0 means all. from is nil, or the result of [After] for the last name of an earlier call.
@@ -36,13 +36,13 @@ func Find(ctx context.Context, list Source, prefix, from []byte, limit int64) (n
 	}
 	for {
 		resp, err := list(ctx, r)
-		if CodeOf(err) == codes.Unimplemented || err == nil && resp.Found == nil {
+		if CodeOf(err) == codes.Unimplemented {
 			return nil, 0, ErrUnsupported
 		}
 		if err != nil {
 			return nil, 0, err
 		}
-		for _, suffix := range resp.Found.Suffixes {
+		for _, suffix := range resp.GetFound().GetSuffixes() {
 			// The slash is missing if it belongs to a namespace. That lock is outside of the namespace.
 			if name, ok := bytes.CutSuffix(slices.Concat(prefix, suffix), []byte("/")); ok {
 				names = append(names, name)
@@ -52,8 +52,8 @@ func Find(ctx context.Context, list Source, prefix, from []byte, limit int64) (n
 		if limit > 0 {
 			r.Limit = limit - int64(len(names))
 		}
-		if resp.Found.More == 0 || limit > 0 && r.Limit <= 0 {
-			return names, resp.Found.More, nil
+		if resp.GetFound().GetMore() == 0 || limit > 0 && r.Limit <= 0 {
+			return names, resp.GetFound().GetMore(), nil
 		}
 	}
 }
@@ -128,7 +128,7 @@ func Read(ctx context.Context, list Source, names [][]byte, o Options) ([]Lock, 
 	}
 	locks := make([]Lock, 0, len(names))
 	err := fanout.Each(ctx, names, read, func(name []byte, a lockResult) error {
-		l := describe(name, a.ListLocksResponse, o.Entries)
+		l := describe(name, a.ListLocksResponse)
 		l.Err = a.refusal
 		if locks = append(locks, l); o.Progress != nil {
 			o.Progress(int64(len(locks)), int64(len(names)))
@@ -156,17 +156,14 @@ func CodeOf(err error) codes.Code {
 }
 
 // describe returns the lock in a response, which may be nil.
-func describe(name []byte, r *coorddpb.ListLocksResponse, entries int64) Lock {
+func describe(name []byte, r *coorddpb.ListLocksResponse) Lock {
 	l := Lock{
 		Name:    name,
 		Kind:    Mutex,
 		Holders: r.GetHolders(),
 		Waiters: r.GetWaiters(),
+		Holding: r.GetHolding(),
 		Waiting: r.GetWaiting(),
-	}
-	// An earlier release returns all holders, and not their number.
-	if l.Holding = max(r.GetHolding(), int64(len(l.Holders))); 0 < entries && entries < int64(len(l.Holders)) {
-		l.Holders = l.Holders[:entries]
 	}
 	switch {
 	case len(l.Holders) == 0 || RoleOf(l.Holders[0], Holder) == Data:

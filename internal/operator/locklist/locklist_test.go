@@ -46,15 +46,9 @@ func TestFindInPages(t *testing.T) {
 }
 
 func TestOtherServers(t *testing.T) {
-	earlier := answer(&coorddpb.ListLocksResponse{Holders: []*coorddpb.LockEntry{{}, {}, {}}}, nil)
-	for _, list := range []Source{earlier, answer(nil, status.Error(codes.Unimplemented, "unknown service"))} {
-		if _, _, err := Find(t.Context(), list, nil, nil, 0); !errors.Is(err, ErrUnsupported) {
-			t.Errorf("got %v", err)
-		}
-	}
-	locks, err := Read(t.Context(), earlier, [][]byte{nil}, Options{Entries: 2})
-	if err != nil || locks[0].Holding != 3 || len(locks[0].Holders) != 2 {
-		t.Errorf("got %v, %v", locks, err)
+	list := answer(nil, status.Error(codes.Unimplemented, "unknown service"))
+	if _, _, err := Find(t.Context(), list, nil, nil, 0); !errors.Is(err, ErrUnsupported) {
+		t.Errorf("got %v", err)
 	}
 }
 

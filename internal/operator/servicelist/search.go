@@ -2,7 +2,7 @@
 // commands locks and doctor, the console and the metrics use it, so that they show the same.
 //
 // No index has jobs or groups, so a search reads the names of all keys in a range. It makes ordinary calls of a client.
-// So it has the permissions of its user, and works at members of earlier releases and through proxies.
+// So it has the permissions of its user, and works with etcd and through proxies.
 //
 // A search leaves out a group with more than [MaxBytes] of keys and values. To judge a shard without an owner, it needs
 // the last 30 s of the history, with times. After a slow search, the metrics keep its result for up to four minutes.

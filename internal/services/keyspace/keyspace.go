@@ -8,7 +8,7 @@
 // # How a namespace becomes known
 //
 // A member sends its origin in the gRPC header of a response to AuthStatus. A proxy passes that on, and each namespace
-// adds its prefix. The proxies of etcd, and of coordd up to 0.7.0, drop the header. So if the origin arrives, all
+// adds its prefix. The proxy of etcd drops the header. So if the origin arrives, all
 // prefixes have arrived. If it does not, [Of] looks for other evidence that no namespace is hidden.
 //
 // The package writes nothing, and has no goroutines and no locks.
@@ -39,7 +39,7 @@ import (
 
 // ErrUnknown is the reason for refusing an operation that needs full names.
 var ErrUnknown = errors.New("a proxy does not report its namespace: " +
-	"connect to a member and use the full names of the keys, or use a gRPC proxy of coordd after 0.7.0")
+	"connect to a member and use the full names of the keys, or use coordd's gRPC proxy")
 
 // View describes the keys that a client sees.
 type View struct {

@@ -39,8 +39,6 @@
 //
 // The keys are beside the queue of the lock, because all clients wait for any key within it. They
 // begin with the name of the lock, so that the permissions and the quota of its prefix apply.
-//
-// Release 0.5 treats unknown states as Started, and drops unknown fields. So its runs reset the counts of failures.
 package period
 
 import (

@@ -52,7 +52,7 @@ func Parse(value []byte) (Record, error) {
 	if len(value) > maxRecord || json.Unmarshal(value, &r) != nil || r.State == "" || r.PeriodMs <= 0 || r.Start.IsZero() {
 		return Record{}, errors.New("the value is not the record of a run")
 	}
-	switch r.State { // release 0.5 does not write these fields
+	switch r.State { // records from release 0.5 lack these fields
 	case Succeeded:
 		r.LastSuccess = r.Start
 	case Failed:

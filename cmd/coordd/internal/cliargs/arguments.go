@@ -27,8 +27,8 @@ func AdviseFlag(f *pflag.FlagSet, command string, err error) error {
 		step := fmt.Sprintf("-%s stands for --%s, which needs a value", bare.GetFlag().Shorthand, bare.GetFlag().Name)
 		return exit.Advise(err, step+"\n  "+dashesStep(command, bare.GetSpecifiedShortnames()))
 	}
-	var unknown *pflag.NotExistError
-	if !errors.As(err, &unknown) {
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok {
 		return err
 	}
 	short := unknown.GetSpecifiedShortnames()

@@ -18,7 +18,7 @@ import (
 const (
 	firstLine = "coordd dump v1 prefix "
 	lastLine  = "end of dump"
-	// A dump from a namespace has the line namespaceLine + "PREFIX". Releases up to 0.7.0 skip it as a comment.
+	// A dump from a namespace has the line namespaceLine + "PREFIX".
 	namespaceLine = "# coordd namespace "
 	// A partial dump has a line rangeLine + "FROM" "TO" for each range of keys that its user could read.
 	rangeLine = "only range "

@@ -118,8 +118,8 @@ func Explain(err error) (text string, steps []string) {
 // explain is like Explain, but takes the texts of errors from textOf. show converts the parts that come from a server.
 func explain(err error, textOf func(error) string, show func(string) string) (text string, steps []string) {
 	text = textOf(err)
-	var call *client.CallError
-	if errors.As(err, &call) {
+	call, isCall := errors.AsType[*client.CallError](err)
+	if isCall {
 		// This keeps the text around the error, which describes the call.
 		text = strings.Replace(text, textOf(call), show(Reason(call.Err)), 1)
 		if call.Last != nil {
@@ -159,7 +159,7 @@ func stepOf(err error) step {
 func advice(err error, call *client.CallError) step {
 	if call != nil {
 		failed := errtext.Message(cmp.Or(call.Last, call.Err))
-		if _, added := errtext.CutCredentials(failed); added != "" || errtext.QuotesRefusal(cmp.Or(call.Last, call.Err)) {
+		if _, added := errtext.CutCredentials(failed); added != "" || errtext.RefusalReason(cmp.Or(call.Last, call.Err)) != "" {
 			return step{} // the text has the reason
 		}
 		if known, _ := errtext.Classify(failed); known == errs.ErrNoLeader || known == errs.ErrUnreachable {
@@ -229,7 +229,7 @@ const silentServer = "it accepted the connection, but did not answer within --di
 // Reason returns the message of an error in one line, without the texts that gRPC adds around the cause.
 func Reason(err error) string {
 	text := errtext.Message(err)
-	if errtext.QuotesRefusal(err) {
+	if errtext.RefusalReason(err) != "" {
 		return keytext.OneLine(text) // it may quote the error of a connection between members
 	}
 	text, silent := errtext.ConnectionCause(text)

@@ -47,7 +47,7 @@ func (f *Frame) AddHolders(ctx context.Context, list locklist.Source, measuremen
 	for _, r := range f.Locks {
 		names = append(names, exact[r.Name])
 	}
-	held, _, _ := locklist.Find(ctx, list, nil, nil, maxLocks) // an earlier release finds none
+	held, _, _ := locklist.Find(ctx, list, nil, nil, maxLocks) // etcd finds none
 	for _, name := range held {
 		if _, busy := exact[keytext.Key(name)]; !busy {
 			names = append(names, name)

@@ -196,7 +196,7 @@ func (ac *Controller) askForProbes(ctx context.Context) (reached, missed int) {
 		return ac.parts.Peers.Info(ctx, uint64(m.ID), &peerpb.InfoRequest{Probe: ac.id})
 	}) {
 		switch {
-		case a.Err != nil || a.Value.Process == 0: // it is down, or a release of level 1
+		case a.Err != nil: // it is down
 		case slices.Contains(a.Value.Probed, ac.Detector.Info().Process):
 			reached++
 		default:

@@ -1,19 +1,12 @@
 package admission
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
@@ -64,9 +57,6 @@ func (ac *Controller) ask(
 	if err := ac.noteEtcd(to.Member, c, err); err != nil {
 		return nil, err
 	}
-	if c.Process == 0 {
-		ac.completeInfo(ctx, c)
-	}
 	return c, nil
 }
 
@@ -93,23 +83,6 @@ func (ac *Controller) askAt(
 		return ac.parts.Peers.Info(ctx, to.Member, r)
 	}
 	return c, err
-}
-
-// completeInfo adds what a release of level 1 does not answer, but shows by refusing a call: that it has removed
-// this member, or has data of another origin.
-func (ac *Controller) completeInfo(ctx context.Context, c *peerpb.InfoResponse) {
-	c.Served = c.Leader != 0
-	if c.ClusterId != ac.clusterID || ac.Connected(c.MemberId) {
-		return
-	}
-	_, err := ac.parts.Peers.Windows(ctx, c.MemberId, &peerpb.WindowsRequest{After: c.AppliedIndex})
-	switch s := status.Convert(err); {
-	case s.Code() == codes.PermissionDenied &&
-		!slices.ContainsFunc(c.Members, func(m *rpcpb.Member) bool { return m.ID == ac.id }):
-		c.Removed = []uint64{ac.id}
-	case s.Code() == codes.FailedPrecondition:
-		c.Origin = cmp.Or(errtext.OtherOrigin(s.Message()), c.Origin) // with 0, the id of the cluster decides
-	}
 }
 
 // noteEtcd records the answer of a member, and returns its error for package splitbrain. A member of etcd is silent

@@ -59,7 +59,6 @@ func (o Options) electionTimeout() time.Duration { return o.Tick * time.Duration
 type Peers interface {
 	ActiveSince(id uint64) time.Time
 	Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
-	Windows(ctx context.Context, to uint64, r *peerpb.WindowsRequest) (*peerpb.WindowsResponse, error)
 }
 
 // Parts are the parts of a member that are built with its Controller.

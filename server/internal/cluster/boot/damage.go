@@ -20,11 +20,11 @@ func (e lostWrites) Unwrap() error { return e.error }
 // damaged reports whether an error of reopen shows that the disk has changed or lost the contents of a file, or that
 // the files belong to a replaced id.
 func damaged(err error) bool {
-	var failed *fs.PathError
+	failed, ofFile := errors.AsType[*fs.PathError](err)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, errors.ErrUnsupported):
 		return false
-	case errors.As(err, &failed) && failed.Op == "read" && errors.Is(failed, syscall.EIO):
+	case ofFile && failed.Op == "read" && errors.Is(failed, syscall.EIO):
 		return true
 	}
 	return errors.Is(err, wal.ErrCorrupt) || errors.Is(err, snap.ErrDamaged) ||

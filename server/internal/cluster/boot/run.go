@@ -94,8 +94,7 @@ func (s *Storage) readOwnID(cfg Config) error {
 		return nil
 	}
 	id, err := founding.StoredID(cfg.Dir.FS, cfg.Dir.WALDir())
-	var damage statefile.Damage
-	if errors.As(err, &damage) {
+	if damage, ok := errors.AsType[statefile.Damage](err); ok {
 		cfg.Logger.Warn("the file named founding is damaged, so the other members must confirm that this member is new; check the disk",
 			zap.String("wal-dir", cfg.Dir.WALDir()), zap.Error(damage))
 		return nil

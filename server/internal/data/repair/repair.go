@@ -199,8 +199,8 @@ func (r *Repairer) sources() []*member.Member {
 	return slices.Concat(leader, voters, learners)
 }
 
-// replace replaces the data file by that of another member. Unless damaged is set, or if that member runs release 0.5,
-// it must be the leader. A majority must then have agreed with its changes and its rows since the alarm.
+// replace replaces the data file by that of another member. Unless damaged is set, that must be the leader.
+// A majority must then have agreed with its changes and its rows since the alarm.
 func (r *Repairer) replace(ctx context.Context, from uint64, damaged bool) error {
 	me, begin := r.Data.Members().Get(member.ID(r.Data.ID())), time.Now()
 	request := &peerpb.DataRequest{Agreed: math.MaxUint64, Learner: me != nil && me.IsLearner, Damaged: damaged}

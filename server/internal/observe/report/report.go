@@ -94,11 +94,7 @@ func describe(m *coorddpb.MemberDescription, a answer, err error) {
 		m.Silence = "it still takes over the data directory of etcd"
 		m.Waiting = &coorddpb.Waiting{Reason: m.Silence}
 	case peerInfo.Report == nil:
-		m.Report = &coorddpb.MemberReport{
-			MaxFormatLevel: max(peerInfo.Level, 1),
-			Leader:         peerInfo.Leader,
-			Samples:        []*coorddpb.Sample{{AppliedIndex: peerInfo.AppliedIndex, Revision: peerInfo.Revision}},
-		}
+		m.Silence = "its release is older than 0.9.0, and makes no report (docs/upgrade.md#supported-releases)"
 	default:
 		m.Report = peerInfo.Report
 		// The member has read its clock at an unknown time during the call.
@@ -107,11 +103,11 @@ func describe(m *coorddpb.MemberDescription, a answer, err error) {
 	}
 }
 
-// Newest returns the whole report of the member that has applied the most entries.
+// Newest returns the report of the member that has applied the most entries.
 func Newest(members []*coorddpb.MemberDescription) (newest *coorddpb.MemberReport) {
 	var most uint64
 	for _, m := range members {
-		if r := m.Report; r.GetRelease() != "" && len(r.Samples) > 0 && r.Samples[len(r.Samples)-1].AppliedIndex >= most {
+		if r := m.Report; len(r.GetSamples()) > 0 && r.Samples[len(r.Samples)-1].AppliedIndex >= most {
 			newest, most = r, r.Samples[len(r.Samples)-1].AppliedIndex
 		}
 	}
