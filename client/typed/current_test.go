@@ -43,7 +43,8 @@ func TestFollowersAgreeOrFail(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 			for started, p := range processes {
 				fails, want := started > lastValid, map[string]int{"other": 1}
-				if n, err := p.value(ctx); errors.As(err, new(*typed.DecodeError)) != fails || !fails && n != valid {
+				n, err := p.value(ctx)
+				if _, invalid := errors.AsType[*typed.DecodeError](err); invalid != fails || !fails && n != valid {
 					t.Fatalf("write %d, process %d: got %d, %v, and %d is valid", i, started, n, err, valid)
 				}
 				if !fails && valid != initial {

@@ -17,6 +17,19 @@
 // between. Otherwise it calls the function again with the new value. So no update is lost, and the
 // function must have no other effects. The key keeps its lease.
 //
+// Update changes only what the function has changed. Stored fields that the type lacks stay, at any
+// depth, so an older version of a program keeps the fields of a newer one. So do the digits of a number
+// that is too large for a float64. Both go when the function deletes their entry of a map, or sets their
+// pointer to nil. Put replaces the whole value.
+//
+// Where Update cannot keep them, it returns an error:
+//   - The function may add, move and remove the elements of a slice. It may not change or replace an
+//     element that has them, because they may not belong to the new element. Nor does Update choose
+//     between elements that differ only in them.
+//   - The function may not change a value whose type encodes or decodes itself, if the stored form has
+//     names or large numbers that the type does not write.
+//   - It may not change an object in which a name occurs twice.
+//
 // Update writes nothing if the function returns an error, or if one of its conditions is false. With
 // the condition concurrency.Holds, only the holder of a lock can write. After client.ErrUnknownOutcome,
 // the update may or may not have been applied. [Value.If] and [Map.If] add conditions to all writes.
@@ -46,13 +59,11 @@
 //
 // A value may begin with a byte order mark. A time.Duration is a string such as "5s", or a number of
 // nanoseconds. Programs write numbers, which every JSON decoder of Go accepts. UTF-16 is refused.
-// Release 0.5 refuses the mark and these strings.
 //
 // # Options for configurations
 //
-// Without options, package encoding/json defines all else. Missing fields are zero. Unknown
-// fields are ignored, so an Update by an older version of a program drops the fields of a newer one.
-// A value that people edit, or that several versions share, should have options:
+// Without options, package encoding/json defines all else. Missing fields are zero, and reads
+// ignore unknown ones. A value that people edit, or that several versions share, should have options:
 //
 //	config := typed.NewValue(c, "config", Config{Workers: 4}).
 //		WithDefaults().WithValidation(Config.Check).WithUnknownKept(warn).WithStrictUTF8()

@@ -5,12 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/typed/internal/fields"
+	"github.com/coordd/coordd/client/typed/internal/document"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -40,7 +41,7 @@ var conflicts = backoff.Policy{Min: 2 * time.Millisecond, Max: 500 * time.Millis
 // codec converts between values and their stored form.
 type codec[T any] interface {
 	encode(key string, v T) ([]byte, error)
-	// encodeUpdate is encode for an update. old is the stored form that the update has read, or nil.
+	// encodeUpdate is encode for an update. old is the stored form of the value before it, or nil.
 	encodeUpdate(key string, v T, old []byte) ([]byte, error)
 	decode(kv *kvpb.KeyValue) (T, error)
 }
@@ -56,21 +57,29 @@ func (plain[T]) encode(key string, v T) ([]byte, error) {
 	return data, nil
 }
 
-// encodeUpdate refuses a value that the next update could not read. A program that only puts may use such a type.
-func (p plain[T]) encodeUpdate(key string, v T, _ []byte) ([]byte, error) {
-	data, err := p.encode(key, v)
+func (plain[T]) encodeUpdate(key string, v T, old []byte) ([]byte, error) {
+	return merge(key, v, old, nil)
+}
+
+// merge returns old with the changes that lead to v. It refuses a value that the next update could not read. A program
+// that only puts may use such a type, without options.
+func merge[T any](key string, v T, old, defaults []byte) ([]byte, error) {
+	data, err := plain[T]{}.encode(key, v)
 	if err != nil {
 		return nil, err
 	}
 	if err := json.Unmarshal(data, new(T)); err != nil {
-		return nil, fmt.Errorf("typed: cannot update %q, because its type could not read the new value: %w", key, err)
+		return nil, fmt.Errorf("typed: cannot write the value for %q, because its type could not read the new value: %w", key, err)
+	}
+	if data, err = document.Merge(reflect.TypeFor[T](), data, old, defaults); err != nil {
+		return nil, fmt.Errorf("typed: cannot write the value for %q: %w", key, err)
 	}
 	return data, nil
 }
 
 func (plain[T]) decode(kv *kvpb.KeyValue) (T, error) {
 	var v, zero T
-	if err := fields.Unmarshal(kv.Value, &v); err != nil {
+	if err := document.Unmarshal(kv.Value, &v); err != nil {
 		return zero, &DecodeError{Key: string(kv.Key), Err: err}
 	}
 	return v, nil
@@ -105,9 +114,10 @@ func (s store[T]) put(ctx context.Context, key string, v T, opts []client.PutOpt
 	return err
 }
 
-// update changes the value of a key with f. valueOf returns the value of a pair, which may be nil.
+// update changes the value of a key with f. valueOf returns the value of a pair, which may be nil. initial is the
+// stored form of that value for a missing key, or nil.
 func (s store[T]) update(
-	ctx context.Context, key string, valueOf func(*kvpb.KeyValue) (T, error), f func(*T) error,
+	ctx context.Context, key string, initial []byte, valueOf func(*kvpb.KeyValue) (T, error), f func(*T) error,
 ) (zero T, _ error) {
 	for attempt := 0; ; attempt++ {
 		old, err := get(ctx, s.c, key)
@@ -121,7 +131,11 @@ func (s store[T]) update(
 		if err != nil {
 			return zero, err
 		}
-		data, err := s.codec.encodeUpdate(key, v, old.GetValue())
+		before := initial
+		if old != nil {
+			before = old.Value
+		}
+		data, err := s.codec.encodeUpdate(key, v, before)
 		if err != nil {
 			return zero, err
 		}

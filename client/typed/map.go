@@ -111,7 +111,7 @@ func (m *Map[T]) Delete(ctx context.Context, key string) error {
 
 // Update is like [Value.Update] for one key. If the key does not exist, f gets the defaults or the zero value.
 func (m *Map[T]) Update(ctx context.Context, key string, f func(*T) error, conditions ...client.Cmp) (T, error) {
-	return m.each.If(conditions...).update(ctx, m.prefix+key, m.valueOf, f)
+	return m.each.If(conditions...).update(ctx, m.prefix+key, m.each.initial, m.valueOf, f)
 }
 
 // Changes lead from one state of a [Map] to a later one. No key is in both fields.

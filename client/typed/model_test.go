@@ -177,8 +177,7 @@ func (w *world) want(call, key string, got int, err error) {
 	if want == missing && key == valueKey {
 		want = initial
 	}
-	var bad *typed.DecodeError
-	if errors.As(err, &bad) && bad.Key == key {
+	if bad, ok := errors.AsType[*typed.DecodeError](err); ok && bad.Key == key {
 		got, err = invalid, nil
 	}
 	if got != want || err != nil {

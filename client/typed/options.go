@@ -1,7 +1,6 @@
 package typed
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -9,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/coordd/coordd/api/kvpb"
-	"github.com/coordd/coordd/client/typed/internal/fields"
+	"github.com/coordd/coordd/client/typed/internal/document"
 )
 
 // WithDefaults returns a copy of v that takes the fields that a stored value lacks from the initial
@@ -27,17 +26,13 @@ func (v *Value[T]) WithValidation(check func(T) error) *Value[T] {
 	return v.with(func(o *options[T]) { o.checks = append(slices.Clip(o.checks), check) })
 }
 
-// WithUnknownKept returns a copy of v whose Update keeps the stored fields that T lacks, at any
-// depth. Put removes them. Such a field belongs to another version of the program, or is misspelled.
-// So the first read of each new value with unknown fields calls report, which should log its
-// argument. Any goroutine that reads may call report. If report is nil, nothing is reported.
-//
-// Update can add, move and remove the elements of a slice. It returns an error if it would replace
-// or change an element with unknown fields, because they may not belong to the new element. Nor
-// does it choose between elements that differ only in unknown fields. Maps have no such limits.
+// WithUnknownKept returns a copy of v that reports the stored fields that T lacks, which every Update
+// keeps. Such a field belongs to another version of the program, or is misspelled. So the first read
+// of each new value with unknown fields calls report, which should log its argument. Any goroutine
+// that reads may call report. If report is nil, nothing is reported.
 func (v *Value[T]) WithUnknownKept(report func(error)) *Value[T] {
 	return v.with(func(o *options[T]) {
-		o.unknown = keepUnknown
+		o.unknown = reportUnknown
 		o.report = report
 	})
 }
@@ -64,7 +59,7 @@ func (v *Value[T]) with(change func(*options[T])) *Value[T] {
 	o.reported = &reported{last: revisions{}}
 	change(&o)
 	w := *v
-	if t := reflect.TypeFor[T](); fields.Opaque(t) && (o.defaults != nil || o.unknown != dropUnknown) {
+	if t := reflect.TypeFor[T](); document.Opaque(t) && (o.defaults != nil || o.unknown != ignoreUnknown) {
 		w.err = fmt.Errorf("typed: the fields of %q are not known, because %v encodes or decodes itself: "+
 			"remove those methods, or use only WithValidation", v.key, t)
 	}
@@ -73,12 +68,12 @@ func (v *Value[T]) with(change func(*options[T])) *Value[T] {
 	return &w
 }
 
-// unknownRule is the treatment of stored fields that a type lacks.
+// unknownRule is what a read does with stored fields that a type lacks.
 type unknownRule int
 
 const (
-	dropUnknown unknownRule = iota
-	keepUnknown
+	ignoreUnknown unknownRule = iota
+	reportUnknown
 	refuseUnknown
 )
 
@@ -114,17 +109,17 @@ func (o options[T]) decode(kv *kvpb.KeyValue) (zero T, _ error) {
 // parse decodes and checks a value. It also returns the paths of the unknown fields.
 func (o options[T]) parse(data []byte) (v T, unknown []string, err error) {
 	if o.strictUTF8 {
-		if err := fields.CheckUTF8(data); err != nil {
+		if err := document.CheckUTF8(data); err != nil {
 			return v, nil, err
 		}
 	}
-	if data, unknown, err = fields.Read(reflect.TypeFor[T](), data, o.defaults); err != nil {
+	if data, unknown, err = document.Complete(reflect.TypeFor[T](), data, o.defaults); err != nil {
 		return v, nil, err
 	}
 	if len(unknown) > 0 && o.unknown == refuseUnknown {
 		return v, unknown, errors.New(describe(unknown))
 	}
-	err = json.Unmarshal(data, &v)
+	err = document.Unmarshal(data, &v)
 	for _, check := range o.checks {
 		if err == nil {
 			err = check(v)
@@ -141,14 +136,12 @@ func (o options[T]) encodeUpdate(key string, v T, old []byte) ([]byte, error) {
 	if o.err != nil {
 		return nil, o.err
 	}
-	if o.unknown != keepUnknown {
-		old = nil
-	}
-	data, err := fields.Write(&v, o.defaults, old)
-	if err == nil {
-		_, _, err = o.parse(data) // checks what readers will get
-	}
+	data, err := merge(key, v, old, o.defaults)
 	if err != nil {
+		return nil, err
+	}
+	// This checks what readers will get.
+	if _, _, err := o.parse(data); err != nil {
 		return nil, fmt.Errorf("typed: cannot write the value for %q: %w", key, err)
 	}
 	return data, nil

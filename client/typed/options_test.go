@@ -167,7 +167,8 @@ func TestWatchContinuesAfterRefusedValues(t *testing.T) {
 		_, err := c.Put(ctx, "k", stored)
 		must.OK(t, err)
 		_, err = next()
-		if wantText(t, err, want); !errors.As(err, new(*typed.DecodeError)) {
+		wantText(t, err, want)
+		if _, ok := errors.AsType[*typed.DecodeError](err); !ok {
 			t.Errorf("%s: %v is no DecodeError", stored, err)
 		}
 	}
@@ -305,6 +306,20 @@ func TestFieldThatIsEmbeddedAlongTwoPaths(t *testing.T) {
 			t.Errorf("got %+v, %v after an update to %d", got, err, want)
 		}
 	}
+}
+
+func TestEmbeddedStructOfAnUnexportedTypeWithAName(t *testing.T) {
+	type outer struct {
+		backend `json:"main"`
+	}
+	ctx, c := start(t)
+	must.Get(c.Put(ctx, "k", `{"MAIN":{"Host":"a","N":1}}`))(t)
+	v := typed.NewValue(c, "k", outer{backend{Port: 7}}).WithDefaults()
+	if got := must.Get(v.Get(ctx))(t); got.backend != (backend{"a", 7}) {
+		t.Errorf("got %+v", got)
+	}
+	_, err := v.WithUnknownRefused().Get(ctx)
+	wantText(t, err, `["MAIN.N"]`)
 }
 
 func TestLeastEmbeddedFieldTakesAnotherCase(t *testing.T) {

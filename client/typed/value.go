@@ -66,8 +66,9 @@ func (v *Value[T]) Put(ctx context.Context, value T, opts ...client.PutOption) e
 
 // Update lets f change the value, and returns what it has written. It calls f again after a
 // conflict. It returns the error of f, or ErrConditionFailed if one of the conditions is false.
+// What f does not change stays, also unknown fields and large numbers. If it cannot stay, Update fails.
 func (v *Value[T]) Update(ctx context.Context, f func(*T) error, conditions ...client.Cmp) (T, error) {
-	return v.If(conditions...).update(ctx, v.key, v.valueOf, f)
+	return v.If(conditions...).update(ctx, v.key, v.initial, v.valueOf, f)
 }
 
 // valueHistory is the number of versions that Watch keeps for a slow loop. Each has a copy of the value.

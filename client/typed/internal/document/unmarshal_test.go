@@ -1,4 +1,4 @@
-package fields
+package document
 
 import (
 	"encoding/json"

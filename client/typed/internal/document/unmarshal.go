@@ -1,39 +1,32 @@
-package fields
+package document
 
 import (
 	"bytes"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
-	"reflect"
-	"time"
+	"io"
 	"unicode/utf8"
-
-	"github.com/coordd/coordd/internal/base/errtext"
 )
 
-var durationType = reflect.TypeFor[time.Duration]()
+var decoding = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.WithUnmarshalers(jsonv2.UnmarshalFromFunc(decodeDuration)))
+
+// decode is like json.Unmarshal. It also accepts durations such as "5s".
+func decode(data []byte, pointer any) error { return jsonv2.Unmarshal(data, pointer, decoding) }
 
 // Unmarshal is like json.Unmarshal into a zero value. It also accepts a byte order mark and durations
 // such as "5s". Its errors name causes that an editor does not show.
 func Unmarshal(data []byte, pointer any) error {
 	data = withoutMark(data)
-	err := json.Unmarshal(data, pointer)
-	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && e.Type == durationType {
-		v := reflect.ValueOf(pointer).Elem()
-		v.SetZero()
-		if data, _, err = Read(v.Type(), data, nil); err != nil {
-			return err
-		}
-		return json.Unmarshal(data, pointer)
-	}
+	err := decode(data, pointer)
 	if e, ok := errors.AsType[*json.SyntaxError](err); ok && !json.Valid(data) {
 		if cause := CheckUTF8(data); cause != nil {
 			return fmt.Errorf("%w (%w)", cause, err)
 		}
 		r, size := utf8.DecodeLastRune(data[:e.Offset])
 		at := int(e.Offset) - size
-		if size > 1 && !errtext.JSONEndsEarly(e) {
+		if size > 1 && !endsEarly(data) {
 			return fmt.Errorf("line %d has the character %#U (%w)", lineAt(data, at), r, err)
 		}
 		if line := lineAt(data, at); line > 1 {
@@ -41,6 +34,12 @@ func Unmarshal(data []byte, pointer any) error {
 		}
 	}
 	return err
+}
+
+// endsEarly reports whether data ends within a value.
+func endsEarly(data []byte) bool {
+	_, err := newDecoder(data).ReadValue()
+	return errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // CheckUTF8 returns an error with the cause if JSON has another encoding than UTF-8.
