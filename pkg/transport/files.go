@@ -134,11 +134,12 @@ func (t TLSOptions) authorities() *cached[*x509.CertPool] {
 		source: t.Files,
 		report: t.OnReload,
 		parse: func(contents [][]byte) (*x509.CertPool, error) {
+			certs, err := usertext.Certificates(contents[0])
 			pool := x509.NewCertPool()
-			if !pool.AppendCertsFromPEM(contents[0]) {
-				return nil, errors.New("holds no certificate in PEM form")
+			for _, cert := range certs {
+				pool.AddCert(cert)
 			}
-			return pool, nil
+			return pool, err
 		},
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testlong"
 )
@@ -83,6 +84,30 @@ func TestServerReloadsCertificate(t *testing.T) {
 	want(ca.Issue(dir, "three", "127.0.0.1"))
 	if got := log.take(); !slices.Equal(got, []string{"cert.pem: "}) {
 		t.Errorf("reported %q", got)
+	}
+}
+
+// An unusable CA stops a start. After a change of the file, it is reported, and the last valid CAs stay.
+func TestUnusableAuthorityIsNamed(t *testing.T) {
+	ca := testcert.New(t)
+	var log reloads
+	o := issued(ca, t.TempDir(), "server", "127.0.0.1")
+	addr, _ := server(t, serverTLS(t, o))
+	c := issued(ca, t.TempDir(), "client")
+	c.TrustedCAFile, c.OnReload = filepath.Join(t.TempDir(), "trusted.pem"), log.add
+	ca.Trust(c.TrustedCAFile)
+	client := clientTLS(t, c)
+
+	const unusable = "-----BEGIN CERTIFICATE-----\nQQ==\n-----END CERTIFICATE-----\n"
+	other := must.Get(os.ReadFile(testcert.New(t).File))(t)
+	must.OK(t, os.WriteFile(c.TrustedCAFile, append(other, unusable...), 0o600))
+	want := c.TrustedCAFile + ": holds an unusable certificate, number 2 in the file (x509: malformed"
+	must.Get(echo(addr, client))(t)
+	if got := log.take(); len(got) != 1 || !strings.Contains(got[0], want) {
+		t.Errorf("reported %q, want %q", got, want)
+	}
+	if _, err := c.Client(); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %q", err, want)
 	}
 }
 

@@ -49,14 +49,11 @@ func Read(dir string) (Folder, error) {
 	return f, nil
 }
 
-// Certificates returns the valid certificates in a PEM file.
-func Certificates(content []byte) (list []*x509.Certificate) {
-	for block, rest := pem.Decode(usertext.PEM(content)); block != nil; block, rest = pem.Decode(rest) {
-		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
-			list = append(list, cert)
-		}
-	}
-	return list
+// Certificates returns the usable certificates in a PEM file, for those who only describe or recognize it. Whoever
+// trusts the file must report the error of [usertext.Certificates].
+func Certificates(content []byte) []*x509.Certificate {
+	usable, _ := usertext.Certificates(content)
+	return usable
 }
 
 // claim returns what the client certificate states, if a secret has issued it.
@@ -113,7 +110,8 @@ func (f Folder) Renew(o Order) (Folder, error) {
 	}
 	next := Folder{f.dir, map[string][]byte{secret.CAFile: ca}}
 	old, _ := f.claim()
-	_, interrupted := f.TLS() // then the key of a proxy's server may be from before a revocation
+	// After an interruption, the key of a proxy's server may be from before a revocation.
+	_, interrupted := tls.X509KeyPair(f.files[secret.CertFile], f.files[secret.KeyFile])
 	add := func(cert, key string, pair secret.Pair, err error) error {
 		if err == nil && interrupted == nil && old.Generation == o.Generation {
 			pair, err = o.Set.KeepKey(pair, secret.Pair{Cert: f.files[cert], Key: f.files[key]})
@@ -133,9 +131,18 @@ func (f Folder) Renew(o Order) (Folder, error) {
 // TLS returns the configuration of a client with these credentials.
 func (f Folder) TLS() (*tls.Config, error) {
 	pair, err := tls.X509KeyPair(f.files[secret.CertFile], f.files[secret.KeyFile])
+	if err != nil {
+		return nil, err
+	}
+	certs, err := usertext.Certificates(f.files[secret.CAFile])
+	if err != nil {
+		return nil, fmt.Errorf("%s %w", filepath.Join(f.dir, secret.CAFile), err)
+	}
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(f.files[secret.CAFile])
-	return &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots, MinVersion: tls.VersionTLS12}, err
+	for _, cert := range certs {
+		roots.AddCert(cert)
+	}
+	return &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots, MinVersion: tls.VersionTLS12}, nil
 }
 
 // Write creates the folder if it is missing, and writes the files that differ.

@@ -1,0 +1,47 @@
+package usertext
+
+import (
+	"bytes"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// Certificates returns the usable certificates in a PEM file, and ignores its other content, such as a key. Unlike
+// [x509.CertPool.AppendCertsFromPEM], it also returns an error if one is unusable, or if there is none. The error's text
+// continues a sentence that begins with the name of the file.
+func Certificates(content []byte) (usable []*x509.Certificate, first error) {
+	// Each block is decoded alone, because package pem skips a damaged one.
+	number := 0
+	_, blocks, _ := bytes.Cut(slices.Concat([]byte("\n"), PEM(content)), []byte("\n"+pemBegin))
+	for block := range bytes.SplitSeq(blocks, []byte("\n"+pemBegin)) {
+		if kind, _, _ := bytes.Cut(block, []byte("-----")); !bytes.HasSuffix(kind, []byte("CERTIFICATE")) {
+			continue
+		}
+		number++
+		if cert, err := parseCertificate(slices.Concat([]byte(pemBegin), block)); err == nil {
+			usable = append(usable, cert)
+		} else if first == nil {
+			first = fmt.Errorf("holds an unusable certificate, number %d in the file (%w): replace or remove it", number, err)
+		}
+	}
+	if number == 0 {
+		return nil, errors.New("holds no certificate in PEM form")
+	}
+	return usable, first
+}
+
+// parseCertificate parses one PEM block.
+func parseCertificate(text []byte) (*x509.Certificate, error) {
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return nil, errors.New("its text is damaged or incomplete")
+	}
+	cert, err := x509.ParseCertificate(block.Bytes)
+	if err != nil && block.Type == "TRUSTED CERTIFICATE" {
+		return nil, errors.New(`it has OpenSSL's trust settings, which "openssl x509" removes`)
+	}
+	return cert, err
+}
