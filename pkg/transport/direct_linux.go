@@ -162,8 +162,7 @@ func (c *directConn) explain(op string, err error) error {
 		of.Op = op
 		return of
 	}
-	var errno syscall.Errno
-	if errors.As(err, &errno) {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		err = os.NewSyscallError(op, errno)
 	}
 	return &net.OpError{

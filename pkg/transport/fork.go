@@ -12,7 +12,7 @@ func Fork(ln net.Listener, choose func(closed <-chan struct{}) (first bool)) (fi
 	f := newFunnel(ln)
 	a, b := f.outlet(), f.outlet()
 	f.prepare = func(conn net.Conn) (net.Conn, *outlet, error) {
-		if choose(f.stop) {
+		if choose(f.preparing.Done()) {
 			return conn, a, nil
 		}
 		return conn, b, nil

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // funnel accepts connections from one listener, prepares each on its own goroutine, and passes it
@@ -25,7 +27,6 @@ type funnel struct {
 	start sync.Once
 	// wg counts the accepting goroutine, and one goroutine for each connection in conns.
 	wg    sync.WaitGroup
-	stop  chan struct{} // closed when all outlets are closed
 	ended chan struct{} // closed when the listener has failed
 	err   error         // the failure; written before ended is closed
 
@@ -46,7 +47,6 @@ type outlet struct {
 func newFunnel(ln net.Listener) *funnel {
 	f := &funnel{
 		ln:    ln,
-		stop:  make(chan struct{}),
 		ended: make(chan struct{}),
 		conns: make(map[net.Conn]struct{}),
 	}
@@ -119,23 +119,19 @@ func (f *funnel) launch() {
 
 // accept runs on the accepting goroutine. It retries when descriptors or memory are short.
 func (f *funnel) accept() {
-	const shortest, longest = 5 * time.Millisecond, time.Second
-	pause := shortest
+	pauses := backoff.Policy{Min: 10 * time.Millisecond, Max: time.Second}
+	failures := 0
 	for {
 		conn, err := f.ln.Accept()
 		switch {
 		case err == nil:
-			pause = shortest
+			failures = 0
 			f.take(conn)
 		case temporary(err):
-			t := time.NewTimer(pause)
-			pause = min(2*pause, longest)
-			select {
-			case <-t.C:
-			case <-f.stop:
-				t.Stop()
+			if pauses.Wait(f.preparing, failures) != nil {
 				return
 			}
+			failures++
 		default:
 			f.err = err
 			close(f.ended)
@@ -187,7 +183,6 @@ func (f *funnel) take(conn net.Conn) {
 // shut closes the listener and all connections that were not passed on, and waits for the
 // goroutines.
 func (f *funnel) shut() error {
-	close(f.stop)
 	err := f.ln.Close()
 	if errors.Is(err, net.ErrClosed) {
 		err = nil // its owner has closed it before

@@ -17,19 +17,19 @@ var errNeedsNoTLS = errors.New("transport: the client uses TLS, but this address
 // refuse reports that a connection is closed before a server receives it, and returns the reason.
 // err is what has failed. Nobody else may use the connection.
 func (o options) refuse(conn net.Conn, r Rejection, err error) error {
-	var notTLS tls.RecordHeaderError
-	var network *net.OpError
+	notTLS, _ := errors.AsType[tls.RecordHeaderError](err)
+	network, _ := errors.AsType[*net.OpError](err)
 	c, answered := limited(conn), true // with an alert, in most cases
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		answered = false
 	case c != nil && c.displaced.Load():
 		err, answered = errDisplaced, false
-	case errors.As(err, &notTLS) && notTLS.Conn != nil:
+	case notTLS.Conn != nil:
 		answered = answerHTTP(conn, notTLS.RecordHeader)
 		err = fmt.Errorf("transport: the client does not use TLS, but this address requires it: its first bytes are %q: %w", notTLS.RecordHeader[:], err)
 	// crypto/tls calls an alert a remote error. OpenSSL, and so curl, may send it without encryption.
-	case errors.As(err, &network) && (network.Op == "remote error" || network.Err.Error() == "tls: bad record MAC"):
+	case network != nil && (network.Op == "remote error" || network.Err.Error() == "tls: bad record MAC"):
 		err = fmt.Errorf("transport: the client refuses this server, perhaps because it does not trust its certificate: %w", err)
 	}
 	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok && len(r.Certificates) == 0 {

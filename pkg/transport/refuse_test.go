@@ -42,7 +42,7 @@ func TestMixedUpTLS(t *testing.T) {
 	accepting := make(chan error, 1)
 	go func() { _, err := h.Accept(); accepting <- err }()
 	_, err = clientTLS(t, TLSOptions{TrustedCAFile: ca.File}).Handshake(t.Context(), dial(t, ln.Addr()), "127.0.0.1")
-	if e := (tls.RecordHeaderError{}); !errors.As(err, &e) || string(e.RecordHeader[:]) != "HTTP/" {
+	if e, ok := errors.AsType[tls.RecordHeaderError](err); !ok || string(e.RecordHeader[:]) != "HTTP/" {
 		t.Errorf("a TLS client got %v", err)
 	}
 	if got := (<-refused).Err; !errors.Is(got, errNeedsNoTLS) {

@@ -176,7 +176,7 @@ func TestHangingClientsAreCut(t *testing.T) {
 			t.Error("read something")
 		}
 		r := <-rejected
-		if e := net.Error(nil); !errors.As(r.Err, &e) || !e.Timeout() || r.RemoteAddr.String() != c.LocalAddr().String() {
+		if e, ok := errors.AsType[net.Error](r.Err); !ok || !e.Timeout() || r.RemoteAddr.String() != c.LocalAddr().String() {
 			t.Errorf("%s: rejected %v for %v", scheme, r.RemoteAddr, r.Err)
 		}
 		g.Close()

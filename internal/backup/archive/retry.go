@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 const (
@@ -13,9 +15,10 @@ const (
 	BriefRetries = 5 * time.Second
 	// RestoreRetries is that time for a restore, which would have to begin again.
 	RestoreRetries = 5 * time.Minute
-	// The pause between two attempts doubles from firstRetryPause to maxRetryPause.
-	firstRetryPause, maxRetryPause = 250 * time.Millisecond, 8 * time.Second
 )
+
+// retryPauses are the pauses between attempts.
+var retryPauses = backoff.Policy{Min: 500 * time.Millisecond, Max: 8 * time.Second}
 
 // Temporary marks an error of a [Store] after which the same request may succeed.
 func Temporary(err error) error { return temporaryError{err} }
@@ -58,10 +61,10 @@ func Retry(ctx context.Context, f func() error) error {
 
 // retries paces the attempts of one operation.
 type retries struct {
-	limit  time.Duration
-	report func(error)
-	since  time.Time     // beginning of the fault
-	pause  time.Duration // 0 = no attempt has failed since the last progress
+	limit    time.Duration
+	report   func(error)
+	since    time.Time // beginning of the fault
+	failures int       // attempts that have failed since the last progress
 }
 
 func retriesOf(ctx context.Context) retries {
@@ -72,29 +75,31 @@ func retriesOf(ctx context.Context) retries {
 }
 
 // reset records progress, after which the limit begins again.
-func (r *retries) reset() { r.pause = 0 }
+func (r *retries) reset() { r.failures = 0 }
 
 // wait pauses and returns nil if another attempt should follow err. Otherwise it returns the final error.
 func (r *retries) wait(ctx context.Context, err error) error {
 	if ctx.Err() != nil || err != errSilent && !errors.As(err, new(temporaryError)) {
 		return err
 	}
-	if r.pause == 0 {
+	if r.failures == 0 {
 		if r.since = time.Now(); err == errSilent {
 			r.since = r.since.Add(-StallTimeout)
 		}
 	}
-	r.pause = min(max(2*r.pause, firstRetryPause), maxRetryPause)
-	if time.Since(r.since)+r.pause > r.limit {
+	left := r.limit - time.Since(r.since)
+	if left <= 0 {
 		return err
 	}
 	if r.report != nil {
 		r.report(err)
 	}
-	select {
-	case <-time.After(r.pause):
-		return nil
-	case <-ctx.Done():
+	// The limit cuts the last pause short, so that a fault that ends within the limit never fails the request.
+	inTime, cancel := context.WithTimeout(ctx, left)
+	defer cancel()
+	if retryPauses.Wait(inTime, r.failures) != nil && ctx.Err() != nil {
 		return fmt.Errorf("%w (%w)", err, context.Cause(ctx))
 	}
+	r.failures++
+	return nil
 }
