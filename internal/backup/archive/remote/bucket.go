@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -27,11 +28,9 @@ type bucket struct {
 	versioning  versioning
 }
 
-func (b *bucket) core() minio.Core {
-	if guess := b.guess.Load(); guess != nil {
-		return minio.Core{Client: guess}
-	}
-	return minio.Core{Client: b.client}
+// core returns the client for a request, once it has current keys.
+func (b *bucket) core(ctx context.Context) (minio.Core, error) {
+	return minio.Core{Client: cmp.Or(b.guess.Load(), b.client)}, b.keys.refresh(ctx)
 }
 
 // lookup returns the place of the bucket's name in a URL.
@@ -63,7 +62,13 @@ func (b *bucket) adapt(code string) bool {
 
 // retry repeats a request after temporary errors.
 func (b *bucket) retry(ctx context.Context, limit time.Duration, request func(minio.Core) error) error {
-	return archive.Retry(archive.WithRetries(ctx, limit, nil), func() error { return b.failure(request(b.core())) })
+	return archive.Retry(archive.WithRetries(ctx, limit, nil), func() error {
+		c, err := b.core(ctx)
+		if err == nil {
+			err = request(c)
+		}
+		return b.failure(err)
+	})
 }
 
 // Delete implements [archive.Store].

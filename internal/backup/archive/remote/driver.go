@@ -2,16 +2,16 @@
 // that programs link these libraries only if they need them.
 //
 // Settings come from the URL, the environment and the shared files of AWS, in that order. The cloud's metadata service
-// is asked only if the URL has credentials=iam. The package starts no goroutines, apart from those of the library and
-// of HTTP connections.
+// is asked only if the URL has credentials=iam. The package starts no goroutines, apart from those of the libraries
+// and of HTTP connections.
 //
 // # Settings
 //
 // The keys of a role come from AWS_ENDPOINT_URL_STS, or from sts in the profile's services. Otherwise AWS issues them
 // for a role like arn:aws:iam::123456789012:role/NAME, and the bucket's server for any other. The region of a profile
 // counts unless the server refuses it. Its addressing_style applies to its own endpoint. Otherwise the bucket is in
-// the host name for AWS, Google, Alibaba and servers that ask for that, and in the path for all others. In the shared
-// files, a comment after a value needs a space before its # or semicolon.
+// the host name for AWS, Google, Alibaba and servers that ask for that, and in the path for all others. The AWS SDK
+// reads the shared files, and gets the keys of roles and of a single sign-on.
 //
 // # Delete markers
 //
@@ -41,14 +41,15 @@ package remote
 
 import (
 	"cmp"
-	"crypto/x509"
+	"fmt"
 	"net/http"
 	"net/url"
 	"os"
 	"strings"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/coordd/coordd/internal/backup/archive"
@@ -65,23 +66,23 @@ func (Driver) Bucket(l archive.Location) (archive.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	forBucket, forKeys := newTransport(), newTransport()
+	// The server that issues keys may be public, and the profile's CA may be for another server.
+	forKeys := publicAuthorities()
+	forKeys.add(cmp.Or(s.CA, s.profileCA))
+	forBucket := forKeys
 	if s.CA != "" && s.server.Scheme == "https" {
-		forBucket.TLSClientConfig.RootCAs = x509.NewCertPool()
-		if err := addAuthorities(forBucket.TLSClientConfig.RootCAs, s.CA); err != nil {
+		if forBucket, err = onlyAuthorities(s.CA); err != nil {
 			return nil, err
 		}
 	}
-	if s.CA == "" {
-		_ = addAuthorities(forBucket.TLSClientConfig.RootCAs, s.profileCA) // optional, since it may be for another server
-	}
-	_ = addAuthorities(forKeys.TLSClientConfig.RootCAs, cmp.Or(s.CA, s.profileCA)) // optional, since STS may be public
-	return s.open(forBucket, forKeys)
+	return s.open(forBucket.transport(), forKeys.transport())
 }
 
 // settings are a location whose empty fields have their values from the environment and the profile.
 type settings struct {
 	archive.Location
+	env           config.EnvConfig
+	files         sharedFiles
 	workDir       workdir.Dir // where the relative paths of files with keys begin
 	server        *url.URL
 	dualStack     bool   // use those names of AWS that also have IPv6 addresses
@@ -90,50 +91,67 @@ type settings struct {
 	sts           string // URL of the server for roles; "" = it follows from the role
 }
 
-func resolve(l archive.Location) (s settings, err error) {
-	dir := workdir.Current()
-	files, _ := readProfiles(dir) // only keys from a profile need readable files
-	p := files.profile(profileName())
-	if os.Getenv("AWS_PROFILE") == "" && (settings{Location: l}).ambientSource() != nil {
-		p = nil // the default profile may describe another server than the one for these keys
+func resolve(l archive.Location) (settings, error) {
+	env, err := config.NewEnvConfig()
+	if err != nil {
+		return settings{}, err
 	}
-	profileS3, profileSTS := files.endpoints(p)
-	l.Endpoint = cmp.Or(l.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), profileS3)
-	l.Region = cmp.Or(l.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
-	l.CA = cmp.Or(l.CA, os.Getenv("AWS_CA_BUNDLE"))
-	if l.Endpoint == profileS3 {
-		l.Addressing = cmp.Or(l.Addressing, p["s3.addressing_style"])
+	s := settings{Location: l, env: env, workDir: workdir.Current()}
+	s.files = sharedFiles{
+		config:      s.workDir.Abs(spelling.Home(cmp.Or(env.SharedConfigFile, "~/.aws/config"))),
+		credentials: s.workDir.Abs(spelling.Home(cmp.Or(env.SharedCredentialsFile, "~/.aws/credentials"))),
 	}
-	s = settings{
-		Location:      l,
-		workDir:       dir,
-		profileRegion: p["region"],
-		profileCA:     spelling.Home(p["ca_bundle"]),
-		dualStack:     strings.Contains(l.Endpoint, "dualstack."),
-		sts:           cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), profileSTS),
+	p, err := s.profile()
+	if err != nil {
+		return s, noCredentials(err)
 	}
-	if l.Endpoint == "" {
-		s.dualStack = !strings.EqualFold(cmp.Or(os.Getenv("AWS_USE_DUALSTACK_ENDPOINT"), p["use_dualstack_endpoint"]), "false")
+	var nested map[string]string
+	if p.Profile != "" {
+		nested = s.files.nestedS3(p.Profile)
 	}
-	s.server, err = archive.ParseEndpoint(cmp.Or(l.Endpoint, "https://s3.amazonaws.com"))
+	var profileS3, profileSTS string
+	if !aws.ToBool(cmp.Or(env.IgnoreConfiguredEndpoints, p.IgnoreConfiguredEndpoints)) {
+		profileS3 = cmp.Or(p.Services.ServiceValues["s3"]["endpoint_url"], nested["endpoint_url"], p.BaseEndpoint)
+		profileSTS = p.Services.ServiceValues["sts"]["endpoint_url"]
+	}
+	s.Endpoint = cmp.Or(l.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), env.BaseEndpoint, profileS3)
+	s.Region = cmp.Or(l.Region, env.Region)
+	s.CA = cmp.Or(l.CA, env.CustomCABundle)
+	s.profileRegion = p.Region
+	s.profileCA = spelling.Home(p.CustomCABundle)
+	s.sts = cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), profileSTS)
+	if s.Endpoint == profileS3 {
+		s.Addressing = cmp.Or(l.Addressing, nested["addressing_style"])
+	}
+	s.dualStack = strings.Contains(s.Endpoint, "dualstack.")
+	if s.Endpoint == "" {
+		s.dualStack = cmp.Or(env.UseDualStackEndpoint, p.UseDualStackEndpoint) != aws.DualStackEndpointStateDisabled
+	}
+	if _, err := (issuers{settings: s}).provider(&p); err != nil {
+		return s, noCredentials(err)
+	}
+	s.server, err = archive.ParseEndpoint(cmp.Or(s.Endpoint, "https://s3.amazonaws.com"))
 	return s, err
 }
 
+// noCredentials returns the error for settings that name no usable source of keys.
+func noCredentials(cause error) error {
+	return fmt.Errorf("there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or "+
+		"AWS_SHARED_CREDENTIALS_FILE, or add credentials=iam to the URL for those of the cloud (%s)",
+		strings.Join(strings.Fields(cause.Error()), " "))
+}
+
 // open returns the bucket, with the transports for its server and for the sources of keys.
-func (s settings) open(forBucket, forKeys http.RoundTripper) (archive.Store, error) {
-	keys, err := newKeyring(s, forKeys)
-	if err != nil {
-		return nil, err
-	}
+func (s settings) open(forBucket, forKeys http.RoundTripper) (_ archive.Store, err error) {
 	b := &bucket{
 		name:       s.Bucket,
 		prefix:     s.Prefix,
 		addressing: s.Addressing,
 		encryption: encryption{s.SSE, s.KMSKey},
-		keys:       keys,
+		keys:       newKeyring(issuers{s, &http.Client{Transport: forKeys}}),
 	}
 	options := minio.Options{
-		Creds:              credentials.New(keys),
+		Creds:              b.keys.signing,
 		Secure:             s.server.Scheme == "https",
 		Transport:          checker{forBucket},
 		MaxRetries:         1,

@@ -15,7 +15,11 @@ import (
 
 // Get implements [archive.Store].
 func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
-	body, info, _, err := b.core().GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
+	c, err := b.core(ctx)
+	if err != nil {
+		return nil, b.failure(err)
+	}
+	body, info, _, err := c.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
 	if err != nil {
 		return nil, b.failure(err)
 	}
@@ -54,7 +58,11 @@ func broken(err error) error {
 func (t transfer) Resume(ctx context.Context, offset int64) (io.ReadCloser, error) {
 	var options minio.GetObjectOptions
 	options.Set("Range", fmt.Sprintf("bytes=%d-", offset))
-	body, info, header, err := t.bucket.core().GetObject(ctx, t.bucket.name, t.key, options)
+	c, err := t.bucket.core(ctx)
+	if err != nil {
+		return nil, t.bucket.failure(err)
+	}
+	body, info, header, err := c.GetObject(ctx, t.bucket.name, t.key, options)
 	if err != nil {
 		return nil, t.bucket.failure(err)
 	}

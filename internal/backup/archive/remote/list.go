@@ -48,7 +48,7 @@ type listing struct {
 // reports whether the listing may go on.
 func (l *listing) objects(ctx context.Context, size int) bool {
 	o := minio.ListObjectsOptions{Prefix: l.folder, StartAfter: l.passed, MaxKeys: size}
-	for item := range l.core().ListObjectsIter(ctx, l.name, o) {
+	for item := range l.items(ctx, o) {
 		if item.Err != nil && size != 0 && unsupported(item.Err) {
 			l.refusesWide.Store(true)
 			return l.objects(ctx, 0)
@@ -74,7 +74,7 @@ func (l *listing) versions(ctx context.Context) bool {
 	}
 	o := minio.ListObjectsOptions{Prefix: l.folder, StartAfter: l.passed, WithVersions: true}
 	items := 0
-	for item := range l.core().ListObjectsIter(ctx, l.name, o) {
+	for item := range l.items(ctx, o) {
 		if item.Err != nil && unsupported(item.Err) && !l.versioning.listed.Load() {
 			l.doWithoutVersions(l.failure(item.Err))
 			return false
@@ -109,10 +109,30 @@ func (l *listing) isCurrent(ctx context.Context, item minio.ObjectInfo) (bool, e
 	if !strings.HasSuffix(item.Key, "/") {
 		return item.IsLatest && !item.IsDeleteMarker, nil
 	}
-	for inside := range l.core().ListObjectsIter(ctx, l.name, minio.ListObjectsOptions{Prefix: item.Key}) {
+	for inside := range l.items(ctx, minio.ListObjectsOptions{Prefix: item.Key}) {
 		return true, l.failure(inside.Err)
 	}
 	return false, nil
+}
+
+// items yields the items of a listing. It refreshes the keys after each, because the next may need another request.
+func (l *listing) items(ctx context.Context, o minio.ListObjectsOptions) iter.Seq[minio.ObjectInfo] {
+	return func(yield func(minio.ObjectInfo) bool) {
+		c, err := l.core(ctx)
+		if err == nil {
+			for item := range c.ListObjectsIter(ctx, l.name, o) {
+				if !yield(item) {
+					return
+				}
+				if err = l.keys.refresh(ctx); err != nil {
+					break
+				}
+			}
+		}
+		if err != nil {
+			yield(minio.ObjectInfo{Err: err})
+		}
+	}
 }
 
 // check returns the error that an item stands for, or nil.
@@ -136,7 +156,7 @@ func (l *listing) fail(err error) bool {
 // unsupported reports whether the server has refused a request for good, or has answered it with XML that the library
 // cannot decode.
 func unsupported(err error) bool {
-	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errNoKeys) {
 		return false
 	}
 	exchanged := errors.As(err, new(*url.Error)) || errors.As(err, new(minio.ErrorResponse))

@@ -1,128 +1,96 @@
 package remote
 
 import (
+	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
-	"os"
-	"regexp"
 	"strings"
-	"unicode"
 
-	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"gopkg.in/ini.v1"
+
 	"github.com/coordd/coordd/internal/base/userfile"
-	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
-var (
-	lineEnd     = regexp.MustCompile(`\r\n?|\n`)
-	sectionLine = regexp.MustCompile(`^\[([^\]]*)\]`)
-	// valueText matches a value with its quotes, if any. A comment needs a space before it, because
-	// # and ; can be parts of a secret.
-	valueText = regexp.MustCompile("^(?:\"([^\"]*)\"|'([^']*)'|`([^`]*)`|(.*?))(?:\\s+[#;].*)?$")
-)
+// sharedFiles are the paths of the two shared files of AWS, which may be missing.
+type sharedFiles struct{ config, credentials string }
 
-// section has settings by their names in lower case. A nested one has a name like "s3.endpoint_url".
-type section map[string]string
+func (f sharedFiles) String() string { return f.credentials + " or " + f.config }
 
-// profiles are the contents of the two shared files of AWS.
-type profiles struct {
-	sections map[string]section // by names like "profile default" or "services local"
-	// paths names the files in messages.
-	paths string
+// profile implements [keySource]. It returns the zero profile if none applies.
+func (s settings) profile() (config.SharedConfig, error) {
+	ambient := s.IAM || s.env.Credentials.HasKeys()
+	if ambient && s.env.SharedConfigProfile == "" {
+		// The default profile may describe another server than the one for these keys.
+		return config.SharedConfig{}, nil
+	}
+	p, err := s.files.load(cmp.Or(s.env.SharedConfigProfile, "default"))
+	if missing, ok := err.(config.SharedConfigProfileNotExistError); ok {
+		if ambient {
+			return config.SharedConfig{}, nil
+		}
+		return p, fmt.Errorf("the profile %s is not in %s", missing.Profile, s.files)
+	}
+	return p, err
 }
 
-func profileName() string { return cmp.Or(os.Getenv("AWS_PROFILE"), "default") }
-
-func (p profiles) profile(name string) section { return p.sections["profile "+name] }
-
-// endpoints returns the URLs of the servers that a profile names. Each may be empty.
-func (p profiles) endpoints(profile section) (s3, sts string) {
-	if strings.EqualFold(cmp.Or(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), profile["ignore_configured_endpoint_urls"]), "true") {
-		return "", ""
+// load returns a profile with its chain of source_profile.
+func (f sharedFiles) load(name string) (config.SharedConfig, error) {
+	configText, configErr := readShared(f.config)
+	keysText, keysErr := readShared(f.credentials)
+	if err := cmp.Or(keysErr, configErr); err != nil {
+		return config.SharedConfig{}, err
 	}
-	services := p.sections["services "+profile["services"]]
-	return cmp.Or(services["s3.endpoint_url"], profile["s3.endpoint_url"], profile["endpoint_url"]), services["sts.endpoint_url"]
+	profile, err := config.LoadSharedConfigProfile(context.Background(), name, func(o *config.LoadSharedConfigOptions) {
+		o.ConfigFiles = []string{f.config}
+		o.CredentialsFiles = []string{f.credentials}
+	})
+	// The SDK removes a quote from each end of a value, which breaks AWS's own example: "/a/program" "an argument".
+	for p := &profile; p != nil; p = p.Source {
+		quoted := `"` + p.CredentialProcess + `"`
+		if p.CredentialProcess != "" && strings.Contains(configText+keysText, quoted) {
+			p.CredentialProcess = quoted
+		}
+	}
+	return profile, err
 }
 
-// hasRole reports whether a profile has a role that needs nobody to type a code.
-func (s section) hasRole() bool { return s["role_arn"] != "" && s["mfa_serial"] == "" }
-
-// readProfiles reads the shared files, which may be missing. With an error, it returns what it could read.
-func readProfiles(dir workdir.Dir) (profiles, error) {
-	configPath := dir.Abs(spelling.Home(cmp.Or(os.Getenv("AWS_CONFIG_FILE"), "~/.aws/config")))
-	keysPath := dir.Abs(spelling.Home(cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), "~/.aws/credentials")))
-	config, configErr := readSections(configPath)
-	keys, keysErr := readSections(keysPath)
-	if errors.Is(configErr, fs.ErrNotExist) {
-		configPath, configErr = configPath+" (missing)", nil
-	}
-	if errors.Is(keysErr, fs.ErrNotExist) {
-		keysPath, keysErr = keysPath+" (missing)", nil
-	}
-	if config["profile default"] == nil {
-		config["profile default"] = config["default"]
-	}
-	for name, settings := range keys {
-		merged := section{}
-		maps.Copy(merged, config["profile "+name])
-		maps.Copy(merged, settings)
-		config["profile "+name] = merged
-	}
-	return profiles{config, keysPath + " or " + configPath}, cmp.Or(keysErr, configErr)
-}
-
-// readSections reads a file in the INI format of AWS. The map is never nil.
-//
-// It does not use gopkg.in/ini.v1. That library nests every indented line below an empty value, even
-// the next profile with its keys. It also takes some comments for values, and its errors quote secrets.
-func readSections(path string) (map[string]section, error) {
-	all := map[string]section{}
+// readShared returns the text of a shared file. It refuses the files that the SDK would silently skip or misread, or
+// read without an end.
+func readShared(path string) (string, error) {
 	text, err := userfile.Read(path)
-	if err != nil {
-		return all, err
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
 	}
-	current := section{}
-	parent, parentIndent := "", 0 // a setting without a value, below which others may be nested
-	for i, raw := range lineEnd.Split(string(usertext.Decode(text)), -1) {
-		line := strings.TrimSpace(raw)
-		if line == "" || line[0] == '#' || line[0] == ';' {
-			continue
-		}
-		if header := sectionLine.FindStringSubmatch(line); header != nil {
-			name := strings.Join(strings.Fields(strings.ReplaceAll(header[1], `"`, "")), " ")
-			if all[name] == nil {
-				all[name] = section{}
-			}
-			current, parent = all[name], ""
-			continue
-		}
-		name, value, ok := parseSetting(line)
-		switch indent := len(raw) - len(strings.TrimLeftFunc(raw, unicode.IsSpace)); {
-		case !ok: // the line may have a secret, so the error does not repeat it
-			return all, fmt.Errorf("line %d of %s is neither [PROFILE] nor NAME = VALUE: correct it", i+1, path)
-		case parent != "" && indent > parentIndent && !strings.HasPrefix(name, "aws_"):
-			current[parent+"."+name] = value
-		case value == "":
-			parent, parentIndent = name, indent
-		default:
-			current[name], parent = value, ""
-		}
+	if !bytes.Equal(text, usertext.Decode(text)) {
+		return "", fmt.Errorf("%s begins with a byte order mark, which the tools of AWS cannot read: save it as UTF-8 without one", path)
 	}
-	return all, nil
+	return string(text), err
 }
 
-func parseSetting(line string) (name, value string, ok bool) {
-	i := strings.IndexAny(line, "=:")
-	if i <= 0 {
-		return "", "", false
+// nestedS3 returns the settings that are indented below "s3 =" in a profile, which the SDK does not pass on.
+func (f sharedFiles) nestedS3(profile string) map[string]string {
+	file, err := ini.LoadSources(ini.LoadOptions{AllowNestedValues: true, SkipUnrecognizableLines: true}, f.config)
+	if err != nil {
+		return nil
 	}
-	name, value = strings.ToLower(strings.TrimSpace(line[:i])), strings.TrimSpace(line[i+1:])
-	if strings.HasPrefix(value, "# ") || strings.HasPrefix(value, "; ") {
-		return name, "", true
+	section := "profile " + profile
+	if profile == "default" && !file.HasSection(section) {
+		section = profile
 	}
-	return name, cmp.Or(valueText.FindStringSubmatch(value)[1:]...), true
+	nested := map[string]string{}
+	for _, line := range file.Section(section).Key("s3").NestedValues() {
+		if strings.HasPrefix(line, "[") {
+			// The library also nests the next profile, if that is indented.
+			break
+		}
+		name, value, _ := strings.Cut(line, "=")
+		value, _, _ = strings.Cut(value, " #")
+		nested[strings.TrimSpace(name)] = strings.TrimSpace(value)
+	}
+	return nested
 }

@@ -58,7 +58,9 @@ func (b *bucket) Put(ctx context.Context, name string, data io.Reader, size int6
 	if err = b.putParts(ctx, key, id, p); err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
 		defer cancel()
-		_ = b.core().AbortMultipartUpload(ctx, b.name, key, id) // or a rule of the bucket does
+		if c, err := b.core(ctx); err == nil {
+			_ = c.AbortMultipartUpload(ctx, b.name, key, id) // or a rule of the bucket does
+		}
 	}
 	return err
 }

@@ -2,92 +2,87 @@ package remote
 
 import (
 	"cmp"
+	"context"
 	"fmt"
-	"os"
 	"regexp"
-	"strconv"
-	"strings"
+	"time"
 
-	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/config"
+	awskeys "github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/base/userfile"
 )
 
-// maxRoles is the length of the longest chain of roles.
-const maxRoles = 8
+// defaultRegion is the region of the servers that issue keys, unless the settings have one.
+const defaultRegion = "us-east-1"
 
 // awsRole matches the name of a role in an account of AWS.
 var awsRole = regexp.MustCompile(`^arn:aws[a-z-]*:iam::\d{12}:`)
 
-// stsFor returns the URL of the server that issues the keys of a role, and the region for its signatures.
-func (s settings) stsFor(role string) (endpoint, region string) {
-	region = cmp.Or(os.Getenv("AWS_REGION"), s.Region, s.profileRegion)
-	switch {
-	case s.sts != "":
-		endpoint = s.sts
-	case !awsRole.MatchString(role) && !s3utils.IsAmazonEndpoint(*s.server):
-		endpoint = s.server.String()
-	case region == "":
-		endpoint = credentials.DefaultSTSRoleEndpoint
-	case strings.HasPrefix(region, "cn-"):
-		endpoint = "https://sts." + region + ".amazonaws.com.cn"
-	default:
-		endpoint = "https://sts." + region + ".amazonaws.com"
+// stsFor returns the options for the server that issues the keys of a role. Without an endpoint, that is AWS.
+func (i issuers) stsFor(role string) sts.Options {
+	o := sts.Options{
+		Region:     cmp.Or(i.env.Region, i.Region, i.profileRegion, defaultRegion),
+		HTTPClient: i.client,
+		Retryer:    aws.NopRetryer{},
 	}
-	return endpoint, cmp.Or(region, "us-east-1")
+	if i.sts != "" {
+		o.BaseEndpoint = new(i.sts)
+	} else if !awsRole.MatchString(role) && !s3utils.IsAmazonEndpoint(*i.server) {
+		o.BaseEndpoint = new(i.server.String())
+	}
+	return o
 }
 
-// webIdentity exchanges a token for keys. The environment overrides the profile, which may be nil.
-func (s settings) webIdentity(p section) source {
-	return func(c *credentials.CredContext) (credentials.Value, error) {
-		var iam credentials.IAM
-		id := &iam.EKSIdentity
-		id.TokenFile = cmp.Or(os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), s.workDir.Abs(spelling.Home(p["web_identity_token_file"])))
-		id.RoleARN = cmp.Or(os.Getenv("AWS_ROLE_ARN"), p["role_arn"])
-		id.RoleSessionName = p["role_session_name"]
-		iam.Endpoint, _ = s.stsFor(id.RoleARN)
-		token, err := userfile.Read(id.TokenFile) // without a file, the library would ask the metadata service
+// token implements [stscreds.IdentityTokenRetriever].
+type token []byte
+
+func (t token) GetIdentityToken() ([]byte, error) { return t, nil }
+
+// webIdentity exchanges the token in a file for the keys of a role.
+func (i issuers) webIdentity(file, role, session string) aws.CredentialsProviderFunc {
+	return func(ctx context.Context) (aws.Credentials, error) {
+		proof, err := userfile.Read(i.workDir.Abs(spelling.Home(file)))
 		if err != nil {
-			return credentials.Value{}, fmt.Errorf("cannot read the web identity token: %w", err)
+			return aws.Credentials{}, fmt.Errorf("cannot read the web identity token: %w", err)
 		}
-		keys, err := iam.RetrieveWithCredContext(c)
-		return keys, stsError(iam.Endpoint, err, string(token))
+		server := i.stsFor(role)
+		keys, err := stscreds.NewWebIdentityRoleProvider(sts.New(server), role, token(proof), func(o *stscreds.WebIdentityRoleOptions) {
+			o.RoleSessionName = session
+		}).Retrieve(ctx)
+		return keys, stsError(server, err, string(proof))
 	}
 }
 
 // assumeRole exchanges the keys of a source for those of the profile's role.
-func (s settings) assumeRole(p section, from source) source {
-	return func(c *credentials.CredContext) (credentials.Value, error) {
-		own, err := from(c)
+func (i issuers) assumeRole(p *config.SharedConfig, from aws.CredentialsProvider) aws.CredentialsProviderFunc {
+	return func(ctx context.Context) (aws.Credentials, error) {
+		own, err := from.Retrieve(ctx)
 		if err != nil {
 			return own, err
 		}
-		endpoint, region := s.stsFor(p["role_arn"])
-		seconds, _ := strconv.Atoi(p["duration_seconds"]) // 0 = the server's default
-		sts := credentials.STSAssumeRole{
-			STSEndpoint: endpoint,
-			Options: credentials.STSAssumeRoleOptions{
-				AccessKey:       own.AccessKeyID,
-				SecretKey:       own.SecretAccessKey,
-				SessionToken:    own.SessionToken,
-				Location:        region,
-				RoleARN:         p["role_arn"],
-				RoleSessionName: cmp.Or(p["role_session_name"], "coordd"),
-				ExternalID:      p["external_id"],
-				DurationSeconds: seconds,
-			},
-		}
-		keys, err := sts.RetrieveWithCredContext(c)
-		return keys, stsError(endpoint, err, secretsOf(own)...)
+		server := i.stsFor(p.RoleARN)
+		server.Credentials = awskeys.StaticCredentialsProvider{Value: own}
+		keys, err := stscreds.NewAssumeRoleProvider(sts.New(server), p.RoleARN, func(o *stscreds.AssumeRoleOptions) {
+			o.RoleSessionName = cmp.Or(p.RoleSessionName, "coordd")
+			o.Duration = cmp.Or(aws.ToDuration(p.RoleDurationSeconds), time.Hour)
+			if p.ExternalID != "" {
+				o.ExternalID = &p.ExternalID
+			}
+		}).Retrieve(ctx)
+		return keys, stsError(server, err, secretsOf(own)...)
 	}
 }
 
-func stsError(endpoint string, err error, secrets ...string) error {
+func stsError(server sts.Options, err error, secrets ...string) error {
 	if err == nil {
 		return nil
 	}
 	return fmt.Errorf("%s issues no keys for the role (%s): check the role, or name its server in AWS_ENDPOINT_URL_STS",
-		endpoint, excerpt(err.Error(), maxReason, secrets...))
+		cmp.Or(aws.ToString(server.BaseEndpoint), "AWS in "+server.Region), excerpt(err.Error(), maxReason, secrets...))
 }

@@ -25,7 +25,7 @@ const (
 	plainURL                       = "s3://backups/c?endpoint=http://store.test&region=here"
 )
 
-// server is S3 and STS in memory. It replaces the transport, so no test opens a connection.
+// server is S3 in memory. It replaces the transport, so its tests open no connection.
 type server struct {
 	t        *testing.T
 	objects  map[string][]byte // by path
@@ -38,18 +38,23 @@ type server struct {
 // scenario runs a subtest in virtual time, with keys in the environment and without profiles.
 func scenario(t *testing.T, name string, f func(*testing.T, *server)) {
 	t.Run(name, func(t *testing.T) {
-		for _, v := range os.Environ() {
-			if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, "AWS_") {
-				t.Setenv(name, "")
-			}
-		}
-		dir := t.TempDir()
-		t.Setenv("AWS_CONFIG_FILE", filepath.Join(dir, "config.ini"))
-		t.Setenv("AWS_SHARED_CREDENTIALS_FILE", filepath.Join(dir, "keys.ini"))
-		t.Setenv("AWS_WEB_IDENTITY_TOKEN_FILE", "")
+		isolate(t)
 		setenv(t, "AWS_ACCESS_KEY_ID="+keyID+" AWS_SECRET_ACCESS_KEY="+secretKey+" AWS_SESSION_TOKEN="+sessionToken)
 		synctest.Test(t, func(t *testing.T) { f(t, &server{t: t, objects: map[string][]byte{}}) })
 	})
+}
+
+// isolate hides the machine's own settings for AWS from a test.
+func isolate(t *testing.T) {
+	for _, v := range os.Environ() {
+		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, "AWS_") {
+			t.Setenv(name, "")
+		}
+	}
+	dir := t.TempDir()
+	t.Setenv("AWS_CONFIG_FILE", filepath.Join(dir, "config.ini"))
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", filepath.Join(dir, "keys.ini"))
+	t.Setenv("AWS_WEB_IDENTITY_TOKEN_FILE", "")
 }
 
 func setenv(t *testing.T, assignments string) {
@@ -65,7 +70,9 @@ func (s *server) tryOpen(url string) (*archive.Archive, error) {
 		return nil, err
 	}
 	settings, err := resolve(l)
-	must.OK(s.t, err)
+	if err != nil {
+		return nil, err
+	}
 	store, err := settings.open(s, s)
 	return &archive.Archive{Store: store, Location: l.String()}, err
 }
@@ -96,11 +103,6 @@ func (s *server) serve(r *http.Request) *http.Response {
 		body, _ = io.ReadAll(r.Body)
 	}
 	switch path, query := r.URL.Path, r.URL.Query(); {
-	case r.Method == http.MethodPost && len(query) == 0:
-		r.Body = io.NopCloser(bytes.NewReader(body))
-		return reply(200, fmt.Sprintf(`<%sResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><%[1]sResult><Credentials>
-			<AccessKeyId>of-role</AccessKeyId><SecretAccessKey>s</SecretAccessKey><Expiration>%s</Expiration>
-			</Credentials></%[1]sResult></%[1]sResponse>`, r.FormValue("Action"), time.Now().Add(time.Hour).Format(time.RFC3339)))
 	case query.Has("location"):
 		return reply(200, "<LocationConstraint>eu-north-1</LocationConstraint>")
 	case query.Has("list-type"):

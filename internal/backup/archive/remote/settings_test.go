@@ -1,9 +1,7 @@
 package remote
 
 import (
-	"errors"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -48,6 +46,9 @@ func TestEndpointsAndRegions(t *testing.T) {
 		{"endpoint=http://store.test", "", "[default]\ns3 =\n  addressing_style = virtual", "store.test/backups/ eu-north-1"},
 		{"", "AWS_REGION=e AWS_ENDPOINT_URL=http://env.test", profile, "env.test/backups/ e"},
 		{"", "", profile + "s3 =\n  addressing_style = virtual\nregion = last", "backups.profile.test/ last"},
+		{"", "", profile + "s3 = # local\r\n  endpoint_url = http://nested.test\r\n  addressing_style = virtual # too", "backups.nested.test/ mine"},
+		{"", "AWS_PROFILE=p", "[profile p]\nendpoint_url=http://p.test\ns3=\n\taddressing_style=virtual\n[profile q]", "backups.p.test/ eu-north-1"},
+		{"", "", profile + " s3 =\n  a = b\n [profile q]\n endpoint_url = http://q.test", "profile.test/backups/ mine"},
 		{"", "AWS_PROFILE=p", profile + "[profile p]\nservices = x\n[services x]\ns3 =\n endpoint_url = http://x.test", "x.test/backups/ eu-north-1"},
 	} {
 		scenario(t, c.want, func(t *testing.T, s *server) {
@@ -107,18 +108,20 @@ func TestWrongParameters(t *testing.T) {
 func TestSpellingsOfKeys(t *testing.T) {
 	const head = "[default]\naws_access_key_id = id\naws_secret_access_key = "
 	for text, want := range map[string]string{
-		head + "a#b;c=d:e\\":    "a#b;c=d:e\\",
-		head + "#a":             "#a",
-		head + "a # a comment":  "a",
-		head + `"a #b" ; other`: "a #b",
-		head + "'a'":            "a",
-		"\ufeff; x\r\n[ default ] # y\r\n\tAWS_ACCESS_KEY_ID:id\r\tAWS_Secret_Access_Key=b \r\n[other]\naws_secret_access_key=c": "b",
+		head + "a#b;c=d:e\\":   "a#b;c=d:e\\",
+		head + `"#a"`:          "#a",
+		head + "a # a comment": "a",
+		head + `"a#b" ; other`: "a#b",
+		head + "'a'":           "a",
+		"; x\r\n[ default ] # y\r\n\tAWS_ACCESS_KEY_ID:id\r\n\tAWS_Secret_Access_Key=b \r\n[other]\naws_secret_access_key=c": "b",
 	} {
 		scenario(t, want, func(t *testing.T, s *server) {
 			t.Setenv("AWS_ACCESS_KEY_ID", "")
 			writeFile(t, "AWS_SHARED_CREDENTIALS_FILE", text)
-			if got, err := s.open(plainURL).Store.(*bucket).keys.Retrieve(); err != nil || got.AccessKeyID != "id" || got.SecretAccessKey != want {
-				t.Errorf("got %+v, %v", got, err)
+			keys := s.open(plainURL).Store.(*bucket).keys
+			must.OK(t, keys.refresh(t.Context()))
+			if got := keys.current.Load(); got.AccessKeyID != "id" || got.SecretAccessKey != want {
+				t.Errorf("got %+v", got)
 			}
 		})
 	}
@@ -126,12 +129,16 @@ func TestSpellingsOfKeys(t *testing.T) {
 
 func TestUnusableProfiles(t *testing.T) {
 	for config, want := range map[string]string{
-		"":                   "keys.ini (missing)",
-		"[default]\nhunter2": "line 2 of",
-		"[default]\naws_secret_access_key=hunter2":                     "lacks aws_access_key_id",
-		"[default]\nrole_arn=r\nsource_profile=default":                "cycle",
-		"[default]\nrole_arn=r\nsource_profile=gone":                   "the profile gone is not in",
-		"[default]\nrole_arn=r\ncredential_source=Ec2InstanceMetadata": "needs these variables or credentials=iam",
+		"":                   "keys.ini or ",
+		"[default]\nhunter2": "lacks aws_access_key_id",
+		"[default]\naws_secret_access_key=hunter2":                                "partial credentials found for profile default",
+		"\ufeff[default]\n" + ownKeys:                                             "config.ini begins with a byte order mark",
+		"\xff\xfe[\x00":                                                           "config.ini begins with a byte order mark",
+		"[default]\nrole_arn=r":                                                   "needs a source_profile",
+		"[default]\nrole_arn=r\nsource_profile=default":                           "assume role r, of profile default",
+		"[default]\nrole_arn=r\nsource_profile=gone":                              "failed to get shared config profile, gone",
+		"[default]\nrole_arn=r\nmfa_serial=m\nsource_profile=default\n" + ownKeys: "has mfa_serial",
+		"[default]\nrole_arn=r\ncredential_source=Ec2InstanceMetadata":            "needs these variables or credentials=iam",
 	} {
 		scenario(t, want, func(t *testing.T, s *server) {
 			t.Setenv("AWS_ACCESS_KEY_ID", "")
@@ -143,15 +150,13 @@ func TestUnusableProfiles(t *testing.T) {
 	}
 }
 
-// Release 0.4 has started with these profiles, and has used these keys.
 func TestUnusableSettingsBesideKeys(t *testing.T) {
 	for _, c := range []struct{ envKey, config, want string }{
 		{"", ownKeys + "ca_bundle=/no/such/file", "own"},
-		{"", ownKeys + "role_arn=r\nsource_profile=gone", "own"},
+		{"", ownKeys + "role_arn=r", "own"},
 		{"", ownKeys + "role_arn=r\ncredential_source=Ec2InstanceMetadata", "own"},
 		{keyID, "role_arn=r\ncredential_source=Ec2InstanceMetadata", keyID},
 		{keyID, "role_arn=r\ncredential_source=Environment\nmfa_serial=m", keyID},
-		{keyID, "credential_source=Environment", keyID},
 	} {
 		scenario(t, c.want, func(t *testing.T, s *server) {
 			setenv(t, "AWS_PROFILE=p AWS_ACCESS_KEY_ID="+c.envKey)
@@ -166,13 +171,14 @@ func TestUnusableSettingsBesideKeys(t *testing.T) {
 	}
 }
 
-func TestOwnServerInAWSIssuesKeys(t *testing.T) {
-	for _, host := range []string{"minio-1.eu-west-1.elb.amazonaws.com", "ec2-192-0-2-1.compute-1.amazonaws.com:9000"} {
-		s := settings{server: &url.URL{Scheme: "https", Host: host}}
-		if got, _ := s.stsFor("arn:minio:iam:::role/r"); got != "https://"+host {
-			t.Errorf("the token for %s goes to %s", host, got)
-		}
-	}
+func TestUnreadableFileIsNamed(t *testing.T) {
+	scenario(t, "directory", func(t *testing.T, s *server) {
+		t.Setenv("AWS_SHARED_CREDENTIALS_FILE", t.TempDir())
+		s.open(plainURL) // the keys of the environment need no file
+		t.Setenv("AWS_ACCESS_KEY_ID", "")
+		_, err := s.tryOpen(plainURL)
+		wantError(t, err, "read "+os.Getenv("AWS_SHARED_CREDENTIALS_FILE"))
+	})
 }
 
 func TestKeysChange(t *testing.T) {
@@ -189,39 +195,6 @@ func TestKeysChange(t *testing.T) {
 			t.Errorf("signed by %s", key)
 		}
 	})
-}
-
-func TestRoles(t *testing.T) {
-	const ofAWS = "arn:aws:iam::123456789012:role/r"
-	for name, c := range map[string]struct{ query, env, config, want string }{
-		"web identity":        {"&credentials=iam", "AWS_ROLE_ARN=arn:minio:iam:::role/r", "", "store.test hunter2"},
-		"web identity at AWS": {"&credentials=iam", "AWS_ROLE_ARN=" + ofAWS, "", "sts.here.amazonaws.com hunter2"},
-		"explicit server":     {"&credentials=iam", "AWS_ENDPOINT_URL_STS=http://sts.test AWS_ROLE_ARN=" + ofAWS, "", "sts.test hunter2"},
-		"token in a profile":  {"", "AWS_ACCESS_KEY_ID= AWS_WEB_IDENTITY_TOKEN_FILE=", "[default]\nrole_arn=r\nweb_identity_token_file=$AWS_WEB_IDENTITY_TOKEN_FILE", "store.test hunter2"},
-		"source profile":      {"", "AWS_ACCESS_KEY_ID=", "[default]\nrole_arn=r\nsource_profile=p\n[profile p]\n" + ownKeys, "store.test own"},
-		"its own source":      {"", "AWS_ACCESS_KEY_ID=", "[default]\nrole_arn=r\nsource_profile=default\n" + ownKeys, "store.test own"},
-		"environment":         {"", "AWS_PROFILE=p", "[profile p]\nrole_arn=r\ncredential_source=Environment", "store.test " + keyID},
-	} {
-		scenario(t, name, func(t *testing.T, s *server) {
-			writeFile(t, "AWS_WEB_IDENTITY_TOKEN_FILE", "hunter2")
-			writeFile(t, "AWS_CONFIG_FILE", os.ExpandEnv(c.config))
-			setenv(t, c.env)
-			a, ctx := s.open(plainURL+c.query), t.Context()
-			s.wantMethods("")
-			must.OK(t, errors.Join(list(ctx, a), list(ctx, a)))
-			pass(ctx, 55*time.Minute)
-			must.OK(t, list(ctx, a))
-			s.wantMethods("POST GET GET GET POST GET GET") // two of them ask for the versioning
-			proof, _ := signer(s.requests[0])
-			proof += s.requests[0].FormValue("WebIdentityToken")
-			if key, _ := signer(s.last()); key != "of-role" || s.requests[0].URL.Host+" "+proof != c.want {
-				t.Errorf("got the key %s from %s for %s", key, s.requests[0].URL, proof)
-			}
-			s.fault = func(*http.Request) *http.Response { return refusal(403, "AccessDenied", "no trust in "+proof) }
-			pass(ctx, time.Hour)
-			wantError(t, list(ctx, a), "no trust in")
-		})
-	}
 }
 
 func TestKeysStayInTheirDirectory(t *testing.T) {

@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -16,14 +17,85 @@ import (
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
-// newTransport returns a transport that trusts the public authorities.
-func newTransport() *http.Transport {
+// authorities are the CAs that a transport trusts.
+//
+// The files are often copies of a system's bundle, in which an old CA may be unusable. So a fault in a file matters
+// only once a server's CA is unknown.
+type authorities struct {
+	pool *x509.CertPool
+	// faults has the reasons why files or certificates are not in the pool.
+	faults error
+}
+
+// publicAuthorities returns the system's list, or Mozilla's for a system that has none, such as the image.
+func publicAuthorities() *authorities {
+	a := &authorities{pool: x509.NewCertPool()}
+	if system, _ := x509.SystemCertPool(); system != nil && !system.Equal(a.pool) {
+		a.pool = system
+		// cmd/coordd makes Go ignore the variable on macOS and Windows.
+		a.add(os.Getenv("SSL_CERT_FILE"))
+		return a
+	}
+	for root := range bundle.Roots() {
+		if cert, err := x509.ParseCertificate(root.Certificate); err == nil {
+			a.pool.AddCertWithConstraint(cert, root.Constraint)
+		}
+	}
+	return a
+}
+
+// onlyAuthorities returns the CAs in a file, which must have a usable one.
+func onlyAuthorities(file string) (*authorities, error) {
+	a := &authorities{pool: x509.NewCertPool()}
+	if a.add(file); a.pool.Equal(x509.NewCertPool()) {
+		return nil, a.faults
+	}
+	return a, nil
+}
+
+// add trusts the usable CAs in a file, unless its name is empty.
+func (a *authorities) add(file string) {
+	if file == "" {
+		return
+	}
+	content, err := userfile.Read(file)
+	if err != nil {
+		a.faults = errors.Join(a.faults, fmt.Errorf("cannot read the server's CA file: %w", err))
+		return
+	}
+	certs, err := usertext.Certificates(content)
+	if err != nil {
+		a.faults = errors.Join(a.faults, fmt.Errorf("the CA file %s %w", file, err))
+	}
+	for _, cert := range certs {
+		a.pool.AddCert(cert)
+	}
+}
+
+// transport returns a transport that trusts the CAs.
+func (a *authorities) transport() http.RoundTripper {
 	transport, _ := minio.DefaultTransport(true) // never fails
 	transport.ResponseHeaderTimeout = 0          // the limit depends on the request
-	transport.TLSClientConfig.RootCAs = publicAuthorities()
+	transport.TLSClientConfig.RootCAs = a.pool
 	transport.TLSHandshakeTimeout = nettimeout.Longest
 	transport.DialContext = dial
-	return transport
+	return trusting{transport, a.faults}
+}
+
+// trusting is a transport that adds the faults of its CA files to the error about an unknown CA.
+type trusting struct {
+	next   http.RoundTripper
+	faults error
+}
+
+// RoundTrip implements [http.RoundTripper].
+func (t trusting) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := t.next.RoundTrip(r)
+	if t.faults != nil && errors.As(err, new(x509.UnknownAuthorityError)) {
+		// The faults are not wrapped, or a missing file would look like a missing object.
+		err = fmt.Errorf("%w (%v)", err, t.faults)
+	}
+	return response, err
 }
 
 // dial connects to a server. Package http lets it continue after its request, and gives the connection to the next one.
@@ -31,30 +103,4 @@ func dial(ctx context.Context, network, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, nettimeout.Longest)
 	defer cancel()
 	return nettimeout.Dial(ctx, network, address)
-}
-
-// publicAuthorities returns the system's list, or Mozilla's for a system that has none, such as the image.
-func publicAuthorities() *x509.CertPool {
-	pool := x509.NewCertPool()
-	if system, _ := x509.SystemCertPool(); system != nil && !system.Equal(pool) {
-		_ = addAuthorities(system, os.Getenv("SSL_CERT_FILE")) // optional; cmd/coordd makes Go ignore it on macOS and Windows
-		return system
-	}
-	for root := range bundle.Roots() {
-		if cert, err := x509.ParseCertificate(root.Certificate); err == nil {
-			pool.AddCertWithConstraint(cert, root.Constraint)
-		}
-	}
-	return pool
-}
-
-func addAuthorities(pool *x509.CertPool, file string) error {
-	pem, err := userfile.Read(file)
-	if err != nil {
-		return fmt.Errorf("cannot read the server's CA file: %w", err)
-	}
-	if !pool.AppendCertsFromPEM(usertext.PEM(pem)) {
-		return fmt.Errorf("%s has no certificate in PEM: name the file with the server's CA certificate", file)
-	}
-	return nil
 }

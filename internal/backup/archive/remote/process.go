@@ -1,0 +1,52 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
+)
+
+// The syntax of a command line. A backslash is an ordinary character, as in the paths of Windows.
+var (
+	quotedText = regexp.MustCompile(`"([^"]*)"|'([^']*)'`)
+	word       = regexp.MustCompile(`(?:` + quotedText.String() + `|\S)+`)
+)
+
+// process is the command line of a credential_process. It runs without a shell, as with the AWS CLI. The SDK would use
+// sh, which the image does not have.
+type process string
+
+// Retrieve implements [aws.CredentialsProvider].
+func (p process) Retrieve(ctx context.Context) (aws.Credentials, error) {
+	var words []string
+	for _, w := range word.FindAllString(string(p), -1) {
+		words = append(words, quotedText.ReplaceAllString(w, "$1$2"))
+	}
+	if len(words) == 0 {
+		return aws.Credentials{}, errors.New("the credential_process is empty: name a program")
+	}
+	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
+	cmd.Stderr = os.Stderr
+	// A child that outlives the process may keep its output open.
+	cmd.WaitDelay = time.Second
+	cancelWithChildren(cmd)
+	build := processcreds.NewCommandBuilderFunc(func(context.Context) (*exec.Cmd, error) { return cmd, nil })
+	keys, err := processcreds.NewProviderCommand(build).Retrieve(ctx)
+	switch {
+	case err == nil:
+		return keys, nil
+	case ctx.Err() != nil:
+		err = errors.New("it has not ended")
+	case cmd.ProcessState != nil && cmd.ProcessState.Success() && !errors.Is(err, exec.ErrWaitDelay):
+		// The SDK's error would repeat the output, which may have a secret.
+		err = errors.New(`its output is not JSON with "Version": 1, AccessKeyId and SecretAccessKey`)
+	}
+	return keys, fmt.Errorf("the credential_process %s fails (%w): run it yourself as the same user to see why", words[0], err)
+}
