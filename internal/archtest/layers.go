@@ -184,7 +184,7 @@ var alsoAllowed = []edge{
 		from:  []string{"internal/base/errtext"},
 		to:    []string{"api/errs", "internal/base/advice"},
 		exact: true,
-		why:   "it recognizes the texts of these errors, and the kinds in those of older members",
+		why:   "it recognizes the texts of these errors, and the kinds in those of stored records",
 	},
 	{
 		from:  []string{"pkg/transport"},
@@ -292,7 +292,6 @@ var alsoAllowed = []edge{
 		to:   []string{"internal/services/keyspace"},
 		why:  "they compare the keys of a client with keys from elsewhere",
 	},
-	{from: []string{"client/concurrency"}, to: []string{"internal/services/keyspace"}, why: "a semaphore names an old proxy as the cause of a refusal"},
 	{from: []string{"proxy"}, to: []string{"client"}, why: "a proxy is a client of the servers behind it"},
 	{
 		from:  []string{"internal/operator/history"},
