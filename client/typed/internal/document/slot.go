@@ -86,6 +86,7 @@ var errUnexported = errors.New("reflection cannot pass the field to a function")
 // destination returns a pointer to the variable that the only name in probe sets. It returns none if the name goes into
 // an embedded jsontext.Value, and an error if the name is unknown. It calls no methods of the program.
 func destination(probe text, root any) (pointer reflect.Value, err error) {
+	// Package json panics if it has to pass an unexported field to observe.
 	defer func() {
 		if recover() != nil {
 			err = errUnexported
