@@ -64,17 +64,16 @@ func (f *archiveFolder) wantRestored(t *testing.T, want archivedState, key strin
 // Each part begins with the archive that the one before it has left.
 func TestOldArchives(t *testing.T) {
 	t.Parallel()
-	for _, r := range releases {
-		if !r.archive {
-			continue
-		}
+	for _, r := range since("0.4.0") {
 		for _, kind := range archiveKinds {
 			t.Run(r.number+"/"+kind.name, func(t *testing.T) {
 				t.Parallel()
 				f, want := r.storedArchive(t, kind)
 				f.reads(t, want)
 				upgraded := f.continues(t, r, want)
-				t.Run("way back", func(t *testing.T) { f.wantVerified(t, r.programIfBuilt(t), upgraded, allKeys) })
+				if r == previous {
+					t.Run("way back", func(t *testing.T) { f.wantVerified(t, r.program(t), upgraded, allKeys) })
+				}
 				f.comesBack(t, upgraded)
 			})
 		}

@@ -133,3 +133,38 @@ func TestCopyInPlaceOfLostMemberOfPreviousRelease(t *testing.T) {
 	must.Get(production.Etcd(t).Put(t.Context(), "k", "production"))(t)
 	run(t, current, "put", "k", "copy", "--endpoints", lost.ClientURL)
 }
+
+// copyAnswers are the last results of valuesOf in production and in its copy.
+type copyAnswers struct{ Production, Copy []string }
+
+// writeCopy makes the third member a copy, which keeps the name and the address of a member of production.
+func (f *folder) writeCopy(t *testing.T, r *release) (a copyAnswers) {
+	third := f.Members[2]
+	f.startFilled(t, r)
+	a.Production = valuesOf(t, "root", third.ClientURL)
+	f.Kill()
+	must.Get(f.command(r.program(t), third, "rebuild", "--as-copy", "--on", third.Name))(t)
+	third.Restart(t)
+	putAsRoot(t, third, "only in the copy")
+	a.Copy = valuesOf(t, "root", third.ClientURL)
+	third.Kill()
+	return a
+}
+
+// A stored copy stays a copy. If it counted as a replacement, production would be quarantined at its start.
+func TestOldCopies(t *testing.T) {
+	t.Parallel()
+	for _, r := range since("0.9.0") {
+		t.Run(r.number, func(t *testing.T) {
+			f, want := storedFolder(t, r.number+"-copy", func(f *folder) copyAnswers { return f.writeCopy(t, r) })
+			production, third := &cluster.Cluster{Members: f.Members[:2]}, f.Members[2]
+			third.Restart(t)
+			production.Start(t)
+			for _, m := range production.Members {
+				wantSame(t, valuesOf(t, "root", m.ClientURL), want.Production)
+			}
+			putAsRoot(t, production.Members[0], "only in production")
+			wantSame(t, valuesOf(t, "root", third.ClientURL), want.Copy)
+		})
+	}
+}

@@ -109,10 +109,10 @@ type answers struct{ Snapshot, Directories []string }
 
 // user returns the name with which clients log in, or "" without authentication.
 func (r *release) user() string {
-	if r.users {
-		return "root"
+	if r.number == "0.1" {
+		return ""
 	}
-	return ""
+	return "root"
 }
 
 // storedIn moves the data directory of a member to a folder that is stored. The data contain the
@@ -139,12 +139,8 @@ func unpack(t *testing.T, name, dir string) {
 }
 
 // clusterIn prepares three members whose data directories are in a folder.
-func (r *release) clusterIn(t *testing.T, dir string) *cluster.Cluster {
-	place := func(m *cluster.Member) { m.Dir = filepath.Join(dir, m.Name) }
-	if r.stored {
-		place = storedIn(dir, t.TempDir())
-	}
-	return cluster.PrepareWith(t, 3, place, often, "--bcrypt-cost=4")
+func clusterIn(t *testing.T, dir string) *cluster.Cluster {
+	return cluster.PrepareWith(t, 3, storedIn(dir, t.TempDir()), often, "--bcrypt-cost=4")
 }
 
 // write runs the release on a cluster from clusterIn, and adds a snapshot and the answers to its
@@ -158,7 +154,7 @@ func (r *release) write(t *testing.T, c *cluster.Cluster, dir string) {
 	awaitLevel(t, nil, r.level, c.Members...)
 	fill(t, c.Etcd(t))
 	save := []string{"snapshot", "save", filepath.Join(dir, snapshotFile), "--endpoints", c.Members[0].ClientURL}
-	if r.users {
+	if r.user() != "" {
 		addUsers(t, c.Etcd(t, 0))
 		save = append(save, "--user", "root:"+password)
 	}
@@ -174,27 +170,29 @@ func (r *release) write(t *testing.T, c *cluster.Cluster, dir string) {
 
 // provide fills the folder of a cluster from clusterIn with the data of the release.
 func (r *release) provide(t *testing.T, c *cluster.Cluster, dir string) (a answers) {
-	if r.writesData() {
+	if *rewrite {
 		r.write(t, c, dir)
+		store(t, r.number, dir)
 	} else {
 		unpack(t, r.number, dir)
-	}
-	if r.stored && *rewrite {
-		store(t, r.number, dir)
 	}
 	must.OK(t, json.Unmarshal(must.Get(os.ReadFile(filepath.Join(dir, answersFile)))(t), &a))
 	return a
 }
 
 func TestOldDataOpenWhole(t *testing.T) {
+	t.Parallel()
 	for _, r := range releases {
-		t.Run(r.number, func(t *testing.T) { opensWhole(t, r) })
+		t.Run(r.number, func(t *testing.T) {
+			t.Parallel()
+			opensWhole(t, r)
+		})
 	}
 }
 
 func opensWhole(t *testing.T, r *release) {
 	dir := t.TempDir()
-	c := r.clusterIn(t, dir)
+	c := clusterIn(t, dir)
 	want := r.provide(t, c, dir)
 	before := originOf(t, c.Members[0])
 

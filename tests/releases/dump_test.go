@@ -102,10 +102,8 @@ func (r *release) writeDumps(t *testing.T, dir string) {
 // The dumps of a release load whole, and still limit what --delete-extra deletes.
 func TestOldDumps(t *testing.T) {
 	t.Parallel()
-	for _, r := range releases {
-		if r.dump {
-			t.Run(r.number, func(t *testing.T) { oldDumpsLoad(t, r) })
-		}
+	for _, r := range since("0.8.0") {
+		t.Run(r.number, func(t *testing.T) { oldDumpsLoad(t, r) })
 	}
 }
 

@@ -20,7 +20,7 @@ func TestGroupOfTwoReleases(t *testing.T) {
 		must.Get(output(source, "go", "build", "-trimpath", "-buildvcs=false", "-o", program, file))(t)
 		return program
 	}
-	old, current := build(filepath.Dir(previous.program(t))), build(root)
+	old, current := build(previous.source(t)), build(root)
 	members := cluster.New(t, 1)
 	c, ctx := members.Native(t), t.Context()
 	start := func(program, count, name string) *exec.Cmd {

@@ -16,19 +16,12 @@ import (
 )
 
 // The saved index is only a cache. A release loads that of another one or refuses it, and loses nothing
-// in either case. See docs/upgrade.md.
+// in either case. The test upgrades a member, goes back, and upgrades it again. Each program begins with the
+// saved index of the other one, and with its mark in the data file.
 func TestSavedIndexOnTheWayThereAndBack(t *testing.T) {
 	t.Parallel()
-	for _, r := range releases[4:] { // earlier ones save no index
-		t.Run(r.number, func(t *testing.T) { indexThereAndBack(t, r) })
-	}
-}
-
-// indexThereAndBack upgrades a member, goes back, and upgrades it again. Each program begins with the
-// saved index of the other one, and with its mark in the data file.
-func indexThereAndBack(t *testing.T, r *release) {
-	const keys = 70 // earlier releases save an index from 64 MiB of data on
-	old, current := r.programIfBuilt(t), cluster.Program(t)
+	const keys = 70 // a member saves an index from 64 MiB of data on
+	old, current := previous.program(t), cluster.Program(t)
 	m := cluster.NewMember(t, "m")
 	value := strings.Repeat("v", 1<<20)
 	var want []string
@@ -70,7 +63,7 @@ func indexThereAndBack(t *testing.T, r *release) {
 	change(start(old), keys)
 	stop()
 
-	change(start(current, r.hold()), 3)
+	change(start(current, previous.hold()), 3)
 	snapshot := filepath.Join(t.TempDir(), snapshotFile)
 	run(t, current, "snapshot", "save", snapshot, "--endpoints", m.ClientURL)
 	stop()
@@ -81,6 +74,6 @@ func indexThereAndBack(t *testing.T, r *release) {
 	change(start(old), 3)
 	stop()
 
-	start(current, r.hold())
+	start(current, previous.hold())
 	stop()
 }

@@ -65,19 +65,6 @@ func awaitLevel(t *testing.T, secure *tls.Config, want string, members ...*clust
 	}
 }
 
-// wantTooOld starts a member with an earlier release, which must end because of the format level.
-func wantTooOld(t *testing.T, r *release, m *cluster.Member, args ...string) {
-	t.Helper()
-	m.Use(r.program(t), args...)
-	must.OK(t, m.Start())
-	code := must.Get(m.Wait(limit))(t)
-	if code == 0 || !r.tooOld.MatchString(cluster.Tail(m.Log(), 3)) {
-		t.Fatalf("release %s ended with code %d:\n%s", r.number, code, m.Log())
-	}
-	must.OK(t, m.Crashed())
-	t.Log(cluster.Tail(m.Log(), 1))
-}
-
 // awaitLog waits until the log of a member contains a text.
 func awaitLog(t *testing.T, m *cluster.Member, text string) {
 	t.Helper()

@@ -1,11 +1,9 @@
 package releases
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 
-	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
@@ -24,12 +22,4 @@ func quotasOf(t *testing.T, m *cluster.Member, user string) (lines []string) {
 		lines = append(lines, fmt.Sprintf("quota %q: %d of %d keys, at most %d bytes", q.Prefix, q.Keys, q.MaxKeys, q.MaxBytes))
 	}
 	return lines
-}
-
-// wantQuotasToWait checks that a member of either release refuses a quota while the cluster lacks the level.
-func wantQuotasToWait(t *testing.T, m *cluster.Member, c *client.Client) {
-	t.Helper()
-	if _, err := c.SetQuota(t.Context(), "t/", client.QuotaLimits{Keys: 1}); !errors.Is(err, errs.ErrQuotasUnsupported) {
-		t.Errorf("%s: a quota: %v", m.Name, err)
-	}
 }

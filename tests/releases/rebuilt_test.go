@@ -1,10 +1,7 @@
 package releases
 
 import (
-	"encoding/json"
-	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -19,27 +16,20 @@ import (
 // others have not joined it yet.
 type rebuiltFolder struct {
 	// started is set if the rebuilt member has served, and rejoin has prepared the second member.
-	started      bool
-	dir, sockets string
-	*cluster.Cluster
+	started bool
+	*folder
 }
 
 // rebuiltAnswers are the answers of the release that has rebuilt the member.
 type rebuiltAnswers struct {
-	// State is the last one that a member has served.
+	// State has the contents after the rebuild, and the last revision that a member has served.
 	State archivedState
 	// Kept is the result of valuesOf before the rebuild.
 	Kept []string
 }
 
-// command runs a command of a program with the settings of a member. The peer URLs are relative to the working
-// directory.
-func (f *rebuiltFolder) command(program string, m *cluster.Member, args ...string) (string, error) {
-	return output(f.sockets, program, slices.Concat(args, []string{"--yes", "--"}, m.Args())...)
-}
-
 // write fills the folder by running a release. The members are killed, so the kept files have writes only in their WAL.
-func (f *rebuiltFolder) write(t *testing.T, r *release) {
+func (f *rebuiltFolder) write(t *testing.T, r *release) rebuiltAnswers {
 	program, first := r.program(t), f.Members[0]
 	for _, m := range f.Members {
 		m.Use(program, "--backend-batch-interval=1h")
@@ -64,34 +54,38 @@ func (f *rebuiltFolder) write(t *testing.T, r *release) {
 		must.Get(connect(t, nil, "root", first.ClientURL).Put(t.Context(), "after the rebuild", "v"))(t)
 		a.State = stateOf(t, first)
 		first.Kill()
+	} else {
+		a.State.Contents = contentsOfCopy(t, first)
 	}
-	must.OK(t, os.WriteFile(filepath.Join(f.dir, answersFile), must.Get(json.Marshal(a))(t), 0o600))
+	return a
+}
+
+// contentsOfCopy returns what a stopped member would serve, and leaves its directory unused. A rebuild ends the
+// sessions, so that differs from the contents before it.
+func contentsOfCopy(t *testing.T, m *cluster.Member) []string {
+	original := m.Dir
+	m.Dir = filepath.Join(t.TempDir(), "copy")
+	run(t, "cp", "-a", original, m.Dir)
+	m.Restart(t)
+	state := stateOf(t, m)
+	m.Kill()
+	m.Dir = original
+	return state.Contents
 }
 
 // storedRebuild returns a new folder in which the release has rebuilt a member. stage is "unused" or "started".
-func (r *release) storedRebuild(t *testing.T, stage string) (f *rebuiltFolder, a rebuiltAnswers) {
-	f = &rebuiltFolder{started: stage == "started", dir: t.TempDir(), sockets: t.TempDir()}
-	f.Cluster = cluster.PrepareWith(t, 3, storedIn(f.dir, f.sockets), often, "--bcrypt-cost=4")
-	if name := r.number + "-rebuilt-" + stage; *rewrite {
-		f.write(t, r)
-		store(t, name, f.dir)
-	} else {
-		unpack(t, name, f.dir)
-	}
-	must.OK(t, json.Unmarshal(must.Get(os.ReadFile(filepath.Join(f.dir, answersFile)))(t), &a))
-	for _, m := range f.Members {
-		m.Use(cluster.Program(t))
-	}
-	return f, a
+func (r *release) storedRebuild(t *testing.T, stage string) (*rebuiltFolder, rebuiltAnswers) {
+	started := stage == "started"
+	f, a := storedFolder(t, r.number+"-rebuilt-"+stage, func(f *folder) rebuiltAnswers {
+		return (&rebuiltFolder{started, f}).write(t, r)
+	})
+	return &rebuiltFolder{started, f}, a
 }
 
 // The current release finishes a rebuild that an earlier one has begun, before or after the first start of its member.
 func TestOldRebuilds(t *testing.T) {
 	t.Parallel()
-	for _, r := range releases {
-		if !r.rebuild {
-			continue
-		}
+	for _, r := range since("0.8.0") {
 		for _, stage := range []string{"unused", "started"} {
 			t.Run(r.number+"/"+stage, func(t *testing.T) {
 				f, want := r.storedRebuild(t, stage)
@@ -139,11 +133,17 @@ func (f *rebuiltFolder) othersJoin(t *testing.T, want archivedState) {
 // keepsOldFiles deletes all keys, and takes them from the files that the rebuild has kept.
 func (f *rebuiltFolder) keepsOldFiles(t *testing.T, want []string) {
 	first := f.Members[0]
-	kept := must.Get(filepath.Glob(filepath.Join(first.Dir, "member.before-*")))(t)
-	if len(kept) != 1 {
-		t.Fatalf("the kept files are %q", kept)
-	}
 	must.Get(connect(t, nil, "root", first.ClientURL).Delete(t.Context(), "", clientv3.WithPrefix()))(t)
-	run(t, cluster.Program(t), as("root", first.ClientURL, "revert", "", "--prefix", "--from-snapshot", kept[0], "--yes")...)
+	run(t, cluster.Program(t), as("root", first.ClientURL, "revert", "", "--prefix", "--from-snapshot", keptFiles(t, first), "--yes")...)
 	wantSame(t, valuesOf(t, "root", first.ClientURL), want)
+}
+
+// keptFiles returns the folder with the files that one rebuild or rejoin has set aside.
+func keptFiles(t *testing.T, m *cluster.Member) string {
+	t.Helper()
+	kept := must.Get(filepath.Glob(filepath.Join(m.Dir, "member.before-*")))(t)
+	if len(kept) != 1 {
+		t.Fatalf("the kept files of %s are %q", m.Name, kept)
+	}
+	return kept[0]
 }

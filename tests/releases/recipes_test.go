@@ -32,7 +32,7 @@ func TestRecipesOfTwoReleases(t *testing.T) {
 		must.Get(output(source, "go", "build", "-trimpath", "-buildvcs=false", "-o", program, file))(t)
 		return program
 	}
-	old, current := build(filepath.Dir(previous.program(t))), build(root)
+	old, current := build(previous.source(t)), build(root)
 	for release, server := range map[string]string{"previous": previous.program(t), "current": cluster.Program(t)} {
 		for name, test := range map[string]func(mix){
 			"jobs":    mix.testJobs,

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -25,25 +24,12 @@ const (
 	limit = time.Minute // for one step on a busy machine
 )
 
-var (
-	buildAll = flag.Bool("all", false, "also build the releases whose data are in testdata, and upgrade their clusters")
-	rewrite  = flag.Bool("rewrite", false, "build the releases whose data are in testdata, and store their data again")
-)
+var rewrite = flag.Bool("rewrite", false, "build the releases that -run selects, and store their data in testdata again")
 
-// release is an earlier release.
+// release is an earlier release. Its data directories and a snapshot are in testdata.
 type release struct {
 	number, commit string
-
-	level   string // its highest format level
-	stored  bool   // whether its data are in testdata
-	users   bool   // whether it has authentication
-	archive bool   // whether it has the archive; those that it has written are in testdata
-	secret  bool   // whether it has secrets; one that it has made is in testdata, with credentials and data
-	dump    bool   // whether dumps that it has written are in testdata
-	rebuild bool   // whether it has the command rebuild; directories that it has rebuilt are in testdata
-	clock   string // the --revision-clock with which a restore creates data that it can open
-	// tooOld matches its last words after it has read data of a higher level.
-	tooOld *regexp.Regexp
+	level          string // its highest format level
 
 	once sync.Once
 	err  error // of the build
@@ -52,45 +38,27 @@ type release struct {
 // newest is the highest format level of the current release.
 var newest = fmt.Sprint(member.MaxLevel)
 
-var (
-	tooOldAtLevel1 = regexp.MustCompile("format level " + newest + " needs a newer release of coordd")
-	tooOld         = regexp.MustCompile("(the cluster has format level|it raises the format level to|format level) " + newest + "(, | needs a newer release)")
-)
-
 // releases are all earlier releases, the oldest first.
 var releases = []*release{
-	{number: "0.1", commit: "d55903d", level: "1", stored: true},
-	{number: "0.2", commit: "d8383ab", level: "1", users: true, clock: "long", tooOld: tooOldAtLevel1},
-	{number: "0.2.1", commit: "dcd75b4", level: "2", stored: true, users: true, clock: "short", tooOld: tooOld},
-	{number: "0.2.2", commit: "dea3340", level: "3", stored: true, users: true, clock: "short", tooOld: tooOld},
-	{number: "0.3", commit: "1d9e69f", level: "3", stored: true, users: true, clock: "short", tooOld: tooOld},
-	{number: "0.4.0", commit: "ff970483", level: "4", stored: true, users: true, archive: true, clock: "short", tooOld: tooOld},
-	{number: "0.5.0", commit: "1e9b829f", level: "5", stored: true, users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
-	{number: "0.6.0", commit: "064a7dbe", level: "5", stored: true, users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
-	{number: "0.7.0", commit: "5f84c670", level: "5", stored: true, users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
-	{number: "0.8.0", commit: "2c55b88b", level: "5", stored: true, users: true, archive: true, secret: true, dump: true, rebuild: true, clock: "short", tooOld: tooOld},
+	{number: "0.1", commit: "d55903d", level: "1"},
+	{number: "0.2", commit: "d8383ab", level: "1"},
+	{number: "0.2.1", commit: "dcd75b4", level: "2"},
+	{number: "0.2.2", commit: "dea3340", level: "3"},
+	{number: "0.3", commit: "1d9e69f", level: "3"},
+	{number: "0.4.0", commit: "ff970483", level: "4"},
+	{number: "0.5.0", commit: "1e9b829f", level: "5"},
+	{number: "0.6.0", commit: "064a7dbe", level: "5"},
+	{number: "0.7.0", commit: "5f84c670", level: "5"},
+	{number: "0.8.0", commit: "2c55b88b", level: "5"},
+	{number: "0.9.0", commit: "3d3babb6", level: "5"},
 }
 
-// previous is the last release.
+// previous is the last release. It is the only one whose program runs beside the current one.
 var previous = releases[len(releases)-1]
 
-// built reports whether the tests run the program of the release.
-func (r *release) built() bool { return r == previous || r.writesData() }
-
-// writesData reports whether the release writes its data during the test, instead of having them in testdata.
-func (r *release) writesData() bool { return !r.stored || *buildAll || *rewrite }
-
-// eachLower is like eachBelow, for the highest format level.
-func eachLower(t *testing.T, test func(*testing.T, *release)) { eachBelow(t, member.MaxLevel, test) }
-
-// eachBelow runs a test for each release that is built and lacks a format level. It omits the first
-// release, from which no cluster upgrades member by member.
-func eachBelow(t *testing.T, level member.Level, test func(*testing.T, *release)) {
-	for _, r := range releases[1:] {
-		if r.built() && must.Get(strconv.Atoi(r.level))(t) < int(level) {
-			t.Run(r.number, func(t *testing.T) { test(t, r) })
-		}
-	}
+// since returns a release and all later ones.
+func since(number string) []*release {
+	return releases[slices.IndexFunc(releases, func(r *release) bool { return r.number == number }):]
 }
 
 // The manual has the only table from which users learn the commit and the level of a release.
@@ -125,7 +93,7 @@ func TestMain(m *testing.M) {
 func (r *release) program(t *testing.T) string {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("earlier releases are not built with -short; run make releases")
+		t.Skip("the previous release is not built with -short; run make releases")
 	}
 	if _, err := output(root, "git", "cat-file", "-e", r.commit+"^{commit}"); err != nil {
 		stop := t.Skipf
@@ -139,13 +107,10 @@ func (r *release) program(t *testing.T) string {
 	return filepath.Join(builds, r.commit, "coordd")
 }
 
-// programIfBuilt is like program, but skips the test if only -all builds the release.
-func (r *release) programIfBuilt(t *testing.T) string {
+// source returns the directory with the source of the release.
+func (r *release) source(t *testing.T) string {
 	t.Helper()
-	if !r.built() {
-		t.Skipf("release %s is built only with -all", r.number)
-	}
-	return r.program(t)
+	return filepath.Dir(r.program(t))
 }
 
 func (r *release) build() error {

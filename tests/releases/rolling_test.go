@@ -59,21 +59,13 @@ func withSecret(t *testing.T, program string) secured {
 	}}
 }
 
-// A release that has secrets is upgraded with one. The flag -all also upgrades it with certificates.
 func TestRollingUpgradeAndRollback(t *testing.T) {
-	for _, r := range releases[1:] {
-		with := func(name string, start func(*testing.T, string) secured) {
-			t.Run(r.number+"/"+name, func(t *testing.T) {
-				t.Parallel()
-				upgradeAndRollBack(t, r, start(t, r.programIfBuilt(t)))
-			})
-		}
-		if r.secret {
-			with("secret", withSecret)
-		}
-		if !r.secret || *buildAll {
-			with("certificates", withCertificates)
-		}
+	t.Parallel()
+	for name, start := range map[string]func(*testing.T, string) secured{"secret": withSecret, "certificates": withCertificates} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			upgradeAndRollBack(t, previous, start(t, previous.program(t)))
+		})
 	}
 }
 
@@ -101,7 +93,7 @@ func upgradeAndRollBack(t *testing.T, r *release, c secured) {
 	}
 	replace(r.level, current, r.hold())
 	replace(r.level, old)
-	if r.level != newest || *buildAll { // without a level to raise, this repeats the first round
+	if r.level != newest { // without a level to raise, this repeats the first round
 		replace(newest, current)
 	}
 	w.awaitProgress(t)

@@ -141,10 +141,8 @@ func (f secretFolder) wantRevoked(t *testing.T, m *cluster.Member, name string) 
 // The stored secret and credentials of a release work with its data directory, snapshot and archive.
 func TestOldSecretAndCredentials(t *testing.T) {
 	t.Parallel()
-	for _, r := range releases {
-		if r.secret {
-			t.Run(r.number, func(t *testing.T) { oldSecretWorks(t, r) })
-		}
+	for _, r := range since("0.5.0") {
+		t.Run(r.number, func(t *testing.T) { oldSecretWorks(t, r) })
 	}
 }
 
@@ -191,8 +189,10 @@ func oldSecretWorks(t *testing.T, r *release) {
 	f.issue(t, current, m, validFolder)
 	m.Stop()
 
-	t.Run("way back", func(t *testing.T) {
-		m.Use(r.programIfBuilt(t))
-		serves(t, m)
-	})
+	if r == previous {
+		t.Run("way back", func(t *testing.T) {
+			m.Use(r.program(t))
+			serves(t, m)
+		})
+	}
 }

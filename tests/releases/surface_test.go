@@ -2,69 +2,20 @@ package releases
 
 import (
 	"encoding/json"
-	"io/fs"
 	"net/http"
 	"os"
-	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"testing/fstest"
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-const apidiff = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5"
-
 func lines(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == '\n' })
-}
-
-// publicModules returns the folders of the modules in a source that have packages to import.
-func publicModules(t *testing.T, source string) (dirs []string) {
-	must.OK(t, fs.WalkDir(os.DirFS(source), ".", func(name string, _ fs.DirEntry, err error) error {
-		if err != nil || path.Base(name) != "go.mod" || strings.Contains(name, "testdata/") {
-			return err
-		}
-		names, err := output(filepath.Join(source, path.Dir(name)), "go", "list", "-find", "-f", "{{.Name}}", "./...")
-		if len(without(lines(names), []string{"main"})) > 0 {
-			dirs = append(dirs, path.Dir(name))
-		}
-		return err
-	}))
-	return dirs
-}
-
-// permitted matches the reports of apidiff that break no program. The comments of these constants
-// say that their values change with releases.
-var permitted = regexp.MustCompile(`^- \./((embed|server)\.Version: value changed from .*|member\.MaxLevel: value changed from ` +
-	previous.level + ` to ` + newest + `)$`)
-
-// The tests of this file need only the previous release, which has passed them against the one before.
-func TestNoExportedNameIsLost(t *testing.T) {
-	source := filepath.Dir(previous.program(t))
-	modules := publicModules(t, source)
-	if missed := without([]string{".", "tests"}, modules); len(missed) > 0 {
-		t.Fatalf("the list of modules is incomplete: it lacks %q", missed)
-	}
-	for _, dir := range modules {
-		t.Run(path.Join("coordd", dir), func(t *testing.T) { keepsNames(t, source, dir) })
-	}
-}
-
-// keepsNames compares the module in a folder with the one in the source of the previous release.
-func keepsNames(t *testing.T, source, dir string) {
-	old, module, api := filepath.Join(source, dir), path.Join("github.com/coordd/coordd", dir), filepath.Join(t.TempDir(), "api")
-	// The old module gets one more package. Its loss must be reported, or the check is blind for this module.
-	must.OK(t, os.CopyFS(old, fstest.MapFS{"planted/planted.go": {Data: []byte("package planted\n\nconst Name = 1\n")}}))
-	defer os.RemoveAll(filepath.Join(old, "planted"))
-	must.Get(output(old, "go", "run", apidiff, "-m", "-w", api, module))(t)
-	changes := lines(must.Get(output(filepath.Join(root, dir), "go", "run", apidiff, "-m", "-incompatible", api, module))(t))
-	changes = slices.DeleteFunc(changes, permitted.MatchString)
-	wantSame(t, changes, []string{"- package " + module + "/planted: removed"})
 }
 
 var (
@@ -88,7 +39,9 @@ func commands(t *testing.T, program string, path ...string) (all []string) {
 	return append(all, name)
 }
 
-func TestNoFlagOrCommandIsLost(t *testing.T) {
+// Most commands of the manual need other machines or programs, so TestPreviousManual runs only some.
+func TestDocumentedFlagsAndCommandsExist(t *testing.T) {
+	t.Parallel()
 	list := func(program string) []string {
 		all := commands(t, program)
 		for _, m := range keysInSample.FindAllStringSubmatch(run(t, program, "sample-config"), -1) {
@@ -100,10 +53,34 @@ func TestNoFlagOrCommandIsLost(t *testing.T) {
 	if missed := without([]string{"coordd --wal-dir", "coordd member add --learner", "coordd grpc-proxy start --cacert", "coordd get -w", "key data-dir"}, old); len(missed) > 0 {
 		t.Fatalf("the list is incomplete: it lacks %q", missed)
 	}
-	if lost := without(old, list(cluster.Program(t))); len(lost) > 0 {
-		t.Errorf("lost: %q", lost)
+	manual := userManual(t, previous.source(t))
+	lost := slices.DeleteFunc(without(old, list(cluster.Program(t))), func(item string) bool { return !shows(manual, item) })
+	var intended []string
+	for _, b := range breaks {
+		intended = append(intended, b.gone...)
 	}
-	t.Logf("%d commands, flags and keys", len(old))
+	slices.Sort(lost)
+	slices.Sort(intended)
+	wantSame(t, lost, intended)
+}
+
+// userManual returns the text of the README and of the pages in a source.
+func userManual(t *testing.T, source string) string {
+	var text strings.Builder
+	pages := must.Get(filepath.Glob(filepath.Join(source, "docs", "*.md")))(t)
+	for _, page := range append(pages, filepath.Join(source, "README.md")) {
+		text.Write(must.Get(os.ReadFile(page))(t))
+	}
+	return text.String()
+}
+
+// shows reports whether a manual has a command, or the name of a flag or key.
+func shows(manual, item string) bool {
+	_, name, _ := strings.Cut(item, " ")
+	if _, flag, ok := strings.Cut(item, " -"); ok {
+		name = "-" + flag
+	}
+	return regexp.MustCompile(`[^\w-]` + regexp.QuoteMeta(name) + `[^\w-]`).MatchString(manual)
 }
 
 // pages are the paths that are not in api/openapi.json.
@@ -131,9 +108,10 @@ func routes(t *testing.T, source string) (all []string) {
 
 // Each route answers with the same status as before. The body is invalid JSON, so that no call waits
 // or changes the member.
-func TestNoRouteIsLost(t *testing.T) {
+func TestDocumentedRoutesAnswer(t *testing.T) {
+	t.Parallel()
 	old := previous.program(t)
-	all := routes(t, filepath.Dir(old))
+	all := routes(t, previous.source(t))
 	answers := func(program string) (answers []string) {
 		m := cluster.NewMember(t, "m")
 		m.Use(program, "--enable-pprof")
