@@ -5,9 +5,9 @@
 #   make dist        write archives, packages and images to dist/. PLATFORMS selects some, as in linux/amd64.
 #   make test        run the quick tests of each package, and one real cluster. With LONG=1, run all tests of
 #                    the packages, the manual and whole members. The targets below have the other suites.
-#   make shuffle     repeat the quick tests in random orders, on an idle and on a busy machine. ROUNDS is their
-#                    number; the default is 5. PACKAGES and ONLY select tests, LOAD is idle or busy, and SEED
-#                    is the first seed. A failure prints the command that repeats it.
+#   make shuffle     repeat the quick tests with new seeds and orders, on an idle and on a busy machine. ROUNDS
+#                    is their number; the default is 5. PACKAGES and ONLY select tests, LOAD is idle or busy,
+#                    and SEED is the first seed. A failure prints the command that repeats it.
 #   make test-long   test real processes with etcd's client, and run the tests of the simulation
 #   make interop     test with other people's programs, such as etcd, Kubernetes, Prometheus and Chromium.
 #                    A test is skipped if its program is not installed. SHORT=1 leaves out the long tests.
@@ -28,8 +28,8 @@
 #                    step of rebuild and rejoin.
 #   make damage      damage the files of real processes, for less than a minute. FAULTS is the number of
 #                    faults of a longer run. DAMAGE has other flags, such as -help.
-#   make releases    test against earlier releases. Two are built from the git history, and with
-#                    RELEASES=-all the others, too.
+#   make releases    open the data of all earlier releases, and test beside the previous one, which is built
+#                    from the git history
 #   make newest      test an embedding program with the newest releases of bbolt, Raft and gRPC, or with the
 #                    versions in NEWEST. Its result depends on the day, so .ci/run omits it.
 #   make test-install test the results of make dist, go install, and the source for other platforms.
@@ -39,7 +39,7 @@
 #   make test-arm    test linux/arm64 with qemu-user: storage, a mixed cluster and conformance
 #   make vet-macos   vet the product and the tests of make test for darwin/arm64
 #   make test-windows test windows/amd64 under Wine: coorddtest, real members and the offline commands
-#   make check       check the format and each go.mod, and run vet, staticcheck and the rules of internal/archtest
+#   make check       check the format and each go.mod, and run vet, staticcheck, deadcode and internal/archtest
 #   make vuln        look for known vulnerabilities with govulncheck. It needs the internet, so .ci/run omits it.
 #   make cover       measure the coverage of the quick tests, and write bin/cover.html. LONG=1 adds the long
 #                    tests. PACKAGES selects packages, as in ./mvcc/...
@@ -76,7 +76,6 @@ SHORT       ?=
 LEAK        ?=
 LOAD        ?=
 ETCD        ?=
-RELEASES    ?=
 CUTS        ?= 0
 ROUNDS      ?= 0
 FAULTS      ?= 0
@@ -86,6 +85,7 @@ SICK        ?= -parallel 2
 EMBED       ?=
 RECIPES     ?=
 NEWEST      ?= go.etcd.io/bbolt@latest go.etcd.io/raft/v3@latest google.golang.org/grpc@latest
+DEADCODE    := golang.org/x/tools/cmd/deadcode@v0.54.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 
@@ -104,7 +104,7 @@ long    := integration scenarios load
 apart   := $(interop) $(long) helm install arm conformance power damage releases robustness hosts python
 
 # The packages of the module tests/ that make test runs.
-quick := ./cluster ./soak ./bench/recipes
+quick := ./cluster ./soak
 
 # Most tests wait more than they compute. So at least four packages run at once, and four tests of each.
 jobs    := $(shell n=$$(getconf _NPROCESSORS_ONLN); echo $$((n > 4 ? n : 4)))
@@ -145,6 +145,10 @@ dist:
 # These tests have no -count, so go test reuses the results of the packages that a change does not affect.
 slowest_first := ./server ./embed ./cmd/coordd/ctl ./...
 test_packages  = $(lazy_gc) $(GO) test -vet=off -timeout 20m $(at_once) $(1) $(slowest_first)
+
+# With fixed seeds, the verdict does not depend on chance. make shuffle draws new ones.
+test: export COORDD_TEST_SEED ?= 1
+test: export RAPID_SEED ?= $(COORDD_TEST_SEED)
 
 ifeq ($(filter-out 0,$(LONG)),)
 test: build
@@ -213,7 +217,7 @@ damage: build
 	cd tests && $(test_program) $(if $(filter 0,$(FAULTS)),,-timeout 0) -v ./damage -args -faults $(FAULTS) $(DAMAGE)
 
 releases: build
-	cd tests && $(test_program) -parallel $(jobs) -v ./releases $(RELEASES)
+	cd tests && $(test_program) -parallel $(jobs) -v ./releases
 
 # A program that embeds a member selects these versions in its own go.mod, for which a copy of ours stands. The second
 # run of the program opens the files of the first. The tests cover the risky techniques of docs/architecture.md.
@@ -265,7 +269,7 @@ check:
 	$(GO) vet ./...
 	$(GO) run $(STATICCHECK) ./...
 	for m in $(modules); do (cd $$m && $(GO) vet ./... && $(GO) run $(STATICCHECK) ./...) || exit 1; done
-	$(GO) test -vet=off ./internal/archtest
+	$(GO) test -vet=off ./internal/archtest -args -deadcode $(DEADCODE)
 
 # Only the root module reaches users.
 vuln:

@@ -19,6 +19,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/faults"
 )
@@ -56,8 +57,7 @@ func refused(t *testing.T, texts []string, args ...string) {
 // new member has the same keys with all versions, and the same leases, users and roles.
 func TestImport(t *testing.T) {
 	e := startEtcd(t, 1, nil)[0]
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testseed.Or(t, 0)
 	r := rand.New(rand.NewPCG(seed, 0))
 	writeRandom(t, e.client, r, 200)
 	rev := must.Get(e.client.Get(t.Context(), "x"))(t).Header.Revision

@@ -1,5 +1,5 @@
-// Package testseed provides the seeds of random tests. CI uses the same seeds in every run, and
-// other runs use new ones.
+// Package testseed provides the seeds of random tests. CI and make test use the same seeds in every
+// run, and other runs use new ones.
 package testseed
 
 import (
