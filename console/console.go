@@ -19,14 +19,11 @@ import (
 )
 
 // Handler returns the handler of /console/, and is the value for embed.Config.ConsoleHandler. It calls
-// conn with the credentials of each request. If readOnly is set, it refuses all changes.
+// conn with the credentials of each request. If readOnly is set, it refuses all changes. memoryBytes is the memory
+// that the member may use, or 0 for no limit.
 //
 // Do not pass it the connection of embed.Config.Handlers or of Node.Conn. Those connections are
 // trusted, so every visitor could do everything without a login.
-func Handler(conn grpc.ClientConnInterface, readOnly bool) http.Handler {
-	cfg := console.Config{Conn: conn, ReadOnly: readOnly}
-	if member, ok := conn.(interface{ MemoryBytes() int64 }); ok {
-		cfg.MemoryBytes = member.MemoryBytes()
-	}
-	return console.New(cfg)
+func Handler(conn grpc.ClientConnInterface, readOnly bool, memoryBytes int64) http.Handler {
+	return console.New(console.Config{Conn: conn, ReadOnly: readOnly, MemoryBytes: memoryBytes})
 }

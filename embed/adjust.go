@@ -21,7 +21,6 @@ func (l *loader) adjust() (all remarks) {
 	c, d := l.Config, newServerConfig()
 	c.AutoCompactionMode = cmp.Or(c.AutoCompactionMode, d.AutoCompactionMode)
 	c.AutoCompactionRetention = cmp.Or(c.AutoCompactionRetention, d.AutoCompactionRetention)
-	c.Log.Format = cmp.Or(c.Log.Format, d.Log.Format)
 	if len(c.Log.Outputs) == 0 {
 		c.Log.Outputs = d.Log.Outputs
 	}

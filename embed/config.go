@@ -221,40 +221,22 @@ type Config struct {
 	// ConsoleHandler returns the handler of /console/. Set it to Handler of package console. If it is
 	// nil, the node has no console, and the program does not link one. Calls on conn have only the
 	// permissions of the HTTP client in their context. Start does not call the function if Console is
-	// "disabled", if EnableGateway is false, or if Handlers has the key "/console/".
-	ConsoleHandler func(conn grpc.ClientConnInterface, readOnly bool) http.Handler
+	// "disabled", if EnableGateway is false, or if Handlers has the key "/console/". memoryBytes is MemoryBytes.
+	ConsoleHandler func(conn grpc.ClientConnInterface, readOnly bool, memoryBytes int64) http.Handler
 	// Checks returns the metrics with the findings of coordd doctor. Set it to Metrics of package checks. If it is
 	// nil, the node has none, and the program does not link them. describe needs neither credentials nor a quorum.
 	Checks func(describe func(context.Context) (*coorddpb.DescribeResponse, error)) prometheus.Collector
 
-	// The option groups below have the values with which the Config was created. A change of one of their
-	// fields has the same effect on a node as a change of the field above with that name.
-
-	// Deprecated: Use the fields of Config with the same names.
-	MemberOptions MemberOptions
-	// Deprecated: Use the fields of Config with the same names.
-	ListenOptions ListenOptions
-	// Deprecated: Use the fields of Config with the same names.
-	StorageOptions StorageOptions
-	// Deprecated: Use the fields of Config with the same names.
-	LimitOptions LimitOptions
-	// Deprecated: Use the fields of Config with the same names.
-	ClusterOptions ClusterOptions
-	// Deprecated: Use the fields of Config with the same names.
-	SecurityOptions SecurityOptions
-	// Deprecated: Use the fields of Config with the same names.
-	AuthOptions AuthOptions
-	// Deprecated: Use the fields of Config with the same names.
-	MonitorOptions MonitorOptions
-	// Deprecated: Use the fields of Config with the same names.
-	MaintenanceOptions MaintenanceOptions
-	// Deprecated: Use the fields of Config with the same names.
-	UnsafeOptions UnsafeOptions
+	// Frozen makes the only member of a cluster keep its data as they are: it refuses changes, and the time of its
+	// leases stands still. "coordd backup open" sets it.
+	Frozen bool
+	// ContainerPID is the id of the process if it is the command coordd and the main process of a container, and
+	// otherwise 0. Advice then names the commands for containers.
+	ContainerPID int
 
 	workDir workdir.Dir // where relative paths begin, see paths.go; zero = the working directory at Start
 	realDir string      // Dir without symbolic links, as it was at Start
 
-	filled optionGroups  // the groups before the program has changed them
 	unused []unusedInput // what Load has ignored about backups
 
 	// derivedPeerURLs is AdvertisePeerURLs if they follow from the listen URLs, see address.go.
@@ -327,8 +309,8 @@ type BackupOptions struct {
 
 // LogOptions describe the log of a node without a Config.Logger, or a logger for [NewLogger].
 //
-// [NewConfig] sets Level and Format to "info" and "json", the defaults of NewLogger. A node shares its output with the
-// program, so it uses "warn" until the program assigns a Level, and "console" until it assigns a Format.
+// [NewConfig] leaves Level and Format empty. For NewLogger and the command coordd, that stands for "info" and "json".
+// A node shares its output with the program, so it uses "warn" and "console" instead.
 // As in etcd, the level "debug" also turns on Config.Pprof.
 type LogOptions struct {
 	Logger   string   // logging library: "zap"
@@ -349,7 +331,7 @@ const (
 // NewConfig returns the default configuration of a node in a program: a cluster of one member
 // without listeners. Set at least Dir. The other defaults are those of etcd.
 func NewConfig() *Config {
-	c := &Config{
+	return &Config{
 		Name:               DefaultName,
 		Heartbeat:          100 * time.Millisecond,
 		ElectionTimeout:    time.Second,
@@ -400,8 +382,6 @@ func NewConfig() *Config {
 		Log: LogOptions{
 			Logger:  "zap",
 			Outputs: []string{"default"},
-			Level:   presetLevel,
-			Format:  presetFormat,
 			Rotate:  `{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}`,
 		},
 		Metrics:            "basic",
@@ -418,7 +398,6 @@ func NewConfig() *Config {
 		WarnApply:               100 * time.Millisecond,
 		WarnRequest:             300 * time.Millisecond,
 	}
-	return c.fillGroups()
 }
 
 // NewTestConfig returns a configuration for tests, which trades durability for speed. It is that of
@@ -434,7 +413,7 @@ func NewTestConfig(dir string) *Config {
 	c.UnsafeNoFsync = true
 	c.Heartbeat = 10 * time.Millisecond
 	c.ElectionTimeout = 100 * time.Millisecond
-	return c.fillGroups()
+	return c
 }
 
 // newServerConfig returns the default configuration of the command coordd, which has listeners.

@@ -20,14 +20,13 @@ import (
 )
 
 // onlyGo are the fields that are not in the table.
-var onlyGo = []string{"Logger", "Secret", "Registerer", "Gatherer", "GRPCMetricsPrefix", "Trace", "OnState", "PeerListeners", "PeerDialer", "Handlers", "Services", "ServicesUnaryInterceptor", "ServicesStreamInterceptor", "ClientTLS.ServerName", "ConsoleHandler", "Checks", "Archive.Driver", "workDir", "realDir", "filled", "unused", "derivedPeerURLs", "derivedClientURLs", "firstGuess"}
+var onlyGo = []string{"Logger", "Secret", "Registerer", "Gatherer", "GRPCMetricsPrefix", "Trace", "OnState", "PeerListeners", "PeerDialer", "Handlers", "Services", "ServicesUnaryInterceptor", "ServicesStreamInterceptor", "ClientTLS.ServerName", "ConsoleHandler", "Checks", "Archive.Driver", "workDir", "realDir", "Frozen", "ContainerPID", "unused", "derivedPeerURLs", "derivedClientURLs", "firstGuess"}
 
 // leaves adds the paths of all fields that are not structs, by their addresses.
 func leaves(v reflect.Value, path string, into map[uintptr]string) {
 	for i := range v.NumField() {
 		name := v.Type().Field(i).Name
-		_, grouped := reflect.TypeFor[optionGroups]().FieldByName(name)
-		if path == "" && grouped || slices.Contains(onlyGo, path+name) {
+		if slices.Contains(onlyGo, path+name) {
 			continue
 		}
 		if f := v.Field(i); f.Kind() == reflect.Struct {
@@ -258,7 +257,7 @@ client-transport-security:
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !reflect.DeepEqual(l.Config, want.fillGroups()) {
+			if !reflect.DeepEqual(l.Config, want) {
 				t.Errorf("got %+v\nwant %+v", l.Config, want)
 			}
 		})

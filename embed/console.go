@@ -1,10 +1,6 @@
 package embed
 
-import (
-	"net/http"
-
-	"github.com/coordd/coordd/embed/inproc"
-)
+import "net/http"
 
 // consolePath is the path of the console.
 const consolePath = "/console/"
@@ -26,18 +22,8 @@ func (n *Node) newConsole() http.Handler {
 	if !c.servesConsole() {
 		return nil
 	}
-	return c.ConsoleHandler(consoleConn{n.web, c.MemoryBytes}, c.Console == consoleReadOnly)
+	return c.ConsoleHandler(n.web, c.Console == consoleReadOnly, c.MemoryBytes)
 }
-
-// consoleConn is the connection of the console. It also carries the memory limit, for which the released signature of
-// Config.ConsoleHandler has no room.
-type consoleConn struct {
-	*inproc.Conn
-	memory int64
-}
-
-// MemoryBytes returns Config.MemoryBytes.
-func (c consoleConn) MemoryBytes() int64 { return c.memory }
 
 // servesConsole reports whether the node serves Config.ConsoleHandler.
 func (c *Config) servesConsole() bool {

@@ -35,7 +35,7 @@ func TestConsole(t *testing.T) {
 	} {
 		cfg := NewTestConfig(t.TempDir())
 		cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
-		cfg.ConsoleHandler = func(_ grpc.ClientConnInterface, readOnly bool) http.Handler {
+		cfg.ConsoleHandler = func(_ grpc.ClientConnInterface, readOnly bool, _ int64) http.Handler {
 			return text(fmt.Sprint("read-only: ", readOnly))
 		}
 		test.change(cfg)

@@ -155,7 +155,7 @@ func holders(t *testing.T, secrets []byte, port secret.Port) *tls.Certificate {
 // guardedNode starts a member with the key "job" and the lease 7.
 func guardedNode(t *testing.T, secrets []byte) *Node {
 	cfg := secretMembers(t, 1, secrets)[0]
-	cfg.ConsoleHandler = func(grpc.ClientConnInterface, bool) http.Handler {
+	cfg.ConsoleHandler = func(grpc.ClientConnInterface, bool, int64) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "console") })
 	}
 	n := ready(t, start(t, cfg))

@@ -53,3 +53,12 @@ func nameFields(v reflect.Value, prefix string, names map[any]string) {
 		}
 	}
 }
+
+// field returns a field of c, by the names on its path.
+func field(c *Config, path ...string) reflect.Value {
+	v := reflect.ValueOf(c).Elem()
+	for _, name := range path {
+		v = v.FieldByName(name)
+	}
+	return v
+}

@@ -94,7 +94,7 @@ func TestHandlerPathsThatClash(t *testing.T) {
 		cfg := NewTestConfig(t.TempDir())
 		cfg.Handlers = namedHandlers(path)
 		cfg.Pprof = true
-		cfg.ConsoleHandler = func(grpc.ClientConnInterface, bool) http.Handler { return http.NotFoundHandler() }
+		cfg.ConsoleHandler = func(grpc.ClientConnInterface, bool, int64) http.Handler { return http.NotFoundHandler() }
 		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), strconv.Quote(path)) {
 			t.Errorf("%q: got %v", path, err)
 		}

@@ -1,7 +1,7 @@
 package embed
 
 // This file finds the fields of a Config that have no effect because of other fields. They cause warnings and no
-// errors, because earlier releases have started with them. table.go marks the flags that never have an effect.
+// errors, because etcd starts with them. table.go marks the flags that never have an effect.
 
 import (
 	"fmt"
@@ -134,7 +134,6 @@ func (c *Config) featureConditions() []condition {
 // ignoredFields returns a warning for each field that the user has set in c, and that has no effect. c must not be
 // resolved, because that sets fields, too.
 func (c *Config) ignoredFields() (all remarks) {
-	c, _ = c.mergeGroups() // Validate has reported the error
 	conditions := c.resolved().conditions()
 	paths := map[any]string{}
 	nameFields(reflect.ValueOf(c).Elem(), "Config", paths)

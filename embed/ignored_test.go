@@ -29,7 +29,7 @@ const unconditional = `Name Dir WALDir Heartbeat ElectionTimeout InitialTickAdva
 	Archive.URL Archive.Recipients Archive.Restore Archive.IdentityFile Archive.RestoreRequired Archive.Driver
 	AutoCompactionRetention CompactionBatch CorruptCheckTime WatchProgressInterval DowngradeCheckTime
 	WarnApply WarnRequest BootstrapDefragMegabyte FeatureGates ForceNewCluster UnsafeNoFsync Rebuild TakeoverWithout
-	Logger Secret Registerer Trace OnState PeerListeners PeerDialer Services`
+	Logger Secret Registerer Trace OnState PeerListeners PeerDialer Services Frozen ContainerPID`
 
 // consideredFields has the number of fields of the structs that a condition covers as a whole.
 var consideredFields = map[string]int{
@@ -54,10 +54,6 @@ func TestEveryFieldIsConsidered(t *testing.T) {
 	listed := strings.Fields(unconditional)
 	for _, name := range names {
 		path := name[1:]
-		parent, _, _ := strings.Cut(path, ".")
-		if _, deprecated := reflect.TypeFor[optionGroups]().FieldByName(parent); deprecated {
-			continue
-		}
 		hasCondition := slices.ContainsFunc(conditions, func(d condition) bool { return d.covers(path) })
 		if hasCondition == slices.Contains(listed, path) {
 			t.Errorf("Config.%s needs either a condition in ignored.go, if Start can ignore it, or a place in unconditional", path)
@@ -82,14 +78,14 @@ func TestIgnoredFields(t *testing.T) {
 	plain := []string{"http://127.0.0.1:0"}
 	secure := []string{"https://127.0.0.1:0"}
 	registry := prometheus.NewRegistry()
-	console := func(grpc.ClientConnInterface, bool) http.Handler { return nil }
+	console := func(grpc.ClientConnInterface, bool, int64) http.Handler { return nil }
 	for _, row := range []struct {
 		path string
 		set  values
 		fix  values
 	}{
 		{"Handlers", values{"Handlers": namedHandlers("/a")}, values{"ListenClientURLs": plain}},
-		{"Pprof", values{"MonitorOptions.Pprof": true}, values{"ListenClientHTTPURLs": plain}},
+		{"Pprof", values{"Pprof": true}, values{"ListenClientHTTPURLs": plain}},
 		{"ClientTLS.Auto", values{"ClientTLS.Auto": true}, values{"ListenMetricsURLs": secure}},
 		{"ReusePort", values{"ReusePort": true}, values{"ListenPeerURLs": plain}},
 		{"KeepAliveInterval", values{"KeepAliveInterval": 1, "KeepAliveTimeout": 0}, values{"KeepAliveTimeout": 1}},

@@ -66,8 +66,6 @@ type Loaded struct {
 	Version bool
 	// Notes contain the sources of the settings, and warnings.
 	Notes []Note
-	// LogFormatSet is true if a flag, a variable or the file has chosen Config.Log.Format.
-	LogFormatSet bool
 }
 
 // Load returns the configuration for the command coordd. args are its arguments without the name of
@@ -109,8 +107,6 @@ func Load(args, environ []string) (*Loaded, error) {
 	l.watchEnvironment()
 	l.warnOfRootPassword()
 	l.Config.unused = l.unused
-	l.LogFormatSet = l.given["log-format"]
-	l.Config.fillGroups()
 	return l.result(), nil
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/forming/memberconfig"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/server"
@@ -58,7 +57,7 @@ func TestStartWaitsOnlyAtKnownPorts(t *testing.T) {
 				PeerDialer:         network.Dial,
 				InitialTickAdvance: true,
 				UnsafeNoFsync:      true,
-				Internal:           memberconfig.Config{NewPeerPorts: newPorts},
+				NewPeerPorts:       newPorts,
 			}))(t)
 			<-n.Ready()
 			if took := time.Since(begin); (took < 300*time.Millisecond) != newPorts {

@@ -3,8 +3,8 @@ package embed
 // This file chooses between Config.Logger and Config.Log.
 
 import (
+	"cmp"
 	"os"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -16,8 +16,7 @@ import (
 
 // openLog returns the logger of a node, and the function that closes it. Relative paths begin in dir.
 //
-// If a file cannot be opened, the log goes to the standard error. Releases up to 0.7.0 ignored Config.Log, so a program
-// with a wrong path must still start.
+// If a file cannot be opened, the log goes to the standard error.
 func (c *Config) openLog(dir workdir.Dir) (*zap.Logger, func() error) {
 	if c.Logger != nil {
 		return c.Logger, func() error { return nil }
@@ -31,26 +30,10 @@ func (c *Config) openLog(dir workdir.Dir) (*zap.Logger, func() error) {
 	return lg.Named("coordd"), closeLog
 }
 
-// presetLevel and presetFormat are the values that NewConfig sets. Programs read them to build their own loggers, so
-// they cannot be empty. Each has its own memory, by which isChosen tells it from the same text in an assignment.
-var (
-	presetLevel  = strings.Clone("info")
-	presetFormat = strings.Clone("json")
-)
-
-// isChosen reports whether a program, a flag or a file has replaced preset by value, which may have the same text.
-func isChosen(value, preset string) bool {
-	return value != "" && reflect.ValueOf(value).Pointer() != reflect.ValueOf(preset).Pointer()
-}
-
 // forNode returns the options with the defaults of a node, and with absolute paths.
 func (o LogOptions) forNode(dir workdir.Dir) LogOptions {
-	if !isChosen(o.Level, presetLevel) {
-		o.Level = "warn"
-	}
-	if !isChosen(o.Format, presetFormat) {
-		o.Format = "console"
-	}
+	o.Level = cmp.Or(o.Level, "warn")
+	o.Format = cmp.Or(o.Format, "console")
 	o.Outputs = slices.Clone(o.Outputs)
 	for i, name := range o.Outputs {
 		if !isStream(name) {

@@ -39,11 +39,12 @@ func TestNodeLogWithWrongPath(t *testing.T) {
 	}
 }
 
-// Programs of 0.7.0 read the defaults, and rely on a quiet node.
+// A node is quiet, also with the settings of Load, which show the defaults of the command.
 func TestNodeLogDefaults(t *testing.T) {
 	for _, cfg := range []*Config{NewConfig(), must.Get(load(t, nil, nil))(t).Config} {
-		if o := cfg.Log; o.Level != "info" || o.Format != "json" {
-			t.Errorf("the program reads %+v", o)
+		all := settings(cfg)
+		if level, format := byFlag(all, "log-level").value, byFlag(all, "log-format").value; level.String() != "info" || format.String() != "json" {
+			t.Errorf("the settings show %v and %v", level, format)
 		}
 		if o := cfg.resolved().Log.forNode(cfg.workDir); o.Level != "warn" || o.Format != "console" {
 			t.Errorf("the node uses %+v", o)
@@ -51,17 +52,12 @@ func TestNodeLogDefaults(t *testing.T) {
 	}
 }
 
-// Only the address of its bytes tells a preset from the same text in an assignment.
-func TestNodeLogTellsPresetsFromChoices(t *testing.T) {
+func TestNodeLogWithTheDefaultsOfTheCommand(t *testing.T) {
 	cfg := NewConfig()
-	copied := cfg.Log
-	if o := copied.forNode(cfg.workDir); o.Level != "warn" || o.Format != "console" {
-		t.Errorf("with a copy of the presets, the node uses %+v", o)
-	}
 	cfg.Log.Level = "info"
 	cfg.Log.Format = "json"
 	if o := cfg.Log.forNode(cfg.workDir); o.Level != "info" || o.Format != "json" {
-		t.Errorf("with the same texts, the node uses %+v", o)
+		t.Errorf("the node uses %+v", o)
 	}
 }
 

@@ -50,7 +50,7 @@ func (c *Config) anchored(dir workdir.Dir) *Config {
 	if a.PeerDialer == nil && slices.ContainsFunc(a.AdvertisePeerURLs, isRelativeSocket) {
 		a.PeerDialer = peerDialer(dir)
 	}
-	return a.fillGroups()
+	return &a
 }
 
 // memberDir returns the directory of the member's files, as it was at the start.

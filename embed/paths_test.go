@@ -47,8 +47,7 @@ func TestEachPathSettingIsAnchored(t *testing.T) {
 		default:
 			return true
 		}
-		_, deprecated := reflect.TypeFor[optionGroups]().FieldByName(strings.Split(name, ".")[1])
-		return deprecated
+		return false
 	})
 	anchored := c.anchored(workdir.Current())
 	for _, name := range names {

@@ -13,28 +13,37 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/forming/memberconfig"
+	"github.com/coordd/coordd/internal/base/workdir"
 )
 
 // previewLookUp is the time for which a preview waits for DNS before it guesses. DNS may be down after a disaster.
 const previewLookUp = 5 * time.Second
 
-// preview completes p.
-func (c *Config) preview(ctx context.Context, p *memberconfig.Preview) {
-	given, _ := c.mergeGroups() // Load has reported the error
+// Preview returns what [Start] makes of c in the working directory dir: the member's name, its paths and its advertised
+// URLs. It is for the commands of coordd that prepare a member's start. It creates no file, opens no listener and
+// registers nowhere, but may ask DNS. With the zero dir, relative paths stay as they are.
+//
+// InitialCluster is empty unless c lists members.
+func (c *Config) Preview(ctx context.Context, dir workdir.Dir) *Config {
+	given := *c
 	if c.resolved().guessesAddress() {
 		given.firstGuess = hostOf(lookUpAndGuess(ctx, given.newGuesser(), previewLookUp))
 	}
-	r := given.resolved().anchored(p.WorkDir)
+	r := given.resolved().anchored(dir)
 	r.InitialCluster = c.InitialCluster
-	p.Config = r
-	// A member with a WAL skips the discovery, but a command may be about to set that WAL aside.
+	return r
+}
+
+// PreviewDiscovery sets InitialCluster in a result of [Config.Preview] to the members that DNS or a discovery service
+// lists. Unlike Start, it also asks for a member that has a WAL, because a command may be about to set that WAL aside.
+func (c *Config) PreviewDiscovery(ctx context.Context) error {
 	switch {
-	case p.Discover && r.DiscoverySRV != "":
-		p.DiscoveryErr = r.discoverSRV(ctx)
-	case p.Discover && r.discovers():
-		p.DiscoveryErr = r.readRegistry(ctx)
+	case c.DiscoverySRV != "":
+		return c.discoverSRV(ctx)
+	case c.discovers():
+		return c.readRegistry(ctx)
 	}
+	return nil
 }
 
 // readRegistry sets the initial cluster to the members that have registered with the discovery service so far.

@@ -1,7 +1,6 @@
 package embed
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -11,7 +10,7 @@ import (
 
 	"golang.org/x/net/dns/dnsmessage"
 
-	"github.com/coordd/coordd/internal/forming/memberconfig"
+	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -26,12 +25,8 @@ func TestPreviewFindsTheMembersOfTheStart(t *testing.T) {
 	}
 	serveDNS(t, "_etcd-server._tcp.cluster.test.", records)
 	preview := func() (*Config, error) {
-		p := &memberconfig.Preview{Discover: true}
-		_, err := Start(memberconfig.WithPreview(t.Context(), p), cfgs[0])
-		if !errors.Is(err, memberconfig.ErrPreviewed) {
-			t.Fatal(err)
-		}
-		return p.Config.(*Config), p.DiscoveryErr
+		c := cfgs[0].Preview(t.Context(), workdir.Dir{})
+		return c, c.PreviewDiscovery(t.Context())
 	}
 	seen := must.Get(preview())(t)
 	if files, _ := os.ReadDir(seen.Dir); len(files) > 0 {

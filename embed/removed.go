@@ -19,7 +19,7 @@ func markRemoved(err error) error {
 	return err
 }
 
-// removedError keeps the text of its error, which older programs search.
+// removedError matches ErrRemoved, and has the text of its error, which names the next step.
 type removedError struct{ error }
 
 // Unwrap returns the original error and ErrRemoved.

@@ -15,7 +15,7 @@ const inProcessURL = "http://in-process:2380"
 
 // resolved returns a copy in which fields that are empty have the values that follow from others.
 func (c *Config) resolved() *Config {
-	r, _ := c.mergeGroups() // Validate reports the error
+	r := new(*c)
 	lists := []*[]string{
 		&r.ListenPeerURLs,
 		&r.ListenClientURLs,

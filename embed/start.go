@@ -17,7 +17,6 @@ import (
 	"github.com/coordd/coordd/embed/inproc"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/base/workdir"
-	"github.com/coordd/coordd/internal/forming/memberconfig"
 	"github.com/coordd/coordd/internal/forming/order"
 	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/pkg/verify"
@@ -80,10 +79,6 @@ func Open(ctx context.Context, dir string) (*Node, error) {
 //	ZapLoggerBuilder                Config.Logger
 //	ClientTLSInfo, PeerTLSInfo      Config.ClientTLS, PeerTLS
 func Start(ctx context.Context, cfg *Config) (*Node, error) {
-	if p := memberconfig.PreviewOf(ctx); p != nil {
-		cfg.preview(ctx, p)
-		return nil, memberconfig.ErrPreviewed
-	}
 	n, err := prepare(ctx, cfg)
 	if err != nil {
 		for _, ln := range cfg.PeerListeners {
@@ -203,9 +198,9 @@ func newNode(lg *zap.Logger, closeLog func() error) *Node {
 }
 
 // resolveConfig sets n.typed and n.cfg, whose relative paths begin in dir. It may wait until the machine has an
-// address, and returns the part that has guessed it. Config.preview takes the same steps.
+// address, and returns the part that has guessed it. Config.Preview takes the same steps.
 func (n *Node) resolveConfig(ctx context.Context, cfg *Config, dir workdir.Dir) (_ *ownaddr.Guesser, err error) {
-	given, _ := cfg.mergeGroups() // Validate has reported the error
+	given := *cfg
 	guesser := given.newGuesser()
 	given.firstGuess, err = cfg.resolved().awaitAddress(ctx, guesser, n.lg)
 	if err != nil {
@@ -280,11 +275,9 @@ func (n *Node) openMember(ctx context.Context, tls security, guesser *ownaddr.Gu
 	if cfg.AutoCompaction, err = n.cfg.autoCompaction(); err != nil {
 		return nil, err
 	}
-	cfg.Internal.Order, _ = order.Parse(n.cfg.Rebuild) // Validate has reported the error
-	cfg.Internal.ContainerPID = memberconfig.ContainerPIDOf(ctx)
-	cfg.Internal.Frozen = memberconfig.IsFrozen(ctx)
-	cfg.Internal.NewPeerPorts = n.listeners.newPeerPorts(n.cfg.AdvertisePeerURLs)
-	cfg.Internal.Guesser = n.cfg.completeGuesser(guesser, tls)
+	cfg.Order, _ = order.Parse(n.cfg.Rebuild) // Validate has reported the error
+	cfg.NewPeerPorts = n.listeners.newPeerPorts(n.cfg.AdvertisePeerURLs)
+	cfg.Guesser = n.cfg.completeGuesser(guesser, tls)
 	return server.Open(ctx, cfg)
 }
 

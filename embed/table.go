@@ -278,9 +278,9 @@ func logSettings(t *table, c *Config) {
 	l := &c.Log
 	t.add("logger", text(&l.Logger), "logging library; only zap is supported")
 	t.add("log-outputs", list(&l.Outputs), "outputs of the log: stderr, stdout or file paths; default means stderr")
-	t.add("log-level", text(&l.Level).suggest("debug", "info", "warn", "error", "panic", "fatal"),
+	t.add("log-level", textOr(&l.Level, "info").suggest("debug", "info", "warn", "error", "panic", "fatal"),
 		"lowest level to log: debug, info, warn, error, panic or fatal")
-	t.add("log-format", text(&l.Format).suggest("json", "console"),
+	t.add("log-format", textOr(&l.Format, "json").suggest("json", "console"),
 		"format of the log: json, or console for plain text")
 	t.add("enable-log-rotation", boolean(&l.Rotation),
 		"whether to rotate the log file when it is full; requires exactly one file among the outputs")

@@ -62,6 +62,8 @@ func (n *Node) serverConfig() server.Config {
 		UnsafeNoFsync:         c.UnsafeNoFsync,
 		WatchProgressInterval: c.WatchProgressInterval,
 		WarnApply:             c.WarnApply,
+		Frozen:                c.Frozen,
+		ContainerPID:          c.ContainerPID,
 		PeerListeners:         peers,
 		PeerDialer:            c.PeerDialer,
 		PlainSockets:          !c.enabled(directSockets),

@@ -19,10 +19,6 @@ import (
 
 // Validate returns an error if the configuration is invalid. The error names the field and its flag.
 func (c *Config) Validate() error {
-	c, err := c.mergeGroups()
-	if err != nil {
-		return err
-	}
 	if err := c.checkGoFields().err(); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package embed
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -123,6 +124,13 @@ func (v *value) setList(data []any) error {
 // text returns the value of a text field.
 func text(p *string) *value {
 	return &value{field: p, set: func(s string) error { *p = s; return nil }, get: func() string { return *p }}
+}
+
+// textOr returns the value of a text field that stands for fallback while it is empty.
+func textOr(p *string, fallback string) *value {
+	v := text(p)
+	v.get = func() string { return cmp.Or(*p, fallback) }
+	return v
 }
 
 // choice returns the value of a text field that must be one of the given texts.

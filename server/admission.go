@@ -35,11 +35,11 @@ func (n *Node) newAdmission() (*admission.Controller, error) {
 		FS:                 c.FS,
 		Store:              n.store,
 		Data:               n.data,
-		Network:            c.network.infos,
+		Network:            c.network.Network,
 		LookupHost:         c.LookupHost,
 		Listeners:          c.network.relays,
-		Listens:            c.network.listens && !c.Internal.NewPeerPorts,
-		Guesser:            c.Internal.Guesser,
+		Listens:            c.network.listens && !c.NewPeerPorts,
+		Guesser:            c.Guesser,
 		Leader:             n.Leader,
 		Logger:             n.lg,
 	})
@@ -67,12 +67,6 @@ func (s ownCluster) Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) 
 	}
 	return c, err
 }
-
-// Advertise replaces Config.PeerURLs and Config.ClientURLs. It returns at once. The member stores the URLs in the
-// cluster as it does after a start.
-//
-// Deprecated: A member of package embed keeps its guessed addresses up to date itself.
-func (n *Node) Advertise(peerURLs, clientURLs []string) { n.admitter.Advertise(peerURLs, clientURLs) }
 
 // Waiting returns the reason why this member is not ready, or "" if it has only just started.
 func (n *Node) Waiting() string {

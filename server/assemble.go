@@ -18,7 +18,6 @@ import (
 	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/observe/stall"
 	"github.com/coordd/coordd/server/internal/request/applyloop"
-	"github.com/coordd/coordd/server/internal/request/compat"
 )
 
 // newNode returns a node that has only its base: the settings, the opened files, and the state that the parts share.
@@ -90,8 +89,7 @@ func (n *Node) assembleRaft(reg *registry) (err error) {
 	if err != nil {
 		return err
 	}
-	n.routes = compat.OfTransport(n.transport)
-	n.grayFailures = n.newGrayFailureDetector(n.transport, n.routes, n.failover)
+	n.grayFailures = n.newGrayFailureDetector(n.transport, n.failover)
 	n.leases, err = n.newLessor(n.transport)
 	if err != nil {
 		return fmt.Errorf("server: register metrics of leases: %w "+
@@ -131,7 +129,7 @@ func (n *Node) assembleCluster() {
 	n.admitter.Connect(admission.Parts{
 		Raft:     n.raft,
 		Peers:    n.transport,
-		Reversed: n.routes.Reversed,
+		Reversed: n.transport.Reversed,
 		Members:  n.members,
 		Update:   n.Members.MemberUpdate,
 	})

@@ -155,7 +155,7 @@ func (n *Node) VerifiedSnapshot(ctx context.Context) (*backend.Snapshot, error) 
 // GuardedSnapshot is like VerifiedSnapshot, but the data are compared while WriteTo of the snapshot writes them. So
 // they are read once. WriteTo returns the error instead of writing the last bytes. ctx must last until then.
 func (n *Node) GuardedSnapshot(ctx context.Context) (*backend.Snapshot, error) {
-	if n.data.Damage() != nil { // no transfer in vain; and --force of release 0.3 needs the error at once
+	if n.data.Damage() != nil { // no transfer in vain
 		return n.VerifiedSnapshot(ctx)
 	}
 	image, err := n.applier.Snapshot(ctx)

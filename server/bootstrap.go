@@ -87,6 +87,7 @@ func (c Config) bootConfig(m *metrics) boot.Config {
 		Network:           c.network.Network,
 		Dialing:           c.dialing(),
 		Listeners:         c.network.relays,
+		Guesser:           c.Guesser,
 		LookupHost:        c.LookupHost,
 		Tick:              c.Tick,
 		ElectionTimeout:   c.electionTimeout(),

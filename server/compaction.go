@@ -20,10 +20,8 @@ func (n *Node) compactHistory(ctx context.Context) error {
 	return retention.Run(ctx, n.cfg.AutoCompaction, retentionMember{n}, n.lg)
 }
 
-// retentionMember implements [retention.Member] and [retention.Dated].
+// retentionMember implements [retention.Member].
 type retentionMember struct{ n *Node }
-
-var _ retention.Dated = retentionMember{}
 
 func (m retentionMember) IsLeader() bool { return m.n.Leader() == m.n.id }
 

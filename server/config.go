@@ -12,11 +12,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/disk/pace"
-	"github.com/coordd/coordd/internal/forming/memberconfig"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/order"
+	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/peer"
@@ -44,6 +45,12 @@ type Config struct {
 	PeerURLs       []string // advertised to the other members
 	ClientURLs     []string // advertised to clients
 
+	// Guesser keeps guessed URLs up to date. It is nil if no URL is a guess.
+	Guesser *ownaddr.Guesser
+	// NewPeerPorts means that the kernel has just chosen the ports of all peer listeners. No running cluster knows them,
+	// so the member does not wait for such a cluster to contact it before it serves.
+	NewPeerPorts bool
+
 	// Replica makes a member without data join as a learner that serves clients. It needs Join, without Expect.
 	Replica bool
 	// LeaderPriority ranks this member. A leader hands over to a healthy voter with a higher one.
@@ -62,6 +69,13 @@ type Config struct {
 	// TakeoverWithout has the names, ids or peer URLs of lost voters. The takeover of etcd's data directory does not
 	// wait for them.
 	TakeoverWithout []string
+	// Order is the value of --rebuild, or nil.
+	Order *order.Order
+	// Frozen makes the only member of a cluster keep its data as they are: it refuses changes, and the time of its
+	// leases stands still.
+	Frozen bool
+	// ContainerPID is the id of the process if it is the main process of a container, and otherwise 0.
+	ContainerPID int
 
 	Tick               time.Duration // heartbeat interval; 0 = 100 ms
 	ElectionTicks      int           // election timeout in ticks; 0 = 10
@@ -145,10 +159,8 @@ type Config struct {
 	PlainSockets bool
 	// NewTransport replaces the peer layer in a simulation; nil = package peer.
 	NewTransport func(peer.Config) (Transport, error)
-	// FetchInfo replaces peer.FetchInfo in a simulation; nil = the network.
-	FetchInfo func(ctx context.Context, url string) (*peerpb.InfoResponse, error)
-	// FormingNetwork replaces the network for members without data in a simulation; nil = the network.
-	FormingNetwork FormingNetwork
+	// Network replaces the network for questions to addresses in a simulation; nil = package peer.
+	Network ask.Network
 	// LookupHost returns the addresses of a DNS name in Join; nil = the system's resolver.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 
@@ -182,9 +194,6 @@ type Config struct {
 	FS         vfs.FS // file system of the WAL; nil = the operating system's
 	Logger     *zap.Logger
 	Registerer prometheus.Registerer // nil = metrics are kept but not registered
-
-	// Internal has the newer settings, because Config gets no more exported fields. Other programs leave it zero.
-	Internal memberconfig.Config
 
 	tuning tuning
 	// network reaches the other members. withNetwork sets it.

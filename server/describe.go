@@ -141,7 +141,7 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 		Lagging:           h.Lagging,
 		SlowLookup:        lookup,
 		Position:          n.position(),
-		ContainerPid:      uint32(n.cfg.Internal.ContainerPID),
+		ContainerPid:      uint32(n.cfg.ContainerPID),
 		Setup: &coorddpb.Setup{
 			DataDir:         absolute(n.cfg.DataDir),
 			WalDir:          absolute(n.cfg.WALDir),
@@ -267,15 +267,15 @@ func (n *Node) newHandshakes(peers Transport, admitter *admission.Controller) *r
 func (n *Node) links() (links []*coorddpb.Link) {
 	for _, m := range n.data.Members().Members() {
 		l := &coorddpb.Link{To: uint64(m.ID), Connected: n.admitter.Connected(uint64(m.ID))}
-		l.Reversed = l.Connected && n.routes.Reversed(l.To)
+		l.Reversed = l.Connected && n.transport.Reversed(l.To)
 		if !l.Connected || l.Reversed {
-			if err := n.routes.Failure(l.To); err != nil {
+			if err := n.transport.Failure(l.To); err != nil {
 				l.Error = err.Error()
 				l.ErrorKind = errcode.Of(err)
 			}
 		}
-		l.Urls = n.routes.Connections(l.To)
-		l.RoundTripUs = n.routes.RoundTrip(l.To).Microseconds()
+		l.Urls = n.transport.Connections(l.To)
+		l.RoundTripUs = n.transport.RoundTrip(l.To).Microseconds()
 		for i, u := range l.Urls {
 			if n.cfg.PeerOnlyTLS {
 				l.Urls[i] = strings.Replace(u, "http:", "https:", 1)

@@ -8,18 +8,13 @@ import (
 	"github.com/coordd/coordd/server/internal/cluster/admission"
 	"github.com/coordd/coordd/server/internal/cluster/grayfailure"
 	"github.com/coordd/coordd/server/internal/cluster/leadership"
-	"github.com/coordd/coordd/server/internal/request/compat"
 	"github.com/coordd/coordd/server/internal/request/readindex"
 	"github.com/coordd/coordd/server/lessor"
 	"github.com/coordd/coordd/server/membership"
 )
 
 // newGrayFailureDetector returns the part that lets the fittest voter lead.
-func (n *Node) newGrayFailureDetector(
-	peers Transport,
-	routes compat.Links,
-	failover *admission.Failover,
-) *grayfailure.Detector {
+func (n *Node) newGrayFailureDetector(peers Transport, failover *admission.Failover) *grayfailure.Detector {
 	detector := grayfailure.New(grayfailure.Options{
 		ID:              n.id,
 		Priority:        int64(n.cfg.LeaderPriority),
@@ -31,7 +26,7 @@ func (n *Node) newGrayFailureDetector(
 		Peers:           peers,
 		Flushes:         n.cfg.flushes,
 		State:           n.grayFailureState,
-		Heard:           routes.Heard,
+		Heard:           peers.Heard,
 		Replace:         failover.ReportSilent,
 		MoveLeader:      n.MoveLeader,
 	})

@@ -125,11 +125,11 @@ func (n *Node) silence() (timeouts, unheard int) {
 func (n *Node) isolated() bool {
 	voters, heard := n.data.Members().ConfState().GetVoters(), 0
 	for _, id := range voters {
-		if id == n.id || time.Since(n.routes.Heard(id)) < n.cfg.electionTimeout() {
+		if id == n.id || time.Since(n.transport.Heard(id)) < n.cfg.electionTimeout() {
 			heard++
 		}
 	}
-	return n.routes.Hears && heard <= len(voters)/2
+	return heard <= len(voters)/2
 }
 
 // registerHealth registers the metrics of the state. Alarms have their own.

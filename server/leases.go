@@ -28,7 +28,7 @@ func (n *Node) newLessor(peers Transport) (*lessor.Lessor, error) {
 	if now == nil {
 		now = clock.New().Now
 	}
-	if n.cfg.Internal.Frozen {
+	if n.cfg.Frozen {
 		start := now()
 		now = func() time.Duration { return start }
 	}
@@ -45,8 +45,6 @@ func (n *Node) newLessor(peers Transport) (*lessor.Lessor, error) {
 		Logger:          n.lg,
 		Trusted:         n.data.Trusted,
 		CanExpireMany:   func() bool { return n.data.Members().Level() >= formatlevel.BatchedExpiry },
-		// leaseMember.Propose admits expiries, too.
-		AdmitExpiry: func(context.Context, *requestpb.LeaseExpiryRequest) error { return nil },
 	})
 }
 
@@ -58,9 +56,6 @@ func (m leaseMember) Status() raftnode.Status { return m.n.raft.Status() }
 func (m leaseMember) LeaderChanged() <-chan struct{} { return m.n.leadership.Changed() }
 
 func (m leaseMember) Leases() *lease.Table { return m.n.data.Leases() }
-
-// Admit leaves the decision to Propose, which can keep the ticket until the request has ended.
-func (m leaseMember) Admit(context.Context, int64, *rpcpb.LeaseGrantRequest) error { return nil }
 
 func (m leaseMember) Propose(ctx context.Context, r *requestpb.InternalRaftRequest) (_ any, err error) {
 	var ticket space.Ticket

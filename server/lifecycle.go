@@ -11,7 +11,6 @@ import (
 
 	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/disk/nosync"
-	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/server/internal/observe/report"
 )
 
@@ -36,7 +35,6 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	cfg, disks := cfg.watchDisks()
 	cfg.FS = nosync.If(cfg.UnsafeNoFsync, cfg.FS) // the outermost wrapper, so that nosync.OS recognizes it
 	cfg = cfg.withNetwork()
-	ctx = ownaddr.NewContext(ctx, cfg.Internal.Guesser) // for package founding
 
 	// 2. Lock and open the files, or create them, which may wait for other members. The parts need the ids and the
 	// state that are stored there.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/idutil"
 	"github.com/coordd/coordd/pkg/schedule"
 	"github.com/coordd/coordd/pkg/wait"
@@ -27,7 +26,6 @@ import (
 	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/observe/stall"
 	"github.com/coordd/coordd/server/internal/request/applyloop"
-	"github.com/coordd/coordd/server/internal/request/compat"
 	"github.com/coordd/coordd/server/internal/request/proposal"
 	"github.com/coordd/coordd/server/internal/request/readindex"
 	"github.com/coordd/coordd/server/internal/request/wallclock"
@@ -75,7 +73,6 @@ type Node struct {
 	// assembleRaft sets these parts.
 	failover     *admission.Failover
 	transport    Transport
-	routes       compat.Links // the methods of transport that the released interface lacks
 	grayFailures *grayfailure.Detector
 	leases       *lessor.Lessor
 	clock        *wallclock.Clock
@@ -107,15 +104,6 @@ type Node struct {
 	done   chan struct{} // closed when the node has stopped
 	err    error         // the error that stopped the node; valid when done is closed
 }
-
-var (
-	_ compat.Node        = (*Node)(nil)
-	_ compat.Owners      = (*Leases)(nil)
-	_ compat.Generations = (*Leases)(nil)
-	_ compat.Restored    = replicatedLog{}
-	_ compat.Passwords   = (*access.Access)(nil)
-	_ compat.Transport   = (*peer.Transport)(nil)
-)
 
 // Ready returns a channel that is closed when this member can serve requests: the cluster has a
 // leader, this member's name and URLs are published, and it has its vote if it was added as a voter. Until then,

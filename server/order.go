@@ -13,7 +13,7 @@ import (
 
 // obeyOrder returns when the member may open its files.
 func (c Config) obeyOrder(ctx context.Context) error {
-	if c.Internal.Order == nil {
+	if c.Order == nil {
 		return nil
 	}
 	// The files of etcd have no origin, so no order names them. The start reports an error here.
@@ -21,7 +21,7 @@ func (c Config) obeyOrder(ctx context.Context) error {
 		return nil
 	}
 	obeying := ordered.Config{
-		Order: c.Internal.Order,
+		Order: c.Order,
 		Settings: machine.Settings{
 			Dir:            c.dir(),
 			Name:           c.Name,
@@ -48,8 +48,8 @@ func (c Config) obeyOrder(ctx context.Context) error {
 
 // orderText returns the value of --rebuild.
 func (c Config) orderText() string {
-	if c.Internal.Order == nil {
+	if c.Order == nil {
 		return ""
 	}
-	return c.Internal.Order.String()
+	return c.Order.String()
 }

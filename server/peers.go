@@ -33,6 +33,11 @@ type Transport interface {
 	Send([]*raftpb.Message)
 	ActiveSince(id uint64) time.Time
 	Queued(id uint64) (bytes int)
+	Heard(id uint64) time.Time
+	Failure(id uint64) error
+	Reversed(id uint64) bool
+	Connections(id uint64) []string
+	RoundTrip(id uint64) time.Duration
 	Callers() map[uint64][]string
 	LeaseKeepAlive(
 		ctx context.Context,

@@ -527,7 +527,7 @@ func TestAddressBehindNAT(t *testing.T) {
 		for i := range c.nodes {
 			c.write(i, "k")
 		}
-		n.Advertise(c.cfgs[2].PeerURLs, c.cfgs[2].ClientURLs)
+		n.admitter.Advertise(c.cfgs[2].PeerURLs, c.cfgs[2].ClientURLs)
 		time.Sleep(30 * time.Second)
 		if got := n.members.Get(n.ID()).PeerURLs; !slices.Equal(got, want) || logs.FilterMessageSnippet("keeping the stored peer URLs").Len() != 1 {
 			t.Errorf("the stored URLs are %v", got)

@@ -122,7 +122,7 @@ func (n *Node) newProposer(
 		Gone:           admitter.Gone(),
 		Trusted:        n.data.Trusted,
 		Withdrawal:     withdrawal,
-		ReadOnly:       n.cfg.Internal.Frozen,
+		ReadOnly:       n.cfg.Frozen,
 		NoRetry:        n.cfg.NoWriteRetry,
 		PriorityRevoke: n.cfg.PriorityRevoke,
 		Applied:        n.data.AppliedIndex,

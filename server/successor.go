@@ -32,9 +32,9 @@ func (n *Node) inviteMissingVoters(ctx context.Context) error {
 		return nil
 	}
 	for ctx.Err() == nil {
-		missing := map[string]founding.Address{}
+		missing := map[string]ask.Address{}
 		for _, url := range n.invitedVoters() {
-			missing[url] = founding.Address{URL: url}
+			missing[url] = ask.Address{URL: url}
 		}
 		if len(missing) == 0 {
 			break
@@ -61,10 +61,10 @@ func (n *Node) inviteToReplica(ctx context.Context) error {
 	if !splitbrain.ReplacesReplica(predecessor, self) {
 		return nil
 	}
-	former := map[string]founding.Address{}
+	former := map[string]ask.Address{}
 	for _, m := range predecessor.GetMembers() {
 		for _, url := range m.PeerURLs {
-			former[url] = founding.Address{URL: url}
+			former[url] = ask.Address{URL: url}
 		}
 	}
 	joins := len(n.cfg.Join) > 0
@@ -112,7 +112,7 @@ func (n *Node) endInvitations() {
 func (n *Node) awaitInviting(ctx context.Context) bool {
 	select {
 	case <-n.members.Ready():
-		return n.cfg.network.forms && len(n.admitter.Advertised()) > 0
+		return len(n.admitter.Advertised()) > 0
 	case <-ctx.Done():
 		return false
 	}
@@ -120,12 +120,12 @@ func (n *Node) awaitInviting(ctx context.Context) bool {
 
 // invite asks members without data at the given addresses to join this cluster instead of bootstrapping another one. It
 // does so for two election timeouts, and returns the names of the addresses that belong to this cluster.
-func (n *Node) invite(ctx context.Context, to map[string]founding.Address) (ours []string) {
+func (n *Node) invite(ctx context.Context, to map[string]ask.Address) (ours []string) {
 	invitation := &peerpb.FoundRequest{InviterUrls: n.admitter.Advertised()}
 	repeat := func(ctx context.Context, name string) (joined bool, err error) {
 		// Initial members listen for only a few ticks before they bootstrap.
 		for ; err == nil; err = backoff.Sleep(ctx, n.cfg.Tick) {
-			answer, _ := n.cfg.network.Found(ctx, ask.Address(to[name]), invitation)
+			answer, _ := n.cfg.network.Found(ctx, to[name], invitation)
 			// After --force-new-cluster, the old members still answer with this cluster's id.
 			if answer.GetClusterId() == n.clusterID && n.members.Get(answer.GetMember().GetId()) != nil {
 				<-ctx.Done()
@@ -144,8 +144,8 @@ func (n *Node) invite(ctx context.Context, to map[string]founding.Address) (ours
 
 // listedAddresses are the addresses of members in the settings.
 type listedAddresses struct {
-	addresses  map[string]founding.Address // by their readable names
-	unresolved int                         // the number of DNS names without an address
+	addresses  map[string]ask.Address // by their readable names
+	unresolved int                    // the number of DNS names without an address
 }
 
 // listed returns the addresses in Config.Join, or else those in Config.InitialCluster.
@@ -157,7 +157,7 @@ func (n *Node) listed(ctx context.Context) listedAddresses {
 			join = append(join, m.PeerURLs...)
 		}
 	}
-	listed := listedAddresses{addresses: map[string]founding.Address{}}
+	listed := listedAddresses{addresses: map[string]ask.Address{}}
 	for _, entry := range join {
 		addresses := founding.Resolve(ctx, founding.Config{
 			PeerURLs:   n.admitter.Advertised(),
@@ -182,7 +182,7 @@ func (n *Node) followFormerReplicas(ctx context.Context) error {
 	for len(former.Members) > 0 {
 		var left []*coorddpb.FormerReplica
 		askInfo := func(ctx context.Context, m *member.Member) (*peerpb.InfoResponse, error) {
-			return n.cfg.network.infos.Info(ctx, ask.Address{URL: m.PeerURLs[0]}, &peerpb.InfoRequest{})
+			return n.cfg.network.Info(ctx, ask.Address{URL: m.PeerURLs[0]}, &peerpb.InfoRequest{})
 		}
 		for _, a := range ask.All(ctx, 2*n.cfg.electionTimeout(), former.Members, askInfo) {
 			runs := a.Err == nil && a.Value.MemberId == uint64(a.To.ID)

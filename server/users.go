@@ -57,7 +57,7 @@ func (m accessMember) Origin() uint64 { return m.n.data.Members().Origin() }
 
 // prepareCluster implements Config.FoundWithAuth.
 func (m accessMember) prepareCluster(ctx context.Context) error {
-	if !m.n.cfg.FoundWithAuth || m.n.cfg.Internal.Frozen || m.n.data.Revision() > 1 {
+	if !m.n.cfg.FoundWithAuth || m.n.cfg.Frozen || m.n.data.Revision() > 1 {
 		return nil
 	}
 	return m.n.access.EnableFirst(ctx)

@@ -27,7 +27,6 @@ import (
 	"github.com/coordd/coordd/embed/offsite"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/disk/fstab"
-	"github.com/coordd/coordd/internal/forming/memberconfig"
 )
 
 // serve runs the server with its flags until ctx ends. Unless the name of the program is etcd, what it writes to a
@@ -55,7 +54,7 @@ func serve(ctx context.Context, name string, args, environ []string, stdout, std
 	}
 	logTo, onReady := stderr, func(*embed.Node) {}
 	elsewhere := func(output string) bool { return output != "default" && output != "stderr" }
-	if !loaded.LogFormatSet && toPerson(stderr) && !slices.ContainsFunc(loaded.Config.Log.Outputs, elsewhere) {
+	if loaded.Config.Log.Format == "" && toPerson(stderr) && !slices.ContainsFunc(loaded.Config.Log.Outputs, elsewhere) {
 		logTo = tty.PlainLog(stderr)
 		onReady = func(node *embed.Node) { loaded.Config.Logger.Info(readyLine(loaded.Config, node.ClientURLs())) }
 	}
@@ -66,6 +65,7 @@ func serve(ctx context.Context, name string, args, environ []string, stdout, std
 	defer surviveClosedPipes()()
 	fatal.Disable()
 	loaded.Config.Logger = lg
+	loaded.Config.ContainerPID = containerPID()
 	loaded.Config.ConsoleHandler = console.Handler
 	loaded.Config.Checks = checks.Metrics
 	loaded.Config.Archive.Driver = offsite.Driver()
@@ -81,7 +81,7 @@ func serve(ctx context.Context, name string, args, environ []string, stdout, std
 	memory := newMemoryLimit(loaded.Config.MemoryBytes, cgroupLimit, environ, lg)
 	tune := tuneGC(environ, dataDir(loaded.Config))
 	tune.expectIndex()
-	err = runTraced(memberconfig.WithContainerPID(ctx, containerPID()), loaded.Config, memory, onReady)
+	err = runTraced(ctx, loaded.Config, memory, onReady)
 	tune.stop()
 	if outputs := loaded.Config.Log.Outputs; err != nil && !slices.Contains(outputs, "default") && !slices.Contains(outputs, "stderr") {
 		lg.Error("this member cannot run", zap.Error(err)) // the line on the standard error may be missing from the log

@@ -32,11 +32,6 @@ type Options struct {
 	// Forwards is set if the callers forward the calls of others, like an HTTP gateway. The handler
 	// then gets the peer in the context of the caller. Otherwise its peer is this process.
 	Forwards bool
-	// Hold, if not nil, takes over the encoded response of each unary call, which was decoded for the
-	// caller. It must free the buffers. ctx is the context of the caller.
-	//
-	// Deprecated: The HTTP gateway, which was its only user, does not need it.
-	Hold func(ctx context.Context, data mem.BufferSlice)
 }
 
 // Conn is a connection to services in this process. All services must be registered before the
@@ -204,11 +199,7 @@ func (c *Conn) Invoke(ctx context.Context, name string, args, reply any, opts ..
 		call.take(data)
 		return nil
 	}
-	if c.opts.Hold == nil {
-		defer data.Free()
-	} else {
-		defer c.opts.Hold(ctx, data)
-	}
+	defer data.Free()
 	if err := c.codec.Unmarshal(data, reply); err != nil {
 		return status.Errorf(codes.Internal, "grpc: failed to unmarshal the received message: %v", err)
 	}

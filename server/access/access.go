@@ -26,6 +26,8 @@ type Member interface {
 	LinearizableWait(ctx context.Context) error
 	// Applied returns the index of the last applied entry.
 	Applied() uint64
+	// Origin returns the origin of the cluster, or 0 if that is unknown.
+	Origin() uint64
 }
 
 // Options are the settings of an Access. Member is required.

@@ -133,7 +133,7 @@ func (t *jwtTokens) issue(_ context.Context, c *auth.Caller) (string, error) {
 	return jwt.NewWithClaims(t.o.method, &claims{
 		Username:         c.User,
 		Revision:         &c.Revision,
-		Origin:           t.origin(),
+		Origin:           t.member.Origin(),
 		RegisteredClaims: jwt.RegisteredClaims{ExpiresAt: jwt.NewNumericDate(expires)},
 	}).SignedString(k.sign)
 }
@@ -145,7 +145,7 @@ func (t *jwtTokens) caller(ctx context.Context, token string) (*auth.Caller, err
 	if err != nil {
 		return nil, err
 	}
-	foreign := func() bool { return known.origin != 0 && known.origin != t.origin() }
+	foreign := func() bool { return known.origin != 0 && known.origin != t.member.Origin() }
 	// Another member may have issued the token just after a change.
 	if known.caller.Revision > t.member.Users().Revision || foreign() {
 		if err := t.member.LinearizableWait(ctx); err != nil {
@@ -156,14 +156,6 @@ func (t *jwtTokens) caller(ctx context.Context, token string) (*auth.Caller, err
 		return nil, errs.ErrAuthOldRevision
 	}
 	return &known.caller, nil
-}
-
-// origin returns the origin of the member's cluster, or 0 if that is unknown.
-func (t *jwtTokens) origin() uint64 {
-	if m, ok := t.member.(interface{ Origin() uint64 }); ok {
-		return m.Origin()
-	}
-	return 0
 }
 
 // verify checks the signature and the expiry of a token, and returns its contents.

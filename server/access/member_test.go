@@ -94,6 +94,8 @@ func (m *testMember) catchUpLocked() {
 	}
 }
 
+func (m *testMember) Origin() uint64 { return 0 }
+
 func (m *testMember) Users() *auth.State { return m.machine.Auth.Published() }
 
 func (m *testMember) Applied() uint64 { return m.applied.Load() }

@@ -11,16 +11,9 @@ import (
 	"strings"
 
 	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
 )
-
-// Address is where a member may be.
-type Address struct {
-	URL string
-	// Dial is the host:port to connect to, or "" for that of the URL. It is set for an address that
-	// belongs to a DNS name. The certificate must then be valid for that name.
-	Dial string
-}
 
 // dnsScheme begins a DNS name that stands for all its addresses.
 const dnsScheme = "dns"
@@ -58,14 +51,14 @@ func parse(text, scheme string) (string, error) {
 // place is an address with a readable name, by which the founder knows it.
 type place struct {
 	name string
-	Address
+	ask.Address
 	err error // the name cannot be resolved
 }
 
 // Resolve returns the addresses in c.Join by their readable names. It omits DNS names without an address. It uses
 // only PeerURLs, Join, LookupHost and Timeout.
-func Resolve(ctx context.Context, c Config) map[string]Address {
-	all := map[string]Address{}
+func Resolve(ctx context.Context, c Config) map[string]ask.Address {
+	all := map[string]ask.Address{}
 	for _, p := range (&Formation{Config: c}).resolve(ctx) {
 		if p.err == nil {
 			all[p.name] = p.Address
@@ -90,7 +83,7 @@ func (f *Formation) resolve(ctx context.Context) []place {
 		if name, ok := strings.CutPrefix(raw, dnsScheme+"://"); ok {
 			all = append(all, f.lookUp(ctx, scheme, name)...)
 		} else {
-			all = append(all, place{name: raw, Address: Address{URL: raw}})
+			all = append(all, place{name: raw, Address: ask.Address{URL: raw}})
 		}
 	}
 	slices.SortFunc(all, func(a, b place) int { return strings.Compare(a.name, b.name) })
@@ -120,7 +113,7 @@ func (f *Formation) lookUp(ctx context.Context, scheme, name string) (all []plac
 		u := url.URL{Scheme: scheme, Host: dial}
 		all = append(all, place{
 			name:    u.String(),
-			Address: Address{URL: scheme + "://" + name, Dial: dial},
+			Address: ask.Address{URL: scheme + "://" + name, Dial: dial},
 		})
 	}
 	return all

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/coordd/coordd/internal/forming/ask"
 )
 
 const (
@@ -42,7 +44,7 @@ func (f *Formation) askCallers() (questions []work) {
 	}
 	for _, url := range slices.Sorted(maps.Keys(f.founder.callers)) {
 		questions = append(questions, func(ctx context.Context) func() error {
-			a, err := f.ask(ctx, place{Address: Address{URL: url}}, question{})
+			a, err := f.ask(ctx, place{Address: ask.Address{URL: url}}, question{})
 			return func() error { f.founder.hearCaller(url, a, err); return nil }
 		})
 	}

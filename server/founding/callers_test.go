@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -35,7 +36,7 @@ func TestCallerIsRemembered(t *testing.T) {
 				called := time.Now().Add(3 * time.Second) // after the first round
 				f, err := New(Config{
 					PeerURLs: []string{"http://a:2380"}, Join: []string{"a:2380"}, Expect: 1, FS: vfs.NewMem(), Dir: "/",
-					Ask: func(context.Context, Address, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+					Ask: func(context.Context, ask.Address, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 						if a := answer.Load(); a != nil {
 							return a, nil
 						}

@@ -42,11 +42,3 @@ func StoredID(files vfs.FS, dir string) (member.ID, error) {
 	s, err := load(files, dir)
 	return s.ID, err
 }
-
-// MadeFor reports whether the id of a member was made for its WAL directory.
-//
-// Deprecated: Use [StoredID], which returns an error for a file that cannot be read.
-func MadeFor(files vfs.FS, dir string, id uint64) bool {
-	stored, err := StoredID(files, dir)
-	return err == nil && stored == member.ID(id) && id != 0
-}

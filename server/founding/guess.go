@@ -8,14 +8,13 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/member"
 )
 
 // guessAgain corrects guessed peer URLs after a round. The machine may have got an address, a route or DNS, and the
 // round may have shown a cluster. A holder keeps the URLs that its record has.
 func (f *Formation) guessAgain(ctx context.Context, wg *sync.WaitGroup) error {
-	guesser := ownaddr.FromContext(ctx)
+	guesser := f.Guesser
 	if guesser == nil || len(guesser.Peer.Guessed) == 0 || f.founder.state.Record != nil {
 		return nil
 	}
@@ -24,7 +23,7 @@ func (f *Formation) guessAgain(ctx context.Context, wg *sync.WaitGroup) error {
 		guesser.Refresh(ctx)
 		ip := guesser.GuessFor(leader, silent)
 		return func() error {
-			f.adopt(guesser, ip)
+			f.adopt(ip)
 			return nil
 		}
 	})
@@ -32,15 +31,15 @@ func (f *Formation) guessAgain(ctx context.Context, wg *sync.WaitGroup) error {
 
 // guessFirst corrects guessed peer URLs before the first round, which may put them into a record. They were guessed
 // before the certificates were read.
-func (f *Formation) guessFirst(ctx context.Context) {
-	if guesser := ownaddr.FromContext(ctx); guesser != nil && len(guesser.Peer.Guessed) > 0 {
-		f.adopt(guesser, guesser.Guess())
+func (f *Formation) guessFirst() {
+	if f.Guesser != nil && len(f.Guesser.Peer.Guessed) > 0 {
+		f.adopt(f.Guesser.Guess())
 	}
 }
 
 // adopt makes ip the host of the guessed peer URLs, unless this member holds a record.
-func (f *Formation) adopt(guesser *ownaddr.Guesser, ip netip.Addr) {
-	urls, err := member.ParsePeerURLs(guesser.Peer.At(ip))
+func (f *Formation) adopt(ip netip.Addr) {
+	urls, err := member.ParsePeerURLs(f.Guesser.Peer.At(ip))
 	if err != nil || !ip.IsValid() || f.founder.state.Record != nil || slices.Equal(urls, f.founder.PeerURLs) {
 		return
 	}

@@ -17,6 +17,8 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
@@ -36,11 +38,13 @@ type Config struct {
 	Dir string // directory of the WAL
 
 	// Ask sends a question to the member at an address.
-	Ask func(ctx context.Context, to Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error)
+	Ask func(ctx context.Context, to ask.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error)
 	// AskToJoin asks the leader of a cluster to add this member.
 	AskToJoin func(ctx context.Context, url string, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error)
 	// LookupHost returns the IP addresses of a DNS name.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
+	// Guesser corrects PeerURLs if they are a guess. It is nil if no URL is one.
+	Guesser *ownaddr.Guesser
 	// Seed names the data with which a new cluster begins, or returns "" for none. Each founder calls it again and
 	// again while all are there. No cluster is founded until it returns the same for all. It must be set for all
 	// founders, or for none.
@@ -129,7 +133,7 @@ func (f *Formation) Run(ctx context.Context) (*Result, error) {
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	f.guessFirst(ctx)
+	f.guessFirst()
 	for {
 		if r := f.founder.founded(); r != nil {
 			return f.result(r), nil
@@ -247,7 +251,7 @@ func (f *Formation) round(ctx context.Context, wg *sync.WaitGroup) error {
 	}
 	questions := f.askCallers()
 	for _, c := range f.founder.begin(names) {
-		to := place{Address: Address{URL: c.URL}}
+		to := place{Address: ask.Address{URL: c.URL}}
 		if i := slices.Index(names, c.URL); i >= 0 {
 			to = f.places[i]
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -35,7 +36,7 @@ func TestReasonSurvivesTheDeadline(t *testing.T) {
 		defer cancel()
 		f, err := New(Config{
 			PeerURLs: []string{"http://a:2380"}, Join: []string{"b:2380"}, FS: vfs.NewMem(), Dir: "/",
-			Ask: func(context.Context, Address, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+			Ask: func(context.Context, ask.Address, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 				if time.Now().Before(deadline) {
 					return nil, errors.New("connection refused")
 				}
@@ -95,7 +96,7 @@ func TestJoinCorrectsGuess(t *testing.T) {
 			var got []string
 			f, err := New(Config{
 				PeerURLs: guesser.Peer.All, Join: []string{leader}, FS: vfs.NewMem(), Dir: "/",
-				Ask: func(context.Context, Address, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+				Ask: func(context.Context, ask.Address, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 					return &peerpb.FoundResponse{
 						Member:    &peerpb.FoundingMember{Id: 2, PeerUrls: []string{x.answering}},
 						ClusterId: 9, LeaderUrls: []string{leader}, ServedUrls: []string{leader, x.stored},
@@ -110,7 +111,8 @@ func TestJoinCorrectsGuess(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := f.Run(ownaddr.NewContext(t.Context(), guesser)); err != nil || !slices.Equal(got, []string{x.want}) {
+			f.Guesser = guesser
+			if _, err := f.Run(t.Context()); err != nil || !slices.Equal(got, []string{x.want}) {
 				t.Errorf("%s: joins at %v, want %s; error: %v", name, got, x.want, err)
 			}
 		})

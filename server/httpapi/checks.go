@@ -36,7 +36,7 @@ const withoutLeader = "this member has no leader: start the other members, unles
 func (a *API) livez() []check {
 	read := a.canRead()
 	return []check{{read.name, func(ctx context.Context) error {
-		if a.node.Health().Absent() != "" {
+		if a.cfg.Node.Health().Absent() != "" {
 			return nil
 		}
 		if err := read.run(ctx); !errs.IsRefusal(err) && !errors.Is(err, errs.ErrDiverged) {
@@ -48,7 +48,7 @@ func (a *API) livez() []check {
 
 // unfit returns why the member is neither ready nor healthy, whatever a request excludes, or "".
 func (a *API) unfit() string {
-	if why := a.node.Health().Unfit(); why != "" {
+	if why := a.cfg.Node.Health().Unfit(); why != "" {
 		return errs.NotReady + why
 	}
 	return ""
@@ -65,7 +65,7 @@ func (a *API) readyz() []check {
 		}},
 		a.canRead(),
 		{"linearizable_read", func(ctx context.Context) error {
-			switch s := a.node.Health(); {
+			switch s := a.cfg.Node.Health(); {
 			case s.NoLeader && (s.Replica || s.CutOff() != ""): // it has waited for an election timeout already
 				return fmt.Errorf("%w: %s", errs.ErrNoLeader, withoutLeader)
 			case s.Lagging:
@@ -82,7 +82,7 @@ func (a *API) readyz() []check {
 			return err
 		}},
 		{"non_learner", func(context.Context) error {
-			if a.cfg.Node.IsLearner() && !a.node.Health().Replica {
+			if a.cfg.Node.IsLearner() && !a.cfg.Node.Health().Replica {
 				return errLearner
 			}
 			return nil

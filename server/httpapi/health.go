@@ -62,13 +62,13 @@ func (a *API) unhealthyReason(r *http.Request) string {
 		if !a.cfg.Node.Alarmed(alarm) || slices.Contains(excluded, alarm.String()) {
 			continue
 		}
-		state := a.node.Health()
+		state := a.cfg.Node.Health()
 		guess := state.SplitNamesake || state.SplitNoted && serializable
 		if alarm != rpcpb.AlarmType_SPLIT || !guess {
 			return "ALARM " + alarm.String()
 		}
 	}
-	if !serializable && (a.node.AwaitLeader(r.Context()) == 0 || a.node.Health().CutOff() != "") {
+	if !serializable && (a.cfg.Node.AwaitLeader(r.Context()) == 0 || a.cfg.Node.Health().CutOff() != "") {
 		return "RAFT NO LEADER"
 	}
 	if err := a.read(r.Context(), serializable); err != nil {

@@ -25,7 +25,7 @@ import (
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/server/httpapi/gateway"
-	"github.com/coordd/coordd/server/internal/request/compat"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // Node is the member whose health is reported. Any goroutine may call its methods.
@@ -35,6 +35,10 @@ type Node interface {
 	IsLearner() bool                  // reports whether this member is a learner
 	Status() *rpcpb.StatusResponse    // returns the status of this member
 	ClusterVersion() string           // returns the version of the cluster, or "" if the members have not agreed on one
+	FormatLevel() member.Level        // returns the format level of the cluster
+	Health() health.State             // returns the condition of this member
+	// AwaitLeader is like Leader, but waits for a transfer of the leadership.
+	AwaitLeader(ctx context.Context) uint64
 	// Range reads a range of keys and calls visit with each row.
 	Range(ctx context.Context, r *rpcpb.RangeRequest, visit func(row []byte) error) (query.Result, error)
 }
@@ -73,7 +77,6 @@ type API struct {
 	cfg     Config
 	metrics http.Handler
 	results *checkMetrics
-	node    compat.NodeMethods
 }
 
 // New returns an API and registers its metrics.
@@ -103,7 +106,6 @@ func New(cfg Config) (*API, error) {
 		cfg:     cfg,
 		metrics: promhttp.InstrumentMetricHandler(cfg.Registerer, promhttp.HandlerFor(cfg.Gatherer, promhttp.HandlerOpts{})),
 		results: results,
-		node:    compat.OfNode(cfg.Node),
 	}, nil
 }
 
@@ -201,7 +203,7 @@ func (a *API) monitoring() *http.ServeMux {
 
 // version writes the versions as JSON.
 func (a *API) version(w http.ResponseWriter, r *http.Request) {
-	a.writeVersion(w, r, a.cfg.Node.ClusterVersion(), a.node.FormatLevel())
+	a.writeVersion(w, r, a.cfg.Node.ClusterVersion(), a.cfg.Node.FormatLevel())
 }
 
 // writeVersion writes the versions as JSON. cluster and level are those of the cluster, or zero if unknown.

@@ -20,7 +20,9 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/query"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -40,6 +42,10 @@ func (c *condition) Status() *rpcpb.StatusResponse {
 }
 func (c *condition) IsLearner() bool        { return c.learner }
 func (c *condition) ClusterVersion() string { return c.version }
+
+func (c *condition) FormatLevel() member.Level          { return 0 }
+func (c *condition) Health() health.State               { return health.State{} }
+func (c *condition) AwaitLeader(context.Context) uint64 { return c.Leader() }
 
 func (c *condition) Leader() uint64 {
 	if c.noLeader {

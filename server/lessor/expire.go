@@ -120,9 +120,6 @@ func (l *Lessor) proposeExpiry(ctx context.Context, term uint64, ids []lease.ID)
 	for i, id := range ids {
 		r.Ids[i] = int64(id)
 	}
-	if err := l.o.AdmitExpiry(ctx, r); err != nil {
-		return err
-	}
 	_, err := l.o.Member.Propose(ctx, &requestpb.InternalRaftRequest{
 		Header:      &requestpb.RequestHeader{LeaseTerm: term},
 		LeaseExpiry: r,

@@ -20,8 +20,23 @@ import (
 func expiringMany(admit func(ids []int64) error) func(*Options) {
 	return func(o *Options) {
 		o.CanExpireMany = func() bool { return true }
-		o.AdmitExpiry = func(_ context.Context, r *requestpb.LeaseExpiryRequest) error { return admit(r.Ids) }
+		o.Member = admitting{o.Member, admit}
 	}
+}
+
+// admitting is a member that asks admit before it proposes an expiry.
+type admitting struct {
+	Member
+	admit func(ids []int64) error
+}
+
+func (m admitting) Propose(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error) {
+	if r.LeaseExpiry != nil {
+		if err := m.admit(r.LeaseExpiry.Ids); err != nil {
+			return nil, err
+		}
+	}
+	return m.Member.Propose(ctx, r)
 }
 
 // grantMany grants the leases from 1 to n.

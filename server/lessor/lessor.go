@@ -20,7 +20,6 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/apply/check"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/pkg/budget"
 	"github.com/coordd/coordd/pkg/wait"
@@ -39,9 +38,8 @@ type Member interface {
 	// LinearizableWait waits until this member has applied and published everything that was
 	// committed before the call.
 	LinearizableWait(ctx context.Context) error
-	// Admit returns an error if there is no room for a request that adds cost bytes.
-	Admit(ctx context.Context, cost int64, r *rpcpb.LeaseGrantRequest) error
-	// Propose replicates a request and returns the result of applying it.
+	// Propose replicates a request and returns the result of applying it. The error has the code FailedPrecondition
+	// if the disk has no room for the request.
 	Propose(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error)
 	// Enqueue proposes a request without blocking. The caller must call wait once, which returns the
 	// result.
@@ -75,9 +73,6 @@ type Options struct {
 	Trusted func() error
 	// CanExpireMany reports whether all members accept an entry that expires many leases.
 	CanExpireMany func() bool
-	// AdmitExpiry returns an error with the code FailedPrecondition if the disk has no room for such
-	// an entry. It is required with CanExpireMany.
-	AdmitExpiry func(context.Context, *requestpb.LeaseExpiryRequest) error
 }
 
 // Lessor manages the leases of a running member. Any goroutine may call its methods unless they say
@@ -147,9 +142,6 @@ func (l *Lessor) LeaseGrant(ctx context.Context, r *rpcpb.LeaseGrantRequest) (*r
 	}
 	if len(r.Name) > lease.MaxName || !utf8.ValidString(r.Name) {
 		return nil, errs.ErrLeaseNameInvalid
-	}
-	if err := l.o.Member.Admit(ctx, check.LeaseGrantCost+int64(len(r.Name)), r); err != nil {
-		return nil, err
 	}
 	if err := l.checkNotImplicit(ctx, lease.ID(r.ID)); err != nil {
 		return nil, err

@@ -134,8 +134,6 @@ func (m *member) LinearizableWait(ctx context.Context) error {
 	return err
 }
 
-func (m *member) Admit(context.Context, int64, *rpcpb.LeaseGrantRequest) error { return nil }
-
 func (m *member) Propose(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error) {
 	wait, err := m.Enqueue(ctx, r)
 	if err != nil {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/pkg/clock"
-	"github.com/coordd/coordd/server/internal/request/compat"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -76,7 +75,7 @@ func New(o Options) *Service {
 		hub:      o.Hub,
 		lg:       o.Logger,
 		now:      clock.New().Time,
-		ttls:     ttlCache{generations: compat.Or[compat.Generations](o.Leases, nil)},
+		ttls:     ttlCache{generation: o.Leases.LeaseGeneration},
 		copies:   map[string]*queueCopy{},
 		sessions: map[int64]*session{},
 	}

@@ -34,6 +34,8 @@ type Leases interface {
 	LeaseRenew(ctx context.Context, id int64) (ttl int64, err error)
 	// LeaseTimeToLive returns the remaining TTL of a lease, or -1 if there is no such lease.
 	LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error)
+	// LeaseGeneration returns a number that changes whenever a lease with this id is granted.
+	LeaseGeneration(id int64) uint64
 }
 
 // byMember is the context for what the service does by itself, such as cleaning up after a caller. It

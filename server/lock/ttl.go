@@ -9,7 +9,6 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/server/internal/request/compat"
 )
 
 // maxCachedTTLs is the number of leases in the cache.
@@ -27,19 +26,11 @@ type cachedTTL struct {
 // ttlCache caches the remaining TTLs of leases, so that a lease that acquires locks again and again
 // does not cost a request to the leader each time. No other lock is taken while its mutex is held.
 type ttlCache struct {
-	// generations tells the leases with one id apart. If it is nil, an entry is valid only for its own key.
-	generations compat.Generations
+	// generation returns the current generation of a lease id, which tells the leases with that id apart.
+	generation func(id int64) uint64
 
 	mu     sync.Mutex
 	leases map[int64]cachedTTL
-}
-
-// generation returns the current generation of a lease id.
-func (c *ttlCache) generation(id int64) uint64 {
-	if c.generations == nil {
-		return 0
-	}
-	return c.generations.LeaseGeneration(id)
 }
 
 // expires returns a time until which the lease of an owner key lives. It reports false if that lease is not
@@ -49,7 +40,7 @@ func (c *ttlCache) expires(k *ownerKey, now time.Time) (time.Time, bool) {
 	defer c.mu.Unlock()
 	l, ok := c.leases[k.lease]
 	// A newer key has the same lease unless the id was granted since. An older key may have had any earlier lease.
-	sameLease := k.create == l.create || k.create > l.create && c.generations != nil && c.generation(k.lease) == l.generation
+	sameLease := k.create == l.create || k.create > l.create && c.generation(k.lease) == l.generation
 	return l.expires, ok && sameLease && l.expires.Sub(now) >= l.granted/2
 }
 

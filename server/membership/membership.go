@@ -11,9 +11,6 @@
 // [Membership.Publish] and [Changes.Run] in goroutines. Membership.mu orders the calls of
 // [Peers.SetMembers], which does not block.
 //
-// The files deprecated_*.go have [Joining], [Removal] and [Returning]. A member does not use them, and
-// they remain only because a release has exported them.
-//
 // # Changes
 //
 // Every new member joins as a learner. The leader makes it a voter when it has caught up, unless it was added as a
@@ -35,11 +32,9 @@ import (
 	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
-	"github.com/coordd/coordd/server/internal/request/compat"
 )
 
 // Log is the replicated log of the cluster.
@@ -49,6 +44,9 @@ type Log interface {
 	// LinearizableWait waits until this member has applied everything that was committed in the
 	// cluster before the call.
 	LinearizableWait(ctx context.Context) error
+	// FirstRevision returns the revision at which the cluster continues if it is a successor. Only the member's data
+	// show whether a restore has raised the revision already.
+	FirstRevision() int64
 }
 
 // Peers is the part of the peer layer that a Membership uses.
@@ -59,7 +57,7 @@ type Peers interface {
 	ActiveSince(id uint64) time.Time
 }
 
-// Options of a Membership. All fields but Revision and Prepare are required.
+// Options of a Membership. All fields but Prepare are required.
 type Options struct {
 	// ID identifies this member.
 	ID uint64
@@ -74,7 +72,6 @@ type Options struct {
 	Log   Log
 	Peers Peers
 
-	Revision func() int64 // returns the current revision; without it, a successor begins at UnusedRevision
 	// Prepare runs while the cluster has no version, so before any member has served. It is repeated after an error.
 	Prepare func(ctx context.Context) error
 
@@ -255,7 +252,7 @@ func (m *Membership) Publish(ctx context.Context) error {
 		}
 		_, err := m.Log.Propose(ctx, &requestpb.InternalRaftRequest{ClusterVersionSet: &memberpb.ClusterVersionSetRequest{
 			Ver:      m.Version,
-			Revision: m.firstRevision(),
+			Revision: m.Log.FirstRevision(),
 			Origin:   NewOrigin(),
 		}})
 		return err
@@ -265,24 +262,6 @@ func (m *Membership) Publish(ctx context.Context) error {
 	}
 	return nil
 }
-
-// firstRevision returns the revision at which the cluster continues if it is a successor. The log of a member
-// decides that, because only its data show whether a restore has raised the revision already. The rest is for the logs
-// of other programs.
-func (m *Membership) firstRevision() int64 {
-	if log, ok := m.Log.(compat.Restored); ok {
-		return log.FirstRevision()
-	}
-	if m.Revision == nil {
-		return UnusedRevision(time.Now())
-	}
-	return apply.FirstRevision(m.State().Level(), m.Revision(), time.Now())
-}
-
-// UnusedRevision returns a revision that no cluster can have reached yet. A cluster begins at
-// revision 1 or at the result of an earlier call, and writes fewer than 2^20 transactions per second.
-// The result is below 2^53 until the year 2242, so a floating-point number can represent it.
-func UnusedRevision(now time.Time) int64 { return now.Unix() << 20 }
 
 // NewOrigin returns a random number for [member.Set.Origin].
 func NewOrigin() uint64 {

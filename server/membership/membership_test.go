@@ -41,6 +41,8 @@ func (c *cluster) Propose(_ context.Context, r *requestpb.InternalRaftRequest) (
 	return nil, nil
 }
 
+func (c *cluster) FirstRevision() int64 { return 1 << 20 }
+
 func (c *cluster) LinearizableWait(context.Context) error {
 	c.requests++
 	if c.fail > 0 {

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/member"
@@ -16,10 +15,9 @@ import (
 // Survivor finds out whether the cluster of a member works without it. Only if it does not, the member
 // may be turned into a cluster of its own.
 type Survivor struct {
-	ID, ClusterID uint64
-	Members       []*member.Member // all members of the cluster
-	// Info asks the member at a peer URL for its status.
-	Info            func(ctx context.Context, url string) (*peerpb.InfoResponse, error)
+	ID, ClusterID   uint64
+	Members         []*member.Member // all members of the cluster
+	Network         ask.Network
 	ElectionTimeout time.Duration
 	// Pause is the time between two rounds of questions.
 	Pause time.Duration
@@ -61,7 +59,7 @@ func (s *Survivor) ask(ctx context.Context) (follower string, leader uint64, maj
 			}
 		}
 	}
-	prober := ask.Prober{Network: ask.ReplaceInfo(nil, s.Info), Limit: 2 * s.ElectionTimeout}
+	prober := ask.Prober{Network: s.Network, Limit: 2 * s.ElectionTimeout}
 	probe := func(ctx context.Context, to address) (ask.Finding, error) {
 		return prober.Probe(ctx, ask.Address{URL: to.url}), nil
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/test/probecases"
 	"github.com/coordd/coordd/member"
 )
@@ -47,7 +46,7 @@ func TestSurvivor(t *testing.T) {
 				s := &Survivor{
 					ID: 1, ClusterID: 9, ElectionTimeout: second, Pause: second / 10,
 					Members: []*member.Member{{ID: 1, PeerURLs: []string{"a"}}, {ID: 2, PeerURLs: []string{"b"}}, {ID: 3, PeerURLs: []string{"c"}}},
-					Info: func(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
+					Network: probecases.Running(func(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
 						switch url {
 						case "a":
 							t.Error("the member asked itself")
@@ -56,7 +55,7 @@ func TestSurvivor(t *testing.T) {
 							return nil, ctx.Err()
 						}
 						return x.info(time.Since(begin))
-					},
+					}),
 				}
 				err := s.Check(t.Context())
 				if (err != nil) != x.refused || x.refused && !strings.Contains(err.Error(), "at b follows the leader 3") {
@@ -78,12 +77,12 @@ func TestSurvivorDuringElection(t *testing.T) {
 			s := &Survivor{
 				ID: 1, ClusterID: 9, ElectionTimeout: time.Second, Pause: time.Second / 10,
 				Members: []*member.Member{{ID: 1, PeerURLs: []string{"a"}}, {ID: 2, PeerURLs: []string{"b"}}, {ID: 3, PeerURLs: []string{"c"}}},
-				Info: func(context.Context, string) (*peerpb.InfoResponse, error) {
+				Network: probecases.Running(func(context.Context, string) (*peerpb.InfoResponse, error) {
 					if time.Since(begin) < elected {
 						return &peerpb.InfoResponse{ClusterId: 9}, nil
 					}
 					return &peerpb.InfoResponse{ClusterId: 9, Leader: 3}, nil
-				},
+				}),
 			}
 			if err := s.Check(t.Context()); (err != nil) != refused || time.Since(begin) > 4*time.Second {
 				t.Errorf("a leader after %v: %v after %v", elected, err, time.Since(begin))
@@ -98,9 +97,7 @@ func TestProbeCases(t *testing.T) {
 			s := &Survivor{
 				ID: 1, ClusterID: probecases.Cluster, ElectionTimeout: time.Second, Pause: time.Second / 10,
 				Members: []*member.Member{{ID: 1}, {ID: 2, PeerURLs: []string{probecases.URL}}},
-				Info: func(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
-					return c.Peer.Info(ctx, ask.Address{URL: url}, nil)
-				},
+				Network: c.Peer,
 			}
 			got := "goes on"
 			if s.Check(t.Context()) != nil {

@@ -9,7 +9,7 @@
 //
 // The age of what was written before the start follows only from the stored times and the wall clock, which
 // may be wrong after a boot. A member trusts it if a majority of several members agree, or if it is alone and
-// space is getting short ([Dated]). Otherwise it keeps that history for one more period.
+// space is getting short ([Member.TrustsClock]). Otherwise it keeps that history for one more period.
 //
 // A member that lags behind, or whose clock stands still, keeps more history than the policy demands,
 // never less. Two leaders that compact at the same time do no harm: the log orders the compactions,
@@ -40,6 +40,11 @@ type Member interface {
 	Revisions() (current, compacted int64)
 	// Compact makes the history before a revision unreadable on all members.
 	Compact(ctx context.Context, revision int64) error
+	// Aged returns a revision up to which all were written before t, or 0. Times after now are wrong.
+	Aged(t, now time.Time) int64
+	// TrustsClock reports whether the wall clocks of most members are that close to this one. The only voter has nobody
+	// to ask, and trusts its clock if space is getting short.
+	TrustsClock(ctx context.Context, within time.Duration) bool
 }
 
 const (

@@ -65,6 +65,11 @@ type node struct {
 	i int
 }
 
+// Aged knows no stored times.
+func (node) Aged(_, _ time.Time) int64 { return 0 }
+
+func (node) TrustsClock(context.Context, time.Duration) bool { return false }
+
 func (n node) IsLeader() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

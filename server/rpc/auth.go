@@ -15,7 +15,7 @@ import (
 type AuthService struct {
 	services.UnimplementedAuthServer
 	credentials Credentials
-	node        *fullNode
+	node        Node
 }
 
 // users returns the users and roles after all changes that were committed before the call.

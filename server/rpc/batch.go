@@ -41,7 +41,7 @@ const (
 // callsService is the service Calls, which the v3 API does not have.
 type callsService struct {
 	services.UnimplementedCallsServer
-	node     *fullNode
+	node     Node
 	kv       *KVService
 	methods  map[coorddpb.BatchCall_Method]grpc.MethodHandler // wrapped like those of plain calls
 	batches  bool

@@ -5,7 +5,6 @@ import (
 
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/server/internal/request/compat"
 	"github.com/coordd/coordd/server/internal/request/methods"
 )
 
@@ -15,6 +14,8 @@ type Credentials interface {
 	// Caller returns the user of a call, from its metadata or its certificate. The result has no user
 	// if there are no credentials.
 	Caller(ctx context.Context) (*auth.Caller, error)
+	// CallerByPassword verifies a password and returns its user, without a token.
+	CallerByPassword(ctx context.Context, name, password string) (*auth.Caller, error)
 	// Login verifies a password and returns a new token.
 	Login(ctx context.Context, name, password string) (token string, err error)
 	// Hash returns the hash of a password, as it is stored.
@@ -41,8 +42,6 @@ type Rights interface {
 type callers struct {
 	authorizer  Rights
 	credentials Credentials
-	// passwords is nil if credentials does not implement it.
-	passwords compat.Passwords
 	// trusted reports whether calls need no credentials, see Services.RegisterTrusted.
 	trusted bool
 }

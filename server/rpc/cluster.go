@@ -15,6 +15,8 @@ type Members interface {
 	MemberList(ctx context.Context, linearizable bool) ([]*rpcpb.Member, error)
 	// MemberAdd adds a member and returns it, too.
 	MemberAdd(ctx context.Context, peerURLs []string, learner bool) (*rpcpb.Member, []*rpcpb.Member, error)
+	// MemberAddReplica is MemberAdd for a read replica.
+	MemberAddReplica(ctx context.Context, peerURLs []string) (*rpcpb.Member, []*rpcpb.Member, error)
 	MemberRemove(ctx context.Context, id uint64) ([]*rpcpb.Member, error)
 	MemberUpdate(ctx context.Context, id uint64, peerURLs []string) ([]*rpcpb.Member, error)
 	MemberPromote(ctx context.Context, id uint64) ([]*rpcpb.Member, error)
@@ -24,7 +26,7 @@ type Members interface {
 // goroutine may call its methods, also without gRPC.
 type ClusterService struct {
 	services.UnimplementedClusterServer
-	node *fullNode
+	node Node
 }
 
 // MemberList lists the members.

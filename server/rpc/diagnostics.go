@@ -23,10 +23,18 @@ import (
 // maxMeasurement is the longest time for which a call of Activity counts.
 const maxMeasurement = 10 * time.Second
 
+// Reports has the methods of a member that describe its cluster.
+type Reports interface {
+	// Describe asks all members for their reports.
+	Describe(ctx context.Context) *coorddpb.DescribeResponse
+	// AddToReports lets add complete each later report of this member.
+	AddToReports(add func(*coorddpb.MemberReport))
+}
+
 // diagnosticsService is the service Diagnostics, which the v3 API does not have.
 type diagnosticsService struct {
 	services.UnimplementedDiagnosticsServer
-	node     *fullNode
+	node     Node
 	activity *activity.Recorder
 	locks    *lock.Service
 }
@@ -35,9 +43,7 @@ type diagnosticsService struct {
 func (s *Services) addDiagnostics() {
 	s.diagnostics = &diagnosticsService{node: s.node, activity: s.handlers.activity, locks: s.locks}
 	s.Watch.activity = s.handlers.activity
-	if n := s.node.Reports; n != nil {
-		n.AddToReports(s.addToReport)
-	}
+	s.node.AddToReports(s.addToReport)
 }
 
 // Describe returns the state of all members. Only root sees their settings and the names of clients.
@@ -45,16 +51,11 @@ func (s *diagnosticsService) Describe(
 	ctx context.Context,
 	r *coorddpb.DescribeRequest,
 ) (*coorddpb.DescribeResponse, error) {
-	if s.node.Reports == nil {
-		return s.UnimplementedDiagnosticsServer.Describe(ctx, r)
-	}
-	d := s.node.Reports.Describe(ctx)
+	d := s.node.Describe(ctx)
 	if err := ctx.Err(); err != nil { // the other members have not had their time
 		return nil, err
 	}
-	if keeper := s.node.Quotas; keeper != nil {
-		d.Quotas = fullest(keeper.ReadableQuotas(ctx))
-	}
+	d.Quotas = fullest(s.node.ReadableQuotas(ctx))
 	switch users := s.node.Users(); {
 	case !users.Enabled && d.AuthEnabled:
 		err := advice.Errorf(advice.NoUsers, "coordd: this member has not received the users of its cluster yet")
@@ -101,9 +102,7 @@ func (s *diagnosticsService) Activity(
 	}
 	resp.Header = complete(s.node, nil)
 	resp.Waiters = activity.Top(s.locks.Waiters())
-	if n := s.node.Leased; n != nil {
-		resp.Queues = activity.Top(s.locks.Queues(ctx, n.LeasedKeys()))
-	}
+	resp.Queues = activity.Top(s.locks.Queues(ctx, s.node.LeasedKeys()))
 	return resp, nil
 }
 
@@ -119,8 +118,8 @@ func (s *Services) addToReport(r *coorddpb.MemberReport) {
 func (a callers) byPassword(ctx context.Context) (*auth.Caller, error) {
 	name := metadata.ValueFromIncomingContext(ctx, headers.User)
 	password := metadata.ValueFromIncomingContext(ctx, headers.Password)
-	if a.passwords == nil || len(name) == 0 || len(password) == 0 {
+	if len(name) == 0 || len(password) == 0 {
 		return nil, nil
 	}
-	return a.passwords.CallerByPassword(ctx, name[0], password[0])
+	return a.credentials.CallerByPassword(ctx, name[0], password[0])
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/server/internal/health"
-	"github.com/coordd/coordd/server/internal/request/compat"
 )
 
 // somethingOfEach returns calls of all kinds, by name.
@@ -195,7 +194,7 @@ func TestLeaderWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := new(leaderState)
 		st.leader.Store(1)
-		w := &leaderWatch{state: st, follow: compat.OfNode(st).FollowHealth, every: time.Second}
+		w := &leaderWatch{state: st, follow: new(testMember).FollowHealth, every: time.Second}
 		begin := time.Now()
 		ctx, done := w.watch(t.Context(), streamRule{true, health.CutOff})
 		early, doneEarly := w.watch(t.Context(), streamRule{true, health.CutOff})

@@ -16,22 +16,27 @@ import (
 // maxTimes is the largest number of revisions in a call of Times.
 const maxTimes = 10_000
 
+// History has the methods of a member for the times of revisions.
+type History interface {
+	// Times returns the times at which revisions were written.
+	Times(ctx context.Context, revisions []int64) ([]*coorddpb.ChangeTime, error)
+	// RevisionAt returns the revision that was current at a time.
+	RevisionAt(ctx context.Context, t time.Time) (int64, error)
+}
+
 // historyService is the service History, which the v3 API does not have.
 type historyService struct {
 	services.UnimplementedHistoryServer
-	node *fullNode
+	node Node
 }
 
 // Times returns the times at which revisions were written.
 func (s historyService) Times(ctx context.Context, r *coorddpb.TimesRequest) (*coorddpb.TimesResponse, error) {
-	if s.node.History == nil {
-		return s.UnimplementedHistoryServer.Times(ctx, r)
-	}
 	if len(r.GetRevisions()) > maxTimes {
 		return nil, status.Errorf(codes.InvalidArgument,
 			"coordd: ask for the times of at most %d revisions in one call", maxTimes)
 	}
-	times, err := s.node.History.Times(ctx, r.GetRevisions())
+	times, err := s.node.Times(ctx, r.GetRevisions())
 	if err != nil {
 		return nil, err
 	}
@@ -43,15 +48,12 @@ func (s historyService) RevisionAt(
 	ctx context.Context,
 	r *coorddpb.RevisionAtRequest,
 ) (*coorddpb.RevisionAtResponse, error) {
-	if s.node.History == nil {
-		return s.UnimplementedHistoryServer.RevisionAt(ctx, r)
-	}
 	t, err := time.Parse(time.RFC3339, r.GetTime())
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument,
 			"coordd: the time must have the form of RFC 3339, such as 2026-12-26T14:05:00Z")
 	}
-	revision, err := s.node.History.RevisionAt(ctx, t)
+	revision, err := s.node.RevisionAt(ctx, t)
 	if errors.Is(err, errs.ErrTimeTooEarly) || errors.Is(err, errs.ErrTimeAmbiguous) { // the whole text is needed
 		return nil, status.Error(codes.Code(errs.KindOf(err)), err.Error())
 	}
@@ -62,12 +64,12 @@ func (s historyService) RevisionAt(
 }
 
 // dateHolders adds the time to each holder of a lock whose revision is known.
-func dateHolders(ctx context.Context, n *fullNode, holders []*coorddpb.LockEntry) error {
+func dateHolders(ctx context.Context, n Node, holders []*coorddpb.LockEntry) error {
 	var revisions []int64
 	for _, e := range holders {
 		revisions = append(revisions, e.HeldRevision)
 	}
-	times, err := n.History.Times(ctx, revisions)
+	times, err := n.Times(ctx, revisions)
 	for i, t := range times {
 		if since := holders[i].HeldSince; since != nil {
 			since.UnixMs = t.UnixMs

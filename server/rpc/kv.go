@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"errors"
+	"iter"
 	"slices"
 	"sync"
 
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/codec"
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -32,6 +34,10 @@ type Keys interface {
 	// TxnLater is Txn for a request whose response is not urgent.
 	TxnLater(ctx context.Context, r *rpcpb.TxnRequest) (*rpcpb.TxnResponse, error)
 	Compact(ctx context.Context, r *rpcpb.CompactionRequest) (*rpcpb.CompactionResponse, error)
+	// BeginWrites returns what a client needs to give ids to its writes.
+	BeginWrites() *coorddpb.BeginResponse
+	// LeasedKeys returns the keys that have a lease, with its id.
+	LeasedKeys() iter.Seq2[int64, string]
 }
 
 // KVService is the KV service of the API. Any goroutine may call its methods, also without gRPC.

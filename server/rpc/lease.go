@@ -9,7 +9,6 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/pkg/budget"
-	"github.com/coordd/coordd/server/internal/request/compat"
 )
 
 // Leases has the lease methods of a member. Any goroutine may call them.
@@ -24,15 +23,16 @@ type Leases interface {
 	LeaseRenewNow(ctx context.Context, id int64) (ttl int64, finished bool, err error)
 	LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error)
 	LeaseLeases(ctx context.Context) (*rpcpb.LeaseLeasesResponse, error)
+	// LeaseGeneration returns a number that changes whenever a lease with this id is granted.
+	LeaseGeneration(id int64) uint64
+	Owners
 }
 
 // LeaseService is the Lease service of the API. Any goroutine may call its methods, also without
 // gRPC.
 type LeaseService struct {
 	services.UnimplementedLeaseServer
-	leases Leases
-	// owners is nil if leases does not implement it.
-	owners  compat.Owners
+	leases  Leases
 	state   State
 	id      Identity
 	answers *budget.Budget
@@ -53,7 +53,6 @@ func newLease(
 ) *LeaseService {
 	return &LeaseService{
 		leases:  leases,
-		owners:  compat.Or[compat.Owners](leases, nil),
 		state:   state,
 		id:      id,
 		answers: answers,
@@ -125,8 +124,8 @@ func (s *LeaseService) LeaseLeases(
 	r *rpcpb.LeaseLeasesRequest,
 ) (*rpcpb.LeaseLeasesResponse, error) {
 	resp, err := s.leases.LeaseLeases(ctx)
-	if s.owners != nil && err == nil && r.GetWithOwner() {
-		err = addOwners(ctx, s.owners, resp.Leases)
+	if err == nil && r.GetWithOwner() {
+		err = addOwners(ctx, s.leases, resp.Leases)
 	}
 	if err != nil {
 		return nil, err

@@ -33,6 +33,8 @@ type Operations interface {
 // it.
 type Snapshots interface {
 	Snapshot(ctx context.Context) (*backend.Snapshot, error)
+	// GuardedSnapshot is like Snapshot, but the snapshot fails if its data differ from their checksum.
+	GuardedSnapshot(ctx context.Context) (*backend.Snapshot, error)
 }
 
 // MaintenanceService is the Maintenance service of the API. Any goroutine may call its methods,
@@ -40,7 +42,7 @@ type Snapshots interface {
 type MaintenanceService struct {
 	services.UnimplementedMaintenanceServer
 	answers *budget.Budget // memory for the snapshots of HTTP clients
-	node    *fullNode
+	node    Node
 	sent    atomic.Int64 // Unix time in milliseconds at which the last whole snapshot was sent
 }
 
@@ -53,7 +55,7 @@ func (s *MaintenanceService) Status(ctx context.Context, _ *rpcpb.StatusRequest)
 }
 
 // sendOrigin adds the origin of the member to the header of the response, if it has one.
-func sendOrigin(ctx context.Context, n *fullNode) {
+func sendOrigin(ctx context.Context, n Node) {
 	if origin := n.Origin(); origin != 0 {
 		_ = grpc.SetHeader(ctx, metadata.Pairs(headers.Origin, strconv.FormatUint(origin, 16))) // fails without gRPC
 	}

@@ -2,6 +2,8 @@ package rpc
 
 import (
 	"context"
+	"iter"
+	"maps"
 	"math"
 	"net"
 	"path/filepath"
@@ -19,6 +21,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/coordd/coordd/api/codec"
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -26,8 +29,10 @@ import (
 	"github.com/coordd/coordd/apply/check"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/lease"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/mvcc/query"
+	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -40,6 +45,12 @@ const testTimeout = 2 * time.Minute
 // testMember is a member without a log. It applies requests to a state machine one after another.
 // The test sets what a cluster would decide: leader, role and version.
 type testMember struct {
+	// These are nil. Their tests use a real member, see serveGuarded.
+	History
+	Quotas
+	Owners
+	Reports
+
 	hub *watch.Hub
 
 	mu      sync.Mutex // guards the machine and index
@@ -120,6 +131,24 @@ func (n *testMember) Leader() uint64    { n.asked.Add(1); return n.leader.Load()
 func (n *testMember) IsLearner() bool   { return n.learner.Load() }
 
 func (n *testMember) ClusterVersion() string { return *n.version.Load() }
+
+func (n *testMember) FormatLevel() member.Level                     { return 0 }
+func (n *testMember) Origin() uint64                                { return 0 }
+func (n *testMember) AwaitLeader(context.Context) uint64            { return n.Leader() }
+func (n *testMember) Health() health.State                          { return health.State{} }
+func (n *testMember) FollowHealth() (health.State, <-chan struct{}) { return n.Health(), nil }
+func (n *testMember) BeginWrites() *coorddpb.BeginResponse          { return new(coorddpb.BeginResponse) }
+func (n *testMember) LeasedKeys() iter.Seq2[int64, string]          { return maps.All(map[int64]string{}) }
+func (n *testMember) LeaseGeneration(int64) uint64                  { return 0 }
+func (n *testMember) AddToReports(func(*coorddpb.MemberReport))     {}
+
+func (n *testMember) GuardedSnapshot(ctx context.Context) (*backend.Snapshot, error) {
+	return n.Snapshot(ctx)
+}
+
+func (n *testMember) MemberAddReplica(context.Context, []string) (*rpcpb.Member, []*rpcpb.Member, error) {
+	return nil, nil, errs.ErrReplicasUnsupported
+}
 
 func (n *testMember) Range(ctx context.Context, r *rpcpb.RangeRequest, visit func([]byte) error) (query.Result, error) {
 	if n.onRange != nil {
@@ -226,6 +255,10 @@ func (c testCredentials) Caller(ctx context.Context) (*auth.Caller, error) {
 		return nil, errs.ErrInvalidAuthToken
 	}
 	return &auth.Caller{User: token[0], Revision: c.users().Revision}, nil
+}
+
+func (c testCredentials) CallerByPassword(context.Context, string, string) (*auth.Caller, error) {
+	return nil, errs.ErrAuthFailed
 }
 
 func (c testCredentials) Login(_ context.Context, name, _ string) (string, error) {

@@ -15,7 +15,7 @@ import (
 type LocksService struct {
 	services.UnimplementedLocksServer
 	locks *lock.Service
-	node  *fullNode
+	node  Node
 }
 
 // Hold acquires a lock, or follows one that is held, and reports its loss at once.
@@ -46,12 +46,12 @@ func (s *LocksService) List(
 	ctx context.Context,
 	r *coorddpb.ListLocksRequest,
 ) (resp *coorddpb.ListLocksResponse, err error) {
-	if n := s.node.Leased; n != nil && r.GetFind() {
-		resp, err = s.locks.Find(ctx, r, n.LeasedKeys())
+	if r.GetFind() {
+		resp, err = s.locks.Find(ctx, r, s.node.LeasedKeys())
 	} else {
 		resp, err = s.locks.List(ctx, r)
 	}
-	if s.node.History != nil && err == nil && r.GetSince() {
+	if err == nil && r.GetSince() {
 		err = dateHolders(ctx, s.node, resp.Holders)
 	}
 	if err != nil {

@@ -7,21 +7,21 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/pkg/budget"
-	"github.com/coordd/coordd/server/internal/request/compat"
 )
+
+// Owners has the methods for users whose leases are isolated.
+type Owners interface {
+	SetOwner(ctx context.Context, r *coorddpb.SetOwnerRequest) (*coorddpb.SetOwnerResponse, error)
+	ListOwners(ctx context.Context) ([]*coorddpb.Owner, error)
+	// LeaseOwner returns the user who owns a lease, or "".
+	LeaseOwner(id int64) string
+}
 
 // ownersService is the service Owners, which the v3 API does not have.
 type ownersService struct {
 	services.UnimplementedOwnersServer
 	id     Identity
-	keeper compat.Owners
-}
-
-func newOwnersService(id Identity, keeper compat.Owners) services.OwnersServer {
-	if keeper == nil {
-		return services.UnimplementedOwnersServer{}
-	}
-	return ownersService{id: id, keeper: keeper}
+	keeper Owners
 }
 
 // Set isolates the leases of a user, or shares them again.
@@ -44,7 +44,7 @@ func (s ownersService) List(ctx context.Context, _ *coorddpb.ListOwnersRequest) 
 }
 
 // addOwners sets the owners in a list of leases. It takes their memory from the budget share of ctx.
-func addOwners(ctx context.Context, keeper compat.Owners, list []*rpcpb.LeaseStatus) error {
+func addOwners(ctx context.Context, keeper Owners, list []*rpcpb.LeaseStatus) error {
 	size := 0
 	for _, l := range list {
 		l.Owner = keeper.LeaseOwner(l.ID)

@@ -18,22 +18,24 @@ func fullest(quotas []*coorddpb.Quota) []*coorddpb.Quota {
 	return quotas[:min(len(quotas), describedQuotas)]
 }
 
+// Quotas has the methods of a member for the quotas of prefixes.
+type Quotas interface {
+	SetQuota(ctx context.Context, r *coorddpb.SetQuotaRequest) (*coorddpb.SetQuotaResponse, error)
+	DeleteQuota(ctx context.Context, r *coorddpb.DeleteQuotaRequest) (*coorddpb.DeleteQuotaResponse, error)
+	ListQuotas(ctx context.Context, serializable bool) ([]*coorddpb.Quota, error)
+	// ReadableQuotas returns the quotas that the caller may see, without asking the leader.
+	ReadableQuotas(ctx context.Context) []*coorddpb.Quota
+}
+
 // quotasService is the service Quotas, which the v3 API does not have.
 type quotasService struct {
 	services.UnimplementedQuotasServer
-	node *fullNode
-}
-
-func newQuotasService(n *fullNode) services.QuotasServer {
-	if n.Quotas == nil {
-		return services.UnimplementedQuotasServer{}
-	}
-	return quotasService{node: n}
+	node Node
 }
 
 // Set creates a quota, or changes its limits.
 func (s quotasService) Set(ctx context.Context, r *coorddpb.SetQuotaRequest) (*coorddpb.SetQuotaResponse, error) {
-	resp, err := s.node.Quotas.SetQuota(ctx, r)
+	resp, err := s.node.SetQuota(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +48,7 @@ func (s quotasService) Delete(
 	ctx context.Context,
 	r *coorddpb.DeleteQuotaRequest,
 ) (*coorddpb.DeleteQuotaResponse, error) {
-	resp, err := s.node.Quotas.DeleteQuota(ctx, r)
+	resp, err := s.node.DeleteQuota(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +58,7 @@ func (s quotasService) Delete(
 
 // List returns the quotas whose keys the caller may read.
 func (s quotasService) List(ctx context.Context, r *coorddpb.ListQuotasRequest) (*coorddpb.ListQuotasResponse, error) {
-	quotas, err := s.node.Quotas.ListQuotas(ctx, r.GetSerializable())
+	quotas, err := s.node.ListQuotas(ctx, r.GetSerializable())
 	if err != nil {
 		return nil, err
 	}

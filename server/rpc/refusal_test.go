@@ -84,6 +84,8 @@ func TestRefusalDismisses(t *testing.T) {
 
 type removedNode struct{ Node }
 
+func (n removedNode) FollowHealth() (health.State, <-chan struct{}) { return n.Health(), nil }
+
 func (removedNode) Health() health.State { return health.State{Removed: true, NoLeader: true} }
 
 // A removed member does not claim that its cluster has no leader.

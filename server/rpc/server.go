@@ -27,7 +27,6 @@ import (
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/server/audit"
 	"github.com/coordd/coordd/server/internal/observe/activity"
-	"github.com/coordd/coordd/server/internal/request/compat"
 	"github.com/coordd/coordd/server/lock"
 	"github.com/coordd/coordd/watch"
 )
@@ -41,12 +40,9 @@ type Node interface {
 	Members
 	Operations
 	Snapshots
-}
-
-// fullNode is a node with its optional methods.
-type fullNode struct {
-	Node
-	compat.NodeMethods
+	History
+	Quotas
+	Reports
 }
 
 // Config has the dependencies and settings of the services. Node, Leases, Hub and Credentials are
@@ -119,7 +115,7 @@ type Services struct {
 	Elections   *ElectionsService
 
 	cfg         Config
-	node        *fullNode
+	node        Node
 	steps       *budget.Steps
 	answers     *budget.Budget
 	locks       *lock.Service
@@ -155,8 +151,8 @@ func New(cfg Config) (*Services, error) {
 	if err != nil {
 		return nil, err
 	}
-	n, full := cfg.Node, &fullNode{cfg.Node, compat.OfNode(cfg.Node)}
-	h := newHandlers(&cfg, full, m, limits)
+	n := cfg.Node
+	h := newHandlers(&cfg, n, m, limits)
 	locks := lock.New(lock.Options{
 		Store:  n,
 		Leases: cfg.Leases,
@@ -178,21 +174,21 @@ func New(cfg Config) (*Services, error) {
 			Caller: h.watcher,
 		}),
 		Lease:       newLease(cfg.Leases, n, n, answers, streams.failed("lease-keepalive")),
-		Cluster:     &ClusterService{node: full},
-		Maintenance: &MaintenanceService{node: full, answers: answers},
-		Auth:        &AuthService{node: full, credentials: cfg.Credentials},
+		Cluster:     &ClusterService{node: n},
+		Maintenance: &MaintenanceService{node: n, answers: answers},
+		Auth:        &AuthService{node: n, credentials: cfg.Credentials},
 		Lock:        &LockService{locks: locks, id: n},
 		Election:    NewElection(locks, n),
-		Locks:       &LocksService{locks: locks, node: full},
+		Locks:       &LocksService{locks: locks, node: n},
 		Elections:   NewElections(locks, n),
 		cfg:         cfg,
-		node:        full,
+		node:        n,
 		steps:       steps,
 		answers:     answers,
 		locks:       locks,
 		metrics:     m,
 		handlers:    h,
-		health:      newHealthService(full.FollowHealth),
+		health:      newHealthService(n.FollowHealth),
 	}
 	s.Watch.answers = answers
 	s.Watch.httpQueue = httpQueueBytes(cfg.MemoryBytes)
@@ -203,12 +199,11 @@ func New(cfg Config) (*Services, error) {
 	return s, nil
 }
 
-func newHandlers(cfg *Config, n *fullNode, m *metrics, limits *clients) *handlers {
+func newHandlers(cfg *Config, n Node, m *metrics, limits *clients) *handlers {
 	return &handlers{
 		callers: callers{
-			authorizer:  n.Node,
+			authorizer:  n,
 			credentials: cfg.Credentials,
-			passwords:   compat.Or[compat.Passwords](cfg.Credentials, nil),
 		},
 		gate:     &gate{node: n, metrics: m},
 		limits:   limits,
@@ -269,9 +264,9 @@ func (s *Services) register(r registrar) {
 	services.RegisterLocksServer(r, s.Locks)
 	services.RegisterElectionsServer(r, s.Elections)
 	services.RegisterHistoryServer(r, historyService{node: s.node})
-	services.RegisterOwnersServer(r, newOwnersService(s.node, s.Lease.owners))
+	services.RegisterOwnersServer(r, ownersService{id: s.node, keeper: s.cfg.Leases})
 	services.RegisterCredentialsServer(r, credentialsService{auth: s.Auth})
-	services.RegisterQuotasServer(r, newQuotasService(s.node))
+	services.RegisterQuotasServer(r, quotasService{node: s.node})
 	services.RegisterDiagnosticsServer(r, s.diagnostics)
 	s.registerCalls(r)
 	healthpb.RegisterHealthServer(r, s.health)

@@ -83,14 +83,10 @@ func (s *MaintenanceService) Snapshot(
 // openSnapshot opens a snapshot. Damaged data are refused unless the client asks for them, because their SHA-256
 // would be correct.
 func (s *MaintenanceService) openSnapshot(ctx context.Context) (*backend.Snapshot, error) {
-	switch n := s.node; {
-	case slices.Contains(metadata.ValueFromIncomingContext(ctx, headers.AcceptDamage), "true"):
-	case n.Guarded != nil:
-		return n.Guarded.GuardedSnapshot(ctx)
-	case n.Verified != nil:
-		return n.Verified.VerifiedSnapshot(ctx)
+	if slices.Contains(metadata.ValueFromIncomingContext(ctx, headers.AcceptDamage), "true") {
+		return s.node.Snapshot(ctx)
 	}
-	return s.node.Snapshot(ctx)
+	return s.node.GuardedSnapshot(ctx)
 }
 
 // snapshotError returns err, with the code DataLoss if it is about damaged data.

@@ -24,7 +24,6 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/memberconfig"
 	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
@@ -103,7 +102,8 @@ func (l *lab) start(name string, founders ...string) {
 	// A member that waits for ever would otherwise keep the virtual time running.
 	ctx, cancel := context.WithTimeout(l.t.Context(), 3*time.Minute)
 	defer cancel()
-	n, err := embed.Start(memberconfig.WithContainerPID(ctx, l.containerPID), cfg)
+	cfg.ContainerPID = l.containerPID
+	n, err := embed.Start(ctx, cfg)
 	must.OK(l.t, err)
 	l.mu.Lock()
 	defer l.mu.Unlock()

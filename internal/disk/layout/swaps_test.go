@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/internal/forming/rebuild"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/probecases"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/internal/test/testlayout"
 	"github.com/coordd/coordd/internal/test/testport"
@@ -71,7 +72,7 @@ func (m member) machine(peerInfo *peerpb.InfoResponse) rebuild.Machine {
 		Dir:       m.dir,
 		Joins:     true,
 		Addresses: []ask.Address{{URL: neighbour}},
-		Network: ask.ReplaceInfo(nil, func(_ context.Context, url string) (*peerpb.InfoResponse, error) {
+		Network: probecases.Running(func(_ context.Context, url string) (*peerpb.InfoResponse, error) {
 			if peerInfo == nil || url != neighbour {
 				return nil, errors.New("down")
 			}

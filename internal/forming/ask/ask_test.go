@@ -82,24 +82,6 @@ func TestPort(t *testing.T) {
 	check()
 }
 
-func TestReplaceInfo(t *testing.T) {
-	request, failure := &peerpb.InfoRequest{Confirmed: true}, errors.New("lost")
-	for to, want := range map[Address]string{
-		{URL: "http://a:1"}:                        "http://a:1",
-		{URL: "https://all:1", Dial: "[::1]:2380"}: "https://[::1]:2380",
-	} {
-		n := ReplaceInfo(nil, func(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
-			if url != want || Request(ctx) != request {
-				t.Errorf("%v: got %s and the request %v", to, url, Request(ctx))
-			}
-			return nil, failure
-		})
-		if _, err := n.Info(t.Context(), to, request); !errors.Is(err, failure) {
-			t.Errorf("%v: got the error %v", to, err)
-		}
-	}
-}
-
 // slowDNS answers after 5 s.
 type slowDNS struct{ nettimeout.Resolver }
 

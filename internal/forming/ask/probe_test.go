@@ -80,11 +80,7 @@ func TestProbeWithoutConnection(t *testing.T) {
 // Only a connection tells a process that hangs from none.
 func TestProbeOfAProcessThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := Prober{Limit: time.Second}
-		p.Network = ReplaceInfo(nil, func(ctx context.Context, _ string) (*peerpb.InfoResponse, error) {
-			<-ctx.Done()
-			return nil, ctx.Err()
-		})
+		p := Prober{Network: hanging{}, Limit: time.Second}
 		wantFinding(t, p.Probe(t.Context(), Address{}), Down, NoListener)
 		p.Dial = func(context.Context, Address) error { return nil }
 		wantFinding(t, p.Probe(t.Context(), Address{}), Unclear, NoAnswer)
@@ -98,4 +94,17 @@ func TestExceptionsComeFirst(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", cause, got, want)
 		}
 	}
+}
+
+// hanging is a network in which no question gets an answer.
+type hanging struct{ Network }
+
+func (hanging) Info(ctx context.Context, _ Address, _ *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func (hanging) Found(ctx context.Context, _ Address, _ *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
 }

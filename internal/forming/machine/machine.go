@@ -78,7 +78,7 @@ func Of(ctx context.Context, s Settings) rebuild.Machine {
 		Timeout:    lookUpTime,
 	})
 	for _, name := range slices.Sorted(maps.Keys(joined)) {
-		m.Addresses = append(m.Addresses, ask.Address(joined[name]))
+		m.Addresses = append(m.Addresses, joined[name])
 	}
 	return m
 }

@@ -33,20 +33,6 @@ type Guesser struct {
 	lookedUp time.Time               // the end of the last LookUp
 }
 
-type contextKey struct{}
-
-// NewContext returns a context that takes g to the parts of a starting member, whose configurations are released
-// types and cannot grow.
-func NewContext(ctx context.Context, g *Guesser) context.Context {
-	return context.WithValue(ctx, contextKey{}, g)
-}
-
-// FromContext returns the Guesser of NewContext, or nil if the member guesses no address.
-func FromContext(ctx context.Context) *Guesser {
-	g, _ := ctx.Value(contextKey{}).(*Guesser)
-	return g
-}
-
 // LookUp resolves all listed names at the same time. A name that fails keeps its earlier addresses.
 func (g *Guesser) LookUp(ctx context.Context) {
 	var lookUps sync.WaitGroup

@@ -22,6 +22,7 @@ import (
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/probecases"
 	"github.com/coordd/coordd/internal/test/testlayout"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -48,7 +49,7 @@ func machineAt(d datadir.Dir, peerInfo *peerpb.InfoResponse) Machine {
 		Dir:       d,
 		Joins:     true,
 		Addresses: []ask.Address{{URL: "http://neighbour:1"}},
-		Network: ask.ReplaceInfo(nil, func(_ context.Context, url string) (*peerpb.InfoResponse, error) {
+		Network: probecases.Running(func(_ context.Context, url string) (*peerpb.InfoResponse, error) {
 			if peerInfo == nil || url != "http://neighbour:1" {
 				return nil, errors.New("down")
 			}

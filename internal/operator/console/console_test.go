@@ -43,7 +43,7 @@ type site struct {
 func newSite(t *testing.T, change func(*embed.Config)) *site {
 	cfg := embed.NewTestConfig(t.TempDir())
 	cfg.ListenClientURLs, cfg.BcryptCost = []string{"http://127.0.0.1:0"}, 4
-	cfg.ConsoleHandler = func(conn grpc.ClientConnInterface, readOnly bool) http.Handler {
+	cfg.ConsoleHandler = func(conn grpc.ClientConnInterface, readOnly bool, _ int64) http.Handler {
 		return New(Config{Conn: conn, ReadOnly: readOnly})
 	}
 	if change != nil {
@@ -458,7 +458,7 @@ func (w deadlineWriter) SetWriteDeadline(at time.Time) error {
 func TestLimits(t *testing.T) {
 	var set atomic.Bool
 	s := newSite(t, func(c *embed.Config) {
-		c.ConsoleHandler = func(conn grpc.ClientConnInterface, _ bool) http.Handler {
+		c.ConsoleHandler = func(conn grpc.ClientConnInterface, _ bool, _ int64) http.Handler {
 			h := New(Config{Conn: conn})
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { h.ServeHTTP(deadlineWriter{w, &set}, r) })
 		}
@@ -496,7 +496,7 @@ func (c spyConn) Invoke(ctx context.Context, method string, req, resp any, opts 
 func TestQuietPolls(t *testing.T) {
 	var logged atomic.Int64
 	s := newSite(t, func(c *embed.Config) {
-		c.ConsoleHandler = func(conn grpc.ClientConnInterface, _ bool) http.Handler {
+		c.ConsoleHandler = func(conn grpc.ClientConnInterface, _ bool, _ int64) http.Handler {
 			return New(Config{Conn: spyConn{conn, &logged}})
 		}
 	})

@@ -39,7 +39,7 @@ func TestOneVerdictOfServices(t *testing.T) {
 			var shown struct{ Findings []doctor.Finding }
 			w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "/console/api/services", strings.NewReader("{}"))
 			r.Header.Set("Coordd-Console", "")
-			console.Handler(n.Conn(), true).ServeHTTP(w, r)
+			console.Handler(n.Conn(), true, 0).ServeHTTP(w, r)
 			must.OK(t, json.Unmarshal(w.Body.Bytes(), &shown))
 			exported, _ := gather(t, registry, "")
 			for _, check := range doctor.Checks {

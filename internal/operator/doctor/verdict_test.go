@@ -212,7 +212,7 @@ func agree(t *testing.T, c doctor.Check, severity doctor.Severity, answers []doc
 	w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "/console/api/overview", strings.NewReader("{}"))
 	r.Header.Set("Coordd-Console", "")
 	r.Header.Set("Content-Type", "application/json")
-	console.Handler(conn, true).ServeHTTP(w, r)
+	console.Handler(conn, true, 0).ServeHTTP(w, r)
 	if err := json.Unmarshal(w.Body.Bytes(), &shown); err != nil || !maps.Equal(count(shown.Findings), counts) ||
 		shown.Summary.Condition != s.Condition || !slices.Equal(shown.Summary.DegradedBy, s.DegradedBy) {
 		t.Errorf("the console shows %s (%v), and doctor finds %v", w.Body, err, counts)

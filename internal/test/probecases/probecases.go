@@ -4,6 +4,7 @@ package probecases
 
 import (
 	"context"
+	"errors"
 	"net"
 	"syscall"
 
@@ -91,6 +92,21 @@ func (p Peer) Info(context.Context, ask.Address, *peerpb.InfoRequest) (*peerpb.I
 // Found implements ask.Network.
 func (p Peer) Found(context.Context, ask.Address, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 	return p.found, p.foundErr
+}
+
+// Running returns a network without members that wait for a cluster. info answers for the member at a URL.
+func Running(info func(ctx context.Context, url string) (*peerpb.InfoResponse, error)) ask.Network {
+	return running{Peer{foundErr: errors.ErrUnsupported}, info}
+}
+
+type running struct {
+	Peer
+	answer func(ctx context.Context, url string) (*peerpb.InfoResponse, error)
+}
+
+// Info implements ask.Network.
+func (n running) Info(ctx context.Context, to ask.Address, _ *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
+	return n.answer(ctx, to.URL)
 }
 
 func refusal(text string) error { return status.Error(codes.Unavailable, text) }

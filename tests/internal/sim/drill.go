@@ -150,7 +150,7 @@ func (d *drill) setFlags(m *member, listed []*member, founds bool) {
 			}
 			if d.way.join {
 				cfg.InitialCluster, cfg.NewCluster, cfg.ClusterToken = "", false, ""
-				cfg.Join, cfg.FormingNetwork = urls, &forming{m: m, life: m.lives}
+				cfg.Join, cfg.Network = urls, m.forming()
 			}
 			if d.way.join && founds {
 				cfg.Expect = len(urls)

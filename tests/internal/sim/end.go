@@ -324,6 +324,13 @@ func (e *endpoint) ActiveSince(id uint64) time.Time {
 // Queued returns 0, because messages leave the member at once.
 func (e *endpoint) Queued(uint64) (bytes int) { return 0 }
 
+// The simulation has no connections that a report could describe.
+
+func (e *endpoint) Failure(uint64) error           { return nil }
+func (e *endpoint) Reversed(uint64) bool           { return false }
+func (e *endpoint) Connections(uint64) []string    { return nil }
+func (e *endpoint) RoundTrip(uint64) time.Duration { return 0 }
+
 // LeaseKeepAlive asks another member to renew leases.
 func (e *endpoint) LeaseKeepAlive(ctx context.Context, to uint64, r *peerpb.LeaseKeepAliveRequest) (*peerpb.LeaseKeepAliveResponse, error) {
 	return call(ctx, e, to, r, peer.Service.LeaseKeepAlive)

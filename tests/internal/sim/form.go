@@ -9,18 +9,18 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	asking "github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/server"
-	"github.com/coordd/coordd/server/founding"
 )
 
 // forming is the network of a member that finds the others by --join.
 type forming struct {
-	m    *member
+	infoNetwork
 	life int
 }
 
-var _ server.FormingNetwork = (*forming)(nil)
+// forming returns that network for the current life of the member.
+func (m *member) forming() *forming { return &forming{infoNetwork{m}, m.lives} }
 
 // newcomerService answers the calls that a member without a cluster accepts.
 type newcomerService struct {
@@ -43,7 +43,7 @@ func (s newcomerService) Join(context.Context, *peerpb.JoinRequest) (*peerpb.Joi
 	return nil, errLost
 }
 
-// Answer implements server.FormingNetwork.
+// Answer implements ask.Network.
 func (f *forming) Answer(found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) (stop func() error) {
 	m := f.m
 	e := m.c.network.newEndpoint(peer.Config{Service: newcomerService{found: found}}, m.id, m.url)
@@ -56,12 +56,12 @@ func (f *forming) Answer(found func(context.Context, *peerpb.FoundRequest) (*pee
 	return e.Close
 }
 
-// Found implements server.FormingNetwork.
-func (f *forming) Found(ctx context.Context, to founding.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+// Found implements ask.Network.
+func (f *forming) Found(ctx context.Context, to asking.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 	return ask(ctx, f, to.URL, r, peer.Service.Found)
 }
 
-// Join implements server.FormingNetwork.
+// Join implements ask.Network.
 func (f *forming) Join(ctx context.Context, url string, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
 	return ask(ctx, f, url, r, peer.Service.Join)
 }

@@ -164,7 +164,7 @@ func (u *innocent) configure(x *installation, founds bool, hosts ...*host) {
 			cfg.Name, cfg.InitialCluster, cfg.NewCluster, cfg.Archive.Restore = h.title, named, founds, false
 			if x.join {
 				cfg.InitialCluster, cfg.NewCluster, cfg.ClusterToken, cfg.Archive.Restore = "", false, "", x.archive != nil
-				cfg.Join, cfg.Expect, cfg.FormingNetwork = urls, len(urls), &forming{m: h.member, life: h.lives}
+				cfg.Join, cfg.Expect, cfg.Network = urls, len(urls), h.member.forming()
 			}
 			if x.join && replica {
 				cfg.Replica, cfg.Expect, cfg.Archive.Restore = true, 0, false

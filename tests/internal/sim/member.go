@@ -92,7 +92,7 @@ func (m *member) config(others string) server.Config {
 	}
 	cfg := server.Config{
 		Name: m.name, DataDir: m.dataDir(m.lives), WALDir: m.walDir(),
-		InitialCluster: initial, ClusterToken: "sim", NewCluster: !m.joins, FetchInfo: m.fetchInfo, NoStrictChanges: true,
+		InitialCluster: initial, ClusterToken: "sim", NewCluster: !m.joins, Network: infoNetwork{m}, NoStrictChanges: true,
 		PeerURLs: []string{m.url}, ClientURLs: []string{"http://" + m.name + ":2379"},
 		Tick: m.tick, PreVote: true, InitialTickAdvance: true, KeepDamagedMember: true,
 		SnapshotCount: c.shape.snapshotCount, CatchUpEntries: c.shape.catchUp, HoldWhileDown: c.shape.holds,
@@ -117,7 +117,7 @@ func (m *member) config(others string) server.Config {
 	}
 	if c.shape.forms {
 		cfg.NewCluster, cfg.InitialCluster, cfg.ClusterToken = false, "", ""
-		cfg.Expect, cfg.FormingNetwork = c.shape.members, &forming{m: m, life: m.lives}
+		cfg.Expect, cfg.Network = c.shape.members, m.forming()
 		for _, o := range c.all() {
 			cfg.Join = append(cfg.Join, o.url)
 		}

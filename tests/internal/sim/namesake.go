@@ -57,7 +57,7 @@ func (u *careless) startNamesake(name, url string) []*member {
 			m.flags = func(cfg *server.Config) {
 				cfg.InitialCluster, cfg.NewCluster, cfg.ClusterToken = "", false, ""
 				cfg.Join, cfg.Expect = urls, len(urls)
-				cfg.FormingNetwork = &forming{m: m, life: m.lives}
+				cfg.Network = m.forming()
 				if m == all[0] {
 					cfg.Name = name
 				}

@@ -93,7 +93,7 @@ func (u *orderer) beginLife(s *station, cfg *server.Config) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.inForce[s] = u.given[s]
-	if cfg.Internal.Order = u.given[s]; cfg.Internal.Order != nil {
+	if cfg.Order = u.given[s]; cfg.Order != nil {
 		// The member saves one snapshot in each cluster, as soon as it serves.
 		cfg.Backup.Dir, cfg.Backup.Interval, cfg.Backup.Keep = u.dir, 24*time.Hour, 3
 	}

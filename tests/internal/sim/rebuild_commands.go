@@ -11,7 +11,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
 	asking "github.com/coordd/coordd/internal/forming/ask"
@@ -108,9 +107,7 @@ func (u *rebuilder) rebuild(f rebuildFlags, group ...*station) reply {
 	replies := u.runOn(group, line, func(s *station) reply {
 		m := u.settingsOf(s)
 		if f.noSecret {
-			m.Network = asking.ReplaceInfo(m.Network, func(context.Context, string) (*peerpb.InfoResponse, error) {
-				return nil, errors.New("sim: the member requires its secret")
-			})
+			m.Network = withoutSecret{m.Network}
 		}
 		o := f.Options
 		if u.bucket != nil && !f.noBackups {

@@ -63,7 +63,7 @@ func newStation(h *host, separateWAL bool) *station {
 		h.flags = func(cfg *server.Config) {
 			others(cfg)
 			// After a rejoin, a member asks to be admitted even without --join.
-			cfg.FormingNetwork = &forming{m: h.member, life: h.lives}
+			cfg.Network = h.member.forming()
 		}
 	})
 	return s
@@ -192,8 +192,8 @@ func (u *rebuilder) settingsOf(s *station) rebuild.Machine {
 		Joins:    u.production.join,
 		Replica:  u.production.join && s.reads,
 		Now:      func() time.Time { return time.Now().Add(s.commandAhead) },
-		Network:  asking.ReplaceInfo(commandNetwork{from: s.member}, s.fetchInfo),
-		Dial:     commandNetwork{from: s.member}.dial,
+		Network:  commandNetwork{infoNetwork{s.member}},
+		Dial:     commandNetwork{infoNetwork{s.member}}.dial,
 	}
 	for _, url := range s.lists {
 		m.Addresses = append(m.Addresses, asking.Address{URL: url})
@@ -213,16 +213,20 @@ func (m *member) reaches(url string) *endpoint {
 	return other
 }
 
-// commandNetwork carries the calls of Found by a command, which has no endpoint.
-type commandNetwork struct {
-	// Network is nil, because a command neither joins nor answers.
-	asking.Network
-	from *member
+// commandNetwork carries the questions of a command, which has no endpoint.
+type commandNetwork struct{ infoNetwork }
+
+// withoutSecret is the network of a command that lacks the cluster's secret.
+type withoutSecret struct{ asking.Network }
+
+// Info implements ask.Network.
+func (withoutSecret) Info(context.Context, asking.Address, *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
+	return nil, errors.New("sim: the member requires its secret")
 }
 
 // dial is like ask.Dial.
 func (n commandNetwork) dial(_ context.Context, to asking.Address) error {
-	if n.from.reaches(to.URL) == nil {
+	if n.m.reaches(to.URL) == nil {
 		return errLost
 	}
 	return nil
@@ -230,7 +234,7 @@ func (n commandNetwork) dial(_ context.Context, to asking.Address) error {
 
 // Found implements ask.Network.
 func (n commandNetwork) Found(ctx context.Context, to asking.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
-	other := n.from.reaches(to.URL)
+	other := n.m.reaches(to.URL)
 	if other == nil {
 		return nil, errLost
 	}

@@ -107,10 +107,32 @@ func (e *endpoint) openStream(id uint64, o, before *endpoint) *endpoint {
 	return o
 }
 
-// fetchInfo asks whoever listens at a peer URL to which cluster it belongs. It needs no endpoint.
-func (m *member) fetchInfo(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
+// infoNetwork is the network of a member that has a list of its cluster. Only its calls of Info arrive.
+type infoNetwork struct{ m *member }
+
+// Found implements ask.Network.
+func (infoNetwork) Found(context.Context, asking.Address, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+	return nil, errLost
+}
+
+// Join implements ask.Network.
+func (infoNetwork) Join(context.Context, string, *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
+	return nil, errLost
+}
+
+// Answer implements ask.Network.
+func (infoNetwork) Answer(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) (stop func() error) {
+	return func() error { return nil }
+}
+
+// LastCaller implements ask.Network.
+func (infoNetwork) LastCaller() (urls []string, at time.Time) { return nil, time.Time{} }
+
+// Info asks whoever listens at an address to which cluster it belongs. It needs no endpoint.
+func (i infoNetwork) Info(ctx context.Context, to asking.Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
+	m := i.m
 	n := m.c.network
-	other := n.at(url)
+	other := n.at(to.URL)
 	if other == nil {
 		return nil, errLost
 	}
@@ -118,7 +140,7 @@ func (m *member) fetchInfo(ctx context.Context, url string) (*peerpb.InfoRespons
 	if err != nil {
 		return nil, err
 	}
-	info, err := other.cfg.Service.Info(ctx, asking.Request(ctx))
+	info, err := other.cfg.Service.Info(ctx, r)
 	if other.dead.Load() || !n.post(other.host, m.id, true, func(*endpoint) {}) {
 		return nil, errLost
 	}

@@ -18,7 +18,6 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/forming/memberconfig"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/member"
 )
@@ -80,7 +79,7 @@ func Serve(ctx context.Context, path string) (*Copy, error) {
 	if err := (datadir.Dir{Root: cfg.Dir}).Restore(founder, datadir.Options{}); err != nil {
 		return nil, err
 	}
-	node, err := embed.Start(memberconfig.WithFrozen(ctx), cfg)
+	node, err := embed.Start(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -104,6 +103,7 @@ func config(dir, secretFile string) *embed.Config {
 	cfg := embed.NewConfig()
 	cfg.Name = "backup-open"
 	cfg.Dir = dir
+	cfg.Frozen = true
 	cfg.SecretFile = secretFile
 	cfg.ListenClientURLs = []string{"https://127.0.0.1:0"}
 	cfg.AdvertisePeerURLs = []string{peerURL}

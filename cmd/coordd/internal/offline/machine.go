@@ -25,10 +25,10 @@ import (
 	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/machine"
-	"github.com/coordd/coordd/internal/forming/memberconfig"
 	"github.com/coordd/coordd/internal/forming/rebuild"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/transport"
@@ -142,13 +142,13 @@ func (o *machineFlags) settle(cmd *cobra.Command, loaded *embed.Config) (*embed.
 		return nil, err
 	}
 	loaded.Name = cmp.Or(o.name, loaded.Name)
-	p := &memberconfig.Preview{Discover: true}
+	var dir workdir.Dir
 	if o.settings.unit.has(o.settings.envFile) {
-		p.WorkDir = o.settings.unit.workDir()
+		dir = o.settings.unit.workDir()
 	}
-	c := preview(cmd.Context(), loaded, p)
-	if p.DiscoveryErr != nil {
-		terminal.Warn(cmd, "cannot discover the other members, so some may be overlooked: "+p.DiscoveryErr.Error())
+	c := preview(cmd.Context(), loaded, dir)
+	if err := discover(cmd.Context(), c); err != nil {
+		terminal.Warn(cmd, "cannot discover the other members, so some may be overlooked: "+err.Error())
 	}
 	switch {
 	case o.dir != "", layout.MayExist(datadir.Dir{Root: c.Dir}.Member()):
@@ -164,13 +164,19 @@ func (o *machineFlags) settle(cmd *cobra.Command, loaded *embed.Config) (*embed.
 	return c, nil
 }
 
-// preview returns the configuration with which a member would run. It takes the steps of a start, see
-// [memberconfig.Preview].
-func preview(ctx context.Context, loaded *embed.Config, p *memberconfig.Preview) *embed.Config {
-	defer waiting.Begin(ctx, "looking up the addresses in the member's settings")()
-	// The error only says that no member was started.
-	_, _ = embed.Start(memberconfig.WithPreview(ctx, p), loaded)
-	return p.Config.(*embed.Config)
+// lookingUp is the notice of a command that waits for preview or discover.
+const lookingUp = "looking up the addresses in the member's settings"
+
+// preview returns the configuration with which a member would run in the working directory dir.
+func preview(ctx context.Context, loaded *embed.Config, dir workdir.Dir) *embed.Config {
+	defer waiting.Begin(ctx, lookingUp)()
+	return loaded.Preview(ctx, dir)
+}
+
+// discover adds the members that DNS or a discovery service lists to a result of preview.
+func discover(ctx context.Context, c *embed.Config) error {
+	defer waiting.Begin(ctx, lookingUp)()
+	return c.PreviewDiscovery(ctx)
 }
 
 // warnOfLinks warns of the symbolic links that keep files of a member on another disk. They are set aside with the old

@@ -24,6 +24,7 @@ import (
 	"github.com/coordd/coordd/internal/forming/rebuild"
 	"github.com/coordd/coordd/internal/secret/credfiles"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/probecases"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -340,7 +341,7 @@ func TestFindPeerPorts(t *testing.T) {
 	m := rebuild.Machine{
 		PeerURLs:  []string{"https://own:3380"},
 		Addresses: []ask.Address{{URL: "https://old:2380"}, {URL: "unix://socket"}},
-		Network: ask.ReplaceInfo(nil, func(_ context.Context, url string) (*peerpb.InfoResponse, error) {
+		Network: probecases.Running(func(_ context.Context, url string) (*peerpb.InfoResponse, error) {
 			if members[url] == "" {
 				return nil, errors.New("down")
 			}

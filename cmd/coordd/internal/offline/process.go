@@ -24,7 +24,6 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/base/workdir"
-	"github.com/coordd/coordd/internal/forming/memberconfig"
 )
 
 // process is a running member of the caller's user.
@@ -172,7 +171,7 @@ func (p *process) load(ctx context.Context) (*embed.Config, error) {
 	if err := cmp.Or(leave(), err); err != nil {
 		return nil, err
 	}
-	c := preview(ctx, loaded.Config, &memberconfig.Preview{WorkDir: workdir.At(p.dir)})
+	c := preview(ctx, loaded.Config, workdir.At(p.dir))
 	archive := strings.TrimPrefix(c.Archive.URL, "file://")
 	return c, p.checkPaths(c.Dir, c.WALDir, c.Backup.Dir, archive, c.SecretFile)
 }

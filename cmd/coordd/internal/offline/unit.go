@@ -20,7 +20,6 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/base/userfile"
 	"github.com/coordd/coordd/internal/base/workdir"
-	"github.com/coordd/coordd/internal/forming/memberconfig"
 )
 
 // PackagedSettings is the environment file of the packages.
@@ -120,5 +119,5 @@ func (u unit) member(ctx context.Context) (*embed.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	return preview(ctx, loaded.Config, &memberconfig.Preview{WorkDir: u.workDir()}), nil
+	return preview(ctx, loaded.Config, u.workDir()), nil
 }

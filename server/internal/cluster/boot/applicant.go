@@ -176,7 +176,7 @@ func (a *applicant) addresses(ctx context.Context) []ask.Address {
 			LookupHost: a.LookupHost,
 			Timeout:    a.RequestTimeout,
 		}) {
-			all[name] = ask.Address(to)
+			all[name] = to
 		}
 		initial, _ := member.ParseInitialCluster(a.InitialCluster, a.ClusterToken) // a member with data runs without a valid list
 		for _, m := range initial {

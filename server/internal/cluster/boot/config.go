@@ -10,6 +10,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/ownaddr"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/snap"
@@ -48,6 +49,8 @@ type Config struct {
 	// Listeners accept the other members during a takeover.
 	Listeners  []*transport.Relay
 	LookupHost func(ctx context.Context, host string) ([]string, error)
+	// Guesser corrects guessed peer URLs. It is nil if no URL is a guess.
+	Guesser *ownaddr.Guesser
 
 	Tick            time.Duration
 	ElectionTimeout time.Duration

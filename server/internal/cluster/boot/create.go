@@ -160,19 +160,18 @@ func former(ctx context.Context, cfg Config, seeds *seeder, planted restored.See
 		return answer, err
 	}
 	f, err := founding.New(founding.Config{
-		PeerURLs: urls,
-		Join:     cfg.Join,
-		Expect:   cfg.Expect,
-		Replica:  cfg.Replica,
-		FS:       cfg.Dir.FS,
-		Dir:      cfg.Dir.WALDir(),
-		Seed:     seed,
-		Ask: func(ctx context.Context, to founding.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
-			return network.Found(ctx, ask.Address(to), r)
-		},
+		PeerURLs:    urls,
+		Join:        cfg.Join,
+		Expect:      cfg.Expect,
+		Replica:     cfg.Replica,
+		FS:          cfg.Dir.FS,
+		Dir:         cfg.Dir.WALDir(),
+		Seed:        seed,
+		Ask:         network.Found,
 		Restored:    planted.Name,
 		LastCaller:  network.LastCaller,
 		AskToJoin:   askToJoin,
+		Guesser:     cfg.Guesser,
 		LookupHost:  cfg.LookupHost,
 		Pause:       cfg.Tick,
 		Timeout:     2 * cfg.ElectionTimeout,

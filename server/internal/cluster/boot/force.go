@@ -76,7 +76,7 @@ func (s *Storage) removeOthers(ctx context.Context, cfg Config) error {
 		ID:              s.Meta.MemberID,
 		ClusterID:       s.Meta.ClusterID,
 		Members:         members,
-		Info:            cfg.info,
+		Network:         cfg.Network,
 		ElectionTimeout: cfg.ElectionTimeout,
 		Pause:           cfg.Tick,
 	}
