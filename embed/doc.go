@@ -57,8 +57,8 @@
 // begins after Close has returned.
 //
 // As on a plain gRPC server, a service gets the address of its caller as a *net.TCPAddr or *net.UnixAddr, and the
-// codecs and compressors that the program has registered with gRPC apply. Its codecs never apply to the member's own
-// services, nor to a grpc.PreparedMsg, which is always protobuf.
+// compressors that the program has registered with gRPC apply. So do its codecs, if the service is registered through
+// [WithCodecs]. They never apply to the member's own services, nor to a grpc.PreparedMsg, which is always protobuf.
 //
 // Services can have the interceptors in [Config], but no other server options. They may replace the member's reflection
 // service. To pass on an error of the store with its gRPC code, return ToStatus(err) of package api/errs/grpcerr.

@@ -3,18 +3,22 @@ package embed
 // This file lets the codecs that the program has registered with gRPC apply to Config.Services.
 //
 // The server has one forced codec, which the member's own services need, and gRPC does not tell a codec which call a
-// message belongs to. So the streams of the program wrap each message in one that encodes itself.
+// message belongs to. So the calls of the program wrap each message in one that encodes itself.
 
 import (
 	"context"
 	"reflect"
+	"slices"
 	"strings"
 
+	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 )
 
 // standardCodecPackage is the package of gRPC's own codec for protobuf.
@@ -112,49 +116,71 @@ func (m *codedMessage) String() string { return "message for the codec " + m.cod
 // ProtoMessage marks the type as a message.
 func (*codedMessage) ProtoMessage() {}
 
-// useHostCodecs applies [withHostCodec] to the unary methods that a server has so far. It reports false if it does not
-// recognize the private fields of the server, which it then leaves unchanged.
+// WithCodecs returns a registrar for the server that Config.Services gets. The codecs that the program has registered
+// with gRPC apply to all methods of the services that are registered through it:
 //
-// An interceptor cannot do this, because gRPC decodes a unary request before it calls the interceptors.
-func useHostCodecs(server *grpc.Server) bool {
-	tables, ok := methodTables(reflect.ValueOf(server))
-	for _, table := range tables {
-		for name, desc := range table {
-			if desc.ClientStreams || desc.ServerStreams {
-				continue
-			}
-			// The program may share the description with other servers.
-			coded := *desc
-			coded.Handler = func(srv any, ss grpc.ServerStream) error { return desc.Handler(srv, withHostCodec(ss)) }
-			table[name] = &coded
-		}
+//	pb.RegisterMyServer(embed.WithCodecs(server), impl)
+//
+// Without it, they apply only to streams, because gRPC decodes a unary request before it calls any interceptor. A
+// unary call that asks for a registered codec then fails.
+func WithCodecs(server *grpc.Server) grpc.ServiceRegistrar { return codingRegistrar{server} }
+
+// codingRegistrar is the result of WithCodecs.
+type codingRegistrar struct{ server *grpc.Server }
+
+// RegisterService implements grpc.ServiceRegistrar.
+func (r codingRegistrar) RegisterService(desc *grpc.ServiceDesc, impl any) {
+	// The program may share the description with other servers.
+	coded := *desc
+	coded.Methods = slices.Clone(desc.Methods)
+	for i, m := range desc.Methods {
+		coded.Methods[i].Handler = codedHandler(m.Handler)
 	}
-	return ok
+	r.server.RegisterService(&coded, impl)
 }
 
-// methodTable has the methods of a service by name. gRPC also keeps unary methods in this form.
-type methodTable = map[string]*grpc.StreamDesc
+// codedKey marks the context of a call that has passed codedHandler.
+type codedKey struct{}
 
-// methodTables returns the private field streams of each element of the private field services of a server.
-func methodTables(server reflect.Value) (tables []methodTable, ok bool) {
-	services := fieldOf(server, "services")
-	if services.Kind() != reflect.Map {
-		return nil, false
-	}
-	for _, service := range services.Seq2() {
-		table := fieldOf(service, "streams")
-		if !table.IsValid() || table.Type() != reflect.TypeFor[methodTable]() || fieldOf(service, "methods").IsValid() {
-			return nil, false
+// codedHandler returns a handler whose messages pass through the codec of its call.
+func codedHandler(next grpc.MethodHandler) grpc.MethodHandler {
+	return func(impl any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
+		c := hostCodec(ctx)
+		if c == nil {
+			return next(impl, ctx, decode, intercept)
 		}
-		tables = append(tables, *(*methodTable)(table.Addr().UnsafePointer()))
+		ctx = context.WithValue(ctx, codedKey{}, true)
+		reply, err := next(impl, ctx, func(m any) error { return decode(&codedMessage{m, c}) }, intercept)
+		if err != nil {
+			return nil, err
+		}
+		return &codedMessage{reply, c}, nil
 	}
-	return tables, true
 }
 
-// fieldOf returns a field of the struct to which v points, or the zero Value if there is none.
-func fieldOf(v reflect.Value, name string) reflect.Value {
-	if v.Kind() != reflect.Pointer || v.Elem().Kind() != reflect.Struct {
-		return reflect.Value{}
+// skippedCodec returns the codec of the program that a unary call has not used for lack of WithCodecs, or nil.
+func skippedCodec(ctx context.Context) encoding.Codec {
+	if ctx.Value(codedKey{}) != nil {
+		return nil
 	}
-	return v.Elem().FieldByName(name)
+	return hostCodec(ctx)
+}
+
+// checkCodec returns an error if a unary call has skipped the codec that its client asks for. If the program has only
+// replaced gRPC's codec for protobuf, the encoding is the same, so checkCodec warns once and lets the call pass.
+func (h *hostServices) checkCodec(ctx context.Context) error {
+	c := skippedCodec(ctx)
+	if c == nil {
+		return nil
+	}
+	const step = "register the service through embed.WithCodecs"
+	method, _ := grpc.Method(ctx)
+	h.codecWarning.Do(func() {
+		h.front.lg.Warn("a registered codec does not apply to a unary method of Config.Services",
+			zap.String("codec", c.Name()), zap.String("method", method), zap.String("next-step", step))
+	})
+	if c.Name() == proto.Name {
+		return nil
+	}
+	return status.Errorf(codes.Unimplemented, "embed: the codec %s does not apply to %s: %s", c.Name(), method, step)
 }

@@ -15,11 +15,12 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
@@ -197,7 +198,7 @@ func plainAndMember(t *testing.T, scheme string) (plain, member *grpc.ClientConn
 	}
 	cfg := NewTestConfig(t.TempDir())
 	cfg.ListenClientURLs = []string{scheme + "://" + addresses[1]}
-	cfg.Services = func(s *grpc.Server, _ grpc.ClientConnInterface) { s.RegisterService(&observerService, nil) }
+	cfg.Services = func(s *grpc.Server, _ grpc.ClientConnInterface) { WithCodecs(s).RegisterService(&observerService, nil) }
 	ofServer, ofClient := insecure.NewCredentials(), insecure.NewCredentials()
 	if strings.HasSuffix(scheme, "s") {
 		ca := testcert.New(t)
@@ -279,18 +280,40 @@ func TestServicesWithReplacedGRPCCodec(t *testing.T) {
 	must.Get(services.NewKVClient(member).Put(testContext(t), put, grpc.ForceCodecV2(standard)))(t)
 }
 
-func TestUnknownGRPCServerIsLeftAlone(t *testing.T) {
-	type split struct{ streams, methods methodTable }
-	type retyped struct{ streams map[string]int }
-	for _, server := range []any{
-		&struct{}{},
-		&struct{ services []int }{},
-		&struct{ services map[string]int }{map[string]int{"s": 1}},
-		&struct{ services map[string]*split }{map[string]*split{"s": {streams: nil, methods: nil}}},
-		&struct{ services map[string]*retyped }{map[string]*retyped{"s": {streams: nil}}},
-	} {
-		if tables, ok := methodTables(reflect.ValueOf(server)); ok || tables != nil {
-			t.Errorf("%T is recognized", server)
+// Without WithCodecs, a unary call never gets another encoding than its client has asked for.
+func TestServicesWithoutWithCodecs(t *testing.T) {
+	standard := encoding.GetCodecV2("proto")
+	t.Cleanup(func() { encoding.RegisterCodecV2(standard) })
+	encoding.RegisterCodec(jsonCodec{})
+	encoding.RegisterCodecV2(renamedCodec{standard, "test-renamed"})
+	core, logs := observer.New(zap.WarnLevel)
+	cfg := NewTestConfig(t.TempDir())
+	cfg.Logger = zap.New(core)
+	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
+	cfg.Services = func(s *grpc.Server, _ grpc.ClientConnInterface) { s.RegisterService(&observerService, nil) }
+	address := strings.TrimPrefix(ready(t, start(t, cfg)).ClientURLs()[0], "http://")
+	cc := must.Get(grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
+	t.Cleanup(func() { _ = cc.Close() })
+	wantWarnings := func(n int) {
+		t.Helper()
+		if got := logs.FilterMessageSnippet("codec does not apply").Len(); got != n {
+			t.Errorf("got %d warnings, want %d", got, n)
 		}
 	}
+
+	asJSON := grpc.CallContentSubtype("test-json")
+	observedCall{question: "q"}.run(t, cc, "Unary")
+	observedCall{question: "q", option: asJSON}.run(t, cc, "Stream")
+	wantWarnings(0)
+
+	encoding.RegisterCodecV2(renamedCodec{standard, "proto"})
+	observedCall{question: "q"}.run(t, cc, "Unary")
+	wantWarnings(1)
+
+	observedCall{question: "q", option: asJSON, code: codes.Internal}.run(t, cc, "Unary")
+	renamed := observedCall{question: "q", option: grpc.CallContentSubtype("test-renamed"), code: codes.Unimplemented}
+	if got := renamed.run(t, cc, "Unary"); !strings.Contains(got, "embed.WithCodecs") {
+		t.Errorf("the error lacks the next step: %s", got)
+	}
+	wantWarnings(1)
 }

@@ -6,8 +6,8 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -23,6 +23,8 @@ type hostServices struct {
 	front *front
 	cfg   *Config
 	conn  grpc.ClientConnInterface
+
+	codecWarning sync.Once
 
 	// The fields below do not change once the server exists.
 	server *grpc.Server
@@ -51,10 +53,6 @@ type registerFirst struct {
 func (o registerFirst) RegisterFirst(server *grpc.Server) grpc.ServiceRegistrar {
 	h := o.host
 	h.cfg.Services(server, h.conn)
-	if !useHostCodecs(server) {
-		h.front.lg.Warn("with this version of gRPC, registered codecs do not apply to the unary methods of "+
-			"Config.Services: use the version in coordd's go.mod if you need them", zap.String("grpc", grpc.Version))
-	}
 	h.server = server
 	h.methods = map[string]bool{}
 	for service, info := range server.GetServiceInfo() {
@@ -89,6 +87,9 @@ func (h *hostServices) owns(ctx context.Context) bool {
 func (h *hostServices) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 	if !h.owns(ctx) {
 		return next(ctx, req)
+	}
+	if err := h.checkCodec(ctx); err != nil {
+		return nil, err
 	}
 	const isStream = false
 	return h.call(ctx, isStream, func() (any, error) {
