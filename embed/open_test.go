@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -83,8 +84,11 @@ func TestExampleInProcesses(t *testing.T) {
 
 // A call to a node without a majority must end with its context and with the node. Its error must
 // name the reason, and must not say that the outcome is unknown.
-func TestCallsWaitForReadiness(t *testing.T) {
+func TestCallsWaitForReadiness(t *testing.T) { synctest.Test(t, testCallsWaitForReadiness) }
+
+func testCallsWaitForReadiness(t *testing.T) {
 	cfg := NewTestConfig(t.TempDir())
+	cfg.PeerDialer = NewNetwork().Dial
 	cfg.Name, cfg.AdvertisePeerURLs = "a", []string{"http://127.0.0.1:1"}
 	cfg.InitialCluster = "a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3"
 	n, err := Start(testContext(t), cfg)
