@@ -33,7 +33,8 @@ var exportedAnyway = map[string]string{
 
 	"internal/disk/statefile Decode": "tests of the packages that own a file fuzz it",
 
-	"server/internal/data/scrub Scrubber.Scrub": "tests of clusters scrub at a chosen moment",
+	"server/internal/cluster/admission Controller.Advertise": "a test of a cluster changes the guess at a chosen moment",
+	"server/internal/data/scrub Scrubber.Scrub":              "tests of clusters scrub at a chosen moment",
 }
 
 // fromOutside are methods that packages outside this repository call through interfaces.
