@@ -114,8 +114,8 @@ func (n *Node) retry(ctx context.Context, call func() error) error {
 		if errors.Is(err, errs.ErrNotSupportedForLearner) {
 			return errors.New("it is a learner: call MemberRemove through a member that votes")
 		}
-		var known *errs.Error
-		mayPass := errors.As(err, &known) && known.Kind() == errs.Unavailable
+		known, isKnown := errors.AsType[*errs.Error](err)
+		mayPass := isKnown && known.Kind() == errs.Unavailable
 		if err == nil || ctx.Err() == nil && !mayPass {
 			return err
 		}

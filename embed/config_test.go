@@ -358,8 +358,8 @@ func TestLoadErrors(t *testing.T) {
 		{false, "no URL has TLS", "", []string{"ETCD_CLIENT_CERT_AUTH=true"}},
 	} {
 		_, err := load(t, strings.Fields(x.args), x.env)
-		var usage *UsageError
-		if err == nil || !strings.Contains(err.Error(), x.text) || errors.As(err, &usage) != x.usage || strings.Contains(err.Error(), "\n") {
+		_, usage := errors.AsType[*UsageError](err)
+		if err == nil || !strings.Contains(err.Error(), x.text) || usage != x.usage || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%q %q: %v, want %q", x.args, x.env, err, x.text)
 		}
 	}

@@ -111,7 +111,7 @@ func (d *disk) look(free func(dir string) (int64, error)) (have int64, grown boo
 // shortage returns what clients and health checks learn about a full disk.
 func (c *Config) shortage(cause error) string {
 	dir := c.Dir
-	if failed := new(fs.PathError); errors.As(cause, &failed) {
+	if failed, ok := errors.AsType[*fs.PathError](cause); ok {
 		dir = filepath.Dir(failed.Path) // the WAL may be on another disk
 	}
 	if abs, err := filepath.Abs(dir); err == nil {

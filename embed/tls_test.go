@@ -81,8 +81,8 @@ func TestTLSFileErrors(t *testing.T) {
 		change(&cfg.ClientTLS)
 		n, err := Start(testContext(t), cfg)
 		wantNoError(t, n.Close(), "close")
-		var file *transport.FileError
-		if !errors.As(err, &file) || !strings.Contains(err.Error(), name) || strings.Contains(err.Error(), "\n") {
+		_, ofFile := errors.AsType[*transport.FileError](err)
+		if !ofFile || !strings.Contains(err.Error(), name) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -68,11 +68,11 @@ func newPromotions(r *registry) promotions {
 
 // record records the result of a promotion. Only errors of the API are labels, since there are few.
 func (p promotions) record(err error) {
-	var known *errs.Error
+	known, isKnown := errors.AsType[*errs.Error](err)
 	switch {
 	case err == nil:
 		p.fine.Inc()
-	case errors.As(err, &known):
+	case isKnown:
 		p.failed.WithLabelValues(known.Error()).Inc()
 	default:
 		p.failed.WithLabelValues("other").Inc()

@@ -26,13 +26,14 @@ func (v *Versions) RunLevels(ctx context.Context) error {
 		return nil
 	}
 	logged := ""
-	for wait := v.Pause; v.State().Level() < v.Accepted; wait = min(2*wait, v.Interval) {
+	retries := backoff.Policy{Min: v.Pause, Max: v.Interval}
+	for attempt := 0; v.State().Level() < v.Accepted; attempt++ {
 		err := v.raise(ctx)
 		if err != nil && ctx.Err() == nil && err.Error() != logged {
 			logged = err.Error()
 			v.Logger.Info("the format level cannot be raised yet", zap.Uint32("format-level", uint32(v.State().Level())), zap.String("reason", logged))
 		}
-		if backoff.Sleep(ctx, wait) != nil {
+		if retries.Wait(ctx, attempt) != nil {
 			return nil
 		}
 	}

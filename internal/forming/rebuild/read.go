@@ -141,8 +141,8 @@ func (s *Source) readWAL(ctx context.Context, d datadir.Dir) error {
 // readPastDamage returns the intact rest of a WAL for which wal.Read has returned cause, provided that this rest
 // continues the data file. Otherwise it returns that error.
 func (s *Source) readPastDamage(cause error) (*wal.Recovered, error) {
-	var damaged *walrest.Error[*wal.Recovered]
-	if !errors.As(cause, &damaged) {
+	damaged, ok := errors.AsType[*walrest.Error[*wal.Recovered]](cause)
+	if !ok {
 		return nil, cause
 	}
 	if s.Running {

@@ -54,8 +54,8 @@ func (s *State) Damage() error {
 
 // explain replaces the advice in an error about damage by that for this member. It returns other errors unchanged.
 func (s *State) explain(m *apply.Machine, err error) error {
-	var damage *backend.DamagedError
-	if !errors.As(err, &damage) {
+	damage, ok := errors.AsType[*backend.DamagedError](err)
+	if !ok {
 		return err
 	}
 	advice := "stop all members, and " + s.Restore
