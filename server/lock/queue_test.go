@@ -65,7 +65,7 @@ func ahead(q *queue, key string) (n int64) {
 // With ten thousand counting waiters, a release informs few of them, and each gets few numbers.
 func TestCountingIsBounded(t *testing.T) {
 	const n = 10_000
-	s := New(Options{})
+	s := New(Options{Leases: new(slowLeases)})
 	l := newCopy("n")
 	subs := make([]*subscription, n)
 	rows := make([]*kvpb.KeyValue, n)
@@ -104,7 +104,7 @@ func TestCountingIsBounded(t *testing.T) {
 // update once.
 func TestCopyAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := New(Options{})
+		s := New(Options{Leases: new(slowLeases)})
 		l := newCopy("n")
 		var model []*kvpb.KeyValue // in order
 		var rev int64

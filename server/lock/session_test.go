@@ -26,6 +26,8 @@ func (l *slowLeases) LeaseGrant(context.Context, *rpcpb.LeaseGrantRequest) (*rpc
 	return &rpcpb.LeaseGrantResponse{ID: 1, TTL: l.ttl}, nil
 }
 
+func (l *slowLeases) LeaseGeneration(int64) uint64 { return 0 }
+
 func (l *slowLeases) LeaseRenew(ctx context.Context, _ int64) (int64, error) {
 	l.asked.Add(1)
 	select {
