@@ -12,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/coordd/coordd/cmd/coordd/ctl"
 	"github.com/coordd/coordd/cmd/coordd/internal/chaos"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
@@ -100,12 +99,12 @@ To move the WALs, stop the cluster, move each coordd-data/mN/member/wal to DIR/m
 	})
 	for _, sub := range c.Commands() { // The exit code 1 of cluster itself would look like a violation in chaos.
 		sub.SetFlagErrorFunc(func(at *cobra.Command, err error) error {
-			return &ctl.ExitError{Code: exit.Arguments, Err: cliargs.AdviseFlag(at.Flags(), at.CommandPath(), err)}
+			return exit.With(exit.Arguments, cliargs.AdviseFlag(at.Flags(), at.CommandPath(), err))
 		})
 		if check := sub.Args; check != nil {
 			sub.Args = func(at *cobra.Command, args []string) error {
 				if err := check(at, args); err != nil {
-					return &ctl.ExitError{Code: exit.Arguments, Err: err}
+					return exit.With(exit.Arguments, err)
 				}
 				return nil
 			}
@@ -155,7 +154,7 @@ func onCluster(c *cobra.Command, dir *string, work clusterWork) *cobra.Command {
 		case errors.Is(err, chaos.ErrViolation):
 			return status(1)
 		case c.Context().Err() != nil && (err != nil || r.Text == ""): // Work that is complete prints its result.
-			return ctl.ErrInterrupted
+			return exit.ErrInterrupted
 		case err == nil:
 			_, err = io.WriteString(c.OutOrStdout(), r.Text)
 		}

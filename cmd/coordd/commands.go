@@ -37,7 +37,7 @@ func command(ctx context.Context, name string, args []string, stdout, stderr io.
 		if args[0] == "restore" {
 			return fail(stderr, fmt.Errorf("%q is not a valid flag or command; %s", args[0], waysToRestore))
 		}
-		return fail(stderr, fmt.Errorf("%q is not a valid flag or command%s; run coordd help for the commands, or coordd --help for the flags of the server", args[0], ctl.Similar(root, args[0])))
+		return fail(stderr, fmt.Errorf("%q is not a valid flag or command%s; run coordd help for the commands, or coordd --help for the flags of the server", args[0], cliargs.Similar(root, args[0])))
 	}
 	err := root.ExecuteContext(ctx)
 	var code exitCode
@@ -97,7 +97,7 @@ func withSuggestion(c *cobra.Command, err error) error {
 
 // finish reports the error of a command, and returns the exit code, or interrupted.
 func finish(stderr io.Writer, err error) int {
-	if errors.Is(err, ctl.ErrInterrupted) || errors.Is(err, exit.ErrInterrupted) {
+	if errors.Is(err, exit.ErrInterrupted) {
 		return interrupted
 	}
 	return ctl.Report(stderr, err)
@@ -136,7 +136,7 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 			RunE:  func(*cobra.Command, []string) error { return embed.WriteSample(stdout) },
 		},
 	} {
-		ctl.ReadAsTyped(c)
+		cliargs.ReadAsTyped(c)
 		root.AddCommand(c)
 	}
 	for _, c := range ctl.Commands() {
@@ -159,7 +159,7 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 // addStart adds the sub-command start to c. All flags belong to start, so errors about flags before it name it.
 func addStart(c, start *cobra.Command) {
 	c.AddCommand(start)
-	c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return ctl.TrimLists(cmd.Flags()) }
+	c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return cliargs.TrimLists(cmd.Flags()) }
 	c.RunE = func(*cobra.Command, []string) error { return c.Help() }
 	c.Args = func(_ *cobra.Command, args []string) error {
 		if len(args) > 0 {

@@ -31,7 +31,7 @@ Then start a new shell.`, "NAME", program),
 		DisableFlagsInUseLine: true,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 || !slices.Contains(shells, args[0]) {
-				return exported(exit.Errorf(exit.Arguments, "%s completion takes one of %s", program, strings.Join(shells, ", ")))
+				return exit.Errorf(exit.Arguments, "%s completion takes one of %s", program, strings.Join(shells, ", "))
 			}
 			return nil
 		},

@@ -74,7 +74,6 @@ func commands(s *settings) []*cobra.Command {
 		if slices.Contains(etcdCommands, c.Name()) {
 			keepRawInPipes(c, "etcdctl "+c.Name())
 		}
-		exportErrors(c)
 	}
 	return list
 }
@@ -129,9 +128,9 @@ func prepare(c *cobra.Command) {
 	}
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if c.Name() == "open" && c.Flags().NArg() > 1 {
-			return &ExitError{exit.Arguments, exit.Advise(err, "write -- between the source and the command")}
+			return exit.With(exit.Arguments, exit.Advise(err, "write -- between the source and the command"))
 		}
-		return &ExitError{exit.Arguments, cliargs.AdviseFlag(c.Flags(), c.CommandPath(), err)}
+		return exit.With(exit.Arguments, cliargs.AdviseFlag(c.Flags(), c.CommandPath(), err))
 	})
 	for _, sub := range c.Commands() {
 		prepare(sub)

@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -71,7 +72,7 @@ func TestLoadRandomKeys(t *testing.T) {
 			}
 		}
 	})
-	if err != ErrInterrupted {
+	if !errors.Is(err, exit.ErrInterrupted) {
 		t.Fatal(err)
 	}
 	to.expect(load, 0, "Changed 172 keys.")

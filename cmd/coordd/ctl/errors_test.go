@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -28,8 +29,8 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// Programs get the released type from each stage of a command, although the commands use that of package exit.
-func TestCommandsReturnExitError(t *testing.T) {
+// An error has its exit code at each stage of a command.
+func TestCommandsReturnExitCodes(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for line, want := range map[string]int{
 		"coordd hashkv --nothing":          exit.Arguments,
@@ -45,12 +46,12 @@ func TestCommandsReturnExitError(t *testing.T) {
 		root := map[string]*cobra.Command{"coordd": own, "etcdctl": Etcdctl("3.7.0"), "etcdutl": Etcdutl("3.7.0")}[args[0]]
 		root.SetArgs(args[1:])
 		err := root.ExecuteContext(t.Context())
-		if e, ok := err.(*ExitError); !ok || e.Code != want {
+		if Report(io.Discard, err) != want {
 			t.Errorf("%s: got %#v, want the code %d", line, err, want)
 		}
 	}
 	var out bytes.Buffer
-	err := exported(exit.Advise(exit.Errorf(exit.IO, "no room"), "make some"))
+	err := exit.Advise(exit.Errorf(exit.IO, "no room"), "make some")
 	if code := Report(&out, err); code != exit.IO || out.String() != "Error: no room\n  make some\n" {
 		t.Errorf("a wrapped error: exit %d, %q", code, &out)
 	}

@@ -147,13 +147,12 @@ func finish(root *cobra.Command, end string) *cobra.Command {
 		c.Example = strings.ReplaceAll(c.Example, "coordd ", name+" ")
 		c.SetUsageTemplate(usageEtcd + end)
 		c.SetFlagErrorFunc(func(c *cobra.Command, err error) error { // the exit code is 1
-			return exported(cliargs.AdviseFlag(c.Flags(), c.CommandPath(), err))
+			return cliargs.AdviseFlag(c.Flags(), c.CommandPath(), err)
 		})
 	}
 	prepare(root)
 	visit(root, name)
 	keepRawInPipes(root, name)
-	exportErrors(root)
 	return root
 }
 

@@ -3,6 +3,7 @@ package ctl
 import (
 	"bytes"
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -126,7 +127,7 @@ func TestRevertContinues(t *testing.T) {
 	var last string
 	err := tl.revertWith(ctx, os.Stdin, func(text string) { last = text; interrupt() }, "k/", "--prefix", "--rev", "3", "--yes")
 	_, again, found := strings.Cut(last, "continue with: coordd ")
-	if err != ErrInterrupted || !found {
+	if !errors.Is(err, exit.ErrInterrupted) || !found {
 		t.Fatalf("got %v, %q", err, last)
 	}
 	tl.expect("put k/a 2", 0)
