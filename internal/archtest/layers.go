@@ -85,7 +85,6 @@ var layers = []layer{
 	{"internal/forming/splitbrain", 4, "the decision which cluster is the real one, over what a member knows and hears"},
 	{"internal/backup/archive", 4, "the objects of the continuous archive, and the stores that keep them"},
 	{"internal/backup/replay", 5, "the data file for a state in an archive"},
-	{"internal/forming/memberconfig", 5, "the settings of a member that are no promise to other programs"},
 	{"apply", 5, "the state machine, which changes keys, leases and the other tables together"},
 	{"datadir", 5, "the files of a member, and how they are created"},
 	{"snapshot", 5, "snapshot files for users: write, verify, restore"},
