@@ -140,7 +140,7 @@ func (m archivedMember) TrustsClock(ctx context.Context, within time.Duration) b
 	return agreed && !alone
 }
 
-// Retentions counts a voter of release 0.5 as unknown, since that release does not report its retention.
+// Retentions counts a voter as unknown if it does not report its retention.
 func (m archivedMember) Retentions(ctx context.Context) (known []time.Duration, unknown []string) {
 	for _, d := range m.n.Describe(ctx).Members {
 		switch a := d.Report.GetBackups().GetArchive(); {

@@ -98,7 +98,7 @@ func TestArchiveWaitsForVoters(t *testing.T) {
 	t.Parallel()
 	for name, hide := range map[string]func(archivingCluster){
 		"down": func(c archivingCluster) { c.stop(2) },
-		"release 0.5": func(c archivingCluster) {
+		"no retention": func(c archivingCluster) {
 			c.nodes[2].AddToReports(func(r *coorddpb.MemberReport) { r.Backups.Archive.RetentionMs = 0 })
 		},
 	} {

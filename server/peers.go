@@ -16,7 +16,6 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/peer"
@@ -203,7 +202,6 @@ func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.I
 		}
 	}
 	info := s.n.admitter.Answer(ctx, r)
-	splitbrain.MarkName(info)
 	info.Priority = int64(s.n.cfg.LeaderPriority)
 	info.Fit = s.n.fitToLead() && !s.n.grayFailures.Faulty()
 	if r.Report {

@@ -40,8 +40,7 @@ func command(ctx context.Context, name string, args []string, stdout, stderr io.
 		return fail(stderr, fmt.Errorf("%q is not a valid flag or command%s; run coordd help for the commands, or coordd --help for the flags of the server", args[0], cliargs.Similar(root, args[0])))
 	}
 	err := root.ExecuteContext(ctx)
-	var code exitCode
-	if errors.As(err, &code) {
+	if code, ok := errors.AsType[exitCode](err); ok {
 		return int(code)
 	}
 	return finish(stderr, err)

@@ -34,13 +34,13 @@ import (
 func serve(ctx context.Context, name string, args, environ []string, stdout, stderr io.Writer) int {
 	toPerson := func(w io.Writer) bool { return name != "etcd" && tty.Of(w) != nil }
 	loaded, err := embed.Load(args, environ)
-	var usage *embed.UsageError
+	_, isUsage := errors.AsType[*embed.UsageError](err)
 	switch {
 	case errors.Is(err, flag.ErrHelp) && toPerson(stdout):
 		return helpOnScreen(stdout, stderr)
 	case errors.Is(err, flag.ErrHelp), errtext.UnknownFlag(err) == "help-all":
 		return help(stdout, stderr)
-	case errors.As(err, &usage):
+	case isUsage:
 		fmt.Fprintf(stderr, "coordd: %s; %s\n", oneLine(err), usageHint(args, err)) // there is no other place to report an error
 		return 2
 	case err != nil:

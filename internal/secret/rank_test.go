@@ -8,17 +8,15 @@ import (
 
 func TestMayLackLive(t *testing.T) {
 	for _, c := range []struct {
-		release    string
 		live, dead int
 		want       bool
 	}{
-		{"0.8.0", MaxReported - 1, 0, false},
-		{"0.8.0", MaxReported, 0, true},
-		{"0.8.0", MaxReported - 1, 1, false},
-		{"0.10.0", 0, MaxReported, false},
-		{"0.7.0", 0, MaxReported, true},
+		{MaxReported - 1, 0, false},
+		{MaxReported, 0, true},
+		{MaxReported - 1, 1, false},
+		{0, MaxReported, false},
 	} {
-		r := &coorddpb.MemberReport{Release: c.release, UnixMs: 100 * day, Setup: new(coorddpb.Setup)}
+		r := &coorddpb.MemberReport{UnixMs: 100 * day, Setup: new(coorddpb.Setup)}
 		for i := range c.live + c.dead {
 			u := &coorddpb.UsedCredentials{ExpiryUnixMs: 200 * day, LifetimeMs: 200 * day}
 			if i >= c.live {

@@ -278,7 +278,8 @@ func (f *Formation) ask(ctx context.Context, to place, q question) (answer, erro
 			status.Convert(err).Message())
 	}
 	if err != nil {
-		return answer{}, errors.New(errtext.DialCause(status.Convert(err).Message()))
+		cause, _ := errtext.ConnectionCause(status.Convert(err).Message())
+		return answer{}, errors.New(cause)
 	}
 	return answerFrom(resp)
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // judgeOutcomes adds the members whose table of outcomes differs to v, which is the verdict about the changes in w.
-// Only members with the changes of the majority are compared. Those of earlier releases have no such checksum.
+// Only members with the changes of the majority are compared.
 //
 // If the tables differ and none has a majority, it only warns. An alarm would stop all writes, and return each time it
 // is cleared, although the keys are the same. If a repeated write later changes keys differently, the windows show it.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errtext"
 )
 
 // Status returns a status with the text of err, and with its kind as a detail.
@@ -49,5 +48,5 @@ func Of(err error) string {
 
 // Is reports whether err, which may come from another program, has a kind.
 func Is(err error, kind advice.Kind) bool {
-	return Of(err) == string(kind) || err != nil && Of(err) == "" && errtext.Shows(err.Error(), kind)
+	return Of(err) == string(kind)
 }

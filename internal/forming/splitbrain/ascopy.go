@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/member"
@@ -77,26 +75,8 @@ func BelongsToSource(c *peerpb.InfoResponse, url string) bool {
 		!slices.ContainsFunc(slices.Concat(c.Members, c.Predecessor.GetMembers()), has)
 }
 
-// copySuffix follows the name of a member of a copy in its own answers. Release 0.8 yields to a restored cluster that
-// answers with both the address and the name of one of its members.
-const copySuffix = " (copy)"
-
-// MarkName adds copySuffix to the name of the member that answers, if its cluster is a copy.
-func MarkName(c *peerpb.InfoResponse) {
-	if c.Predecessor.GetCopyOf() == nil {
-		return
-	}
-	c.Members = slices.Clone(c.Members)
-	for i, m := range c.Members {
-		if m.ID == c.MemberId && m.Name != "" {
-			c.Members[i] = proto.CloneOf(m)
-			c.Members[i].Name += copySuffix
-		}
-	}
-}
-
-// nameOf returns the name of a member in a peer info, without copySuffix.
-func nameOf(m *rpcpb.Member) string { return strings.TrimSuffix(m.GetName(), copySuffix) }
+// nameOf returns the name of a member in a peer info. In a copy, a member of release 0.9.0 adds a suffix to its own.
+func nameOf(m *rpcpb.Member) string { return strings.TrimSuffix(m.GetName(), " (copy)") }
 
 // SharesHost reports whether one of urls has the host and the port of one of others. The scheme does not count,
 // because it changes when a cluster gets a secret.

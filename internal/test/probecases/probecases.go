@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/forming/ask"
 )
@@ -52,11 +54,11 @@ func All() []Case {
 		{"DNS is silent", unreachable(silentDNS), "unclear", "unclear", "goes on", "later"},
 		{"DNS does not know the name", unreachable(unknownName), "gone", "gone", "goes on", "later"},
 		{"refuses TLS", fails(badCertificate), "unclear", "unclear", "goes on", "waits"},
-		{"requires TLS", fails(refusal(needsTLS)), "unclear", "unclear", "goes on", "waits"},
+		{"requires TLS", fails(advice.Errorf(advice.NeedsTLS, "any words")), "unclear", "unclear", "goes on", "waits"},
 		{"hangs", fails(timeout), "unclear", "unclear", "goes on", "later"},
 		{"waits without data", answersFound(0), "gone", "gone", "goes on", "gone"},
-		{"waits for the archive", refusesFound(refusal(readsArchive)), "gone", "gone", "goes on", "later"},
-		{"waits with a damaged WAL", refusesFound(refusal(hasDamage)), "gone", "unclear", "goes on", "later"},
+		{"waits for the archive", refusesFound(waits(advice.ReadsArchive).Err()), "gone", "gone", "goes on", "later"},
+		{"waits with a damaged WAL", refusesFound(waits(advice.WaitsWithDamage).Err()), "gone", "unclear", "goes on", "later"},
 		{"waits with damage and a WAL", damaged(Cluster, Origin), "damaged", "unclear", "goes on", "waits"},
 		{"another cluster waits with damage", damaged(8, 80), "damaged", "gone", "goes on", "gone"},
 		{"starts between the questions", answersFound(Cluster), "unclear", "unclear", "goes on", "waits"},
@@ -139,7 +141,7 @@ func damaged(cluster, origin uint64) Peer {
 		Spans:     []*peerpb.Span{{Term: 1, Last: 1}},
 	}
 	// Only a status without an error refuses details.
-	s, _ := status.New(codes.Unavailable, hasDamage).WithDetails(wal)
+	s, _ := waits(advice.WaitsWithDamage).WithDetails(wal)
 	return refusesFound(s.Err())
 }
 
@@ -151,9 +153,7 @@ func runs(cluster, origin, predecessor uint64) Peer {
 	return Peer{info: info, found: &peerpb.FoundResponse{ClusterId: cluster}}
 }
 
-// The texts of refusals, which release 0.8 sends without a code.
-const (
-	needsTLS     = "peer: the other member requires TLS"
-	readsArchive = "it has no data yet, and reads its archive"
-	hasDamage    = "it has data, which are damaged"
-)
+// waits returns the refusal of a member that waits for a reason of a kind.
+func waits(kind advice.Kind) *status.Status {
+	return errcode.Status(codes.Unavailable, advice.Errorf(kind, "any words"))
+}

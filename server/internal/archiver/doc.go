@@ -82,7 +82,7 @@
 //     compressed copy in its data directory. Without room for the copy, the snapshot fails.
 //   - Nothing is deleted while the archive has a fork.
 //   - The leader asks all voters before it deletes, and uses the longest retention. A voter without an archive does not
-//     count. Nothing is deleted while a voter is silent or of release 0.5, and the tidying fails with its name.
+//     count. Nothing is deleted while a voter is silent, and the tidying fails with its name.
 //   - A member without recipients refuses to write to an encrypted archive.
 //   - A member of a copy for staging or tests refuses to write to the archive of its source (copy.go).
 //

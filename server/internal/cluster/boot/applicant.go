@@ -21,7 +21,6 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/errcode"
-	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
@@ -51,17 +50,6 @@ var errAlone = errors.New(`it knows no other member; keep its files, and see "A 
 // final is a reason for which the member will never be admitted.
 type final struct{ error }
 
-// oldLeader is the reason to wait while the release of the leader cannot replace the member with an id.
-type oldLeader struct {
-	name string
-	id   member.ID
-}
-
-func (e oldLeader) Error() string {
-	return fmt.Sprintf("the leader %s runs a release before 0.6.0, which cannot replace a damaged member; replace member %v by hand "+
-		"(docs/members.md#replace-a-member) before you continue the upgrade, because the restart of another voter may cost the quorum", e.name, e.id)
-}
-
 func newApplicant(cfg Config, former splitbrain.Former, stored autoRejoin, damage error) *applicant {
 	a := &applicant{
 		Config: cfg,
@@ -90,7 +78,6 @@ func (a *applicant) run(ctx context.Context) (_ autoRejoin, err error) {
 	defer func() { err = errors.Join(err, stop()) }()
 	reminders := &rate.Sometimes{Interval: 30 * time.Second}
 	var why error
-	var toldOld bool
 	for began := time.Now(); ; {
 		switch others := a.addresses(ctx); {
 		case len(others) > 0:
@@ -103,9 +90,6 @@ func (a *applicant) run(ctx context.Context) (_ autoRejoin, err error) {
 			}
 			if end, limited := ctx.Deadline(); ctx.Err() != nil || limited && !time.Now().Before(end) {
 				break // the round was cut short
-			}
-			if !toldOld && errors.As(err, new(oldLeader)) { // the operator must act, so the log shows it at once
-				toldOld, reminders = true, &rate.Sometimes{Interval: reminders.Interval}
 			}
 			why = err
 			reminders.Do(func() {
@@ -273,9 +257,6 @@ func (a *applicant) apply(ctx context.Context, peerInfo *peerpb.InfoResponse) er
 		Replica:  a.state.Replica,
 		Level:    uint32(member.MaxLevel),
 	})
-	if errtext.CannotReadmit(err) {
-		return oldLeader{leader.Name, a.state.Old}
-	}
 	if err != nil {
 		return fmt.Errorf("the leader %s does not admit it: %s", leader.Name, status.Convert(err).Message())
 	}

@@ -8,8 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -46,35 +44,26 @@ func (refusingCluster) Answer(func(context.Context, *peerpb.FoundRequest) (*peer
 
 func (refusingCluster) LastCaller() ([]string, time.Time) { return nil, time.Time{} }
 
-// A member names the release of the leader if that is the obstacle, even if it has just logged another reason.
-func TestAutoRejoinNamesOldRelease(t *testing.T) {
+// While the leader refuses, the member waits, and gives the leader's reason.
+func TestAutoRejoinWaitsForTheLeader(t *testing.T) {
 	t.Parallel()
-	for refusal, old := range map[error]bool{
-		status.Error(codes.FailedPrecondition, // as release 0.5.0 answers
-			`the members of this cluster were started without --join; add the new member with "coordd member add", or restart them with --join`): true,
-		status.Error(codes.Unimplemented, "unknown method Join"):                        true,
-		status.Error(codes.FailedPrecondition, "member 2 at http://m2:2380 still runs"): false,
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			cfg := founder(t)
-			must.OK(t, cfg.Dir.Make())
-			core, logs := observer.New(zap.ErrorLevel)
-			var waits string
-			cfg.Logger, cfg.OnWait, cfg.ElectionTimeout = zap.New(core), func(reason string) { waits = reason }, time.Second
-			cfg.Network = refusingCluster{elected: time.Now().Add(time.Second), refusal: refusal}
-			former := splitbrain.Former{Identity: splitbrain.Identity{Member: 2, Cluster: 7, Others: []string{"http://m1:2380"}}}
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-			defer cancel()
-			if _, err := newApplicant(cfg, former, autoRejoin{}, errors.New("damage")).run(ctx); !errors.Is(err, context.DeadlineExceeded) {
-				t.Fatalf("the member has not waited: %v", err)
-			}
-			const text = "m1 runs a release before 0.6.0"
-			lines := logs.Filter(func(e observer.LoggedEntry) bool { return strings.Contains(e.ContextMap()["reason"].(string), text) })
-			if strings.Contains(waits, text) != old || (lines.Len() == 1) != old {
-				t.Errorf("after %v, the member waits because %s, and logs %v", refusal, waits, logs.All())
-			}
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		const text = "member 2 at http://m2:2380 still runs"
+		cfg := founder(t)
+		must.OK(t, cfg.Dir.Make())
+		var waits string
+		cfg.OnWait, cfg.ElectionTimeout = func(reason string) { waits = reason }, time.Second
+		cfg.Network = refusingCluster{elected: time.Now().Add(time.Second), refusal: status.Error(codes.FailedPrecondition, text)}
+		former := splitbrain.Former{Identity: splitbrain.Identity{Member: 2, Cluster: 7, Others: []string{"http://m1:2380"}}}
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		if _, err := newApplicant(cfg, former, autoRejoin{}, errors.New("damage")).run(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatalf("the member has not waited: %v", err)
+		}
+		if !strings.Contains(waits, text) {
+			t.Errorf("the member waits because %s", waits)
+		}
+	})
 }
 
 // admittingCopy is like refusingCluster, but admits each member.
