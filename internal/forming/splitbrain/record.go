@@ -30,7 +30,7 @@ type record struct {
 	Predecessor *peerpb.Predecessor `json:"predecessor,omitempty"`
 	Conflict    *answer             `json:"rival,omitempty"` // the conflicting cluster for which this member is quarantined
 	Floor       uint64              `json:"floor,omitempty"`
-	Reason      string              `json:"reason,omitempty"` // Facts and the advice, for release 0.8
+	Reason      string              `json:"reason,omitempty"` // Facts and the advice, for people
 	Kind        advice.Kind         `json:"kind,omitempty"`   // release 0.8 stores none
 	Facts       string              `json:"facts,omitempty"`  // explains Original, Conflict or Floor
 	Overruled   []sideID            `json:"overruled,omitempty"`
