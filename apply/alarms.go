@@ -212,7 +212,7 @@ func (x *executor) divergence(r *requestpb.DivergenceRequest) Result {
 
 // canDoWithout reports whether a member exists, and more than half of the voters have right data without it.
 func (x *executor) canDoWithout(id uint64) bool {
-	return x.m.Members.Get(member.ID(id)) != nil && x.m.Alarms.HealthyWithout(id, x.m.Members.ConfState().GetVoters())
+	return x.m.Members.Get(member.ID(id)) != nil && x.m.Alarms.healthyWithout(id, x.m.Members.ConfState().GetVoters())
 }
 
 // explain reports whether all voters that had answered when an alarm for member 0 was raised agree, but for those with
@@ -227,9 +227,9 @@ func (a *Alarms) explain(unknown Alarm) bool {
 	return len(sums) == 1
 }
 
-// HealthyWithout reports whether more than half of the voters have right data if those of one more member are wrong.
+// healthyWithout reports whether more than half of the voters have right data if those of one more member are wrong.
 // Any goroutine may call it.
-func (a *Alarms) HealthyWithout(id uint64, voters []uint64) bool {
+func (a *Alarms) healthyWithout(id uint64, voters []uint64) bool {
 	healthy := 0
 	for _, v := range voters {
 		if _, diverged := a.Diverged(v); !diverged && v != id {

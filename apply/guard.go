@@ -88,28 +88,6 @@ func (p permits) leaseKeys(id int64) error {
 	return leaserights.View{Users: p.st, Caller: p.caller, Leases: p.leases}.MayWrite(id)
 }
 
-// CheckLease returns nil if may, a method of st, allows the caller all keys of a lease. The caller must
-// be a user, even if there are no keys. Any goroutine may call it.
-//
-// Deprecated: CheckLease copies all keys and ignores owners. Use [Check] or [lease.Table.KeysWithin].
-func CheckLease(
-	st *auth.State,
-	c auth.Caller,
-	leases *lease.Table,
-	id int64,
-	may func(c auth.Caller, key, end []byte) error,
-) error {
-	if err := st.Known(c); err != nil || st.Admin(c) == nil {
-		return err
-	}
-	return leases.CheckKeys(lease.ID(id), func(first, last string) error {
-		if first == last {
-			return may(c, []byte(first), nil)
-		}
-		return may(c, []byte(first), append([]byte(last), 0))
-	})
-}
-
 func (p permits) deleteRange(r *rpcpb.DeleteRangeRequest) error {
 	err := p.st.Write(p.caller, r.GetKey(), r.GetRangeEnd())
 	if err == nil && r.GetPrevKv() {

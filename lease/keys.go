@@ -97,17 +97,3 @@ func (s *keySet) within(rangeEnd func(key []byte) (end []byte, ok bool)) bool {
 	}
 	return true
 }
-
-// checkKeys implements [Table.CheckKeys]. If a range is refused, perhaps only because of what is
-// between its keys, it checks the halves.
-func checkKeys(keys []string, check func(first, last string) error) error {
-	err := check(keys[0], keys[len(keys)-1])
-	half := len(keys) / 2
-	if err == nil || half == 0 {
-		return err
-	}
-	if err := checkKeys(keys[:half], check); err != nil {
-		return err
-	}
-	return checkKeys(keys[half:], check)
-}

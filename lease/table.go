@@ -254,18 +254,6 @@ func (t *Table) Keys(id ID) []string {
 	return nil
 }
 
-// CheckKeys returns nil if check does for all keys of a lease, and otherwise an error of check. check
-// decides about all keys from first to last, and must return nil for a part of an interval for which it
-// does. So one call is enough for most leases, and few are for all others.
-//
-// Deprecated: CheckKeys copies all keys. Use [Table.KeysWithin].
-func (t *Table) CheckKeys(id ID, check func(first, last string) error) error {
-	if keys := t.Keys(id); len(keys) > 0 {
-		return checkKeys(keys, check)
-	}
-	return nil
-}
-
 // KeysWithin reports whether each key of a lease lies in one of some ranges. rangeEnd returns the
 // first key after a range that contains key, or nil if that range has no end. ok is false if there
 // is no such range. rangeEnd is called at most once for each range, and must not use the table.

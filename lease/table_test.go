@@ -183,14 +183,11 @@ func TestTableAgainstModel(t *testing.T) {
 					}
 					from, to := key.Draw(t, "from"), key.Draw(t, "to")
 					outside := func(k string) bool { return k < from || k > to }
-					err := table.CheckKeys(id, func(first, last string) error {
-						if outside(first) || outside(last) {
-							return errs.ErrPermissionDenied
-						}
-						return nil
+					within := table.KeysWithin(id, func(k []byte) ([]byte, bool) {
+						return []byte(to + "\x00"), !outside(string(k))
 					})
-					if want := slices.ContainsFunc(slices.Collect(maps.Keys(set)), outside); (err != nil) != want {
-						t.Fatalf("check keys of %d from %q to %q: got %v, want an error: %t", id, from, to, err, want)
+					if want := !slices.ContainsFunc(slices.Collect(maps.Keys(set)), outside); within != want {
+						t.Fatalf("the keys of %d are within %q and %q: got %t, want %t", id, from, to, within, want)
 					}
 				}
 			},

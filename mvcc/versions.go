@@ -14,7 +14,6 @@ import (
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/mvcc/index"
-	"github.com/coordd/coordd/pkg/schedule"
 )
 
 // Extent selects versions of keys: the one that each key had at the compacted revision, and the later ones up to Revision.
@@ -189,19 +188,4 @@ func ValueBytes(row []byte) int {
 		row = row[tag+n:]
 	}
 	return 0
-}
-
-// Versions is EachVersion with pauses, which may be nil.
-//
-// Deprecated: Use [Store.EachVersion] and [backend.Backend.Background].
-func (s *Store) Versions(
-	ctx context.Context,
-	x Extent,
-	pauses *schedule.Pauses,
-	visit func(key []byte, valueBytes int),
-) error {
-	if pauses != nil {
-		ctx = pace.With(ctx, pauses.Check)
-	}
-	return s.EachVersion(ctx, x, visit)
 }

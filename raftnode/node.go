@@ -268,11 +268,6 @@ func (n *Node) ReportSnapshot(id uint64, ok bool) {
 	_ = n.inbox.call(func() { n.rn.ReportSnapshot(id, status) })
 }
 
-// Hurried returns false.
-//
-// Deprecated: The entries after a snapshot are held on disk, so its sender need not hurry.
-func (n *Node) Hurried() bool { return false }
-
 // ApplyConf makes raft use the configuration after cc, a committed change of members, and returns
 // that configuration. The apply loop calls it before Applied, unless it refuses the change.
 // ApplyConf waits for the drive loop.

@@ -17,7 +17,7 @@ func TestOpenCompletesInterruptedRename(t *testing.T) {
 	for i, data := range []string{"old", "new"} {
 		path, err := receive(t, s, Position{Index: uint64(i + 1), Term: 1}, []byte(data))
 		must.OK(t, err)
-		must.OK(t, disk.Rename(path, db)) // the next Receive makes the first one durable
+		must.OK(t, disk.Rename(path, db)) // the next Save makes the first one durable
 	}
 	disk = disk.Kill()
 	if got := read(t, disk.Crash(nil), db); !bytes.Equal(got, []byte("old")) {

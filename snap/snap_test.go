@@ -39,13 +39,6 @@ func content(size int) []byte {
 	return b
 }
 
-func stream(t testing.TB, pos Position, data []byte) []byte {
-	t.Helper()
-	var b bytes.Buffer
-	must.OK(t, Send(t.Context(), &b, Header{pos, int64(len(data))}, bytes.NewReader(data)))
-	return b.Bytes()
-}
-
 func receive(t testing.TB, s *Store, pos Position, data []byte) (string, error) {
 	t.Helper()
 	err := s.Save(t.Context(), Header{pos, int64(len(data))}, bytes.NewReader(data))
@@ -118,41 +111,6 @@ func TestRealFiles(t *testing.T) {
 	must.OK(t, s.Purge(keepNone))
 	if left, err := vfs.OS().List(dir); err != nil || len(left) != 0 {
 		t.Fatalf("left are %v, %v", left, err)
-	}
-}
-
-// TestDamagedStream: each cut and each flipped bit of a stream is refused, and
-// leaves nothing behind.
-func TestDamagedStream(t *testing.T) {
-	fs := vfs.NewMem()
-	s := store(t, fs)
-	data := content(500)
-	whole := stream(t, testPos, data)
-	try := func(what string, at int, b []byte) {
-		t.Helper()
-		_, err := s.Receive(t.Context(), testPos, int64(len(data)), bytes.NewReader(b))
-		if !errors.Is(err, ErrDamaged) && !errors.Is(err, io.ErrUnexpectedEOF) {
-			t.Fatalf("%s at %d: %v", what, at, err)
-		}
-		if left := names(t, fs); left != "" {
-			t.Fatalf("%s at %d leaves %s", what, at, left)
-		}
-	}
-	for cut := range whole {
-		try("cut", cut, whole[:cut])
-	}
-	for bit := range 8 * len(whole) {
-		b := bytes.Clone(whole)
-		b[bit/8] ^= 1 << (bit % 8)
-		try("flip", bit, b)
-	}
-	for _, size := range []int64{0, 499, 501} {
-		if _, err := s.Receive(t.Context(), testPos, size, bytes.NewReader(whole)); !errors.Is(err, ErrDamaged) {
-			t.Errorf("size %d: %v", size, err)
-		}
-	}
-	if _, err := s.Receive(t.Context(), Position{1, 1}, 500, bytes.NewReader(whole)); !errors.Is(err, ErrDamaged) {
-		t.Errorf("another position: %v", err)
 	}
 }
 
@@ -295,15 +253,11 @@ func TestBusyAndCancel(t *testing.T) {
 	fs := vfs.NewMem()
 	s := store(t, fs)
 	data := content(2*chunkBytes + 5)
-	whole := stream(t, testPos, data)
 	pr, pw := io.Pipe()
 	ctx, cancel := context.WithCancelCause(t.Context())
 	done := make(chan error)
-	go func() {
-		_, err := s.Receive(ctx, testPos, int64(len(data)), pr)
-		done <- err
-	}()
-	_, err := pw.Write(whole[:headerBytes+chunkHeader+10])
+	go func() { done <- s.Save(ctx, Header{testPos, int64(len(data))}, pr) }()
+	_, err := pw.Write(data[:10])
 	must.OK(t, err)
 	if _, err := receive(t, s, testPos, data); !errors.Is(err, ErrBusy) {
 		t.Errorf("a second one at once: %v", err)
@@ -314,43 +268,14 @@ func TestBusyAndCancel(t *testing.T) {
 	}
 	why := errors.New("shutting down")
 	cancel(why)
-	_, err = pw.Write(whole[headerBytes+chunkHeader+10 : headerBytes+chunkHeader+chunkBytes])
+	_, err = pw.Write(data[10:chunkBytes])
 	must.OK(t, err)
 	if err := <-done; !errors.Is(err, why) {
 		t.Errorf("canceled: %v", err)
 	}
-	if err := Send(ctx, io.Discard, Header{testPos, int64(len(data))}, bytes.NewReader(data)); !errors.Is(err, why) {
-		t.Errorf("sending after cancel: %v", err)
-	}
-	if err := Send(t.Context(), io.Discard, Header{testPos, 99}, bytes.NewReader(data[:98])); !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("sending too little: %v", err)
-	}
 }
 
-// FuzzReceive gives arbitrary bytes to Receive: it stores a snapshot only if
-// that can be sent again as the same.
-func FuzzReceive(f *testing.F) {
-	f.Add(stream(f, testPos, content(300)), int64(300))
-	f.Add(stream(f, testPos, nil), int64(0))
-	f.Add([]byte(magic), int64(1)<<40)
-	f.Fuzz(func(t *testing.T, b []byte, size int64) {
-		if size > 1<<20 {
-			size %= 1 << 20
-		}
-		fs := vfs.NewMem()
-		s := store(t, fs)
-		path, err := s.Receive(t.Context(), testPos, size, bytes.NewReader(b))
-		if err != nil {
-			return
-		}
-		must.OK(t, s.Verify(t.Context(), testPos))
-		if got := read(t, fs, path); int64(len(got)) != size {
-			t.Fatalf("%d bytes of %d", len(got), size)
-		}
-	})
-}
-
-// A failed Save leaves nothing behind, and the index is free for another attempt, also with a stream.
+// A failed Save leaves nothing behind, and the index is free for another attempt.
 func TestSaveFails(t *testing.T) {
 	fs, data := vfs.NewMem(), content(2*chunkBytes)
 	s, size := store(t, fs), int64(len(data))
@@ -365,7 +290,7 @@ func TestSaveFails(t *testing.T) {
 			t.Errorf("got %v, want %v; left: %s", err, want, left)
 		}
 	}
-	path, err := s.Receive(t.Context(), testPos, size, bytes.NewReader(stream(t, testPos, data)))
+	path, err := receive(t, s, testPos, data)
 	if must.OK(t, errors.Join(err, s.Verify(t.Context(), testPos))); !bytes.Equal(read(t, fs, path), data) {
 		t.Error("other content")
 	}

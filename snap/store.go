@@ -1,7 +1,6 @@
 package snap
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -33,6 +32,7 @@ const (
 	metaSuffix = layout.SnapshotMetaSuffix
 	tempSuffix = ".tmp"
 	metaBytes  = headerBytes + 8 // header, checksum of the file, checksum of both
+	chunkBytes = 256 << 10       // the size of each read and write of a snapshot
 )
 
 // Options are the parameters of a Store. The zero value is usable.
@@ -126,30 +126,13 @@ func (s *Store) syncFile(f vfs.File) error {
 // source of r. Save first allocates the space for the whole file, so a full disk
 // is found before the transfer. It leaves some space free for the WAL.
 func (s *Store) Save(ctx context.Context, h Header, r io.Reader) error {
-	return s.save(h, func(sink func(p []byte, off int64) error) (crc uint32, err error) {
-		buf := make([]byte, chunkBytes)
-		for off := int64(0); off < h.Size && err == nil && ctx.Err() == nil; off += chunkBytes {
-			p := buf[:min(h.Size-off, chunkBytes)]
-			if _, err := io.ReadFull(r, p); err != nil {
-				return 0, fmt.Errorf("the stream broke off after %d of %d bytes: %w", off, h.Size, noEOF(err))
-			}
-			crc, err = crc32.Update(crc, castagnoli, p), sink(p, off)
-		}
-		return crc, cmp.Or(err, context.Cause(ctx))
-	})
-}
-
-// source passes the bytes of a snapshot to sink, which must not keep them, and returns their checksum.
-type source func(sink func(p []byte, off int64) error) (crc uint32, err error)
-
-func (s *Store) save(h Header, from source) error {
 	if h.Size < 0 {
 		return fmt.Errorf("snap: %w: its size is %d", ErrDamaged, h.Size)
 	}
 	if err := s.claim(h.Position.Index); err != nil {
 		return err
 	}
-	if err := s.write(h, from); err != nil {
+	if err := s.write(ctx, h, r); err != nil {
 		s.Done(h.Position.Index)
 		return fmt.Errorf("snap: receive snapshot %d into %s: %w", h.Position.Index, s.dir, err)
 	}
@@ -173,7 +156,7 @@ func (s *Store) Done(index uint64) {
 	delete(s.inUse, index)
 }
 
-func (s *Store) write(want Header, from source) error {
+func (s *Store) write(ctx context.Context, want Header, r io.Reader) error {
 	index := want.Position.Index
 	var crc uint32
 	temp := s.path(index) + tempSuffix
@@ -185,12 +168,7 @@ func (s *Store) write(want Header, from source) error {
 			return err
 		}
 		flusher := pace.Flusher{Sync: func() error { return s.syncFile(f) }}
-		crc, err = from(func(p []byte, off int64) error {
-			if _, err := f.WriteAt(p, off); err != nil {
-				return err
-			}
-			return flusher.Wrote(int64(len(p)))
-		})
+		crc, err = copyChunks(ctx, f, &flusher, r, want.Size)
 		return errors.Join(err, flusher.Wait())
 	})
 	if err != nil {
@@ -209,6 +187,26 @@ func (s *Store) write(want Header, from source) error {
 		return errors.Join(err, ignoreMissing(s.fs.Remove(temp)))
 	}
 	return s.syncDir(s.dir)
+}
+
+// copyChunks copies size bytes from r to f, and returns their checksum.
+func copyChunks(ctx context.Context, f vfs.File, flusher *pace.Flusher, r io.Reader, size int64) (uint32, error) {
+	var crc uint32
+	buf := make([]byte, chunkBytes)
+	for off := int64(0); off < size && ctx.Err() == nil; off += chunkBytes {
+		p := buf[:min(size-off, chunkBytes)]
+		if _, err := io.ReadFull(r, p); err != nil {
+			return 0, fmt.Errorf("the stream broke off after %d of %d bytes: %w", off, size, noEOF(err))
+		}
+		if _, err := f.WriteAt(p, off); err != nil {
+			return 0, err
+		}
+		if err := flusher.Wrote(int64(len(p))); err != nil {
+			return 0, err
+		}
+		crc = crc32.Update(crc, castagnoli, p)
+	}
+	return crc, context.Cause(ctx)
 }
 
 // writeFile creates a file, lets fill write it, and makes it durable. After an error

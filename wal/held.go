@@ -16,7 +16,6 @@ import (
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/disk/statefile"
-	"github.com/coordd/coordd/pkg/vfs"
 )
 
 const (
@@ -205,19 +204,6 @@ func (l *Log) yieldSpace() {
 		cancel()
 		_ = l.deleteHeld(atOnce, math.MaxUint64) // the next release tries again
 	}
-}
-
-// DeleteHeld deletes the held segments of the WAL in dir, which must not be open.
-//
-// Deprecated: coordd no longer uses it.
-func DeleteHeld(fs vfs.FS, dir string) error {
-	names, err := fs.List(dir)
-	for _, name := range names {
-		if strings.HasSuffix(name, heldSuffix) || name == catalogName {
-			err = errors.Join(err, fs.Remove(filepath.Join(dir, name)))
-		}
-	}
-	return err
 }
 
 // ReadSpan returns the entries of a span. The caller may lower its field Last before. ReadSpan waits for the disk,

@@ -53,9 +53,8 @@ type Backend struct {
 	// sums are the checksums of the file. They belong to the committer.
 	sums sums
 	// mark is the mark of the file, or 0. It belongs to the committer.
-	mark      uint64
-	removed   atomic.Pointer[RemovalBatch]
-	takenTime atomic.Int64 // nanoseconds that TakeRemovalTime has returned
+	mark    uint64
+	removed atomic.Pointer[RemovalBatch]
 
 	// Each of these parts has the state and the methods of one job.
 	defrag *defragmenter

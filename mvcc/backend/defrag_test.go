@@ -473,17 +473,17 @@ func TestRemovalsWaitForTheCopy(t *testing.T) {
 	must.OK(t, advance(b))
 	removed := int64(0)
 	must.OK(t, b.DefragmentWith(t.Context(), Sweep{Pace: func(int) error {
-		if b.Removable() <= 0 || b.Copying() < (removed+1)*copyStep/2 {
-			t.Errorf("after step %d: %d rows are removable, %d bytes copied", removed, b.Removable(), b.Copying())
+		if r := b.Removals(); r.CopyBehind || r.Copied < (removed+1)*copyStep/2 {
+			t.Errorf("after step %d: %+v", removed, r)
 		}
 		b.DeleteRows([]RowID{{Revision: rev(3*removed + 2)}})
 		removed++
-		if must.OK(t, advance(b)); b.Removable() != 0 {
-			t.Errorf("%d more rows are removable before the next step", b.Removable())
+		if must.OK(t, advance(b)); !b.Removals().CopyBehind {
+			t.Error("the copy is not behind, although it has a removal to repeat")
 		}
 		return nil
 	}}))
-	if removed < 5 || b.Removable() <= 0 || b.Copying() != 0 {
-		t.Errorf("after %d steps: %d rows are removable, %d bytes copied", removed, b.Removable(), b.Copying())
+	if r := b.Removals(); removed < 5 || r.CopyBehind || r.Copied != 0 {
+		t.Errorf("after %d steps: %+v", removed, r)
 	}
 }

@@ -96,16 +96,20 @@ func TestRemovalOfLargeRows(t *testing.T) {
 	}
 }
 
-// A compaction resumes after a pause at the speed that it had reached. The next one starts slowly again.
+// The last batch of removals stays known until its compaction ends, so a compaction can resume at the speed that it
+// had reached.
 func TestRemovalsAfterPause(t *testing.T) {
 	b := open(t, newPath(t), Options{NoSync: true})
 	var index uint64
-	commit := func(removes bool, want int) {
+	commit := func(removes bool, rows int) {
 		t.Helper()
 		index++
+		before := b.Removals().Last
 		must.OK(t, b.Commit(Position{Index: index}, true))
-		if took := b.TakeRemovalTime(); b.Removable() != want || took > 0 != removes {
-			t.Errorf("after commit %d, %d rows are removable, want %d; removals took %v", index, b.Removable(), want, took)
+		got := b.Removals()
+		took := got.Last.TotalTime - before.TotalTime
+		if got.Queued != 0 || got.Last.Rows != rows || rows > 0 && got.Last.Commits != 1 || took > 0 != removes {
+			t.Errorf("after commit %d: %+v, want %d rows in one commit; removals took %v", index, got, rows, took)
 		}
 	}
 	var doomed []RowID
@@ -113,13 +117,13 @@ func TestRemovalsAfterPause(t *testing.T) {
 		b.AppendRow(rev(i+1), false, []byte("row"))
 		doomed = append(doomed, RowID{Revision: rev(i + 1)})
 	}
-	commit(false, firstRemovals)
+	commit(false, 0)
 	b.DeleteRows(doomed)
-	commit(true, 2*firstRemovals)
+	commit(true, firstRemovals)
 	b.AppendRow(rev(int64(firstRemovals)+1), false, []byte("row"))
-	commit(false, 2*firstRemovals)
-	b.Put(BucketMeta, []byte(MetaFinishedCompactRev), []byte("end"))
 	commit(false, firstRemovals)
+	b.Put(BucketMeta, []byte(MetaFinishedCompactRev), []byte("end"))
+	commit(false, 0)
 }
 
 // Bulk work pauses, except while the committer waits for readers. A scrub or a snapshot has a job of its own, and

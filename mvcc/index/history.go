@@ -14,15 +14,6 @@ func (s Snapshot) Has(key []byte, id backend.RowID) (ok bool) {
 	return ok
 }
 
-// Touched reports whether a key in [from, to) has an entry, live or dead. A to of one zero byte is no upper end.
-//
-// Deprecated: Use [Snapshot.Rows].
-func (s Snapshot) Touched(from, to []byte) bool {
-	it := s.seek(from, walkAll, 0)
-	e := it.next()
-	return e != nil && (string(to) == "\x00" || e.key < string(to))
-}
-
 // Rows iterates over rows of the keys in [from, to), in the order of the keys: the row that each key had at main
 // revision base, and its later ones up to main revision last, including tombstones.
 func (s Snapshot) Rows(from, to []byte, base, last int64) iter.Seq2[*Entry, backend.CheckedRow] {

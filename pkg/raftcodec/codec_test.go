@@ -81,7 +81,7 @@ func drawMessage(t *rapid.T, depth int) *raftpb.Message {
 func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := drawMessage(t, 0)
-		enc := AppendMessage([]byte("before"), m)[len("before"):]
+		enc := appendMessage([]byte("before"), m)[len("before"):]
 		got, n, err := decodeMessage(append(bytes.Clone(enc), "after"...))
 		if err != nil || n != len(enc) || !proto.Equal(got, m) {
 			t.Fatalf("got %v (%d bytes, %v), want %v (%d bytes)", got, n, err, m, len(enc))
@@ -146,7 +146,7 @@ func TestRefused(t *testing.T) {
 		"huge data":           third(decodeEntry(append([]byte{entryData}, huge...))),
 		"negative type":       third(decodeEntry(append([]byte{entryType}, binary.AppendUvarint(nil, 1<<32-1)...))),
 		"bool of 2":           third(decodeMessage(append(binary.AppendUvarint(nil, msgReject), 2))),
-		"too deep":            third(decodeMessage(AppendMessage(nil, deep))),
+		"too deep":            third(decodeMessage(appendMessage(nil, deep))),
 		"overlong number":     third(decodeEntry(append([]byte{entryTerm}, bytes.Repeat([]byte{0xFF}, 11)...))),
 		"conf state":          third(decodeConfState(append([]byte{confVoters}, huge...))),
 	} {
@@ -167,7 +167,7 @@ func FuzzDecode(f *testing.F) {
 	s := &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(uint64(8)), ConfState: &raftpb.ConfState{Voters: []uint64{1, 2, 3}}}}
 	m := &raftpb.Message{Type: new(raftpb.MsgApp), To: new(uint64(1)), Entries: []*raftpb.Entry{e, e}, Snapshot: s}
 	f.Add(AppendBatch(nil, []*raftpb.Message{m, {Responses: []*raftpb.Message{m}}}))
-	f.Add(AppendMessage(nil, m))
+	f.Add(appendMessage(nil, m))
 	f.Add(AppendEntries(nil, m.Entries))
 	f.Add(appendEntry(nil, e))
 	f.Add(appendConfState(nil, s.Metadata.ConfState))

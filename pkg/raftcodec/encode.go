@@ -102,9 +102,9 @@ func AppendEntries(dst []byte, ents []*raftpb.Entry) []byte {
 	return dst
 }
 
-// AppendMessage appends the encoding of m to dst and returns the extended slice. Neither m nor any
+// appendMessage appends the encoding of m to dst and returns the extended slice. Neither m nor any
 // of its entries and responses may be nil.
-func AppendMessage(dst []byte, m *raftpb.Message) []byte {
+func appendMessage(dst []byte, m *raftpb.Message) []byte {
 	dst = binary.AppendUvarint(dst, messageMask(m))
 	if m.Type != nil {
 		dst = binary.AppendUvarint(dst, uint64(uint32(*m.Type)))
@@ -158,7 +158,7 @@ func AppendBatch(dst []byte, msgs []*raftpb.Message) []byte {
 func appendMessages(dst []byte, msgs []*raftpb.Message) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(msgs)))
 	for _, m := range msgs {
-		dst = AppendMessage(dst, m)
+		dst = appendMessage(dst, m)
 	}
 	return dst
 }
