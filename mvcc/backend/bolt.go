@@ -49,10 +49,6 @@ func openBolt(f *os.File, o Options, mapped int) (*dataFile, error) {
 		return err
 	})
 	if err == nil {
-		// Another version may have the same locks, but release them itself.
-		if untestedBolt() == "" {
-			db.gate.locks = findLocks(db.DB)
-		}
 		return db, nil
 	}
 	if db.DB != nil {
@@ -64,22 +60,22 @@ func openBolt(f *os.File, o Options, mapped int) (*dataFile, error) {
 	return nil, err
 }
 
-// beginTx is bbolt's Begin under a guard. boltlocks.go explains what happens after a fault.
+// beginTx is bbolt's Begin under a guard. boltgate.go explains what happens after a fault.
 func (f *dataFile) beginTx(writable bool) (tx *bbolt.Tx, err error) {
 	if err := f.gate.enter(&f.gate.commits); err != nil {
 		return nil, err
 	}
-	defer f.gate.leave(&f.gate.commits)
+	defer f.gate.commits.Unlock()
 	if err := f.gate.enter(&f.gate.rollbacks); err != nil {
 		return nil, err
 	}
-	defer f.gate.leave(&f.gate.rollbacks)
+	defer f.gate.rollbacks.Unlock()
 	fault := pages.Guard(func() error {
 		tx, err = f.Begin(writable)
 		return nil
 	})
 	if fault != nil {
-		f.gate.beginFaulted(writable)
+		f.gate.abandoned.Store(true)
 		return nil, fault
 	}
 	return tx, err
@@ -90,7 +86,7 @@ func (f *dataFile) rollback(tx *bbolt.Tx) error {
 	if err := f.gate.enter(&f.gate.rollbacks); err != nil {
 		return err
 	}
-	defer f.gate.leave(&f.gate.rollbacks)
+	defer f.gate.rollbacks.Unlock()
 	return tx.Rollback()
 }
 

@@ -79,6 +79,10 @@ func (b *Backend) commit(t *batch) {
 		b.poison(err)
 		return
 	}
+	// This follows renew. Otherwise a defragmentation could repeat a removal, and then copy the row from the old view.
+	if l := b.defrag.log.Load(); l != nil {
+		l.add(t)
+	}
 	b.o.OnCommit(time.Since(start))
 }
 
@@ -109,9 +113,6 @@ func (b *Backend) write(t *batch) error {
 	b.sums = sums
 	b.mark = mark
 	db.last.Store(&last)
-	if l := b.defrag.log.Load(); l != nil {
-		l.add(t)
-	}
 	stats := tx.Stats()
 	b.o.OnPhases(stats.GetRebalanceTime(), stats.GetSpillTime(), stats.GetWriteTime())
 	return nil

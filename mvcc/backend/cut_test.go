@@ -118,19 +118,10 @@ func fileUses() map[string]fileUse {
 	}
 }
 
-// Each operation on a file that was cut reports damage. The process goes on, and the file can be closed.
-func TestCutFile(t *testing.T) { testCutFile(t, func(*dataFile) {}) }
-
-// The same holds with a bbolt whose locks cannot be released.
-func TestCutFileWithUnknownBolt(t *testing.T) {
-	testCutFile(t, func(f *dataFile) { f.gate.locks = nil })
-}
-
 // Transactions that begin, commit or end at the moment of a fault do not wait for an abandoned file.
 func TestNobodyWaitsForAbandonedFile(t *testing.T) {
 	b := memberWithRows(t, Options{})
 	db := b.db.Load()
-	db.gate.locks = nil
 	db.last.Store(nil)
 	intact := must.Get(os.ReadFile(b.Path()))(t)
 	writer := must.Get(db.beginTx(true))(t)
@@ -155,7 +146,8 @@ func TestNobodyWaitsForAbandonedFile(t *testing.T) {
 	must.OK(t, open(t, b.Path(), quick()).Damage())
 }
 
-func testCutFile(t *testing.T, prepare func(*dataFile)) {
+// Each operation on a file that was cut reports damage. The process goes on, and the file can be closed.
+func TestCutFile(t *testing.T) {
 	for name, use := range fileUses() {
 		for _, size := range []int64{0, 10, 2 * newPageSize} {
 			// Without the check before each transaction, the file is as if it were cut directly after that check.
@@ -165,7 +157,6 @@ func testCutFile(t *testing.T, prepare func(*dataFile)) {
 						t.Skip("the first page of the system would remain readable")
 					}
 					b := memberWithRows(t, Options{CheckRow: quick().CheckRow, InitialMmap: 8 << 20})
-					prepare(b.db.Load())
 					err := use(t, b, func() {
 						if must.OK(t, os.Truncate(b.Path(), size)); !checked {
 							b.db.Load().last.Store(nil)

@@ -183,14 +183,19 @@ func (d *defragmenter) fillCopy(ctx context.Context, c *fileCopy, hooks Sweep) (
 
 // copyStep copies up to limit bytes to c, and repeats the changes since the last step. complete reports
 // whether everything was copied that the file contained when the step began.
+//
+// The step reads a view, because a transaction of its own would wait for the running commit. Under a heavy load, the
+// copy would then gain only one step with each commit, and might never catch up.
 func (d *defragmenter) copyStep(c *fileCopy, limit int) (complete bool, err error) {
-	db := d.b.db.Load()
-	from, err := db.begin()
-	if err != nil {
-		return false, err
+	v := d.b.View()
+	defer v.Release()
+	if v.Closed() {
+		return false, errClosed
 	}
-	defer db.end(from)
-	return c.step(from, limit)
+	if v.file.err != nil {
+		return false, v.file.err
+	}
+	return c.step(v.file.tx, limit)
 }
 
 // finishCopy does the last step of c, and syncs it. Committer only.

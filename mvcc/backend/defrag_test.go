@@ -463,6 +463,21 @@ func TestDefragmentInSteps(t *testing.T) {
 	}
 }
 
+// The steps of a defragmentation do not wait for a commit.
+func TestCopyStepDuringCommit(t *testing.T) {
+	b := open(t, newPath(t), Options{NoSync: true})
+	b.AppendRow(rev(2), false, []byte("row"))
+	must.OK(t, advance(b))
+	c := must.Get(b.defrag.newCopy())(t)
+	commits := &b.db.Load().gate.commits
+	commits.Lock()
+	complete, err := b.defrag.copyStep(c, copyStep)
+	commits.Unlock()
+	if must.OK(t, err, c.to.Close()); !complete {
+		t.Error("the step has not copied the whole file")
+	}
+}
+
 // A step repeats only the removals of a few commits, however many a compaction has.
 func TestRemovalsWaitForTheCopy(t *testing.T) {
 	b := open(t, newPath(t), Options{NoSync: true})

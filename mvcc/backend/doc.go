@@ -76,7 +76,7 @@
 // without free pages and replaces the file. Reads, the writer and commits continue meanwhile.
 //
 //  1. The goroutine of the caller copies the data in small steps, in the order of keys, and rows last. Each
-//     step has a short read transaction of the file, since a long one would keep pages from being reused.
+//     step has a new [View] of the file, since a long read would keep pages from being reused.
 //     Another goroutine, which ends with the step, requests the leaves of the next ones (pages.Lookahead).
 //  2. Meanwhile, the committer records what it removes and what it changes in small buckets (changeLog).
 //     After each step, these changes are repeated in the copy. New rows need no record, because they are
@@ -169,8 +169,8 @@
 // Backend.mu guards the replacement of the state by the writer and the committer. It is held for a few
 // instructions and never during a system call. Readers do not take it. Until Check has ended, they hold
 // unchecked.mu for reading while they check leaves. It guards a second memory map of the file. Nobody waits for
-// faultRate.mu: a reader that cannot get it uses the last guess. The mutexes of boltGate are used only with an
-// unknown version of bbolt.
+// faultRate.mu: a reader that cannot get it uses the last guess. The mutexes of boltGate make each new
+// transaction wait for the running commit, so readers share the transaction of a [View].
 //
 // # File
 //

@@ -49,7 +49,7 @@ func (f *dataFile) commit(tx *bbolt.Tx) error {
 	if err := f.gate.enter(&f.gate.commits); err != nil {
 		return err
 	}
-	defer f.gate.leave(&f.gate.commits)
+	defer f.gate.commits.Unlock()
 	return untilStopped(tx.Commit)
 }
 

@@ -40,8 +40,6 @@
 //   - bbolt trusts a freelist in the file, also with NoFreelistSync. Without one, it reads all leaves when it opens the
 //     file and after a failed commit (DB.loadFreelist, Tx.rollback).
 //   - Before it rolls back a failed commit, bbolt logs the messages in rollback.go of package backend (Tx.Commit).
-//   - If DB.Begin panics, it holds the locks that boltlocks.go of package backend releases (DB.beginTx,
-//     DB.beginRWTx). That file does not rely on this with another minor version, or with other fields.
 //   - The methods that the rule guard of internal/archtest lists as safe do not read the memory map.
 //   - A freelist of any length may have its count in the first entry (Page.FreelistPageCount).
 //   - DB.Info returns the address of a map of the whole file, which does not move during a read transaction. A write

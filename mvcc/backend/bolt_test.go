@@ -3,23 +3,12 @@ package backend
 import (
 	"encoding/binary"
 	"runtime/debug"
-	"sync"
 	"testing"
 
 	"go.etcd.io/bbolt"
 
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
-
-func TestFindLocks(t *testing.T) {
-	if untestedBolt() == "" && memberWithRows(t, Options{}).db.Load().gate.locks == nil {
-		t.Error("the locks of the tested bbolt were not found")
-	}
-	retyped := new(struct{ rwlock, metalock, mmaplock sync.RWMutex })
-	if findLocks(retyped) != nil || findLocks(new(struct{})) != nil {
-		t.Error("fields with other types or names count as bbolt's locks")
-	}
-}
 
 func TestUntestedBolt(t *testing.T) {
 	for _, c := range []struct{ required, replacement, want string }{
