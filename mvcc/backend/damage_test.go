@@ -9,7 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/bbolt"
 	"pgregory.net/rapid"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 func TestFileInUse(t *testing.T) {
@@ -135,7 +138,6 @@ func TestDamageIsAnErrorNotAPanic(t *testing.T) {
 	if !use(t, path, good) {
 		t.Fatal("the undamaged file is refused")
 	}
-	refused := 0
 	rapid.Check(t, func(r *rapid.T) {
 		data := bytes.Clone(good)
 		for range rapid.IntRange(1, 3).Draw(r, "damages") {
@@ -155,12 +157,45 @@ func TestDamageIsAnErrorNotAPanic(t *testing.T) {
 		if rapid.IntRange(0, 3).Draw(r, "cut") == 0 {
 			data = data[:rapid.IntRange(1, len(data)).Draw(r, "length")]
 		}
-		if !use(t, path, data) {
-			refused++
-		}
+		use(t, path, data) // damage to bytes that are not in use is harmless
 	})
-	if refused < 10 {
-		t.Fatalf("only %d damaged files were refused", refused)
+}
+
+// usedPages returns the first pages of the branches and leaves of a file, as bbolt sees them.
+func usedPages(t *testing.T, data []byte) (ids []int) {
+	path := newPath(t)
+	must.OK(t, os.WriteFile(path, data, 0o600))
+	db := must.Get(bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, PreLoadFreelist: true}))(t)
+	tx := must.Get(db.Begin(false))(t)
+	for id := 2; id < len(data)/newPageSize; id++ {
+		if page := must.Get(tx.Page(id))(t); page.Type == "branch" || page.Type == "leaf" {
+			ids = append(ids, id)
+			id += page.OverflowCount
+		}
+	}
+	must.OK(t, tx.Rollback(), db.Close())
+	return ids
+}
+
+// Open refuses a file in which any one page in use is damaged or missing.
+func TestEachDamagedPageIsRefused(t *testing.T) {
+	good, path := image(t), newPath(t)
+	used := usedPages(t, good)
+	if len(used) < 20 {
+		t.Fatalf("the file has only the pages %v", used)
+	}
+	for i, id := range used {
+		at, other := id*newPageSize, used[(i+1)%len(used)]*newPageSize
+		for name, damage := range map[string]func(data []byte) []byte{
+			"another id":   func(data []byte) []byte { data[at] ^= 1; return data },
+			"another page": func(data []byte) []byte { copy(data[at:][:newPageSize], good[other:]); return data },
+			"zeros":        func(data []byte) []byte { clear(data[at:][:newPageSize]); return data },
+			"a cut":        func(data []byte) []byte { return data[:at] },
+		} {
+			if use(t, path, damage(bytes.Clone(good))) {
+				t.Errorf("the file opens with %s at page %d", name, id)
+			}
+		}
 	}
 }
 
