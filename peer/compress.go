@@ -1,8 +1,6 @@
 package peer
 
 import (
-	"slices"
-
 	"github.com/klauspost/compress/s2"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -10,17 +8,8 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 )
 
-const (
-	// keyAccept is the key in the metadata of a call by which the receiver of a file accepts compressed chunks. Its
-	// value is encodingS2. Releases up to 0.3 neither send nor read it.
-	keyAccept  = "coordd-accept"
-	encodingS2 = "s2"
-	// plainChunks is the number of chunks that are not tried after one that has not shrunk.
-	plainChunks = 31
-)
-
-// acceptsCompressed reports whether the metadata of the receiver of a file allow compressed chunks.
-func acceptsCompressed(md values) bool { return slices.Contains(md(keyAccept), encodingS2) }
+// plainChunks is the number of chunks that are not tried after one that has not shrunk.
+const plainChunks = 31
 
 // compressor compresses the chunks of one file where that is worth the time. Parts of a file may differ, so it
 // keeps taking samples.
@@ -39,7 +28,7 @@ func (c *compressor) chunk(data []byte) *peerpb.SnapshotChunk {
 	if c.buf == nil {
 		c.buf = make([]byte, s2.MaxEncodedLen(chunkBytes))
 	}
-	//lint:ignore SA1019 members of earlier releases read only S2
+	//lint:ignore SA1019 S2 is part of the protocol between members
 	small := s2.Encode(c.buf, data)
 	if len(small) >= len(data)-len(data)/8 {
 		c.skip = plainChunks

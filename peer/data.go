@@ -9,7 +9,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
@@ -36,7 +35,7 @@ func (t *Transport) Data(
 	defer cancel()
 	stall := time.AfterFunc(stallTimeout, cancel)
 	defer stall.Stop()
-	s, err := client.Data(metadata.AppendToOutgoingContext(ctx, keyAccept, encodingS2), req)
+	s, err := client.Data(ctx, req)
 	if err != nil {
 		r.failed(conn, err, false)
 		return err
@@ -97,7 +96,6 @@ func (h handler) Data(req *peerpb.DataRequest, s grpc.ServerStreamingServer[peer
 	}
 	defer func() { _ = file.Close() }() // only read
 	w := &chunkWriter{s: s, progress: h.t.observe(to, true)}
-	w.compress.Store(acceptsCompressed(incoming(s.Context())))
 	kind := raftpb.MsgSnap
 	err = w.file(s.Context(), &raftpb.Message{Type: &kind, To: &to, From: &h.t.cfg.MemberID}, file)
 	w.progress.end(err)

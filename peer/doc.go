@@ -58,9 +58,7 @@
 // stores the file durably (Config.Store), passes the message to Raft, and then acknowledges. The sender reports the
 // outcome to Raft once.
 //
-// The receiver accepts compression in the metadata of the call. From then on, the sender compresses chunks
-// with S2 where samples shrink (compress.go). So members of earlier releases get and send plain chunks. The
-// checksum is that of the plain file.
+// The sender compresses chunks with S2 where samples shrink (compress.go). The checksum is that of the plain file.
 //
 // A member whose data are wrong keeps its log, so Raft sends it no snapshot. It asks the leader for the
 // file (Transport.Data).
@@ -114,8 +112,8 @@
 //
 // An address no longer shows which of several copies of a member is reached. So each Transport
 // names its process by a random number. A process is not asked to call back while another one is
-// heard, or if it has run while another one answered at the member's URL. Release 0.4 names none,
-// and is never asked. Calls without a Transport, such as FetchInfo, are always direct. A
+// heard, or if it has run while another one answered at the member's URL. A member that does not call back
+// names none, and is never asked. Calls without a Transport, such as FetchInfo, are always direct. A
 // member calls back only from a machine that has the address of one of its URLs (home.go).
 //
 // # A member that is gone

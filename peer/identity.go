@@ -26,13 +26,13 @@ const (
 	keyOrigin = "coordd-origin"
 	// keyLeader is only present if the caller knows a leader of its cluster.
 	keyLeader = "coordd-leader"
-	// keyLevel is the highest format level that the sender supports. Releases of level 1 omit it.
+	// keyLevel is the highest format level that the sender supports.
 	keyLevel = "coordd-level"
 	// keyProcess is a random number of the sender's Transport. Only members that call back send it.
 	keyProcess = "coordd-process"
-	// keyUrgent is only present if the work for a call must not pause, see pace.Urgent. Release 0.4 ignores it.
+	// keyUrgent is only present if the work for a call must not pause, see pace.Urgent.
 	keyUrgent = "coordd-urgent"
-	// keyKind has the code for the text with which a stream is refused. Releases before 0.9 do not send it.
+	// keyKind has the code for the text with which a stream is refused.
 	keyKind = "coordd-kind"
 )
 

@@ -284,10 +284,10 @@ func TestReversedMemberRestarts(t *testing.T) {
 
 func TestNoReversal(t *testing.T) {
 	for name, option := range map[string]options{
-		"earlier release": func(c *Config) { c.URLs = nil },
-		"turned off":      func(c *Config) { c.NoCallbacks = true },
-		"removed":         func(c *Config) { c.Admit = func(uint64) error { return ErrUnknownMember } },
-		"foreign TLS":     advertising("https://b:1"),
+		"no URLs":     func(c *Config) { c.URLs = nil },
+		"turned off":  func(c *Config) { c.NoCallbacks = true },
+		"removed":     func(c *Config) { c.Admit = func(uint64) error { return ErrUnknownMember } },
+		"foreign TLS": advertising("https://b:1"),
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := newPair(t, refusing, option)

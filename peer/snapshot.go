@@ -7,14 +7,12 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
@@ -102,8 +100,6 @@ func (r *remote) sendSnapshot(m *raftpb.Message) (sent int64, err error) {
 	defer func() { w.progress.end(err) }()
 	ack, answer := new(peerpb.SnapshotAck), make(chan error, 1)
 	r.t.wg.Go(func() { // ends with ctx
-		md, _ := s.Header() // earlier releases send it only with their answer; RecvMsg returns the error
-		w.compress.Store(acceptsCompressed(md.Get))
 		answer <- s.RecvMsg(ack)
 		cancel() // if the member refuses the file, nobody needs to read it
 	})
@@ -152,7 +148,6 @@ type chunkWriter struct {
 	sent  int64     // bytes of the file
 	begun time.Time // when buf got its first byte
 
-	compress   atomic.Bool // the receiver accepts compressed chunks
 	compressor compressor
 	progress   *reporter
 }
@@ -219,11 +214,7 @@ func (w *chunkWriter) flush() error {
 		return nil
 	}
 	w.crc = crc32.Update(w.crc, castagnoli, w.buf)
-	chunk := plainChunk
-	if w.compress.Load() {
-		chunk = w.compressor.chunk
-	}
-	if err := w.send(chunk(w.buf)); err != nil {
+	if err := w.send(w.compressor.chunk(w.buf)); err != nil {
 		return err
 	}
 	w.sent += int64(len(w.buf))
@@ -277,9 +268,6 @@ func (h handler) receive(
 	s grpc.ClientStreamingServer[peerpb.SnapshotChunk, peerpb.SnapshotAck],
 	from uint64,
 ) (_ int64, err error) {
-	if err := s.SendHeader(metadata.Pairs(keyAccept, encodingS2)); err != nil {
-		return 0, err
-	}
 	first, err := s.Recv()
 	if err != nil {
 		return 0, err

@@ -149,7 +149,7 @@
 // [Node.Silence] measures how long a voter has been without a leader that answers. It needs no
 // messages of its own. A leader counts the ticks since each voter's last response, and writes that
 // age into the field LogTerm of its heartbeats, which raft does not use. So a follower also learns
-// that it is not heard. Leaders of release 0.4 and earlier report no age. A turn takes at most one
+// that it is not heard. A turn takes at most one
 // tick, so the time in which this member was paused or has waited for its disk does not count.
 //
 // # Reads
@@ -212,8 +212,8 @@
 //
 // The archive has one more hold (reader.go). It ends at Config.ReaderBytes, or when the disk has no room for it.
 //
-// Heartbeats contain the oldest hold of the leader, in the field Index, which raft and earlier releases
-// ignore. Followers keep the same entries if their disks have room. A new leader assumes that each
+// Heartbeats contain the oldest hold of the leader, in the field Index, which raft
+// ignores. Followers keep the same entries if their disks have room. A new leader assumes that each
 // member needs all entries after the floor, until the member answers. So it continues a catch-up.
 //
 // raft reads its log in the drive loop, and starts a snapshot after any error. So terms come from

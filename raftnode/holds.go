@@ -73,7 +73,8 @@ func (h *holds) hear(id uint64) {
 	}
 }
 
-// follow takes over the hold that a leader has announced. Leaders of release 0.3 and earlier announce 0.
+// follow takes over the hold that a leader has announced. The index 0 begins no hold, because a leader announces it for
+// members that have not stored anything yet.
 func (h *holds) follow(need, floor uint64) {
 	switch {
 	case need == 0:

@@ -393,7 +393,7 @@ func TestReadAheadIsBounded(t *testing.T) {
 	})
 }
 
-// A leader of release 0.3 or earlier announces no hold, so its followers hold nothing.
+// Followers hold nothing while their leader announces the index 0.
 func TestLeaderWithoutHolds(t *testing.T) {
 	holdTest(t, func(t *testing.T, h *holding) {
 		h.set(func() {

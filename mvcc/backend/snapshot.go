@@ -232,7 +232,7 @@ func hashBuckets(ctx context.Context, tx *bbolt.Tx, rows crcParts, without []str
 	file := pages.OfTx(tx, nil)
 	err = file.Root().ForEach(func(name, _ []byte) error {
 		if len(without) > 0 && slices.Contains(bucketNames[BucketOutcomes:], string(name)) {
-			return nil // members of earlier releases lack them
+			return nil // etcd lacks them
 		}
 		if sum = crc32.Update(sum, castagnoli, name); string(name) == BucketKey.String() {
 			sum = rows.after(sum)
