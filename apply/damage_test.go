@@ -33,11 +33,10 @@ func TestDamagedFileEndsTheMachine(t *testing.T) {
 		{Request: &rpcpb.RequestOp_RequestPut{RequestPut: &rpcpb.PutRequest{Key: []byte("k"), IgnoreValue: true}}},
 	}}}
 	m.Apply(entryOf(t, 2, 1, txn), always)
-	var damage mvcc.Damage
-	if err := m.Err(); !errors.As(err, &damage) || !strings.Contains(err.Error(), "remove this member") {
+	if err := m.Err(); !errors.As(err, new(mvcc.Damage)) || !strings.Contains(err.Error(), "remove this member") {
 		t.Fatalf("after the loss of a row: %v", err)
 	}
-	if err := m.Commit(true); !errors.As(err, &damage) {
+	if err := m.Commit(true); !errors.As(err, new(mvcc.Damage)) {
 		t.Errorf("a damaged machine commits: %v", err)
 	}
 	// The machine follows changes of the cluster until it is replaced.

@@ -58,8 +58,8 @@ func (r *remote) refuses() bool {
 // isRefusal reports whether a machine has answered that nothing listens at an address. A listener
 // removes its Unix socket when it is closed.
 func isRefusal(err error) bool {
-	var op *net.OpError
-	return errors.As(err, &op) && op.Op == "dial" && (syserr.Is(op, syscall.ECONNREFUSED) || errors.Is(op, syscall.ENOENT))
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "dial" && (syserr.Is(op, syscall.ECONNREFUSED) || errors.Is(op, syscall.ENOENT))
 }
 
 // receiving records that a stream from a member is open. The caller calls ended after it has passed

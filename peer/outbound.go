@@ -139,11 +139,11 @@ func (t *Transport) upgrade(conn net.Conn, r *bufio.Reader, to uint64, path, pro
 
 // responseError returns the error for a response that could not be read.
 func responseError(err error) error {
-	var failed *net.OpError
+	failed, ofNetwork := errors.AsType[*net.OpError](err)
 	switch {
-	case errors.As(err, &failed) && failed.Op == "remote error": // as crypto/tls calls it
+	case ofNetwork && failed.Op == "remote error": // as crypto/tls calls it
 		return fmt.Errorf("the member refuses the TLS connection, and its log has the reason: %w", err)
-	case failed != nil || errors.Is(err, io.ErrUnexpectedEOF):
+	case ofNetwork || errors.Is(err, io.ErrUnexpectedEOF):
 		return fmt.Errorf("the connection failed before the member answered: %w", err)
 	}
 	return fmt.Errorf("the response is not that of a member of this release: %w", err)
@@ -276,14 +276,13 @@ func (c noAddrConn) Write(p []byte) (int, error) {
 }
 
 func withoutAddrs(err error) error {
-	var op *net.OpError
-	if errors.As(err, &op) {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return &net.OpError{Op: op.Op, Net: op.Net, Err: op.Err}
 	}
 	return err
 }
 
 func isTimeout(err error) bool {
-	var timeout net.Error
-	return errors.As(err, &timeout) && timeout.Timeout()
+	timeout, ok := errors.AsType[net.Error](err)
+	return ok && timeout.Timeout()
 }

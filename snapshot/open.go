@@ -57,8 +57,8 @@ func open(path string, timeout time.Duration, hooks backend.Sweep) (*File, error
 
 // useAnother replaces the advice for members in an error of opening a file by that for snapshots.
 func useAnother(err error) error {
-	var damage *backend.DamagedError
-	if !errors.As(err, &damage) {
+	damage, ok := errors.AsType[*backend.DamagedError](err)
+	if !ok {
 		return err
 	}
 	if program := compressor(damage.Path); program != "" {

@@ -24,8 +24,8 @@ func restOf(t *testing.T, fs vfs.FS) func(index, term uint64) (*Recovered, error
 	if err == nil {
 		return nil
 	}
-	var damaged *walrest.Error[*Recovered]
-	if rec != nil || !errors.Is(err, ErrCorrupt) || !errors.As(err, &damaged) {
+	damaged, ok := errors.AsType[*walrest.Error[*Recovered]](err)
+	if rec != nil || !errors.Is(err, ErrCorrupt) || !ok {
 		t.Fatalf("Read returns %v, %v", rec, err)
 	}
 	return damaged.Continuing

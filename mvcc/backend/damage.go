@@ -74,8 +74,10 @@ func (b *Backend) Damaged(err error) error {
 
 // note returns cause as a [DamagedError], and records it if it is the first damage.
 func (d *damageRecord) note(cause error) error {
-	damage := &DamagedError{d.b.path, cause}
-	errors.As(cause, &damage) // it may have been noted before
+	damage, noted := errors.AsType[*DamagedError](cause)
+	if !noted {
+		damage = &DamagedError{d.b.path, cause}
+	}
 	if d.first.CompareAndSwap(nil, damage) {
 		d.b.o.Logger.Error("the data file of this member is damaged; check its disk", zap.String("path", d.b.path), zap.Error(damage.Err))
 		wakeup.Send(d.noted)

@@ -36,7 +36,7 @@ func (f *osFile) WriteSync(p []byte, off int64) (int, error) {
 		f.direct.giveUp()
 		return writeThenSync(f, p, off)
 	}
-	if failed := (*fs.PathError)(nil); errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
 		failed.Path = f.Name() // instead of the name of the second handle
 	}
 	return n, err
