@@ -164,7 +164,8 @@ func TestQuotasAgainstModel(t *testing.T) {
 	r, m := withQuotas(t), &tenants{versions: map[string][]sized{}, limits: map[string][2]int64{}, rev: 1, compacted: -1}
 	var counts []*requestpb.InternalRaftRequest
 	refusals, exact := 0, 0
-	for range 4000 {
+	reached := func() bool { return refusals >= 20 && exact >= 1000 }
+	for range testseed.Until(t, 4000, "20 refusals and 1000 exact counts", reached) {
 		switch x := rng.IntN(100); {
 		case x < 4:
 			prefix, limit := name(), [2]int64{rng.Int64N(8) - 1, rng.Int64N(5)*1000 - 1}
@@ -212,9 +213,6 @@ func TestQuotasAgainstModel(t *testing.T) {
 	}
 	r.m.Publish()
 	must.OK(t, r.m.Check())
-	if refusals < 20 || exact < 1000 {
-		t.Errorf("only %d refusals and %d exact counts", refusals, exact)
-	}
 }
 
 // A late copy of a refused write stays refused. An idempotency key can be used again when there is room.

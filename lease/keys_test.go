@@ -6,14 +6,14 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/coordd/coordd/internal/test/testseed"
 )
 
 // TestKeySet compares a set of many keys with a map. A check must need few calls, since each put with the
 // lease makes one.
 func TestKeySet(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	r := rand.New(rand.NewPCG(seed, 0))
+	r := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
 	var s keySet
 	model := map[string]bool{}
 	grow := true

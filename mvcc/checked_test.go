@@ -170,7 +170,7 @@ func TestNoAnswerFromChangedBytes(t *testing.T) {
 			}
 		}
 		refused := 0
-		for range 400 {
+		for range testseed.Until(t, 400, "20 noticed faults", func() bool { return refused >= 20 }) {
 			must.OK(t, os.WriteFile(f.path, slices.Concat(sound, make([]byte, 64<<10)), 0o600))
 			if indexed {
 				must.OK(t, os.WriteFile(backend.IndexPath(f.path), index, 0o600))
@@ -203,9 +203,6 @@ func TestNoAnswerFromChangedBytes(t *testing.T) {
 				refused++
 			}
 			f.close()
-		}
-		if refused < 20 {
-			t.Errorf("only %d faults were noticed", refused)
 		}
 	}
 }

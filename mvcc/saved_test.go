@@ -45,8 +45,8 @@ func (x *saver) save(t *rapid.T) {
 	}
 }
 
-// crash restarts the store, perhaps with other files. It reports whether the saved index was used.
-func (x *saver) crash(t *rapid.T) bool {
+// crash restarts the store, perhaps with other files.
+func (x *saver) crash(t *rapid.T) {
 	x.s.Close()
 	size, _ := x.b.Size()
 	must.OK(t, x.b.Close())
@@ -68,7 +68,6 @@ func (x *saver) crash(t *rapid.T) bool {
 		must.OK(t, os.WriteFile(x.path, data, 0o600))
 	}
 	x.restart(t)
-	used := x.b.HasIndex()
 
 	must.OK(t, os.WriteFile(x.path+"-alone", data, 0o600))
 	b, err := backend.Open(x.path+"-alone", backend.Options{NoSync: true, InitialMmap: 1 << 20})
@@ -79,7 +78,24 @@ func (x *saver) crash(t *rapid.T) bool {
 	if got, want := everything(t, x.s), everything(t, alone); got != want {
 		t.Fatalf("with the saved index:\n%s\nwithout it:\n%s", got, want)
 	}
-	return used
+}
+
+// restartWithIndex saves the index if that is due. Then a restart must use it.
+func (x *saver) restartWithIndex(t *rapid.T) {
+	for x.step != 0 {
+		x.save(t)
+	}
+	if x.save(t); x.step == 0 {
+		return
+	}
+	for x.step != 0 {
+		x.save(t)
+	}
+	x.s.Close()
+	if x.restart(t); !x.b.HasIndex() {
+		t.Fatal("the start has not used the saved index")
+	}
+	x.check(t)
 }
 
 // everything returns the keys at all readable revisions, as the index and as the rows have them.
@@ -101,7 +117,6 @@ func everything(t rapid.TB, s *mvcc.Store) string {
 
 func TestSavedIndexAgainstModel(t *testing.T) {
 	testlong.Skip(t)
-	used := 0
 	rapid.Check(t, func(r *rapid.T) {
 		x := &saver{subject: subject{
 			path: filepath.Join(t.TempDir(), "db"), m: &model{rev: 1, compacted: -1, before: -1}, committed: model{rev: 1, compacted: -1},
@@ -117,9 +132,7 @@ func TestSavedIndexAgainstModel(t *testing.T) {
 					x.save(r)
 				}
 			case "crash":
-				if x.crash(r) {
-					used++
-				}
+				x.crash(r)
 			case "commit":
 				x.commit(r)
 			case "compact":
@@ -139,18 +152,16 @@ func TestSavedIndexAgainstModel(t *testing.T) {
 		x.commit(r)
 		var got, want []backend.RowID
 		v := x.b.View()
-		defer v.Release()
 		must.OK(r, v.Scan(mvcc.Revision{}, backend.EndOf(x.m.rev), func(id backend.RowID, _ []byte) bool { got = append(got, id); return true }))
+		v.Release()
 		for _, row := range x.m.kept() {
 			want = append(want, row.id)
 		}
 		if !slices.Equal(got, want) {
 			r.Fatalf("rows left: %v, want %v", got, want)
 		}
+		x.restartWithIndex(r)
 	})
-	if used == 0 {
-		t.Fatal("no start has used a saved index")
-	}
 }
 
 // saving is a store that saves its index.

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"errors"
-	"hash/crc32"
 	"io"
 	"net"
 	"slices"
@@ -15,12 +13,10 @@ import (
 
 	"github.com/klauspost/compress/s2"
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/api/services"
 )
 
 // textBytes returns data that compress well.

@@ -82,8 +82,8 @@ func TestSnapshotFailures(t *testing.T) {
 			a, b := newEnd(t, 1, ""), newEnd(t, 2, "")
 			prepare(a, b)
 			a.knows(b)
-			a.tr.Send([]*raftpb.Message{snapMessage(1, 2, 10)})
 			begin := time.Now()
+			a.tr.Send([]*raftpb.Message{snapMessage(1, 2, 10)})
 			a.until("reported", func() bool { return len(a.snapshots) == 1 })
 			if took := time.Since(begin); a.snapshots[0] || len(b.got) != 0 || took < snapshotPause/2 {
 				t.Errorf("after %v: success %v, stepped %v", took, a.snapshots[0], b.got)

@@ -12,6 +12,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -126,9 +127,16 @@ func (x *chaos) repeat(m *member, b Batch) {
 	}
 }
 
+// meaningful reports whether enough has succeeded for the checks to say anything.
+func (x *chaos) meaningful() bool {
+	x.amu.Lock()
+	defer x.amu.Unlock()
+	return x.again > 0 && x.checked >= 20 && len(x.acked) >= 100
+}
+
 func (x *chaos) run() {
 	defer x.close()
-	for range 1500 {
+	for range testseed.Until(x.t, 1500, "a repeated proposal, 20 reads and 100 acknowledged proposals", x.meaningful) {
 		x.step()
 		time.Sleep(time.Duration(x.rng.Int64N(int64(2 * testTick))))
 	}
@@ -143,9 +151,6 @@ func (x *chaos) run() {
 	x.checkReads()
 	x.checkAcked()
 	x.t.Logf("%d of %d proposals succeeded, %d were repeated", len(x.acked), x.proposed, x.again)
-	if x.again == 0 || x.checked < 20 || len(x.acked) < 100 {
-		x.t.Errorf("only %d reads and %d of %d proposals succeeded: the test is too wild to say anything", x.checked, len(x.acked), x.proposed)
-	}
 }
 
 func (x *chaos) step() {

@@ -77,7 +77,7 @@ func TestCheckAgainstComparison(t *testing.T) {
 		}
 	}
 	found := 0
-	for range 1500 {
+	for range testseed.Until(t, 1500, "a row that contradicts its revision", func() bool { return found > 0 }) {
 		data := bytes.Clone(good)
 		at := rows[rng.IntN(len(rows))] + rng.IntN(36)
 		data[at] ^= 1 << rng.IntN(8)
@@ -93,9 +93,6 @@ func TestCheckAgainstComparison(t *testing.T) {
 		if want != nil {
 			found++
 		}
-	}
-	if found == 0 {
-		t.Error("no row has contradicted its revision")
 	}
 	for name, data := range map[string][]byte{
 		"":        good,

@@ -149,7 +149,8 @@ func (h *holder) check() error {
 
 func TestHeldAgainstModel(t *testing.T) {
 	first, reopenedHeld := testseed.Or(t, 0)>>1, 0
-	for seed := first; seed < first+12; seed++ {
+	for round := range testseed.Until(t, 12, "a start that finds held segments", func() bool { return reopenedHeld > 0 }) {
+		seed := first + uint64(round)
 		h := &holder{t: t, rng: rand.New(rand.NewPCG(seed, 1)), mem: newFS(t), plan: &vfs.Plan{}, from: 1, term: 1}
 		h.log, h.terms = create(t, vfs.WithFaults(h.mem, h.plan), heldOptions), map[uint64]uint64{}
 		for step := range 200 {
@@ -170,9 +171,6 @@ func TestHeldAgainstModel(t *testing.T) {
 				t.Fatalf("seed %d, step %d: %v", seed, step, err)
 			}
 		}
-	}
-	if reopenedHeld == 0 {
-		t.Error("no start has found held segments")
 	}
 }
 

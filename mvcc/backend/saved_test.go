@@ -72,7 +72,6 @@ func savedFile(t testing.TB, n int64, size func(main int64) int) string {
 
 // After any history, an Open that skips leaves finds the same rows and the same free pages as one that reads all.
 func TestSurveyAgainstFullCheck(t *testing.T) {
-	skipped := 0
 	rapid.Check(t, func(r *rapid.T) {
 		path := newPath(t)
 		b := open(t, path, quick())
@@ -104,7 +103,6 @@ func TestSurveyAgainstFullCheck(t *testing.T) {
 				must.OK(r, b.Close())
 				b = open(t, path, quick())
 				if !b.Checked() {
-					skipped++
 					sameFreePages(t, b)
 				}
 				if rapid.Bool().Draw(r, "scan") {
@@ -113,13 +111,22 @@ func TestSurveyAgainstFullCheck(t *testing.T) {
 			}
 			must.OK(r, advance(b))
 		}
+
+		// Each history ends with an Open that skips leaves.
+		for i := range int64(10) {
+			b.AppendRow(rev(main+1+i), false, make([]byte, 3000))
+		}
+		must.OK(r, advance(b), b.CheckLeaves(t.Context()))
+		saveIndex(r, b, "index")
+		must.OK(r, b.Close())
+		if b = open(t, path, quick()); b.Checked() {
+			r.Fatal("Open has not skipped leaves")
+		}
+		sameFreePages(t, b)
 		s, err := b.Snapshot()
 		must.OK(r, err)
 		must.OK(r, errors.Join(s.VerifyWith(t.Context(), Sweep{}), s.Close()))
 	})
-	if skipped == 0 {
-		t.Fatal("no Open has skipped leaves")
-	}
 }
 
 // sameFreePages fails if bbolt finds a free page in use. Free pages may count as used only within a leaf's room.
@@ -155,10 +162,13 @@ func TestDamageWithSavedIndex(t *testing.T) {
 	must.OK(t, err)
 	index, err := os.ReadFile(source + indexSuffix)
 	must.OK(t, err)
-	b := open(t, source, Options{NoSync: true})
+	b := open(t, source, quick())
+	if b.Checked() {
+		t.Fatal("Open skips no leaves, so it would find all damage itself")
+	}
 	total, _ := b.Size()
 	good = good[:total]
-	path, late := newPath(t), 0
+	path := newPath(t)
 	rapid.Check(t, func(r *rapid.T) {
 		data := bytes.Clone(good)
 		page := data[4096*rapid.IntRange(2, len(data)/4096-1).Draw(r, "page"):][:4096]
@@ -185,7 +195,6 @@ func TestDamageWithSavedIndex(t *testing.T) {
 			b.AppendRow(rev(1<<50+1), false, []byte("row"))
 			_ = advance(b)
 			if err = b.CheckLeaves(t.Context()); err != nil {
-				late++
 				must.OK(r, named(b.Err(), path))
 			}
 			must.OK(r, b.Close())
@@ -196,9 +205,6 @@ func TestDamageWithSavedIndex(t *testing.T) {
 			must.OK(r, named(err, path))
 		}
 	})
-	if late == 0 {
-		t.Fatal("all damage was found by Open")
-	}
 }
 
 // named returns an error unless err is the error for a damaged file.

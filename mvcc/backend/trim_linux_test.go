@@ -65,13 +65,30 @@ func TestTrim(t *testing.T) {
 func TestTrimKeepsPagesInUse(t *testing.T) {
 	testlong.Skip(t)
 	var free atomic.Int64
-	o, trimmed := tight(t, &free), 0
+	o := tight(t, &free)
 	rapid.Check(t, func(r *rapid.T) {
 		path := newPath(t)
 		free.Store(1 << 40)
 		b := open(t, path, o)
 		defer func() { _ = b.Close() }()
+		trim := func() {
+			free.Store(0)
+			must.OK(r, b.Trim(t.Context()))
+			free.Store(1 << 40)
+		}
+
+		// Each history begins with a hole.
 		var ids []RowID
+		for main := int64(1); main <= 10; main++ {
+			ids = append(ids, RowID{Revision: rev(main)})
+			b.AppendRow(rev(main), false, make([]byte, 40_000))
+		}
+		must.OK(r, advance(b))
+		b.DeleteRows(ids[:8])
+		must.OK(r, advance(b), advance(b))
+		if trim(); b.Holes() == 0 {
+			r.Fatal("the trim has made no hole")
+		}
 		for range rapid.IntRange(3, 12).Draw(r, "steps") {
 			switch rapid.IntRange(0, 3).Draw(r, "step") {
 			case 0, 1:
@@ -93,10 +110,7 @@ func TestTrimKeepsPagesInUse(t *testing.T) {
 			}
 			must.OK(r, advance(b))
 			if rapid.Bool().Draw(r, "trim") {
-				free.Store(0)
-				must.OK(r, b.Trim(t.Context()))
-				free.Store(1 << 40)
-				trimmed += int(min(b.Holes(), 1))
+				trim()
 			}
 		}
 		must.OK(r, advance(b))
@@ -105,9 +119,6 @@ func TestTrimKeepsPagesInUse(t *testing.T) {
 		must.OK(r, errors.Join(s.VerifyWith(t.Context(), Sweep{}), s.Close(), b.Close())) // compares the rows with their checksum
 		b = open(t, path, Options{NoSync: true})
 	})
-	if trimmed == 0 {
-		t.Fatal("no trim has made a hole")
-	}
 }
 
 // A sweep of earlier pages ends within the timeout of a trim only if it makes no pauses.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testseed"
 )
 
 // sweepWays are the ways in which a sweep reads a file.
@@ -87,15 +88,12 @@ func TestSweepAgainstModel(t *testing.T) {
 	good := imageOf(t, b)
 	must.OK(t, compareWithModel(t, good))
 	refused := 0
-	for range 500 {
+	for range testseed.Until(t, 500, "50 damaged files", func() bool { return refused >= 50 }) {
 		data := bytes.Clone(good)
 		at, page := harm(rng, data)
 		if copy(data[at:], page); compareWithModel(t, data) != nil {
 			refused++
 		}
-	}
-	if refused < 50 {
-		t.Errorf("only %d files were damaged", refused)
 	}
 }
 
