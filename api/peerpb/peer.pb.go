@@ -284,8 +284,7 @@ type SnapshotChunk_Data struct {
 }
 
 type SnapshotChunk_Compressed struct {
-	// compressed is the next part as a block of S2. It is sent only to a member that has accepted it
-	// in the metadata of the call.
+	// compressed is the next part as a block of S2.
 	Compressed []byte `protobuf:"bytes,3,opt,name=compressed,proto3,oneof"`
 }
 
