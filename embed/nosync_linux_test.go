@@ -34,14 +34,14 @@ func TestTestConfigMakesNoFsync(t *testing.T) {
 		testprog.Missing(t, "strace does not work here: %v: %s", err, out)
 	}
 	flushes := func(mode string) [][]byte {
-		cmd := exec.CommandContext(t.Context(), strace, "-f", "-y", "-e", "trace=fsync,fdatasync,io_submit",
+		cmd := exec.CommandContext(t.Context(), strace, "-f", "-y", "-e", "trace=fsync,fdatasync",
 			must.Get(os.Executable())(t), "-test.run=^"+t.Name()+"$")
 		cmd.Env = append(os.Environ(), variable+"="+mode)
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
-		return regexp.MustCompile(`(fsync|fdatasync|io_submit)\(.*\n`).FindAll(out, -1)
+		return regexp.MustCompile(`(fsync|fdatasync)\(.*\n`).FindAll(out, -1)
 	}
 	if len(flushes("durable")) == 0 {
 		t.Error("strace shows no fsync of a durable member")

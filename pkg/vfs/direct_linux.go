@@ -17,7 +17,6 @@ type direct struct {
 	mu    sync.Mutex // guards the fields below
 	tried bool
 	file  *os.File // nil if not tried, or not supported
-	async *async   // nil if file is nil, or not supported
 }
 
 // WriteSync implements File.
@@ -25,11 +24,11 @@ func (f *osFile) WriteSync(p []byte, off int64) (int, error) {
 	if f.readOnly || !aligned(p, off) || f.unsynced.Load() {
 		return writeThenSync(f, p, off)
 	}
-	file, async := f.direct.handle(f.File)
+	file := f.direct.handle(f.File)
 	if file == nil {
 		return writeThenSync(f, p, off)
 	}
-	n, err := writeDirect(file, async, p, off)
+	n, err := file.WriteAt(p, off)
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, os.ErrClosed) {
 		// EINVAL: the file system needs larger blocks. ErrClosed: another write has found that out,
 		// or the file is closed. The disk has not failed in either case.
@@ -42,36 +41,18 @@ func (f *osFile) WriteSync(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// writeDirect writes all of p. If the asynchronous write was short, a synchronous one writes the
-// rest and returns the error, if there is one.
-func writeDirect(file *os.File, async *async, p []byte, off int64) (int, error) {
-	done := 0
-	if async != nil && len(p) > 0 {
-		n, err := async.writeAt(file, p, off)
-		if err != nil && !errors.Is(err, errAsync) {
-			return n, &fs.PathError{Op: "write", Path: file.Name(), Err: err}
-		}
-		done = n
-	}
-	if done == len(p) {
-		return done, nil
-	}
-	n, err := file.WriteAt(p[done:], off+int64(done))
-	return done + n, err
-}
-
 // handle returns the second handle of file, or nil if it is not supported. It does not depend on
 // the name of the file, which may have changed.
-func (d *direct) handle(file *os.File) (*os.File, *async) {
+func (d *direct) handle(file *os.File) *os.File {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.tried {
-		return d.file, d.async
+		return d.file
 	}
 	d.tried = true
 	raw, err := file.SyscallConn()
 	if err != nil {
-		return nil, nil
+		return nil
 	}
 	_ = raw.Control(func(fd uintptr) { // fails only for a closed file, as the next write will
 		var on unix.Statfs_t
@@ -80,17 +61,14 @@ func (d *direct) handle(file *os.File) (*os.File, *async) {
 		}
 		if got, err := os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", fd), os.O_WRONLY|unix.O_DIRECT|unix.O_DSYNC, 0); err == nil {
 			d.file = got
-			d.async = newAsync()
 		}
 	})
-	return d.file, d.async
+	return d.file
 }
 
 // syncsDirectWrites reports whether a write with O_DIRECT and O_DSYNC is durable when it returns, on a
-// file system of this type and on every kernel. On all others, WriteSync uses fdatasync:
-//
-//   - FUSE may complete such a write without a flush. Other file systems may be based on FUSE.
-//   - btrfs does so in Linux 5.15 and 6.0 if the write is asynchronous.
+// file system of this type and on every kernel. On all others, WriteSync uses fdatasync. FUSE, for example, may
+// complete such a write without a flush, and other file systems may be based on FUSE.
 func syncsDirectWrites(fileSystem uint32) bool {
 	return fileSystem == unix.EXT4_SUPER_MAGIC || fileSystem == unix.XFS_SUPER_MAGIC
 }
@@ -99,10 +77,6 @@ func syncsDirectWrites(fileSystem uint32) bool {
 func (d *direct) giveUp() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.async != nil {
-		d.async.close()
-		d.async = nil
-	}
 	if d.file != nil {
 		_ = d.file.Close() // each write has reported its own error
 		d.file = nil

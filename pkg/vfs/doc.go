@@ -7,7 +7,7 @@
 //
 //   - [OS] is the file system of the operating system. Sync calls fdatasync where it exists. On
 //     Linux, with ext4 and XFS, WriteSync writes whole blocks with one direct write (O_DIRECT and
-//     O_DSYNC) that blocks no thread. Lock is an advisory lock that ends with the process.
+//     O_DSYNC). Lock is an advisory lock that ends with the process.
 //   - [NewMem] returns a file system in memory, which records what was made durable. [Mem.Crash]
 //     returns a possible state of the disk after a power cut. [Mem.Kill] returns the state that the
 //     next process sees after kill -9.

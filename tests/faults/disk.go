@@ -24,7 +24,7 @@ import (
 const becomeVariable = "FAULTS_BECOME"
 
 // Disk delays the fsyncs of processes that are started through it, or makes them fail. Here fsync
-// also means fdatasync and synchronous writes, direct ones or those submitted with io_submit.
+// also means fdatasync and synchronous writes.
 type Disk struct {
 	delay atomic.Int64
 	busy  sync.WaitGroup
@@ -40,10 +40,6 @@ type Disk struct {
 // vital reports whether a member must end after a failed fsync of the file with this base name: the data file, or a
 // segment of the WAL. It may drop other files and write them again, such as a snapshot that it receives.
 func vital(file string) bool { return file == "db" || filepath.Ext(file) == ".wal" }
-
-// Submitted is used as the file name of submitted writes, because the system call does not name the
-// file.
-const Submitted = "submitted"
 
 // Slow makes each fsync take longer from now on. 0 ends the delay.
 func (d *Disk) Slow(by time.Duration) { d.delay.Store(int64(by)) }
@@ -88,7 +84,7 @@ func (d *Disk) Wait() { d.busy.Wait() }
 
 // Launch changes a command so that the Disk handles its fsyncs. Use it for cluster.Member.Launch.
 func (d *Disk) Launch(cmd *exec.Cmd) (started func(), err error) {
-	calls := []uint32{unix.SYS_FSYNC, unix.SYS_FDATASYNC, unix.SYS_PWRITE64, unix.SYS_IO_SUBMIT}
+	calls := []uint32{unix.SYS_FSYNC, unix.SYS_FDATASYNC, unix.SYS_PWRITE64}
 	return intercept(cmd, calls, &d.busy, d.serve)
 }
 
@@ -195,11 +191,8 @@ func eachCall(fd int, handle func(notification)) {
 
 // fsync waits for the configured delay, and lets the system call continue or fail.
 func (d *Disk) fsync(fd int, n notification) {
-	file := Submitted
-	if n.Nr != unix.SYS_IO_SUBMIT {
-		path, _ := os.Readlink(n.file("fd")) // fails if the process has ended, when the name does not matter
-		file = filepath.Base(path)
-	}
+	path, _ := os.Readlink(n.file("fd")) // fails if the process has ended, when the name does not matter
+	file := filepath.Base(path)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.fsyncs == nil {
@@ -212,7 +205,6 @@ func (d *Disk) fsync(fd int, n notification) {
 	if !d.failing {
 		_ = respond(fd, n.ID, 0)
 	} else if respond(fd, n.ID, unix.EIO) {
-		// A failed io_submit is not a disk error, and the member repeats the write with another call.
 		d.failing, d.failed = !vital(file), append(d.failed, file)
 	}
 }

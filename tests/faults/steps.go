@@ -20,7 +20,6 @@ var stepNames = map[uint32]string{
 	unix.SYS_FALLOCATE:  "resize",
 	unix.SYS_FTRUNCATE:  "resize",
 	unix.SYS_PWRITE64:   "write",
-	unix.SYS_IO_SUBMIT:  "write",
 	unix.SYS_FSYNC:      "fsync",
 	unix.SYS_FDATASYNC:  "fsync",
 	unix.SYS_EXIT_GROUP: "exit",

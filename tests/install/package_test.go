@@ -253,9 +253,4 @@ func checkCalls(t *testing.T, u unit, trace string) {
 	if !seen["mlock"] && !seen["mlock2"] || !seen["fsync"] || !seen["socket"] {
 		t.Errorf("the trace is not complete: %v", seen)
 	}
-	for _, call := range []string{"io_setup", "io_submit", "io_getevents", "io_destroy"} { // only some file systems use them
-		if !allowed[call] {
-			t.Errorf("SystemCallFilter forbids %s", call)
-		}
-	}
 }
